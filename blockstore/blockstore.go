@@ -137,8 +137,8 @@ type SyncPutter interface {
 
 // PutSynced puts b into s and syncs it.
 func PutSynced(ctx context.Context, s Store, b ...Extent) error {
-	if h, can := s.(SyncPutter); can {
-		return h.PutSynced(ctx, b...)
+	if putter, ok := s.(SyncPutter); ok {
+		return putter.PutSynced(ctx, b...)
 	}
 	if err := s.Put(ctx, b...); err != nil {
 		return err

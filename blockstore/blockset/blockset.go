@@ -127,11 +127,11 @@ func (s Set) Rank(b uint32) uint32 {
 // Append encodes s: at most 10 bytes a run.
 func (s Set) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(len(s)))
-	var at uint32
+	var prevEnd uint32
 	for _, r := range s {
-		b = wire.AppendUint(b, uint64(r.First-at))
+		b = wire.AppendUint(b, uint64(r.First-prevEnd))
 		b = wire.AppendUint(b, uint64(r.End-r.First))
-		at = r.End
+		prevEnd = r.End
 	}
 	return b
 }
@@ -140,7 +140,7 @@ func (s Set) Append(b []byte) []byte {
 func Read(r *wire.Reader, limit uint32) (Set, error) {
 	n := r.Count(int(limit))
 	var s Set
-	var at uint64
+	var prevEnd uint64
 	for i := range n {
 		gap := r.Uint()
 		count := r.Uint()
@@ -148,11 +148,11 @@ func Read(r *wire.Reader, limit uint32) (Set, error) {
 			break
 		}
 		if gap > uint64(limit) || count > uint64(limit) || count == 0 || (i > 0 && gap == 0) ||
-			at+gap+count > uint64(limit) {
+			prevEnd+gap+count > uint64(limit) {
 			return nil, fault.New("decode runs", fault.Invalid, "run %d: %d after %d", i, count, gap)
 		}
-		s = append(s, Run{uint32(at + gap), uint32(at + gap + count)})
-		at += gap + count
+		s = append(s, Run{uint32(prevEnd + gap), uint32(prevEnd + gap + count)})
+		prevEnd += gap + count
 	}
 	return s, r.Err()
 }

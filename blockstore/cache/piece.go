@@ -78,7 +78,7 @@ func (c *Cache) pathOf(p *cachedSpan) string { return filepath.Join(c.opts.Dir, 
 // readPiece decrypts a part of p into dst.
 func (c *Cache) readPiece(p *cachedSpan, part blockstore.Span, dst []byte) error {
 	name := p.name()
-	x, err := c.cipherOf(p, name)
+	cipher, err := c.cipherOf(p, name)
 	if err != nil {
 		return err
 	}
@@ -96,27 +96,28 @@ func (c *Cache) readPiece(p *cachedSpan, part blockstore.Span, dst []byte) error
 	b := bufpool.Get(n + disk.AlignSlack)
 	defer bufpool.Put(b)
 
-	if cold, can := f.(disk.UncachedReader); can && n >= uncachedReadMin { // the kernel caches the decrypted bytes
-		if sealed, ok := cold.ReadUncached(b, off, n); ok {
-			return x.Open(dst, part, sealed)
+	// The kernel caches the decrypted bytes.
+	if uncached, supported := f.(disk.UncachedReader); supported && n >= uncachedReadMin {
+		if sealed, ok := uncached.ReadUncached(b, off, n); ok {
+			return cipher.Open(dst, part, sealed)
 		}
 	}
 	if _, err := f.ReadAt(b[:n], off); err != nil {
 		return err
 	}
-	return x.Open(dst, part, b[:n])
+	return cipher.Open(dst, part, b[:n])
 }
 
 // writePiece creates the file of p.
 func (c *Cache) writePiece(p *cachedSpan, data []byte) error {
-	x, err := c.cipherOf(p, p.name())
+	cipher, err := c.cipherOf(p, p.name())
 	if err != nil {
 		return err
 	}
 
 	sealed := bufpool.Get(int(blockstore.SealedBytes(p.span.Count)))
 	defer bufpool.Put(sealed)
-	x.Seal(sealed, data)
+	cipher.Seal(sealed, data)
 
 	const flags = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	f, err := disk.OpenFile(c.pathOf(p), flags)

@@ -141,19 +141,19 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 }
 
 // findGaps returns the parts of s that are in none of the pieces.
-func findGaps(pieces []*cachedSpan, s blockstore.Span) (list []blockstore.Span) {
-	at := s.First
+func findGaps(pieces []*cachedSpan, s blockstore.Span) (gaps []blockstore.Span) {
+	next := s.First
 	upTo := func(block uint32) {
-		if block > at {
-			list = append(list, blockstore.Span{Extent: s.Extent, First: at, Count: block - at})
+		if block > next {
+			gaps = append(gaps, blockstore.Span{Extent: s.Extent, First: next, Count: block - next})
 		}
 	}
 	for _, p := range pieces {
 		upTo(p.span.First)
-		at = spanEnd(p.span)
+		next = spanEnd(p.span)
 	}
 	upTo(spanEnd(s))
-	return list
+	return gaps
 }
 
 // finishWrite ends the writing of a piece from reserve. After an error the piece is dropped. For checked see piece.

@@ -41,8 +41,8 @@ func (c *Cache) readAheadLoop(ctx context.Context) {
 			if err != nil { // it was evicted, or the next read reports the error
 				continue
 			}
-			if h, can := f.(disk.PageCacheHinter); can {
-				h.ReadAhead(0, p.diskBytes())
+			if hinter, ok := f.(disk.PageCacheHinter); ok {
+				hinter.ReadAhead(0, p.diskBytes())
 			}
 			f.Close()
 		case <-ctx.Done():

@@ -84,17 +84,17 @@ func (k Key) ExtentCipher(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) 
 	if err != nil {
 		return nil, fault.WrapKind("extent key", fault.Other, err)
 	}
-	x := &ExtentCipher{}
-	copy(x.assocData[:], id[:])
+	c := &ExtentCipher{}
+	copy(c.assocData[:], id[:])
 	if n&chaCha != 0 {
-		x.aead, err = chacha20poly1305.New(extentKey)
+		c.aead, err = chacha20poly1305.New(extentKey)
 	} else {
 		var block cipher.Block
 		if block, err = aes.NewCipher(extentKey); err == nil {
-			x.aead, err = cipher.NewGCM(block)
+			c.aead, err = cipher.NewGCM(block)
 		}
 	}
-	return x, fault.WrapKind("extent key", fault.Other, err)
+	return c, fault.WrapKind("extent key", fault.Other, err)
 }
 
 func (c *ExtentCipher) selectRun(run uint32) {

@@ -13,7 +13,7 @@ import (
 )
 
 // Lock is a held lock. The zero value is none.
-type Lock struct{ f *os.File }
+type Lock struct{ file *os.File }
 
 // Acquire locks dir, which must exist. It does not wait: it returns fault.Busy when the lock is held already.
 func Acquire(dir string) (*Lock, error) {
@@ -26,11 +26,11 @@ func Acquire(dir string) (*Lock, error) {
 
 // Release gives the lock back. Releasing twice is no error.
 func (l *Lock) Release() error {
-	if l == nil || l.f == nil {
+	if l == nil || l.file == nil {
 		return nil
 	}
-	f := l.f
-	l.f = nil
+	f := l.file
+	l.file = nil
 	return fault.Wrap("unlock directory", errors.Join(unlock(f), f.Close()))
 }
 

@@ -22,7 +22,7 @@ type quarantineDir struct {
 	kept   bool
 }
 
-func listQuarantineDirs(dir string) (all []quarantineDir, err error) {
+func listQuarantineDirs(dir string) (dirs []quarantineDir, err error) {
 	entries, err := ReadOnlyDir(dir).Entries()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -31,18 +31,18 @@ func listQuarantineDirs(dir string) (all []quarantineDir, err error) {
 		for _, prefix := range []string{damagedPrefix, keptPrefix} {
 			text, ok := strings.CutPrefix(e.Name(), prefix)
 			if n, err := strconv.Atoi(text); ok && err == nil && e.IsDir() {
-				all = append(all, quarantineDir{filepath.Join(dir, e.Name()), n, prefix == keptPrefix})
+				dirs = append(dirs, quarantineDir{filepath.Join(dir, e.Name()), n, prefix == keptPrefix})
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b quarantineDir) int { return a.number - b.number })
-	return all, err
+	slices.SortFunc(dirs, func(a, b quarantineDir) int { return a.number - b.number })
+	return dirs, err
 }
 
 // QuarantineDirs returns the paths of the directories with files that were put aside in dir, the oldest first.
 func QuarantineDirs(dir string) (paths []string) {
-	all, _ := listQuarantineDirs(dir) // a directory that cannot be listed offers none
-	for _, a := range all {
+	dirs, _ := listQuarantineDirs(dir) // a directory that cannot be listed offers none
+	for _, a := range dirs {
 		paths = append(paths, a.path)
 	}
 	return paths
@@ -50,8 +50,8 @@ func QuarantineDirs(dir string) (paths []string) {
 
 // HasDamaged reports whether DropQuarantined has anything to remove in dir.
 func HasDamaged(dir string) bool {
-	all, _ := listQuarantineDirs(dir)
-	return slices.ContainsFunc(all, func(a quarantineDir) bool { return !a.kept })
+	dirs, _ := listQuarantineDirs(dir)
+	return slices.ContainsFunc(dirs, func(a quarantineDir) bool { return !a.kept })
 }
 
 // Quarantine moves files or directories of dir into a new directory there, in the given order, and returns its path. It
@@ -67,14 +67,14 @@ func QuarantineForGood(dir string, names ...string) (string, error) {
 
 func moveToQuarantine(dir, prefix string, names []string) (string, error) {
 	const op = "put aside"
-	all, err := listQuarantineDirs(dir)
+	dirs, err := listQuarantineDirs(dir)
 	if err != nil || len(names) == 0 {
 		return "", WrapError(op, err)
 	}
 
 	number := 1
-	if len(all) > 0 {
-		number += all[len(all)-1].number
+	if len(dirs) > 0 {
+		number += dirs[len(dirs)-1].number
 	}
 	to := filepath.Join(dir, prefix+strconv.Itoa(number))
 	if err := Mkdir(to); err != nil {
@@ -107,8 +107,8 @@ func KeepQuarantined(dir string) error {
 }
 
 func forEachDamaged(dir string, fn func(quarantineDir) error) error {
-	all, err := listQuarantineDirs(dir)
-	for _, a := range all {
+	dirs, err := listQuarantineDirs(dir)
+	for _, a := range dirs {
 		if err == nil && !a.kept {
 			err = errors.Join(fn(a), Dir(dir).Sync())
 		}

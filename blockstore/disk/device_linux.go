@@ -66,15 +66,15 @@ func withLowerDevices(device string) []string {
 	if err != nil {
 		return nil
 	}
-	all := []string{device}
+	devices := []string{device}
 	if _, err := os.Stat(filepath.Join(device, "partition")); err == nil {
-		return append(all, withLowerDevices(filepath.Dir(device))...)
+		return append(devices, withLowerDevices(filepath.Dir(device))...)
 	}
 	parts, _ := os.ReadDir(filepath.Join(device, "slaves"))
 	for _, part := range parts {
-		all = append(all, withLowerDevices(filepath.Join(device, "slaves", part.Name()))...)
+		devices = append(devices, withLowerDevices(filepath.Join(device, "slaves", part.Name()))...)
 	}
-	return all
+	return devices
 }
 
 // readActivity reads the counters of the devices of devicesOf. The kernel's Documentation/block/stat.rst describes
@@ -83,16 +83,16 @@ func readActivity(devices []string) (a deviceActivity) {
 	const readSectors, writeSectors, inFlight, discards = 2, 6, 8, 11
 	for i, device := range devices {
 		text, _ := os.ReadFile(filepath.Join(device, "stat")) // a device that is gone makes no progress
-		var n [discards + 1]uint64
+		var counters [discards + 1]uint64
 		for j, field := range strings.Fields(string(text)) {
-			if j < len(n) {
-				n[j], _ = strconv.ParseUint(field, 10, 64)
+			if j < len(counters) {
+				counters[j], _ = strconv.ParseUint(field, 10, 64)
 			}
 		}
-		a.transferred += n[readSectors] + n[writeSectors] + n[discards]
+		a.transferred += counters[readSectors] + counters[writeSectors] + counters[discards]
 		if i == 0 {
-			a.written = n[writeSectors] + n[discards]
-			a.queued = n[inFlight] > 0
+			a.written = counters[writeSectors] + counters[discards]
+			a.queued = counters[inFlight] > 0
 		}
 	}
 	return a

@@ -28,9 +28,9 @@ func (d Dir) Lock() (io.Closer, error) {
 	return dirLock{l}, nil
 }
 
-type dirLock struct{ l *dirlock.Lock }
+type dirLock struct{ lock *dirlock.Lock }
 
-func (h dirLock) Close() error { return h.l.Release() }
+func (h dirLock) Close() error { return h.lock.Release() }
 
 // Names implements Disk. It keeps the access time, whose update would wake a sleeping disk.
 func (d Dir) Names() ([]string, error) {
@@ -57,11 +57,11 @@ func (d Dir) Sync() error {
 }
 
 func (f file) Size() (int64, error) {
-	i, err := f.Stat()
+	info, err := f.Stat()
 	if err != nil {
 		return 0, err
 	}
-	return i.Size(), nil
+	return info.Size(), nil
 }
 
 func (f file) WriteAll(off int64, parts ...[]byte) error {

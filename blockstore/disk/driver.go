@@ -58,28 +58,29 @@ func attached() []Interceptor {
 	return all
 }
 
-// Attach passes the calls below the root of d through d, until detach is called. It does nothing if d is nil.
-func Attach(d Interceptor) (detach func()) {
-	if d == nil {
+// Attach passes the calls below the root of interceptor through interceptor, until detach is called. It does nothing if
+// interceptor is nil.
+func Attach(interceptor Interceptor) (detach func()) {
+	if interceptor == nil {
 		return func() {}
 	}
 	interceptors.mu.Lock()
 	defer interceptors.mu.Unlock()
-	interceptors.all.Store(append(slices.Clone(attached()), d))
+	interceptors.all.Store(append(slices.Clone(attached()), interceptor))
 	return func() {
 		interceptors.mu.Lock()
 		defer interceptors.mu.Unlock()
 		interceptors.all.Store(slices.DeleteFunc(slices.Clone(attached()), func(other Interceptor) bool {
-			return other == d
+			return other == interceptor
 		}))
 	}
 }
 
 // InterceptorOf returns the interceptor of a path, or nil.
 func InterceptorOf(path string) Interceptor {
-	for _, d := range attached() {
-		if rest, ok := strings.CutPrefix(path, d.Root()); ok && (rest == "" || os.IsPathSeparator(rest[0])) {
-			return d
+	for _, interceptor := range attached() {
+		if rest, ok := strings.CutPrefix(path, interceptor.Root()); ok && (rest == "" || os.IsPathSeparator(rest[0])) {
+			return interceptor
 		}
 	}
 	return nil
@@ -87,11 +88,11 @@ func InterceptorOf(path string) Interceptor {
 
 // do makes the system call that s describes.
 func (s Syscall) do(call func() error) error {
-	d := InterceptorOf(s.Path)
-	if d == nil {
+	interceptor := InterceptorOf(s.Path)
+	if interceptor == nil {
 		return call()
 	}
-	end, err := d.Begin(s)
+	end, err := interceptor.Begin(s)
 	if err != nil {
 		return &os.PathError{Op: string(s.Op), Path: s.Path, Err: err}
 	}

@@ -56,15 +56,16 @@ func (m MediumID) MergedWith(earlier MediumID) MediumID {
 	if len(earlier.Devices) == 0 || m.CountNewDevices(earlier) > 0 || m.IsOtherFileSystem(earlier) {
 		return m
 	}
-	all := slices.Clone(earlier.Devices)
+	merged := slices.Clone(earlier.Devices)
 	for _, d := range m.Devices {
-		i := slices.IndexFunc(all, d.isSameDevice)
+		i := slices.IndexFunc(merged, d.isSameDevice)
 		if i < 0 { // a further disk in the same enclosure
-			all = append(all, d)
+			merged = append(merged, d)
 			continue
 		}
-		all[i] = SerialNumbers{cmp.Or(d.ATA, all[i].ATA), cmp.Or(d.Unit, all[i].Unit), cmp.Or(d.USB, all[i].USB)}
+		merged[i] = SerialNumbers{cmp.Or(d.ATA, merged[i].ATA), cmp.Or(d.Unit, merged[i].Unit),
+			cmp.Or(d.USB, merged[i].USB)}
 	}
-	m.Devices = all
+	m.Devices = merged
 	return m
 }

@@ -140,14 +140,14 @@ func (opts *Options) checkShared(setting DiskSpec, others []string) error {
 // Check returns an error if Apply would refuse a new disk. It changes nothing, and needs no peer in opts.Data.
 func Check(opts Options, settings []DiskSpec) error {
 	opts = opts.withDefaults()
-	l, err := readList(opts.Data)
+	list, err := readList(opts.Data)
 	if err != nil {
 		return err
 	}
 
-	settings = slices.DeleteFunc(slices.Clone(settings), func(at DiskSpec) bool {
-		return slices.Contains(l.Given, at) ||
-			slices.ContainsFunc(l.Disks, func(e listEntry) bool { return e.Path == at.Path })
+	settings = slices.DeleteFunc(slices.Clone(settings), func(setting DiskSpec) bool {
+		return slices.Contains(list.Given, setting) ||
+			slices.ContainsFunc(list.Disks, func(e listEntry) bool { return e.Path == setting.Path })
 	})
 	if len(settings) == 0 {
 		return nil
@@ -155,7 +155,7 @@ func Check(opts Options, settings []DiskSpec) error {
 
 	own, _ := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(opts.Data, "blocks"))) // a new peer owns nothing
 	others := []string{opts.Data}
-	for _, e := range l.Disks {
+	for _, e := range list.Disks {
 		if IDAt(e.Path) == e.Store.String() {
 			others = append(others, e.Path)
 		}
@@ -257,9 +257,9 @@ func (s *Store) add(setting DiskSpec) error {
 	create := id == segment.Identity{}
 	if create {
 		var others []string
-		for _, i := range s.Disks() {
-			if i.State == OK || i.State == Removing {
-				others = append(others, i.Path)
+		for _, info := range s.Disks() {
+			if info.State == OK || info.State == Removing {
+				others = append(others, info.Path)
 			}
 		}
 		if err := s.opts.checkShared(setting, others); err != nil {
@@ -285,7 +285,7 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 		err = s.opts.BeforeAdd()
 	}
 	if err == nil {
-		err = s.saveList(func(all []listEntry) []listEntry { return append(all, m.listEntry) })
+		err = s.saveList(func(entries []listEntry) []listEntry { return append(entries, m.listEntry) })
 	}
 	if err != nil {
 		return errors.Join(err, d.Store.Close())

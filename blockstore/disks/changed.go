@@ -27,24 +27,24 @@ type changeMarker struct {
 }
 
 // set notes a change of the disk with a home.
-func (m *changeMarker) set(home string) error {
+func (m *changeMarker) set(stateDir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, err := os.Stat(filepath.Join(home, changedFile)); err == nil {
+	if _, err := os.Stat(filepath.Join(stateDir, changedFile)); err == nil {
 		return nil
 	}
-	err := disk.MkdirAll(home)
+	err := disk.MkdirAll(stateDir)
 	if err == nil {
-		err = disk.Replace(home, changedFile, nil)
+		err = disk.Replace(stateDir, changedFile, nil)
 	}
 	m.unsaved = err != nil
 	return err
 }
 
-func (m *changeMarker) isSet(home string) bool {
+func (m *changeMarker) isSet(stateDir string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, err := os.Stat(filepath.Join(home, changedFile))
+	_, err := os.Stat(filepath.Join(stateDir, changedFile))
 	return m.unsaved || !errors.Is(err, fs.ErrNotExist)
 }
 
@@ -84,14 +84,14 @@ func (s *Store) isLost(m *memberDisk) bool {
 // detectChange decides whether a disk that was just opened may have changed. added says that a person has named it. Its
 // marker is set already if it has needed a new index, or was lost before a restart.
 func (s *Store) detectChange(d *openDisk, added bool) {
-	home := s.stateDir(d.id)
+	stateDir := s.stateDir(d.id)
 	known := s.knownMedium(d.memberDisk)
 	current := s.opts.Medium(d.dir)
 	marked := true
 	switch {
 	case d.Usage().Live == 0:
 		_ = s.clearChangeMark(d) // a marker that stays costs only a scrub
-	case added, s.isLost(d.memberDisk), current.CountNewDevices(known) > 0, d.changeMark.isSet(home):
+	case added, s.isLost(d.memberDisk), current.CountNewDevices(known) > 0, d.changeMark.isSet(stateDir):
 		s.log.Info("a disk may have changed, and is unverified until a scrub has read it", "dir", d.dir)
 		d.changed.Store(true)
 		marked = s.markChanged(d.memberDisk)
@@ -103,7 +103,7 @@ func (s *Store) detectChange(d *openDisk, added bool) {
 	if !marked || reflect.DeepEqual(current, known) {
 		return
 	}
-	if err := saveMedium(home, current); err != nil {
+	if err := saveMedium(stateDir, current); err != nil {
 		s.log.Warn("cannot record the medium of a disk", "dir", d.dir, "err", err)
 	}
 }
@@ -117,12 +117,12 @@ func (s *Store) knownMedium(m *memberDisk) (known disk.MediumID) {
 	return known
 }
 
-func saveMedium(home string, m disk.MediumID) error {
-	text, err := json.Marshal(m)
-	if err = errors.Join(err, disk.MkdirAll(home)); err != nil {
+func saveMedium(stateDir string, medium disk.MediumID) error {
+	text, err := json.Marshal(medium)
+	if err = errors.Join(err, disk.MkdirAll(stateDir)); err != nil {
 		return err
 	}
-	return disk.Replace(home, mediumFile, text)
+	return disk.Replace(stateDir, mediumFile, text)
 }
 
 // isCopied reports whether the store of m in path is on another file system than at its last opening.

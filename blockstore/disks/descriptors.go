@@ -11,12 +11,12 @@ import (
 // listed ones, and those that the settings add. It changes nothing.
 func CountDescriptors(first DiskSpec, further []DiskSpec, free func(dir string) int64) (n int64) {
 	limits := map[string]int64{filepath.Join(first.Path, "blocks"): first.Limit}
-	l, _ := readList(first.Path) // Check reports the error
-	for _, e := range l.Disks {
+	list, _ := readList(first.Path) // Check reports the error
+	for _, e := range list.Disks {
 		limits[filepath.Join(e.Path, Folder)] = e.Limit
 	}
 	for _, setting := range further {
-		if !slices.Contains(l.Given, setting) { // otherwise the list has it, unless it was changed or removed since
+		if !slices.Contains(list.Given, setting) { // otherwise the list has it, unless it was changed or removed since
 			limits[filepath.Join(setting.Path, Folder)] = setting.Limit
 		}
 	}

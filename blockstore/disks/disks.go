@@ -84,8 +84,8 @@ func (opts Options) withDefaults() Options {
 	}
 	if opts.Outdated == nil {
 		opts.Outdated =
-			func(_ context.Context, all []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
-				return true, drop(all)
+			func(_ context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
+				return true, drop(spans)
 			}
 	}
 
@@ -201,7 +201,7 @@ const openTimeout = 20 * time.Second
 func Open(opts Options) (*Store, error) {
 	opts = opts.withDefaults()
 	s := &Store{opts: opts, log: opts.First.Log, wakeRun: make(chan struct{}, 1), wakeMover: make(chan struct{}, 1)}
-	l, err := readList(opts.Data)
+	list, err := readList(opts.Data)
 	if err != nil {
 		return nil, err
 	}
@@ -209,9 +209,9 @@ func Open(opts Options) (*Store, error) {
 		return nil, err
 	}
 
-	s.lastSettings = l.Given
+	s.lastSettings = list.Given
 	s.members = []*memberDisk{s.first}
-	for _, e := range l.Disks {
+	for _, e := range list.Disks {
 		m := s.newMember(e)
 		m.state = ""
 		m.problem = "it is being opened"
@@ -275,23 +275,23 @@ func (s *Store) stateDir(id storeID) string { return filepath.Join(s.opts.Data, 
 
 // publishLocked makes calls use the members as they are now.
 func (s *Store) publishLocked() {
-	l := &diskLayout{}
+	layout := &diskLayout{}
 	for _, m := range s.members {
 		switch {
 		case m.state == OK && m.open == nil: // its removal is ending
 		case m.state == OK:
-			l.usable = append(l.usable, m.open)
+			layout.usable = append(layout.usable, m.open)
 		case m.state == Failed && m.open != nil:
-			l.failed = append(l.failed, m.open)
+			layout.failed = append(layout.failed, m.open)
 			fallthrough
 		default:
-			l.unusable = append(l.unusable, m)
+			layout.unusable = append(layout.unusable, m)
 		}
 	}
-	if len(s.members) == 1 && len(l.usable) == 1 {
-		l.only = l.usable[0].Store
+	if len(s.members) == 1 && len(layout.usable) == 1 {
+		layout.only = layout.usable[0].Store
 	}
-	s.layout.Store(l)
+	s.layout.Store(layout)
 }
 
 // allMembers returns the members.
@@ -344,11 +344,11 @@ func (s *Store) repairAtLocked(m *memberDisk) time.Time {
 
 // Failed returns an error if no disk takes changes any more.
 func (s *Store) Failed() error {
-	l := s.layout.Load()
+	layout := s.layout.Load()
 	switch {
-	case l.only != nil:
-		return l.only.Failed()
-	case len(l.usable) == 0:
+	case layout.only != nil:
+		return layout.only.Failed()
+	case len(layout.usable) == 0:
 		return fault.WrapKind("disks", fault.ReadOnly, errors.New("no disk works"))
 	}
 	return nil

@@ -10,29 +10,29 @@ import (
 // ExtraDisk is a further disk from one opening to its loss, for a caller that keeps a file beside its segments. The
 // removal of the disk deletes that file. Values are comparable.
 type ExtraDisk struct {
-	s *Store
-	d *openDisk
+	store *Store
+	disk  *openDisk
 }
 
 // ExtraDisks returns the further disks that take new data. It uses none of them.
-func (s *Store) ExtraDisks() (all []ExtraDisk) {
+func (s *Store) ExtraDisks() (extra []ExtraDisk) {
 	for _, d := range s.layout.Load().usable {
 		if d.memberDisk != s.first && s.removalOf(d) == nil {
-			all = append(all, ExtraDisk{s, d})
+			extra = append(extra, ExtraDisk{s, d})
 		}
 	}
-	return all
+	return extra
 }
 
 // Dir returns the folder of the segments.
-func (d ExtraDisk) Dir() string { return d.d.dir }
+func (d ExtraDisk) Dir() string { return d.disk.dir }
 
 // Mark returns a number that changes whenever blocks are put or deleted. It does not use the disk.
-func (d ExtraDisk) Mark() uint64 { return d.d.Mark() }
+func (d ExtraDisk) Mark() uint64 { return d.disk.Mark() }
 
 // Room returns how many bytes a file may take without stopping compaction. Blocks leave some of them free.
 func (d ExtraDisk) Room() (int64, error) {
-	left, err := d.d.DiskLeft()
+	left, err := d.disk.DiskLeft()
 	return left + ownReserve/2, err
 }
 
@@ -42,8 +42,8 @@ func (d ExtraDisk) Use(ctx context.Context, fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		var err error // it may come from another disk, so this one is not blamed for it
-		if lost := d.s.writeToDisk(d.d, func() error {
-			if err = d.d.checkInPlace(); err == nil {
+		if lost := d.store.writeToDisk(d.disk, func() error {
+			if err = d.disk.checkInPlace(); err == nil {
 				err = fn()
 			}
 			return nil
@@ -59,7 +59,7 @@ func (d ExtraDisk) Use(ctx context.Context, fn func() error) error {
 		select {
 		case err := <-done:
 			return err
-		case <-d.d.lost:
+		case <-d.disk.lost:
 			return errLost
 		case <-ended:
 			ended = nil

@@ -60,39 +60,39 @@ func (id *storeID) UnmarshalText(b []byte) error {
 	return err
 }
 
-func readList(data string) (l diskList, err error) {
-	path := filepath.Join(data, ListFile)
+func readList(dataDir string) (list diskList, err error) {
+	path := filepath.Join(dataDir, ListFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return l, nil
+		return list, nil
 	}
 	if err != nil {
-		return l, fault.Wrap("disks", err)
+		return list, fault.Wrap("disks", err)
 	}
-	switch err := json.Unmarshal(text, &l); {
-	case l.Schema > 1:
-		return l, fault.New("disks", fault.Unsupported, "%s was written by a newer version", path)
-	case err != nil || l.Schema != 1:
-		return l, fault.Advise(fault.New("disks", fault.Conflict, "%s is damaged", path),
+	switch err := json.Unmarshal(text, &list); {
+	case list.Schema > 1:
+		return list, fault.New("disks", fault.Unsupported, "%s was written by a newer version", path)
+	case err != nil || list.Schema != 1:
+		return list, fault.Advise(fault.New("disks", fault.Conflict, "%s is damaged", path),
 			"remove that file, and name each disk again with --disk; their data is kept")
 	}
-	return l, nil
+	return list, nil
 }
 
 // ListOffline returns the further disks of a peer that does not run. Each is OK if it is in its directory, or else
 // Missing.
-func ListOffline(data string) ([]DiskInfo, error) {
-	l, err := readList(data)
-	var all []DiskInfo
-	for _, e := range l.Disks {
-		i := DiskInfo{ID: e.Store.String(), DiskSpec: e.DiskSpec, State: OK}
-		if !slices.ContainsFunc(l.Disks, func(at listEntry) bool { return IDAt(at.Path) == i.ID }) {
-			i.State = Missing
-			i.Problem = problemNotThere
+func ListOffline(dataDir string) ([]DiskInfo, error) {
+	list, err := readList(dataDir)
+	var infos []DiskInfo
+	for _, e := range list.Disks {
+		info := DiskInfo{ID: e.Store.String(), DiskSpec: e.DiskSpec, State: OK}
+		if !slices.ContainsFunc(list.Disks, func(other listEntry) bool { return IDAt(other.Path) == info.ID }) {
+			info.State = Missing
+			info.Problem = problemNotThere
 		}
-		all = append(all, i)
+		infos = append(infos, info)
 	}
-	return all, err
+	return infos, err
 }
 
 // IDAt returns the ID of the disk in a directory, or "".
@@ -106,16 +106,16 @@ func IDAt(path string) string {
 
 // saveList writes the list as edit changes it, and leaves the members as they are. listMu is held.
 func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
-	l := diskList{Schema: 1, Given: s.lastSettings, Disks: []listEntry{}}
+	list := diskList{Schema: 1, Given: s.lastSettings, Disks: []listEntry{}}
 	s.mu.Lock()
 	for _, m := range s.members[1:] {
-		l.Disks = append(l.Disks, m.listEntry)
+		list.Disks = append(list.Disks, m.listEntry)
 	}
 	s.mu.Unlock()
 	if edit != nil {
-		l.Disks = edit(l.Disks)
+		list.Disks = edit(list.Disks)
 	}
-	text, err := json.MarshalIndent(l, "", "  ")
+	text, err := json.MarshalIndent(list, "", "  ")
 	if err == nil {
 		err = disk.Replace(s.opts.Data, ListFile, append(text, '\n'))
 	}
@@ -124,13 +124,13 @@ func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
 
 // updateEntry changes the entry of m, first on disk. listMu is held.
 func (s *Store) updateEntry(m *memberDisk, change func(*listEntry)) error {
-	err := s.saveList(func(all []listEntry) []listEntry {
-		for i := range all {
-			if all[i].Store == m.id {
-				change(&all[i])
+	err := s.saveList(func(entries []listEntry) []listEntry {
+		for i := range entries {
+			if entries[i].Store == m.id {
+				change(&entries[i])
 			}
 		}
-		return all
+		return entries
 	})
 	if err == nil {
 		s.mu.Lock()

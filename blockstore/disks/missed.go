@@ -47,8 +47,8 @@ type missedDeletes struct {
 
 // sortedRun is a part of freedFile whose spans are sorted by extent. Count is 0 in canceled ones.
 type sortedRun struct {
-	at, end   int64
-	low, high blockstore.Span
+	start, end int64
+	low, high  blockstore.Span
 }
 
 func appendSpan(b []byte, s blockstore.Span) []byte {
@@ -248,10 +248,10 @@ func (m *missedDeletes) find(f disk.File, id blockstore.ID) (list []blockstore.S
 		if !r.mayHave(id) {
 			continue
 		}
-		first := sort.Search(int((r.end-r.at)/spanBytes), func(i int) bool {
-			return compareByExtent(read(r.at+int64(i)*spanBytes), blockstore.Span{Extent: id}) >= 0
+		first := sort.Search(int((r.end-r.start)/spanBytes), func(i int) bool {
+			return compareByExtent(read(r.start+int64(i)*spanBytes), blockstore.Span{Extent: id}) >= 0
 		})
-		for at := r.at + int64(first)*spanBytes; at < r.end; at += spanBytes {
+		for at := r.start + int64(first)*spanBytes; at < r.end; at += spanBytes {
 			if s := read(at); s.Extent != id {
 				break
 			} else if s.Count > 0 {
@@ -320,15 +320,15 @@ func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore
 func (m *missedDeletes) pending(
 	ctx context.Context, store *segment.Store, at int64,
 ) (left []blockstore.Span, next int64, err error) {
-	var all []blockstore.Span
+	var spans []blockstore.Span
 	err = m.withFile(func(f disk.File) (err error) {
-		if all, next, err = readSpans(f, at, m.end()); next == m.end() {
+		if spans, next, err = readSpans(f, at, m.end()); next == m.end() {
 			next = 0
 		}
 		return err
 	})
-	left = make([]blockstore.Span, 0, len(all))
-	for _, s := range all {
+	left = make([]blockstore.Span, 0, len(spans))
+	for _, s := range spans {
 		live, err := store.Live(ctx, s.Extent)
 		if err != nil {
 			return nil, 0, err
@@ -348,8 +348,8 @@ func (m *missedDeletes) apply(ctx context.Context, store *segment.Store, list []
 				if err != nil {
 					return err
 				}
-				for _, x := range found {
-					both := blockset.Of(s.First, s.Count).Intersect(blockset.Of(x.First, x.Count))
+				for _, missed := range found {
+					both := blockset.Of(s.First, s.Count).Intersect(blockset.Of(missed.First, missed.Count))
 					due = append(due, spansFromSet(s.Extent, both)...)
 				}
 			}

@@ -29,13 +29,13 @@ func readIdentity(path string) (segment.Identity, error) {
 // openAt opens the store of m, which is in path, or creates it there.
 func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk, error) {
 	dir := filepath.Join(setting.Path, Folder)
-	home := s.stateDir(m.id)
+	stateDir := s.stateDir(m.id)
 	d := &openDisk{memberDisk: m, dir: dir, watched: &disk.WatchedDir{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(setting.Path), lost: make(chan struct{})}
 
 	opts := s.opts.First
 	opts.Disk = d.watched
-	opts.Index = filepath.Join(home, "index")
+	opts.Index = filepath.Join(stateDir, "index")
 	opts.IndexFree = s.opts.First.Free
 	opts.Free = func() (int64, error) { return s.opts.Free(setting.Path) }
 	opts.Log = s.log.With("disk", setting.Path)
@@ -46,7 +46,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk,
 		opts.Reserve = ownReserve
 	}
 
-	if err := disk.MkdirAll(home); err != nil {
+	if err := disk.MkdirAll(stateDir); err != nil {
 		return nil, err
 	}
 	opts.Store = m.id
@@ -59,7 +59,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk,
 		}
 	}
 
-	err := d.renewStamp(home, opts.Index)
+	err := d.renewStamp(stateDir, opts.Index)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk,
 
 // renewStamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last
 // used with a clone of the disk, and is removed: the store then rebuilds it.
-func (d *openDisk) renewStamp(home, index string) error {
+func (d *openDisk) renewStamp(stateDir, index string) error {
 	lock, err := d.watched.Lock() // a copy of the data directory must not disturb the peer that runs
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (d *openDisk) renewStamp(home, index string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	known, err := os.ReadFile(filepath.Join(home, stampFile))
+	known, err := os.ReadFile(filepath.Join(stateDir, stampFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -102,7 +102,7 @@ func (d *openDisk) renewStamp(home, index string) error {
 		}
 		transitional = d.stamp
 	}
-	if err := disk.Replace(home, stampFile, []byte(transitional)); err != nil {
+	if err := disk.Replace(stateDir, stampFile, []byte(transitional)); err != nil {
 		return err
 	}
 
@@ -122,7 +122,7 @@ func (d *openDisk) renewStamp(home, index string) error {
 	if err != nil {
 		return err
 	}
-	return disk.Replace(home, stampFile, []byte(d.stamp))
+	return disk.Replace(stateDir, stampFile, []byte(d.stamp))
 }
 
 // checkInPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, and

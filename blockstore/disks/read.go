@@ -37,12 +37,14 @@ func (s *Store) Lend(
 }
 
 // OwnerOf implements blockstore.OwnerReader.
-func (s *Store) OwnerOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
+func (s *Store) OwnerOf(
+	ctx context.Context, id blockstore.ID,
+) (owner blockstore.ExtentOwner, blocks uint32, err error) {
 	err = s.readFromAny(ctx, id, func(d *segment.Store) (err error) {
-		n, blocks, err = d.OwnerOf(ctx, id)
+		owner, blocks, err = d.OwnerOf(ctx, id)
 		return err
 	})
-	return n, blocks, err
+	return owner, blocks, err
 }
 
 // readFromAny calls fn for each disk until it succeeds. A failed disk is asked last, and only for a synced extent: a
@@ -50,14 +52,14 @@ func (s *Store) OwnerOf(ctx context.Context, id blockstore.ID) (n blockstore.Ext
 func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segment.Store) error) error {
 	for {
 		moves := s.moves.Load()
-		l := s.layout.Load()
-		if l.only != nil {
-			l.usable[0].markUsed()
-			return fn(l.only)
+		layout := s.layout.Load()
+		if layout.only != nil {
+			layout.usable[0].markUsed()
+			return fn(layout.only)
 		}
 
 		var worst error
-		for _, d := range l.usable {
+		for _, d := range layout.usable {
 			switch err := fn(d.Store); {
 			case err == nil:
 				d.markUsed()
@@ -68,7 +70,7 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 			}
 		}
 
-		for _, d := range l.failed {
+		for _, d := range layout.failed {
 			if safe, _ := d.Safe(ctx, id); len(safe) > 0 && fn(d.Store) == nil {
 				return nil
 			}
@@ -89,8 +91,8 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 func (s *Store) forEachUsable(reset func(), fn func(*openDisk) error) error {
 	for {
 		moves := s.moves.Load()
-		l := s.layout.Load()
-		for _, d := range l.usable {
+		layout := s.layout.Load()
+		for _, d := range layout.usable {
 			if err := fn(d); err != nil && !errors.Is(err, fault.Closed) {
 				return err
 			}
@@ -115,40 +117,40 @@ func (s *Store) Safe(ctx context.Context, id blockstore.ID) (blockset.Set, error
 func (s *Store) unionOverDisks(
 	ctx context.Context, id blockstore.ID,
 	query func(*segment.Store, context.Context, blockstore.ID) (blockset.Set, error),
-) (all blockset.Set, err error) {
+) (union blockset.Set, err error) {
 	if only := s.layout.Load().only; only != nil {
 		return query(only, ctx, id)
 	}
-	err = s.forEachUsable(func() { all = nil }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { union = nil }, func(d *openDisk) error {
 		set, err := query(d.Store, ctx, id)
-		all = all.Union(set)
+		union = union.Union(set)
 		return err
 	})
-	return all, err
+	return union, err
 }
 
 // Examine implements blockstore.Mender. If several disks have the extent, a block is bad if one of them has let it rot,
 // because a reader may get that one.
-func (s *Store) Examine(ctx context.Context, id blockstore.ID) (all blockstore.ExtentHealth, err error) {
+func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstore.ExtentHealth, err error) {
 	if only := s.layout.Load().only; only != nil {
 		return only.Examine(ctx, id)
 	}
-	err = s.forEachUsable(func() { all = blockstore.ExtentHealth{} }, func(d *openDisk) error {
-		c, err := d.Examine(ctx, id)
-		if len(c.Bad) > 0 {
+	err = s.forEachUsable(func() { health = blockstore.ExtentHealth{} }, func(d *openDisk) error {
+		onDisk, err := d.Examine(ctx, id)
+		if len(onDisk.Bad) > 0 {
 			d.needsProbe.Store(true)
 		}
-		if c.Noted && !all.Noted {
-			all.Note = c.Note
-			all.Noted = true
-			all.Key = c.Key
+		if onDisk.Noted && !health.Noted {
+			health.Note = onDisk.Note
+			health.Noted = true
+			health.Key = onDisk.Key
 		}
-		all.Blocks = max(all.Blocks, c.Blocks)
-		all.Live = all.Live.Union(c.Live)
-		all.Bad = all.Bad.Union(c.Bad)
+		health.Blocks = max(health.Blocks, onDisk.Blocks)
+		health.Live = health.Live.Union(onDisk.Live)
+		health.Bad = health.Bad.Union(onDisk.Bad)
 		return err
 	})
-	return all, err
+	return health, err
 }
 
 // listedExtent is an extent with its number of live blocks.
@@ -175,20 +177,20 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 		return only.List(ctx, after, fn)
 	}
 	for {
-		var all []listedExtent
-		err := s.forEachUsable(func() { all = nil }, func(d *openDisk) error {
+		var merged []listedExtent
+		err := s.forEachUsable(func() { merged = nil }, func(d *openDisk) error {
 			list, err := listPage(ctx, d.Store, after)
-			all = append(all, list...)
+			merged = append(merged, list...)
 			return err
 		})
-		if err != nil || len(all) == 0 {
+		if err != nil || len(merged) == 0 {
 			return err
 		}
-		slices.SortFunc(all, func(a, b listedExtent) int { return bytes.Compare(a.id[:], b.id[:]) })
-		all = slices.CompactFunc(all, func(a, b listedExtent) bool { return a.id == b.id })
-		for _, x := range all[:min(len(all), listPageSize)] { // beyond that, a disk may have more
-			after = x.id
-			if !fn(x.id, x.blocks) {
+		slices.SortFunc(merged, func(a, b listedExtent) int { return bytes.Compare(a.id[:], b.id[:]) })
+		merged = slices.CompactFunc(merged, func(a, b listedExtent) bool { return a.id == b.id })
+		for _, extent := range merged[:min(len(merged), listPageSize)] { // beyond that, a disk may have more
+			after = extent.id
+			if !fn(extent.id, extent.blocks) {
 				return nil
 			}
 		}

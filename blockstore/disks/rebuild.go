@@ -9,7 +9,7 @@ import (
 // rebuildProgress is the last report of a disk whose index is being rebuilt.
 type rebuildProgress struct {
 	segment.ReplayProgress
-	at time.Time
+	reportedAt time.Time
 }
 
 // onReplay is segment.Options.OnReplay for a further disk. The rebuild stops if the disk is no longer needed.
@@ -29,7 +29,7 @@ func (s *Store) onReplay(m *memberDisk, p segment.ReplayProgress) bool {
 
 // isRebuildingLocked reports whether the index of a disk is being rebuilt. A disk that hangs meanwhile is missing.
 func (s *Store) isRebuildingLocked(m *memberDisk) bool {
-	return m.rebuild != nil && s.opts.Now().Sub(m.rebuild.at) < loseAfterChecks*checkInterval
+	return m.rebuild != nil && s.opts.Now().Sub(m.rebuild.reportedAt) < loseAfterChecks*checkInterval
 }
 
 // Trouble is Describe for this disk, under a path that may be shortened.

@@ -28,16 +28,16 @@ const othersFull = "the other disks are full"
 
 // Find returns the disk with a path, or with an ID that begins with at least four given characters.
 func (s *Store) Find(name string) (DiskInfo, error) {
-	all := s.Disks()
-	i := slices.IndexFunc(all, func(i DiskInfo) bool { return i.Path == name })
+	infos := s.Disks()
+	i := slices.IndexFunc(infos, func(i DiskInfo) bool { return i.Path == name })
 	if i < 0 {
-		i = slices.IndexFunc(all, func(i DiskInfo) bool { return len(name) >= 4 && strings.HasPrefix(i.ID, name) })
+		i = slices.IndexFunc(infos, func(i DiskInfo) bool { return len(name) >= 4 && strings.HasPrefix(i.ID, name) })
 	}
 	if i < 0 {
 		return DiskInfo{}, fault.Advise(fault.New("disk", fault.NotExist, "this peer has no disk %q", name),
 			"dfsctl disk list, on the machine that has the disk")
 	}
-	return all[i], nil
+	return infos[i], nil
 }
 
 // Remove begins to move the data of the disk with an ID to the other disks; Run goes on with that, also after a
@@ -110,8 +110,8 @@ func (s *Store) RemovalNeedsRoom() bool {
 
 // unlist saves the list without a disk. listMu is held.
 func (s *Store) unlist(m *memberDisk) error {
-	return s.saveList(func(all []listEntry) []listEntry {
-		return slices.DeleteFunc(all, func(e listEntry) bool { return e.Store == m.id })
+	return s.saveList(func(entries []listEntry) []listEntry {
+		return slices.DeleteFunc(entries, func(e listEntry) bool { return e.Store == m.id })
 	})
 }
 
@@ -265,23 +265,23 @@ func (s *Store) moveAll(
 
 		moved := map[*openDisk][]blockstore.Span{}
 		bytes := 0
-		for _, x := range list {
+		for _, extent := range list {
 			var to *openDisk
 			var live blockset.Set // blocks that are healed from now on may miss the move, and stay for the next one
-			if live, err = d.Live(ctx, x.id); err != nil {
+			if live, err = d.Live(ctx, extent.id); err != nil {
 				break
 			}
-			if to, err = move(x.id); err != nil {
+			if to, err = move(extent.id); err != nil {
 				break
 			}
 
-			after = x.id
+			after = extent.id
 			if to == nil {
 				left++
 				continue
 			}
-			moved[to] = append(moved[to], spansFromSet(x.id, live)...)
-			bytes += int(x.blocks) * blockstore.Size
+			moved[to] = append(moved[to], spansFromSet(extent.id, live)...)
+			bytes += int(extent.blocks) * blockstore.Size
 			if bytes >= moveBytes {
 				break
 			}
@@ -314,7 +314,7 @@ func (s *Store) findOtherCopy(ctx context.Context, d *openDisk, id blockstore.ID
 		if err != nil {
 			return nil, err
 		}
-		if c, err := other.Examine(ctx, id); err == nil && len(live.Minus(c.Live.Minus(c.Bad))) == 0 {
+		if health, err := other.Examine(ctx, id); err == nil && len(live.Minus(health.Live.Minus(health.Bad))) == 0 {
 			return other, nil
 		}
 	}
@@ -324,29 +324,29 @@ func (s *Store) findOtherCopy(ctx context.Context, d *openDisk, id blockstore.ID
 // copyExtent copies an extent from d to another disk, which it returns. If some blocks are bad, it reports them and
 // returns nil. With force, or if they are bad everywhere, it copies the good blocks, and returns d if there are none.
 func (s *Store) copyExtent(ctx context.Context, d *openDisk, id blockstore.ID, force bool) (*openDisk, error) {
-	p, c, err := d.Export(ctx, id)
+	patch, health, err := d.Export(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 
-	if len(c.Bad) > 0 {
+	if len(health.Bad) > 0 {
 		if s.opts.First.OnBad != nil {
 			s.opts.First.OnBad(id)
 		}
-		lost := s.opts.Lost != nil && len(c.Bad.Intersect(c.Live).Minus(s.opts.Lost(id))) == 0
+		lost := s.opts.Lost != nil && len(health.Bad.Intersect(health.Live).Minus(s.opts.Lost(id))) == 0
 		d.needsProbe.Store(true)
 		if !force && !lost {
 			return nil, nil
 		}
 	}
-	if len(p.Set) == 0 {
+	if len(patch.Set) == 0 {
 		return d, nil
 	}
 
 	return s.placeExtent(id, []*openDisk{d}, func(to *openDisk) error {
 		before, err := to.Live(ctx, id)
 		if err == nil {
-			err = to.mend(ctx, p)
+			err = to.mend(ctx, patch)
 		}
 		if err != nil {
 			return err
@@ -356,22 +356,22 @@ func (s *Store) copyExtent(ctx context.Context, d *openDisk, id blockstore.ID, f
 		if err != nil {
 			return err
 		}
-		if err := to.Delete(ctx, spansFromSet(id, p.Set.Minus(live).Minus(before))...); err != nil {
+		if err := to.Delete(ctx, spansFromSet(id, patch.Set.Minus(live).Minus(before))...); err != nil {
 			return err
 		}
 		// Mend does not revive blocks that this disk has deleted from an earlier copy.
-		if now, err := to.Live(ctx, id); err != nil || len(p.Set.Intersect(live).Minus(now)) > 0 {
+		if now, err := to.Live(ctx, id); err != nil || len(patch.Set.Intersect(live).Minus(now)) > 0 {
 			return errors.Join(fault.New("disks move", fault.Conflict, "another disk has an older part of %v", id), err)
 		}
 		return nil
 	})
 }
 
-func spansFromSet(id blockstore.ID, set blockset.Set) (all []blockstore.Span) {
+func spansFromSet(id blockstore.ID, set blockset.Set) (spans []blockstore.Span) {
 	for _, r := range set {
-		all = append(all, blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First})
+		spans = append(spans, blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First})
 	}
-	return all
+	return spans
 }
 
 // handOver syncs the disk that has got some blocks, reads them back, and then deletes them from their old one.
@@ -383,10 +383,10 @@ func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []block
 		if to == from || (i > 0 && blocks[i-1].Extent == b.Extent) {
 			continue
 		}
-		if c, err := to.Examine(ctx, b.Extent); err != nil {
+		if health, err := to.Examine(ctx, b.Extent); err != nil {
 			return err
 		} else if slices.ContainsFunc(spansOf(blocks, b.Extent), func(x blockstore.Span) bool {
-			return c.Bad.Overlaps(blockset.Run{First: x.First, End: x.First + x.Count})
+			return health.Bad.Overlaps(blockset.Run{First: x.First, End: x.First + x.Count})
 		}) {
 			to.needsProbe.Store(true)
 			return fault.New("disks move", fault.Corrupt, "the new copy of %v in %s is bad", b.Extent, to.dir)

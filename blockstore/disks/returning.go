@@ -10,17 +10,17 @@ import (
 // delete nothing, because the deletes of these copies may still be on their way. The caller enters the copies that are
 // needed in the maps again, and then calls end. After a restart, a disk that has not caught up is returning again.
 func (s *Store) Returning() (end func()) {
-	var back []*openDisk
+	var returning []*openDisk
 	for _, d := range s.layout.Load().usable {
 		if s.isReturning(d) {
-			back = append(back, d)
+			returning = append(returning, d)
 		}
 	}
-	if len(back) == 0 {
+	if len(returning) == 0 {
 		return nil
 	}
 	return func() {
-		for _, d := range back {
+		for _, d := range returning {
 			d.reclaimed.Store(true)
 		}
 		clock.Wake(s.wakeMover)

@@ -29,11 +29,11 @@ func (s diskSpace) shareable() int64 { return max(s.room, s.left-s.left/64) }
 func DefaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }
 
 // initialCapacity returns the capacity with which a store is opened. It sets the least size of its segments.
-func (s *Store) initialCapacity(at DiskSpec) int64 {
-	if at.Limit > 0 {
-		return at.Limit
+func (s *Store) initialCapacity(setting DiskSpec) int64 {
+	if setting.Limit > 0 {
+		return setting.Limit
 	}
-	free, _ := s.opts.Free(at.Path) // measure tries again
+	free, _ := s.opts.Free(setting.Path) // measure tries again
 	return DefaultOffer(free, 0)
 }
 
@@ -105,27 +105,27 @@ func (s *Store) totalSpace(without *openDisk) (sum diskSpace) {
 			continue
 		}
 
-		free := d.space()
-		sum.live += free.live
+		space := d.space()
+		sum.live += space.live
 		if s.removalOf(d) != nil {
-			moving += free.live
+			moving += space.live
 			continue
 		}
 
-		if len(shares) == 0 || free.excess < sum.excess {
-			sum.excess = free.excess
+		if len(shares) == 0 || space.excess < sum.excess {
+			sum.excess = space.excess
 		}
-		if len(shares) == 0 || free.lendable > sum.lendable {
-			sum.lendable = free.lendable
+		if len(shares) == 0 || space.lendable > sum.lendable {
+			sum.lendable = space.lendable
 		}
-		sh := shares[d.fileSystem]
-		shares[d.fileSystem] = fileSystemShare{sh.room + free.room, max(sh.limit, free.shareable())}
-		sum.capacity += free.capacity
+		share := shares[d.fileSystem]
+		shares[d.fileSystem] = fileSystemShare{share.room + space.room, max(share.limit, space.shareable())}
+		sum.capacity += space.capacity
 	}
 
-	for _, sh := range shares {
-		sum.room += min(sh.room, sh.limit)
-		sum.capacity -= sh.room - min(sh.room, sh.limit)
+	for _, share := range shares {
+		sum.room += min(share.room, share.limit)
+		sum.capacity -= share.room - min(share.room, share.limit)
 	}
 
 	sum.excess += max(0, moving-sum.room)
@@ -163,9 +163,9 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 	}
 	reset()
 	err = s.forEachUsable(reset, func(d *openDisk) error {
-		gain, here, err := d.PredictGain(ctx, spans)
+		gain, usefulOnDisk, err := d.PredictGain(ctx, spans)
 		bytes += gain
-		for i, isUseful := range here {
+		for i, isUseful := range usefulOnDisk {
 			useful[i] = useful[i] || isUseful
 		}
 		return err
@@ -208,47 +208,47 @@ func (s *Store) Disks() []DiskInfo {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var all []DiskInfo
+	var infos []DiskInfo
 	fileSystems := map[string]string{}
 	for _, m := range s.members {
-		i := DiskInfo{ID: m.Store.String(), DiskSpec: m.DiskSpec, First: m == s.first, State: m.state,
+		info := DiskInfo{ID: m.Store.String(), DiskSpec: m.DiskSpec, First: m == s.first, State: m.state,
 			Problem: m.problem}
 		switch d := m.open; {
 		case m.state != OK:
-			i.Since = m.since
-			i.RepairAt = s.repairAtLocked(m)
+			info.Since = m.since
+			info.RepairAt = s.repairAtLocked(m)
 			if m.state == "" {
-				i.State = Missing
+				info.State = Missing
 			}
-			i.Copied = m.problem == problemCopied && m.rebuild == nil
-			i.Rebuilds = s.isRebuildingLocked(m)
-			if i.Rebuilds {
-				i.Problem = "its index is being rebuilt: " + m.rebuild.String()
-				i.RepairAt = time.Time{}
+			info.Copied = m.problem == problemCopied && m.rebuild == nil
+			info.Rebuilds = s.isRebuildingLocked(m)
+			if info.Rebuilds {
+				info.Problem = "its index is being rebuilt: " + m.rebuild.String()
+				info.RepairAt = time.Time{}
 			}
 		case d == nil:
-			i.State = Removing
+			info.State = Removing
 		case d.Failed() != nil:
-			i.State = Failed
-			i.Problem = rootCauseText(d.Failed())
+			info.State = Failed
+			info.Problem = rootCauseText(d.Failed())
 		default:
-			now := d.space()
-			i.Stored = now.live
-			i.Capacity = now.capacity
-			i.Shares = fileSystems[d.fileSystem]
-			if i.Shares == "" {
+			space := d.space()
+			info.Stored = space.live
+			info.Capacity = space.capacity
+			info.Shares = fileSystems[d.fileSystem]
+			if info.Shares == "" {
 				fileSystems[d.fileSystem] = m.Path
 			}
-			i.Hangs = d.isHanging()
-			if i.Hangs {
-				i.Problem = problemNoAnswer
+			info.Hangs = d.isHanging()
+			if info.Hangs {
+				info.Problem = problemNoAnswer
 			}
 			if m.Removal != nil {
-				i.State = Removing
-				i.Removed = max(0, m.Removal.Bytes-i.Stored)
+				info.State = Removing
+				info.Removed = max(0, m.Removal.Bytes-info.Stored)
 			}
 		}
-		all = append(all, i)
+		infos = append(infos, info)
 	}
-	return all
+	return infos
 }

@@ -90,27 +90,27 @@ func (s *Store) loseHungDisks(before map[*openDisk]hangState) map[*openDisk]hang
 		if d.watched == nil { // package stall watches the data directory
 			continue
 		}
-		h := hangState{checkSeq: d.checkSeq.Load(), synced: d.SyncedThrough()}
-		if h.synced == before[d].synced {
-			h.idleChecks = before[d].idleChecks + 1
+		hang := hangState{checkSeq: d.checkSeq.Load(), synced: d.SyncedThrough()}
+		if hang.synced == before[d].synced {
+			hang.idleChecks = before[d].idleChecks + 1
 		}
 
 		var stalled int32
 		waiting := max(d.watched.WriteWait(), d.watched.ReadWait())
 
 		// The disk does not answer if a call has waited for a whole interval, or the same check is still running.
-		if waiting >= checkInterval || (h.checkSeq%2 == 1 && h.checkSeq == before[d].checkSeq) {
-			h.checks = before[d].checks + 1
-			h.progress = d.watched.Progress()
-			if h.checks == 1 || h.progress == before[d].progress || h.checks > busyChecksMax {
+		if waiting >= checkInterval || (hang.checkSeq%2 == 1 && hang.checkSeq == before[d].checkSeq) {
+			hang.checks = before[d].checks + 1
+			hang.progress = d.watched.Progress()
+			if hang.checks == 1 || hang.progress == before[d].progress || hang.checks > busyChecksMax {
 				stalled = d.stalledChecks.Load() + 1
 			}
 		}
 
 		d.stalledChecks.Store(stalled)
 		d.overdue.Store(stalled >= wakeUpChecks ||
-			(stalled >= reportAfterChecks && h.idleChecks-h.checks < asleepAfterChecks))
-		after[d] = h
+			(stalled >= reportAfterChecks && hang.idleChecks-hang.checks < asleepAfterChecks))
+		after[d] = hang
 		if stalled >= loseAfterChecks {
 			s.loseDisk(d, Missing, problemNoAnswer)
 		}
@@ -417,9 +417,9 @@ func (s *Store) locateDisk(m *memberDisk) (path string, state DiskState, problem
 	s.mu.Lock()
 	own := m.Path
 	var others []string
-	for _, o := range s.members[1:] {
-		if o.state != OK {
-			others = append(others, o.Path)
+	for _, other := range s.members[1:] {
+		if other.state != OK {
+			others = append(others, other.Path)
 		}
 	}
 	s.mu.Unlock()

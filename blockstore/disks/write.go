@@ -48,30 +48,30 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFun
 	}
 
 	var fresh []blockstore.Extent
-	for _, b := range extents {
-		known, err := s.putOnHolder(ctx, b, put)
+	for _, extent := range extents {
+		known, err := s.putOnHolder(ctx, extent, put)
 		if err != nil {
 			return err
 		}
 		if !known {
-			fresh = append(fresh, b)
+			fresh = append(fresh, extent)
 		}
 	}
 	return s.putFresh(ctx, fresh, put)
 }
 
 // putOnHolder puts an extent on the disk that has it already, and reports whether there is one.
-func (s *Store) putOnHolder(ctx context.Context, b blockstore.Extent, put putFunc) (known bool, err error) {
-	holders, err := s.holders(ctx, b.ID)
+func (s *Store) putOnHolder(ctx context.Context, extent blockstore.Extent, put putFunc) (known bool, err error) {
+	holders, err := s.holders(ctx, extent.ID)
 	if err != nil {
 		return false, err
 	}
 	for _, d := range holders {
 		err := s.writeToDisk(d, func() error {
-			if err := d.missed.cancel(b.ID, d.dropUnlessWhole(ctx, b)); err != nil {
+			if err := d.missed.cancel(extent.ID, d.dropUnlessWhole(ctx, extent)); err != nil {
 				return err
 			}
-			return s.putOnDisk(ctx, d, put, true, b)
+			return s.putOnDisk(ctx, d, put, true, extent)
 		})
 		if !errors.Is(err, errLost) {
 			return true, err
@@ -80,12 +80,13 @@ func (s *Store) putOnHolder(ctx context.Context, b blockstore.Extent, put putFun
 	return false, nil
 }
 
-// dropUnlessWhole returns a function that carries out missed deletes of b, unless the disk has exactly b. The store
-// would take a part of an old copy for the new one.
-func (d *openDisk) dropUnlessWhole(ctx context.Context, b blockstore.Extent) func([]blockstore.Span) error {
+// dropUnlessWhole returns a function that carries out missed deletes of extent, unless the disk has exactly extent. The
+// store would take a part of an old copy for the new one.
+func (d *openDisk) dropUnlessWhole(ctx context.Context, extent blockstore.Extent) func([]blockstore.Span) error {
 	return func(missed []blockstore.Span) error {
-		c, err := d.Examine(ctx, b.ID)
-		if err != nil || (int(c.Blocks) == len(b.Sums) && c.Live.Minus(c.Bad).Len() == c.Blocks) {
+		health, err := d.Examine(ctx, extent.ID)
+		if err != nil ||
+			(int(health.Blocks) == len(extent.Sums) && health.Live.Minus(health.Bad).Len() == health.Blocks) {
 			return err
 		}
 		return d.Delete(ctx, missed...)
@@ -176,15 +177,15 @@ func (s *Store) putOnDisk(
 }
 
 // holders returns the usable disks that have blocks of an extent.
-func (s *Store) holders(ctx context.Context, id blockstore.ID) (all []*openDisk, err error) {
-	err = s.forEachUsable(func() { all = nil }, func(d *openDisk) error {
+func (s *Store) holders(ctx context.Context, id blockstore.ID) (found []*openDisk, err error) {
+	err = s.forEachUsable(func() { found = nil }, func(d *openDisk) error {
 		live, err := d.Live(ctx, id)
 		if len(live) > 0 {
-			all = append(all, d)
+			found = append(found, d)
 		}
 		return err
 	})
-	return all, err
+	return found, err
 }
 
 // writeToDisk calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
@@ -277,34 +278,34 @@ func (s *Store) chooseDisk(id blockstore.ID, avoid []*openDisk) *openDisk {
 }
 
 // Mend implements blockstore.Mender. It mends the extent on each disk that has it, or else makes it on any disk.
-func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
+func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 	if only := s.layout.Load().only; only != nil && !s.first.missed.needsCatchUp.Load() {
-		return only.Mend(ctx, p)
+		return only.Mend(ctx, patch)
 	}
-	holders, err := s.holders(ctx, p.ID)
+	holders, err := s.holders(ctx, patch.ID)
 	if err != nil {
 		return err
 	}
 	for _, d := range holders {
-		err := s.writeToDisk(d, func() error { return d.mend(ctx, p) })
+		err := s.writeToDisk(d, func() error { return d.mend(ctx, patch) })
 		if errors.Is(err, errLost) { // the patch may be only a part of what is missing now
-			return fault.New("disks mend", fault.Conflict, "the disk of extent %v was lost", p.ID)
+			return fault.New("disks mend", fault.Conflict, "the disk of extent %v was lost", patch.ID)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if len(holders) == 0 {
-		_, err = s.placeExtent(p.ID, nil, func(d *openDisk) error { return d.mend(ctx, p) })
+		_, err = s.placeExtent(patch.ID, nil, func(d *openDisk) error { return d.mend(ctx, patch) })
 	}
 	return err
 }
 
-func (d *openDisk) mend(ctx context.Context, p blockstore.RepairPatch) error {
-	if err := d.missed.cancel(p.ID, nil); err != nil {
+func (d *openDisk) mend(ctx context.Context, patch blockstore.RepairPatch) error {
+	if err := d.missed.cancel(patch.ID, nil); err != nil {
 		return err
 	}
-	return d.Mend(ctx, p)
+	return d.Mend(ctx, patch)
 }
 
 // CancelDeletes cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A
@@ -399,14 +400,14 @@ func (s *Store) SyncPatiently(ctx context.Context) error {
 }
 
 func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, context.Context) error) error {
-	l := s.layout.Load()
-	if l.only != nil {
+	layout := s.layout.Load()
+	if layout.only != nil {
 		defer s.followProgress(ctx, nil)()
-		return syncDisk(l.only, ctx)
+		return syncDisk(layout.only, ctx)
 	}
 
 	var waits []func() error
-	for _, d := range l.usable {
+	for _, d := range layout.usable {
 		// A stalled disk may have only puts that went on to another one.
 		if synced := d.SyncedThrough(); d.Mark() > synced && (!d.isStalled() || d.ackedMark.Load() > synced) {
 			waits = append(waits, s.startUnlessLost(ctx, d, func() error { return syncDisk(d.Store, ctx) }))

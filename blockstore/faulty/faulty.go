@@ -140,7 +140,7 @@ func (s *Store) Get(ctx context.Context, span blockstore.Span, p []byte) error {
 // GetRaw is a Get under the same rules. It computes the sums if the inner store does not return them.
 func (s *Store) GetRaw(ctx context.Context, span blockstore.Span, p []byte, sums []blockstore.Sum) error {
 	r, err := s.call(ctx, Get, func() error {
-		if raw, can := s.inner.(blockstore.RawReader); can {
+		if raw, ok := s.inner.(blockstore.RawReader); ok {
 			return raw.GetRaw(ctx, span, p, sums)
 		}
 		err := s.inner.Get(ctx, span, p)
@@ -165,16 +165,16 @@ func (s *Store) Sync(ctx context.Context) error {
 
 // List returns fault.Unsupported when the inner store is no Lister.
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {
-	if l, can := s.inner.(blockstore.Lister); can {
-		return l.List(ctx, after, fn)
+	if lister, ok := s.inner.(blockstore.Lister); ok {
+		return lister.List(ctx, after, fn)
 	}
 	return fault.New("faulty list", fault.Unsupported, "the inner store does not list")
 }
 
 // Usage returns zero when the inner store is no Sizer.
 func (s *Store) Usage() blockstore.Usage {
-	if z, can := s.inner.(blockstore.UsageReporter); can {
-		return z.Usage()
+	if reporter, ok := s.inner.(blockstore.UsageReporter); ok {
+		return reporter.Usage()
 	}
 	return blockstore.Usage{}
 }

@@ -75,8 +75,8 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("mem put", fault.Canceled, err)
 	}
-	for _, b := range extents {
-		if err := b.Check(); err != nil {
+	for _, extent := range extents {
+		if err := extent.Check(); err != nil {
 			return err
 		}
 	}
@@ -87,18 +87,19 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 		s.extents = map[blockstore.ID]storedExtent{}
 	}
 
-	for _, b := range extents {
-		if old, known := s.extents[b.ID]; known {
-			if !slices.Equal(old.sums, b.Sums) || old.key != b.Key {
-				return fault.New("mem put", fault.Exist, "extent %v has other bytes", b.ID)
+	for _, extent := range extents {
+		if old, known := s.extents[extent.ID]; known {
+			if !slices.Equal(old.sums, extent.Sums) || old.key != extent.Key {
+				return fault.New("mem put", fault.Exist, "extent %v has other bytes", extent.ID)
 			}
 			continue
 		}
-		if s.Capacity > 0 && s.live+int64(len(b.Data)) > s.Capacity {
+		if s.Capacity > 0 && s.live+int64(len(extent.Data)) > s.Capacity {
 			return fault.New("mem put", fault.NoSpace, "%d of %d bytes are taken", s.live, s.Capacity)
 		}
-		s.extents[b.ID] = storedExtent{data: bytes.Clone(b.Data), sums: slices.Clone(b.Sums), owner: b.Note, key: b.Key}
-		s.live += int64(len(b.Sums)) * blockstore.Size
+		s.extents[extent.ID] = storedExtent{data: bytes.Clone(extent.Data), sums: slices.Clone(extent.Sums),
+			owner: extent.Note, key: extent.Key}
+		s.live += int64(len(extent.Sums)) * blockstore.Size
 		s.puts++
 	}
 	return nil
@@ -235,11 +236,11 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	}
 	s.mu.RUnlock()
 	slices.SortFunc(items, func(a, b listedExtent) int { return bytes.Compare(a.id[:], b.id[:]) })
-	for _, i := range items {
+	for _, item := range items {
 		if err := ctx.Err(); err != nil {
 			return fault.WrapKind("mem list", fault.Canceled, err)
 		}
-		if !fn(i.id, i.blocks) {
+		if !fn(item.id, item.blocks) {
 			break
 		}
 	}

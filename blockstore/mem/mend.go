@@ -11,30 +11,30 @@ import (
 )
 
 // Examine implements blockstore.Mender.
-func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.ExtentHealth, err error) {
+func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstore.ExtentHealth, err error) {
 	if err := ctx.Err(); err != nil {
-		return c, fault.WrapKind("mem examine", fault.Canceled, err)
+		return health, fault.WrapKind("mem examine", fault.Canceled, err)
 	}
 	s.mu.RLock()
 	e, known := s.extents[id]
 	s.mu.RUnlock()
 	if !known {
-		return c, nil
+		return health, nil
 	}
 
-	c = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.liveBlocks(), Note: e.owner, Noted: true,
+	health = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.liveBlocks(), Note: e.owner, Noted: true,
 		Key: e.key}
 	for _, run := range e.readable() {
 		for b := run.First; b < run.End; b++ {
 			if blockstore.SumOf(e.block(b)) != e.sums[b] {
-				c.Bad = c.Bad.Add(blockset.Run{First: b, End: b + 1})
+				health.Bad = health.Bad.Add(blockset.Run{First: b, End: b + 1})
 			}
 		}
 	}
 	if e.key != 0 {
-		c.Bad = c.Bad.RoundOut(blockstore.RunBlocks, c.Blocks)
+		health.Bad = health.Bad.RoundOut(blockstore.RunBlocks, health.Blocks)
 	}
-	return c, nil
+	return health, nil
 }
 
 // Live returns the blocks of an extent that a Get should find.
@@ -48,11 +48,11 @@ func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error
 }
 
 // Mend implements blockstore.Mender.
-func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
+func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("mem mend", fault.Canceled, err)
 	}
-	if err := p.Check(); err != nil {
+	if err := patch.Check(); err != nil {
 		return err
 	}
 
@@ -62,14 +62,15 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 		s.extents = map[blockstore.ID]storedExtent{}
 	}
 
-	e, known := s.extents[p.ID]
+	e, known := s.extents[patch.ID]
 	if !known {
-		n := int(p.Blocks)
-		e = storedExtent{data: make([]byte, blockstore.BytesOf(p.Blocks, p.Key != 0)), sums: make([]blockstore.Sum, n),
-			owner: p.Note, lost: blockset.Of(0, p.Blocks), key: p.Key}
-	} else if len(e.sums) != int(p.Blocks) || e.key != p.Key {
+		n := int(patch.Blocks)
+		e = storedExtent{data: make([]byte, blockstore.BytesOf(patch.Blocks, patch.Key != 0)),
+			sums:  make([]blockstore.Sum, n),
+			owner: patch.Note, lost: blockset.Of(0, patch.Blocks), key: patch.Key}
+	} else if len(e.sums) != int(patch.Blocks) || e.key != patch.Key {
 		return fault.New("mem mend", fault.Exist, "extent %v has %d blocks and key %d, the patch says %d and %d",
-			p.ID, len(e.sums), e.key, p.Blocks, p.Key)
+			patch.ID, len(e.sums), e.key, patch.Blocks, patch.Key)
 	}
 
 	s.live -= e.liveBytes()
@@ -78,19 +79,19 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	e.data = bytes.Clone(e.data)
 	e.sums = slices.Clone(e.sums)
 	at := 0
-	data := p.Data
-	for _, run := range p.Set {
+	data := patch.Data
+	for _, run := range patch.Set {
 		n := run.End - run.First
-		size := blockstore.BytesOf(n, p.Key != 0)
+		size := blockstore.BytesOf(n, patch.Key != 0)
 		copy(e.data[e.offsetOf(run.First):], data[:size])
-		copy(e.sums[run.First:], p.Sums[at:at+int(n)])
+		copy(e.sums[run.First:], patch.Sums[at:at+int(n)])
 		at = at + int(n)
 		data = data[size:]
 	}
 
-	e.lost = e.lost.Minus(p.Set)
+	e.lost = e.lost.Minus(patch.Set)
 	if len(e.liveBlocks()) > 0 {
-		s.extents[p.ID] = e
+		s.extents[patch.ID] = e
 	}
 	s.live += e.liveBytes()
 	return nil

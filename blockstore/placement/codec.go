@@ -12,37 +12,37 @@ const (
 	layoutCommitClose = 2
 )
 
-// Append appends w's stored form to b. An explicit default is stored like the default.
-func (w Layout) Append(b []byte) []byte {
-	w = w.normalized()
+// Append appends l's stored form to b. An explicit default is stored like the default.
+func (l Layout) Append(b []byte) []byte {
+	l = l.normalized()
 	format := byte(layoutFormat)
-	if w.CommitClose {
+	if l.CommitClose {
 		format = layoutCommitClose
 	}
-	b = append(b, format, w.Copies, w.Zones, w.Data, w.Parity)
-	b = wire.AppendUint(b, uint64(w.UnitBlocks))
-	return wire.AppendString(b, string(w.Policy))
+	b = append(b, format, l.Copies, l.Zones, l.Data, l.Parity)
+	b = wire.AppendUint(b, uint64(l.UnitBlocks))
+	return wire.AppendString(b, string(l.Policy))
 }
 
 // ReadLayout decodes the output of Append from a larger message. A decoding error stays in r. If the layout decodes but
 // is not valid, ReadLayout returns fault.Invalid.
 func ReadLayout(r *wire.Reader) (Layout, error) {
 	format := r.Byte()
-	w := Layout{
+	l := Layout{
 		Copies: r.Byte(), Zones: r.Byte(), Data: r.Byte(), Parity: r.Byte(),
 		UnitBlocks: r.Uint32(), Policy: PolicyName(r.String(64)),
 	}
 	if err := r.Err(); err != nil {
 		return Layout{}, err
 	}
-	w.CommitClose = format == layoutCommitClose
-	if format != layoutFormat && !w.CommitClose {
+	l.CommitClose = format == layoutCommitClose
+	if format != layoutFormat && !l.CommitClose {
 		return Layout{}, fault.New("decode layout", fault.Invalid, "format %d", format)
 	}
-	if err := w.check(); err != nil {
+	if err := l.check(); err != nil {
 		return Layout{}, err
 	}
-	return w, nil
+	return l, nil
 }
 
 // sealedBit is set in the first byte of a sealed location, whose key and blocks follow the peers. The form of others is

@@ -26,13 +26,13 @@ func WithSharedRoomDivided(v cluster.View) cluster.View {
 		}
 	}
 
-	for _, claims := range byVolume {
-		left := slices.MaxFunc(claims, func(a, b volumeShare) int { return cmp.Compare(a.Left, b.Left) }).Left
+	for _, shares := range byVolume {
+		left := slices.MaxFunc(shares, func(a, b volumeShare) int { return cmp.Compare(a.Left, b.Left) }).Left
 		// The smallest come first, so that the room which they cannot use goes to the larger ones.
-		slices.SortStableFunc(claims, func(a, b volumeShare) int { return cmp.Compare(a.Room, b.Room) })
-		for i, c := range claims {
-			part := min(c.Room, left/int64(len(claims)-i))
-			c.peer.Reserve += c.Room - part
+		slices.SortStableFunc(shares, func(a, b volumeShare) int { return cmp.Compare(a.Room, b.Room) })
+		for i, share := range shares {
+			part := min(share.Room, left/int64(len(shares)-i))
+			share.peer.Reserve += share.Room - part
 			left -= part
 		}
 	}

@@ -36,8 +36,8 @@ func CanTake(p *cluster.Peer, blocks uint32) bool {
 
 // KeepsOwnReplica reports whether this peer is far, and should keep a replica of an extent that it writes. Otherwise
 // the bytes would cross its line again.
-func KeepsOwnReplica(v cluster.View, w Layout, blocks uint32) bool {
-	return v.Far(v.Self) && CanTake(v.Find(v.Self), blocks) && slices.Contains(JudgeOf(v).FarFor(w.Goal()), v.Self)
+func KeepsOwnReplica(v cluster.View, layout Layout, blocks uint32) bool {
+	return v.Far(v.Self) && CanTake(v.Find(v.Self), blocks) && slices.Contains(JudgeOf(v).FarFor(layout.Goal()), v.Self)
 }
 
 // FarMembers returns the far members, also the absent ones. The caller must not change the list.
@@ -45,21 +45,21 @@ func (j *SafetyJudge) FarMembers() []cluster.PeerID { return j.far }
 
 // FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy or for one zone.
 // They get no place in a stripe either; see Location.Far.
-func (j *SafetyJudge) FarFor(g RedundancyGoal) []cluster.PeerID {
-	if g.Parity > 0 || g.Copies == 1 || (g.Zones == 1 && !j.NeedsFar(g)) {
+func (j *SafetyJudge) FarFor(goal RedundancyGoal) []cluster.PeerID {
+	if goal.Parity > 0 || goal.Copies == 1 || (goal.Zones == 1 && !j.NeedsFar(goal)) {
 		return nil
 	}
 	return j.far
 }
 
 // NeedsFar reports whether the near members are too few for the replicas of a goal, so that far ones stand in.
-func (j *SafetyJudge) NeedsFar(g RedundancyGoal) bool {
-	return len(j.far) > 0 && len(j.awaited) < TargetCopies(Layout{Copies: g.Copies}, len(j.awaited)+len(j.far))
+func (j *SafetyJudge) NeedsFar(goal RedundancyGoal) bool {
+	return len(j.far) > 0 && len(j.awaited) < TargetCopies(Layout{Copies: goal.Copies}, len(j.awaited)+len(j.far))
 }
 
 // FarAmong returns those of the peers that are far, and should have data with a goal.
-func (j *SafetyJudge) FarAmong(g RedundancyGoal, peers []cluster.PeerID) (far []cluster.PeerID) {
-	for _, id := range j.FarFor(g) {
+func (j *SafetyJudge) FarAmong(goal RedundancyGoal, peers []cluster.PeerID) (far []cluster.PeerID) {
+	for _, id := range j.FarFor(goal) {
 		if slices.Contains(peers, id) {
 			far = append(far, id)
 		}

@@ -161,29 +161,29 @@ func (v Verdict) Durable() bool { return v.Safe() && v.Late == 0 }
 func (v Verdict) Spare() int { return v.Have + v.Far - v.Need }
 
 // Verdict judges data with a goal, whose pieces are on the given peers.
-func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict {
+func (j *SafetyJudge) Verdict(goal RedundancyGoal, peers []cluster.PeerID) Verdict {
 	holders := j.countingMembers(peers)
-	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: g.Copies}), Need: 1}
-	v.Far = len(j.FarAmong(g, peers))
-	if !g.Version {
-		v.Late = len(j.FarFor(g)) - v.Far
+	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: goal.Copies}), Need: 1}
+	v.Far = len(j.FarAmong(goal, peers))
+	if !goal.Version {
+		v.Late = len(j.FarFor(goal)) - v.Far
 	}
 
-	if g.Parity > 0 {
-		v.Want = int(g.Data) + int(g.Parity)
-		v.Need = int(g.Data)
+	if goal.Parity > 0 {
+		v.Want = int(goal.Data) + int(goal.Parity)
+		v.Need = int(goal.Data)
 	}
 	if v.Have < v.Want {
-		v.Repairable = g.Parity > 0 || v.Have < len(j.counted) // a stripe that is too wide becomes replicas
+		v.Repairable = goal.Parity > 0 || v.Have < len(j.counted) // a stripe that is too wide becomes replicas
 		return v
 	}
 
-	s, candidates := j.spreadRuleFor(g)
-	set := s.leastCrowded(holders, v.Want)
+	rule, candidates := j.spreadRuleFor(goal)
+	set := rule.leastCrowded(holders, v.Want)
 
 	// Each swap that would lower the crowding counts as one crowded piece.
 	for range v.Want {
-		index, to := s.bestSwap(set, candidates)
+		index, to := rule.bestSwap(set, candidates)
 		if to == nil {
 			break
 		}
@@ -197,23 +197,23 @@ func (j *SafetyJudge) Verdict(g RedundancyGoal, peers []cluster.PeerID) Verdict 
 // FindUncrowdingMove returns a crowded piece of data that lacks none, and the members that would be a better place for
 // it. There are none if nothing is crowded.
 func (j *SafetyJudge) FindUncrowdingMove(
-	g RedundancyGoal, peers []cluster.PeerID,
+	goal RedundancyGoal, peers []cluster.PeerID,
 ) (from cluster.PeerID, to []cluster.PeerID) {
-	v := j.Verdict(g, peers)
+	v := j.Verdict(goal, peers)
 	if v.Crowded == 0 {
 		return from, nil
 	}
 
-	s, candidates := j.spreadRuleFor(g)
+	rule, candidates := j.spreadRuleFor(goal)
 	holders := j.countingMembers(peers)
-	set := s.leastCrowded(holders, v.Want)
-	index, _ := s.bestSwap(set, candidates)
+	set := rule.leastCrowded(holders, v.Want)
+	index, _ := rule.bestSwap(set, candidates)
 	crowded := set[index]
 	rest := slices.Delete(set, index, index+1)
 
-	current := s.crowding(rest, crowded)
+	current := rule.crowding(rest, crowded)
 	for _, m := range j.counted {
-		if !slices.Contains(holders, m) && s.crowding(rest, m) < current {
+		if !slices.Contains(holders, m) && rule.crowding(rest, m) < current {
 			to = append(to, m.ID)
 		}
 	}
@@ -221,28 +221,28 @@ func (j *SafetyJudge) FindUncrowdingMove(
 }
 
 // MostSpread returns n of the given peers that count, chosen so that they are as far apart as possible.
-func (j *SafetyJudge) MostSpread(g RedundancyGoal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
-	s, _ := j.spreadRuleFor(g)
-	for _, m := range s.leastCrowded(j.countingMembers(peers), n) {
+func (j *SafetyJudge) MostSpread(goal RedundancyGoal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
+	rule, _ := j.spreadRuleFor(goal)
+	for _, m := range rule.leastCrowded(j.countingMembers(peers), n) {
 		ids = append(ids, m.ID)
 	}
 	return ids
 }
 
 // Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
-func (j *SafetyJudge) Weakens(g RedundancyGoal, before, after []cluster.PeerID) bool {
-	old := j.Verdict(g, before)
-	next := j.Verdict(g, after)
+func (j *SafetyJudge) Weakens(goal RedundancyGoal, before, after []cluster.PeerID) bool {
+	old := j.Verdict(goal, before)
+	next := j.Verdict(goal, after)
 	return next.Have < min(old.Have, old.Want) || (old.Have >= old.Want && next.Crowded > old.Crowded) ||
 		next.Far < old.Far
 }
 
 // CrowdingFunc returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers
 // in rest.
-func (j *SafetyJudge) CrowdingFunc(g RedundancyGoal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
-	s, _ := j.spreadRuleFor(g)
+func (j *SafetyJudge) CrowdingFunc(goal RedundancyGoal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
+	rule, _ := j.spreadRuleFor(goal)
 	others := j.countingMembers(rest)
-	return func(m *cluster.Member) Crowding { return s.crowding(others, m) }
+	return func(m *cluster.Member) Crowding { return rule.crowding(others, m) }
 }
 
 // countingMembers returns the members among peers that count.
@@ -257,19 +257,19 @@ func (j *SafetyJudge) countingMembers(peers []cluster.PeerID) []*cluster.Member 
 }
 
 // spreadRuleFor returns the rule for a goal, and the members that may serve it.
-func (j *SafetyJudge) spreadRuleFor(g RedundancyGoal) (spreadRule, []*cluster.Member) {
-	s := spreadRule{hosts: len(j.hosts), zones: len(j.zones)}
+func (j *SafetyJudge) spreadRuleFor(goal RedundancyGoal) (spreadRule, []*cluster.Member) {
+	rule := spreadRule{hosts: len(j.hosts), zones: len(j.zones)}
 	switch {
-	case g.Parity > 0:
-		s.perHost = shardsPerDomainMax(g, j.hosts)
-		s.perZone = shardsPerDomainMax(g, j.zones)
-	case int(g.Zones) > s.zones && j.awaitedZones > s.zones:
-		s.zones = min(int(g.Zones), j.awaitedZones)
-		return s, j.awaited
-	case g.Zones > 0:
-		s.zones = min(s.zones, int(g.Zones))
+	case goal.Parity > 0:
+		rule.perHost = shardsPerDomainMax(goal, j.hosts)
+		rule.perZone = shardsPerDomainMax(goal, j.zones)
+	case int(goal.Zones) > rule.zones && j.awaitedZones > rule.zones:
+		rule.zones = min(int(goal.Zones), j.awaitedZones)
+		return rule, j.awaited
+	case goal.Zones > 0:
+		rule.zones = min(rule.zones, int(goal.Zones))
 	}
-	return s, j.counted
+	return rule, j.counted
 }
 
 // leastCrowded returns n of the holders in a new slice. No swap with another holder would make them less crowded.

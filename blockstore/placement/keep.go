@@ -10,7 +10,7 @@ import (
 // ChooseKeepers chooses which n holders keep their replicas when an extent has too many. It chooses only peers that are
 // present and whose replicas count (cluster.Member.Counts). It returns fault.Unreachable if there are fewer than n of
 // them.
-func ChooseKeepers(p Policy, v cluster.View, holders []cluster.PeerID, n int) ([]cluster.PeerID, error) {
+func ChooseKeepers(policy Policy, v cluster.View, holders []cluster.PeerID, n int) ([]cluster.PeerID, error) {
 	peers := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool {
 		return !slices.Contains(holders, p.ID) || !p.Counts() || !p.Available()
 	})
@@ -20,7 +20,7 @@ func ChooseKeepers(p Policy, v cluster.View, holders []cluster.PeerID, n int) ([
 		h.InFlight = 0
 		h.Capacity = max(h.Capacity, h.Stored, 1)
 	}
-	keep, _, err := p.Pick(cluster.NewView(v.Self, v.Index, peers), n, 0, nil)
+	keep, _, err := policy.Pick(cluster.NewView(v.Self, v.Index, peers), n, 0, nil)
 	if err == nil && len(keep) < n {
 		err = fault.New("thin", fault.Unreachable, "only %d of %d replicas are there", len(keep), n)
 	}

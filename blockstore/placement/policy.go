@@ -54,22 +54,22 @@ func (p *scoringPolicy) Pick(
 	v cluster.View, n int, blocks uint32, avoid []cluster.PeerID,
 ) ([]cluster.PeerID, Explanation, error) {
 	score := p.scorer(&v)
-	why := make(Explanation, len(v.Peers))
+	explanation := make(Explanation, len(v.Peers))
 	var eligible []int // indexes in v.Peers that are eligible and not chosen yet
 	for i := range v.Peers {
 		peer := &v.Peers[i]
-		why[i] = PeerEvaluation{Peer: peer.ID, Filter: whyIneligible(peer, blocks, p.MaxErrors, avoid)}
+		explanation[i] = PeerEvaluation{Peer: peer.ID, Filter: whyIneligible(peer, blocks, p.MaxErrors, avoid)}
 		if peer.CopyLater > 0 && v.Far(peer.ID) {
-			why[i].Filter = FilterFar
+			explanation[i].Filter = FilterFar
 		}
-		if why[i].Filter == "" {
-			why[i].Score = score(peer)
+		if explanation[i].Filter == "" {
+			explanation[i].Score = score(peer)
 			eligible = append(eligible, i)
 		}
 	}
 
 	if len(eligible) == 0 && n > 0 {
-		return nil, why, fault.New("place", fault.NoSpace, "none of %d peers can take %d bytes",
+		return nil, explanation, fault.New("place", fault.NoSpace, "none of %d peers can take %d bytes",
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
 
@@ -81,9 +81,9 @@ func (p *scoringPolicy) Pick(
 		chosen := p.pickLocal(&v, eligible, used)
 		if chosen < 0 {
 			chosen = p.pickOfRandomFew(p.preferFast(&v, preferLarge(&v, bestClass(&v, eligible, used, rule), large)),
-				why)
+				explanation)
 		}
-		why[chosen].Chosen = true
+		explanation[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)
 		used = append(used, &v.Peers[chosen].Member)
 		eligible = slices.DeleteFunc(eligible, func(i int) bool { return i == chosen })
@@ -91,10 +91,10 @@ func (p *scoringPolicy) Pick(
 
 	for _, i := range eligible {
 		if v.Peers[i].InMaintenance {
-			why[i].Filter = FilterMaintenance
+			explanation[i].Filter = FilterMaintenance
 		}
 	}
-	return picked, why, nil
+	return picked, explanation, nil
 }
 
 // pickLocal returns the index of this peer if the policy puts the first copy here and eligible contains this peer, or
@@ -121,12 +121,12 @@ func (p *scoringPolicy) preferFast(v *cluster.View, class []int) []int {
 
 // pickOfRandomFew compares Candidates random members of class and returns the one with the lowest score. It shuffles
 // class.
-func (p *scoringPolicy) pickOfRandomFew(class []int, why Explanation) int {
+func (p *scoringPolicy) pickOfRandomFew(class []int, explanation Explanation) int {
 	chosen := -1
 	for k := range min(Candidates, len(class)) {
 		at := k + p.rng.IntN(len(class)-k)
 		class[k], class[at] = class[at], class[k]
-		if chosen < 0 || why[class[k]].Score < why[chosen].Score {
+		if chosen < 0 || explanation[class[k]].Score < explanation[chosen].Score {
 			chosen = class[k]
 		}
 	}
@@ -181,6 +181,6 @@ func (p *scoringPolicy) spreadRule(v cluster.View) spreadRule {
 	if p.Goal.Parity == 0 {
 		return spreadRule{hosts: math.MaxInt, zones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
 	}
-	s, _ := JudgeOf(v).spreadRuleFor(p.Goal)
-	return s
+	rule, _ := JudgeOf(v).spreadRuleFor(p.Goal)
+	return rule
 }

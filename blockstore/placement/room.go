@@ -31,25 +31,25 @@ type RepairNeed struct {
 }
 
 // RepairNeedOf describes the repair of data with a goal, of which each of the peers has the given bytes.
-func (j *SafetyJudge) RepairNeedOf(g RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
-	v := j.Verdict(g, peers)
-	m := RepairNeed{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
-	tooWide := g.Parity > 0 && v.Want > len(j.counted) // replicas take the place of its shards
+func (j *SafetyJudge) RepairNeedOf(goal RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
+	v := j.Verdict(goal, peers)
+	need := RepairNeed{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
+	tooWide := goal.Parity > 0 && v.Want > len(j.counted) // replicas take the place of its shards
 	for _, member := range j.counted {
 		if tooWide || !slices.Contains(peers, member.ID) {
-			m.To = append(m.To, member.ID)
+			need.To = append(need.To, member.ID)
 		}
 	}
 	if v.Crowded > 0 {
-		_, m.To = j.FindUncrowdingMove(g, peers)
-		m.Pieces = v.Crowded
-		m.Crowded = true
+		_, need.To = j.FindUncrowdingMove(goal, peers)
+		need.Pieces = v.Crowded
+		need.Crowded = true
 	} else if tooWide {
-		m.Pieces = max(1, min(int(g.Parity)+1, len(j.counted)))
-		m.Growth = max(0, float64(g.Data)-float64(v.Have)/float64(m.Pieces))
+		need.Pieces = max(1, min(int(goal.Parity)+1, len(j.counted)))
+		need.Growth = max(0, float64(goal.Data)-float64(v.Have)/float64(need.Pieces))
 	}
-	m.Pieces = min(m.Pieces, len(m.To))
-	return m
+	need.Pieces = min(need.Pieces, len(need.To))
+	return need
 }
 
 // SimulateRepair returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is
@@ -59,9 +59,9 @@ func SimulateRepair(v cluster.View, list []RepairNeed) (_ cluster.View, left []R
 	choices := func(a, b RepairNeed) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
 
 	// Data with the fewest choices is placed first, before other data takes its room.
-	for _, m := range slices.SortedStableFunc(slices.Values(list), choices) {
-		if !m.place(&v) {
-			left = append(left, m)
+	for _, need := range slices.SortedStableFunc(slices.Values(list), choices) {
+		if !need.place(&v) {
+			left = append(left, need)
 		}
 	}
 	return v, left

@@ -35,52 +35,53 @@ func LacksRoom(p *cluster.Peer, bytes int64) bool {
 	return Room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
 }
 
-// IsFull reports whether full peers alone prevent the replicas that w asks for, or the zones that it names. That is so
-// if the members could meet w better with empty disks, even if all absent members came back. isFull is called only for
-// peers that are present with all their disks.
-func IsFull(v *cluster.View, w Layout, isFull func(*cluster.Peer) bool) bool {
+// IsFull reports whether full peers alone prevent the replicas that layout asks for, or the zones that it names. That
+// is so if the members could meet layout better with empty disks, even if all absent members came back. isFull is
+// called only for peers that are present with all their disks.
+func IsFull(v *cluster.View, layout Layout, isFull func(*cluster.Peer) bool) bool {
 	near := WithoutFar(*v)
 	v = &near
 	members := 0
 	full := 0
-	blocks := func(p *cluster.Peer) bool {
+	isBlocked := func(p *cluster.Peer) bool {
 		return p.Seen != cluster.Dead && p.State == cluster.Alive && !p.DiskAway && isFull(p)
 	}
 
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
 			members++
-			if blocks(p) {
+			if isBlocked(p) {
 				full++
 			}
 		}
 	}
 
-	copies := min(TargetCopies(w, members), members)
-	if full == 0 || members-full < copies || w.Zones < 2 {
+	copies := min(TargetCopies(layout, members), members)
+	if full == 0 || members-full < copies || layout.Zones < 2 {
 		return members-full < copies
 	}
 
-	all := map[string]bool{}
-	open := map[string]bool{}
+	zones := map[string]bool{}
+	zonesWithRoom := map[string]bool{}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() {
-			all[p.Zone] = true
-			if !blocks(p) {
-				open[p.Zone] = true
+			zones[p.Zone] = true
+			if !isBlocked(p) {
+				zonesWithRoom[p.Zone] = true
 			}
 		}
 	}
-	return len(open) < min(int(w.Zones), copies, len(all))
+	return len(zonesWithRoom) < min(int(layout.Zones), copies, len(zones))
 }
 
-// SpaceOf returns the space of the peers in v under the layout w. Peers that are away, leaving or far take nothing.
-func SpaceOf(v cluster.View, w Layout) DriveSpace {
-	return spaceOf(WithoutFar(WithSharedRoomDivided(v)), w, largestExtent)
+// SpaceOf returns the space of the peers in v under the layout layout. Peers that are away, leaving or far take
+// nothing.
+func SpaceOf(v cluster.View, layout Layout) DriveSpace {
+	return spaceOf(WithoutFar(WithSharedRoomDivided(v)), layout, largestExtent)
 }
 
 // spaceOf is SpaceOf for extents of at most grain bytes.
-func spaceOf(v cluster.View, w Layout, grain int64) DriveSpace {
+func spaceOf(v cluster.View, layout Layout, grain int64) DriveSpace {
 	var stored int64
 	members := 0
 	for i := range v.Peers {
@@ -90,21 +91,22 @@ func spaceOf(v cluster.View, w Layout, grain int64) DriveSpace {
 		}
 	}
 
-	copies := TargetCopies(w, members)
-	var s DriveSpace
-	s.Writable = writableBytes(v, w, copies, grain)
-	s.Writable -= s.Writable / (int64(w.Unit())*blockstore.Size + recordBytes) * recordBytes
-	s.Free = s.Writable
+	copies := TargetCopies(layout, members)
+	var space DriveSpace
+	space.Writable = writableBytes(v, layout, copies, grain)
+	space.Writable -= space.Writable / (int64(layout.Unit())*blockstore.Size + recordBytes) * recordBytes
+	space.Free = space.Writable
 
 	used := stored / int64(max(1, min(copies, members)))
-	if shards, rooms := int(w.Data)+int(w.Parity), roomsOf(&v, 0); w.IsStriped() && shards <= len(rooms) {
-		if free := int64(w.Data) * bytesThatFit(rooms, shards); free > s.Free {
-			used = int64(w.Data) * stored / int64(shards)
-			s.Free = free
+	if shards, rooms := int(layout.Data)+int(layout.Parity), roomsOf(&v, 0); layout.IsStriped() &&
+		shards <= len(rooms) {
+		if free := int64(layout.Data) * bytesThatFit(rooms, shards); free > space.Free {
+			used = int64(layout.Data) * stored / int64(shards)
+			space.Free = free
 		}
 	}
-	s.Total = used + s.Free
-	return s
+	space.Total = used + space.Free
+	return space
 }
 
 // takesNewExtents reports whether new extents go to p.
@@ -113,10 +115,10 @@ func takesNewExtents(p *cluster.Peer) bool {
 }
 
 // roomsOf returns the room of each peer that takes new extents, less the bytes in without, in ascending order.
-func roomsOf(v *cluster.View, without int64) (rooms []int64) {
+func roomsOf(v *cluster.View, margin int64) (rooms []int64) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; takesNewExtents(p) {
-			rooms = append(rooms, max(0, Room(p)-p.InFlight-without))
+			rooms = append(rooms, max(0, Room(p)-p.InFlight-margin))
 		}
 	}
 	slices.Sort(rooms)
@@ -125,10 +127,10 @@ func roomsOf(v *cluster.View, without int64) (rooms []int64) {
 
 // writableBytes returns how many bytes can be written with the given number of copies before a write finds the drive
 // IsFull.
-func writableBytes(v cluster.View, w Layout, copies int, grain int64) int64 {
+func writableBytes(v cluster.View, layout Layout, copies int, grain int64) int64 {
 	rooms := roomsOf(&v, 0)
 	copies = min(copies, len(rooms))
-	if copies == 0 || IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, p.InFlight+1) }) {
+	if copies == 0 || IsFull(&v, layout, func(p *cluster.Peer) bool { return LacksRoom(p, p.InFlight+1) }) {
 		return 0
 	}
 
@@ -141,12 +143,12 @@ func writableBytes(v cluster.View, w Layout, copies int, grain int64) int64 {
 	likely := bytesThatFit(rooms, copies)
 
 	// Such a policy loads the peers evenly, so the large rooms cannot make up for the small ones.
-	if w.Policy.ignoresCapacity() {
+	if layout.Policy.ignoresCapacity() {
 		likely = min(likely, bytesThatFit(rooms[:len(rooms)-copies+1], 1)/int64(copies))
 	}
-	if isPartlyGrouped(&v) && (copies > 2 || w.Zones > 1 || w.Policy == LocalFirst) {
-		likely = min(likely, simulateFill(v, w, copies, grain, likely))
-		if w.Zones > 1 {
+	if isPartlyGrouped(&v) && (copies > 2 || layout.Zones > 1 || layout.Policy == LocalFirst) {
+		likely = min(likely, simulateFill(v, layout, copies, grain, likely))
+		if layout.Zones > 1 {
 			return likely
 		}
 	}
@@ -190,10 +192,10 @@ func isPartlyGrouped(v *cluster.View) bool {
 // forecastSteps is the number of parts in which simulateFill places the data.
 const forecastSteps = 64
 
-// simulateFill fills the peers of v as the policy of w would, with at most limit bytes, and returns how many have
+// simulateFill fills the peers of v as the policy of layout would, with at most limit bytes, and returns how many have
 // fitted. Keeping copies apart matters more to a policy than using all room, and no formula says how much that leaves
 // unused. Real writes draw other random numbers, so the result is lowered by an eighth.
-func simulateFill(v cluster.View, w Layout, copies int, grain, limit int64) (placed int64) {
+func simulateFill(v cluster.View, layout Layout, copies int, grain, limit int64) (placed int64) {
 	v.Peers = slices.Clone(v.Peers)
 	var avoid []cluster.PeerID
 	for i := range v.Peers {
@@ -206,8 +208,8 @@ func simulateFill(v cluster.View, w Layout, copies int, grain, limit int64) (pla
 		p.Reserve = p.Reserve + grain
 	}
 
-	policy := New(Options{Name: w.PolicyName(), Goal: w.Goal()}, rand.New(rand.NewPCG(1, 1)))
-	for placed < limit && !IsFull(&v, w, func(p *cluster.Peer) bool { return LacksRoom(p, blockstore.Size) }) {
+	policy := New(Options{Name: layout.PolicyName(), Goal: layout.Goal()}, rand.New(rand.NewPCG(1, 1)))
+	for placed < limit && !IsFull(&v, layout, func(p *cluster.Peer) bool { return LacksRoom(p, blockstore.Size) }) {
 		picked, _, _ := policy.Pick(v, copies, 1, avoid)
 		if len(picked) < copies {
 			break

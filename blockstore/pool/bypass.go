@@ -47,7 +47,7 @@ func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool
 // putUnlessSlow is putBatch for drafts that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
-	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*pendingExtent, withSync bool,
 	spares func() []cluster.PeerID,
 ) error {
 	began := time.Now()
@@ -56,9 +56,11 @@ func (p *Pool) putUnlessSlow(
 		timeout += p.opts.SyncTimeout
 	}
 
-	bytes := bytesOf(ds)
-	var moved atomic.Int64 // since began
-	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() { moved.Store(int64(time.Since(began))) }))
+	bytes := bytesOf(batch)
+	var lastProgress atomic.Int64 // since began
+	ctx, cancel := context.WithCancelCause(progress.Observe(ctx, func() {
+		lastProgress.Store(int64(time.Since(began)))
+	}))
 	defer cancel(nil)
 
 	defer progress.Repeat(silentFirstCheck, func() time.Duration {
@@ -69,7 +71,7 @@ func (p *Pool) putUnlessSlow(
 		if took < p.opts.PutTimeout && !silent {
 			return silentPollInterval
 		}
-		stalled := silent || took-time.Duration(moved.Load()) >= p.scaleTimeout(timeout, peer)
+		stalled := silent || took-time.Duration(lastProgress.Load()) >= p.scaleTimeout(timeout, peer)
 		if p.decideBypass(peer, spares(), bytes, took, stalled) {
 			cancel(errBypassed)
 			return 0
@@ -79,7 +81,7 @@ func (p *Pool) putUnlessSlow(
 
 	ctx, release := p.cancelWhenGone(ctx, peer)
 	defer release()
-	err := p.putBatch(ctx, peer, store, ds, withSync, copyIdleTimeout)
+	err := p.putBatch(ctx, peer, store, batch, withSync, copyIdleTimeout)
 	if fault.KindOf(err) == fault.Canceled && context.Cause(ctx) == errBypassed {
 		return errBypassed
 	}
@@ -124,14 +126,14 @@ func (p *Pool) decideBypass(
 // findSpares returns peers that could take over from peer without making a draft less safe, or nil unless each draft
 // has one. A peer is bypassed only once for a draft.
 func (p *Pool) findSpares(
-	v cluster.View, w *placement.Layout, peer cluster.PeerID, ds []*pendingExtent,
+	v cluster.View, layout *placement.Layout, peer cluster.PeerID, batch []*pendingExtent,
 ) (spares []cluster.PeerID) {
-	if w == nil || len(v.Peers) == 0 {
+	if layout == nil || len(v.Peers) == 0 {
 		return nil
 	}
 
 	judge := placement.JudgeOf(v)
-	for _, d := range ds {
+	for _, d := range batch {
 		others := slices.DeleteFunc(slices.Concat(d.acked, d.chosen), func(id cluster.PeerID) bool {
 			return id == peer
 		})
@@ -139,12 +141,12 @@ func (p *Pool) findSpares(
 		others = slices.Compact(others)
 
 		avoid := slices.Concat(d.acked, d.chosen, d.failed, d.bypassed)
-		picked, _, err := p.Policy(*w, others).Pick(v, 1, spanOf(d).Count, avoid)
+		picked, _, err := p.Policy(*layout, others).Pick(v, 1, spanOf(d).Count, avoid)
 		if err != nil || slices.Contains(d.bypassed, peer) || !v.Find(picked[0]).Available() {
 			return nil
 		}
 		// A spare may be unsafe only if the slow peer would be unsafe too.
-		safeWith := func(id cluster.PeerID) bool { return judge.Verdict(w.Goal(), append(others, id)).Safe() }
+		safeWith := func(id cluster.PeerID) bool { return judge.Verdict(layout.Goal(), append(others, id)).Safe() }
 		if !safeWith(picked[0]) && safeWith(peer) {
 			return nil
 		}
@@ -163,8 +165,10 @@ func (p *Pool) demoteBypassed(v cluster.View) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	bypassed := func(id cluster.PeerID) bool { return now.Sub(p.gaugeLocked(id).bypassedAt) < bypassPenalty }
-	relayed := func(q cluster.Peer) bool { return q.Relayed }
-	otherWay := func(q cluster.Peer) bool { return q.ID != v.Self && q.Available() && !q.Relayed && !bypassed(q.ID) }
+	relayed := func(peer cluster.Peer) bool { return peer.Relayed }
+	otherWay := func(peer cluster.Peer) bool {
+		return peer.ID != v.Self && peer.Available() && !peer.Relayed && !bypassed(peer.ID)
+	}
 	if slices.ContainsFunc(v.Peers, relayed) && !slices.ContainsFunc(v.Peers, otherWay) {
 		return
 	}

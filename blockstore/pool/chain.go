@@ -73,8 +73,8 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 		store *remote.Store
 	}
 	var candidates []chainCandidate
-	for id, ds := range byPeer {
-		if peer := v.Find(id); bytesOf(ds) >= chainBytesMin {
+	for id, batch := range byPeer {
+		if peer := v.Find(id); bytesOf(batch) >= chainBytesMin {
 			if store := p.remoteStoreOf(peer); store != nil {
 				candidates = append(candidates, chainCandidate{peer, store})
 			}
@@ -91,12 +91,12 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 	// Each pass builds one chain. The candidates that do not fit into it are left for the next pass.
 	for len(candidates) > 1 {
 		last := candidates[0]
-		ds := byPeer[candidates[0].ID]
+		batch := byPeer[candidates[0].ID]
 		stores := []*remote.Store{last.store}
 		var others []chainCandidate
 		for _, next := range candidates[1:] {
 			// A restricted peer does not forward, because it could then spoil the replicas of others.
-			if last.Role == cluster.Admin && slices.Equal(ds, byPeer[next.ID]) &&
+			if last.Role == cluster.Admin && slices.Equal(batch, byPeer[next.ID]) &&
 				!p.isBackedOff(forwardRoute{last.ID, next.ID}) {
 				last = next
 				stores = append(stores, next.store)
@@ -107,22 +107,22 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 
 		candidates = others
 		if len(stores) > 1 {
-			p.addChain(hops, stores, ds)
+			p.addChain(hops, stores, batch)
 		}
 	}
 	return hops
 }
 
-func (p *Pool) addChain(hops map[cluster.PeerID]*chainHop, stores []*remote.Store, ds []*pendingExtent) {
-	chain := remote.NewChain(p.opts.Self, stores, extentsOf(ds))
+func (p *Pool) addChain(hops map[cluster.PeerID]*chainHop, stores []*remote.Store, batch []*pendingExtent) {
+	chain := remote.NewChain(p.opts.Self, stores, extentsOf(batch))
 	if chain == nil {
 		return
 	}
-	var h *chainHop
+	var hop *chainHop
 	for i, s := range stores {
-		h = &chainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), prev: h, began: time.Now(),
+		hop = &chainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), prev: hop, began: time.Now(),
 			settled: make(chan struct{})}
-		hops[h.peer] = h
+		hops[hop.peer] = hop
 	}
 }
 
@@ -143,13 +143,13 @@ func chainOrder(zone string, a, b *cluster.Peer) int {
 // putInChain is putUnlessSlow for a peer that may have a hop. If the chain fails, the peer gets an ordinary put. So it
 // neither loses its replica nor is bypassed for the fault of another holder.
 func (p *Pool) putInChain(
-	ctx context.Context, h *chainHop, peer cluster.PeerID, ds []*pendingExtent, withSync bool,
+	ctx context.Context, hop *chainHop, peer cluster.PeerID, batch []*pendingExtent, withSync bool,
 	spares func() []cluster.PeerID,
 ) error {
-	if h != nil {
-		err := p.putUnlessSlow(ctx, peer, h, ds, withSync, func() []cluster.PeerID {
+	if hop != nil {
+		err := p.putUnlessSlow(ctx, peer, hop, batch, withSync, func() []cluster.PeerID {
 			// The holder waits for bytes from another one, so the delay is not its fault.
-			if h.needsForwarding() {
+			if hop.needsForwarding() {
 				return nil
 			}
 			return spares()
@@ -158,7 +158,7 @@ func (p *Pool) putInChain(
 			return err
 		}
 	}
-	return p.putUnlessSlow(ctx, peer, p.opts.Store(peer), ds, withSync, spares)
+	return p.putUnlessSlow(ctx, peer, p.opts.Store(peer), batch, withSync, spares)
 }
 
 func (h *chainHop) Put(ctx context.Context, _ ...blockstore.Extent) error { return h.put(ctx, false) }
@@ -232,28 +232,28 @@ func (h *chainHop) awaitOverdue(ctx context.Context) bool {
 // recordRouteResult records how the route to a settled hop has served.
 func (h *chainHop) recordRouteResult() {
 	p := h.pool
-	r := forwardRoute{h.prev.peer, h.peer}
+	route := forwardRoute{h.prev.peer, h.peer}
 	now := h.pool.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.routes[r]
+	state := p.routes[route]
 	switch {
-	case now.Before(s.until): // puts that began together count once
+	case now.Before(state.until): // puts that began together count once
 	case h.arrived && h.took <= 2*h.prev.took+lateSlack:
-		delete(p.routes, r)
+		delete(p.routes, route)
 	default:
-		s.late++
-		if !h.arrived || s.late >= lateInARow {
-			s.backoff = min(max(4*s.backoff, routeBackoffFirst+4*h.took), routeBackoffMax)
-			s.until = now.Add(s.backoff)
+		state.late++
+		if !h.arrived || state.late >= lateInARow {
+			state.backoff = min(max(4*state.backoff, routeBackoffFirst+4*h.took), routeBackoffMax)
+			state.until = now.Add(state.backoff)
 		}
-		p.routes[r] = s
+		p.routes[route] = state
 	}
 }
 
-func (p *Pool) isBackedOff(r forwardRoute) bool {
+func (p *Pool) isBackedOff(route forwardRoute) bool {
 	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return now.Before(p.routes[r].until)
+	return now.Before(p.routes[route].until)
 }

@@ -37,14 +37,14 @@ func (r CopyRequest) check() error {
 // The receiver reads a large extent by itself, so that the caller's link does not limit a repair. If it cannot, because
 // it runs an older version or does not reach the holders, the bytes pass through the caller.
 func (p *Pool) Copy(
-	ctx context.Context, s blockstore.Span, note blockstore.ExtentOwner, from placement.Location, to cluster.PeerID,
+	ctx context.Context, s blockstore.Span, owner blockstore.ExtentOwner, from placement.Location, to cluster.PeerID,
 ) error {
-	o := CopyRequest{s, note, from}
-	if err := o.check(); err != nil {
+	req := CopyRequest{s, owner, from}
+	if err := req.check(); err != nil {
 		return err
 	}
 	if p.opts.Ask != nil && to != p.opts.Self && s.Bytes() >= pullBytesMin {
-		err := p.requestPull(ctx, to, o)
+		err := p.requestPull(ctx, to, req)
 
 		// A full store or a different extent with this ID would refuse the bytes from here too.
 		if err == nil || ctx.Err() != nil || errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Exist) {
@@ -52,22 +52,22 @@ func (p *Pool) Copy(
 		}
 		p.opts.Log.Debug("a peer did not read its copy by itself", "peer", to.Short(), "err", err)
 	}
-	return p.copyThrough(ctx, o, to, false)
+	return p.copyThrough(ctx, req, to, false)
 }
 
 // Pull copies an extent into this peer's own store, and syncs it. The peer that asked has not seen the put, so it could
 // not tell whether this store restarts before a later sync.
-func (p *Pool) Pull(ctx context.Context, o CopyRequest) error {
-	if err := o.check(); err != nil {
+func (p *Pool) Pull(ctx context.Context, req CopyRequest) error {
+	if err := req.check(); err != nil {
 		return err
 	}
-	return p.copyThrough(ctx, o, p.opts.Self, true)
+	return p.copyThrough(ctx, req, p.opts.Self, true)
 }
 
 // requestPull makes a peer pull an extent. The bytes count as in flight to it, but the time says nothing about its
 // store.
-func (p *Pool) requestPull(ctx context.Context, to cluster.PeerID, o CopyRequest) (err error) {
-	bytes := o.Span.Bytes()
+func (p *Pool) requestPull(ctx context.Context, to cluster.PeerID, req CopyRequest) (err error) {
+	bytes := req.Span.Bytes()
 	p.mu.Lock()
 	g := p.gaugeLocked(to)
 	g.sending += bytes
@@ -85,16 +85,16 @@ func (p *Pool) requestPull(ctx context.Context, to cluster.PeerID, o CopyRequest
 	defer cancel()
 	ctx, release := p.cancelWhenGone(ctx, to)
 	defer release()
-	return p.opts.Ask(ctx, to, o)
+	return p.opts.Ask(ctx, to, req)
 }
 
-func (p *Pool) copyThrough(ctx context.Context, o CopyRequest, to cluster.PeerID, withSync bool) error {
+func (p *Pool) copyThrough(ctx context.Context, req CopyRequest, to cluster.PeerID, withSync bool) error {
 	store := p.opts.Store(to)
 	if store == nil {
 		return unknownPeer(to)
 	}
-	s := o.Span
-	sealed := o.From.IsSealed()
+	s := req.Span
+	sealed := req.From.IsSealed()
 	release, err := p.reserveBytes(ctx, int(s.Bytes()))
 	if err != nil {
 		return err
@@ -102,14 +102,15 @@ func (p *Pool) copyThrough(ctx context.Context, o CopyRequest, to cluster.PeerID
 	defer release()
 
 	data := make([]byte, blockstore.BytesOf(s.Count, sealed))
-	if err := p.readCopy(ctx, o, to, data); err != nil {
+	if err := p.readCopy(ctx, req, to, data); err != nil {
 		return fault.Wrap("pool copy", err)
 	}
 
-	b := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed), Note: o.Note,
-		Key: o.From.Key}
+	extent := blockstore.Extent{ID: s.Extent, Data: data, Sums: blockstore.SumsOf(data, s.Count, sealed),
+		Note: req.Note,
+		Key:  req.From.Key}
 	ctx, stopWatching := p.cancelWhenGone(ctx, to)
 	defer stopWatching()
-	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{b}, withSync, copyIdleTimeout)
+	err = p.putExtents(ctx, to, store, s.Bytes(), []blockstore.Extent{extent}, withSync, copyIdleTimeout)
 	return fault.Wrap("pool copy", explainSilence(ctx, err))
 }

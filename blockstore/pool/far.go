@@ -17,26 +17,26 @@ const slicesPerSecond = 8
 
 // readCopy reads the extent of a copy request. A far peer reads its own copy in slices, at its rate. A whole extent
 // would fill its line for seconds, and delay the log, the pings, and everybody else who uses that line.
-func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, dst []byte) error {
+func (p *Pool) readCopy(ctx context.Context, req CopyRequest, to cluster.PeerID, dst []byte) error {
 	v := p.opts.View()
 	if to != p.opts.Self || !v.Far(to) {
-		return p.ReadStored(ctx, o.Span, o.From, dst)
+		return p.ReadStored(ctx, req.Span, req.From, dst)
 	}
 
 	rate := v.Find(to).CopyLater
-	sealed := o.From.IsSealed()
+	sealed := req.From.IsSealed()
 	blocks := uint32(min(rate/slicesPerSecond/blockstore.Size, blockstore.MaxBlocks))
 
 	// Sealed extents can be read only in whole runs.
 	blocks = max(1, blocks/blockstore.RunBlocks) * blockstore.RunBlocks
 
 	var due time.Time
-	for s := o.Span; s.First < o.Span.Count; s.First += s.Count {
+	for s := req.Span; s.First < req.Span.Count; s.First += s.Count {
 		clock.Sleep(ctx, time.Until(due)) // the read notices the end of ctx
-		s.Count = min(blocks, o.Span.Count-s.First)
+		s.Count = min(blocks, req.Span.Count-s.First)
 		due = time.Now().Add(time.Duration(s.Bytes()) * time.Second / time.Duration(rate))
 		part := dst[blockstore.BytesOf(s.First, sealed):blockstore.BytesOf(s.First+s.Count, sealed)]
-		if err := p.ReadStored(ctx, s, o.From, part); err != nil {
+		if err := p.ReadStored(ctx, s, req.From, part); err != nil {
 			return err
 		}
 		progress.Report(ctx)
@@ -45,14 +45,14 @@ func (p *Pool) readCopy(ctx context.Context, o CopyRequest, to cluster.PeerID, d
 }
 
 // readShardOrFar is readShard with the far copies of the stripe. This peer's own comes first, and the others last.
-func (p *Pool) readShardOrFar(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	if l.HasFarCopy(s.Extent, p.opts.Self) && p.getFrom(ctx, p.opts.Self, s, dst) == nil {
+func (p *Pool) readShardOrFar(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+	if loc.HasFarCopy(s.Extent, p.opts.Self) && p.getFrom(ctx, p.opts.Self, s, dst) == nil {
 		return nil
 	}
-	err := p.readShard(ctx, s, l, dst)
-	for i := 0; i < len(l.Far) && err != nil; i++ {
-		if v := p.opts.View(); l.HasFarCopy(s.Extent, l.Far[i]) && v.Find(l.Far[i]) != nil {
-			err = lostShardError(ctx, err, p.readWhole(ctx, s, l.Far[i:i+1], dst, blockstore.Store.Get))
+	err := p.readShard(ctx, s, loc, dst)
+	for i := 0; i < len(loc.Far) && err != nil; i++ {
+		if v := p.opts.View(); loc.HasFarCopy(s.Extent, loc.Far[i]) && v.Find(loc.Far[i]) != nil {
+			err = lostShardError(ctx, err, p.readWhole(ctx, s, loc.Far[i:i+1], dst, blockstore.Store.Get))
 		}
 	}
 	return err

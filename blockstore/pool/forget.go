@@ -60,25 +60,25 @@ func (p *Pool) DeleteLater(s blockstore.Span, peers ...cluster.PeerID) {
 
 // Discard makes Run delete a span that was written with a note but was not, and never will be, committed. Run first
 // checks that no map names it.
-func (p *Pool) Discard(s blockstore.Span, n blockstore.ExtentOwner, peers []cluster.PeerID) {
+func (p *Pool) Discard(s blockstore.Span, owner blockstore.ExtentOwner, peers []cluster.PeerID) {
 	due := p.opts.Now().Add(p.opts.ForgetAfter).Truncate(discardInterval).Add(discardInterval)
 	for _, peer := range peers {
-		p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer, due: due})
+		p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, owner}, peer: peer, due: due})
 	}
 }
 
-func (p *Pool) queueOrphan(peer cluster.PeerID, s blockstore.Span, n blockstore.ExtentOwner) {
-	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, n}, peer: peer,
+func (p *Pool) queueOrphan(peer cluster.PeerID, s blockstore.Span, owner blockstore.ExtentOwner) {
+	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, owner}, peer: peer,
 		due: p.opts.Now().Add(p.opts.ForgetAfter)})
 }
 
-func (p *Pool) queueDelete(f pendingDelete) {
+func (p *Pool) queueDelete(orphan pendingDelete) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.pendingDeletes) >= pendingDeletesMax {
 		p.pendingDeletes = p.pendingDeletes[1:]
 	}
-	p.pendingDeletes = append(p.pendingDeletes, f)
+	p.pendingDeletes = append(p.pendingDeletes, orphan)
 }
 
 // deleteDue deletes the orphans that are due. A failed deletion is due again after twice the time.
@@ -87,40 +87,40 @@ func (p *Pool) deleteDue(ctx context.Context) {
 	due := map[cluster.PeerID][]pendingDelete{}
 	p.mu.Lock()
 	var later []pendingDelete
-	for _, f := range p.pendingDeletes {
-		if f.due.After(now) {
-			later = append(later, f)
+	for _, orphan := range p.pendingDeletes {
+		if orphan.due.After(now) {
+			later = append(later, orphan)
 		} else {
-			due[f.peer] = append(due[f.peer], f)
+			due[orphan.peer] = append(due[orphan.peer], orphan)
 		}
 	}
 	p.pendingDeletes = later
 	p.mu.Unlock()
 
-	for peer, all := range due {
-		p.deleteOnPeer(ctx, peer, all, now)
+	for peer, orphans := range due {
+		p.deleteOnPeer(ctx, peer, orphans, now)
 	}
 }
 
 func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, due []pendingDelete, now time.Time) {
 	for batch := range slices.Chunk(due, deleteBatchSize) {
-		free, err := p.filterUnreferenced(ctx, batch, now)
-		spans := make([]blockstore.Span, len(free))
-		for i, f := range free {
-			spans[i] = f.Span
+		unreferenced, err := p.filterUnreferenced(ctx, batch, now)
+		spans := make([]blockstore.Span, len(unreferenced))
+		for i, orphan := range unreferenced {
+			spans[i] = orphan.Span
 		}
-		if err == nil && len(free) > 0 {
+		if err == nil && len(unreferenced) > 0 {
 			err = p.Delete(ctx, peer, spans...)
 		}
 		if err == nil {
 			continue
 		}
 
-		for _, f := range free {
-			f.tries++
-			if f.tries < deleteTries {
-				f.due = now.Add(p.opts.ForgetAfter << f.tries)
-				p.queueDelete(f)
+		for _, orphan := range unreferenced {
+			orphan.tries++
+			if orphan.tries < deleteTries {
+				orphan.due = now.Add(p.opts.ForgetAfter << orphan.tries)
+				p.queueDelete(orphan)
 			}
 		}
 	}
@@ -130,11 +130,11 @@ func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, due []pend
 // With an error it returns all of them.
 func (p *Pool) filterUnreferenced(
 	ctx context.Context, batch []pendingDelete, now time.Time,
-) (free []pendingDelete, err error) {
+) (unreferenced []pendingDelete, err error) {
 	var toCheck []OrphanReplica
-	for _, f := range batch {
-		if f.Note.Ino != 0 { // without a note the caller has checked already
-			toCheck = append(toCheck, f.OrphanReplica)
+	for _, orphan := range batch {
+		if orphan.Note.Ino != 0 { // without a note the caller has checked already
+			toCheck = append(toCheck, orphan.OrphanReplica)
 		}
 	}
 
@@ -145,9 +145,9 @@ func (p *Pool) filterUnreferenced(
 		}
 	}
 
-	for _, f := range batch {
-		if f.Note.Ino == 0 || len(named) == 0 {
-			free = append(free, f)
+	for _, orphan := range batch {
+		if orphan.Note.Ino == 0 || len(named) == 0 {
+			unreferenced = append(unreferenced, orphan)
 			continue
 		}
 
@@ -155,12 +155,12 @@ func (p *Pool) filterUnreferenced(
 		isNamed := named[0]
 		named = named[1:]
 		if !isNamed {
-			free = append(free, f)
+			unreferenced = append(unreferenced, orphan)
 			continue
 		}
-		f.recheckAfter = min(max(2*f.recheckAfter, recheckFirst), recheckMax)
-		f.due = now.Add(f.recheckAfter)
-		p.queueDelete(f)
+		orphan.recheckAfter = min(max(2*orphan.recheckAfter, recheckFirst), recheckMax)
+		orphan.due = now.Add(orphan.recheckAfter)
+		p.queueDelete(orphan)
 	}
-	return free, nil
+	return unreferenced, nil
 }

@@ -20,12 +20,12 @@ const (
 	roomPollInterval = 250 * time.Millisecond
 )
 
-// WriteStrict is like Write, but fails with fault.NoSpace if full peers alone prevent the replicas or the zones that w
-// asks for (placement.IsFull). It still makes fewer replicas while peers are away.
+// WriteStrict is like Write, but fails with fault.NoSpace if full peers alone prevent the replicas or the zones that
+// layout asks for (placement.IsFull). It still makes fewer replicas while peers are away.
 func (p *Pool) WriteStrict(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w, writeMode{strict: true}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout, writeMode{strict: true}))
 }
 
 // viewFor is View with the room that the loan of ctx adds.
@@ -35,19 +35,19 @@ func (p *Pool) viewFor(ctx context.Context) cluster.View {
 
 // awaitRoom waits a moment if a peer has refused drafts of the given size although it reports room for them, or if they
 // came before a peer's first report. It reports whether the drafts should be placed again.
-func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int64) bool {
+func (p *Pool) awaitRoom(ctx context.Context, pending []*pendingExtent, bytes int64) bool {
 	v := p.viewFor(ctx)
 	hasRoom := func(id cluster.PeerID) bool {
 		peer := v.Find(id)
 		return peer != nil && !placement.LacksRoom(peer, bytes)
 	}
 	mayFitLater := func(d *pendingExtent) bool { return d.awaitsReport || slices.ContainsFunc(d.full, hasRoom) }
-	if !slices.ContainsFunc(drafts, mayFitLater) || !clock.Sleep(ctx, roomPollInterval) {
+	if !slices.ContainsFunc(pending, mayFitLater) || !clock.Sleep(ctx, roomPollInterval) {
 		return false
 	}
 
 	// The refusals are forgotten, so that the next round asks the same peers again.
-	for _, d := range drafts {
+	for _, d := range pending {
 		d.failed = nil
 		d.full = nil
 		d.awaitsReport = false
@@ -58,10 +58,10 @@ func (p *Pool) awaitRoom(ctx context.Context, drafts []*pendingExtent, bytes int
 // markUnreported marks the drafts if a peer seems too small for them and has not reported yet, because only reports
 // count further disks. v must be the view that places them: a later one may have the report, and show no reason to
 // wait.
-func markUnreported(v *cluster.View, drafts []*pendingExtent) {
+func markUnreported(v *cluster.View, pending []*pendingExtent) {
 	for i := range v.Peers {
-		if p := &v.Peers[i]; isUnreported(p) && placement.LacksRoom(p, bytesOf(drafts)) {
-			for _, d := range drafts {
+		if p := &v.Peers[i]; isUnreported(p) && placement.LacksRoom(p, bytesOf(pending)) {
+			for _, d := range pending {
 				d.awaitsReport = true
 			}
 		}
@@ -76,27 +76,27 @@ func isUnreported(p *cluster.Peer) bool {
 
 // IsFull reports whether the peers' reports leave no room for the replicas of an extent of the given size. perhaps also
 // counts this pool's recent writes, which the reports may or may not include.
-func (p *Pool) IsFull(ctx context.Context, w placement.Layout, bytes int64) (certainly, perhaps bool) {
+func (p *Pool) IsFull(ctx context.Context, layout placement.Layout, bytes int64) (certainly, perhaps bool) {
 	v := p.viewFor(ctx)
-	return placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes) }),
-		placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
+	return placement.IsFull(&v, layout, func(p *cluster.Peer) bool { return lacksRoom(p, bytes) }),
+		placement.IsFull(&v, layout, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
 }
 
 // IsScarce reports whether the given bytes cannot be promised: the drive is perhaps IsFull, if shared disks count once.
-func (p *Pool) IsScarce(ctx context.Context, w placement.Layout, bytes int64) bool {
+func (p *Pool) IsScarce(ctx context.Context, layout placement.Layout, bytes int64) bool {
 	v := placement.WithSharedRoomDivided(p.viewFor(ctx))
-	return placement.IsFull(&v, w, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
+	return placement.IsFull(&v, layout, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
 }
 
 func lacksRoom(p *cluster.Peer, bytes int64) bool {
 	return placement.LacksRoom(p, bytes) && !isUnreported(p)
 }
 
-// checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout w.
-func checkRoom(v *cluster.View, drafts []*pendingExtent, w placement.Layout) error {
-	for _, d := range drafts {
+// checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout layout.
+func checkRoom(v *cluster.View, pending []*pendingExtent, layout placement.Layout) error {
+	for _, d := range pending {
 		bytes := spanOf(d).Bytes()
-		if placement.IsFull(v, w, func(p *cluster.Peer) bool {
+		if placement.IsFull(v, layout, func(p *cluster.Peer) bool {
 			return !slices.Contains(d.acked, p.ID) && (placement.LacksRoom(p, bytes) || slices.Contains(d.full, p.ID))
 		}) {
 			return fault.New("pool write", fault.NoSpace, "too few peers have room for the copies of %d bytes", bytes)

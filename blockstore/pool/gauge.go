@@ -159,21 +159,21 @@ func (g *peerGauge) errorRate(now time.Time) float64 {
 	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalfLife.Seconds())
 }
 
-// recordOutcome records the outcome of a request that moved the given bytes in d, for the average m.
-func (g *peerGauge) recordOutcome(m *movingAverage, d time.Duration, bytes int64, err error, now time.Time) {
+// recordOutcome records the outcome of a request that moved the given bytes in took, for the average m.
+func (g *peerGauge) recordOutcome(average *movingAverage, took time.Duration, bytes int64, err error, now time.Time) {
 	// The averages are for transfers of few bytes, so the share of the size is taken out.
-	d = max(1, time.Duration(float64(d)/sizeFactor(bytes)))
+	took = max(1, time.Duration(float64(took)/sizeFactor(bytes)))
 	bad := 0.0
 	switch {
 	case err == nil:
-		m.add(d, now)
+		average.add(took, now)
 	case isPeerFailure(err):
 		bad = 1
 	case fault.KindOf(err) == fault.Canceled:
-		if d > m.value {
+		if took > average.value {
 			// Another replica has answered first. Record the time so far, so that a peer that always loses counts as
 			// slow.
-			m.add(d, now)
+			average.add(took, now)
 		}
 		return
 	default:

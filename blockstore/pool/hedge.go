@@ -37,15 +37,15 @@ func (i *inboundRate) add(bytes uint64, took time.Duration, now time.Time) {
 type inflowWatch struct {
 	pool                  *Pool
 	peer                  cluster.PeerID
-	began, moved          time.Time
+	began, movedAt        time.Time
 	peerBytes, totalBytes uint64 // Options.Fetched when it began
 	seen                  uint64 // from the peer, when it last moved
 }
 
 func (p *Pool) watchInflow(peer cluster.PeerID) inflowWatch {
 	now := p.opts.Now()
-	own, all := p.opts.Fetched(peer)
-	return inflowWatch{p, peer, now, now, own, all, own}
+	fromPeer, total := p.opts.Fetched(peer)
+	return inflowWatch{p, peer, now, now, fromPeer, total, fromPeer}
 }
 
 // isQueued reports whether the get is late only because this peer's own link is full. A second request would then make
@@ -53,19 +53,19 @@ func (p *Pool) watchInflow(peer cluster.PeerID) inflowWatch {
 func (w *inflowWatch) isQueued() bool {
 	p := w.pool
 	now := w.pool.opts.Now()
-	own, all := p.opts.Fetched(w.peer)
-	if own-w.seen >= flowBytes {
-		w.seen = own
-		w.moved = now
+	fromPeer, total := p.opts.Fetched(w.peer)
+	if fromPeer-w.seen >= flowBytes {
+		w.seen = fromPeer
+		w.movedAt = now
 	}
 
 	// The link is not the cause if nothing arrives, if the peer sends only other answers, or if its connection has
 	// paused for too long.
-	if all-w.totalBytes < flowBytes || own-w.peerBytes > queueLimit ||
-		now.Sub(w.moved) > p.scaleTimeout(pauseLimit, w.peer) {
+	if total-w.totalBytes < flowBytes || fromPeer-w.peerBytes > queueLimit ||
+		now.Sub(w.movedAt) > p.scaleTimeout(pauseLimit, w.peer) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return float64(all-w.totalBytes)*fullRateDivisor >= p.inbound.best(now)*now.Sub(w.began).Seconds()
+	return float64(total-w.totalBytes)*fullRateDivisor >= p.inbound.best(now)*now.Sub(w.began).Seconds()
 }

@@ -30,20 +30,20 @@ func MayBeLogged(id blockstore.ID) bool { return id[loggedMarkIndex] == loggedMa
 const loggedRoom = 64 << 20
 
 // SealForLog encrypts data as one extent for the log, and chooses the peers that are to hold it. It sends nothing. The
-// result is nil unless the cluster encrypts, and healthy peers with ample room meet the layout w. In all other cases
-// only a put can tell what becomes of the bytes.
+// result is nil unless the cluster encrypts, and healthy peers with ample room meet the layout layout. In all other
+// cases only a put can tell what becomes of the bytes.
 func (p *Pool) SealForLog(
-	data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, WrittenExtent) {
 	sealer, err := p.newSealer()
-	if err != nil || sealer.number == 0 || len(data) > int(w.Unit())*blockstore.Size || w.Unit() == 1 {
+	if err != nil || sealer.number == 0 || len(data) > int(layout.Unit())*blockstore.Size || layout.Unit() == 1 {
 		return nil, WrittenExtent{}
 	}
 	defer sealer.close()
 
 	v := p.View()
-	peers, _, err := p.Policy(w, nil).Pick(v, targetCopies(w, &v), uint32(len(data)/blockstore.Size), nil)
-	if err != nil || !placement.JudgeOf(v).Verdict(w.Goal(), peers).Safe() ||
+	peers, _, err := p.Policy(layout, nil).Pick(v, targetCopies(layout, &v), uint32(len(data)/blockstore.Size), nil)
+	if err != nil || !placement.JudgeOf(v).Verdict(layout.Goal(), peers).Safe() ||
 		slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 			peer := v.Find(id)
 			return !peer.Available() || peer.Trouble != "" || placement.LacksRoom(peer, loggedRoom)
@@ -51,36 +51,37 @@ func (p *Pool) SealForLog(
 		return nil, WrittenExtent{}
 	}
 
-	d := &pendingExtent{extent: blockstore.Extent{Data: data, Note: note}}
-	x := &d.extent
-	x.ID, err = p.newID()
+	pending := &pendingExtent{extent: blockstore.Extent{Data: data, Note: owner}}
+	extent := &pending.extent
+	extent.ID, err = p.newID()
 	if err != nil {
 		return nil, WrittenExtent{}
 	}
 
 	// The mark must be set first, because the ID enters the encryption.
-	x.ID[loggedMarkIndex] = loggedMark
-	if sealer.sealAndSum(x) != nil {
+	extent.ID[loggedMarkIndex] = loggedMark
+	if sealer.sealAndSum(extent) != nil {
 		return nil, WrittenExtent{}
 	}
-	x.Data = slices.Clone(x.Data) // the sealer takes its memory back
-	return x, WrittenExtent{Span: spanOf(d), Location: locationOf(x, peers)}
+	extent.Data = slices.Clone(extent.Data) // the sealer takes its memory back
+	return extent, WrittenExtent{Span: spanOf(pending), Location: locationOf(extent, peers)}
 }
 
 // readLogged fills dst with whole runs of a logged extent, and reports whether the state had them. If the state cannot
 // be read, the peers may still have the extent.
-func (p *Pool) readLogged(s blockstore.Span, l placement.Location, dst []byte) bool {
-	if p.opts.Logged == nil || !MayBeLogged(s.Extent) || !l.IsSealed() || l.IsStriped() {
+func (p *Pool) readLogged(s blockstore.Span, loc placement.Location, dst []byte) bool {
+	if p.opts.Logged == nil || !MayBeLogged(s.Extent) || !loc.IsSealed() || loc.IsStriped() {
 		return false
 	}
-	x, err := p.opts.Logged.Logged(s.Extent)
+	extent, err := p.opts.Logged.Logged(s.Extent)
 	if err != nil {
 		p.opts.Log.Warn("cannot read a logged extent; asking its peers", "extent", s.Extent, "err", err)
 	}
-	if x == nil || s.First+s.Count > uint32(len(x.Sums)) || s.CheckRead(dst, uint32(len(x.Sums)), true) != nil {
+	if extent == nil || s.First+s.Count > uint32(len(extent.Sums)) ||
+		s.CheckRead(dst, uint32(len(extent.Sums)), true) != nil {
 		return false
 	}
-	return copy(dst, x.Data[blockstore.SealedBytes(s.First):]) == len(dst)
+	return copy(dst, extent.Data[blockstore.SealedBytes(s.First):]) == len(dst)
 }
 
 // Awaits reports whether a peer has yet to store a logged extent. The state keeps the bytes until it has.

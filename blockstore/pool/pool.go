@@ -195,10 +195,10 @@ func New(opts Options) *Pool {
 }
 
 // Plan returns the peers that an extent of the given number of blocks would be written to now, and the reasons.
-func (p *Pool) Plan(w placement.Layout, blocks uint32) ([]cluster.PeerID, placement.Explanation, error) {
+func (p *Pool) Plan(layout placement.Layout, blocks uint32) ([]cluster.PeerID, placement.Explanation, error) {
 	v := p.View()
 	p.markSlow(v)
-	return p.Policy(w, nil).Pick(v, targetCopies(w, &v), blocks, nil)
+	return p.Policy(layout, nil).Pick(v, targetCopies(layout, &v), blocks, nil)
 }
 
 // Delete removes blocks at one peer. It is no error if the peer does not have them.
@@ -212,24 +212,25 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }
 
-// Policy returns the policy that chooses peers under the layout w. The given peers already have replicas of the extent.
-func (p *Pool) Policy(w placement.Layout, have []cluster.PeerID) placement.Policy {
+// Policy returns the policy that chooses peers under the layout layout. The given peers already have replicas of the
+// extent.
+func (p *Pool) Policy(layout placement.Layout, have []cluster.PeerID) placement.Policy {
 	// The policy is used without the mutex, so it gets a generator of its own.
 	p.mu.Lock()
 	rng := mathrand.New(mathrand.NewPCG(p.rng.Uint64(), p.rng.Uint64()))
 	p.mu.Unlock()
-	return placement.New(w.Options(have), rng)
+	return placement.New(layout.Options(have), rng)
 }
 
-// targetCopies returns the number of replicas that the layout w asks for, given the near members in v.
-func targetCopies(w placement.Layout, v *cluster.View) int {
+// targetCopies returns the number of replicas that the layout layout asks for, given the near members in v.
+func targetCopies(layout placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Near() || (p.Counts() && !v.Far(p.ID)) {
 			members++
 		}
 	}
-	return placement.TargetCopies(w, members)
+	return placement.TargetCopies(layout, members)
 }
 
 // reserveBytes reserves n bytes of the budget Options.Bytes, or the whole budget if n is larger. It returns a function

@@ -33,13 +33,13 @@ type probeState struct {
 }
 
 // compareLinks finds the peers with slow links before a write of the given size, if that is due.
-func (p *Pool) compareLinks(ctx context.Context, w placement.Layout, bytes int) {
-	if bytes < probeBytesMin || w.Policy == placement.LeastStored {
+func (p *Pool) compareLinks(ctx context.Context, layout placement.Layout, bytes int) {
+	if bytes < probeBytesMin || layout.Policy == placement.LeastStored {
 		return
 	}
 
 	v := p.View()
-	need := targetCopies(w, &v)
+	need := targetCopies(layout, &v)
 	var stores []*remote.Store
 	for i := range v.Peers {
 		peer := &v.Peers[i]
@@ -88,25 +88,25 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := &p.probing
+	state := &p.probing
 	busy := false
 	for _, g := range p.gauges {
 		busy = busy || g.sending >= chainBytesMin
-		if now.Sub(s.lastWrite) > probeTTL {
+		if now.Sub(state.lastWrite) > probeTTL {
 			g.slowLink = false
 			g.probedAt = time.Time{}
 		}
 	}
 
-	s.written = s.written + int64(bytes)
-	s.lastWrite = now
-	if busy || s.running != nil { // a probe behind other bytes would tell nothing
-		return nil, s.running
+	state.written = state.written + int64(bytes)
+	state.lastWrite = now
+	if busy || state.running != nil { // a probe behind other bytes would tell nothing
+		return nil, state.running
 	}
 	probed := func(s *remote.Store) time.Time { return p.gaugeLocked(s.Peer()).probedAt }
 	// The peers that have waited longest for a probe come first.
 	slices.SortFunc(stores, func(a, b *remote.Store) int { return probed(a).Compare(probed(b)) })
-	if !probed(stores[0]).IsZero() && (s.written < reprobeBytes || now.Sub(s.began) < probeInterval) {
+	if !probed(stores[0]).IsZero() && (state.written < reprobeBytes || now.Sub(state.began) < probeInterval) {
 		return nil, nil
 	}
 
@@ -114,10 +114,10 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 	for _, store := range stores {
 		p.gaugeLocked(store.Peer()).probedAt = now
 	}
-	s.running = make(chan struct{})
-	s.began = now
-	s.written = 0
-	return stores, s.running
+	state.running = make(chan struct{})
+	state.began = now
+	state.written = 0
+	return stores, state.running
 }
 
 // raceProbes sends the given number of bytes to all stores at once. It returns the time in which the needed number of

@@ -19,7 +19,7 @@ const hedgeMin = 50 * time.Millisecond
 // hedgeFar takes its place if the next replica is on a far peer, whose line is slower than a busy disk nearby.
 const hedgeFar = 2 * time.Second
 
-// Read fills dst, which must be s.Bytes() long, with the blocks of s from one of l's replicas, and verifies every
+// Read fills dst, which must be s.Bytes() long, with the blocks of s from one of loc's replicas, and verifies every
 // block. It prefers the local replica, then the one that should answer first. If a replica fails, or takes more than
 // three times as long as usual, Read also asks the next one. The first good answer wins. Missing or corrupt replicas
 // are reported to OnBad. The read still succeeds if each block is good in at least one replica. If the extent is a
@@ -29,14 +29,14 @@ const hedgeFar = 2 * time.Second
 // Read returns fault.Damaged if a block is missing or corrupt in every replica. It returns fault.Unreachable if no
 // replica was good and at least one did not answer in time. After an error the content of dst is undefined. No store
 // writes to dst after Read has returned.
-func (p *Pool) Read(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
+func (p *Pool) Read(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
 	if int64(len(dst)) != s.Bytes() || s.Count == 0 {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
-	if l.IsSealed() {
-		return p.readSealed(ctx, s, l, dst)
+	if loc.IsSealed() {
+		return p.readSealed(ctx, s, loc, dst)
 	}
-	return p.ReadStored(ctx, s, l, dst)
+	return p.ReadStored(ctx, s, loc, dst)
 }
 
 // readWhole reads the whole span from one replica.
@@ -74,7 +74,7 @@ func (p *Pool) hedgedGet(
 	defer cancel()
 	answers := make(chan getResult, len(peers))
 	running := 0
-	won := []byte(nil)
+	winner := []byte(nil)
 	dstFree := true // no get is writing to dst
 
 	var releases []func()
@@ -86,10 +86,10 @@ func (p *Pool) hedgedGet(
 
 	hedge := time.NewTimer(time.Hour)
 	defer hedge.Stop()
-	var last inflowWatch // of the peer that was asked last
+	var inflow inflowWatch // of the peer that was asked last
 
 	startNext := func() {
-		if len(peers) == 0 || won != nil || raceCtx.Err() != nil {
+		if len(peers) == 0 || winner != nil || raceCtx.Err() != nil {
 			return
 		}
 		into := dst
@@ -112,7 +112,7 @@ func (p *Pool) hedgedGet(
 			delay = max(delay, hedgeFar)
 		}
 		hedge.Reset(delay)
-		last = p.watchInflow(peer)
+		inflow = p.watchInflow(peer)
 		// The loop below waits for it.
 		go func() { answers <- getResult{p.getWith(raceCtx, fetch, peer, s, into), into} }()
 	}
@@ -121,34 +121,34 @@ func (p *Pool) hedgedGet(
 		select {
 		case <-hedge.C:
 			// A second request would only add to the queue of a full link.
-			if last.isQueued() {
+			if inflow.isQueued() {
 				hedge.Reset(hedgeMin)
 			} else {
 				startNext()
 			}
-		case a := <-answers:
+		case result := <-answers:
 			running--
-			if &a.into[0] == &dst[0] {
+			if &result.into[0] == &dst[0] {
 				dstFree = true
 			}
 			switch {
-			case a.err == nil && won == nil:
-				won = a.into
+			case result.err == nil && winner == nil:
+				winner = result.into
 				cancel()
-			case a.err != nil && won == nil:
-				causes = append(causes, a.err)
+			case result.err != nil && winner == nil:
+				causes = append(causes, result.err)
 				startNext()
 			}
 		}
 	}
 
-	if won == nil {
+	if winner == nil {
 		return readError(ctx, causes)
 	}
 
 	// The winner had its own buffer. Every get has returned by now, so dst is free.
-	if &won[0] != &dst[0] {
-		copy(dst, won)
+	if &winner[0] != &dst[0] {
+		copy(dst, winner)
 	}
 	return nil
 }

@@ -37,10 +37,10 @@ func borrowBuffer(n int64) (b []byte, release func()) {
 }
 
 // locationOf returns the location of a written extent.
-func locationOf(b *blockstore.Extent, peers []cluster.PeerID) placement.Location {
-	l := placement.Location{Data: 1, Peers: peers, Key: b.Key}
-	if b.Key != 0 {
-		l.Blocks = uint32(len(b.Sums))
+func locationOf(extent *blockstore.Extent, peers []cluster.PeerID) placement.Location {
+	l := placement.Location{Data: 1, Peers: peers, Key: extent.Key}
+	if extent.Key != 0 {
+		l.Blocks = uint32(len(extent.Sums))
 	}
 	return l
 }
@@ -64,56 +64,57 @@ func (s *extentSealer) close() {
 	}
 }
 
-// sealAndSum completes b, which has plain data: it encrypts the data if the cluster does so, and computes the sums.
-func (s *extentSealer) sealAndSum(b *blockstore.Extent) error {
+// sealAndSum completes extent, which has plain data: it encrypts the data if the cluster does so, and computes the
+// sums.
+func (s *extentSealer) sealAndSum(extent *blockstore.Extent) error {
 	if s.number == 0 {
-		b.Sums = blockstore.Sums(b.Data)
+		extent.Sums = blockstore.Sums(extent.Data)
 		return nil
 	}
-	x, err := s.key.ExtentCipher(s.number, b.ID)
+	cipher, err := s.key.ExtentCipher(s.number, extent.ID)
 	if err != nil {
 		return err
 	}
-	sealed, release := borrowBuffer(blockstore.SealedBytes(uint32(len(b.Data) / blockstore.Size)))
+	sealed, release := borrowBuffer(blockstore.SealedBytes(uint32(len(extent.Data) / blockstore.Size)))
 	s.releases = append(s.releases, release)
-	b.Sums = x.Seal(sealed, b.Data)
-	b.Data = sealed
-	b.Key = uint32(s.number)
+	extent.Sums = cipher.Seal(sealed, extent.Data)
+	extent.Data = sealed
+	extent.Key = uint32(s.number)
 	return nil
 }
 
 // readSealed reads the runs around s and decrypts s into dst.
-func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	key, err := p.opts.Keys.Key(crypt.KeyNumber(l.Key))
+func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+	key, err := p.opts.Keys.Key(crypt.KeyNumber(loc.Key))
 	if err != nil {
 		return fault.Wrap("pool read", err)
 	}
-	x, err := key.ExtentCipher(crypt.KeyNumber(l.Key), s.Extent)
+	cipher, err := key.ExtentCipher(crypt.KeyNumber(loc.Key), s.Extent)
 	if err != nil {
 		return err
 	}
 
 	// A sealed extent can be decrypted only in whole runs.
-	whole := l.StoredSpan(s)
+	whole := loc.StoredSpan(s)
 	sealed, release := borrowBuffer(blockstore.SealedBytes(whole.Count))
 	defer release()
-	if p.readLogged(whole, l, sealed) && x.Open(dst, s, sealed) == nil {
+	if p.readLogged(whole, loc, sealed) && cipher.Open(dst, s, sealed) == nil {
 		return nil
 	}
 
-	o := replicaDecrypter{x: x, span: s, dst: dst}
-	if err := p.readStoredWith(ctx, whole, l, sealed, o.get); o.done {
+	decrypter := replicaDecrypter{cipher: cipher, span: s, dst: dst}
+	if err := p.readStoredWith(ctx, whole, loc, sealed, decrypter.get); decrypter.done {
 		return nil
 	} else if err != nil {
 		return err
 	}
 
-	if err = x.Open(dst, s, sealed); err == nil || l.IsStriped() {
+	if err = cipher.Open(dst, s, sealed); err == nil || loc.IsStriped() {
 		return tamperedError(err)
 	}
 	// The blocks match their sums but not their tags. So somebody has changed this replica, and another may be good.
-	for _, peer := range l.Peers {
-		if p.readReplicas(ctx, whole, l.OnPeer(peer), sealed) == nil && x.Open(dst, s, sealed) == nil {
+	for _, peer := range loc.Peers {
+		if p.readReplicas(ctx, whole, loc.OnPeer(peer), sealed) == nil && cipher.Open(dst, s, sealed) == nil {
 			return nil
 		}
 	}
@@ -123,9 +124,9 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, l placement.Lo
 // replicaDecrypter decrypts the runs of a replica where the store has them. The tags prove more than the sums do, so it
 // computes the sums only if a tag is wrong.
 type replicaDecrypter struct {
-	x    *crypt.ExtentCipher
-	span blockstore.Span
-	dst  []byte
+	cipher *crypt.ExtentCipher
+	span   blockstore.Span
+	dst    []byte
 
 	mu   sync.Mutex // a hedged read may get two answers at once
 	done bool       // dst has the blocks of span
@@ -133,8 +134,8 @@ type replicaDecrypter struct {
 
 // get is a getFunc. If it sets d.done, it need not fill the buffer.
 func (d *replicaDecrypter) get(store blockstore.Store, ctx context.Context, s blockstore.Span, into []byte) error {
-	lender, can := store.(blockstore.BlockLender)
-	if !can {
+	lender, ok := store.(blockstore.BlockLender)
+	if !ok {
 		return store.Get(ctx, s, into)
 	}
 	return lender.Lend(ctx, s, into, func(sealed []byte, sums []blockstore.Sum) error {
@@ -150,7 +151,7 @@ func (d *replicaDecrypter) get(store blockstore.Store, ctx context.Context, s bl
 func (d *replicaDecrypter) decrypt(sealed []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.done = d.done || d.x.Open(d.dst, d.span, sealed) == nil
+	d.done = d.done || d.cipher.Open(d.dst, d.span, sealed) == nil
 	return d.done
 }
 
@@ -158,44 +159,44 @@ func tamperedError(err error) error { return fault.WrapKind("pool read", fault.D
 
 // ReadStored is Read, but returns the blocks as the stores have them. Of a sealed extent these are whole runs,
 // encrypted and with their tags; it needs no key.
-func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	if p.readLogged(s, l, dst) {
+func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+	if p.readLogged(s, loc, dst) {
 		return nil
 	}
-	return p.readReplicas(ctx, s, l, dst)
+	return p.readReplicas(ctx, s, loc, dst)
 }
 
 // readReplicas is ReadStored without a check for a logged extent.
-func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	return p.readStoredWith(ctx, s, l, dst, blockstore.Store.Get)
+func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+	return p.readStoredWith(ctx, s, loc, dst, blockstore.Store.Get)
 }
 
 // readStoredWith uses the given getFunc for its first try with replicas.
 func (p *Pool) readStoredWith(
-	ctx context.Context, s blockstore.Span, l placement.Location, dst []byte, fetch getFunc,
+	ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte, fetch getFunc,
 ) error {
-	if s.Count == 0 || s != l.StoredSpan(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, l.IsSealed()) {
+	if s.Count == 0 || s != loc.StoredSpan(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, loc.IsSealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
 
 	var err error
-	if l.IsStriped() {
-		err = p.readShardOrFar(ctx, s, l, dst)
+	if loc.IsStriped() {
+		err = p.readShardOrFar(ctx, s, loc, dst)
 	} else {
-		err = p.readWhole(ctx, s, l.Peers, dst, fetch)
+		err = p.readWhole(ctx, s, loc.Peers, dst, fetch)
 	}
 
-	if len(l.Peers) < 2 || fault.KindOf(err) != fault.Damaged || !errors.Is(err, fault.Corrupt) {
+	if len(loc.Peers) < 2 || fault.KindOf(err) != fault.Damaged || !errors.Is(err, fault.Corrupt) {
 		return err
 	}
 	// Replicas that are rotten in different places still contain every block. Halve the span until the rotten
 	// blocks are isolated. Each halving costs two more reads, so a block that is really lost costs at most 26.
 	unit := uint32(1)
-	if l.IsSealed() {
+	if loc.IsSealed() {
 		unit = blockstore.RunBlocks
 	}
 	if s.Count <= unit {
-		if l.IsSealed() && !l.IsStriped() && p.assembleRun(ctx, s, l.Peers, dst) {
+		if loc.IsSealed() && !loc.IsStriped() && p.assembleRun(ctx, s, loc.Peers, dst) {
 			return nil
 		}
 		return err
@@ -206,9 +207,9 @@ func (p *Pool) readStoredWith(
 	left.Count = (s.Count/2 + unit - 1) / unit * unit
 	right.First = s.First + left.Count
 	right.Count = s.Count - left.Count
-	split := blockstore.BytesOf(left.Count, l.IsSealed())
-	if err = p.readReplicas(ctx, left, l, dst[:split:split]); err == nil {
-		err = p.readReplicas(ctx, right, l, dst[split:])
+	split := blockstore.BytesOf(left.Count, loc.IsSealed())
+	if err = p.readReplicas(ctx, left, loc, dst[:split:split]); err == nil {
+		err = p.readReplicas(ctx, right, loc, dst[split:])
 	}
 	return err
 }
@@ -218,8 +219,8 @@ func (p *Pool) assembleRun(ctx context.Context, s blockstore.Span, peers []clust
 	good := make([]bool, s.Count)
 	missing := len(good)
 	for _, peer := range peers {
-		store, can := p.opts.Store(peer).(blockstore.RawReader)
-		if !can {
+		store, ok := p.opts.Store(peer).(blockstore.RawReader)
+		if !ok {
 			continue
 		}
 		data := make([]byte, len(dst))

@@ -29,21 +29,21 @@ type Stripe struct {
 }
 
 // WriteStripe computes the parity of data and puts each shard on a different peer, if possible on distinct hosts and
-// in distinct zones. data must consist of w.Data shards of equal length, one behind the other. On return every shard
-// is on its peer's disk and was read back from there.
+// in distinct zones. data must consist of layout.Data shards of equal length, one behind the other. On return every
+// shard is on its peer's disk and was read back from there.
 //
 // After an error Run deletes the written shards. The error is fault.NoSpace when fewer peers than shards can take
 // one, and fault.Unreachable when too many of those did not answer. If the caller does not commit the shards to a map,
 // it must call DeleteLater. The peers in relieved are asked even if they are full; see placement.AssumeRoomOn.
 func (p *Pool) WriteStripe(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, relieved ...cluster.PeerID,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout, relieved ...cluster.PeerID,
 ) (s Stripe, err error) {
-	k := int(w.Data)
-	n := int(w.Data) + int(w.Parity)
+	k := int(layout.Data)
+	n := int(layout.Data) + int(layout.Parity)
 	size := len(data) / max(k, 1)
 	whole := size > 0 && size*k == len(data) && size%blockstore.Size == 0
-	if !w.IsStriped() || !whole || size > blockstore.MaxBlocks*blockstore.Size {
-		return s, fault.New("pool stripe", fault.Invalid, "%d bytes for %d+%d", len(data), w.Data, w.Parity)
+	if !layout.IsStriped() || !whole || size > blockstore.MaxBlocks*blockstore.Size {
+		return s, fault.New("pool stripe", fault.Invalid, "%d bytes for %d+%d", len(data), layout.Data, layout.Parity)
 	}
 
 	release, err := p.reserveBytes(ctx, n*size)
@@ -52,7 +52,7 @@ func (p *Pool) WriteStripe(
 	}
 	defer release()
 
-	code, err := erasure.CodeFor(k, int(w.Parity))
+	code, err := erasure.CodeFor(k, int(layout.Parity))
 	if err != nil {
 		return s, err
 	}
@@ -71,7 +71,7 @@ func (p *Pool) WriteStripe(
 	extents := make([]blockstore.Extent, n)
 	for i := range k {
 		b := &extents[i]
-		*b = blockstore.Extent{ID: placement.ShardOf(id, i), Data: data[i*size : (i+1)*size : (i+1)*size], Note: note}
+		*b = blockstore.Extent{ID: placement.ShardOf(id, i), Data: data[i*size : (i+1)*size : (i+1)*size], Note: owner}
 		if err := sealer.sealAndSum(b); err != nil {
 			return s, err
 		}
@@ -80,7 +80,7 @@ func (p *Pool) WriteStripe(
 
 	// Parity is computed over the encrypted shards with their tags. So any shard can be rebuilt without a key.
 	length := len(shards[0])
-	parity := make([]byte, int(w.Parity)*length)
+	parity := make([]byte, int(layout.Parity)*length)
 	for i := k; i < n; i++ {
 		shards[i] = parity[:length:length]
 		parity = parity[length:]
@@ -91,16 +91,16 @@ func (p *Pool) WriteStripe(
 
 	s = Stripe{ID: placement.ShardOf(id, 0), Blocks: uint32(size / blockstore.Size), Key: uint32(sealer.number)}
 	for i := k; i < n; i++ {
-		extents[i] = blockstore.Extent{ID: placement.ShardOf(id, i), Data: shards[i], Note: note, Key: s.Key,
+		extents[i] = blockstore.Extent{ID: placement.ShardOf(id, i), Data: shards[i], Note: owner, Key: s.Key,
 			Sums: blockstore.SumsOf(shards[i], s.Blocks, s.Key != 0)}
 	}
-	s.Peers, err = p.putShards(ctx, s, extents, w, relieved)
+	s.Peers, err = p.putShards(ctx, s, extents, layout, relieved)
 	return s, err
 }
 
 // putShards finds a peer for each shard. It replaces peers that fail, in at most Options.Tries rounds.
 func (p *Pool) putShards(
-	ctx context.Context, s Stripe, shards []blockstore.Extent, w placement.Layout, relieved []cluster.PeerID,
+	ctx context.Context, stripe Stripe, shards []blockstore.Extent, layout placement.Layout, relieved []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
 	holders := make([]cluster.PeerID, len(shards)) // peers that certainly have their shard
 	var tried []cluster.PeerID
@@ -108,7 +108,7 @@ func (p *Pool) putShards(
 		// A peer may have stored a shard although its put failed, so every peer that was tried gets a delete.
 		for i := range shards {
 			for _, peer := range tried {
-				p.queueOrphan(peer, s.span(i), shards[i].Note)
+				p.queueOrphan(peer, stripe.span(i), shards[i].Note)
 			}
 		}
 		return nil, err
@@ -123,7 +123,7 @@ func (p *Pool) putShards(
 		}
 
 		v := placement.AssumeRoomOn(placement.SpareMaintenance(p.View()), relieved)
-		picked, _, err := p.Policy(w, have).Pick(v, missing, s.Blocks, tried)
+		picked, _, err := p.Policy(layout, have).Pick(v, missing, stripe.Blocks, tried)
 		if err != nil || len(picked) < missing {
 			// There were enough peers, but some are busy or silent.
 			if lastErr != nil && !errors.Is(lastErr, fault.NoSpace) {
@@ -131,7 +131,7 @@ func (p *Pool) putShards(
 			}
 			few := fault.New("place", fault.NoSpace,
 				"%d+%d shards need as many peers; %d more can take one, %d are missing",
-				w.Data, w.Parity, len(picked), missing)
+				layout.Data, layout.Parity, len(picked), missing)
 			return giveUp(fault.WrapKind("pool stripe", fault.NoSpace, errors.Join(few, lastErr)))
 		}
 
@@ -151,7 +151,7 @@ func (p *Pool) putShards(
 			peer := picked[0]
 			picked = picked[1:]
 			wg.Go(func() {
-				errs[i] = p.putShard(ctx, peer, s.span(i), shards[i])
+				errs[i] = p.putShard(ctx, peer, stripe.span(i), shards[i])
 				if errs[i] == nil {
 					holders[i] = peer
 				}
@@ -176,7 +176,7 @@ func (s Stripe) span(i int) blockstore.Span {
 }
 
 // putShard puts a shard on a peer's disk, and has it read back and verified.
-func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.Span, b blockstore.Extent) error {
+func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.Span, shard blockstore.Extent) error {
 	store := p.opts.Store(peer)
 	if store == nil {
 		return unknownPeer(peer)
@@ -184,7 +184,7 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 
 	ctx, release := p.cancelWhenGone(ctx, peer)
 	defer release()
-	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{b}, true, copyIdleTimeout); err != nil {
+	if err := p.putExtents(ctx, peer, store, s.Bytes(), []blockstore.Extent{shard}, true, copyIdleTimeout); err != nil {
 		return explainSilence(ctx, err)
 	}
 
@@ -196,11 +196,11 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 		return explainSilence(ctx, err)
 	}
 
-	readBack := make([]byte, len(b.Data))
+	readBack := make([]byte, len(shard.Data))
 	if err := p.getFrom(ctx, peer, s, readBack); err != nil {
 		return err
 	}
-	if !bytes.Equal(readBack, b.Data) {
+	if !bytes.Equal(readBack, shard.Data) {
 		return fault.New("read back from "+peer.Short(), fault.Corrupt, "%v differs", s.Extent)
 	}
 	return nil
@@ -208,15 +208,15 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 
 // readShard fills dst with blocks of a shard. It reads them from the peer that has the shard, or rebuilds them from
 // the same blocks of other shards. It rebuilds at once if that peer is silent, late, or has lost the blocks.
-func (p *Pool) readShard(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
+func (p *Pool) readShard(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
 	var causes []error
-	holder := l.Holders(s.Extent)
+	holder := loc.Holders(s.Extent)
 	direct := len(holder) == 1 && !holder[0].IsZero()
 	if !direct || !p.isProbablyDown(holder[0]) {
 		err := fault.New("pool read", fault.NotExist, "no peer has shard %d", placement.ShardNumber(s.Extent))
 		if direct {
 			var done bool
-			if done, err = p.readDirect(ctx, holder[0], s, l, dst); done {
+			if done, err = p.readDirect(ctx, holder[0], s, loc, dst); done {
 				return err
 			}
 			direct = false
@@ -224,7 +224,7 @@ func (p *Pool) readShard(ctx context.Context, s blockstore.Span, l placement.Loc
 		causes = append(causes, err)
 	}
 
-	err := p.rebuildShard(ctx, s, l, dst)
+	err := p.rebuildShard(ctx, s, loc, dst)
 	if err == nil || !direct {
 		return lostShardError(ctx, append(causes, err)...)
 	}
@@ -264,7 +264,7 @@ func (p *Pool) isProbablyDown(id cluster.PeerID) bool {
 // readDirect reads blocks from the peer that has them. If that takes much longer than usual, it also rebuilds them,
 // and uses the first good answer. done is false if only the peer was asked and it failed.
 func (p *Pool) readDirect(
-	ctx context.Context, holder cluster.PeerID, s blockstore.Span, l placement.Location, dst []byte,
+	ctx context.Context, holder cluster.PeerID, s blockstore.Span, loc placement.Location, dst []byte,
 ) (done bool, err error) {
 	if holder == p.opts.Self {
 		err := p.getFrom(ctx, holder, s, dst)
@@ -295,7 +295,7 @@ func (p *Pool) readDirect(
 
 	// The get may still write to dst, so the rebuild has a buffer of its own.
 	rebuilt := make([]byte, len(dst))
-	go func() { built <- p.rebuildShard(buildCtx, s, l, rebuilt) }()
+	go func() { built <- p.rebuildShard(buildCtx, s, loc, rebuilt) }()
 	select {
 	case err := <-got:
 		if err == nil {
@@ -303,12 +303,12 @@ func (p *Pool) readDirect(
 			<-built
 			return true, nil
 		}
-		if berr := <-built; berr != nil {
-			return true, lostShardError(ctx, err, berr)
+		if rebuildErr := <-built; rebuildErr != nil {
+			return true, lostShardError(ctx, err, rebuildErr)
 		}
-	case berr := <-built:
-		if berr != nil {
-			return true, lostShardError(ctx, berr, <-got)
+	case rebuildErr := <-built:
+		if rebuildErr != nil {
+			return true, lostShardError(ctx, rebuildErr, <-got)
 		}
 
 		// The get must have returned before dst is overwritten.
@@ -321,20 +321,20 @@ func (p *Pool) readDirect(
 
 // rebuildShard fills dst with blocks of a shard from the same blocks of as many other shards as there are data shards.
 // It first asks the peers that should answer first, and then others for those that fail or are late.
-func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error {
-	k := int(l.Data)
+func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+	k := int(loc.Data)
 	want := placement.ShardNumber(s.Extent)
 	var others []cluster.PeerID
-	for i, peer := range l.Peers {
+	for i, peer := range loc.Peers {
 		if i != want && !peer.IsZero() {
 			others = append(others, peer)
 		}
 	}
 
-	if len(others) < k || want >= len(l.Peers) {
+	if len(others) < k || want >= len(loc.Peers) {
 		return fault.New("pool rebuild", fault.NotExist, "%d other shards, %d are needed", len(others), k)
 	}
-	code, err := erasure.CodeFor(k, int(l.Parity))
+	code, err := erasure.CodeFor(k, int(loc.Parity))
 	if err != nil {
 		return err
 	}
@@ -344,7 +344,7 @@ func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, l placement.
 		return fault.WrapKind("pool rebuild", fault.KindOfContext(ctx), err)
 	}
 	defer p.rebuildBudget.Release(weight)
-	shards, err := p.gatherShards(ctx, s, l, p.sortForRead(others), k, len(dst))
+	shards, err := p.gatherShards(ctx, s, loc, p.sortForRead(others), k, len(dst))
 	if err != nil {
 		return err
 	}
@@ -360,7 +360,7 @@ func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, l placement.
 // gatherShards reads the blocks of s, which have the given size, from k of the other shards and returns them by shard
 // number.
 func (p *Pool) gatherShards(
-	ctx context.Context, s blockstore.Span, l placement.Location, peers []cluster.PeerID, k, bytes int,
+	ctx context.Context, s blockstore.Span, loc placement.Location, peers []cluster.PeerID, k, bytes int,
 ) ([][]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -384,22 +384,22 @@ func (p *Pool) gatherShards(
 	startNext := func() {
 		peer := peers[0]
 		peers = peers[1:]
-		i := slices.Index(l.Peers, peer)
+		i := slices.Index(loc.Peers, peer)
 		running++
 		late.Reset(shardHedgeFactor * p.hedgeDelay(peer, s))
 		go func() {
-			x := shardResult{shard: i, data: make([]byte, bytes)}
+			result := shardResult{shard: i, data: make([]byte, bytes)}
 			shardSpan := s
 			shardSpan.Extent = placement.ShardOf(s.Extent, i)
-			x.err = p.getFrom(ctx, peer, shardSpan, x.data)
-			answers <- x
+			result.err = p.getFrom(ctx, peer, shardSpan, result.data)
+			answers <- result
 		}()
 	}
 	for range k {
 		startNext()
 	}
 
-	shards := make([][]byte, len(l.Peers))
+	shards := make([][]byte, len(loc.Peers))
 	var causes []error
 	for got := 0; got < k; {
 		if running == 0 {
@@ -410,14 +410,14 @@ func (p *Pool) gatherShards(
 			if len(peers) > 0 {
 				startNext()
 			}
-		case x := <-answers:
+		case result := <-answers:
 			running--
-			if x.err == nil {
-				shards[x.shard] = x.data
+			if result.err == nil {
+				shards[result.shard] = result.data
 				got++
 				continue
 			}
-			causes = append(causes, x.err)
+			causes = append(causes, result.err)
 			if len(peers) > 0 {
 				startNext()
 			}

@@ -79,7 +79,7 @@ func (p *Pool) awaitAnswering(peer cluster.PeerID, result <-chan error) error {
 }
 
 func (p *Pool) syncLocations(
-	ctx context.Context, locations []placement.Location, each func(context.Context, []cluster.PeerID) []error,
+	ctx context.Context, locations []placement.Location, syncEach func(context.Context, []cluster.PeerID) []error,
 ) (failed []cluster.PeerID, err error) {
 	var peers []cluster.PeerID
 	for _, l := range locations {
@@ -88,7 +88,7 @@ func (p *Pool) syncLocations(
 	slices.SortFunc(peers, cluster.PeerID.Compare)
 	peers = slices.Compact(peers)
 
-	errs := each(ctx, peers)
+	errs := syncEach(ctx, peers)
 	p.retryStalledSyncs(ctx, locations, peers, errs)
 	var causes []error
 	for i, err := range errs {
@@ -160,10 +160,10 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	}
 
 	p.mu.Lock()
-	g := p.syncs[peer]
-	if g == nil {
-		g = &syncGroup{}
-		p.syncs[peer] = g
+	group := p.syncs[peer]
+	if group == nil {
+		group = &syncGroup{}
+		p.syncs[peer] = group
 	}
 	p.mu.Unlock()
 
@@ -171,10 +171,10 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	defer release()
 
 	// The progress of the shared sync also counts as this caller's.
-	defer progress.Follow(ctx, g.moves.Load)()
-	return explainSilence(ctx, g.do(ctx, func() error {
+	defer progress.Follow(ctx, group.moves.Load)()
+	return explainSilence(ctx, group.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
-		shared := progress.Observe(context.WithoutCancel(ctx), func() { g.moves.Add(1) })
+		shared := progress.Observe(context.WithoutCancel(ctx), func() { group.moves.Add(1) })
 		ctx, cancel := p.withIdleTimeout(shared, peer, p.opts.SyncTimeout+spinUpTime)
 		defer cancel()
 		ctx, release := p.cancelWhenGone(ctx, peer)
@@ -202,24 +202,24 @@ type syncRound struct {
 
 func (g *syncGroup) do(ctx context.Context, run func() error) error {
 	g.mu.Lock()
-	t := g.next
-	if t == nil {
-		t = &syncRound{token: make(chan struct{}, 1), done: make(chan struct{})}
-		g.next = t
+	round := g.next
+	if round == nil {
+		round = &syncRound{token: make(chan struct{}, 1), done: make(chan struct{})}
+		g.next = round
 
 		// No sync is running that could hand the token on.
 		if !g.running {
-			t.token <- struct{}{}
+			round.token <- struct{}{}
 		}
 	}
 	g.mu.Unlock()
 
 	select {
-	case <-t.done:
-		return t.err
+	case <-round.done:
+		return round.err
 	case <-ctx.Done():
 		return fault.WrapKind("wait for sync", fault.KindOfContext(ctx), ctx.Err())
-	case <-t.token:
+	case <-round.token:
 	}
 
 	// From here on, new callers get a later round, because this sync may not cover their bytes.
@@ -227,8 +227,8 @@ func (g *syncGroup) do(ctx context.Context, run func() error) error {
 	g.running = true
 	g.next = nil
 	g.mu.Unlock()
-	t.err = run()
-	close(t.done)
+	round.err = run()
+	close(round.done)
 
 	g.mu.Lock()
 	g.running = false
@@ -236,5 +236,5 @@ func (g *syncGroup) do(ctx context.Context, run func() error) error {
 		g.next.token <- struct{}{}
 	}
 	g.mu.Unlock()
-	return t.err
+	return round.err
 }

@@ -33,7 +33,7 @@ type pendingExtent struct {
 	borrows bool // see blockstore.Borrows
 }
 
-// Write stores data as extents of at most w.Unit() blocks. The length of data must be a positive multiple of
+// Write stores data as extents of at most layout.Unit() blocks. The length of data must be a positive multiple of
 // blockstore.Size. It returns the extents in order; together they cover data. Each extent is on at least one peer and
 // survives a crash of that peer's process. After Pool.Sync the extent also survives a crash of the machine. If a peer
 // fails or is late, Write tries another peer, in at most Options.Tries rounds. An extent that still has too few
@@ -41,41 +41,42 @@ type pendingExtent struct {
 //
 // After an error no extent counts as written, and the replicas that were stored are deleted in the background
 // (Pool.Run). The error is fault.NoSpace when no peer may take an extent, and fault.Unreachable when the chosen peers
-// did not answer. Write makes replicas even if the layout w asks for erasure coding; fs/rewrite converts them later.
-// The caller owns data and must not change it before Write has returned.
+// did not answer. Write makes replicas even if the layout layout asks for erasure coding; fs/rewrite converts them
+// later. The caller owns data and must not change it before Write has returned.
 func (p *Pool) Write(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w, writeMode{}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout, writeMode{}))
 }
 
 // WriteAll is like WriteStrict, for several buffers. Each buffer gets its own extents and its own note. Each peer gets
 // one request for all buffers. After an error, none of the buffers counts as written.
 func (p *Pool) WriteAll(
-	ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) ([][]WrittenExtent, error) {
-	return p.write(ctx, data, notes, w, writeMode{strict: true})
+	return p.write(ctx, data, owners, layout, writeMode{strict: true})
 }
 
 // WriteSynced is like WriteStrict, but the peers also sync the extents, in the same requests.
 func (p *Pool) WriteSynced(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w,
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout,
 		writeMode{sync: true, strict: true}))
 }
 
 // WriteKeepingFree is like Write, but leaves a reserve of disk space free on each peer (placement.KeepFree).
 func (p *Pool) WriteKeepingFree(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{note}, w, writeMode{keepFree: true}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout,
+		writeMode{keepFree: true}))
 }
 
 // WriteTo stores data as one extent on exactly these peers, and syncs it there. If one of them fails, nothing counts as
 // written, and the replicas that were stored are deleted in the background (Pool.Run).
 func (p *Pool) WriteTo(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (WrittenExtent, error) {
 	if n := len(data); n == 0 || n%blockstore.Size != 0 || n > blockstore.MaxBlocks*blockstore.Size || len(peers) == 0 {
 		return WrittenExtent{}, fault.New("pool write", fault.Invalid, "%d bytes for %d peers", n, len(peers))
@@ -92,20 +93,20 @@ func (p *Pool) WriteTo(
 	}
 	defer sealer.close()
 
-	drafts, err := p.splitIntoExtents(nil, data, note, blockstore.MaxBlocks, sealer)
+	pending, err := p.splitIntoExtents(nil, data, owner, blockstore.MaxBlocks, sealer)
 	if err != nil {
 		return WrittenExtent{}, err
 	}
 
-	d := drafts[0]
-	d.chosen = peers
-	if failed := p.putAll(ctx, p.View(), drafts, nil, true); len(failed) > 0 {
-		for _, peer := range d.tried {
-			p.queueOrphan(peer, spanOf(d), note)
+	extent := pending[0]
+	extent.chosen = peers
+	if failed := p.putAll(ctx, p.View(), pending, nil, true); len(failed) > 0 {
+		for _, peer := range extent.tried {
+			p.queueOrphan(peer, spanOf(extent), owner)
 		}
 		return WrittenExtent{}, fault.Wrap("pool write", errors.Join(failed...))
 	}
-	return WrittenExtent{Span: spanOf(d), Location: locationOf(&d.extent, slices.Clone(peers))}, nil
+	return WrittenExtent{Span: spanOf(extent), Location: locationOf(&extent.extent, slices.Clone(peers))}, nil
 }
 
 // writeMode distinguishes Write, WriteStrict, WriteSynced and WriteKeepingFree.
@@ -120,14 +121,14 @@ func singleBuffer(pieces [][]WrittenExtent, err error) ([]WrittenExtent, error) 
 }
 
 func (p *Pool) write(
-	ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout, m writeMode,
+	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout, mode writeMode,
 ) ([][]WrittenExtent, error) {
 	bytes := 0
-	for _, d := range data {
-		if len(d) == 0 || len(d)%blockstore.Size != 0 {
-			return nil, fault.New("pool write", fault.Invalid, "%d bytes are not whole blocks", len(d))
+	for _, buf := range data {
+		if len(buf) == 0 || len(buf)%blockstore.Size != 0 {
+			return nil, fault.New("pool write", fault.Invalid, "%d bytes are not whole blocks", len(buf))
 		}
-		bytes += len(d)
+		bytes += len(buf)
 	}
 
 	release, err := p.reserveBytes(ctx, bytes)
@@ -141,29 +142,29 @@ func (p *Pool) write(
 	}
 	defer sealer.close()
 
-	drafts := make([]*pendingExtent, 0, len(data))
-	for i, d := range data {
-		if drafts, err = p.splitIntoExtents(drafts, d, notes[i], w.Unit(), sealer); err != nil {
+	pending := make([]*pendingExtent, 0, len(data))
+	for i, buf := range data {
+		if pending, err = p.splitIntoExtents(pending, buf, owners[i], layout.Unit(), sealer); err != nil {
 			return nil, err
 		}
 	}
-	for _, d := range drafts {
+	for _, d := range pending {
 		d.borrows = blockstore.LoanOf(ctx) > 0
 	}
 
-	p.compareLinks(ctx, w, bytes)
-	want, err := p.placeReplicas(ctx, drafts, w, m)
+	p.compareLinks(ctx, layout, bytes)
+	want, err := p.placeReplicas(ctx, pending, layout, mode)
 
 	// A peer may report room that its compaction has yet to free, so a strict write tries again for a while.
-	for left := roomTimeout; left > 0 && m.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
-		p.awaitRoom(ctx, drafts, int64(bytes)); left -= roomPollInterval {
-		want, err = p.placeReplicas(ctx, drafts, w, m)
+	for left := roomTimeout; left > 0 && mode.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
+		p.awaitRoom(ctx, pending, int64(bytes)); left -= roomPollInterval {
+		want, err = p.placeReplicas(ctx, pending, layout, mode)
 	}
 
 	pieces := make([][]WrittenExtent, len(data))
 	i := 0
 	off := int64(0)
-	for _, d := range drafts {
+	for _, d := range pending {
 		// The extents are in the order of the buffers, and none spans two of them.
 		if off == int64(len(data[i])) {
 			i = i + 1
@@ -196,7 +197,7 @@ func (p *Pool) write(
 // splitIntoExtents divides data into extents of at most unit blocks, and appends them to drafts. It encrypts the
 // extents if the cluster uses encryption. Otherwise the extents share the memory of data.
 func (p *Pool) splitIntoExtents(
-	drafts []*pendingExtent, data []byte, note blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
+	pending []*pendingExtent, data []byte, owner blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
 ) ([]*pendingExtent, error) {
 	for first := 0; first < len(data); first += int(unit) * blockstore.Size {
 		end := min(first+int(unit)*blockstore.Size, len(data))
@@ -204,14 +205,14 @@ func (p *Pool) splitIntoExtents(
 		if err != nil {
 			return nil, err
 		}
-		d := &pendingExtent{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: note}}
+		d := &pendingExtent{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: owner}}
 		d.extent.Note.Off += int64(first)
 		if err := sealer.sealAndSum(&d.extent); err != nil {
 			return nil, err
 		}
-		drafts = append(drafts, d)
+		pending = append(pending, d)
 	}
-	return drafts, nil
+	return pending, nil
 }
 
 // newID returns a new extent ID: the current time in milliseconds, followed by random bytes.
@@ -224,18 +225,18 @@ func (p *Pool) newID() (blockstore.ID, error) {
 	return id, nil
 }
 
-// placeReplicas stores the new extents (drafts) on peers. It returns the number of replicas that the layout w asks for,
-// even if it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to them.
-// It fails if an extent has no replica at all after the last round.
+// placeReplicas stores the new extents (drafts) on peers. It returns the number of replicas that the layout layout asks
+// for, even if it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to
+// them. It fails if an extent has no replica at all after the last round.
 func (p *Pool) placeReplicas(
-	ctx context.Context, drafts []*pendingExtent, w placement.Layout, m writeMode,
+	ctx context.Context, pending []*pendingExtent, layout placement.Layout, mode writeMode,
 ) (want int, err error) {
 	var causes []error
 	for try := 0; ; try++ {
 		v := p.viewFor(ctx)
-		if m.strict {
-			markUnreported(&v, drafts)
-			if err := checkRoom(&v, drafts, w); err != nil {
+		if mode.strict {
+			markUnreported(&v, pending)
+			if err := checkRoom(&v, pending, layout); err != nil {
 				return want, err
 			}
 		}
@@ -244,12 +245,12 @@ func (p *Pool) placeReplicas(
 		if try == p.opts.Tries {
 			break
 		}
-		if m.keepFree {
+		if mode.keepFree {
 			v = placement.KeepFree(v)
 		}
 
 		var anyChosen bool
-		if want, anyChosen, err = p.pickPeers(v, drafts, w, m); err != nil {
+		if want, anyChosen, err = p.pickPeers(v, pending, layout, mode); err != nil {
 			causes = append(causes, err)
 		}
 		if !anyChosen {
@@ -261,12 +262,12 @@ func (p *Pool) placeReplicas(
 			v.Peers = nil
 		}
 
-		failed := p.putAll(ctx, v, drafts, &w, m.sync)
+		failed := p.putAll(ctx, v, pending, &layout, mode.sync)
 		causes = append(causes, failed...)
 		if len(failed) == 0 || ctx.Err() != nil {
 			break
 		}
-		if m.strict && onlyNoSpace(failed) {
+		if mode.strict && onlyNoSpace(failed) {
 			try-- // a refusal is quick, and each peer refuses only once
 		}
 	}
@@ -274,7 +275,7 @@ func (p *Pool) placeReplicas(
 		return want, fault.WrapKind("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
 	}
 	// One replica of each extent is enough. The caller marks the extents with too few as degraded.
-	if !slices.ContainsFunc(drafts, func(d *pendingExtent) bool { return len(d.acked) == 0 }) {
+	if !slices.ContainsFunc(pending, func(d *pendingExtent) bool { return len(d.acked) == 0 }) {
 		return want, nil
 	}
 
@@ -289,52 +290,53 @@ func (p *Pool) placeReplicas(
 
 // pickPeers chooses this round's peers for every draft that lacks replicas. It adds each draft's size to the load of
 // the chosen peers in v, so that the following drafts spread over other peers. It returns the number of replicas that
-// the layout w asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says why.
+// the layout layout asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says
+// why.
 func (p *Pool) pickPeers(
-	v cluster.View, drafts []*pendingExtent, w placement.Layout, m writeMode,
+	v cluster.View, pending []*pendingExtent, layout placement.Layout, mode writeMode,
 ) (want int, anyChosen bool, err error) {
-	want = targetCopies(w, &v)
+	want = targetCopies(layout, &v)
 	p.demoteBypassed(v)
 	p.markSlow(v)
-	freshPolicy := p.Policy(w, nil)
+	freshPolicy := p.Policy(layout, nil)
 
-	for _, d := range drafts {
+	for _, d := range pending {
 		d.chosen = nil
-		n := want - len(d.acked)
+		missing := want - len(d.acked)
 		if v.Far(v.Self) && slices.Contains(d.acked, v.Self) { // want counts only near replicas
-			n++
+			missing++
 		}
-		if n <= 0 {
+		if missing <= 0 {
 			continue
 		}
 
 		policy := freshPolicy
 		if len(d.acked) > 0 {
-			policy = p.Policy(w, d.acked)
+			policy = p.Policy(layout, d.acked)
 		}
 		blocks := uint32(len(d.extent.Sums))
-		if m.strict {
+		if mode.strict {
 			trustReports(&v, spanOf(d).Bytes())
 		}
 
-		picked, _, pickErr := policy.Pick(v, n, blocks, slices.Concat(d.acked, d.failed))
-		if p.forgiveErrors(v, w, d.acked, picked) {
-			picked, _, pickErr = policy.Pick(v, n, blocks, slices.Concat(d.acked, d.failed))
+		picked, _, pickErr := policy.Pick(v, missing, blocks, slices.Concat(d.acked, d.failed))
+		if p.forgiveErrors(v, layout, d.acked, picked) {
+			picked, _, pickErr = policy.Pick(v, missing, blocks, slices.Concat(d.acked, d.failed))
 		}
 		if pickErr != nil && len(d.acked) == 0 { // no replica yet, so also accept peers with many recent errors
 			for i := range v.Peers {
 				v.Peers[i].Errors = 0
 			}
-			picked, _, pickErr = policy.Pick(v, n, blocks, d.failed)
+			picked, _, pickErr = policy.Pick(v, missing, blocks, d.failed)
 		}
 		if pickErr != nil && len(d.acked) == 0 && len(d.failed) > 0 {
 			// No other peer is left: asking the failed ones again is better than losing the bytes.
 			d.failed = slices.Clone(d.full)
-			picked, _, pickErr = policy.Pick(v, n, blocks, d.failed)
+			picked, _, pickErr = policy.Pick(v, missing, blocks, d.failed)
 		}
-		if pickErr != nil && len(d.acked) == 0 && m.strict { // no near peer takes it
-			picked, _, pickErr = policy.Pick(placement.TreatFarAsNear(v), n, blocks, d.failed)
-		} else if len(d.tried) == 0 && placement.KeepsOwnReplica(v, w, blocks) {
+		if pickErr != nil && len(d.acked) == 0 && mode.strict { // no near peer takes it
+			picked, _, pickErr = policy.Pick(placement.TreatFarAsNear(v), missing, blocks, d.failed)
+		} else if len(d.tried) == 0 && placement.KeepsOwnReplica(v, layout, blocks) {
 			picked = append(picked, v.Self)
 		}
 
@@ -353,12 +355,13 @@ func (p *Pool) pickPeers(
 
 // forgiveErrors clears the recent errors of the peers in v that seem well again, if an extent would be unsafe with only
 // the holders that it has and the picked ones. It reports whether it has cleared any.
-func (p *Pool) forgiveErrors(v cluster.View, w placement.Layout, have, picked []cluster.PeerID) bool {
-	hasRecovered := func(q cluster.Peer) bool {
-		return q.Errors > placement.ErrorsMax && q.Trouble == "" && (q.Seen == cluster.Alive || p.opts.Answers(q.ID))
+func (p *Pool) forgiveErrors(v cluster.View, layout placement.Layout, have, picked []cluster.PeerID) bool {
+	hasRecovered := func(peer cluster.Peer) bool {
+		return peer.Errors > placement.ErrorsMax && peer.Trouble == "" &&
+			(peer.Seen == cluster.Alive || p.opts.Answers(peer.ID))
 	}
 	if !slices.ContainsFunc(v.Peers, hasRecovered) ||
-		placement.JudgeOf(v).Verdict(w.Goal(), slices.Concat(have, picked)).Safe() {
+		placement.JudgeOf(v).Verdict(layout.Goal(), slices.Concat(have, picked)).Safe() {
 		return false
 	}
 	for i := range v.Peers {
@@ -372,41 +375,41 @@ func (p *Pool) forgiveErrors(v cluster.View, w placement.Layout, have, picked []
 // putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
 // draft, and returns the failures once every request was answered or given up. If a peer stops answering pings, putAll
 // soon gives up its request. But it keeps waiting if one of the peer's drafts has no replica yet, and no other peer
-// could take that draft. It bypasses a slow peer if the layout w permits another one; with nil it does not.
+// could take that draft. It bypasses a slow peer if the layout layout permits another one; with nil it does not.
 func (p *Pool) putAll(
-	ctx context.Context, v cluster.View, drafts []*pendingExtent, w *placement.Layout, withSync bool,
+	ctx context.Context, v cluster.View, pending []*pendingExtent, layout *placement.Layout, withSync bool,
 ) (failed []error) {
 	byPeer := map[cluster.PeerID][]*pendingExtent{}
-	for _, d := range drafts {
+	for _, d := range pending {
 		for _, peer := range d.chosen {
 			byPeer[peer] = append(byPeer[peer], d)
 		}
 	}
 
 	onlyChoice := map[cluster.PeerID]bool{}
-	for peer, ds := range byPeer {
-		onlyChoice[peer] = isOnlyChoice(v, peer, ds)
+	for peer, batch := range byPeer {
+		onlyChoice[peer] = isOnlyChoice(v, peer, batch)
 	}
 
 	hops := p.buildChains(v, byPeer)
 	var mu sync.Mutex // guards the drafts and the list of failures
 	var wg sync.WaitGroup
-	putOne := func(peer cluster.PeerID, ds []*pendingExtent) {
+	putOne := func(peer cluster.PeerID, batch []*pendingExtent) {
 		var err error
 		if onlyChoice[peer] && hops[peer] == nil {
-			err = p.putBatch(ctx, peer, p.opts.Store(peer), ds, withSync, lastResortTimeout)
+			err = p.putBatch(ctx, peer, p.opts.Store(peer), batch, withSync, lastResortTimeout)
 		} else {
 			spares := func() []cluster.PeerID {
 				mu.Lock()
 				defer mu.Unlock()
-				return p.findSpares(v, w, peer, ds)
+				return p.findSpares(v, layout, peer, batch)
 			}
-			err = p.putInChain(ctx, hops[peer], peer, ds, withSync, spares)
+			err = p.putInChain(ctx, hops[peer], peer, batch, withSync, spares)
 		}
 
 		mu.Lock()
 		defer mu.Unlock()
-		for _, d := range ds {
+		for _, d := range batch {
 			switch err {
 			case nil:
 				d.acked = append(d.acked, peer)
@@ -429,28 +432,28 @@ func (p *Pool) putAll(
 		}
 	}
 
-	for peer, ds := range byPeer {
+	for peer, batch := range byPeer {
 		if peer != p.opts.Self {
-			wg.Go(func() { putOne(peer, ds) })
+			wg.Go(func() { putOne(peer, batch) })
 		}
 	}
 
 	// The local put runs in this goroutine, while the others are under way.
-	if ds := byPeer[p.opts.Self]; len(ds) > 0 {
-		putOne(p.opts.Self, ds)
+	if batch := byPeer[p.opts.Self]; len(batch) > 0 {
+		putOne(p.opts.Self, batch)
 	}
 	wg.Wait()
 
 	mu.Lock()
 	defer mu.Unlock()
-	w = nil // a late call of spares must not read the drafts
+	layout = nil // a late call of spares must not read the drafts
 	return failed
 }
 
 // isOnlyChoice reports whether peer is the only choice for some draft: the draft is not stored anywhere yet, and no
 // other peer is left to take it.
-func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool {
-	return slices.ContainsFunc(ds, func(d *pendingExtent) bool {
+func isOnlyChoice(v cluster.View, peer cluster.PeerID, batch []*pendingExtent) bool {
+	return slices.ContainsFunc(batch, func(d *pendingExtent) bool {
 		return len(d.acked) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
 			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID) && !v.Far(q.ID)
 		})
@@ -459,21 +462,21 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, ds []*pendingExtent) bool
 
 // putBatch sends drafts to one peer. It fails if the request stands still for timeout.
 func (p *Pool) putBatch(
-	ctx context.Context, peer cluster.PeerID, store blockstore.Store, ds []*pendingExtent, withSync bool,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*pendingExtent, withSync bool,
 	timeout time.Duration,
 ) error {
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	err := p.putExtents(ctx, peer, store, bytesOf(ds), extentsOf(ds), withSync, timeout)
+	err := p.putExtents(ctx, peer, store, bytesOf(batch), extentsOf(batch), withSync, timeout)
 	if err != nil && context.Cause(ctx) != errBypassed && !errors.Is(err, errChainFailed) {
-		p.opts.Log.Warn("put failed", "peer", peer.Short(), "extents", len(ds), "err", err)
+		p.opts.Log.Warn("put failed", "peer", peer.Short(), "extents", len(batch), "err", err)
 	}
 	return err
 }
 
 func (p *Pool) putExtents(
-	ctx context.Context, peer cluster.PeerID, store blockstore.Store, bytes int64, b []blockstore.Extent,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, bytes int64, extents []blockstore.Extent,
 	withSync bool, timeout time.Duration,
 ) error {
 	done := p.startPut(peer, bytes)
@@ -481,9 +484,9 @@ func (p *Pool) putExtents(
 	defer cancel()
 	var err error
 	if withSync {
-		err = blockstore.PutSynced(putCtx, store, b...)
+		err = blockstore.PutSynced(putCtx, store, extents...)
 	} else {
-		err = store.Put(putCtx, b...)
+		err = store.Put(putCtx, extents...)
 	}
 	err = classifyError(ctx, putCtx, err)
 	done(err)
@@ -511,16 +514,16 @@ func spanOf(d *pendingExtent) blockstore.Span {
 	return blockstore.Span{Extent: d.extent.ID, Count: uint32(len(d.extent.Sums))}
 }
 
-func bytesOf(ds []*pendingExtent) (bytes int64) {
-	for _, d := range ds {
+func bytesOf(batch []*pendingExtent) (bytes int64) {
+	for _, d := range batch {
 		bytes += int64(len(d.extent.Data))
 	}
 	return bytes
 }
 
-func extentsOf(ds []*pendingExtent) []blockstore.Extent {
-	extents := make([]blockstore.Extent, len(ds))
-	for i, d := range ds {
+func extentsOf(batch []*pendingExtent) []blockstore.Extent {
+	extents := make([]blockstore.Extent, len(batch))
+	for i, d := range batch {
 		extents[i] = d.extent
 		if d.borrows {
 			extents[i].Note.Off |= blockstore.Borrows

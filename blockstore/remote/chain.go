@@ -69,8 +69,8 @@ func (s *Store) sendParts(
 	ctx context.Context, t chainTransfer, data [][]byte, next func(context.Context) (int, error),
 ) error {
 	calls, ctx := errgroup.WithContext(ctx)
-	w := sendWindow{extra: int(s.window.Load())}
-	open := 0
+	window := sendWindow{extra: int(s.window.Load())}
+	unanswered := 0
 	answers := make(chan partRoundTrip, t.parts())
 	for range t.parts() {
 		i, err := next(ctx)
@@ -80,16 +80,16 @@ func (s *Store) sendParts(
 		}
 
 		// Wait for room in the window, and also use every answer that has come already.
-		for ; open >= w.parts() || len(answers) > 0; open-- {
-			w.adjust(<-answers)
+		for ; unanswered >= window.parts() || len(answers) > 0; unanswered-- {
+			window.adjust(<-answers)
 		}
 		if ctx.Err() == nil {
-			s.window.Store(int64(w.extra))
+			s.window.Store(int64(window.extra))
 		}
 
-		open++
-		parts := w.parts()
-		windowFull := open >= w.parts()
+		unanswered++
+		parts := window.parts()
+		windowFull := unanswered >= window.parts()
 		began := time.Now()
 		from, to := t.bounds(i)
 		m := &partRequest{t, uint32(i), sliceRange(data, from, to)}

@@ -89,27 +89,27 @@ func (s *chainServer) handle(
 func (s *chainServer) storePart(m *partRequest) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a, err := s.findOrCreateLocked(m.chainTransfer)
+	transfer, err := s.findOrCreateLocked(m.chainTransfer)
 	if err != nil {
 		return err
 	}
 	i := int(m.number)
-	if slices.Contains(a.order, i) {
+	if slices.Contains(transfer.order, i) {
 		return fault.New("remote serve", fault.Invalid, "part %d came twice", i)
 	}
-	copy(a.data[i*partBytes:], m.data[0])
-	a.order = append(a.order, i)
-	a.idle.Reset(arrivalIdleTimeout)
-	a.changed.Send()
+	copy(transfer.data[i*partBytes:], m.data[0])
+	transfer.order = append(transfer.order, i)
+	transfer.idle.Reset(arrivalIdleTimeout)
+	transfer.changed.Send()
 	return nil
 }
 
 func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
-	a, err := s.acquire(m.chainTransfer, kindForward)
+	transfer, err := s.acquire(m.chainTransfer, kindForward)
 	if err != nil {
 		return err
 	}
-	defer s.release(a)
+	defer s.release(transfer)
 	if !s.direct(m.to) {
 		return errIndirect
 	}
@@ -123,27 +123,27 @@ func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
 			return 0, errIndirect
 		}
 		n++
-		return s.awaitPart(ctx, a, n)
+		return s.awaitPart(ctx, transfer, n)
 	}
-	return to.(*Store).sendParts(ctx, onward, [][]byte{a.data}, next)
+	return to.(*Store).sendParts(ctx, onward, [][]byte{transfer.data}, next)
 }
 
 func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsRequest) (message, error) {
-	a, err := s.acquire(m.chainTransfer, kindPutParts)
+	transfer, err := s.acquire(m.chainTransfer, kindPutParts)
 	if err != nil {
 		return nil, err
 	}
-	defer s.release(a)
+	defer s.release(transfer)
 
-	for n := range a.parts() {
-		if _, err := s.awaitPart(ctx, a, n); err != nil {
+	for n := range transfer.parts() {
+		if _, err := s.awaitPart(ctx, transfer, n); err != nil {
 			return nil, err
 		}
 		progress.Report(ctx)
 	}
 
-	body := wire.Body{Payload: a.data[:a.payload], Fields: a.data[a.payload:]}
-	if uint32(blockstore.SumOf(body.Fields)) != a.sum {
+	body := wire.Body{Payload: transfer.data[:transfer.payload], Fields: transfer.data[transfer.payload:]}
+	if uint32(blockstore.SumOf(body.Fields)) != transfer.sum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
 	}
 
@@ -152,18 +152,18 @@ func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsR
 }
 
 // awaitPart returns the number of the part that arrives after n others.
-func (s *chainServer) awaitPart(ctx context.Context, a *incomingTransfer, n int) (int, error) {
+func (s *chainServer) awaitPart(ctx context.Context, transfer *incomingTransfer, n int) (int, error) {
 	for {
 		s.mu.Lock()
-		order := a.order
-		dropped := a.dropped
-		changed := a.changed.C()
+		order := transfer.order
+		dropped := transfer.dropped
+		changed := transfer.changed.C()
 		s.mu.Unlock()
 		switch {
 		case n < len(order):
 			return order[n], nil
 		case dropped:
-			return 0, fault.New("await part", fault.Timeout, "only %d of %d came", n, a.parts())
+			return 0, fault.New("await part", fault.Timeout, "only %d of %d came", n, transfer.parts())
 		case !clock.Await(ctx, changed):
 			return 0, fault.WrapKind("await part", fault.KindOfContext(ctx), ctx.Err())
 		}
@@ -179,61 +179,61 @@ func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, er
 		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", s.count)
 	}
 
-	a := &incomingTransfer{chainTransfer: t, data: bufpool.Get(t.bytes()), awaited: []wire.Kind{kindPutParts}}
+	transfer := &incomingTransfer{chainTransfer: t, data: bufpool.Get(t.bytes()), awaited: []wire.Kind{kindPutParts}}
 	if t.further > 0 {
-		a.awaited = append(a.awaited, kindForward)
+		transfer.awaited = append(transfer.awaited, kindForward)
 	}
-	a.idle = time.AfterFunc(arrivalIdleTimeout, func() {
+	transfer.idle = time.AfterFunc(arrivalIdleTimeout, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.dropLocked(a)
+		s.dropLocked(transfer)
 	})
 
-	s.arrivals[t] = a
+	s.arrivals[t] = transfer
 	s.count = s.count + 1
 	s.bytes = s.bytes + t.bytes()
-	return a, nil
+	return transfer, nil
 }
 
 // acquire begins a request for t. Unless it fails, release must follow.
 func (s *chainServer) acquire(t chainTransfer, kind wire.Kind) (*incomingTransfer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a, err := s.findOrCreateLocked(t)
+	transfer, err := s.findOrCreateLocked(t)
 	if err != nil {
 		return nil, err
 	}
 
-	i := slices.Index(a.awaited, kind)
+	i := slices.Index(transfer.awaited, kind)
 	if i < 0 {
 		return nil, fault.New("remote serve", fault.Invalid, "the transfer awaits no request of kind %v", kind)
 	}
-	a.awaited = slices.Delete(a.awaited, i, i+1)
-	a.users++
-	return a, nil
+	transfer.awaited = slices.Delete(transfer.awaited, i, i+1)
+	transfer.users++
+	return transfer, nil
 }
 
-func (s *chainServer) release(a *incomingTransfer) {
+func (s *chainServer) release(transfer *incomingTransfer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a.users--
-	if a.users == 0 && (a.dropped || len(a.awaited) == 0) {
-		s.dropLocked(a)
+	transfer.users--
+	if transfer.users == 0 && (transfer.dropped || len(transfer.awaited) == 0) {
+		s.dropLocked(transfer)
 	}
 }
 
 // dropLocked ends the wait for parts, and frees the memory unless a request still uses it.
-func (s *chainServer) dropLocked(a *incomingTransfer) {
-	if !a.dropped {
-		a.dropped = true
-		delete(s.arrivals, a.chainTransfer)
-		a.idle.Stop()
-		a.changed.Send()
+func (s *chainServer) dropLocked(transfer *incomingTransfer) {
+	if !transfer.dropped {
+		transfer.dropped = true
+		delete(s.arrivals, transfer.chainTransfer)
+		transfer.idle.Stop()
+		transfer.changed.Send()
 	}
-	if a.users == 0 && a.data != nil {
-		bufpool.Put(a.data)
-		a.data = nil
+	if transfer.users == 0 && transfer.data != nil {
+		bufpool.Put(transfer.data)
+		transfer.data = nil
 		s.count = s.count - 1
-		s.bytes = s.bytes - a.bytes()
+		s.bytes = s.bytes - transfer.bytes()
 	}
 }

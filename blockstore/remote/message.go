@@ -75,13 +75,13 @@ func (m *putRequest) Append(b []byte) []byte {
 
 	b = wire.AppendUint(b, uint64(len(m.extents)))
 	for i := range m.extents {
-		x := &m.extents[i]
-		b = append(b, x.ID[:]...)
-		b = wire.AppendUint(b, x.Note.Ino)
-		b = wire.AppendInt(b, x.Note.Off)
-		b = wire.AppendUint(b, x.Note.Session)
-		b = wire.AppendInt(b, x.Note.Time)
-		b = appendSums(b, x.Sums)
+		extent := &m.extents[i]
+		b = append(b, extent.ID[:]...)
+		b = wire.AppendUint(b, extent.Note.Ino)
+		b = wire.AppendInt(b, extent.Note.Off)
+		b = wire.AppendUint(b, extent.Note.Session)
+		b = wire.AppendInt(b, extent.Note.Time)
+		b = appendSums(b, extent.Sums)
 	}
 	// The keys of sealed extents follow. Without any nothing does, as before level.Sealed.
 	if slices.ContainsFunc(m.extents, func(x blockstore.Extent) bool { return x.Key != 0 }) {
@@ -100,26 +100,26 @@ func (m *putRequest) Decode(b []byte) error {
 	m.bytes = 0
 
 	for range n {
-		x := blockstore.Extent{ID: blockstore.ID(r.Fixed(len(blockstore.ID{})))}
-		x.Note = blockstore.ExtentOwner{Ino: r.Uint(), Off: r.Int(), Session: r.Uint(), Time: r.Int()}
-		x.Sums = readSums(r, blockstore.MaxBlocks-m.blocks)
+		extent := blockstore.Extent{ID: blockstore.ID(r.Fixed(len(blockstore.ID{})))}
+		extent.Note = blockstore.ExtentOwner{Ino: r.Uint(), Off: r.Int(), Session: r.Uint(), Time: r.Int()}
+		extent.Sums = readSums(r, blockstore.MaxBlocks-m.blocks)
 		if r.Err() != nil {
 			break
 		}
-		if len(x.Sums) == 0 {
-			return fault.New("decode put", fault.Invalid, "extent %v is empty", x.ID)
+		if len(extent.Sums) == 0 {
+			return fault.New("decode put", fault.Invalid, "extent %v is empty", extent.ID)
 		}
-		m.blocks += len(x.Sums)
-		m.extents = append(m.extents, x)
+		m.blocks += len(extent.Sums)
+		m.extents = append(m.extents, extent)
 	}
 
 	sealed := r.Len() > 0
 	for i := range m.extents {
-		x := &m.extents[i]
+		extent := &m.extents[i]
 		if sealed {
-			x.Key = r.Uint32()
+			extent.Key = r.Uint32()
 		}
-		m.bytes += blockstore.BytesOf(uint32(len(x.Sums)), x.Key != 0)
+		m.bytes += blockstore.BytesOf(uint32(len(extent.Sums)), extent.Key != 0)
 	}
 	return r.Done()
 }
@@ -137,9 +137,9 @@ func (m *putRequest) SetPayload(p []byte) error {
 		return fault.New("decode put", fault.Invalid, "%d bytes for %d blocks", len(p), m.blocks)
 	}
 	for i := range m.extents {
-		x := &m.extents[i]
-		n := blockstore.BytesOf(uint32(len(x.Sums)), x.Key != 0)
-		x.Data = p[:n:n]
+		extent := &m.extents[i]
+		n := blockstore.BytesOf(uint32(len(extent.Sums)), extent.Key != 0)
+		extent.Data = p[:n:n]
 		p = p[n:]
 	}
 	return nil

@@ -187,17 +187,17 @@ const pageExtents = 4096
 // List asks for one page at a time: it may or may not see changes made between pages.
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blockstore.ID, blocks uint32) bool) error {
 	for {
-		var p listReply
-		if err := s.call(ctx, "remote list", &listRequest{after: after, limit: pageExtents}, &p); err != nil {
+		var page listReply
+		if err := s.call(ctx, "remote list", &listRequest{after: after, limit: pageExtents}, &page); err != nil {
 			return err
 		}
-		for _, i := range p.items {
-			if !fn(i.id, i.blocks) {
+		for _, item := range page.items {
+			if !fn(item.id, item.blocks) {
 				return nil
 			}
-			after = i.id
+			after = item.id
 		}
-		if len(p.items) < pageExtents {
+		if len(page.items) < pageExtents {
 			return nil
 		}
 	}

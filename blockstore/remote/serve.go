@@ -30,7 +30,7 @@ type LossCounter interface {
 func Handler(s blockstore.Store) peer.Handler {
 	runID := rand.Uint64()
 	start := func() uint64 { return runID }
-	if l, can := s.(LossCounter); can {
+	if l, ok := s.(LossCounter); ok {
 		start = func() uint64 { return runID + l.Losses() }
 	}
 
@@ -88,7 +88,7 @@ func Handler(s blockstore.Store) peer.Handler {
 func serveGet(ctx context.Context, s blockstore.Store, req getRequest) (wire.Message, error) {
 	span := req.span
 	m := &pooledBlocksReply{blocksReply{data: bufpool.Get(int(blockstore.BytesOf(span.Count, req.sealed)))}}
-	if raw, can := s.(blockstore.RawReader); can {
+	if raw, ok := s.(blockstore.RawReader); ok {
 		m.sums = make([]blockstore.Sum, span.Count)
 		return m, raw.GetRaw(ctx, span, m.data, m.sums)
 	}
@@ -100,14 +100,14 @@ func serveGet(ctx context.Context, s blockstore.Store, req getRequest) (wire.Mes
 }
 
 func serveList(ctx context.Context, s blockstore.Store, m listRequest) (wire.Message, error) {
-	l, can := s.(blockstore.Lister)
-	if !can {
+	lister, ok := s.(blockstore.Lister)
+	if !ok {
 		return nil, fault.New("remote serve", fault.Unsupported, "this store does not list")
 	}
-	p := &listReply{}
-	err := l.List(ctx, m.after, func(id blockstore.ID, n uint32) bool {
-		p.items = append(p.items, listedExtent{id, n})
-		return len(p.items) < int(m.limit)
+	page := &listReply{}
+	err := lister.List(ctx, m.after, func(id blockstore.ID, n uint32) bool {
+		page.items = append(page.items, listedExtent{id, n})
+		return len(page.items) < int(m.limit)
 	})
-	return p, err
+	return page, err
 }

@@ -25,16 +25,16 @@ type partRoundTrip struct {
 }
 
 // adjust moves the window one step towards the size at which the part would have been just in time.
-func (w *sendWindow) adjust(t partRoundTrip) {
-	took := max(t.took, 1)
+func (w *sendWindow) adjust(trip partRoundTrip) {
+	took := max(trip.took, 1)
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took
 	}
 	limit := w.fastest*3/2 + queueTime
-	fit := int64(t.parts) * int64(limit) / int64(took)
+	fit := int64(trip.parts) * int64(limit) / int64(took)
 	if current := int64(w.parts()); took > limit && fit < current {
 		w.extra = max(w.extra-partBytes/2, 0)
-	} else if t.full && fit >= current && took <= limit {
+	} else if trip.full && fit >= current && took <= limit {
 		w.extra = min(w.extra+partBytes, windowMax-windowMin)
 	}
 }

@@ -65,16 +65,16 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 	var need int64
 	use := useAllowance
 	seen := map[blockstore.ID][]blockstore.Sum{}
-	for _, b := range extents {
-		if sums, duplicate := seen[b.ID]; duplicate {
-			if !slices.Equal(sums, b.Sums) {
-				return fault.New("segment put", fault.Exist, "extent %v twice with different bytes", b.ID)
+	for _, extent := range extents {
+		if sums, duplicate := seen[extent.ID]; duplicate {
+			if !slices.Equal(sums, extent.Sums) {
+				return fault.New("segment put", fault.Exist, "extent %v twice with different bytes", extent.ID)
 			}
 			continue
 		}
-		seen[b.ID] = b.Sums
+		seen[extent.ID] = extent.Sums
 
-		known, err := s.isStored(b)
+		known, err := s.isStored(extent)
 		if err != nil {
 			return err
 		}
@@ -83,16 +83,18 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 		}
 
 		// The put may use the allowance only if all of its new extents borrow.
-		if s.opts.Lends && b.Note.Off&blockstore.Borrows != 0 {
-			b.Note.Off &^= blockstore.Borrows
+		if s.opts.Lends && extent.Note.Off&blockstore.Borrows != 0 {
+			extent.Note.Off &^= blockstore.Borrows
 		} else {
 			use = useOrdinary
 		}
 
-		n := uint32(len(b.Sums))
-		r := pendingRecord{header: recordHeader{kind: kindPut, extent: b.ID, owner: b.Note, blocks: n, held: n,
-			key: b.Key},
-			sums: b.Sums, data: b.Data, next: &indexEntry{blocks: n, sealed: b.Key != 0}, syncFollows: syncFollows}
+		n := uint32(len(extent.Sums))
+		r := pendingRecord{header: recordHeader{kind: kindPut, extent: extent.ID, owner: extent.Note, blocks: n,
+			held: n,
+			key:  extent.Key},
+			sums: extent.Sums, data: extent.Data, next: &indexEntry{blocks: n, sealed: extent.Key != 0},
+			syncFollows: syncFollows}
 		need += r.header.size()
 		records = append(records, r)
 	}
@@ -106,15 +108,15 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 	return s.appendRecords(ctx, "segment put", records)
 }
 
-// isStored reports whether b is stored already. It returns fault.Exist when other bytes are stored under its ID. It
-// cannot compare blocks that compaction has dropped.
-func (s *Store) isStored(b blockstore.Extent) (bool, error) {
-	e, err := s.lookup(b.ID)
+// isStored reports whether extent is stored already. It returns fault.Exist when other bytes are stored under its ID.
+// It cannot compare blocks that compaction has dropped.
+func (s *Store) isStored(extent blockstore.Extent) (bool, error) {
+	e, err := s.lookup(extent.ID)
 	if err != nil || e == nil {
 		return false, err
 	}
-	errDiffers := fault.New("segment put", fault.Exist, "extent %v has other bytes", b.ID)
-	if e.blocks != uint32(len(b.Sums)) || e.sealed != (b.Key != 0) {
+	errDiffers := fault.New("segment put", fault.Exist, "extent %v has other bytes", extent.ID)
+	if e.blocks != uint32(len(extent.Sums)) || e.sealed != (extent.Key != 0) {
 		return false, errDiffers
 	}
 
@@ -123,7 +125,7 @@ func (s *Store) isStored(b blockstore.Extent) (bool, error) {
 		return false, nil // its segment is lost
 	}
 	defer s.release(seg)
-	sums, err := s.readSums(seg, b.ID, e)
+	sums, err := s.readSums(seg, extent.ID, e)
 	if err != nil {
 		return false, err
 	}
@@ -131,7 +133,7 @@ func (s *Store) isStored(b blockstore.Extent) (bool, error) {
 	at := 0
 	for _, r := range e.heldBlocks() {
 		n := int(r.End - r.First)
-		if !slices.Equal(sums[at:at+n], b.Sums[r.First:r.End]) {
+		if !slices.Equal(sums[at:at+n], extent.Sums[r.First:r.End]) {
 			return false, errDiffers
 		}
 		at += n

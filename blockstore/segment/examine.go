@@ -14,12 +14,12 @@ var _ blockstore.Mender = (*Store)(nil)
 // Examine implements blockstore.Mender. It reads the record's head once, and each run of live blocks once. It
 // bypasses the cache of sums and the page cache, because only bytes on disk survive a restart. For the last segment,
 // which may be unsynced, it accepts the page cache.
-func (s *Store) Examine(ctx context.Context, id blockstore.ID) (c blockstore.ExtentHealth, err error) {
+func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstore.ExtentHealth, err error) {
 	err = s.withRecord(ctx, "segment examine", id, func(seg *segmentFile, e *indexEntry) error {
-		c, _ = s.examine(seg, id, e)
+		health, _ = s.examine(seg, id, e)
 		return nil
 	})
-	return c, err
+	return health, err
 }
 
 // examinedBlocks is what examine reads: the blocks in set, with their sums.
@@ -43,8 +43,8 @@ func (f *examinedBlocks) block(b uint32) ([]byte, blockstore.Sum, bool) {
 // are rotten; then all live blocks count as bad.
 func (s *Store) examine(
 	seg *segmentFile, id blockstore.ID, e *indexEntry,
-) (c blockstore.ExtentHealth, f examinedBlocks) {
-	c = blockstore.ExtentHealth{Blocks: e.blocks, Live: e.liveBlocks()}
+) (health blockstore.ExtentHealth, examined examinedBlocks) {
+	health = blockstore.ExtentHealth{Blocks: e.blocks, Live: e.liveBlocks()}
 	h := e.header()
 	s.dropPageCache(seg, e.offset, h.size())
 
@@ -55,28 +55,28 @@ func (s *Store) examine(
 	head := b[:headerSize+h.metaLen()]
 	readWhole := readable.Len() == h.held && direct(b, e.offset)
 	if !readWhole && !read(head, e.offset) {
-		c.Bad = readable
-		return c, f
+		health.Bad = readable
+		return health, examined
 	}
 
-	got, allSums, err := s.decodeHead(head, id, e)
-	if got.extent == id {
-		c.Note = got.owner
-		c.Noted = true
-		c.Key = got.key
+	header, allSums, err := s.decodeHead(head, id, e)
+	if header.extent == id {
+		health.Note = header.owner
+		health.Noted = true
+		health.Key = header.key
 	}
 	if err != nil {
-		c.Bad = readable
-		return c, f
+		health.Bad = readable
+		return health, examined
 	}
 
 	held := e.heldBlocks()
-	f = examinedBlocks{set: readable, data: b[h.dataOffset():], sealed: e.sealed}
+	examined = examinedBlocks{set: readable, data: b[h.dataOffset():], sealed: e.sealed}
 	at := 0
-	for _, run := range f.set {
+	for _, run := range examined.set {
 		first := held.Rank(run.First)
 		n := run.End - run.First
-		part := f.data[at : at+int(h.lenOf(n))]
+		part := examined.data[at : at+int(h.lenOf(n))]
 		from := e.offset + h.dataOffset() + h.lenOf(first)
 		whole := readWhole || read(part, from)
 
@@ -88,18 +88,18 @@ func (s *Store) examine(
 			from += int64(len(block))
 			if unread || blockstore.SumOf(block) != sum {
 				b := run.First + uint32(i)
-				c.Bad = c.Bad.Add(blockset.Run{First: b, End: b + 1})
+				health.Bad = health.Bad.Add(blockset.Run{First: b, End: b + 1})
 			}
-			f.sums = append(f.sums, sum)
+			examined.sums = append(examined.sums, sum)
 		}
 		at += len(part)
 	}
 
 	// A sealed run can be decrypted only as a whole, so one bad block spoils it.
 	if e.sealed {
-		c.Bad = c.Bad.RoundOut(blockstore.RunBlocks, e.blocks)
+		health.Bad = health.Bad.RoundOut(blockstore.RunBlocks, e.blocks)
 	}
-	return c, f
+	return health, examined
 }
 
 // directReader returns the ReadDirect of a segment. The kernel's read-ahead would be wasted, because the next record is
@@ -107,7 +107,7 @@ func (s *Store) examine(
 func (s *Store) directReader(seg *segmentFile) func(b []byte, off int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f, can := seg.file.(disk.DirectReader); can && seg != s.active && s.failed == nil {
+	if f, ok := seg.file.(disk.DirectReader); ok && seg != s.active && s.failed == nil {
 		return f.ReadDirect
 	}
 	return func([]byte, int64) bool { return false }

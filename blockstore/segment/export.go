@@ -10,24 +10,25 @@ import (
 // patch has no blocks if none is good, or if the extent is unknown.
 func (s *Store) Export(
 	ctx context.Context, id blockstore.ID,
-) (p blockstore.RepairPatch, c blockstore.ExtentHealth, err error) {
+) (patch blockstore.RepairPatch, health blockstore.ExtentHealth, err error) {
 	err = s.withRecord(ctx, "segment export", id, func(seg *segmentFile, e *indexEntry) error {
 		var read examinedBlocks
-		c, read = s.examine(seg, id, e)
-		p = blockstore.RepairPatch{ID: id, Blocks: c.Blocks, Set: read.set.Minus(c.Bad), Note: c.Note, Key: c.Key}
-		if len(c.Bad) == 0 {
-			p.Data = read.data
-			p.Sums = read.sums
+		health, read = s.examine(seg, id, e)
+		patch = blockstore.RepairPatch{ID: id, Blocks: health.Blocks, Set: read.set.Minus(health.Bad),
+			Note: health.Note, Key: health.Key}
+		if len(health.Bad) == 0 {
+			patch.Data = read.data
+			patch.Sums = read.sums
 			return nil
 		}
-		for _, run := range p.Set {
+		for _, run := range patch.Set {
 			for b := run.First; b < run.End; b++ {
 				block, sum, _ := read.block(b)
-				p.Data = append(p.Data, block...)
-				p.Sums = append(p.Sums, sum)
+				patch.Data = append(patch.Data, block...)
+				patch.Sums = append(patch.Sums, sum)
 			}
 		}
 		return nil
 	})
-	return p, c, err
+	return patch, health, err
 }

@@ -179,30 +179,30 @@ func (s *Store) readIndexEntry(id blockstore.ID) (*indexEntry, error) {
 
 // flushIndex writes changes to the index, and the stream position that they reach. It uses transactions of limited
 // size. The last one contains the position, so an interrupted flush is replayed.
-func (s *Store) flushIndex(c entryChanges, to streamPosition, victim uint64) error {
+func (s *Store) flushIndex(changes entryChanges, to streamPosition, victim uint64) error {
 	if err := s.flushInventory(); err != nil {
 		return err
 	}
 
-	x := s.index.Begin(s.index.Newest() + 1)
-	defer func() { x.Close() }()
+	txn := s.index.Begin(s.index.Newest() + 1)
+	defer func() { txn.Close() }()
 	size := 0
-	for _, id := range slices.SortedFunc(maps.Keys(c),
+	for _, id := range slices.SortedFunc(maps.Keys(changes),
 		func(a, b blockstore.ID) int { return bytes.Compare(a[:], b[:]) }) {
 		var err error
-		if e := c[id]; e == nil {
-			err = x.Delete(entryKey(id))
+		if e := changes[id]; e == nil {
+			err = txn.Delete(entryKey(id))
 		} else {
 			v := e.appendTo(nil)
 			size += len(v)
-			err = x.Set(entryKey(id), v)
+			err = txn.Set(entryKey(id), v)
 		}
 
 		size += 64
 		if err == nil && size > flushBytes {
-			if err = x.Commit(); err == nil {
-				x.Close()
-				x = s.index.Begin(s.index.Newest() + 1)
+			if err = txn.Commit(); err == nil {
+				txn.Close()
+				txn = s.index.Begin(s.index.Newest() + 1)
 				size = 0
 			}
 		}
@@ -211,17 +211,17 @@ func (s *Store) flushIndex(c entryChanges, to streamPosition, victim uint64) err
 		}
 	}
 
-	p := wire.AppendUint(nil, to.segment)
-	p = wire.AppendUint(p, uint64(to.offset))
-	p = wire.AppendUint(p, to.seq)
-	if err := x.Set(positionKey, p); err != nil {
+	position := wire.AppendUint(nil, to.segment)
+	position = wire.AppendUint(position, uint64(to.offset))
+	position = wire.AppendUint(position, to.seq)
+	if err := txn.Set(positionKey, position); err != nil {
 		return err
 	}
-	if err := x.Set(victimKey, wire.AppendUint(nil, victim)); err != nil {
+	if err := txn.Set(victimKey, wire.AppendUint(nil, victim)); err != nil {
 		return err
 	}
 
-	if err := x.Commit(); err != nil {
+	if err := txn.Commit(); err != nil {
 		return err
 	}
 	s.index.SetFloor(s.index.Newest())

@@ -64,15 +64,15 @@ func (s *Store) checkInventory() error {
 }
 
 // isHeaderUnreadable reports whether the disk answers EIO for the header at an offset, or for the sums that follow it.
-func (s *Store) isHeaderUnreadable(seg *segmentFile, at int64) bool {
+func (s *Store) isHeaderUnreadable(seg *segmentFile, offset int64) bool {
 	w := &fileWindow{file: seg.file, size: seg.size}
-	if at+headerSize > seg.size {
+	if offset+headerSize > seg.size {
 		return false
 	}
-	b, err := w.bytes(at, headerSize)
+	b, err := w.bytes(offset, headerSize)
 	if err == nil {
-		if h, invalid := decodeHeader(s.id.Store, b); invalid == nil && at+h.size() <= seg.size {
-			_, err = w.bytes(at+headerSize, int64(h.metaLen()))
+		if h, invalid := decodeHeader(s.id.Store, b); invalid == nil && offset+h.size() <= seg.size {
+			_, err = w.bytes(offset+headerSize, int64(h.metaLen()))
 		}
 	}
 	return oserr.Is(err, syscall.EIO)
@@ -110,20 +110,20 @@ func (s *Store) flushInventory() error {
 }
 
 func (s *Store) writeInventory(numbers []uint64) (err error) {
-	x := s.index.Begin(s.index.Newest() + 1)
-	defer x.Close()
+	txn := s.index.Begin(s.index.Newest() + 1)
+	defer txn.Close()
 	for _, n := range numbers {
 		key := binary.BigEndian.AppendUint64(slices.Clone(inventoryPrefix), n)
 		if size := s.unlisted[n]; size == sizeAbsent {
-			err = x.Delete(key)
+			err = txn.Delete(key)
 		} else {
-			err = x.Set(key, wire.AppendInt(nil, size))
+			err = txn.Set(key, wire.AppendInt(nil, size))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return x.Commit()
+	return txn.Commit()
 }
 
 // lostRecordsMax is more than the number of records that the index can lag behind the stream.

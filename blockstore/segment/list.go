@@ -73,22 +73,23 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) er
 		return errBadList
 	}
 
-	d := wire.NewReader(b[len(listMagic):end])
-	for r := (scannedRecord{recordHeader: recordHeader{segment: number, cluster: id.Cluster}}); d.Len() >
+	reader := wire.NewReader(b[len(listMagic):end])
+	for r := (scannedRecord{recordHeader: recordHeader{segment: number, cluster: id.Cluster}}); reader.Len() >
 		0; r.offset += r.size() {
-		copy(r.extent[:], d.Fixed(len(r.extent)))
-		r.kind = recordKind(min(d.Uint(), 255))
-		r.seq = d.Uint()
-		r.owner = blockstore.ExtentOwner{Ino: d.Uint(), Off: int64(d.Uint()), Session: d.Uint(), Time: int64(d.Uint())}
-		r.blocks = d.Uint32()
-		r.held = d.Uint32()
-		r.key = d.Uint32()
-		r.from = d.Uint()
-		r.metaSum = d.Uint32()
+		copy(r.extent[:], reader.Fixed(len(r.extent)))
+		r.kind = recordKind(min(reader.Uint(), 255))
+		r.seq = reader.Uint()
+		r.owner = blockstore.ExtentOwner{Ino: reader.Uint(), Off: int64(reader.Uint()), Session: reader.Uint(),
+			Time: int64(reader.Uint())}
+		r.blocks = reader.Uint32()
+		r.held = reader.Uint32()
+		r.key = reader.Uint32()
+		r.from = reader.Uint()
+		r.metaSum = reader.Uint32()
 		var err error
-		r.set, err = blockset.Read(d, min(r.blocks, blockstore.MaxBlocks))
+		r.set, err = blockset.Read(reader, min(r.blocks, blockstore.MaxBlocks))
 		r.runs = uint32(len(r.set))
-		if err != nil || d.Err() != nil || !r.isValid() || !r.matchesRuns(r.set) {
+		if err != nil || reader.Err() != nil || !r.isValid() || !r.matchesRuns(r.set) {
 			return errBadList
 		}
 		if err := fn(&r); err != nil {
@@ -170,9 +171,9 @@ func (s *Store) completeList(ctx context.Context) {
 	}
 }
 
-func (s *Store) saveList(seg *segmentFile, d recordListBuilder) {
-	b := encodeList(s.id.Store, d.records)
-	if d.to != seg.size || d.to == 0 || int64(len(b)) > listMax(seg.size) {
+func (s *Store) saveList(seg *segmentFile, list recordListBuilder) {
+	b := encodeList(s.id.Store, list.records)
+	if list.to != seg.size || list.to == 0 || int64(len(b)) > listMax(seg.size) {
 		return
 	}
 

@@ -12,9 +12,9 @@ const mendTries = 8 // attempts while deletes and compaction change the extent
 
 // Mend implements blockstore.Mender. It appends a new record with the patch and the other live blocks of the extent,
 // and points the index to it. The old record stays until its segment is compacted.
-func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
+func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 	const op = "segment mend"
-	if err := p.Check(); err != nil {
+	if err := patch.Check(); err != nil {
 		return err
 	}
 
@@ -24,15 +24,15 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 		}
 
 		var rec *pendingRecord
-		err := s.withRecord(ctx, op, p.ID, func(seg *segmentFile, e *indexEntry) error {
-			rec = s.patchedRecord(seg, e, p)
+		err := s.withRecord(ctx, op, patch.ID, func(seg *segmentFile, e *indexEntry) error {
+			rec = s.patchedRecord(seg, e, patch)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
 		if rec == nil { // the extent is unknown, or its segment is lost
-			if rec, err = s.recordFromPatch(p); err != nil {
+			if rec, err = s.recordFromPatch(patch); err != nil {
 				return err
 			}
 		}
@@ -45,33 +45,33 @@ func (s *Store) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 			return s.syncIfBacklog(ctx)
 		}
 	}
-	return fault.New(op, fault.Conflict, "extent %v keeps changing", p.ID)
+	return fault.New(op, fault.Conflict, "extent %v keeps changing", patch.ID)
 }
 
 // recordFromPatch returns the record for an extent whose old record, if any, is lost.
-func (s *Store) recordFromPatch(p blockstore.RepairPatch) (*pendingRecord, error) {
-	before, err := s.lookup(p.ID)
+func (s *Store) recordFromPatch(patch blockstore.RepairPatch) (*pendingRecord, error) {
+	before, err := s.lookup(patch.ID)
 	if err != nil {
 		return nil, err
 	}
-	set := p.Set
+	set := patch.Set
 	if before != nil {
 		set = before.liveAfterPatch(set)
 	}
-	return newRecord(p, p.Note, set, &examinedBlocks{}, before), nil
+	return newRecord(patch, patch.Note, set, &examinedBlocks{}, before), nil
 }
 
 // patchedRecord returns the record that replaces e's.
-func (s *Store) patchedRecord(seg *segmentFile, e *indexEntry, p blockstore.RepairPatch) *pendingRecord {
-	c, existing := s.examine(seg, p.ID, e)
+func (s *Store) patchedRecord(seg *segmentFile, e *indexEntry, patch blockstore.RepairPatch) *pendingRecord {
+	health, existing := s.examine(seg, patch.ID, e)
 	if existing.sums == nil {
-		c.Live = nil // without sums no block can be trusted
+		health.Live = nil // without sums no block can be trusted
 	}
-	note := p.Note
-	if c.Noted {
-		note = c.Note
+	owner := patch.Note
+	if health.Noted {
+		owner = health.Note
 	}
-	return newRecord(p, note, c.Live.Union(e.liveAfterPatch(p.Set)), &existing, e)
+	return newRecord(patch, owner, health.Live.Union(e.liveAfterPatch(patch.Set)), &existing, e)
 }
 
 // liveAfterPatch returns the blocks of a patch that are alive once it is applied. Deleted ones stay deleted, also those
@@ -83,11 +83,12 @@ func (e *indexEntry) liveAfterPatch(patch blockset.Set) blockset.Set {
 // newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from
 // existing.
 func newRecord(
-	p blockstore.RepairPatch, note blockstore.ExtentOwner, set blockset.Set, existing *examinedBlocks, prev *indexEntry,
+	p blockstore.RepairPatch, owner blockstore.ExtentOwner, set blockset.Set, existing *examinedBlocks,
+	prev *indexEntry,
 ) *pendingRecord {
 	sealed := p.Key != 0
 	rec := &pendingRecord{
-		header: recordHeader{kind: kindMove, extent: p.ID, owner: note, blocks: p.Blocks, key: p.Key},
+		header: recordHeader{kind: kindMove, extent: p.ID, owner: owner, blocks: p.Blocks, key: p.Key},
 		next:   &indexEntry{blocks: p.Blocks, sealed: sealed}, prev: prev,
 	}
 	if set.Len() < p.Blocks {

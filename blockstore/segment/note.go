@@ -10,17 +10,19 @@ import (
 var _ blockstore.OwnerReader = (*Store)(nil)
 
 // OwnerOf implements blockstore.OwnerReader. It reads the header of the extent's record.
-func (s *Store) OwnerOf(ctx context.Context, id blockstore.ID) (n blockstore.ExtentOwner, blocks uint32, err error) {
+func (s *Store) OwnerOf(
+	ctx context.Context, id blockstore.ID,
+) (owner blockstore.ExtentOwner, blocks uint32, err error) {
 	const op = "segment note"
 	err = s.withRecord(ctx, op, id, func(seg *segmentFile, e *indexEntry) (err error) {
 		blocks = e.blocks
-		n, err = s.readOwner(seg, id, e)
+		owner, err = s.readOwner(seg, id, e)
 		return err
 	})
 	if err == nil && blocks == 0 { // there is no record
 		err = fault.New(op, fault.NotExist, "%v", id)
 	}
-	return n, blocks, err
+	return owner, blocks, err
 }
 
 func (s *Store) readOwner(seg *segmentFile, id blockstore.ID, e *indexEntry) (blockstore.ExtentOwner, error) {

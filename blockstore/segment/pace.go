@@ -66,29 +66,30 @@ func (p *writePacer) limit() int64 {
 // makeRoom waits until the queue has room for n bytes. One range always stays, so that the disk never runs dry.
 func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 	for len(p.queue) > 1 && p.queued+n > p.limit() {
-		b := p.queue[0]
+		oldest := p.queue[0]
 		p.queue = p.queue[1:]
-		p.queued = p.queued - b.n
+		p.queued = p.queued - oldest.n
 		waitStart := time.Now()
-		if err := f.AwaitWriteback(b.off, b.n); err != nil {
+		if err := f.AwaitWriteback(oldest.off, oldest.n); err != nil {
 			return err
 		}
-		p.adjustSlice(b, waitStart, time.Now())
+		p.adjustSlice(oldest, waitStart, time.Now())
 	}
 	return nil
 }
 
-// adjustSlice adjusts the slice after a wait for b. It counts only the time since the range before b was finished.
+// adjustSlice adjusts the slice after a wait for done. It counts only the time since the range before done was
+// finished.
 //
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
 // Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
-func (p *writePacer) adjustSlice(b inFlightRange, waitStart, now time.Time) {
-	took := min(now.Sub(b.startedAt), now.Sub(p.finished))
+func (p *writePacer) adjustSlice(done inFlightRange, waitStart, now time.Time) {
+	took := min(now.Sub(done.startedAt), now.Sub(p.finished))
 	waited := now.Sub(waitStart) >= noWait
 	limit := max(sliceTime, p.took/bunchingFactor)
 	p.took = took
 	switch {
-	case took < limit*time.Duration(b.n)/time.Duration(p.slice):
+	case took < limit*time.Duration(done.n)/time.Duration(p.slice):
 		p.slice = min(p.slice+p.slice/4, sliceMax)
 	case waited:
 		p.slice = max(p.slice-p.slice/10, sliceMin)

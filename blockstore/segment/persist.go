@@ -18,8 +18,8 @@ const (
 
 // persistLoop makes the index durable whenever that saves many seeks, until ctx ends.
 func (s *Store) persistLoop(ctx context.Context) {
-	index, can := s.index.(kv.Flusher)
-	if !can {
+	index, ok := s.index.(kv.Flusher)
+	if !ok {
 		return
 	}
 

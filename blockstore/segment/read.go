@@ -44,8 +44,8 @@ func (s *Store) Lend(
 func (s *Store) lendUncached(
 	seg *segmentFile, span blockstore.Span, e *indexEntry, n int, use func([]byte, []blockstore.Sum) error,
 ) (accepted bool) {
-	f, can := seg.file.(disk.UncachedReader)
-	if !can || span.Bytes() < warmBytes {
+	f, supported := seg.file.(disk.UncachedReader)
+	if !supported || span.Bytes() < warmBytes {
 		return false
 	}
 	sums, err := s.readSums(seg, span.Extent, e) // first, because they lie before the blocks
@@ -138,7 +138,7 @@ func (s *Store) readSpan(
 	s.queueReadAhead(seg, span, e)
 	first := e.heldBlocks().Rank(span.First)
 	h := e.header()
-	at := e.offset + h.dataOffset() + h.lenOf(first)
+	dataOffset := e.offset + h.dataOffset() + h.lenOf(first)
 
 	sums, cached := s.sums.get(recordAddr{e.segment, e.offset})
 	if !cached && h.size() <= readWholeMax {
@@ -148,7 +148,7 @@ func (s *Store) readSpan(
 			if sums, err = s.decodeSums(b[:headerSize+h.metaLen()], span.Extent, e); err != nil {
 				return err
 			}
-			copy(p, b[at-e.offset:])
+			copy(p, b[dataOffset-e.offset:])
 			return done(sums[first : first+span.Count])
 		}
 		// The unreadable part of the record may lie outside the requested blocks.
@@ -161,7 +161,7 @@ func (s *Store) readSpan(
 		}
 	}
 
-	if err := readAt(seg, p, at); err != nil {
+	if err := readAt(seg, p, dataOffset); err != nil {
 		return err
 	}
 	return done(sums[first : first+span.Count])
@@ -182,7 +182,7 @@ func (s *Store) dropPageCache(seg *segmentFile, off, n int64) {
 	s.mu.Lock()
 	keep := seg == s.active || s.failed != nil
 	s.mu.Unlock()
-	if f, can := seg.file.(disk.PageCacheHinter); can && !keep {
+	if f, ok := seg.file.(disk.PageCacheHinter); ok && !keep {
 		f.DropPages(off, n)
 	}
 }
@@ -222,24 +222,24 @@ type sumCache struct {
 	limit  int64
 	bytes  int64
 	order  *list.List // most recently used first
-	places map[recordAddr]*list.Element
+	byAddr map[recordAddr]*list.Element
 }
 
 type cachedSums struct {
-	place recordAddr
-	sums  []blockstore.Sum
+	addr recordAddr
+	sums []blockstore.Sum
 }
 
 func (c *cachedSums) bytes() int64 { return 128 + 4*int64(len(c.sums)) }
 
 func newSumCache(limit int64) *sumCache {
-	return &sumCache{limit: limit, order: list.New(), places: map[recordAddr]*list.Element{}}
+	return &sumCache{limit: limit, order: list.New(), byAddr: map[recordAddr]*list.Element{}}
 }
 
-func (c *sumCache) get(p recordAddr) ([]blockstore.Sum, bool) {
+func (c *sumCache) get(addr recordAddr) ([]blockstore.Sum, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	el := c.places[p]
+	el := c.byAddr[addr]
 	if el == nil {
 		return nil, false
 	}
@@ -247,17 +247,17 @@ func (c *sumCache) get(p recordAddr) ([]blockstore.Sum, bool) {
 	return el.Value.(*cachedSums).sums, true
 }
 
-func (c *sumCache) add(p recordAddr, sums []blockstore.Sum) {
+func (c *sumCache) add(addr recordAddr, sums []blockstore.Sum) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.places[p] != nil {
+	if c.byAddr[addr] != nil {
 		return
 	}
-	item := &cachedSums{p, sums}
-	c.places[p] = c.order.PushFront(item)
+	item := &cachedSums{addr, sums}
+	c.byAddr[addr] = c.order.PushFront(item)
 	for c.bytes += item.bytes(); c.bytes > c.limit; {
 		old := c.order.Remove(c.order.Back()).(*cachedSums)
-		delete(c.places, old.place)
+		delete(c.byAddr, old.addr)
 		c.bytes -= old.bytes()
 	}
 }

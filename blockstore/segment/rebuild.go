@@ -98,7 +98,7 @@ func (s *Store) saveReplay(at, reached streamPosition) error {
 	}
 
 	s.hasReplayKey = true
-	err := s.commitToIndex(func(x kv.Txn) error { return x.Set(replayKey, note) })
+	err := s.commitToIndex(func(txn kv.Txn) error { return txn.Set(replayKey, note) })
 	if err == nil {
 		err = s.takeInventory()
 	}
@@ -144,19 +144,19 @@ func (s *Store) endReplay() error {
 }
 
 func (s *Store) persistReplay() error {
-	if index, can := s.index.(kv.Flusher); can {
+	if index, ok := s.index.(kv.Flusher); ok {
 		return index.Flush(context.Background())
 	}
 	return nil
 }
 
 func (s *Store) commitToIndex(change func(kv.Txn) error) error {
-	x := s.index.Begin(s.index.Newest() + 1)
-	defer x.Close()
-	if err := change(x); err != nil {
+	txn := s.index.Begin(s.index.Newest() + 1)
+	defer txn.Close()
+	if err := change(txn); err != nil {
 		return err
 	}
-	return x.Commit()
+	return txn.Commit()
 }
 
 // ignoreNoSpace drops the error of an index without room. The store must open all the same.

@@ -184,38 +184,38 @@ func (s *Store) streamReaches(p streamPosition) bool {
 
 // replay applies every record after from to the index. It saves its position now and then, and when it is stopped.
 func (s *Store) replay(from, reached streamPosition) error {
-	m := s.newReplayMeter(from)
+	meter := s.newReplayMeter(from)
 	saved := time.Now()
-	done := m.doneBefore
+	done := meter.doneBefore
 	for _, n := range slices.Sorted(maps.Keys(s.segments)) {
 		if n < from.segment {
 			continue
 		}
 
-		at := streamPosition{segment: n, seq: s.seq}
+		position := streamPosition{segment: n, seq: s.seq}
 		if n == from.segment {
-			at = from
+			position = from
 		}
 		if time.Since(saved) >= saveInterval {
-			if err := s.saveReplay(at, reached); err != nil {
+			if err := s.saveReplay(position, reached); err != nil {
 				return err
 			}
 			saved = time.Now()
 		}
 
-		err := s.replaySegment(s.segments[n], at.offset, func(r *scannedRecord) error {
-			if err := m.advance(done + r.offset - at.offset); err != nil {
+		err := s.replaySegment(s.segments[n], position.offset, func(r *scannedRecord) error {
+			if err := meter.advance(done + r.offset - position.offset); err != nil {
 				return err
 			}
 			return s.applyRecord(r)
 		})
-		done += s.segments[n].size - at.offset
+		done += s.segments[n].size - position.offset
 		if err == nil {
-			err = m.advance(done) // the segment may have had no records
+			err = meter.advance(done) // the segment may have had no records
 		}
 
 		if errors.Is(err, ErrStopped) {
-			return errors.Join(err, s.saveReplay(at, reached))
+			return errors.Join(err, s.saveReplay(position, reached))
 		}
 		if err != nil {
 			return err
@@ -311,7 +311,7 @@ const (
 func (s *Store) scan(
 	seg *segmentFile, start int64, opts scanOptions, fn func(*scannedRecord) error,
 ) (end int64, torn []int64, err error) {
-	w := &fileWindow{file: seg.file, size: seg.size}
+	window := &fileWindow{file: seg.file, size: seg.size}
 	end = start
 	var data []byte
 	unread := 0
@@ -339,7 +339,7 @@ func (s *Store) scan(
 	}
 
 	for at := start; at+headerSize <= seg.size; {
-		b, err := w.bytes(at, headerSize)
+		b, err := window.bytes(at, headerSize)
 		if err != nil {
 			if err := skipHeader(at, err); err != nil {
 				return end, torn, err
@@ -357,12 +357,12 @@ func (s *Store) scan(
 		if err != nil || h.segment != seg.number || h.offset != at || h.cluster != s.id.Cluster ||
 			at+h.size() > seg.size {
 			at += alignment
-			w.ahead = 1 << 18
+			window.ahead = 1 << 18
 			continue
 		}
 
-		w.ahead = 0
-		meta, err := w.bytes(at+headerSize, int64(h.metaLen()))
+		window.ahead = 0
+		meta, err := window.bytes(at+headerSize, int64(h.metaLen()))
 		if err != nil {
 			if err := skipHeader(at, err); err != nil {
 				return end, torn, err

@@ -101,9 +101,9 @@ func (s *SalvageStore) addSegment(
 	s.segments = append(s.segments, salvagedSegment{d, seg.number, reader})
 	s.bytes = s.bytes + size
 
-	x := s.index.Begin(s.index.Newest() + 1)
+	txn := s.index.Begin(s.index.Newest() + 1)
 	pending := 0
-	defer func() { x.Close() }()
+	defer func() { txn.Close() }()
 	indexRecord := func(rec *scannedRecord) error {
 		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
 			return err
@@ -113,13 +113,13 @@ func (s *SalvageStore) addSegment(
 		}
 		e := indexEntry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set,
 			sealed: rec.key != 0}
-		err = x.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)),
+		err = txn.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)),
 			e.appendTo(nil))
 		pending++
 		if err == nil && pending%indexBatch == 0 {
-			err = x.Commit()
-			x.Close()
-			x = s.index.Begin(s.index.Newest() + 1)
+			err = txn.Commit()
+			txn.Close()
+			txn = s.index.Begin(s.index.Newest() + 1)
 		}
 		return err
 	}
@@ -129,7 +129,7 @@ func (s *SalvageStore) addSegment(
 		if err := decodeList(id, seg.number, list, indexRecord); err != nil {
 			return nil, err
 		}
-		return nil, x.Commit()
+		return nil, txn.Commit()
 	}
 
 	seg.size = size + recordMax // a truncated file still has the first blocks of its last record
@@ -146,7 +146,7 @@ func (s *SalvageStore) addSegment(
 		skipped = stopped
 		start = pageEnd(end + unreadMax*pageSize)
 	}
-	return skipped, x.Commit()
+	return skipped, txn.Commit()
 }
 
 // recoverIdentity returns an identity under which the first record of seg is valid. Only the CRC of a store's id enters

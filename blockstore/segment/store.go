@@ -315,10 +315,10 @@ func (s *Store) open(dir string) (err error) {
 		return err
 	}
 
-	index := cmp.Or(s.opts.Index, filepath.Join(dir, "index"))
+	indexDir := cmp.Or(s.opts.Index, filepath.Join(dir, "index"))
 	s.index = s.opts.KV
 	if s.index == nil {
-		s.index, err = s.openIndex(index)
+		s.index, err = s.openIndex(indexDir)
 		if err != nil {
 			return err
 		}
@@ -327,7 +327,7 @@ func (s *Store) open(dir string) (err error) {
 	if err := s.recoverIndex(); err != nil || s.opts.KV != nil {
 		return err
 	}
-	if err := disk.DropQuarantined(index); err != nil {
+	if err := disk.DropQuarantined(indexDir); err != nil {
 		s.opts.Log.Warn("segment: cannot remove the damaged index that was replaced", "err", err)
 	}
 	return nil

@@ -19,8 +19,8 @@ const indexLag = 2048
 func (s *Store) Sync(ctx context.Context) error { return s.sync(ctx, false) }
 
 // PutSynced implements blockstore.SyncPutter.
-func (s *Store) PutSynced(ctx context.Context, b ...blockstore.Extent) error {
-	if err := s.checkAndPut(ctx, b, true); err != nil {
+func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) error {
+	if err := s.checkAndPut(ctx, extents, true); err != nil {
 		return err
 	}
 	return s.sync(ctx, false)

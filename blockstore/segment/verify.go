@@ -9,11 +9,11 @@ import (
 // VerifyIndex reads the index from the disk and checks its sums. After fault.Corrupt, close the store and open it
 // again, which rebuilds the index from the segments.
 func (s *Store) VerifyIndex() error {
-	v, can := s.index.(interface{ Verify() error })
-	if !can {
+	verifier, ok := s.index.(interface{ Verify() error })
+	if !ok {
 		return nil
 	}
-	return fault.Wrap("segment index", v.Verify())
+	return fault.Wrap("segment index", verifier.Verify())
 }
 
 // reportBadIndex reports a damaged index to OnIndex and returns err.

@@ -52,29 +52,29 @@ func (h *readCounter) countRead(id blockstore.ID) bool {
 	}
 
 	h.order.MoveToFront(el)
-	w := el.Value.(*extentReads)
-	w.reads++
-	if w.reads == hotReads+hotRepeatReads {
-		w.reads = hotReads
+	counted := el.Value.(*extentReads)
+	counted.reads++
+	if counted.reads == hotReads+hotRepeatReads {
+		counted.reads = hotReads
 	}
-	return w.reads == hotReads
+	return counted.reads == hotReads
 }
 
 // hotRecord locates the blocks of a record to be read ahead.
 type hotRecord struct {
 	recordAddr
-	n int64
+	bytes int64
 }
 
 // queueReadAhead queues e's record for read-ahead if small reads return to it often.
 func (s *Store) queueReadAhead(seg *segmentFile, span blockstore.Span, e *indexEntry) {
 	h := e.header()
-	data := h.dataLen()
-	if data < warmBytes || span.Bytes() >= warmBytes || !s.readCounts.countRead(span.Extent) {
+	dataBytes := h.dataLen()
+	if dataBytes < warmBytes || span.Bytes() >= warmBytes || !s.readCounts.countRead(span.Extent) {
 		return
 	}
 	select {
-	case s.hot <- hotRecord{recordAddr{seg.number, e.offset + h.dataOffset()}, data}:
+	case s.hot <- hotRecord{recordAddr{seg.number, e.offset + h.dataOffset()}, dataBytes}:
 	default:
 	}
 }
@@ -98,7 +98,7 @@ func (s *Store) readAhead(r hotRecord) {
 		return // compacted since
 	}
 	defer s.release(seg)
-	if f, can := seg.file.(disk.PageCacheHinter); can {
-		f.ReadAhead(r.offset, r.n)
+	if f, ok := seg.file.(disk.PageCacheHinter); ok {
+		f.ReadAhead(r.offset, r.bytes)
 	}
 }

@@ -13,13 +13,13 @@ const (
 
 // writeBulk is writeAtEnd for a chunk with a bulk record. The disk begins to write it at once, so that a sync has
 // little left to do. Only the disk of the data directory is paced, because further disks have no log.
-func (s *Store) writeBulk(seg *segmentFile, at, size int64, parts [][]byte) error {
-	if f, can := seg.file.(disk.WritebackWaiter); can && s.opts.Index == "" {
-		return s.writePaced(f, at, size, parts)
+func (s *Store) writeBulk(seg *segmentFile, offset, size int64, parts [][]byte) error {
+	if f, ok := seg.file.(disk.WritebackWaiter); ok && s.opts.Index == "" {
+		return s.writePaced(f, offset, size, parts)
 	}
-	err := seg.file.WriteAll(at, parts...)
-	if f, can := seg.file.(disk.PageCacheHinter); can && err == nil {
-		startWriteback(f, at, at+size)
+	err := seg.file.WriteAll(offset, parts...)
+	if f, ok := seg.file.(disk.PageCacheHinter); ok && err == nil {
+		startWriteback(f, offset, offset+size)
 	}
 	return err
 }
@@ -51,7 +51,7 @@ type bulkRecord struct {
 
 // add records a write of n bytes at off.
 func (b *writeBehindQueue) add(seg *segmentFile, off, n int64) {
-	if _, can := seg.file.(disk.PageCacheHinter); !can || n < bulkBytes {
+	if _, ok := seg.file.(disk.PageCacheHinter); !ok || n < bulkBytes {
 		return
 	}
 	b.records = append(b.records, bulkRecord{seg, off, n})

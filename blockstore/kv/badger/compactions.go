@@ -48,14 +48,14 @@ type runningCompaction struct {
 }
 
 // handleLogMessage takes a message of badger. It is called by the goroutine that compacts.
-func (c *compactionTracker) handleLogMessage(format string, v []any) {
+func (c *compactionTracker) handleLogMessage(format string, args []any) {
 	built := strings.HasPrefix(format, "[%d] LOG Compact. Added %d keys.")
 	done := strings.HasPrefix(format, "[Compactor: %d] Compaction for level: %d DONE")
 	if !built && !done && !strings.HasPrefix(format, "[Compactor: %d] LOG Compact FAILED") {
 		return
 	}
 
-	id, _ := v[0].(int)
+	id, _ := args[0].(int)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	current := c.running[id]
@@ -65,7 +65,7 @@ func (c *compactionTracker) handleLogMessage(format string, v []any) {
 				ended: make(chan struct{})}
 			c.running[id] = current
 		}
-		if keys, _ := v[1].(uint64); keys > 0 {
+		if keys, _ := args[1].(uint64); keys > 0 {
 			current.tables++
 		}
 		return

@@ -71,11 +71,11 @@ func (gen *generation) fillMemtable(ctx context.Context, version uint64) error {
 			return err
 		}
 
-		b := gen.db.NewTransactionAt(version, true)
-		if err = b.Set(fillKey, value); err == nil {
-			err = gen.commitAt(b, version)
+		txn := gen.db.NewTransactionAt(version, true)
+		if err = txn.Set(fillKey, value); err == nil {
+			err = gen.commitAt(txn, version)
 		}
-		b.Discard()
+		txn.Discard()
 		if err != nil {
 			return err
 		}
@@ -153,15 +153,15 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 	}
 }
 
-// commitAt commits b and waits for the result.
-func (gen *generation) commitAt(b *bdg.Txn, version uint64) error {
-	return gen.idle.whileAwake(func() error { return gen.commitAwake(b, version) })
+// commitAt commits txn and waits for the result.
+func (gen *generation) commitAt(txn *bdg.Txn, version uint64) error {
+	return gen.idle.whileAwake(func() error { return gen.commitAwake(txn, version) })
 }
 
 // commitAwake is commitAt for a database that is not paused. Badger makes a commit wait for room in its memtables, for
 // ever if they cannot be flushed; the result is then the error of the flush. If badger cannot create its next memtable,
 // it is left without one, and a further commit would end the process.
-func (gen *generation) commitAwake(b *bdg.Txn, version uint64) error {
+func (gen *generation) commitAwake(txn *bdg.Txn, version uint64) error {
 	gen.commitMu.Lock()
 	defer gen.commitMu.Unlock()
 	if err := gen.log.flushError(); err != nil {
@@ -169,7 +169,7 @@ func (gen *generation) commitAwake(b *bdg.Txn, version uint64) error {
 	}
 
 	done := make(chan error, 1)
-	if err := b.CommitAt(version, func(err error) { done <- err }); err != nil {
+	if err := txn.CommitAt(version, func(err error) { done <- err }); err != nil {
 		return err
 	}
 	select {

@@ -44,9 +44,9 @@ func (s *deadRangeSet) searchLocked(key []byte) int {
 func (s *deadRangeSet) next(key []byte, version uint64) deadRange {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, x := range s.known[s.searchLocked(key):] {
-		if x.since <= version && !bytes.Equal(x.to, key) {
-			return x
+	for _, gap := range s.known[s.searchLocked(key):] {
+		if gap.since <= version && !bytes.Equal(gap.to, key) {
+			return gap
 		}
 	}
 	return deadRange{}
@@ -61,21 +61,21 @@ func (s *deadRangeSet) record(from, to []byte, version uint64) {
 		return
 	}
 
-	x := deadRange{version, from, to}
+	gap := deadRange{version, from, to}
 	i := s.searchLocked(from)
 	end := i
 	for ; end < len(s.known) && bytes.Compare(s.known[end].from, to) <= 0; end++ { // join the gaps that it touches
-		if y := s.known[end]; bytes.Compare(y.from, x.from) < 0 {
-			x.from = y.from
+		if y := s.known[end]; bytes.Compare(y.from, gap.from) < 0 {
+			gap.from = y.from
 		}
-		if y := s.known[end]; bytes.Compare(y.to, x.to) > 0 {
-			x.to = y.to
+		if y := s.known[end]; bytes.Compare(y.to, gap.to) > 0 {
+			gap.to = y.to
 		}
 	}
 
-	x.from = bytes.Clone(x.from)
-	x.to = bytes.Clone(x.to)
-	s.known = slices.Replace(s.known, i, end, x)
+	gap.from = bytes.Clone(gap.from)
+	gap.to = bytes.Clone(gap.to)
+	s.known = slices.Replace(s.known, i, end, gap)
 
 	// Drop a random gap. Dropping the oldest would leave none to a reader that walks over more than gapsMax gaps in
 	// order.
@@ -107,9 +107,9 @@ func (s *deadRangeSet) cutAtLocked(key []byte) {
 	if i == len(s.known) {
 		return
 	}
-	switch x := &s.known[i]; bytes.Compare(x.from, key) {
+	switch gap := &s.known[i]; bytes.Compare(gap.from, key) {
 	case -1:
-		x.to = bytes.Clone(key)
+		gap.to = bytes.Clone(key)
 	case 0:
 		s.known = slices.Delete(s.known, i, i+1)
 	}

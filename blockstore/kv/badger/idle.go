@@ -100,9 +100,9 @@ func (r *idlePauser) ensureEntryLocked() bool {
 		return true
 	}
 	disk.Dir(r.gen.dir).AwaitThaw() // see Store.checkSpace
-	b := r.gen.db.NewTransactionAt(version, true)
-	defer b.Discard()
-	r.filled = r.checkSpace() == nil && b.Set(fillKey, nil) == nil && r.gen.commitAwake(b, version) == nil
+	txn := r.gen.db.NewTransactionAt(version, true)
+	defer txn.Discard()
+	r.filled = r.checkSpace() == nil && txn.Set(fillKey, nil) == nil && r.gen.commitAwake(txn, version) == nil
 	return r.filled
 }
 

@@ -51,23 +51,23 @@ func Patch(dir string, key [32]byte) (gaps []LostKeyRange, err error) {
 		opts = withKey(opts, key)
 	}
 
-	c, err := readCatalog(opts)
+	catalog, err := readCatalog(opts)
 	if err != nil {
 		return nil, fault.Wrap(op, err)
 	}
 
-	p := tablePatcher{flips: flipTries}
-	for id, t := range c.tables {
-		p.key, err = c.key(t.KeyID)
+	patcher := tablePatcher{flips: flipTries}
+	for id, t := range catalog.tables {
+		patcher.key, err = catalog.key(t.KeyID)
 		if err == nil {
-			p.compressed = t.Compression == options.Snappy
-			err = p.patchTable(table.NewFilename(id, dir))
+			patcher.compressed = t.Compression == options.Snappy
+			err = patcher.patchTable(table.NewFilename(id, dir))
 		}
 		if err != nil {
 			return nil, fault.Wrap(op+" "+table.IDToFilename(id), err)
 		}
 	}
-	return p.gaps, nil
+	return patcher.gaps, nil
 }
 
 type tablePatcher struct {

@@ -109,14 +109,14 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 		return nil // every key with the prefix comes before from
 	}
 
-	w, err := r.newIterator(prefix, from)
+	iter, err := r.newIterator(prefix, from)
 	if err != nil {
 		return err
 	}
-	defer w.close()
+	defer iter.close()
 
 	for more := true; more; {
-		item := w.next()
+		item := iter.next()
 		if item == nil {
 			return nil
 		}

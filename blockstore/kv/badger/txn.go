@@ -137,23 +137,23 @@ func (t *txn) writeToBadger(gen *generation, newest uint64) (err error) {
 		return err
 	}
 
-	b := gen.db.NewTransactionAt(t.number, true)
-	defer b.Discard()
-	if err := b.Set(versionKey, nil); err != nil {
+	badgerTxn := gen.db.NewTransactionAt(t.number, true)
+	defer badgerTxn.Discard()
+	if err := badgerTxn.Set(versionKey, nil); err != nil {
 		return err
 	}
 
 	t.writes.Tree().Ascend(nil, func(k, v []byte) bool {
 		gen.payload.recent += len(k) + len(v)
 		if v == nil {
-			err = b.Delete(storedKey(k))
+			err = badgerTxn.Delete(storedKey(k))
 		} else {
-			err = b.Set(storedKey(k), v)
+			err = badgerTxn.Set(storedKey(k), v)
 		}
 		return err == nil
 	})
 	if err != nil {
 		return err
 	}
-	return gen.commitAt(b, t.number)
+	return gen.commitAt(badgerTxn, t.number)
 }

@@ -43,12 +43,12 @@ func (s *Store) Verify() error {
 // verifyOpen checks the tables that the manifest names. The directory may hold others, which are being written or
 // removed. It does not ask badger for the list, because badger then parses each table's index, and panics on rot.
 func verifyOpen(opts bdg.Options) error {
-	c, err := readCatalog(opts)
+	catalog, err := readCatalog(opts)
 	if err != nil {
 		return err
 	}
-	for id := range c.tables {
-		failure := c.verify(id)
+	for id := range catalog.tables {
+		failure := catalog.verify(id)
 		if failure == nil {
 			continue
 		}
@@ -80,16 +80,16 @@ func verifyClosed(opts bdg.Options) (*tableCatalog, error) {
 	if _, err := os.Lstat(filepath.Join(opts.Dir, lostTableFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(err, errTableLost)
 	}
-	c, err := readCatalog(opts)
+	catalog, err := readCatalog(opts)
 	if err != nil {
 		return nil, err
 	}
 	var checks errgroup.Group
 	checks.SetLimit(runtime.GOMAXPROCS(0))
-	for id := range c.tables {
-		checks.Go(func() error { return c.verify(id) })
+	for id := range catalog.tables {
+		checks.Go(func() error { return catalog.verify(id) })
 	}
-	return c, checks.Wait()
+	return catalog, checks.Wait()
 }
 
 // tableCatalog is the content of a database's manifest and key registry.

@@ -24,7 +24,7 @@ var errChecksum = corruptError("a checksum does not match")
 
 // verifyTable checks the sums of a table's index and of all its blocks. A plain table has no key. Badger's own check
 // panics at some damage, and takes blocks and indexes from the caches.
-func verifyTable(name string, key []byte, c options.CompressionType) error {
+func verifyTable(name string, key []byte, compression options.CompressionType) error {
 	f, err := disk.OpenShared(name) // a compaction may remove the table meanwhile
 	if errors.Is(err, fs.ErrNotExist) {
 		return corruptError("the table is missing")
@@ -57,7 +57,7 @@ func verifyTable(name string, key []byte, c options.CompressionType) error {
 		}
 
 		b, err := decrypt(raw, key)
-		if err == nil && c == options.Snappy {
+		if err == nil && compression == options.Snappy {
 			b, err = decompress(b, int64(blocks.UncompressedSize()))
 		}
 		if err == nil {

@@ -10,7 +10,7 @@ import (
 // newest first. So it can count dead entries, and badger does not search for another live key behind the last one
 // wanted.
 type liveIterator struct {
-	r          *reader
+	reader     *reader
 	it         *bdg.Iterator
 	prefix     []byte
 	positioned bool      // the iterator stands at the entry before nextKey
@@ -23,7 +23,7 @@ type liveIterator struct {
 func (r *reader) newIterator(prefix, from []byte) (_ *liveIterator, err error) {
 	defer r.recoverMemtablePanic(&err)
 	return &liveIterator{
-		r: r, prefix: prefix, nextKey: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
+		reader: r, prefix: prefix, nextKey: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
 		it: r.view().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}, nil
 }
@@ -65,7 +65,7 @@ func (l *liveIterator) step() {
 		if skip {
 			l.nextKey = append(l.nextKey[:0], l.gap.to...)
 		}
-		l.gap = l.r.gen.gaps.next(l.nextKey, l.r.version)
+		l.gap = l.reader.gen.gaps.next(l.nextKey, l.reader.version)
 		l.positioned = l.positioned && !skip
 	}
 	if l.positioned {
@@ -78,7 +78,7 @@ func (l *liveIterator) step() {
 
 // recordDeadRun records the run of dead entries that ends before to, if it is long enough.
 func (l *liveIterator) recordDeadRun(dead int, to []byte) {
-	if g := l.r.gen.gaps; dead >= g.min && to != nil {
-		g.record(l.dead, to, l.r.version)
+	if g := l.reader.gen.gaps; dead >= g.min && to != nil {
+		g.record(l.dead, to, l.reader.version)
 	}
 }

@@ -4,25 +4,25 @@ package tree
 // it changes them in place instead of copying them each time. The zero value starts with an empty tree. An Editor is
 // not safe for concurrent use, and must not be copied while it is used.
 type Editor struct {
-	t  Tree
-	id *editID
+	tree Tree
+	id   *editID
 }
 
 // editID marks the nodes that an Edit has made since its last call of Tree.
 type editID struct{ _ byte }
 
 // Edit returns an Edit that starts with t. It does not change t.
-func (t Tree) Edit() Editor { return Editor{t: t} }
+func (t Tree) Edit() Editor { return Editor{tree: t} }
 
 // Get returns the value of key. The caller must not change it.
-func (e *Editor) Get(key []byte) ([]byte, bool) { return e.t.Get(key) }
+func (e *Editor) Get(key []byte) ([]byte, bool) { return e.tree.Get(key) }
 
 // Set maps key to value. The caller must not change them afterwards.
 func (e *Editor) Set(key, value []byte) {
-	root, grew := insert(e.t.root, insertion{key, value, priority(key), e.currentID()})
-	e.t.root = root
+	root, grew := insert(e.tree.root, insertion{key, value, priority(key), e.currentID()})
+	e.tree.root = root
 	if grew {
-		e.t.n++
+		e.tree.size++
 	}
 }
 
@@ -33,7 +33,7 @@ func ClonePair(key, value []byte) (k, v []byte) {
 }
 
 // Delete removes key, if it is there.
-func (e *Editor) Delete(key []byte) { e.t = e.t.without(key, e.currentID()) }
+func (e *Editor) Delete(key []byte) { e.tree = e.tree.without(key, e.currentID()) }
 
 func (e *Editor) currentID() *editID {
 	if e.id == nil {
@@ -43,10 +43,10 @@ func (e *Editor) currentID() *editID {
 }
 
 // Peek is like Tree, but its result is valid only until the next change, unless Tree is called before that change.
-func (e *Editor) Peek() Tree { return e.t }
+func (e *Editor) Peek() Tree { return e.tree }
 
 // Tree returns the tree with all changes so far. Later changes do not affect it.
 func (e *Editor) Tree() Tree {
 	e.id = nil
-	return e.t
+	return e.tree
 }

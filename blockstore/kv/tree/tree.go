@@ -18,7 +18,7 @@ import (
 // caller must not change keys and values after passing them to it.
 type Tree struct {
 	root *node
-	n    int
+	size int
 }
 
 // Invariants: left keys < key < right keys; priority >= those of both children.
@@ -32,7 +32,7 @@ type node struct {
 var seed = maphash.MakeSeed()
 
 // Len returns the number of keys.
-func (t Tree) Len() int { return t.n }
+func (t Tree) Len() int { return t.size }
 
 // Get returns the value of key. The caller must not change it.
 func (t Tree) Get(key []byte) ([]byte, bool) {
@@ -53,9 +53,9 @@ func (t Tree) Get(key []byte) ([]byte, bool) {
 func (t Tree) Set(key, value []byte) Tree {
 	root, grew := insert(t.root, insertion{key: key, value: value, priority: priority(key)})
 	if grew {
-		return Tree{root, t.n + 1}
+		return Tree{root, t.size + 1}
 	}
-	return Tree{root, t.n}
+	return Tree{root, t.size}
 }
 
 func priority(key []byte) uint64 { return maphash.Bytes(seed, key) }
@@ -67,22 +67,22 @@ type insertion struct {
 	owner      *editID
 }
 
-// insert returns a copy of n's path with c's key set, and whether the key is new. It changes nodes with c's editID in
-// place.
-func insert(n *node, c insertion) (*node, bool) {
+// insert returns a copy of n's path with ins's key set, and whether the key is new. It changes nodes with ins's editID
+// in place.
+func insert(n *node, ins insertion) (*node, bool) {
 	if n == nil {
-		return &node{priority: c.priority, key: c.key, value: c.value, owner: c.owner}, true
+		return &node{priority: ins.priority, key: ins.key, value: ins.value, owner: ins.owner}, true
 	}
 
-	side := bytes.Compare(c.key, n.key)
-	parent := n.writable(c.owner)
+	side := bytes.Compare(ins.key, n.key)
+	parent := n.writable(ins.owner)
 	if side == 0 {
-		parent.value = c.value
+		parent.value = ins.value
 		return parent, false
 	}
 
 	if side < 0 {
-		child, grew := insert(parent.left, c)
+		child, grew := insert(parent.left, ins)
 		parent.left = child
 		if child.priority > parent.priority { // rotate right; child was made by this insert, so it may change
 			parent.left = child.right
@@ -92,7 +92,7 @@ func insert(n *node, c insertion) (*node, bool) {
 		return parent, grew
 	}
 
-	child, grew := insert(parent.right, c)
+	child, grew := insert(parent.right, ins)
 	parent.right = child
 	if child.priority > parent.priority {
 		parent.right = child.left
@@ -102,53 +102,53 @@ func insert(n *node, c insertion) (*node, bool) {
 	return parent, grew
 }
 
-// writable returns n if m has made it, and otherwise a copy that m has made. m may be nil.
-func (n *node) writable(m *editID) *node {
-	if m != nil && n.owner == m {
+// writable returns n if m has made it, and otherwise a copy that m has made. owner may be nil.
+func (n *node) writable(owner *editID) *node {
+	if owner != nil && n.owner == owner {
 		return n
 	}
-	return &node{n.left, n.right, n.priority, n.key, n.value, m}
+	return &node{n.left, n.right, n.priority, n.key, n.value, owner}
 }
 
 // Delete returns the tree without key.
 func (t Tree) Delete(key []byte) Tree { return t.without(key, nil) }
 
 // without is Delete, but changes the nodes of m in place.
-func (t Tree) without(key []byte, m *editID) Tree {
+func (t Tree) without(key []byte, owner *editID) Tree {
 	if _, ok := t.Get(key); !ok {
 		return t
 	}
-	return Tree{remove(t.root, key, m), t.n - 1}
+	return Tree{remove(t.root, key, owner), t.size - 1}
 }
 
-func remove(n *node, key []byte, m *editID) *node {
+func remove(n *node, key []byte, owner *editID) *node {
 	c := bytes.Compare(key, n.key)
 	if c == 0 {
-		return merge(n.left, n.right, m)
+		return merge(n.left, n.right, owner)
 	}
-	parent := n.writable(m)
+	parent := n.writable(owner)
 	if c < 0 {
-		parent.left = remove(n.left, key, m)
+		parent.left = remove(n.left, key, owner)
 	} else {
-		parent.right = remove(n.right, key, m)
+		parent.right = remove(n.right, key, owner)
 	}
 	return parent
 }
 
 // merge joins two trees, all keys of a below all keys of b.
-func merge(a, b *node, m *editID) *node {
+func merge(a, b *node, owner *editID) *node {
 	switch {
 	case a == nil:
 		return b
 	case b == nil:
 		return a
 	case a.priority >= b.priority:
-		parent := a.writable(m)
-		parent.right = merge(a.right, b, m)
+		parent := a.writable(owner)
+		parent.right = merge(a.right, b, owner)
 		return parent
 	}
-	parent := b.writable(m)
-	parent.left = merge(a, b.left, m)
+	parent := b.writable(owner)
+	parent.left = merge(a, b.left, owner)
 	return parent
 }
 

@@ -34,11 +34,11 @@ func newReadCache(newest uint64) *readCache {
 func (r *readCache) get(key []byte, version uint64) (value []byte, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c, known := r.young[string(key)]
+	cached, known := r.young[string(key)]
 	if !known {
-		c, known = r.old[string(key)]
+		cached, known = r.old[string(key)]
 	}
-	return c.value, known && c.since <= version
+	return cached.value, known && cached.since <= version
 }
 
 // add caches a value that was read from a version, unless a later version may have changed it.
@@ -46,9 +46,9 @@ func (r *readCache) add(key []byte, version uint64, value []byte, found bool) {
 	if len(key)+len(value) > cachePairBytes {
 		return
 	}
-	c := cachedValue{since: version}
+	cached := cachedValue{since: version}
 	if found {
-		c.value = append([]byte{}, value...)
+		cached.value = append([]byte{}, value...)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,7 +59,7 @@ func (r *readCache) add(key []byte, version uint64, value []byte, found bool) {
 		r.young, r.old = r.old, r.young
 		clear(r.young)
 	}
-	r.young[string(key)] = c
+	r.young[string(key)] = cached
 }
 
 // invalidate drops the keys that a version changes. Call it before that version is written.

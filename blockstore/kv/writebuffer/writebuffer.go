@@ -193,9 +193,9 @@ func (s *Store) Close() error {
 	return err
 }
 
-// commit buffers c, or writes it below if it is large, and writes older transactions below when that is due. base and
-// drops are Store.newest and Store.drops at the beginning of c.
-func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
+// commit buffers pending, or writes it below if it is large, and writes older transactions below when that is due. base
+// and drops are Store.newest and Store.drops at the beginning of pending.
+func (s *Store) commit(base, drops uint64, pending bufferedTxn) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 
@@ -206,12 +206,12 @@ func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
 	s.mu.Unlock()
 	switch {
 	case closed:
-		return fault.New("kv commit", fault.Closed, "version %d", c.version)
-	case c.version <= newest || base != newest:
-		return fault.New("kv commit", fault.Invalid, "version %d after %d", c.version, newest)
+		return fault.New("kv commit", fault.Closed, "version %d", pending.version)
+	case pending.version <= newest || base != newest:
+		return fault.New("kv commit", fault.Invalid, "version %d after %d", pending.version, newest)
 	}
 
-	large := c.bytes > s.opts.LargeBytes
+	large := pending.bytes > s.opts.LargeBytes
 
 	// A large transaction bypasses the buffer, so all earlier ones must be written below first.
 	if failed || large {
@@ -220,25 +220,25 @@ func (s *Store) commit(base, drops uint64, c bufferedTxn) error {
 		}
 	}
 	if large {
-		if err := s.writeBelow(c.version, withWrites(tree.Tree{}, c.writes)); err != nil {
+		if err := s.writeBelow(pending.version, withWrites(tree.Tree{}, pending.writes)); err != nil {
 			return err
 		}
 	}
 
 	s.failed = false
 	s.mu.Lock()
-	s.newest = c.version
+	s.newest = pending.version
 	if !large {
-		if drops != s.drops { // c.cumulative has writes that are below by now, and would pass them on for ever
-			c.cumulative = withWrites(s.cumulativeLocked(), c.writes)
+		if drops != s.drops { // pending.cumulative has writes that are below by now, and would pass them on for ever
+			pending.cumulative = withWrites(s.cumulativeLocked(), pending.writes)
 		}
-		s.buffered = append(s.buffered, c)
-		s.bytes += c.bytes
+		s.buffered = append(s.buffered, pending)
+		s.bytes += pending.bytes
 	}
 	s.mu.Unlock()
 
 	if err := s.makeRoom(false); err != nil {
-		s.failed = true // c is buffered all the same; the next commit tries again before it changes anything
+		s.failed = true // pending is buffered all the same; the next commit tries again before it changes anything
 	}
 	return nil
 }
@@ -342,14 +342,14 @@ func (s *Store) writeBelow(version uint64, writes tree.Tree) error {
 		return err
 	}
 
-	x := s.below.Begin(version)
-	defer x.Close()
+	txn := s.below.Begin(version)
+	defer txn.Close()
 	var err error
 	writes.Ascend(nil, func(k, v []byte) bool {
 		if v == nil {
-			err = x.Delete(k)
+			err = txn.Delete(k)
 		} else {
-			err = x.Set(k, v)
+			err = txn.Set(k, v)
 		}
 		return err == nil
 	})
@@ -359,7 +359,7 @@ func (s *Store) writeBelow(version uint64, writes tree.Tree) error {
 
 	s.flushed++
 	s.cache.invalidate(version, writes)
-	return x.Commit()
+	return txn.Commit()
 }
 
 // dropOldest removes the first n buffered transactions, which have been written below.
@@ -369,8 +369,8 @@ func (s *Store) dropOldest(n int) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range s.buffered[:n] {
-		s.bytes -= c.bytes
+	for _, dropped := range s.buffered[:n] {
+		s.bytes -= dropped.bytes
 	}
 
 	rest := make([]bufferedTxn, len(s.buffered)-n)
