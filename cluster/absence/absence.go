@@ -69,7 +69,7 @@ type Tracker struct {
 func (t *Tracker) Reset() { t.silentSince = nil }
 
 // Check returns the facts that must be logged now. members has all members except the leader itself.
-func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (facts []state.Fact) {
+func (t *Tracker) Check(now time.Time, members []WatchedPeer, grace GraceTimes) (facts []state.Fact) {
 	silent := map[cluster.PeerID]time.Time{}
 	for _, p := range members {
 		if p.There {
@@ -86,7 +86,7 @@ func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (fac
 
 		switch {
 		case p.Known.Since == 0:
-			if missed >= min(logAfter, g.Vanished) {
+			if missed >= min(logAfter, grace.Vanished) {
 				facts = append(facts, AbsenceFact(p.ID, since, false))
 			}
 		case p.State != cluster.Alive && p.State != cluster.Maintenance: // its replicas already do not count
@@ -94,7 +94,7 @@ func (t *Tracker) Check(now time.Time, members []WatchedPeer, g GraceTimes) (fac
 			// A start in the future came from a wrong clock, and would put off the repair until then.
 		case clock.IsFarAhead(time.Unix(0, p.Known.Since), now):
 			facts = append(facts, AbsenceFact(p.ID, since, p.Known.Planned))
-		case missed >= min(leaderWaitMin, g.Vanished) && !now.Before(g.Due(p.Known)):
+		case missed >= min(leaderWaitMin, grace.Vanished) && !now.Before(grace.Due(p.Known)):
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}

@@ -39,7 +39,7 @@ func Printable(s string) string {
 
 // checkRole returns an error if this machine's role does not permit an act. The log decides the same. But here the
 // reason is known, and who may do it.
-func (c *controlServer) checkRole(ctx context.Context, a adminAction, q requestBody) error {
+func (c *controlServer) checkRole(ctx context.Context, action adminAction, req requestBody) error {
 	role, admins := c.node.Rank()
 	if role == "admin" {
 		return nil
@@ -47,18 +47,18 @@ func (c *controlServer) checkRole(ctx context.Context, a adminAction, q requestB
 
 	user, known := ctx.Value(userKey{}).(int)
 	switch {
-	case a.ownerMay && q.Path == "":
+	case action.ownerMay && req.Path == "":
 		return nil
-	case a.ownerMay && role == "user" && known && user > 0: // 0 is nobody on the drive
-		if s, err := c.node.Stat(ctx, q.path()); err != nil || int(s.UID) == user {
+	case action.ownerMay && role == "user" && known && user > 0: // 0 is nobody on the drive
+		if stat, err := c.node.Stat(ctx, req.path()); err != nil || int(stat.UID) == user {
 			return err
 		}
 	}
 
-	err := fault.New(a.command, fault.Permission, "this peer has the role %s, and only an admin may do that", role)
+	err := fault.New(action.command, fault.Permission, "this peer has the role %s, and only an admin may do that", role)
 	next := "the same command on " + strings.Join(admins[:min(len(admins), 3)], ", or on ")
-	if role == "user" && a.alternative != "" {
-		next = a.alternative + ", without sudo; for others " + next
+	if role == "user" && action.alternative != "" {
+		next = action.alternative + ", without sudo; for others " + next
 	}
 	return fault.Advise(err, "%s", next)
 }

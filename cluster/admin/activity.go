@@ -33,9 +33,9 @@ var activityVerb = registerVerb(verbSpec[Activity]{
 })
 
 func (c *Client) Activity(ctx context.Context, day bool) (Activity, error) {
-	var q requestBody
+	var req requestBody
 	if day {
-		q.Text = lastDay
+		req.Text = lastDay
 	}
-	return activityVerb.call(ctx, c, q)
+	return activityVerb.call(ctx, c, req)
 }

@@ -46,8 +46,8 @@ func ResultOf(err error) string {
 }
 
 // recordAction remembers an act that was asked for on the control socket.
-func (c *controlServer) recordAction(r *http.Request, a adminAction, err error) {
-	c.node.Record(Act{Who: requester(r), What: a.command, On: a.target, Result: ResultOf(err)})
+func (c *controlServer) recordAction(r *http.Request, action adminAction, err error) {
+	c.node.Record(Act{Who: requester(r), What: action.command, On: action.target, Result: ResultOf(err)})
 }
 
 // throughHeader is the header in which a client names the program that asks.
@@ -76,12 +76,12 @@ func UserName(uid int) string {
 var recordVerb = registerVerb(verbSpec[noReply]{
 	name: "record",
 	answer: func(r verbRequest) (noReply, error) {
-		a := r.Act
-		if a == nil {
+		act := r.Act
+		if act == nil {
 			return nil, fault.New("record", fault.Invalid, "which act?")
 		}
-		r.node.Record(Act{Who: Printable(a.Who), What: Printable(a.What), On: Printable(a.On),
-			Result: Printable(a.Result)})
+		r.node.Record(Act{Who: Printable(act.Who), What: Printable(act.What), On: Printable(act.On),
+			Result: Printable(act.Result)})
 		return nil, nil
 	},
 })
@@ -96,7 +96,7 @@ func (c *Client) Through(program string) *Client {
 	if program == "" {
 		return c
 	}
-	return &Client{c.data, c.rpc.WithHeader(throughHeader, program)}
+	return &Client{c.dataDir, c.rpc.WithHeader(throughHeader, program)}
 }
 
 var auditVerb = registerVerb(verbSpec[Audit]{name: "audit", answer: withoutArgs(Node.Audit)})

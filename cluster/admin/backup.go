@@ -140,22 +140,23 @@ func (r *backupRequest) action() (adminAction, bool) {
 	return adminAction{command: "backup remove", target: r.Remove}, r.Remove != ""
 }
 
-func backupMetrics(all []BackupStatus) (ms []Metric) {
+func backupMetrics(backups []BackupStatus) (metrics []Metric) {
 	troubled := 0.0
-	for _, b := range all {
+	for _, b := range backups {
 		troubled += boolToFloat(b.InTrouble())
 		labels := []MetricLabel{{"backup", b.ID}, {"name", b.Peer}}
-		ms = append(ms,
+		metrics = append(metrics,
 			Metric{Name: "dfs_backup_failures", Help: "Failed runs of the backup since its last good one.",
 				Labels: labels, Value: float64(b.Failures)},
 			Metric{Name: "dfs_backup_overdue", Help: "1 while the backup is older than its schedule allows.",
 				Labels: labels, Value: boolToFloat(b.State == BackupOverdue)})
 		if b.AgeSeconds != nil {
-			ms = append(ms, Metric{Name: "dfs_backup_age_seconds", Help: "Age of the files in the last good backup.",
+			metrics = append(metrics, Metric{Name: "dfs_backup_age_seconds",
+				Help:   "Age of the files in the last good backup.",
 				Labels: labels, Value: *b.AgeSeconds})
 		}
 	}
-	return append(ms, Metric{Name: "dfs_backups_in_trouble", Help: "Backups that have failed or are overdue.",
+	return append(metrics, Metric{Name: "dfs_backups_in_trouble", Help: "Backups that have failed or are overdue.",
 		Value: troubled})
 }
 
@@ -168,9 +169,9 @@ var backupVerb = registerVerb(verbSpec[any]{
 	answer: func(r verbRequest) (any, error) {
 		switch req := r.Backup; {
 		case req == nil:
-			all, err := r.node.Backups(r.ctx)
-			fillServerFields(&all)
-			return all, err
+			backups, err := r.node.Backups(r.ctx)
+			fillServerFields(&backups)
+			return backups, err
 		case req.Snapshots:
 			return r.node.SnapshotStatus(), nil
 		case req.Set != nil:

@@ -10,14 +10,14 @@ type Impersonator interface{ Do(func() error) error }
 
 // NewClientAs is NewClient for a server that acts for a user. It connects within as.Do, so the kernel names that user
 // to the daemon. Its connections end with life.
-func NewClientAs(life context.Context, data string, as Impersonator) *Client {
-	return newClient(data, func(ctx context.Context) (c net.Conn, err error) {
+func NewClientAs(lifetime context.Context, dataDir string, as Impersonator) *Client {
+	return newClient(dataDir, func(ctx context.Context) (c net.Conn, err error) {
 		err = as.Do(func() (err error) {
-			c, err = dial(ctx, data)
+			c, err = dial(ctx, dataDir)
 			return err
 		})
 		if err == nil {
-			context.AfterFunc(life, func() { c.Close() })
+			context.AfterFunc(lifetime, func() { c.Close() })
 		}
 		return c, err
 	})

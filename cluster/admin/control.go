@@ -66,9 +66,11 @@ func (c *controlServer) privateHandler() http.Handler {
 // newMux serves the offered verbs and the profiles.
 func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
 	mux := http.NewServeMux()
-	for path, v := range routes {
-		if offered(v) {
-			mux.HandleFunc(http.MethodPost+" "+path, func(w http.ResponseWriter, r *http.Request) { v.serve(c, w, r) })
+	for path, route := range routes {
+		if offered(route) {
+			mux.HandleFunc(http.MethodPost+" "+path, func(w http.ResponseWriter, r *http.Request) {
+				route.serve(c, w, r)
+			})
 		}
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -79,10 +81,10 @@ func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
 	return mux
 }
 
-func readRequestBody(w http.ResponseWriter, r *http.Request) (q requestBody, err error) {
-	more, err := localrpc.ReadRequest(w, r, "control", requestBytesMax, &q)
+func readRequestBody(w http.ResponseWriter, r *http.Request) (req requestBody, err error) {
+	more, err := localrpc.ReadRequest(w, r, "control", requestBytesMax, &req)
 	if more {
 		err = fault.New("control", fault.Invalid, "one question a request")
 	}
-	return q, err
+	return req, err
 }

@@ -16,8 +16,8 @@ var servingVerb = registerVerb(verbSpec[SelfStatus]{name: "serving", serve: (*co
 func (c *Client) Serving(ctx context.Context) (SelfStatus, error) {
 	self, err := servingVerb.call(ctx, c, requestBody{})
 	if errors.Is(err, fault.Unsupported) { // an earlier version
-		st, err := c.Status(ctx)
-		return st.Self, err
+		status, err := c.Status(ctx)
+		return status.Self, err
 	}
 	return self, err
 }
@@ -27,8 +27,8 @@ func (c *controlServer) handleServing(w http.ResponseWriter, r *http.Request) {
 		localrpc.WriteReply(w, SelfStatus{Ready: true, Mount: mount}, nil)
 		return
 	}
-	st, err := c.status(r.Context())
-	localrpc.WriteReply(w, st.Self, err)
+	status, err := c.status(r.Context())
+	localrpc.WriteReply(w, status.Self, err)
 }
 
 var statusVerb = registerVerb(verbSpec[Status]{

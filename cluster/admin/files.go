@@ -65,11 +65,11 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 
 var getFileVerb = registerVerb(verbSpec[FileEntry]{
 	name: "file-get", access: privateSocket,
-	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
-		return n.GetFile(ctx, ask, t, func(e FileEntry) error {
+	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, stream FileStream) error {
+		return n.GetFile(ctx, ask, stream, func(e FileEntry) error {
 			head, err := json.Marshal(e)
 			if err == nil {
-				_, err = t.Write(head)
+				_, err = stream.Write(head)
 			}
 			return err
 		})
@@ -88,22 +88,22 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 		return err
 	}
 	defer answer.Close()
-	var e FileEntry
-	rest, err := localrpc.ReadHead(answer, requestBytesMax, &e)
+	var entry FileEntry
+	rest, err := localrpc.ReadHead(answer, requestBytesMax, &entry)
 	if err != nil {
 		return fault.Wrap("file get", err)
 	}
-	return use(e, rest)
+	return use(entry, rest)
 }
 
 var listFilesVerb = registerVerb(verbSpec[[]FileEntry]{
 	name: "file-list", access: privateSocket,
-	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, t FileStream) error {
+	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, stream FileStream) error {
 		entries, err := n.ListFiles(ctx, string(ask.Path))
 		if err != nil {
 			return err
 		}
-		return json.NewEncoder(t).Encode(entries)
+		return json.NewEncoder(stream).Encode(entries)
 	}),
 })
 

@@ -18,13 +18,13 @@ type FsckPart struct {
 }
 
 // Add adds the next part to f, which then lists at most limit files.
-func (f *Fsck) Add(p FsckPart, limit int) {
+func (f *Fsck) Add(part FsckPart, limit int) {
 	list := f.Damaged
-	found := p.Damaged
+	found := part.Damaged
 	if list == nil {
 		list = []DamagedFile{}
 	}
-	if p.Continues && len(list) > 0 && len(found) > 0 {
+	if part.Continues && len(list) > 0 && len(found) > 0 {
 		if last := &list[len(list)-1]; !f.More {
 			last.Ranges = append(last.Ranges, found[0].Ranges...)
 		}
@@ -32,8 +32,8 @@ func (f *Fsck) Add(p FsckPart, limit int) {
 	}
 
 	room := min(len(found), limit-len(list))
-	p.Damaged, p.More = append(list, found[:room]...), f.More || p.More || room < len(found)
-	*f = p.Fsck
+	part.Damaged, part.More = append(list, found[:room]...), f.More || part.More || room < len(found)
+	*f = part.Fsck
 }
 
 // fsckLine is a line of the answer to "fsck-parts". The last line has no part, so an answer that was cut off is never
@@ -45,7 +45,7 @@ type fsckLine struct {
 }
 
 func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) {
-	q, err := readRequestBody(w, r)
+	req, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
 		return
@@ -54,7 +54,7 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	defer c.node.Attend(r.Context())()
 	lines := json.NewEncoder(w)
 	started := false
-	err = c.node.FsckParts(r.Context(), q.path(), q.Quick, func(p FsckPart) error {
+	err = c.node.FsckParts(r.Context(), req.path(), req.Quick, func(p FsckPart) error {
 		fillServerFields(&p.Fsck)
 		started = true
 		if err := lines.Encode(fsckLine{Part: &p}); err != nil {
@@ -89,24 +89,24 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 		if err := localrpc.ReadError("fsck", resp); fault.KindOf(err) != fault.Unsupported {
 			return err
 		}
-		all, err := c.Fsck(ctx, path, quick)
+		result, err := c.Fsck(ctx, path, quick)
 		if err != nil {
 			return err
 		}
-		return send(FsckPart{Fsck: all})
+		return send(FsckPart{Fsck: result})
 	}
 
 	for lines := json.NewDecoder(resp.Body); ; {
-		var l fsckLine
-		switch err := lines.Decode(&l); {
+		var line fsckLine
+		switch err := lines.Decode(&line); {
 		case err != nil:
 			return c.rpc.ExchangeError(ctx, "fsck", err)
-		case l.Error != "":
-			return fault.New("fsck", l.Kind, "%s", l.Error)
-		case l.Part == nil:
+		case line.Error != "":
+			return fault.New("fsck", line.Kind, "%s", line.Error)
+		case line.Part == nil:
 			return nil
 		}
-		if err := send(*l.Part); err != nil {
+		if err := send(*line.Part); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // metricsCollector passes the peer's metrics, and some values of its status, to Prometheus. It is an unchecked
 // collector, because the peer's metrics determine which series exist.
-type metricsCollector struct{ s *Server }
+type metricsCollector struct{ server *Server }
 
 func (metricsCollector) Describe(chan<- *prometheus.Desc) {}
 
@@ -17,12 +17,12 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 
-	metrics := c.s.node.Metrics()
-	if st, err := c.s.status(ctx); err == nil {
-		metrics = append(metrics, statusMetrics(st)...)
+	metrics := c.server.node.Metrics()
+	if status, err := c.server.status(ctx); err == nil {
+		metrics = append(metrics, statusMetrics(status)...)
 	}
 	metrics = append(metrics, Metric{Name: "dfs_uptime_seconds", Help: "Time since this daemon started.",
-		Value: time.Since(c.s.started).Seconds()})
+		Value: time.Since(c.server.started).Seconds()})
 
 	for _, m := range metrics {
 		names := make([]string, len(m.Labels))
@@ -43,40 +43,42 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 			pm, err = prometheus.NewConstHistogram(desc, m.Times.Count, m.Times.Sum, m.Times.Upto, values...)
 		}
 		if err != nil {
-			c.s.opts.Log.Warn("metric left out", "name", m.Name, "err", err)
+			c.server.opts.Log.Warn("metric left out", "name", m.Name, "err", err)
 			continue
 		}
 		out <- pm
 	}
 }
 
-func statusMetrics(st Status) []Metric {
-	ms := []Metric{
-		{Name: "dfs_ready", Help: "1 while this mount serves reads and writes.", Value: boolToFloat(st.Self.Ready)},
+func statusMetrics(status Status) []Metric {
+	metrics := []Metric{
+		{Name: "dfs_ready", Help: "1 while this mount serves reads and writes.", Value: boolToFloat(status.Self.Ready)},
 		{Name: "dfs_healthy", Help: "1 while the cluster is healthy in this peer's view.",
-			Value: boolToFloat(st.Cluster.Health == Healthy)},
+			Value: boolToFloat(status.Cluster.Health == Healthy)},
 		{Name: "dfs_extents_below_target", Help: "Extents that lack a copy, a machine or a zone.",
-			Value: float64(st.Repair.ExtentsBelowTarget)},
+			Value: float64(status.Repair.ExtentsBelowTarget)},
 		{Name: "dfs_bytes_below_target", Help: "Bytes that lack a copy, a machine or a zone.",
-			Value: float64(st.Repair.BytesBelowTarget)},
+			Value: float64(status.Repair.BytesBelowTarget)},
 		{Name: "dfs_unreadable_bytes", Help: "Bytes that no peer can supply now.",
-			Value: float64(st.Repair.UnreadableBytes)},
-		{Name: "dfs_pending_bytes", Help: "Dirty bytes on this peer, not yet placed.", Value: float64(st.PendingBytes)},
+			Value: float64(status.Repair.UnreadableBytes)},
+		{Name: "dfs_pending_bytes", Help: "Dirty bytes on this peer, not yet placed.",
+			Value: float64(status.PendingBytes)},
 	}
 
-	for _, p := range st.Peers {
+	for _, p := range status.Peers {
 		labels := PeerLabels(p.ID, p.Name, MetricLabel{"peer", p.ID}, MetricLabel{"name", p.Name})
 		if p.Far != nil {
-			ms = append(ms, Metric{Name: "dfs_peer_behind_bytes", Labels: labels, Value: float64(p.Far.BehindBytes),
-				Help: "Bytes that wait for a peer with --copy-later."})
+			metrics = append(metrics, Metric{Name: "dfs_peer_behind_bytes", Labels: labels,
+				Value: float64(p.Far.BehindBytes),
+				Help:  "Bytes that wait for a peer with --copy-later."})
 		}
 		if p.Optional() { // alerts on the usual series must not fire for it
-			ms = append(ms, Metric{Name: "dfs_no_store_peer_alive", Labels: labels,
+			metrics = append(metrics, Metric{Name: "dfs_no_store_peer_alive", Labels: labels,
 				Value: boolToFloat(p.State == "alive"),
 				Help:  "dfs_peer_alive for a peer that neither stores nor votes."})
 			continue
 		}
-		ms = append(ms,
+		metrics = append(metrics,
 			Metric{Name: "dfs_peer_alive", Help: "1 while the peer is alive in this peer's view.", Labels: labels,
 				Value: boolToFloat(p.State == "alive")},
 			Metric{Name: "dfs_peer_stored_bytes", Help: "Bytes of extents the peer keeps.", Labels: labels,
@@ -87,7 +89,7 @@ func statusMetrics(st Status) []Metric {
 				Value: float64(p.LatencyNS) / 1e9})
 	}
 
-	return append(ms, backupMetrics(st.Backups)...)
+	return append(metrics, backupMetrics(status.Backups)...)
 }
 
 // PeerLabels returns the labels of a series about a peer: its own, and two by which all such series join. The label

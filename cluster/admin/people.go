@@ -37,8 +37,8 @@ var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
 	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
 })
 
-func (c *Client) RememberPeople(ctx context.Context, all []Person) error {
-	for batch := range slices.Chunk(all, peoplePerRequest) {
+func (c *Client) RememberPeople(ctx context.Context, persons []Person) error {
+	for batch := range slices.Chunk(persons, peoplePerRequest) {
 		if err := rememberPeopleVerb.send(ctx, c, requestBody{People: batch}, nil); err != nil {
 			return err
 		}

@@ -40,11 +40,11 @@ const staleAfter = time.Minute
 
 // sweepSockets removes sockets in dir that nobody serves.
 func sweepSockets(dir string) {
-	all, err := filepath.Glob(filepath.Join(dir, "*.sock"))
+	paths, err := filepath.Glob(filepath.Join(dir, "*.sock"))
 	if err != nil {
 		return
 	}
-	for _, path := range all {
+	for _, path := range paths {
 		info, err := os.Lstat(path)
 		if err != nil || info.Mode()&os.ModeSocket == 0 || time.Since(info.ModTime()) < staleAfter {
 			continue
@@ -103,12 +103,12 @@ func (c *controlServer) publicHandler() http.Handler {
 
 // checkAccess returns an error unless a user may send the request. It leaves the request's body unread.
 func checkAccess(w http.ResponseWriter, r *http.Request, node Node, user int) error {
-	v := routes[r.URL.Path] // an unknown route is left to the peer's owner
-	if v.access == checkedByNode && user >= 0 {
+	route := routes[r.URL.Path] // an unknown route is left to the peer's owner
+	if route.access == checkedByNode && user >= 0 {
 		return nil
 	}
 
-	if v.access != everybody && v.access != fileOwner {
+	if route.access != everybody && route.access != fileOwner {
 		return fault.Advise(fault.New("control", fault.Permission, "the peer of this machine belongs to another user"),
 			"the same command with sudo")
 	}
@@ -120,15 +120,15 @@ func checkAccess(w http.ResponseWriter, r *http.Request, node Node, user int) er
 
 	// The body is read here to find its path, and again by the handler.
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	q, err := readRequestBody(w, r)
+	req, err := readRequestBody(w, r)
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	if err != nil || (v.access == everybody && q.Path == "") {
+	if err != nil || (route.access == everybody && req.Path == "") {
 		return err
 	}
 
 	// A file of others and one that does not exist get the same answer.
-	if s, err := node.Stat(r.Context(), q.path()); err != nil || q.Path == "" || int(s.UID) != user {
-		refusal := fault.New(v.name, fault.Permission, "you may only ask about your own files, with their path")
+	if stat, err := node.Stat(r.Context(), req.path()); err != nil || req.Path == "" || int(stat.UID) != user {
+		refusal := fault.New(route.name, fault.Permission, "you may only ask about your own files, with their path")
 		return fault.Advise(refusal, "the same command with sudo")
 	}
 	return nil

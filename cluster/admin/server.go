@@ -144,12 +144,12 @@ func (s *Server) serve() {
 
 // status returns the node's status with the fields that only the server knows.
 func (s *Server) status(ctx context.Context) (Status, error) {
-	st, err := s.node.Status(ctx)
-	st.Schema = Schema
-	st.Self.HTTP = s.HTTP()
-	st.Self.ByRoot = s.opts.Public != ""
-	if st.Peers == nil {
-		st.Peers = []PeerStatus{}
+	status, err := s.node.Status(ctx)
+	status.Schema = Schema
+	status.Self.HTTP = s.HTTP()
+	status.Self.ByRoot = s.opts.Public != ""
+	if status.Peers == nil {
+		status.Peers = []PeerStatus{}
 	}
-	return st, err
+	return status, err
 }

@@ -96,66 +96,66 @@ func registerVerb[D any](s verbSpec[D]) *verbSpec[D] {
 
 // serveRequest reads one question, and writes one answer.
 func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
-	q, err := readRequestBody(w, r)
+	req, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
 		return
 	}
-	if s.passive == nil || !s.passive(q) {
+	if s.passive == nil || !s.passive(req) {
 		defer c.node.Attend(r.Context())()
 	}
-	doc, err := s.execute(c, r, q)
+	doc, err := s.execute(c, r, req)
 	fillServerFields(&doc)
 	localrpc.WriteReply(w, doc, err)
 }
 
 // execute answers a question. An administrative act needs the right role, and is remembered.
-func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, q requestBody) (doc D, err error) {
+func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req requestBody) (doc D, err error) {
 	ctx := r.Context()
-	a := adminAction{}
+	action := adminAction{}
 	isAction := false
 	if s.action != nil {
-		a, isAction = s.action(q)
+		action, isAction = s.action(req)
 	}
 	if !isAction {
-		return s.answer(verbRequest{q, c, ctx})
+		return s.answer(verbRequest{req, c, ctx})
 	}
 
-	a.command = Printable(a.command)
-	a.target = Printable(a.target)
-	if a.isFinal {
-		c.recordAction(r, a, nil) // afterwards nothing can be recorded here
+	action.command = Printable(action.command)
+	action.target = Printable(action.target)
+	if action.isFinal {
+		c.recordAction(r, action, nil) // afterwards nothing can be recorded here
 	}
 
-	err = c.checkRole(ctx, a, q)
-	if err == nil && (s.whenRemoved == nil || !s.whenRemoved(q)) {
+	err = c.checkRole(ctx, action, req)
+	if err == nil && (s.whenRemoved == nil || !s.whenRemoved(req)) {
 		err = c.node.RemovedErr()
 	}
 	if err == nil {
-		doc, err = s.answer(verbRequest{q, c, ctx})
+		doc, err = s.answer(verbRequest{req, c, ctx})
 	}
 	if s.created != nil {
-		a.target = s.created(doc)
+		action.target = s.created(doc)
 	}
 
-	recorded := a.isFinal && err == nil
+	recorded := action.isFinal && err == nil
 	notable := s.notable != nil && s.notable(doc)
-	exempt := a.routine && CallerOf(ctx).IsOrdinary() && !notable
+	exempt := action.routine && CallerOf(ctx).IsOrdinary() && !notable
 	if !recorded && !exempt {
-		c.recordAction(r, a, err)
+		c.recordAction(r, action, err)
 	}
 	return doc, err
 }
 
-// call sends q to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
-func (s *verbSpec[D]) call(ctx context.Context, c *Client, q requestBody) (doc D, err error) {
-	err = s.send(ctx, c, q, &doc)
+// call sends req to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
+func (s *verbSpec[D]) call(ctx context.Context, c *Client, req requestBody) (doc D, err error) {
+	err = s.send(ctx, c, req, &doc)
 	return doc, err
 }
 
 // send is like call, but decodes the answer into doc, unless doc is nil.
-func (s *verbSpec[D]) send(ctx context.Context, c *Client, q requestBody, doc any) error {
-	err := c.rpc.PostJSON(ctx, s.name, q, doc)
+func (s *verbSpec[D]) send(ctx context.Context, c *Client, req requestBody, doc any) error {
+	err := c.rpc.PostJSON(ctx, s.name, req, doc)
 	if s.needsUpdate {
 		return adviseUpdate(err)
 	}

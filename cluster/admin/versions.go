@@ -207,9 +207,9 @@ type versionReader struct {
 
 func (r *versionReader) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
-		at := off + int64(n)
-		if at < r.req.Offset || at >= r.req.Offset+int64(len(r.part)) {
-			r.req.Offset = at
+		pos := off + int64(n)
+		if pos < r.req.Offset || pos >= r.req.Offset+int64(len(r.part)) {
+			r.req.Offset = pos
 			r.req.Length = VersionPartMax
 			r.part = nil
 			part, err := r.from.ReadVersion(r.ctx, r.req)
@@ -221,7 +221,7 @@ func (r *versionReader) ReadAt(p []byte, off int64) (n int, err error) {
 			}
 			r.part = part.Bytes
 		}
-		n += copy(p[n:], r.part[at-r.req.Offset:])
+		n += copy(p[n:], r.part[pos-r.req.Offset:])
 	}
 	return n, nil
 }

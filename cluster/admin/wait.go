@@ -35,19 +35,19 @@ func (c *Client) Wait(ctx context.Context, what, path string, timeout time.Durat
 	return waitVerb.send(ctx, c, requestBody{Text: what, Path: Path(path), Timeout: timeout}, nil)
 }
 
-// wait returns when the condition in q is true. It checks every waitPollInterval. The conditions depend on many
+// wait returns when the condition in req is true. It checks every waitPollInterval. The conditions depend on many
 // sources, and a delay of a tenth of a second is short enough for people and scripts.
-func (c *controlServer) wait(ctx context.Context, q requestBody) error {
-	if q.Timeout > 0 {
+func (c *controlServer) wait(ctx context.Context, req requestBody) error {
+	if req.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, q.Timeout)
+		ctx, cancel = context.WithTimeout(ctx, req.Timeout)
 		defer cancel()
 	}
 
 	tick := time.NewTicker(waitPollInterval)
 	defer tick.Stop()
 	for why, next := "", ""; ; {
-		ok, reason, advice, err := c.checkCondition(ctx, q)
+		ok, reason, advice, err := c.checkCondition(ctx, req)
 		if why == "" || ctx.Err() == nil { // an interrupted try does not know the reason
 			why = reason
 			next = advice
@@ -60,7 +60,7 @@ func (c *controlServer) wait(ctx context.Context, q requestBody) error {
 			return err
 		}
 		if !clock.Await(ctx, tick.C) {
-			err := error(fault.New("wait "+q.Text, fault.Timeout, "%s", why))
+			err := error(fault.New("wait "+req.Text, fault.Timeout, "%s", why))
 			if next != "" {
 				err = fault.Advise(err, "%s", next)
 			}
@@ -69,30 +69,31 @@ func (c *controlServer) wait(ctx context.Context, q requestBody) error {
 	}
 }
 
-// checkCondition reports whether the condition in q is true. If not, why gives the reason. The result next is the
+// checkCondition reports whether the condition in req is true. If not, why gives the reason. The result next is the
 // command to run if the condition will not become true by itself.
-func (c *controlServer) checkCondition(ctx context.Context, q requestBody) (ok bool, why, next string, err error) {
-	if q.Text == WaitDurable {
-		if ok, err = c.node.Durable(ctx, string(q.Path)); errors.Is(err, fault.Busy) { // as just after a join
+func (c *controlServer) checkCondition(ctx context.Context, req requestBody) (ok bool, why, next string, err error) {
+	if req.Text == WaitDurable {
+		if ok, err = c.node.Durable(ctx, string(req.Path)); errors.Is(err, fault.Busy) { // as just after a join
 			return false, fault.Text(err), fault.NextStep(err), nil
 		}
-		why = string(q.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
+		why = string(req.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"
 		return ok, why, "dfsctl status; a peer or disk that is away must come back, or be removed; " +
 			"one that is behind needs time (--timeout 0)", err
 	}
 
-	s, err := c.status(ctx)
+	status, err := c.status(ctx)
 	switch {
 	case err != nil:
 		return false, err.Error(), "", err
-	case q.Text == WaitReady:
-		return s.Self.Ready, joinReason("the mount does not serve yet", s.Self.Reason), s.Self.Next, nil
-	case q.Text == WaitHealthy:
-		return s.Cluster.Health == Healthy, joinReason("the cluster is "+s.Cluster.Health, s.Cluster.Reason),
-			s.Self.Next,
+	case req.Text == WaitReady:
+		return status.Self.Ready, joinReason("the mount does not serve yet", status.Self.Reason), status.Self.Next, nil
+	case req.Text == WaitHealthy:
+		return status.Cluster.Health == Healthy,
+			joinReason("the cluster is "+status.Cluster.Health, status.Cluster.Reason),
+			status.Self.Next,
 			nil
 	}
-	return false, "", "", fault.New("wait", fault.Invalid, "%q: wait for ready, healthy or durable PATH", q.Text)
+	return false, "", "", fault.New("wait", fault.Invalid, "%q: wait for ready, healthy or durable PATH", req.Text)
 }
 
 func joinReason(a, b string) string {

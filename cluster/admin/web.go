@@ -37,7 +37,7 @@ func (s *Server) webHandler() http.Handler {
 }
 
 func (s *Server) handlePage(w http.ResponseWriter, r *http.Request) {
-	st, err := s.status(r.Context())
+	status, err := s.status(r.Context())
 	if err != nil {
 		http.Error(w, fault.Text(err), http.StatusServiceUnavailable)
 		return
@@ -47,18 +47,18 @@ func (s *Server) handlePage(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Refresh", "2")
-	if err := dashboard.Execute(w, st); err != nil {
+	if err := dashboard.Execute(w, status); err != nil {
 		s.opts.Log.Debug("dashboard", "err", err)
 	}
 }
 
 // handleHealth answers 200 while reads and writes work here, even if the cluster is degraded, and 503 otherwise.
 func (s *Server) handleHealth(w http.ResponseWriter, r *http.Request) {
-	st, err := s.status(r.Context())
-	doc := map[string]any{"schema": Schema, "health": st.Cluster.Health, "reason": st.Cluster.Reason,
-		"ready": st.Self.Ready}
+	status, err := s.status(r.Context())
+	doc := map[string]any{"schema": Schema, "health": status.Cluster.Health, "reason": status.Cluster.Reason,
+		"ready": status.Self.Ready}
 	code := http.StatusOK
-	if err != nil || !st.Self.Ready || st.Cluster.Health == Unavailable {
+	if err != nil || !status.Self.Ready || status.Cluster.Health == Unavailable {
 		code = http.StatusServiceUnavailable
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -7,26 +7,26 @@ import (
 
 // MergeWherePages combines the pages of a Where.
 func MergeWherePages(page func(from int64) (Where, error)) (Where, error) {
-	all, err := page(0)
-	for err == nil && all.Next > 0 {
+	merged, err := page(0)
+	for err == nil && merged.Next > 0 {
 		var more Where
-		if more, err = page(all.Next); err != nil || more.Ino != all.Ino {
+		if more, err = page(merged.Next); err != nil || more.Ino != merged.Ino {
 			break // another file has that name now: return the pages so far
 		}
-		all.Extents = append(all.Extents, more.Extents...)
-		all.Unsafe = cmp.Or(all.Unsafe, more.Unsafe)
+		merged.Extents = append(merged.Extents, more.Extents...)
+		merged.Unsafe = cmp.Or(merged.Unsafe, more.Unsafe)
 
 		// A page that does not advance would be asked for again without end.
-		if more.Next <= all.Next {
+		if more.Next <= merged.Next {
 			more.Next = 0
 		}
-		all.Next = more.Next
+		merged.Next = more.Next
 	}
 	if err != nil {
 		return Where{}, err
 	}
-	all.Next = 0
-	return all, nil
+	merged.Next = 0
+	return merged, nil
 }
 
 var whereVerb = registerVerb(verbSpec[Where]{

@@ -34,17 +34,17 @@ var writersVerb = registerVerb(verbSpec[[]Writing]{
 })
 
 // Writers divides the paths among as many questions as they need.
-func (c *Client) Writers(ctx context.Context, paths []string) (all []Writing, err error) {
+func (c *Client) Writers(ctx context.Context, paths []string) (results []Writing, err error) {
 	for {
 		asked := fittingPaths(paths)
 		answers, err := writersVerb.call(ctx, c, requestBody{Paths: asked})
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, answers...)
+		results = append(results, answers...)
 		paths = paths[len(asked):]
 		if len(paths) == 0 {
-			return all, nil
+			return results, nil
 		}
 	}
 }

@@ -58,9 +58,9 @@ type Registry struct {
 
 // lastReport is the last report of a run.
 type lastReport struct {
-	at       time.Time
-	progress *admin.BackupProgress
-	detail   string
+	receivedAt time.Time
+	progress   *admin.BackupProgress
+	detail     string
 }
 
 // ID returns the id of the backup that a peer makes of a directory in a repository.
@@ -71,25 +71,25 @@ func ID(peer, dir, repository string) string {
 
 func idText(id state.BackupID) string { return hex.EncodeToString(id[:]) }
 
-func (reg *Registry) records() (all []state.Backup, err error) {
+func (reg *Registry) records() (records []state.Backup, err error) {
 	if reg.Levels.Level() < level.Safety {
 		return nil, fault.Advise(fault.New("backup", fault.Unsupported, "all peers must be updated first"),
 			"dfsctl status names the peers with an older version")
 	}
 	err = reg.Facts(func(v state.View) (err error) {
-		all, err = v.Backups()
+		records, err = v.Backups()
 		return err
 	})
-	return all, err
+	return records, err
 }
 
 func (reg *Registry) findRecord(id string) (state.Backup, error) {
-	all, err := reg.records()
+	records, err := reg.records()
 	if err != nil {
 		return state.Backup{}, err
 	}
-	if i := slices.IndexFunc(all, func(b state.Backup) bool { return idText(b.ID) == id }); i >= 0 {
-		return all[i], nil
+	if i := slices.IndexFunc(records, func(b state.Backup) bool { return idText(b.ID) == id }); i >= 0 {
+		return records[i], nil
 	}
 	return state.Backup{}, fault.Advise(fault.New("backup", fault.NotExist, "%q", id), "dfsctl backup list")
 }
@@ -130,19 +130,19 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	n := reg.reports[b.ID]
-	doc.Detail = n.detail
-	if now.Sub(n.at) < progressTTL {
-		doc.Running = n.progress
+	report := reg.reports[b.ID]
+	doc.Detail = report.detail
+	if now.Sub(report.receivedAt) < progressTTL {
+		doc.Running = report.progress
 	}
 	return doc
 }
 
 // Backups implements admin.Node.
 func (reg *Registry) Backups(context.Context) (admin.Backups, error) {
-	all, err := reg.records()
+	records, err := reg.records()
 	doc := admin.Backups{Backups: []admin.Backup{}}
-	for _, b := range all {
+	for _, b := range records {
 		doc.Backups = append(doc.Backups, reg.describe(b, time.Now()))
 	}
 	return doc, err
@@ -150,28 +150,29 @@ func (reg *Registry) Backups(context.Context) (admin.Backups, error) {
 
 // BackupStatus returns what every user may know of the backups. It is empty while this peer has no state.
 func (reg *Registry) BackupStatus() (list []admin.BackupStatus) {
-	all, _ := reg.records()
-	for _, b := range all {
+	records, _ := reg.records()
+	for _, b := range records {
 		list = append(list, reg.describe(b, time.Now()).BackupStatus)
 	}
 	return list
 }
 
 // SetBackup implements admin.Node.
-func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc admin.Backup, err error) {
+func (reg *Registry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
 	if _, err := reg.records(); err != nil {
 		return doc, err
 	}
 
-	b := state.Backup{Peer: reg.Self, Dir: string(p.Path), Repository: string(p.Repository), Every: int64(p.Every),
+	b := state.Backup{Peer: reg.Self, Dir: string(plan.Path), Repository: string(plan.Repository),
+		Every: int64(plan.Every),
 		Since: time.Now().UnixNano()}
 	switch {
-	case p.Every != 0 && (p.Every < IntervalMin || p.Every > IntervalMax):
-		return doc, fault.New("backup", fault.Invalid, "every %s", p.Every)
+	case plan.Every != 0 && (plan.Every < IntervalMin || plan.Every > IntervalMax):
+		return doc, fault.New("backup", fault.Invalid, "every %s", plan.Every)
 	case max(len(b.Dir), len(b.Repository)) > state.BackupPathMax:
 		return doc, fault.New("backup", fault.NameTooLong, "a path has more than %d bytes", state.BackupPathMax)
 	}
-	if err := CheckRules(p.Rules, p.Every); err != nil {
+	if err := CheckRules(plan.Rules, plan.Every); err != nil {
 		return doc, err
 	}
 
@@ -184,8 +185,8 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 	defer reg.changeMu.Unlock()
 
 	// The secret is saved before the record, so that a schedule never lacks its password.
-	if p.Every > 0 {
-		if err := reg.Secrets.save(id, p.Access); err != nil {
+	if plan.Every > 0 {
+		if err := reg.Secrets.save(id, plan.Access); err != nil {
 			return doc, err
 		}
 	}
@@ -193,10 +194,10 @@ func (reg *Registry) SetBackup(ctx context.Context, p admin.BackupPlan) (doc adm
 		return doc, err
 	}
 
-	if p.Every == 0 {
+	if plan.Every == 0 {
 		err = reg.Secrets.erase(id)
 	} else {
-		err = reg.Secrets.saveRules(id, p.Rules)
+		err = reg.Secrets.saveRules(id, plan.Rules)
 	}
 	if err != nil {
 		return doc, err
@@ -214,52 +215,54 @@ func (reg *Registry) BackupAccess(_ context.Context, id string) (admin.BackupAcc
 }
 
 // ReportBackup implements admin.Node.
-func (reg *Registry) ReportBackup(ctx context.Context, r admin.BackupReport) error {
-	b, err := reg.ownRecord(r.ID)
+func (reg *Registry) ReportBackup(ctx context.Context, report admin.BackupReport) error {
+	b, err := reg.ownRecord(report.ID)
 	if err != nil {
 		return err
 	}
 
 	now := time.Now()
-	reg.rememberReport(b.ID, r, now)
-	if r.Progress != nil {
+	reg.rememberReport(b.ID, report, now)
+	if report.Progress != nil {
 		return nil
 	}
 
-	if r.Pause != "" {
-		if err := reg.pauseRetention(r.ID, r.Pause); err != nil {
+	if report.Pause != "" {
+		if err := reg.pauseRetention(report.ID, report.Pause); err != nil {
 			return err
 		}
 	}
-	if r.Retention {
-		if r.Cause != "" {
-			reg.Event(eventNotThinned, fmt.Sprintf("backup %s is good, but old runs stay: %s", r.ID,
-				admin.Printable(r.Cause)))
+	if report.Retention {
+		if report.Cause != "" {
+			reg.Event(eventNotThinned, fmt.Sprintf("backup %s is good, but old runs stay: %s", report.ID,
+				admin.Printable(report.Cause)))
 		}
 		return nil
 	}
 
 	before := reg.describe(b, now).BackupStatus
-	if r.Cause != "" {
-		cause := admin.Printable(r.Cause)
+	if report.Cause != "" {
+		cause := admin.Printable(report.Cause)
 		err := reg.propose(ctx, state.BackupFailed, state.Backup{ID: b.ID, Failed: now.UnixNano(), Cause: cause})
 		if cause != b.Cause { // the retries of a schedule would repeat the event
-			reg.Event("backup failed", fmt.Sprintf("backup %s failed: %s; %s", r.ID, cause, DescribeLastGood(before)))
+			reg.Event("backup failed", fmt.Sprintf("backup %s failed: %s; %s", report.ID, cause,
+				DescribeLastGood(before)))
 		}
 		return err
 	}
 
-	if r.Taken.IsZero() {
+	if report.Taken.IsZero() {
 		return fault.New("backup", fault.Invalid, "a report without a result")
 	}
-	err = reg.propose(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: r.Taken.UnixNano(),
-		Took: int64(max(0, now.Sub(r.Taken))), Files: r.Files, Bytes: r.Bytes})
-	if missed := reg.Expected(r.Missed); err == nil && len(missed) > 0 {
-		reg.Event("snapshot incomplete", fmt.Sprintf("backup %s may lack the newest changes of %s", r.ID,
+	err = reg.propose(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: report.Taken.UnixNano(),
+		Took: int64(max(0, now.Sub(report.Taken))), Files: report.Files, Bytes: report.Bytes})
+	if missed := reg.Expected(report.Missed); err == nil && len(missed) > 0 {
+		reg.Event("snapshot incomplete", fmt.Sprintf("backup %s may lack the newest changes of %s", report.ID,
 			admin.Printable(strings.Join(missed, ", "))))
 	}
 	if err == nil && (b.Every == 0 || b.Every >= int64(quietBelow) || before.State != admin.BackupGood) {
-		reg.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", r.ID, cluster.FormatBytes(r.Bytes)))
+		reg.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", report.ID,
+			cluster.FormatBytes(report.Bytes)))
 	}
 	return err
 }
@@ -274,7 +277,7 @@ func (reg *Registry) rememberReport(id state.BackupID, r admin.BackupReport, now
 	if r.Progress != nil {
 		r.Detail = reg.reports[id].detail
 	}
-	reg.reports[id] = lastReport{at: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
+	reg.reports[id] = lastReport{receivedAt: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
 }
 
 // RemoveBackup implements admin.Node.
@@ -310,8 +313,8 @@ func (reg *Registry) Jobs() []job.Job {
 
 // reportOverdue adds one event for each backup that has become overdue.
 func (reg *Registry) reportOverdue(ctx context.Context, now time.Time) error {
-	all, err := reg.records()
-	for _, b := range all {
+	records, err := reg.records()
+	for _, b := range records {
 		if b.Reminded || !isOverdue(b, now) {
 			continue
 		}
@@ -337,9 +340,9 @@ func (reg *Registry) eraseUnused(ctx context.Context) error {
 	if len(ids) == 0 || !reg.Serving() {
 		return nil
 	}
-	all, err := reg.records()
+	records, err := reg.records()
 	for _, id := range ids {
-		if err == nil && !slices.ContainsFunc(all, func(b state.Backup) bool { return idText(b.ID) == id }) {
+		if err == nil && !slices.ContainsFunc(records, func(b state.Backup) bool { return idText(b.ID) == id }) {
 			err = job.Count(ctx, reg.Secrets.erase(id))
 		}
 	}

@@ -25,9 +25,9 @@ func plausibleTime(ns int64, now time.Time) time.Time {
 }
 
 // nextRun returns when a schedule wants its next run, which is now if it has missed one.
-func nextRun(b state.Backup, at string, now time.Time) time.Time {
+func nextRun(b state.Backup, timeOfDay string, now time.Time) time.Time {
 	every := time.Duration(b.Every)
-	next := nextDueAfter(plausibleTime(b.Good, now).In(now.Location()), every, at).UTC()
+	next := nextDueAfter(plausibleTime(b.Good, now).In(now.Location()), every, timeOfDay).UTC()
 	if b.Failures > 0 {
 		next = plausibleTime(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, every))
 	}
@@ -47,25 +47,25 @@ func isOverdue(b state.Backup, now time.Time) bool {
 
 // statusOf returns the status of a backup that the named peer makes.
 func statusOf(b state.Backup, rules admin.BackupRules, peer string, now time.Time) admin.BackupStatus {
-	s := admin.BackupStatus{ID: idText(b.ID), Peer: peer, State: admin.BackupNone,
+	status := admin.BackupStatus{ID: idText(b.ID), Peer: peer, State: admin.BackupNone,
 		EverySeconds: time.Duration(b.Every).Seconds(), Failures: int(b.Failures), Cause: b.Cause}
 	if good := plausibleTime(b.Good, now); good.UnixNano() != 0 {
-		s.State = admin.BackupGood
-		s.LastGood = &good
-		s.AgeSeconds = new(max(0, now.Sub(good).Seconds()))
+		status.State = admin.BackupGood
+		status.LastGood = &good
+		status.AgeSeconds = new(max(0, now.Sub(good).Seconds()))
 	}
 	if b.Failures > 0 {
-		s.State = admin.BackupFailed
-		s.FailedAt = new(time.Unix(0, b.Failed).UTC())
+		status.State = admin.BackupFailed
+		status.FailedAt = new(time.Unix(0, b.Failed).UTC())
 	}
 	if b.Every > 0 {
-		s.Next = new(nextRun(b, rules.At, now))
-		s.BackupRules = rules
+		status.Next = new(nextRun(b, rules.At, now))
+		status.BackupRules = rules
 	}
 	if isOverdue(b, now) {
-		s.State = admin.BackupOverdue
+		status.State = admin.BackupOverdue
 	}
-	return s
+	return status
 }
 
 // DescribeLastGood tells people the age of the last good run.

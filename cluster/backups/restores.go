@@ -21,31 +21,31 @@ type RestoreNote struct {
 func (r RestoreNote) name() string { return ID("", string(r.Mark), "") + restoreSuffix }
 
 // Save puts the note into a data directory.
-func (r RestoreNote) Save(data string) error {
+func (r RestoreNote) Save(dataDir string) error {
 	raw, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	return disk.Replace(filepath.Join(data, Folder), r.name(), raw)
+	return disk.Replace(filepath.Join(dataDir, Folder), r.name(), raw)
 }
 
 // Remove deletes the note. One that stays does no harm, because its mark is gone.
-func (r RestoreNote) Remove(data string) {
-	_ = disk.RemoveSynced(filepath.Join(data, Folder, r.name()))
+func (r RestoreNote) Remove(dataDir string) {
+	_ = disk.RemoveSynced(filepath.Join(dataDir, Folder, r.name()))
 }
 
 // Restores returns the notes in a data directory.
-func Restores(data string) (all []RestoreNote) {
-	entries, _ := os.ReadDir(filepath.Join(data, Folder)) // most peers have no such folder
+func Restores(dataDir string) (notes []RestoreNote) {
+	entries, _ := os.ReadDir(filepath.Join(dataDir, Folder)) // most peers have no such folder
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), restoreSuffix) {
 			continue
 		}
 		var r RestoreNote
-		raw, err := os.ReadFile(filepath.Join(data, Folder, e.Name()))
+		raw, err := os.ReadFile(filepath.Join(dataDir, Folder, e.Name()))
 		if err == nil && json.Unmarshal(raw, &r) == nil {
-			all = append(all, r)
+			notes = append(notes, r)
 		}
 	}
-	return all
+	return notes
 }

@@ -23,16 +23,16 @@ const (
 )
 
 // CheckRules returns an error unless the rules fit a schedule with that interval.
-func CheckRules(r admin.BackupRules, every time.Duration) error {
+func CheckRules(r admin.BackupRules, interval time.Duration) error {
 	bad := func(problem string) error {
 		return fault.Advise(fault.New("backup", fault.Invalid, "%s", problem), "--every 24h --at 03:00 --keep 30")
 	}
 	switch _, err := time.Parse(AtLayout, r.At); {
 	case r.Keep < 0, r.At != "" && err != nil:
 		return bad("the time of day or the retention is not understood")
-	case every == 0 && (r.At != "" || r.Keep > 0):
+	case interval == 0 && (r.At != "" || r.Keep > 0):
 		return bad("--at and --keep need a schedule")
-	case r.At != "" && every%day != 0:
+	case r.At != "" && interval%day != 0:
 		return bad("the time of day " + r.At + " needs an interval of whole days; --at off ends it")
 	}
 	return nil
@@ -73,10 +73,10 @@ const eventNotThinned = "backup not thinned"
 
 // nextDueAfter returns when the run after one at the given time is due. A time of day only brings that forward, so
 // peers that do not know it can still tell when the backup is overdue.
-func nextDueAfter(last time.Time, every time.Duration, at string) time.Time {
-	hour, err := time.Parse(AtLayout, at)
-	if err != nil || every%day != 0 {
-		return last.Add(every)
+func nextDueAfter(last time.Time, interval time.Duration, timeOfDay string) time.Time {
+	hour, err := time.Parse(AtLayout, timeOfDay)
+	if err != nil || interval%day != 0 {
+		return last.Add(interval)
 	}
 	slot := func(days int) time.Time {
 		return time.Date(last.Year(), last.Month(), last.Day()+days, hour.Hour(), hour.Minute(), 0, 0, last.Location())
@@ -85,5 +85,5 @@ func nextDueAfter(last time.Time, every time.Duration, at string) time.Time {
 	for !slot(first).After(last) {
 		first++
 	}
-	return slot(first + int(every/day) - 1)
+	return slot(first + int(interval/day) - 1)
 }

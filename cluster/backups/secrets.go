@@ -25,8 +25,8 @@ type SecretStore struct {
 }
 
 // ScheduledIDs returns the ids of the backups whose secrets are in a data directory.
-func ScheduledIDs(data string) (ids []string) {
-	entries, _ := os.ReadDir(filepath.Join(data, Folder)) // a schedule that cannot run becomes overdue
+func ScheduledIDs(dataDir string) (ids []string) {
+	entries, _ := os.ReadDir(filepath.Join(dataDir, Folder)) // a schedule that cannot run becomes overdue
 	for _, e := range entries {
 		if id, ok := strings.CutSuffix(e.Name(), secretSuffix); ok {
 			ids = append(ids, id)
@@ -37,8 +37,8 @@ func ScheduledIDs(data string) (ids []string) {
 
 func (s SecretStore) path(id string) string { return filepath.Join(s.Data, Folder, id+secretSuffix) }
 
-func (s SecretStore) save(id string, a admin.BackupAccess) error {
-	plain, err := json.Marshal(a)
+func (s SecretStore) save(id string, access admin.BackupAccess) error {
+	plain, err := json.Marshal(access)
 	if err != nil {
 		return err
 	}
@@ -49,15 +49,15 @@ func (s SecretStore) save(id string, a admin.BackupAccess) error {
 	return disk.Replace(dir, name, s.Cipher.Seal(nil, plain, []byte(name)))
 }
 
-func (s SecretStore) load(id string) (a admin.BackupAccess, err error) {
+func (s SecretStore) load(id string) (access admin.BackupAccess, err error) {
 	raw, err := os.ReadFile(s.path(id))
 	if err == nil {
 		raw, err = s.Cipher.Open(nil, raw, []byte(id+secretSuffix))
 	}
 	if err == nil {
-		err = json.Unmarshal(raw, &a)
+		err = json.Unmarshal(raw, &access)
 	}
-	return a, fault.Advise(fault.WrapKind("read the password of the backup", fault.Other, err),
+	return access, fault.Advise(fault.WrapKind("read the password of the backup", fault.Other, err),
 		"give it again: dfsctl backup run DIR --to REPOSITORY --every 24h --password-file FILE")
 }
 

@@ -87,14 +87,15 @@ func (p *Plan) pickReceiver(e Extent, giver int) int {
 		if slices.Contains(e.Holders, peer.ID) || slices.Contains(e.Others, peer.ID) {
 			continue
 		}
-		c := crowding(&peer.Member)
-		if c.IsWorseThan(before) {
+		candidateCrowd := crowding(&peer.Member)
+		if candidateCrowd.IsWorseThan(before) {
 			continue
 		}
-		if over := l.excess(l.stored); best < 0 || c < bestCrowd || (c == bestCrowd && over < bestExcess) {
+		if excess := l.excess(l.stored); best < 0 || candidateCrowd < bestCrowd ||
+			(candidateCrowd == bestCrowd && excess < bestExcess) {
 			best = i
-			bestExcess = over
-			bestCrowd = c
+			bestExcess = excess
+			bestCrowd = candidateCrowd
 		}
 	}
 	return best

@@ -109,17 +109,17 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) 
 	renew := sync.OnceValue(func() error { return sv.renew(ctx, false) })
 	burst, open := sv.opts.Burst()
 	for _, d := range disks {
-		c := sv.copies.byDisk[d]
-		if c == nil {
-			c = &diskCopy{used: true, markChanged: now, burst: burst}
-			sv.copies.byDisk[d] = c
+		diskState := sv.copies.byDisk[d]
+		if diskState == nil {
+			diskState = &diskCopy{used: true, markChanged: now, burst: burst}
+			sv.copies.byDisk[d] = diskState
 		}
-		if mark := d.Mark(); mark != c.mark {
-			c.used = true
-			c.mark = mark
-			c.markChanged = now
-		} else if c.index == sv.Applied() && now.Sub(c.markChanged) >= copyIntervalInUse {
-			c.used = false // the copy knows all its blocks, and it may be asleep by now
+		if mark := d.Mark(); mark != diskState.mark {
+			diskState.used = true
+			diskState.mark = mark
+			diskState.markChanged = now
+		} else if diskState.index == sv.Applied() && now.Sub(diskState.markChanged) >= copyIntervalInUse {
+			diskState.used = false // the copy knows all its blocks, and it may be asleep by now
 		}
 	}
 	// A stop has little time, so the disks that may have to wake up come last.
@@ -129,19 +129,19 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) 
 
 	var problem error
 	var rollbackDir string
-	for _, d := range disks {
-		c := sv.copies.byDisk[d]
+	for _, target := range disks {
+		c := sv.copies.byDisk[target]
 		daily := mode == copyAtStop || (open && !c.burst.Equal(burst))
 		isDue := func() bool { return mode == copyAlways || c.isDue(now, sv.Applied(), daily) }
 		if isDue() {
 			c.burst = burst
 		}
-		if err := sv.renewCopy(ctx, d, c, now, isDue, renew); ctx.Err() != nil {
+		if err := sv.renewCopy(ctx, target, c, now, isDue, renew); ctx.Err() != nil {
 			return
 		} else if err != nil {
-			c.err = fmt.Errorf("%s has no recent copy of the metadata: %s", d.Dir(), fault.Text(err))
+			c.err = fmt.Errorf("%s has no recent copy of the metadata: %s", target.Dir(), fault.Text(err))
 			if c.retry == 0 {
-				sv.opts.Log.Warn("cannot copy the checkpoint to a disk", "dir", d.Dir(), "err", err)
+				sv.opts.Log.Warn("cannot copy the checkpoint to a disk", "dir", target.Dir(), "err", err)
 				sv.opts.OnProblem(c.err)
 			}
 			c.lastAttempt = now
@@ -158,22 +158,22 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) 
 
 // renewCopy does the work of renewCopies for one disk. renew brings the checkpoint itself up to date.
 func (sv *Saver) renewCopy(
-	ctx context.Context, d Disk, c *diskCopy, now time.Time, isDue func() bool, renew func() error,
+	ctx context.Context, d Disk, diskState *diskCopy, now time.Time, isDue func() bool, renew func() error,
 ) error {
-	if !c.searched && isDue() {
+	if !diskState.searched && isDue() {
 		head, err := sv.findCopy(ctx, d)
 		if err == nil {
-			err = sv.findRollbackDir(ctx, d, c)
+			err = sv.findRollbackDir(ctx, d, diskState)
 		}
 		if err != nil {
 			return err
 		}
-		c.searched = true
-		c.index = head.Index
-		c.lastAttempt = time.Unix(0, head.Taken)
-		c.err = nil
-	} else if c.rollbackDir != "" {
-		_ = sv.findRollbackDir(ctx, d, c) // after an error the finding stands
+		diskState.searched = true
+		diskState.index = head.Index
+		diskState.lastAttempt = time.Unix(0, head.Taken)
+		diskState.err = nil
+	} else if diskState.rollbackDir != "" {
+		_ = sv.findRollbackDir(ctx, d, diskState) // after an error the finding stands
 	}
 
 	if !isDue() {
@@ -185,8 +185,9 @@ func (sv *Saver) renewCopy(
 
 	index, err := sv.writeCopy(ctx, d, now)
 	if err == nil {
-		*c = diskCopy{searched: true, index: index, lastAttempt: now, mark: c.mark, burst: c.burst,
-			rollbackDir: c.rollbackDir}
+		*diskState = diskCopy{searched: true, index: index, lastAttempt: now, mark: diskState.mark,
+			burst:       diskState.burst,
+			rollbackDir: diskState.rollbackDir}
 	}
 	return err
 }
@@ -195,7 +196,7 @@ func (sv *Saver) renewCopy(
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
 func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 	var head Header
-	lost := sv.lostEntriesTest()
+	hasLostEntries := sv.lostEntriesTest()
 	alone := sv.opts.Alone()
 
 	err := d.Use(ctx, func() error {
@@ -207,11 +208,11 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 		}
 		r.Close()
 		switch {
-		case lost(r.Header) && alone:
+		case hasLostEntries(r.Header) && alone:
 			to, err := disk.QuarantineForGood(d.Dir(), fileName)
 			sv.opts.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
 			return err
-		case !lost(r.Header) && r.Owner == sv.opts.Owner:
+		case !hasLostEntries(r.Header) && r.Owner == sv.opts.Owner:
 			head = r.Header
 		}
 		return nil

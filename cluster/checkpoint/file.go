@@ -76,7 +76,7 @@ func frameChecksum(frame uint64, payload []byte) uint32 {
 // Reader reads a checkpoint. It changes nothing.
 type Reader struct {
 	Header
-	f      *os.File
+	file   *os.File
 	cipher *crypt.LocalCipher
 	frames uint64 // read so far
 	ended  bool
@@ -92,7 +92,7 @@ func Open(path string, cipher *crypt.LocalCipher) (*Reader, error) {
 	if err != nil {
 		return nil, disk.WrapError("checkpoint", err)
 	}
-	r := &Reader{f: f, cipher: cipher}
+	r := &Reader{file: f, cipher: cipher}
 	if err := r.readHead(); err != nil {
 		f.Close()
 		return nil, err
@@ -114,7 +114,7 @@ func (r *Reader) readHead() error {
 		r.Taken = d.Int()
 	}
 	if version != magic || d.Done() != nil {
-		return fault.New("checkpoint", fault.Unsupported, "%s was written by a newer dfs", r.f.Name())
+		return fault.New("checkpoint", fault.Unsupported, "%s was written by a newer dfs", r.file.Name())
 	}
 	return nil
 }
@@ -140,7 +140,7 @@ func (r *Reader) Next() ([]byte, error) {
 		return b, nil
 	}
 	if b, err = r.cipher.Open(nil, b, associated); err != nil { // the sum is right, so the bytes are, too
-		return nil, fault.New("checkpoint", fault.Refused, "%s is encrypted with another key", r.f.Name())
+		return nil, fault.New("checkpoint", fault.Refused, "%s is encrypted with another key", r.file.Name())
 	}
 	return b, nil
 }
@@ -168,7 +168,7 @@ func (r *Reader) readFrame() ([]byte, error) {
 }
 
 func (r *Reader) readFull(b []byte) error {
-	_, err := io.ReadFull(r.f, b)
+	_, err := io.ReadFull(r.file, b)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return r.corruptError("is cut short")
 	}
@@ -176,11 +176,11 @@ func (r *Reader) readFull(b []byte) error {
 }
 
 func (r *Reader) corruptError(problem string) error {
-	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.f.Name(), r.frames, problem)
+	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.file.Name(), r.frames, problem)
 }
 
 // Close closes the file.
-func (r *Reader) Close() error { return r.f.Close() }
+func (r *Reader) Close() error { return r.file.Close() }
 
 // Verify reads the whole checkpoint at path. It returns the errors of Open and Next.
 func Verify(path string, cipher *crypt.LocalCipher) (Header, error) {
@@ -215,7 +215,7 @@ func writeTempIn(
 	if err != nil {
 		return disk.WrapError("checkpoint", err)
 	}
-	w := frameWriter{f: f, checkRoom: checkRoom}
+	w := frameWriter{file: f, checkRoom: checkRoom}
 	err = disk.WrapError("checkpoint", errors.Join(w.writeAll(h, cipher, next), f.Close()))
 
 	// Only a file that can be read back may replace the old checkpoint.
@@ -233,14 +233,14 @@ func removeTemp(dir string) { disk.Remove(filepath.Join(dir, tempName)) }
 
 // frameWriter writes the frames of one file.
 type frameWriter struct {
-	f         disk.File
+	file      disk.File
 	checkRoom func(int64) error
 	offset    int64
 	frames    uint64
 }
 
 func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
-	if err := w.f.Truncate(0); err != nil {
+	if err := w.file.Truncate(0); err != nil {
 		return err
 	}
 
@@ -261,7 +261,7 @@ func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() 
 	if err := w.writeFrame(nil); err != nil {
 		return err
 	}
-	return w.f.Refresh()
+	return w.file.Refresh()
 }
 
 func (w *frameWriter) writeFrame(payload []byte) error {
@@ -272,10 +272,11 @@ func (w *frameWriter) writeFrame(payload []byte) error {
 
 	header := binary.LittleEndian.AppendUint32(nil, uint32(len(payload)))
 	header = binary.LittleEndian.AppendUint32(header, frameChecksum(w.frames, payload))
-	if err := w.f.WriteAll(w.offset, header, payload); err != nil {
+	if err := w.file.WriteAll(w.offset, header, payload); err != nil {
 		return err
 	}
-	if h, ok := w.f.(disk.PageCacheHinter); ok { // otherwise one large sync at the end would delay the syncs of the log
+	// Otherwise one large sync at the end would delay the syncs of the log.
+	if h, ok := w.file.(disk.PageCacheHinter); ok {
 		h.StartWriteback(w.offset, size)
 	}
 

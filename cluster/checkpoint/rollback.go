@@ -23,11 +23,11 @@ func (sv *Saver) RollbackDir() string {
 // is held.
 func (sv *Saver) lostEntriesTest() func(Header) bool {
 	applied := sv.Applied()
-	first := sv.copies.firstTaken
+	firstTaken := sv.copies.firstTaken
 	return func(h Header) bool {
-		earlier := first == 0 || h.Taken < first
+		ofEarlierRun := firstTaken == 0 || h.Taken < firstTaken
 		return h.Index > applied ||
-			(earlier && h.Owner == sv.opts.Owner && sv.logEndAtOpen > 0 && h.Index > sv.logEndAtOpen)
+			(ofEarlierRun && h.Owner == sv.opts.Owner && sv.logEndAtOpen > 0 && h.Index > sv.logEndAtOpen)
 	}
 }
 
@@ -35,8 +35,8 @@ func (sv *Saver) lostEntriesTest() func(Header) bool {
 func (sv *Saver) findRollbackDir(ctx context.Context, d Disk, c *diskCopy) error {
 	var kept string
 	if err := d.Use(ctx, func() error {
-		if all := disk.QuarantineDirs(d.Dir()); len(all) > 0 {
-			kept = all[len(all)-1]
+		if dirs := disk.QuarantineDirs(d.Dir()); len(dirs) > 0 {
+			kept = dirs[len(dirs)-1]
 		}
 		return nil
 	}); err != nil {

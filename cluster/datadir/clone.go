@@ -15,9 +15,10 @@ func (d *Dir) RefuseClone(ctx context.Context, net *peer.Net) error {
 		if m.ID != net.ID() {
 			continue
 		}
-		if at := net.FindTwin(ctx, m.Addrs()); at != "" {
+		if twinAddr := net.FindTwin(ctx, m.Addrs()); twinAddr != "" {
 			return fault.Advise(fault.New("start", fault.Refused,
-				"%s at %s has the same identity: this machine was cloned, or its data directory copied", m.Name, at),
+				"%s at %s has the same identity: this machine was cloned, or its data directory copied", m.Name,
+				twinAddr),
 				"to add this machine: %s; to move the peer here: dfsd stop there, then start it here",
 				d.RejoinAdvice())
 		}

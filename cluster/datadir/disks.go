@@ -15,11 +15,11 @@ import (
 func DiskOptions(data, mount string) disks.Options {
 	return disks.Options{Data: data, Free: FreeSpace, Allow: func(dir string) error {
 		mounts, _ := mountinfo.Read(mountinfo.Self) // only Linux has these tables
-		table, _ := os.ReadFile("/etc/fstab")
+		fstab, _ := os.ReadFile("/etc/fstab")
 		if mount != "" {
 			mounts = append(mounts, mountinfo.Mount{Point: mount, Type: driveType})
 		}
-		if err := allowDisk(dir, mounts, string(table)); err != nil { // before a look into the drive
+		if err := allowDisk(dir, mounts, string(fstab)); err != nil { // before a look into the drive
 			return err
 		}
 
@@ -27,7 +27,7 @@ func DiskOptions(data, mount string) disks.Options {
 		if real, err := filepath.EvalSymlinks(dir); err == nil {
 			dir = real
 		}
-		return allowDisk(dir, mounts, string(table))
+		return allowDisk(dir, mounts, string(fstab))
 	}}
 }
 
@@ -50,11 +50,11 @@ func allowDisk(dir string, mounts []mountinfo.Mount, fstab string) error {
 	}
 
 	for line := range strings.Lines(fstab) {
-		f := strings.Fields(line)
-		if len(f) < 3 || strings.HasPrefix(f[0], "#") || !strings.HasPrefix(f[1], "/") {
+		fields := strings.Fields(line)
+		if len(fields) < 3 || strings.HasPrefix(fields[0], "#") || !strings.HasPrefix(fields[1], "/") {
 			continue
 		}
-		point := filepath.Clean(strings.ReplaceAll(f[1], `\040`, " "))
+		point := filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
 		if point == "/" || !isBelow(point) {
 			continue
 		}

@@ -97,26 +97,26 @@ func storeText(id segment.Identity) string { return hex.EncodeToString(id.Store[
 
 // missingPartAdvice is the advice if a part is missing that this peer cannot rebuild. It deletes nothing, because the
 // other parts may be the only copy of some files.
-func (d *Dir) missingPartAdvice(p cluster.PeerID) string {
+func (d *Dir) missingPartAdvice(owner cluster.PeerID) string {
 	if WasOnlyMember(d.Path) {
 		return "put it back; or save the files, which no other peer has: " + d.SalvageCommand()
 	}
 	return fmt.Sprintf(
 		"put it back; or give this peer up: mv %[1]s %[1]s.old, dfsd join TOKEN --data %[1]s, and "+
-			"dfsctl peer remove %[2]s on another peer", d.Path, p.Short())
+			"dfsctl peer remove %[2]s on another peer", d.Path, owner.Short())
 }
 
 // CheckParts refuses a directory in which a part is missing or belongs to another peer.
 func (d *Dir) CheckParts() error {
 	self := d.id.ID()
-	p, marked, err := d.readParts()
+	record, marked, err := d.readParts()
 	if err != nil {
 		return err
 	}
-	if marked && !p.damaged && p.Peer != self {
-		return newMismatchError(fmt.Sprintf("put the identity of %s back into %s", p.Peer.Short(),
+	if marked && !record.damaged && record.Peer != self {
+		return newMismatchError(fmt.Sprintf("put the identity of %s back into %s", record.Peer.Short(),
 			d.PartPath("identity")),
-			"%s is the directory of peer %s, but the identity in it is that of %s", d.Path, p.Peer.Short(),
+			"%s is the directory of peer %s, but the identity in it is that of %s", d.Path, record.Peer.Short(),
 			self.Short())
 	}
 
@@ -136,17 +136,17 @@ func (d *Dir) CheckParts() error {
 			"%s is a log of another cluster: %s, and this peer is of %s", d.PartPath("log"), name, d.id.Cluster)
 	}
 
-	return d.checkBlocks(p, marked)
+	return d.checkBlocks(record, marked)
 }
 
-func (d *Dir) checkBlocks(p partsRecord, marked bool) error {
+func (d *Dir) checkBlocks(record partsRecord, marked bool) error {
 	self := d.id.ID()
 	store, err := segment.IdentityOf(d.PartPath("blocks"))
 	if errors.Is(err, fault.NotExist) {
 		if marked {
 			return newMismatchError(d.missingPartAdvice(self), "the blocks of peer %s (store %.8s) are missing from %s",
 				self.Short(),
-				p.Store, d.PartPath("blocks"))
+				record.Store, d.PartPath("blocks"))
 		}
 		return nil
 	}
@@ -163,10 +163,10 @@ func (d *Dir) checkBlocks(p partsRecord, marked bool) error {
 		return newMismatchError(advice, "%s are the blocks of peer %.7s, and this is peer %s", d.PartPath("blocks"),
 			store.Owner,
 			self.Short())
-	case marked && !p.damaged && storeText(store) != p.Store:
+	case marked && !record.damaged && storeText(store) != record.Store:
 		return newMismatchError(d.missingPartAdvice(self),
 			"%s is store %.8s, but peer %s keeps its blocks in store %.8s",
-			d.PartPath("blocks"), storeText(store), self.Short(), p.Store)
+			d.PartPath("blocks"), storeText(store), self.Short(), record.Store)
 	}
 	return nil
 }
@@ -207,15 +207,15 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 			"the peer that lived in %s is gone from there", d.Path)
 	}
 
-	p, marked, err := d.readParts()
+	record, marked, err := d.readParts()
 	if err != nil {
 		return err
 	}
 	if marked {
-		what := cmp.Or(d.Identity().MissingFile(), "its identity")
-		return newMismatchError(d.missingPartAdvice(p.Peer),
+		missing := cmp.Or(d.Identity().MissingFile(), "its identity")
+		return newMismatchError(d.missingPartAdvice(record.Peer),
 			"%s is the directory of peer %s, but %s is missing from %s",
-			d.Path, p.Peer.Short(), what, d.PartPath("identity"))
+			d.Path, record.Peer.Short(), missing, d.PartPath("identity"))
 	}
 
 	_, owner, err := raft.OwnerOf(d.PartPath("log"))
@@ -224,8 +224,8 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 	}
 
 	used, err := segment.HasSegments(d.PartPath("blocks"))
-	key, kerr := d.Identity().Key()
-	if err = errors.Join(err, kerr); err != nil {
+	key, keyErr := d.Identity().Key()
+	if err = errors.Join(err, keyErr); err != nil {
 		return err
 	}
 

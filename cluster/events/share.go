@@ -84,7 +84,7 @@ func (b *Sharer) Run(ctx context.Context) error {
 		b.Log.Warn("cannot read the names of files in earlier events", "err", err)
 	}
 
-	seen := uint64(0)
+	lastSeq := uint64(0)
 	began := time.Now()
 	var waiting []admin.Event
 	for {
@@ -99,7 +99,7 @@ func (b *Sharer) Run(ctx context.Context) error {
 				b.Log.Warn("cannot keep the names of files in an event", "err", err)
 			}
 		case <-tick.C:
-			seen = b.readShared(seen, began)
+			lastSeq = b.readShared(lastSeq, began)
 		}
 
 		// An event that cannot be logged stays first in the queue, so the order is kept.

@@ -71,13 +71,13 @@ type Options struct {
 
 // Gossip is one peer's end of the gossip. Its methods are safe for concurrent use.
 type Gossip struct {
-	opts       Options
-	transport  *transport
-	changed    chan struct{} // capacity 1
-	urgent     chan struct{} // capacity 1: send the report now
-	switched   chan struct{} // capacity 1: standby has changed
-	checkInDue chan struct{} // capacity 1: call startCheckIns now
-	returning  atomic.Bool
+	opts           Options
+	transport      *transport
+	hintsChanged   chan struct{} // capacity 1
+	reportUrgent   chan struct{} // capacity 1: send the report now
+	standbyChanged chan struct{} // capacity 1: standby has changed
+	checkInDue     chan struct{} // capacity 1: call startCheckIns now
+	skipLeave      atomic.Bool
 
 	// guards the fields below; never call memberlist under it, because memberlist calls back under its own lock
 	mu           sync.Mutex
@@ -114,9 +114,9 @@ func New(opts Options) (*Gossip, error) {
 	}
 
 	g := &Gossip{
-		opts: opts, changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1),
-		peers:    map[cluster.PeerID]*peerStatus{},
-		switched: make(chan struct{}, 1), checkInDue: make(chan struct{}, 1),
+		opts: opts, hintsChanged: make(chan struct{}, 1), reportUrgent: make(chan struct{}, 1),
+		peers:          map[cluster.PeerID]*peerStatus{},
+		standbyChanged: make(chan struct{}, 1), checkInDue: make(chan struct{}, 1),
 	}
 	g.transport = newTransport(opts.Self, opts.Packets, g.addrs, g.dial)
 	g.transport.link = opts.Link
@@ -183,7 +183,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 }
 
 // SkipLeave makes Run end without telling the others, because this peer's next daemon follows at once.
-func (g *Gossip) SkipLeave() { g.returning.Store(true) }
+func (g *Gossip) SkipLeave() { g.skipLeave.Store(true) }
 
 func (g *Gossip) memberlistConfig(s *groupSession) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
@@ -225,7 +225,7 @@ func (g *Gossip) SetReport(r Report) {
 	// Other peers act on these fields, so a change is sent without waiting for the next tick.
 	if old := g.report; r.NoLeader != old.NoLeader || r.Stalled != old.Stalled || r.Unchecked() != old.Unchecked() ||
 		(r.Bad > 0) != (old.Bad > 0) || r.DiskTrouble != old.DiskTrouble || r.Unverified != old.Unverified {
-		clock.Wake(g.urgent)
+		clock.Wake(g.reportUrgent)
 	}
 	if g.standby && !r.equalExceptLoad(g.report) {
 		g.checkInWithAllLocked()
@@ -260,17 +260,17 @@ func (g *Gossip) announceLoop(ctx context.Context, list *memberlist.Memberlist) 
 	defer tick.Stop()
 	for {
 		g.mu.Lock()
-		fresh := g.reportUnsent
+		unsent := g.reportUnsent
 		g.reportUnsent = false
 		g.mu.Unlock()
-		if fresh {
+		if unsent {
 			list.UpdateNode(g.opts.Refresh) // an error means that no peer has received it yet; later gossip delivers it
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-g.urgent:
+		case <-g.reportUrgent:
 		}
 	}
 }
@@ -326,13 +326,13 @@ func (g *Gossip) notifyLoop(ctx context.Context) {
 			g.startCheckIns(ctx, &calls)
 		case <-g.checkInDue:
 			g.startCheckIns(ctx, &calls)
-		case <-g.changed:
+		case <-g.hintsChanged:
 			g.opts.OnChange()
 		}
 	}
 }
 
-func (g *Gossip) signalChange() { clock.Wake(g.changed) }
+func (g *Gossip) signalChange() { clock.Wake(g.hintsChanged) }
 
 // runEvery calls fn at once and then every d, until ctx ends.
 func runEvery(ctx context.Context, d time.Duration, fn func()) {

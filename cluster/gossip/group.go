@@ -61,10 +61,10 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 		g.mu.Lock()
 		g.leaving = true
 		g.mu.Unlock()
-		g.checkInWith(ctx, func(h *peerStatus) bool { return h.up || h.slow })
+		g.checkInWith(ctx, func(status *peerStatus) bool { return status.up || status.slow })
 	}
 
-	if !g.returning.Load() {
+	if !g.skipLeave.Load() {
 		// tells the others to stop probing; after an error some may still wait for this peer
 		list.Leave(2 * g.opts.Probe)
 	}
@@ -81,8 +81,8 @@ func (g *Gossip) forgetGroup() {
 	defer g.mu.Unlock()
 	g.list = nil
 	g.leaving = false
-	for _, h := range g.peers {
-		h.checkInDue = h.checkInDue || (h.up && !h.direct)
-		h.up, h.direct = false, h.direct || h.up
+	for _, status := range g.peers {
+		status.checkInDue = status.checkInDue || (status.up && !status.direct)
+		status.up, status.direct = false, status.direct || status.up
 	}
 }

@@ -221,7 +221,7 @@ func decodeReport(b []byte) (Report, error) {
 	// a zero byte decodes as zero in every encoding
 	r := wire.NewReader(append(slices.Clip(b), make([]byte, fieldsMax)...))
 	format := r.Byte()
-	v := Report{
+	report := Report{
 		Addr: r.String(addrMax), Version: r.String(versionMax),
 		Stored: r.Int(), Capacity: r.Int(), Reserve: r.Int(),
 		Load: float64(r.Uint()) / 1000, Errors: float64(r.Uint()) / 1000,
@@ -232,39 +232,39 @@ func decodeReport(b []byte) (Report, error) {
 		Level: r.Uint32(),
 	}
 
-	others := wire.NewReader(r.Bytes(len(v.Others) * 17))
-	for i := range v.Others {
+	others := wire.NewReader(r.Bytes(len(report.Others) * 17))
+	for i := range report.Others {
 		if others.Len() > 0 {
-			v.Others[i], _ = netip.AddrFromSlice(others.Bytes(16))
+			report.Others[i], _ = netip.AddrFromSlice(others.Bytes(16))
 		}
 	}
 
-	v.Secrecy = cluster.Secrecy(r.Uint())
-	v.Stalled = r.Bool()
-	v.Surveying = r.Bool()
-	v.Unreadable = r.Uint()
-	v.DiskTrouble = r.String(troubleMax)
-	v.Waits = cluster.Waits(r.Byte())
-	v.Unverified = r.Bool()
-	v.ScrubLeft = cluster.ScrubMinutesLeft(r.Int())
-	v.Allowance = r.Int()
-	for i := range v.Volumes {
+	report.Secrecy = cluster.Secrecy(r.Uint())
+	report.Stalled = r.Bool()
+	report.Surveying = r.Bool()
+	report.Unreadable = r.Uint()
+	report.DiskTrouble = r.String(troubleMax)
+	report.Waits = cluster.Waits(r.Byte())
+	report.Unverified = r.Bool()
+	report.ScrubLeft = cluster.ScrubMinutesLeft(r.Int())
+	report.Allowance = r.Int()
+	for i := range report.Volumes {
 		id := r.Uint()
 		if id == 0 {
 			break
 		}
-		v.Volumes[i] = cluster.Volume{ID: id, Room: max(0, r.Int()), Left: max(0, r.Int())}
+		report.Volumes[i] = cluster.Volume{ID: id, Room: max(0, r.Int()), Left: max(0, r.Int())}
 	}
-	v.Laggard = r.Uint()
+	report.Laggard = r.Uint()
 
 	if err := r.Err(); err != nil {
 		return Report{}, err
 	}
-	if format < reportFormat || v.Free < 0 || v.Stored < 0 || v.Capacity < 0 || v.Reserve < 0 ||
-		v.Allowance < 0 || v.Latency < 0 || v.Errors > 1 {
-		return Report{}, fault.New("gossip report", fault.Invalid, "format %d: %+v", format, v)
+	if format < reportFormat || report.Free < 0 || report.Stored < 0 || report.Capacity < 0 || report.Reserve < 0 ||
+		report.Allowance < 0 || report.Latency < 0 || report.Errors > 1 {
+		return Report{}, fault.New("gossip report", fault.Invalid, "format %d: %+v", format, report)
 	}
-	return v, nil
+	return report, nil
 }
 
 // thousandths returns f in thousandths, rounded. Negative numbers become 0.

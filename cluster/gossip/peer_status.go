@@ -36,8 +36,9 @@ func (g *Gossip) Hints() map[cluster.PeerID]Hint {
 	hints := make(map[cluster.PeerID]Hint, len(members))
 	for _, id := range members {
 		hint := Hint{Seen: cluster.Dead}
-		if h := g.peers[id]; h != nil {
-			hint = Hint{Seen: h.state(), Since: h.since, RTT: h.rtt, Report: h.report, Reports: h.reports}
+		if status := g.peers[id]; status != nil {
+			hint = Hint{Seen: status.state(), Since: status.since, RTT: status.rtt, Report: status.report,
+				Reports: status.reports}
 		}
 		if id == g.opts.Self {
 			hint.Seen = cluster.Alive
@@ -74,30 +75,30 @@ func (s *peerStatus) update(now time.Time, change func()) bool {
 func (g *Gossip) isAlive(id cluster.PeerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	h := g.peers[id]
-	return h != nil && (h.up || h.standby)
+	status := g.peers[id]
+	return status != nil && (status.up || status.standby)
 }
 
 // recordStatus records whether a peer is up, and its report.
 func (g *Gossip) recordStatus(id cluster.PeerID, up bool, meta []byte) {
 	report, err := decodeReport(meta)
-	g.editStatus(id, func(h *peerStatus) {
-		if h.up != up {
-			h.up = up
-			h.answered = time.Now()
-			h.suspect = false
+	g.editStatus(id, func(status *peerStatus) {
+		if status.up != up {
+			status.up = up
+			status.answered = time.Now()
+			status.suspect = false
 			switch {
-			case up && h.standby: // it has restarted, or the news is old
-				h.checkInDue = true
+			case up && status.standby: // it has restarted, or the news is old
+				status.checkInDue = true
 			case up:
-				h.direct = h.direct && g.standby
-			case !h.standby && id != g.opts.Self:
-				h.direct = false
+				status.direct = status.direct && g.standby
+			case !status.standby && id != g.opts.Self:
+				status.direct = false
 				g.losses = append(g.losses, id)
 			}
 		}
-		if err == nil && (up || !h.direct) {
-			h.setReport(report)
+		if err == nil && (up || !status.direct) {
+			status.setReport(report)
 		}
 	})
 }
@@ -106,14 +107,14 @@ func (g *Gossip) recordStatus(id cluster.PeerID, up bool, meta []byte) {
 func (g *Gossip) editStatus(id cluster.PeerID, change func(*peerStatus)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	h := g.peers[id]
-	if h == nil {
-		h = &peerStatus{}
-		g.peers[id] = h
+	status := g.peers[id]
+	if status == nil {
+		status = &peerStatus{}
+		g.peers[id] = status
 	}
-	h.update(time.Now(), func() { change(h) })
+	status.update(time.Now(), func() { change(status) })
 	g.signalChange()
-	if h.checkInDue || len(g.losses) > 0 {
+	if status.checkInDue || len(g.losses) > 0 {
 		clock.Wake(g.checkInDue)
 	}
 }
@@ -128,16 +129,16 @@ func (s *peerStatus) setReport(r Report) {
 // recordAnswer records an answer of a peer, and the round-trip time if that was measured.
 func (g *Gossip) recordAnswer(id cluster.PeerID, rtt time.Duration) {
 	g.mu.Lock()
-	h := g.peers[id]
-	if h == nil {
+	status := g.peers[id]
+	if status == nil {
 		g.mu.Unlock()
 		return
 	}
 
-	h.answered = time.Now()
-	changed := h.update(h.answered, func() { h.suspect = false })
+	status.answered = time.Now()
+	changed := status.update(status.answered, func() { status.suspect = false })
 	if rtt > 0 {
-		h.rtt = rtt
+		status.rtt = rtt
 	}
 	g.mu.Unlock()
 	if changed {
@@ -156,23 +157,23 @@ func (g *Gossip) markSuspects() {
 
 	now := time.Now()
 	g.mu.Lock()
-	up := 0
-	for id, h := range g.peers {
-		if !members[id] && !h.up {
+	upCount := 0
+	for id, status := range g.peers {
+		if !members[id] && !status.up {
 			delete(g.peers, id)
 		}
-		if h.up {
-			up++
+		if status.up {
+			upCount++
 		}
 	}
 
-	timeout := silentRounds * g.opts.Probe * time.Duration(max(up, 2)) // each probe goes to one peer
+	timeout := silentRounds * g.opts.Probe * time.Duration(max(upCount, 2)) // each probe goes to one peer
 	changed := false
-	for id, h := range g.peers {
-		late := id != g.opts.Self && h.up && now.Sub(h.answered) > timeout
-		changed = h.update(now, func() {
-			h.slow = slow[id]
-			h.suspect = h.suspect || late
+	for id, status := range g.peers {
+		late := id != g.opts.Self && status.up && now.Sub(status.answered) > timeout
+		changed = status.update(now, func() {
+			status.slow = slow[id]
+			status.suspect = status.suspect || late
 		}) || changed
 	}
 

@@ -41,7 +41,7 @@ func (g *Gossip) SetStandby(on bool) {
 	defer g.mu.Unlock()
 	g.standby = on
 	g.checkInWithAllLocked()
-	clock.Wake(g.switched)
+	clock.Wake(g.standbyChanged)
 }
 
 // OnStandby reports whether a member, which may be this one, is on standby.
@@ -51,28 +51,28 @@ func (g *Gossip) OnStandby(id cluster.PeerID) bool {
 	if id == g.opts.Self {
 		return g.standby
 	}
-	h := g.peers[id]
-	return h != nil && h.standby
+	status := g.peers[id]
+	return status != nil && status.standby
 }
 
 // awaitStandby waits until this peer's standby is on or off. It returns false if ctx has ended.
 func (g *Gossip) awaitStandby(ctx context.Context, on bool) bool {
-	for g.OnStandby(g.opts.Self) != on && clock.Await(ctx, g.switched) {
+	for g.OnStandby(g.opts.Self) != on && clock.Await(ctx, g.standbyChanged) {
 	}
 	return ctx.Err() == nil
 }
 
 // Refresh renews the hints that are old because of a standby or a start, and reports whether there were any.
 func (g *Gossip) Refresh(ctx context.Context) bool {
-	resting := g.checkInWith(ctx, func(h *peerStatus) bool {
-		return h.direct && (h.standby || !h.slow) && time.Since(h.answered) > g.opts.Refresh
+	anyStandby := g.checkInWith(ctx, func(status *peerStatus) bool {
+		return status.direct && (status.standby || !status.slow) && time.Since(status.answered) > g.opts.Refresh
 	})
 	ctx, cancel := context.WithTimeout(ctx, starterTimeout)
 	defer cancel()
-	starting := g.checkInWith(ctx, func(h *peerStatus) bool {
-		return h.up && !h.suspect && !h.slow && h.report.Unchecked()
+	anyStarting := g.checkInWith(ctx, func(status *peerStatus) bool {
+		return status.up && !status.suspect && !status.slow && status.report.Unchecked()
 	})
-	return resting || starting
+	return anyStandby || anyStarting
 }
 
 // checkInWith checks in with the chosen peers, waits for the results, and reports whether there were any.
@@ -81,8 +81,8 @@ func (g *Gossip) checkInWith(ctx context.Context, chosen func(*peerStatus) bool)
 	defer calls.Wait()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for id, h := range g.peers {
-		if id != g.opts.Self && chosen(h) {
+	for id, status := range g.peers {
+		if id != g.opts.Self && chosen(status) {
 			started = true
 			calls.Go(func() { g.checkIn(ctx, id) })
 		}
@@ -91,8 +91,8 @@ func (g *Gossip) checkInWith(ctx context.Context, chosen func(*peerStatus) bool)
 }
 
 func (g *Gossip) checkInWithAllLocked() {
-	for _, h := range g.peers {
-		h.checkInDue = h.checkInDue || h.direct
+	for _, status := range g.peers {
+		status.checkInDue = status.checkInDue || status.direct
 	}
 	clock.Wake(g.checkInDue)
 }
@@ -103,11 +103,11 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 	g.mu.Lock()
 	losses := g.losses
 	g.losses = nil
-	for id, h := range g.peers {
-		if id != g.opts.Self && (h.direct || h.checkInDue) {
+	for id, status := range g.peers {
+		if id != g.opts.Self && (status.direct || status.checkInDue) {
 			watched = append(watched, id)
 		}
-		if h.standby {
+		if status.standby {
 			onStandby = append(onStandby, id)
 		}
 	}
@@ -122,14 +122,15 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 	for _, id := range watched {
 		silent := g.opts.Links.IsSilent(id)
 		g.mu.Lock()
-		if h := g.peers[id]; h != nil && !h.checkingIn && (h.checkInDue || silent || g.checkInIsDue(h)) {
-			h.checkingIn = true
-			h.checkInDue = false
+		if status := g.peers[id]; status != nil && !status.checkingIn &&
+			(status.checkInDue || silent || g.checkInIsDue(status)) {
+			status.checkingIn = true
+			status.checkInDue = false
 			calls.Go(func() {
 				g.checkIn(ctx, id)
 				g.mu.Lock()
 				defer g.mu.Unlock()
-				h.checkingIn = false
+				status.checkingIn = false
 			})
 		}
 		g.mu.Unlock()
@@ -137,12 +138,12 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 }
 
 // checkInIsDue reports whether the last check-in with a peer is too old. The caller holds mu.
-func (g *Gossip) checkInIsDue(h *peerStatus) bool {
-	age := time.Since(h.answered)
+func (g *Gossip) checkInIsDue(status *peerStatus) bool {
+	age := time.Since(status.answered)
 	switch {
 	case g.standby:
 		return age >= checkInInterval
-	case h.standby:
+	case status.standby:
 		return age >= checkInInterval+checkInGrace
 	}
 	return age >= g.opts.Probe // one of the two is on its way back into the group
@@ -154,22 +155,22 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	if g.opts.Slow(id) {
 		timeout *= latency.ScaleMax
 	}
-	call, cancel := context.WithTimeout(ctx, timeout)
+	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	for range checkInTries {
 		var reply checkInMessage
-		if g.opts.Links.Call(call, id, g.ownCheckIn(), &reply) == nil {
+		if g.opts.Links.Call(callCtx, id, g.ownCheckIn(), &reply) == nil {
 			g.recordCheckIn(id, &reply)
 			return
 		}
 	}
 
-	g.editStatus(id, func(h *peerStatus) {
+	g.editStatus(id, func(status *peerStatus) {
 		// A failure proves nothing if this peer stops, or if the other has answered in the meantime.
-		if ctx.Err() == nil && !h.answered.After(began) {
-			h.direct = false
-			h.standby = false
+		if ctx.Err() == nil && !status.answered.After(began) {
+			status.direct = false
+			status.standby = false
 		}
 	})
 }
@@ -181,12 +182,12 @@ func (g *Gossip) ownCheckIn() *checkInMessage {
 }
 
 func (g *Gossip) recordCheckIn(id cluster.PeerID, m *checkInMessage) {
-	g.editStatus(id, func(h *peerStatus) {
-		h.standby = m.standby
-		h.direct = m.standby || g.standby || !h.up
-		h.answered = time.Now()
-		h.suspect = false
-		h.setReport(m.report)
+	g.editStatus(id, func(status *peerStatus) {
+		status.standby = m.standby
+		status.direct = m.standby || g.standby || !status.up
+		status.answered = time.Now()
+		status.suspect = false
+		status.setReport(m.report)
 	})
 }
 
@@ -196,10 +197,10 @@ func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, b
 		var m deathNotice
 		err := body.DecodeInto(&m)
 		if err == nil && g.OnStandby(g.opts.Self) && g.isMember(m.peer) {
-			g.editStatus(m.peer, func(h *peerStatus) {
-				h.direct = false
-				h.standby = false
-				h.checkInDue = true
+			g.editStatus(m.peer, func(status *peerStatus) {
+				status.direct = false
+				status.standby = false
+				status.checkInDue = true
 			})
 		}
 		return nil, err

@@ -36,7 +36,7 @@ type transport struct {
 	dial    func(context.Context, cluster.PeerID) (net.Conn, error)
 	link    func(cluster.PeerID, []byte) bool // see Options.Link
 	slow    func(cluster.PeerID) bool         // see Options.Slow; may be nil
-	in      chan *memberlist.Packet
+	inbox   chan *memberlist.Packet
 	streams chan net.Conn
 	done    chan struct{} // closed by Shutdown
 	once    sync.Once
@@ -59,7 +59,7 @@ func newTransport(self cluster.PeerID, packets net.PacketConn, addrs func(cluste
 	return &transport{
 		self: self, packets: packets, addrs: addrs, dial: dial, ctx: context.Background(),
 		names: map[string]resolvedAddr{},
-		in:    make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue),
+		inbox: make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue),
 		done: make(chan struct{}),
 	}
 }
@@ -96,7 +96,7 @@ func (t *transport) deliverPacket(b []byte, from net.Addr) {
 		return
 	}
 	select {
-	case t.in <- &memberlist.Packet{Buf: b, From: from, Timestamp: time.Now()}:
+	case t.inbox <- &memberlist.Packet{Buf: b, From: from, Timestamp: time.Now()}:
 	default:
 	}
 }
@@ -121,7 +121,7 @@ func (t *transport) closed() bool { return clock.IsClosed(t.done) }
 func (t *transport) drain() {
 	for {
 		select {
-		case <-t.in:
+		case <-t.inbox:
 		case conn := <-t.streams:
 			conn.Close()
 		default:
@@ -146,7 +146,7 @@ func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return syntheticIP(t.self), 1, nil
 }
 
-func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.in }
+func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.inbox }
 func (t *transport) StreamCh() <-chan net.Conn           { return t.streams }
 
 // WriteToAddress sends b to the address where the peer answers, or to all of its addresses if that is not certain, and
@@ -160,16 +160,16 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 	linked := !t.closed() && t.link(id, b)
 	err = fault.New("gossip send", fault.Unreachable, "%s: no address is known", id.Short())
 	for _, text := range t.addrs(id) {
-		addr, e := t.resolve(text)
-		if e == nil {
-			_, e = t.packets.WriteTo(b, net.UDPAddrFromAddrPort(addr))
+		addr, sendErr := t.resolve(text)
+		if sendErr == nil {
+			_, sendErr = t.packets.WriteTo(b, net.UDPAddrFromAddrPort(addr))
 		}
 
 		// The send has succeeded if any one address took the packet.
-		if e == nil {
+		if sendErr == nil {
 			err = nil
 		} else if err != nil {
-			err = fault.WrapKind("gossip send to "+id.Short(), fault.Unreachable, e)
+			err = fault.WrapKind("gossip send to "+id.Short(), fault.Unreachable, sendErr)
 		}
 	}
 

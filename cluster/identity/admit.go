@@ -66,10 +66,10 @@ func NewAdmissionServer(opts AdmissionOptions) *AdmissionServer {
 }
 
 // Serve does one exchange on a connection whose handshake has ended. It does not close the connection.
-func (a *AdmissionServer) Serve(ctx context.Context, c *tls.Conn) {
-	from := hostOf(c.RemoteAddr())
+func (a *AdmissionServer) Serve(ctx context.Context, conn *tls.Conn) {
+	from := hostOf(conn.RemoteAddr())
 	quiet := a.limiter.waitTime(from, a.opts.Now()) > 0 // the log has enough warnings about this address
-	req, reply, err := a.exchange(ctx, c, from)
+	req, reply, err := a.exchange(ctx, conn, from)
 
 	log := a.opts.Log.With("from", from, "token", req.TokenID.String(), "name", req.Name)
 	switch {
@@ -85,16 +85,16 @@ func (a *AdmissionServer) Serve(ctx context.Context, c *tls.Conn) {
 		a.opts.Told(from, req, err)
 	}
 
-	c.SetWriteDeadline(time.Now().Add(a.opts.Patience))
-	if err := writeReply(c, reply, err); err != nil {
+	conn.SetWriteDeadline(time.Now().Add(a.opts.Patience))
+	if err := writeReply(conn, reply, err); err != nil {
 		log.Debug("join: cannot send the answer", "err", err)
 		return
 	}
 
 	// Read the joiner's remaining bytes, because otherwise the system would discard the reply.
-	c.CloseWrite()
-	c.SetReadDeadline(time.Now().Add(lingerTime))
-	io.CopyN(io.Discard, c, lingerBytes)
+	conn.CloseWrite()
+	conn.SetReadDeadline(time.Now().Add(lingerTime))
+	io.CopyN(io.Discard, conn, lingerBytes)
 }
 
 // opLater marks a refusal after which a joiner that supports epochs asks again by ProtocolLater.
@@ -140,7 +140,7 @@ func writeReply(c net.Conn, reply JoinReply, err error) error {
 }
 
 func (a *AdmissionServer) exchange(
-	ctx context.Context, c *tls.Conn, from string,
+	ctx context.Context, conn *tls.Conn, from string,
 ) (req JoinRequest, reply JoinReply, err error) {
 	if wait := a.limiter.waitTime(from, a.opts.Now()); wait > 0 {
 		return req, reply, fault.New("join", fault.Busy,
@@ -149,8 +149,8 @@ func (a *AdmissionServer) exchange(
 	}
 
 	usesLeft := 0
-	c.SetReadDeadline(time.Now().Add(a.opts.Patience))
-	if req, usesLeft, err = a.receiveRequest(c, from); err != nil {
+	conn.SetReadDeadline(time.Now().Add(a.opts.Patience))
+	if req, usesLeft, err = a.receiveRequest(conn, from); err != nil {
 		// CutOff means that this member cannot decide, which is not the joiner's fault.
 		if !errors.Is(err, fault.CutOff) {
 			a.limiter.recordFailure(from, a.opts.Now())
@@ -158,7 +158,7 @@ func (a *AdmissionServer) exchange(
 		return req, reply, err
 	}
 
-	if !a.opts.Epoch.IsZero() && c.ConnectionState().NegotiatedProtocol != ProtocolLater {
+	if !a.opts.Epoch.IsZero() && conn.ConnectionState().NegotiatedProtocol != ProtocolLater {
 		return req, reply, fault.New(opLater, fault.Refused,
 			"this cluster was recovered from a lost majority, and the dfs on the machine that joins is too old "+
 				"to know of that: update it there, then join again")
@@ -178,8 +178,8 @@ func (a *AdmissionServer) exchange(
 }
 
 // receiveRequest reads a request and verifies its proofs.
-func (a *AdmissionServer) receiveRequest(c *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
-	frames := wire.NewFrameReader(c, messageLimits)
+func (a *AdmissionServer) receiveRequest(conn *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
+	frames := wire.NewFrameReader(conn, messageLimits)
 	h, err := frames.Header()
 	if err != nil {
 		return req, 0, fault.WrapKind("join", fault.Invalid, err)
@@ -193,38 +193,40 @@ func (a *AdmissionServer) receiveRequest(c *tls.Conn, from string) (req JoinRequ
 		return req, 0, fault.New("join", fault.Invalid, "%v of kind %v", h.Type, h.Kind)
 	}
 
-	var m signedRequest
-	if err := m.Decode(body.Fields); err != nil {
+	var signed signedRequest
+	if err := signed.Decode(body.Fields); err != nil {
 		return req, 0, err
 	}
-	if err := req.decode(m.claims); err != nil {
+	if err := req.decode(signed.claims); err != nil {
 		return req, 0, err
 	}
 	req.Level = max(uint32(min(h.ID, math.MaxUint32)), level.First)
 
-	binding, err := channelBinding(c.ConnectionState())
+	binding, err := channelBinding(conn.ConnectionState())
 	if err != nil {
 		return req, 0, err
 	}
-	usesLeft, err = a.verifyProofs(&req, &m, binding)
+	usesLeft, err = a.verifyProofs(&req, &signed, binding)
 	req.Addr = reachableAddr(req.Addr, from)
 	return req, usesLeft, err
 }
 
 // verifyProofs verifies the proofs of a request against the token it names.
-func (a *AdmissionServer) verifyProofs(req *JoinRequest, m *signedRequest, binding []byte) (usesLeft int, err error) {
+func (a *AdmissionServer) verifyProofs(
+	req *JoinRequest, signed *signedRequest, binding []byte,
+) (usesLeft int, err error) {
 	key, expiry, usesLeft, err := a.opts.Admitter.TokenKey(req.TokenID)
-	want := proofOf(key, binding, m.claims)
+	want := proofOf(key, binding, signed.claims)
 	switch {
 	case errors.Is(err, fault.NotExist):
 		return 0, fault.New("join", fault.NotExist,
 			"the cluster does not know token %v (revoked?)", req.TokenID)
 	case err != nil:
 		return 0, err
-	case !hmac.Equal(want[:], m.proof[:]):
+	case !hmac.Equal(want[:], signed.proof[:]):
 		return 0, fault.New("join", fault.Permission,
 			"the secret of token %v is wrong", req.TokenID)
-	case !ed25519.Verify(req.PublicKey, signedBytes(binding, m.claims), m.sig[:]):
+	case !ed25519.Verify(req.PublicKey, signedBytes(binding, signed.claims), signed.sig[:]):
 		return 0, fault.New("join", fault.Permission, "the joiner does not own the key it names")
 	case !expiry.IsZero() && !a.opts.Now().Before(expiry):
 		return 0, fault.New("join", fault.Stale, "token %v expired at %v",

@@ -31,31 +31,31 @@ type CA struct {
 
 // NewCA makes the authority of a cluster. Its certificate ends after ten years for other programs. Peers check only
 // its key, which is valid as long as the cluster exists.
-func NewCA(c ClusterID, now time.Time) (*CA, error) {
+func NewCA(clusterID ClusterID, now time.Time) (*CA, error) {
 	public, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, fault.WrapKind("new authority", fault.Other, err)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, caTemplate(c, now), caTemplate(c, now), public, key)
+	der, err := x509.CreateCertificate(rand.Reader, caTemplate(clusterID, now), caTemplate(clusterID, now), public, key)
 	if err != nil {
 		return nil, fault.WrapKind("new authority", fault.Other, err)
 	}
 	return LoadCA(der, key)
 }
 
-func caTemplate(c ClusterID, now time.Time) *x509.Certificate {
+func caTemplate(clusterID ClusterID, now time.Time) *x509.Certificate {
 	return &x509.Certificate{
 		SerialNumber:                randomSerial(),
-		Subject:                     pkix.Name{CommonName: "dfs " + c.Name(), SerialNumber: c.String()},
+		Subject:                     pkix.Name{CommonName: "dfs " + clusterID.Name(), SerialNumber: clusterID.String()},
 		NotBefore:                   now.Add(-clockSkewMax),
 		NotAfter:                    now.Add(caLifetime),
-		URIs:                        []*url.URL{{Scheme: scheme, Host: c.String(), Path: "/authority"}},
+		URIs:                        []*url.URL{{Scheme: scheme, Host: clusterID.String(), Path: "/authority"}},
 		IsCA:                        true,
 		BasicConstraintsValid:       true,
 		MaxPathLenZero:              true,
 		KeyUsage:                    x509.KeyUsageCertSign,
 		PermittedDNSDomainsCritical: true, // despite its name it covers domains of any kind
-		PermittedURIDomains:         []string{c.String()},
+		PermittedURIDomains:         []string{clusterID.String()},
 	}
 }
 
@@ -132,7 +132,7 @@ func parseCA(der []byte) (*x509.Certificate, ClusterID, error) {
 
 // verifyLeaf checks the signature, dates and name of leaf and returns the peer that it names, or fault.Refused.
 func verifyLeaf(
-	ca *x509.Certificate, c ClusterID, leaf *x509.Certificate, now time.Time,
+	ca *x509.Certificate, clusterID ClusterID, leaf *x509.Certificate, now time.Time,
 ) (id cluster.PeerID, err error) {
 	refuse := func(why string, args ...any) (cluster.PeerID, error) {
 		return cluster.PeerID{}, fault.New("verify certificate", fault.Refused, why, args...)
@@ -157,8 +157,8 @@ func verifyLeaf(
 
 	u := leaf.URIs[0]
 	name, ok := strings.CutPrefix(u.Path, "/peer/")
-	if u.Scheme != scheme || u.Host != c.String() || !ok {
-		return refuse("it names %v, not a peer of %v", u, c)
+	if u.Scheme != scheme || u.Host != clusterID.String() || !ok {
+		return refuse("it names %v, not a peer of %v", u, clusterID)
 	}
 	if id, err = cluster.ParsePeerID(name); err != nil || id != cluster.IDOf(key) {
 		return refuse("it names %q, its key is %v's", name, cluster.IDOf(key).Short())

@@ -52,7 +52,7 @@ type Identity struct {
 
 // New returns the identity with these parts, after checking that they belong together. A nil now is time.Now.
 func New(
-	c ClusterID, name string, secret Secret, key ed25519.PrivateKey, ca, leaf []byte, now func() time.Time,
+	clusterID ClusterID, name string, secret Secret, key ed25519.PrivateKey, ca, leaf []byte, now func() time.Time,
 ) (*Identity, error) {
 	if now == nil {
 		now = time.Now
@@ -64,7 +64,7 @@ func New(
 	if err != nil {
 		return nil, fault.WrapKind("identity: authority", fault.Invalid, err)
 	}
-	i := &Identity{Cluster: c, Name: name, Secret: secret, key: key, ca: root, now: now}
+	i := &Identity{Cluster: clusterID, Name: name, Secret: secret, key: key, ca: root, now: now}
 	return i, i.Renew(leaf)
 }
 

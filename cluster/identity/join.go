@@ -39,9 +39,9 @@ type JoinOptions struct {
 // of another cluster answered). fault.Unreachable means that no address led to a member that could decide; Join may
 // be repeated with the same key at any time.
 func Join(
-	ctx context.Context, t Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
+	ctx context.Context, token Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
 ) (*Identity, JoinReply, error) {
-	i, reply, err := join(ctx, t, key, req, opts)
+	ident, reply, err := join(ctx, token, key, req, opts)
 	switch {
 	case req.CopyLater > 0 && isFlagRefusal(err):
 		err = copyLaterRefusal(err)
@@ -59,11 +59,11 @@ func Join(
 	case errors.Is(err, fault.Unreachable):
 		err = fault.Advise(err, "dfsctl status, on a machine of the cluster, shows who runs and at which address")
 	}
-	return i, reply, err
+	return ident, reply, err
 }
 
 func join(
-	ctx context.Context, t Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
+	ctx context.Context, token Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
 ) (*Identity, JoinReply, error) {
 	if opts.Dial == nil {
 		opts.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -75,32 +75,32 @@ func join(
 	}
 	opts.Patience = cmp.Or(opts.Patience, 15*time.Second)
 
-	req.TokenID = t.ID
+	req.TokenID = token.ID
 	req.PublicKey = key.Public().(ed25519.PublicKey)
 	req.Level = cmp.Or(req.Level, level.Newest)
-	if len(t.Addrs) == 0 {
+	if len(token.Addrs) == 0 {
 		return nil, JoinReply{}, fault.New("join", fault.Invalid, "the token holds no address")
 	}
 
-	remaining := slices.Clone(t.Addrs)
+	remaining := slices.Clone(token.Addrs)
 	var tried []string
-	var foreign error
+	var foreignErr error
 	recordFailure := func(at string, err error) {
 		if errors.Is(err, fault.Conflict) {
-			foreign = err
+			foreignErr = err
 		}
 		tried = append(tried, fmt.Sprintf("%s (%v)", at, err))
 	}
 
 	for len(remaining) > 0 && ctx.Err() == nil {
-		i, reply, at, errs := joinFirst(ctx, remaining, Protocol, t, key, req, opts)
+		ident, reply, memberAddr, errs := joinFirst(ctx, remaining, Protocol, token, key, req, opts)
 		if len(errs) > 0 && errors.Is(errs[0], errUseLaterProtocol) {
-			i, reply, _, errs = joinFirst(ctx, []string{at}, ProtocolLater, t, key, req, opts)
+			ident, reply, _, errs = joinFirst(ctx, []string{memberAddr}, ProtocolLater, token, key, req, opts)
 		}
 		switch {
 		case len(errs) == 0:
-			return i, reply, nil
-		case at == "": // no server of the cluster was found at any of them
+			return ident, reply, nil
+		case memberAddr == "": // no server of the cluster was found at any of them
 			for n, err := range errs {
 				recordFailure(remaining[n], err)
 			}
@@ -108,17 +108,17 @@ func join(
 		case errors.Is(errs[0], fault.Refused) && !errors.Is(errs[0], fault.Conflict):
 			return nil, JoinReply{}, errs[0]
 		default:
-			recordFailure(at, errs[0])
-			remaining = slices.DeleteFunc(remaining, func(a string) bool { return a == at })
+			recordFailure(memberAddr, errs[0])
+			remaining = slices.DeleteFunc(remaining, func(a string) bool { return a == memberAddr })
 		}
 	}
 
-	if foreign != nil {
-		return nil, JoinReply{}, foreign
+	if foreignErr != nil {
+		return nil, JoinReply{}, foreignErr
 	}
 	return nil, JoinReply{}, fault.New("join", fault.Unreachable,
 		"no member could be asked: %s; check that dfsd runs there, and open %s for this machine",
-		strings.Join(tried, ", "), portsOf(t.Addrs))
+		strings.Join(tried, ", "), portsOf(token.Addrs))
 }
 
 // portsOf names the ports of some addresses.
@@ -138,83 +138,83 @@ var errUseLaterProtocol = errors.New("the cluster was recovered")
 // joinFirst asks the first of addrs at which a member of the token's cluster answers, and returns that address. If none
 // answers it returns "" and an error for each address.
 func joinFirst(
-	ctx context.Context, addrs []string, proto string, t Token, key ed25519.PrivateKey, req JoinRequest,
+	ctx context.Context, addrs []string, proto string, token Token, key ed25519.PrivateKey, req JoinRequest,
 	opts JoinOptions,
-) (i *Identity, reply JoinReply, at string, errs []error) {
+) (ident *Identity, reply JoinReply, memberAddr string, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, opts.Patience)
 	defer cancel()
 
-	c, at, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (*tls.Conn, error) {
+	conn, memberAddr, errs := addr.First(ctx, addrs, func(ctx context.Context, at string) (*tls.Conn, error) {
 		raw, err := opts.Dial(ctx, at)
 		if err != nil {
 			return nil, fault.WrapKind("connect", fault.Unreachable, err)
 		}
-		c, err := t.connect(ctx, raw, at, proto, opts.Now)
+		c, err := token.connect(ctx, raw, at, proto, opts.Now)
 		if err != nil {
 			raw.Close()
 		}
 		return c, err
 	}, func(c *tls.Conn) { c.NetConn().Close() })
-	if at == "" {
+	if memberAddr == "" {
 		return nil, reply, "", errs
 	}
 
-	defer c.NetConn().Close()
-	defer context.AfterFunc(ctx, func() { c.NetConn().Close() })()
+	defer conn.NetConn().Close()
+	defer context.AfterFunc(ctx, func() { conn.NetConn().Close() })()
 	if opts.Addr != nil {
-		req.Addr = opts.Addr(c.LocalAddr())
+		req.Addr = opts.Addr(conn.LocalAddr())
 	}
 
-	reply, err := sendRequest(c, t, key, req)
+	reply, err := sendRequest(conn, token, key, req)
 	if err == nil {
-		i, err = t.acceptReply(reply, key, opts.Now)
+		ident, err = token.acceptReply(reply, key, opts.Now)
 	}
 	if err != nil {
-		return nil, reply, at, []error{err}
+		return nil, reply, memberAddr, []error{err}
 	}
 
-	reply.At = at
-	if leaf, ok := c.ConnectionState().PeerCertificates[0].PublicKey.(ed25519.PublicKey); ok {
+	reply.At = memberAddr
+	if leaf, ok := conn.ConnectionState().PeerCertificates[0].PublicKey.(ed25519.PublicKey); ok {
 		reply.By = cluster.IDOf(leaf)
 	}
-	return i, reply, at, nil
+	return ident, reply, memberAddr, nil
 }
 
 // sendRequest sends the request on a connection to a member, and returns the reply.
-func sendRequest(c *tls.Conn, t Token, key ed25519.PrivateKey, req JoinRequest) (JoinReply, error) {
-	binding, err := channelBinding(c.ConnectionState())
+func sendRequest(conn *tls.Conn, token Token, key ed25519.PrivateKey, req JoinRequest) (JoinReply, error) {
+	binding, err := channelBinding(conn.ConnectionState())
 	if err != nil {
 		return JoinReply{}, err
 	}
 
 	h := wire.Header{Type: wire.Request, Kind: kindRequest, ID: uint64(req.Level)}
-	frame, _, err := wire.Encode(nil, h, signRequest(&req, t.Key(), key, binding), messageLimits(kindRequest))
+	frame, _, err := wire.Encode(nil, h, signRequest(&req, token.Key(), key, binding), messageLimits(kindRequest))
 	if err != nil {
 		return JoinReply{}, &refusalError{reason: fault.Invalid, text: "a name or an address is too long"}
 	}
-	if _, err := c.Write(frame); err != nil {
+	if _, err := conn.Write(frame); err != nil {
 		return JoinReply{}, fault.WrapKind("ask", fault.Unreachable, err)
 	}
-	return readReply(c)
+	return readReply(conn)
 }
 
 // connect does the handshake and fails unless the other side is a peer of the token's cluster. It sends no part of
 // the token.
 func (t Token) connect(ctx context.Context, raw net.Conn, addr, proto string, now func() time.Time) (*tls.Conn, error) {
-	var foreign error
+	var foreignErr error
 	c := tls.Client(raw, &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{proto},
 		InsecureSkipVerify:     true, // host names do not matter here; VerifyConnection checks the pinned authority
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
-			foreign = t.verifyPinnedCA(s.PeerCertificates, addr, now())
-			return foreign
+			foreignErr = t.verifyPinnedCA(s.PeerCertificates, addr, now())
+			return foreignErr
 		},
 	})
 	if err := c.HandshakeContext(ctx); err != nil {
-		if foreign != nil {
-			return nil, foreign
+		if foreignErr != nil {
+			return nil, foreignErr
 		}
 		return nil, fault.WrapKind("handshake", fault.Unreachable, err)
 	}
@@ -254,13 +254,13 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 	}
 
 	if h.Type == wire.Failure {
-		var f wire.ErrorReply
-		if err := f.Decode(body.Fields); err != nil {
+		var failure wire.ErrorReply
+		if err := failure.Decode(body.Fields); err != nil {
 			return reply, err
 		}
 
 		var e *fault.Error
-		if errors.As(f.Err, &e) && e.Op == opLater {
+		if errors.As(failure.Err, &e) && e.Op == opLater {
 			return reply, errUseLaterProtocol
 		}
 		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater || e.Op == opVote) {
@@ -269,10 +269,10 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		if e != nil && e.Op == opOlder {
 			return reply, &refusalError{reason: fault.Unsupported, text: e.Detail}
 		}
-		if r, ok := asRefusal(f.Err); ok {
+		if r, ok := asRefusal(failure.Err); ok {
 			return reply, r
 		}
-		return reply, f.Err
+		return reply, failure.Err
 	}
 
 	if h.Type != wire.Reply || h.Kind != kindReply {

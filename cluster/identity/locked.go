@@ -122,8 +122,8 @@ func (d Dir) Relock(on bool) error {
 // removeUnfinished deletes files that disk.Replace did not finish, because they may have secrets.
 func (d Dir) removeUnfinished() error {
 	for _, name := range secretFiles {
-		left, err := filepath.Glob(filepath.Join(d.Path, name+disk.TempSuffix+"*"))
-		for _, path := range left {
+		leftovers, err := filepath.Glob(filepath.Join(d.Path, name+disk.TempSuffix+"*"))
+		for _, path := range leftovers {
 			err = errors.Join(err, disk.Remove(path))
 		}
 		if err != nil {

@@ -204,9 +204,9 @@ func (d Dir) loadCluster() (c clusterJSON, err error) {
 		return c, err
 	}
 
-	j := json.NewDecoder(bytes.NewReader(raw))
-	j.DisallowUnknownFields()
-	if err := j.Decode(&c); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&c); err != nil {
 		return c, corruptError(d.Path, clusterFile, err)
 	}
 	if c.Schema < 1 || c.Schema > 4 {

@@ -26,9 +26,9 @@ func DataKeys(id *identity.Identity, v state.View) (map[uint32]crypt.Key, error)
 	if err != nil {
 		return nil, err
 	}
-	all, err := v.DataKeys()
+	wrappedKeys, err := v.DataKeys()
 	keys := map[uint32]crypt.Key{}
-	for _, k := range all {
+	for _, k := range wrappedKeys {
 		if err == nil {
 			keys[k.Generation], err = identity.UnwrapDataKey(wrappingKey, id.Cluster, k.Generation, k.Wrapped)
 		}

@@ -59,11 +59,11 @@ func NewHolder(mounted bool, first uint64) *Holder {
 // SetAcked records the changes that the kernel has acknowledged. If note is not nil, it is sent once, with the next
 // report (see HolderReport.Note). If both the changes and the note are the same as before, no extra report becomes due:
 // the note travels with the next renewal.
-func (h *Holder) SetAcked(seen IndexSet, note []byte) {
+func (h *Holder) SetAcked(acked IndexSet, note []byte) {
 	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
-		seen.Prefix == h.acked.Prefix && slices.Equal(seen.Above, h.acked.Above)
-	h.acked = seen
-	if !repeated && (len(seen.Above) > 0 || seen.Prefix > h.prepared) {
+		acked.Prefix == h.acked.Prefix && slices.Equal(acked.Above, h.acked.Above)
+	h.acked = acked
+	if !repeated && (len(acked.Above) > 0 || acked.Prefix > h.prepared) {
 		h.dirty = true // not needed if Prepared has already announced these changes
 	}
 	if note != nil {
@@ -132,24 +132,24 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	h.dirty = false
 	h.mustReport = false
 	h.renewEarly = false
-	r := HolderReport{Seen: h.acked, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
+	report := HolderReport{Seen: h.acked, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
 	h.note = nil
 
 	if !needsLease {
 		if renew {
 			h.lastRenewal = now
 		}
-		return r, true
+		return report, true
 	}
 
-	r.Lease = h.lease
-	r.Holding = h.state == Held
+	report.Lease = h.lease
+	report.Holding = h.state == Held
 
 	// The kernel may answer from the old caches until the lost lease ends, so the leader must not see later changes as
 	// acknowledged.
 	if h.state == Lost {
-		r.Holding = now < h.lostEnd
-		r.Seen = h.ackedAtLoss
+		report.Holding = now < h.lostEnd
+		report.Seen = h.ackedAtLoss
 	}
 
 	if renew && h.abstains {
@@ -157,11 +157,11 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	} else if renew && h.state != Lost {
 		h.seq++
 		h.lastRenewal = now
-		r.Seq = h.seq
+		report.Seq = h.seq
 		h.sent[h.seq] = now
 		maps.DeleteFunc(h.sent, func(_ uint64, at time.Duration) bool { return now-at > LengthMax })
 	}
-	return r, true
+	return report, true
 }
 
 // HandleGrant handles the leader's answer to a renewal.
@@ -175,14 +175,14 @@ func (h *Holder) HandleGrant(now time.Duration, g Grant) {
 		return
 	}
 
-	at, ok := h.sent[g.Seq]
+	sentAt, ok := h.sent[g.Seq]
 	if !ok {
 		return
 	}
 	delete(h.sent, g.Seq)
 
 	// The lease counts from the sending of the renewal, so it ends here before it ends at the leader.
-	if until := at + Length + g.Extra; until > max(h.until, now) {
+	if until := sentAt + Length + g.Extra; until > max(h.until, now) {
 		h.until = until
 	}
 

@@ -115,62 +115,63 @@ func (t *HolderTable) Committed(now time.Duration, index, termIndex uint64) {
 
 // HandleReport handles a mount's Report. It records the changes that the mount has acknowledged, and queues a requested
 // renewal for the next quorum round.
-func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, r HolderReport) {
+func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, report HolderReport) {
 	defer t.advance(now)
-	h := t.holders[from]
-	if r.Lease == 0 { // the peer has no mount: it has given up any lease
+	holder := t.holders[from]
+	if report.Lease == 0 { // the peer has no mount: it has given up any lease
 		delete(t.unreported, from)
 		t.drop(from)
 		return
 	}
 
-	if h != nil && r.Lease > h.lease { // the peer lost its lease, dropped its caches and starts again
-		h = nil
+	if holder != nil && report.Lease > holder.lease { // the peer lost its lease, dropped its caches and starts again
+		holder = nil
 	}
-	if h == nil {
-		if r.Seq == 0 && !r.Holding {
+	if holder == nil {
+		if report.Seq == 0 && !report.Holding {
 			return
 		}
 		stuckAt, stuck := t.stuck[from]
-		stuck = stuck && r.Seen.Prefix <= stuckAt && stuckAt < t.commit
-		if !r.Holding && (stuck || r.Seen.Prefix+joinLagMax < t.commit) {
+		stuck = stuck && report.Seen.Prefix <= stuckAt && stuckAt < t.commit
+		if !report.Holding && (stuck || report.Seen.Prefix+joinLagMax < t.commit) {
 			return // every change would wait until the mount has caught up; it asks again later
 		}
-		if r.Holding && t.ready {
+		if report.Holding && t.ready {
 			// The peer believes in a lease that this table has already ended. Refuse it, once a quorum confirms this
 			// leader.
-			t.renewals[from] = renewalRequest{lease: r.Lease, seq: r.Seq, refuse: true}
+			t.renewals[from] = renewalRequest{lease: report.Lease, seq: report.Seq, refuse: true}
 			return
 		}
 
-		h = &holderEntry{lease: r.Lease, granted: r.Holding, end: now + Length + ClockSlack, requiredIndex: t.shortcut}
-		t.holders[from] = h
+		holder = &holderEntry{lease: report.Lease, granted: report.Holding, end: now + Length + ClockSlack,
+			requiredIndex: t.shortcut}
+		t.holders[from] = holder
 		delete(t.unreported, from)
 		delete(t.stuck, from)
 	}
 
-	if r.Lease < h.lease {
+	if report.Lease < holder.lease {
 		return
 	}
-	h.acked = h.acked.union(r.Seen)
-	if r.Seq == 0 {
+	holder.acked = holder.acked.union(report.Seen)
+	if report.Seq == 0 {
 		return
 	}
 
 	length := t.nextLength(from)
-	if h.acked.Prefix < h.missing && now-h.missingSince > AckBudget+length-Length {
-		t.stuck[from] = h.acked.Prefix
+	if holder.acked.Prefix < holder.missing && now-holder.missingSince > AckBudget+length-Length {
+		t.stuck[from] = holder.acked.Prefix
 		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
-	h.end = max(h.end, now+LeaderWait(length))
-	t.renewals[from] = renewalRequest{lease: r.Lease, seq: r.Seq, length: length}
+	holder.end = max(holder.end, now+LeaderWait(length))
+	t.renewals[from] = renewalRequest{lease: report.Lease, seq: report.Seq, length: length}
 }
 
-// HandlePrepareAck records that a mount has acknowledged all entries up to e.Index, which may not be committed yet. The
-// caller must have checked that the entry at e.Index is of this leader's term, and so is in the leader's log.
-func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, e PrepareAck) {
-	if h := t.holders[from]; h != nil && h.lease == e.Lease && h.granted {
-		h.acked = h.acked.union(NewIndexSet(e.Index, nil))
+// HandlePrepareAck records that a mount has acknowledged all entries up to ack.Index, which may not be committed yet.
+// The caller must have checked that the entry at ack.Index is of this leader's term, and so is in the leader's log.
+func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, ack PrepareAck) {
+	if h := t.holders[from]; h != nil && h.lease == ack.Lease && h.granted {
+		h.acked = h.acked.union(NewIndexSet(ack.Index, nil))
 		t.advance(now)
 	}
 }
@@ -235,8 +236,8 @@ func (t *HolderTable) IsRoundUrgent(now time.Duration) bool {
 	if t.mustConfirm(now) {
 		return true
 	}
-	for from, a := range t.renewals {
-		if h := t.holders[from]; a.refuse || h == nil || !h.granted {
+	for from, renewal := range t.renewals {
+		if h := t.holders[from]; renewal.refuse || h == nil || !h.granted {
 			return true
 		}
 	}
@@ -293,33 +294,33 @@ func (t *HolderTable) mustConfirm(now time.Duration) bool {
 // RoundConfirmed records the answer to a round: a quorum has confirmed this leader. index is the commit index at the
 // start of the round.
 func (t *HolderTable) RoundConfirmed(now time.Duration, number, index uint64) {
-	r, known := t.rounds[number]
+	round, known := t.rounds[number]
 	if !known {
 		return
 	}
 
-	t.confirmedAt = max(t.confirmedAt, r.began)
+	t.confirmedAt = max(t.confirmedAt, round.began)
 
 	// The confirmation may prove that leases are over, so the grants below carry the newest releases.
 	t.advance(now)
 
-	for from, a := range r.renewals {
-		if a.refuse {
-			refusal := Grant{Lease: a.lease, Seq: a.seq, Refused: true, Released: t.released}
+	for from, renewal := range round.renewals {
+		if renewal.refuse {
+			refusal := Grant{Lease: renewal.lease, Seq: renewal.seq, Refused: true, Released: t.released}
 			t.pendingGrants = append(t.pendingGrants, OutgoingGrant{from, refusal})
 			continue
 		}
 
-		h := t.holders[from]
-		if h == nil || h.lease != a.lease {
+		holder := t.holders[from]
+		if holder == nil || holder.lease != renewal.lease {
 			continue
 		}
-		if !h.granted && h.acked.Prefix < max(index, h.requiredIndex) {
+		if !holder.granted && holder.acked.Prefix < max(index, holder.requiredIndex) {
 			continue // a joining mount that has not caught up; its next renewal asks again
 		}
 
-		h.granted = true
-		grant := Grant{Lease: a.lease, Seq: a.seq, Released: t.released, Extra: a.length - Length}
+		holder.granted = true
+		grant := Grant{Lease: renewal.lease, Seq: renewal.seq, Released: t.released, Extra: renewal.length - Length}
 		t.pendingGrants = append(t.pendingGrants, OutgoingGrant{from, grant})
 	}
 	delete(t.rounds, number)
@@ -337,7 +338,7 @@ func (t *HolderTable) TakeGrants() []OutgoingGrant {
 }
 
 // Released returns the released changes, and whether they have grown since the last call.
-func (t *HolderTable) Released() (seen IndexSet, grown bool) {
+func (t *HolderTable) Released() (released IndexSet, grown bool) {
 	grown = t.releasedGrew
 	t.releasedGrew = false
 	return t.released, grown

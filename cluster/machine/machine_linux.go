@@ -19,13 +19,13 @@ func usableCPUs() map[int]bool {
 	if unix.SchedGetaffinity(0, &set) != nil {
 		return nil
 	}
-	all := map[int]bool{}
+	cpus := map[int]bool{}
 	for i := range len(set) * 64 {
 		if set.IsSet(i) {
-			all[i] = true
+			cpus[i] = true
 		}
 	}
-	return all
+	return cpus
 }
 
 const tick = 10 * time.Millisecond // of the counts of the kernel: USER_HZ
@@ -40,15 +40,15 @@ func BusyTime() (sum time.Duration) {
 
 	ours := usableCPUs()
 	for line := range bytes.Lines(stat) {
-		f := strings.Fields(string(line))
-		if len(f) < 9 || !strings.HasPrefix(f[0], "cpu") {
+		fields := strings.Fields(string(line))
+		if len(fields) < 9 || !strings.HasPrefix(fields[0], "cpu") {
 			continue
 		}
-		if n, err := strconv.Atoi(f[0][3:]); err != nil || !ours[n] {
+		if n, err := strconv.Atoi(fields[0][3:]); err != nil || !ours[n] {
 			continue
 		}
 
-		for i, text := range f[1:9] { // user nice system idle iowait irq softirq steal
+		for i, text := range fields[1:9] { // user nice system idle iowait irq softirq steal
 			if v, _ := strconv.ParseInt(text, 10, 64); i != 3 && i != 4 {
 				sum += time.Duration(v) * tick
 			}

@@ -65,7 +65,7 @@ func (a *AbsenceTracker) Wake() {
 
 // Run checks for absent members until ctx ends.
 func (a *AbsenceTracker) Run(ctx context.Context) error {
-	var watch absence.Tracker
+	var tracker absence.Tracker
 	var changes memberWatch
 	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
@@ -75,14 +75,14 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 			return nil
 		}
 		if time.Since(lastCheck) > stage.StoppedAfter || !a.Leading.Load() {
-			watch.Reset() // this process was stopped and heard nobody, so the next term counts anew
+			tracker.Reset() // this process was stopped and heard nobody, so the next term counts anew
 			changes = memberWatch{}
 		}
 
 		if a.Levels.Level() < level.Absences {
 			continue
 		}
-		known, err := a.Recorded()
+		absences, err := a.Recorded()
 		if err != nil {
 			continue // the state is being fetched
 		}
@@ -90,13 +90,13 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 		var facts []state.Fact
 
 		// The log says that this peer is away, but it serves and is not about to be suspended.
-		if own := known[a.Self]; own.Since != 0 && a.Started.Load() &&
+		if own := absences[a.Self]; own.Since != 0 && a.Started.Load() &&
 			clock.Boot() > time.Duration(a.asleepUntil.Load()) {
 			facts = append(facts, absence.AbsenceFact(a.Self, time.Time{}, false))
 		}
 		if a.Leading.Load() {
-			facts = append(facts, watch.Check(time.Now(), a.otherMembers(known), a.Grace)...)
-			for _, n := range changes.detectChanges(a.Roster.View().Peers, known) {
+			facts = append(facts, tracker.Check(time.Now(), a.otherMembers(absences), a.Grace)...)
+			for _, n := range changes.detectChanges(a.Roster.View().Peers, absences) {
 				a.Events.Add(n.kind, n.text)
 			}
 		}
@@ -139,16 +139,16 @@ func (a *AbsenceTracker) Recorded() (known map[cluster.PeerID]state.Absence, err
 }
 
 // otherMembers returns the other members in the form that package absence needs.
-func (a *AbsenceTracker) otherMembers(known map[cluster.PeerID]state.Absence) (all []absence.WatchedPeer) {
+func (a *AbsenceTracker) otherMembers(known map[cluster.PeerID]state.Absence) (watched []absence.WatchedPeer) {
 	match := a.Group.Status().Match
 	for _, p := range a.Roster.View().Peers {
 		if p.ID != a.Self {
 			// A peer that answers Raft is present, even if gossip does not hear it.
 			present := p.Seen != cluster.Dead || match[p.ID].Recent
-			all = append(all, absence.WatchedPeer{ID: p.ID, State: p.State, There: present, Known: known[p.ID]})
+			watched = append(watched, absence.WatchedPeer{ID: p.ID, State: p.State, There: present, Known: known[p.ID]})
 		}
 	}
-	return all
+	return watched
 }
 
 // Leave tells the others that a person stops this peer, and hands over the only vote. Meanwhile the peer flushes dirty
@@ -200,15 +200,16 @@ func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
 			continue
 		}
 
-		k := known[id]
-		if m, _ := a.Roster.Member(id); m.Awaited() && id != a.Self && (k.Since != 0 || m.State == cluster.Dead) {
+		recorded := known[id]
+		if m, _ := a.Roster.Member(id); m.Awaited() && id != a.Self &&
+			(recorded.Since != 0 || m.State == cluster.Dead) {
 			peers[i].RepairProblem = a.RepairProblem(id)
 			peers[i].RepairDone = peers[i].RepairDone && peers[i].RepairProblem == ""
 		}
 
-		if k.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
-			since := time.Unix(0, k.Since).UTC()
-			due := a.Grace.Due(k).UTC()
+		if recorded.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
+			since := time.Unix(0, recorded.Since).UTC()
+			due := a.Grace.Due(recorded).UTC()
 			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
 				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
 			}
@@ -216,8 +217,8 @@ func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
 			peers[i].RepairAt = &due
 		}
 
-		if k.Until > time.Now().UnixNano() {
-			until := time.Unix(0, k.Until).UTC()
+		if recorded.Until > time.Now().UnixNano() {
+			until := time.Unix(0, recorded.Until).UTC()
 			peers[i].MaintenanceUntil = &until
 		}
 	}

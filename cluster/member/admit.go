@@ -82,7 +82,7 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 
 // Admit implements identity.Admitter.
 func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
-	f := state.AdmitMember{Token: state.TokenID(req.TokenID), Member: cluster.Member{
+	fact := state.AdmitMember{Token: state.TokenID(req.TokenID), Member: cluster.Member{
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
 		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater, Vote: req.Vote,
 	}}
@@ -98,7 +98,7 @@ func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply i
 	if req.Vote != cluster.VoteAuto && a.State.Machine.Level() < level.Homes {
 		return reply, identity.RefuseVote(whyLevelHeldBack(a.Levels))
 	}
-	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return newAdmitFact(a.ID, v, f) })
+	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return newAdmitFact(a.ID, v, fact) })
 	if errors.Is(err, statelog.ErrFetching) {
 		err = fault.WrapKind("join", fault.CutOff, err)
 	}

@@ -32,19 +32,19 @@ const beaconRetryDelay = 30 * time.Second
 
 // NewBeaconService returns the beacons of a peer with the given name and trackers. With off it sends and hears none.
 func NewBeaconService(
-	id *identity.Identity, name string, at roster.AddressBook, trackers []string, off bool,
+	id *identity.Identity, name string, book roster.AddressBook, trackers []string, off bool,
 ) *BeaconService {
-	own := at.Own
-	nb := &BeaconService{id: id, log: own.Log, name: name, off: off || isLoopback(own.Listen)}
-	nb.discover = discover.New(discover.Options{
+	own := book.Own
+	service := &BeaconService{id: id, log: own.Log, name: name, off: off || isLoopback(own.Listen)}
+	service.discover = discover.New(discover.Options{
 		Key:      identity.BeaconKey(id.Secret),
 		Trackers: trackers,
-		Log:      nb.log,
+		Log:      service.log,
 		Networks: func() []discover.Network { return reachedFrom(own.Listen, discover.Interfaces()) },
-		Beacon:   func() discover.Beacon { return nb.ownBeacon(own.Given, own.Addrs()) },
-		OnPeer:   func(h discover.NearbyPeer) { at.Roster.RecordSighting(h.Peer, h.At) },
+		Beacon:   func() discover.Beacon { return service.ownBeacon(own.Given, own.Addrs()) },
+		OnPeer:   func(h discover.NearbyPeer) { book.Roster.RecordSighting(h.Peer, h.At) },
 	})
-	return nb
+	return service
 }
 
 // ownBeacon describes this peer, which has the addresses addrs.

@@ -11,11 +11,11 @@ import (
 )
 
 // CheckCopyLater returns fault.Refused unless this peer may get its copies later, if it is in the given zone.
-func CheckCopyLater(ctx context.Context, l *roster.LevelTracker, zone string) error {
-	if !awaitLevel(ctx, l, level.Homes) && ctx.Err() != nil {
+func CheckCopyLater(ctx context.Context, levels *roster.LevelTracker, zone string) error {
+	if !awaitLevel(ctx, levels, level.Homes) && ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if why := whyNotFar(l, l.Roster.Self, zone); why != "" {
+	if why := whyNotFar(levels, levels.Roster.Self, zone); why != "" {
 		return fault.Advise(fault.New("start", fault.Refused, "%s", why),
 			"change that, or do without: dfsd config set copy-later 0")
 	}
@@ -23,12 +23,12 @@ func CheckCopyLater(ctx context.Context, l *roster.LevelTracker, zone string) er
 }
 
 // whyNotFar says why a peer in a zone may not get its copies later, or returns "".
-func whyNotFar(l *roster.LevelTracker, id cluster.PeerID, zone string) string {
-	if l.Now.Level() < level.Homes {
-		return identity.CopyLaterNeedsUpdate + ": " + whyLevelHeldBack(l)
+func whyNotFar(levels *roster.LevelTracker, id cluster.PeerID, zone string) string {
+	if levels.Now.Level() < level.Homes {
+		return identity.CopyLaterNeedsUpdate + ": " + whyLevelHeldBack(levels)
 	}
 	why := "--copy-later needs another peer that stores data at once"
-	for _, p := range l.Roster.View().Peers {
+	for _, p := range levels.Roster.View().Peers {
 		if p.ID == id || p.CopyLater > 0 || !p.Awaited() {
 			continue
 		}

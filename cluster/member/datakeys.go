@@ -34,61 +34,61 @@ func NewDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
 	if current >= level.Wrapping {
 		return rewrap(id, v, true)
 	}
-	all, err := v.DataKeys()
-	next := uint32(len(all)) + 1
+	keys, err := v.DataKeys()
+	next := uint32(len(keys)) + 1
 	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, next, crypt.NewKey())
 	return state.AddDataKey{DataKey: state.DataKey{Generation: next, Wrapped: wrapped}}, err
 }
 
 // rewrap returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
-func rewrap(id *identity.Identity, v state.View, add bool) (f state.RewrapKeys, err error) {
+func rewrap(id *identity.Identity, v state.View, add bool) (fact state.RewrapKeys, err error) {
 	keys, err := keyring.DataKeys(id, v)
 	if err != nil {
-		return f, err
+		return fact, err
 	}
 	members, err := v.Members()
 	if err != nil {
-		return f, err
+		return fact, err
 	}
 
-	f.Generation, err = v.WrappingGeneration()
+	fact.Generation, err = v.WrappingGeneration()
 	if err != nil {
-		return f, err
+		return fact, err
 	}
-	f.Generation++
+	fact.Generation++
 
 	wrappingKey := identity.NewSecret()
 	for _, m := range members {
-		wrapped, err := identity.WrapFor(m.Key, id.Cluster, f.Generation, wrappingKey)
+		wrapped, err := identity.WrapFor(m.Key, id.Cluster, fact.Generation, wrappingKey)
 		if err != nil {
-			return f, err
+			return fact, err
 		}
-		f.Holders = append(f.Holders, state.KeyCopy{Peer: m.ID, Wrapped: wrapped})
+		fact.Holders = append(fact.Holders, state.KeyCopy{Peer: m.ID, Wrapped: wrapped})
 	}
 
 	next := uint32(len(keys)) + 1
 	for g := uint32(1); g < next; g++ {
-		f.Keys = append(f.Keys, identity.WrapDataKey(wrappingKey, id.Cluster, g, keys[g]))
+		fact.Keys = append(fact.Keys, identity.WrapDataKey(wrappingKey, id.Cluster, g, keys[g]))
 	}
 	if add {
-		f.Added = identity.WrapDataKey(wrappingKey, id.Cluster, next, crypt.NewKey())
+		fact.Added = identity.WrapDataKey(wrappingKey, id.Cluster, next, crypt.NewKey())
 	}
 
-	return f, checkRewrap(id, f, keys)
+	return fact, checkRewrap(id, fact, keys)
 }
 
-// checkRewrap reads the data keys back from f, because f replaces their only stored form on all peers.
-func checkRewrap(id *identity.Identity, f state.RewrapKeys, keys map[uint32]crypt.Key) error {
-	own := slices.IndexFunc(f.Holders, func(h state.KeyCopy) bool { return h.Peer == id.ID() })
+// checkRewrap reads the data keys back from fact, because fact replaces their only stored form on all peers.
+func checkRewrap(id *identity.Identity, fact state.RewrapKeys, keys map[uint32]crypt.Key) error {
+	own := slices.IndexFunc(fact.Holders, func(h state.KeyCopy) bool { return h.Peer == id.ID() })
 	if own < 0 {
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
 	}
 
-	wrappingKey, err := id.Unwrap(f.Generation, f.Holders[own].Wrapped)
+	wrappingKey, err := id.Unwrap(fact.Generation, fact.Holders[own].Wrapped)
 	if err != nil {
 		return err
 	}
-	for i, wrapped := range f.Keys {
+	for i, wrapped := range fact.Keys {
 		g := uint32(i) + 1
 		got, err := identity.UnwrapDataKey(wrappingKey, id.Cluster, g, wrapped)
 		if want, known := keys[g]; err != nil || !known || got != want {
@@ -125,7 +125,7 @@ func dueKeysFact(id *identity.Identity, v state.View) (state.Fact, error) {
 	if generation, err := v.WrappingGeneration(); err != nil || generation != 0 {
 		return nil, err
 	}
-	if now, err := v.Level(); err != nil || now < level.Wrapping {
+	if current, err := v.Level(); err != nil || current < level.Wrapping {
 		return nil, err
 	}
 	if all, err := v.DataKeys(); err != nil || len(all) == 0 {

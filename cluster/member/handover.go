@@ -36,16 +36,16 @@ func (a *AbsenceTracker) depart(ctx context.Context) {
 	clock.Wake(a.Moving)
 
 	for hadVote := false; ; hadVote = true {
-		s, err := a.voteSituation()
+		situation, err := a.voteSituation()
 		switch {
-		case err != nil || len(s.Log.Voters) > 2:
+		case err != nil || len(situation.Log.Voters) > 2:
 			return
-		case !slices.Contains(s.Log.Voters, a.Self):
+		case !slices.Contains(situation.Log.Voters, a.Self):
 			if hadVote {
-				a.Log.Info("handed the only vote over", "to", a.Roster.NameOf(s.Log.Voters[0]))
+				a.Log.Info("handed the only vote over", "to", a.Roster.NameOf(situation.Log.Voters[0]))
 			}
 			return
-		case len(s.Log.Voters) == 1 && s.Heir() == nil:
+		case len(situation.Log.Voters) == 1 && situation.Heir() == nil:
 			a.Log.Info("no other peer can take the only vote: this machine must come on first")
 			return
 		case !clock.Sleep(ctx, handOverPoll):
@@ -59,11 +59,13 @@ func (a *AbsenceTracker) depart(ctx context.Context) {
 // called between rounds, which complete a slow move.
 func (l *LeaderDuties) MoveVote(ctx context.Context) {
 	for range stage.CheckInterval / handOverPoll {
-		s, err := l.Absences.voteSituation()
-		if err != nil || !l.Absences.mayMoveVote() || (len(s.Log.Voters) == 1 && (s.Left == 0 || s.Heir() == nil)) {
+		situation, err := l.Absences.voteSituation()
+		if err != nil || !l.Absences.mayMoveVote() ||
+			(len(situation.Log.Voters) == 1 && (situation.Left == 0 || situation.Heir() == nil)) {
 			return
 		}
-		if s.Log.Applied >= s.Log.Commit { // otherwise a new leader may not know yet that the old one leaves
+		// Otherwise a new leader may not know yet that the old one leaves.
+		if situation.Log.Applied >= situation.Log.Commit {
 			err = l.setVoters(ctx)
 		}
 		if err != nil || !clock.Sleep(ctx, handOverPoll) {
@@ -77,22 +79,22 @@ func (a *AbsenceTracker) mayMoveVote() bool {
 	if !voters.HasSpare(a.Roster.View().Peers) {
 		return false
 	}
-	st := a.Group.Status()
-	return len(st.Voters) == 2 || (len(st.Voters) == 1 && !st.Leader.IsZero())
+	status := a.Group.Status()
+	return len(status.Voters) == 2 || (len(status.Voters) == 1 && !status.Leader.IsZero())
 }
 
 // voteSituation returns the facts that decide where the only vote belongs.
 func (a *AbsenceTracker) voteSituation() (voters.LeaderView, error) {
-	s := voters.LeaderView{Peers: a.Roster.View().Peers, Log: a.Group.Status()}
+	situation := voters.LeaderView{Peers: a.Roster.View().Peers, Log: a.Group.Status()}
 	err := a.State.ReadFacts(func(v state.View) (err error) {
-		s.AwayFrom, err = v.AwayFrom()
+		situation.AwayFrom, err = v.AwayFrom()
 		return err
 	})
-	s.Away = slices.Collect(maps.Keys(s.AwayFrom))
-	if slices.Contains(s.Away, a.Self) {
-		s.Left = a.leftIndex.Load()
+	situation.Away = slices.Collect(maps.Keys(situation.AwayFrom))
+	if slices.Contains(situation.Away, a.Self) {
+		situation.Left = a.leftIndex.Load()
 	}
-	return s, err
+	return situation, err
 }
 
 // HasHeir reports whether this peer has the only vote, and another would take it if this one stopped now.
@@ -115,9 +117,9 @@ func (a *AbsenceTracker) UnreadyHeir() string {
 	if !voters.HasSpare(peers) {
 		return ""
 	}
-	known, _ := a.Recorded()
+	absences, _ := a.Recorded()
 	for _, p := range peers {
-		if known[p.ID].Since != 0 && p.Seen == cluster.Alive && voters.MayInherit(&p.Member) {
+		if absences[p.ID].Since != 0 && p.Seen == cluster.Alive && voters.MayInherit(&p.Member) {
 			return p.Name
 		}
 	}

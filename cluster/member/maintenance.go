@@ -28,19 +28,19 @@ func (s *MaintenanceService) MaintainPeer(ctx context.Context, req admin.Mainten
 		return req, fault.New(op, fault.Invalid, "%v: up to %v", req.For, admin.MaintenanceMax)
 	}
 
-	p, err := s.Members.Roster.Find(op, req.Peer)
+	target, err := s.Members.Roster.Find(op, req.Peer)
 	if err != nil {
 		return req, err
 	}
-	if err := s.Absences.setMaintenance(ctx, p, req.For); err != nil {
+	if err := s.Absences.setMaintenance(ctx, target, req.For); err != nil {
 		return req, err
 	}
 
-	req.Peer = p.Name
+	req.Peer = target.Name
 	if req.For > 0 {
 		until := time.Now().Add(req.For).UTC()
 		req.Until = &until
-		req.Late = p.State == cluster.Dead
+		req.Late = target.State == cluster.Dead
 	}
 	return req, nil
 }
@@ -52,55 +52,57 @@ func (s *MaintenanceService) DrainPeer(ctx context.Context, req admin.Drain) (ad
 		return req, err
 	}
 
-	p, err := s.Members.Roster.Find(op, req.Peer)
+	target, err := s.Members.Roster.Find(op, req.Peer)
 	if err != nil {
 		return req, err
 	}
 
-	req.Peer = p.Name
-	next := cluster.Draining
+	req.Peer = target.Name
+	nextState := cluster.Draining
 	if req.Undo {
-		next = cluster.Alive
+		nextState = cluster.Alive
 	}
 
 	members := s.Members.Roster.View()
 	switch {
-	case req.Undo && p.NoStore && p.State != cluster.Draining:
-		return req, fault.Advise(fault.New("peer undrain", fault.Refused, "%s runs with --no-store", p.Name),
+	case req.Undo && target.NoStore && target.State != cluster.Draining:
+		return req, fault.Advise(fault.New("peer undrain", fault.Refused, "%s runs with --no-store", target.Name),
 			"run there: dfsd config set no-store false")
-	case req.Look, p.State == next, !req.Undo && p.Drains():
-	case req.Undo && p.State != cluster.Draining:
-		return req, fault.New("peer undrain", fault.Invalid, "%s is not being drained", p.Name)
-	case !req.Undo && p.State != cluster.Alive:
-		return req, fault.Advise(fault.New(op, fault.Refused, "%s is %s", p.Name, admin.StateText(p.State.String())),
-			"dfsctl status")
-	case !req.Undo && !roster.OthersAcceptData(&members, p.ID):
-		return req, fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", p.Name),
-			"start another peer, then try again")
+	case req.Look, target.State == nextState, !req.Undo && target.Drains():
+	case req.Undo && target.State != cluster.Draining:
+		return req, fault.New("peer undrain", fault.Invalid, "%s is not being drained", target.Name)
+	case !req.Undo && target.State != cluster.Alive:
+		return req,
+			fault.Advise(fault.New(op, fault.Refused, "%s is %s", target.Name, admin.StateText(target.State.String())),
+				"dfsctl status")
+	case !req.Undo && !roster.OthersAcceptData(&members, target.ID):
+		return req,
+			fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", target.Name),
+				"start another peer, then try again")
 	case s.Levels.Level() < level.Absences:
 		return req, fault.Advise(fault.New(op, fault.Unsupported, "some peers run a dfs that cannot drain"),
 			"dfsctl status")
 	default:
-		if err := s.Members.ProposeState(ctx, p.ID, next); err != nil {
+		if err := s.Members.ProposeState(ctx, target.ID, nextState); err != nil {
 			return req, err
 		}
-		p.State = next
+		target.State = nextState
 	}
 
-	effect, _, err := s.Holdings.EffectOfRemoval(p.ID)
-	req.TooFewPeers = effect.TooFew && p.State == cluster.Draining && !p.NoStore
-	if p.Drains() {
-		p.State = cluster.Draining
+	effect, _, err := s.Holdings.EffectOfRemoval(target.ID)
+	req.TooFewPeers = effect.TooFew && target.State == cluster.Draining && !target.NoStore
+	if target.Drains() {
+		target.State = cluster.Draining
 	}
-	req.State = p.State.String()
-	if p.State == cluster.Lost {
-		req.Verification = s.Members.verification(ctx, p.ID)
+	req.State = target.State.String()
+	if target.State == cluster.Lost {
+		req.Verification = s.Members.verification(ctx, target.ID)
 	}
 
 	req.HeldExtents = effect.Held.Extents
 	req.HeldBytes = int64(effect.Held.Blocks) * blockstore.Size
 	req.CopyBytes = int64(effect.Less.Blocks) * blockstore.Size
-	if p.State == cluster.Draining && req.CopyBytes > 0 {
+	if target.State == cluster.Draining && req.CopyBytes > 0 {
 		req.SecondsLeft = s.Copying()
 	}
 	return req, err

@@ -66,32 +66,32 @@ type Membership struct {
 }
 
 // NewMembership returns a peer's membership. It learns of changes through ReadMembers.
-func NewMembership(p Dependencies) *Membership {
-	return &Membership{Dependencies: p, gone: make(chan struct{})}
+func NewMembership(deps Dependencies) *Membership {
+	return &Membership{Dependencies: deps, gone: make(chan struct{})}
 }
 
 // ReadMembers updates the roster from the state.
 func (mb *Membership) ReadMembers() error {
-	var ms []cluster.Member
+	var members []cluster.Member
 	var absences map[cluster.PeerID]state.Absence
 	err := mb.State.ReadFacts(func(v state.View) (err error) {
-		if ms, err = v.Members(); err == nil {
+		if members, err = v.Members(); err == nil {
 			absences, err = v.Absences()
 		}
 		return err
 	})
 
 	if errors.Is(err, statelog.ErrFetching) || (err == nil &&
-		len(ms) == 0) { // this peer has just joined, and the answer to its join request is newer
+		len(members) == 0) { // this peer has just joined, and the answer to its join request is newer
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 
-	mb.Roster.SetMembers(mb.State.Machine.Applied(), ms)
+	mb.Roster.SetMembers(mb.State.Machine.Applied(), members)
 	mb.Roster.SetAbsences(absences)
-	mb.watchMembership(ms)
+	mb.watchMembership(members)
 	return nil
 }
 
@@ -113,7 +113,7 @@ type FarOffer = admin.FarOffer
 // DataLocator tells which data depends on which member. The file system knows that.
 type DataLocator interface {
 	// EffectOfRemoval returns the effect of removing a member if all others remain, and if only the present ones do.
-	EffectOfRemoval(id cluster.PeerID) (all, present RemovalEffect, err error)
+	EffectOfRemoval(id cluster.PeerID) (withAll, withPresent RemovalEffect, err error)
 	// FilesLostWith returns the paths of up to limit files that would lose data with a member.
 	FilesLostWith(id cluster.PeerID, limit int) ([]string, error)
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.

@@ -47,10 +47,10 @@ func (e *NewcomerExchange) Run(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		if from, ok := e.peerToAsk(); ok && !clock.OnStandby(ctx) { // a standby ends when the leader is lost
-			call, cancel := context.WithTimeout(ctx, newcomersTimeout)
+			callCtx, cancel := context.WithTimeout(ctx, newcomersTimeout)
 			req := roster.NewcomersRequest{Index: e.State.Machine.Applied()}
 			reply := roster.NewcomersReply{}
-			if err := e.Net.Call(call, from, &req, &reply); err == nil {
+			if err := e.Net.Call(callCtx, from, &req, &reply); err == nil {
 				e.Roster.Introduce(reply.Peers)
 			}
 			cancel()
@@ -64,15 +64,15 @@ func (e *NewcomerExchange) Run(ctx context.Context) error {
 // peerToAsk returns the peer to ask. It is a member by the facts, never a newcomer. It prefers the leader, to which
 // there is a link anyway. Even a former leader may have news: a learner may not know of the new leader yet.
 func (e *NewcomerExchange) peerToAsk() (target cluster.PeerID, ok bool) {
-	lead := e.State.Group.Status().Leader
-	if lead == e.Self {
+	leader := e.State.Group.Status().Leader
+	if leader == e.Self {
 		return target, false
 	}
 	var others []cluster.PeerID
 	for _, id := range e.Roster.IDs() {
 		switch {
 		case id == e.Self || e.Net.IsSilent(id):
-		case id == lead:
+		case id == leader:
 			return id, true
 		default:
 			others = append(others, id)

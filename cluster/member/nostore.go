@@ -21,19 +21,19 @@ const levelTimeout = 20 * time.Second
 
 // AwaitNoStore returns when the log can record that a member stores nothing. It returns fault.Refused if another member
 // prevents that.
-func AwaitNoStore(ctx context.Context, l *roster.LevelTracker) error {
-	if awaitLevel(ctx, l, level.Safety) || ctx.Err() != nil {
+func AwaitNoStore(ctx context.Context, levels *roster.LevelTracker) error {
+	if awaitLevel(ctx, levels, level.Safety) || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate, whyLevelHeldBack(l))
+	err := fault.New("start", fault.Refused, "%s: %s", identity.NoStoreNeedsUpdate, whyLevelHeldBack(levels))
 	return fault.Advise(err, "install the newest dfs on every peer, or do without: dfsd config set no-store false")
 }
 
 // awaitLevel reports whether the cluster has a format level, or reaches it soon.
-func awaitLevel(ctx context.Context, l *roster.LevelTracker, want uint32) bool {
+func awaitLevel(ctx context.Context, levels *roster.LevelTracker, want uint32) bool {
 	isOlder := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < want }
-	for began := clock.Boot(); l.Now.Level() < want; {
-		if clock.Boot()-began >= levelTimeout || slices.ContainsFunc(l.Roster.View().Peers, isOlder) ||
+	for began := clock.Boot(); levels.Now.Level() < want; {
+		if clock.Boot()-began >= levelTimeout || slices.ContainsFunc(levels.Roster.View().Peers, isOlder) ||
 			!clock.Sleep(ctx, stage.CheckInterval) {
 			return false
 		}
@@ -41,6 +41,6 @@ func awaitLevel(ctx context.Context, l *roster.LevelTracker, want uint32) bool {
 	return true
 }
 
-func whyLevelHeldBack(l *roster.LevelTracker) string {
-	return cmp.Or(l.HeldBack(), "the leader has not noticed that yet")
+func whyLevelHeldBack(levels *roster.LevelTracker) string {
+	return cmp.Or(levels.HeldBack(), "the leader has not noticed that yet")
 }

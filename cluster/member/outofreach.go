@@ -79,23 +79,23 @@ func closedPortText(addr string) string {
 // othersHaveQuorum reports whether enough other peers are present to elect a leader, which then calls this peer: most
 // of the voters, or most of the other members while no voter is known.
 func othersHaveQuorum(v cluster.View) bool {
-	known := slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Voter })
+	votersKnown := slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Voter })
 	total := 0
 	present := 0
-	others := false
+	otherPresent := false
 	for _, p := range v.Peers {
 		self := p.ID == v.Self
-		if (known && !p.Voter) || (!known && self) {
+		if (votersKnown && !p.Voter) || (!votersKnown && self) {
 			continue
 		}
 		total++
 		if self || p.Seen == cluster.Alive {
 			present++
-			others = others || !self
+			otherPresent = otherPresent || !self
 		}
 	}
 
-	return others && present > total/2
+	return otherPresent && present > total/2
 }
 
 // ExplainNoQuorum explains to people why a peer with this view has no majority of voters.

@@ -31,13 +31,13 @@ func countMissed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64
 
 // handOver gives the leadership to a voter that misses fewer members, if this peer cannot lead some member.
 func (l *LeaderDuties) handOver(ctx context.Context) error {
-	st := l.State.Group.Status()
-	if !st.Leading || st.Joint {
+	status := l.State.Group.Status()
+	if !status.Leading || status.Joint {
 		return nil
 	}
 
 	now := time.Now()
-	to, ok := l.pickNextLeader(st, l.Roster.AllHints(), func(id cluster.PeerID) bool {
+	to, ok := l.pickNextLeader(status, l.Roster.AllHints(), func(id cluster.PeerID) bool {
 		return roster.LacksDirectLink(l.Net, id)
 	},
 		now)
@@ -52,7 +52,7 @@ func (l *LeaderDuties) handOver(ctx context.Context) error {
 
 // pickNextLeader decides whether to hand over, and to whom. It remembers for how long each member has been without this
 // leader.
-func (l *LeaderDuties) pickNextLeader(st raft.Status, hints map[cluster.PeerID]roster.PeerHints, silent func(
+func (l *LeaderDuties) pickNextLeader(status raft.Status, hints map[cluster.PeerID]roster.PeerHints, silent func(
 	cluster.PeerID,
 ) bool,
 	now time.Time) (to cluster.PeerID, ok bool) {
@@ -61,7 +61,7 @@ func (l *LeaderDuties) pickNextLeader(st raft.Status, hints map[cluster.PeerID]r
 	ownMisses := uint64(0)
 
 	for id, h := range hints {
-		if id == st.Self || h.Seen == cluster.Dead || !silent(id) {
+		if id == status.Self || h.Seen == cluster.Dead || !silent(id) {
 			continue
 		}
 		ownMisses++
@@ -69,12 +69,12 @@ func (l *LeaderDuties) pickNextLeader(st raft.Status, hints map[cluster.PeerID]r
 			continue
 		}
 
-		at, known := l.noLeaderSince[id]
+		firstMissed, known := l.noLeaderSince[id]
 		if !known {
-			at = now
+			firstMissed = now
 		}
-		since[id] = at
-		overdue = overdue || now.Sub(at) >= handOverAfter
+		since[id] = firstMissed
+		overdue = overdue || now.Sub(firstMissed) >= handOverAfter
 	}
 
 	l.noLeaderSince = since
@@ -82,14 +82,14 @@ func (l *LeaderDuties) pickNextLeader(st raft.Status, hints map[cluster.PeerID]r
 		return to, false
 	}
 
-	best := ownMisses
-	for _, id := range slices.SortedFunc(slices.Values(st.Voters), cluster.PeerID.Compare) {
+	fewestMisses := ownMisses
+	for _, id := range slices.SortedFunc(slices.Values(status.Voters), cluster.PeerID.Compare) {
 		h := hints[id]
-		m := st.Match[id]
-		if id != st.Self && h.Seen == cluster.Alive && !h.NoLeader && !silent(id) && m.Recent &&
-			m.Match+voters.LagMax >= st.Commit && h.Misses < best {
+		replica := status.Match[id]
+		if id != status.Self && h.Seen == cluster.Alive && !h.NoLeader && !silent(id) && replica.Recent &&
+			replica.Match+voters.LagMax >= status.Commit && h.Misses < fewestMisses {
 			to = id
-			best = h.Misses
+			fewestMisses = h.Misses
 			ok = true
 		}
 	}

@@ -52,8 +52,8 @@ type readmission struct {
 func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	body wire.Body) (wire.Message,
 	error) {
-	var m ReadmitRequest
-	if err := body.DecodeInto(&m); err != nil {
+	var req ReadmitRequest
+	if err := body.DecodeInto(&req); err != nil {
 		return nil, err
 	}
 
@@ -65,17 +65,17 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 	for {
 		l.mu.Lock()
 		leading := l.leading
-		r := l.readmits[from]
-		if leading && (r == nil || r.nonce != m.Nonce) {
-			r = &readmission{nonce: m.Nonce}
-			l.readmits[from] = r
+		record := l.readmits[from]
+		if leading && (record == nil || record.nonce != req.Nonce) {
+			record = &readmission{nonce: req.Nonce}
+			l.readmits[from] = record
 			l.Log.Warn("readmitting a peer that has lost its log", "peer", from.Short())
 		}
 
 		var admission raft.Readmission
-		done := leading && r.done
+		done := leading && record.done
 		if done {
-			admission = r.admission
+			admission = record.admission
 		}
 		l.mu.Unlock()
 
@@ -93,23 +93,23 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 
 // pendingReadmissions returns the members that must leave the configuration before they can be readmitted, and records
 // which of them have left.
-func (l *LeaderDuties) pendingReadmissions(st raft.Status) (out []cluster.PeerID) {
+func (l *LeaderDuties) pendingReadmissions(status raft.Status) (pending []cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, r := range l.readmits {
 		switch {
 		case r.done:
-		case slices.Contains(st.Voters, id) || slices.Contains(st.Learners, id):
-			out = append(out, id)
+		case slices.Contains(status.Voters, id) || slices.Contains(status.Learners, id):
+			pending = append(pending, id)
 		default:
 			r.done = true
-			r.admission = raft.Readmission{Index: st.Applied, Term: st.Term, Leader: st.Self}
+			r.admission = raft.Readmission{Index: status.Applied, Term: status.Term, Leader: status.Self}
 		}
 	}
-	return out
+	return pending
 }
 
 // without returns ids except those in the second list.
-func without(ids, out []cluster.PeerID) []cluster.PeerID {
-	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(out, id) })
+func without(ids, excluded []cluster.PeerID) []cluster.PeerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(excluded, id) })
 }

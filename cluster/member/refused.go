@@ -17,13 +17,13 @@ import (
 
 // watchMembership checks whether the state still names this peer as a member. While a peer replays the log, the state
 // does not name it before its own admission. So it counts as removed only if it was named before.
-func (mb *Membership) watchMembership(ms []cluster.Member) {
+func (mb *Membership) watchMembership(members []cluster.Member) {
 	self := mb.ID.ID()
-	switch i := slices.IndexFunc(ms, func(m cluster.Member) bool { return m.ID == self }); {
+	switch i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == self }); {
 	case i >= 0:
 		mb.admitted = true
-		mb.Declared.Store(ms[i].State == cluster.Lost)
-		if ms[i].Role == cluster.Reader {
+		mb.Declared.Store(members[i].State == cluster.Lost)
+		if members[i].Role == cluster.Reader {
 			mb.writesHeldUntil.Store(0) // from now on the role says it
 		}
 	case mb.admitted:

@@ -23,96 +23,100 @@ import (
 const LossPathsMax = 10 // maximum of files listed in a refusal
 
 // RemovePeer implements admin.Node.
-func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (r admin.Removal, err error) {
+func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (removal admin.Removal, err error) {
 	const op = "peer remove"
 	if err := mb.State.Applied.CatchUp(ctx); err != nil {
-		return r, err
+		return removal, err
 	}
 
-	p, err := mb.Roster.Find(op, req.Peer)
+	target, err := mb.Roster.Find(op, req.Peer)
 	if err != nil {
-		return r, err
+		return removal, err
 	}
 
-	r.ID = p.ID.String()
-	r.Name = p.Name
-	r.State = roster.StateOf(p).String()
+	removal.ID = target.ID.String()
+	removal.Name = target.Name
+	removal.State = roster.StateOf(target).String()
 	alsoLost, err := mb.findAlsoLost(req)
 	if err != nil {
-		return r, err
+		return removal, err
 	}
 
-	live := p.Seen != cluster.Dead
+	live := target.Seen != cluster.Dead
 	lacking := ""
 	if !live && !req.ForceLost && !req.DryRun && !req.Cancel {
-		if lacking, err = mb.awaitSurveys(ctx, p.ID); err != nil {
-			return r, err
+		if lacking, err = mb.awaitSurveys(ctx, target.ID); err != nil {
+			return removal, err
 		}
-		if p, err = mb.Roster.Find(op, r.ID); err != nil { // it may be back
-			return r, err
+		if target, err = mb.Roster.Find(op, removal.ID); err != nil { // it may be back
+			return removal, err
 		}
-		live = p.Seen != cluster.Dead
+		live = target.Seen != cluster.Dead
 	}
 
-	survivors := absentHolders(mb.Roster.View(), append(alsoLost, p.ID)) // first, because one may rejoin meanwhile
-	all, present, err := mb.Holdings.EffectOfRemoval(p.ID)
+	survivors := absentHolders(mb.Roster.View(), append(alsoLost, target.ID)) // first, because one may rejoin meanwhile
+	withAll, withPresent, err := mb.Holdings.EffectOfRemoval(target.ID)
 	if err != nil {
-		return r, err
+		return removal, err
 	}
 
-	r.HeldExtents = all.Held.Extents
-	r.HeldBytes = int64(all.Held.Blocks) * blockstore.Size
-	r.LostExtents = present.Only.Extents
-	r.LostBytes = int64(present.Only.Blocks) * blockstore.Size
-	if (!live || p.State == cluster.Dead) && present.Only.Extents > 0 {
-		r.Survivors = survivors
-		r.Files, err = mb.Holdings.FilesLostWith(p.ID, LossPathsMax)
+	removal.HeldExtents = withAll.Held.Extents
+	removal.HeldBytes = int64(withAll.Held.Blocks) * blockstore.Size
+	removal.LostExtents = withPresent.Only.Extents
+	removal.LostBytes = int64(withPresent.Only.Blocks) * blockstore.Size
+	if (!live || target.State == cluster.Dead) && withPresent.Only.Extents > 0 {
+		removal.Survivors = survivors
+		removal.Files, err = mb.Holdings.FilesLostWith(target.ID, LossPathsMax)
 		if err != nil {
-			return r, err
+			return removal, err
 		}
 	}
 
 	switch {
 	case req.Cancel:
-		return r, mb.cancelRemoval(ctx, p)
-	case p.ID == mb.ID.ID():
-		return r, fault.Advise(fault.New(op, fault.Refused, "%s is this peer", p.Name), "dfsd leave --data %s",
+		return removal, mb.cancelRemoval(ctx, target)
+	case target.ID == mb.ID.ID():
+		return removal, fault.Advise(fault.New(op, fault.Refused, "%s is this peer", target.Name),
+			"dfsd leave --data %s",
 			mb.Data.Path)
 	case req.DryRun:
-		return r, nil
+		return removal, nil
 	case live && !req.Yes:
-		return r, fault.Advise(fault.New(op, fault.Refused,
-			"%s is %s: it would lose its mount and its place in the cluster", p.Name, admin.StateText(r.State)),
-			"dfsd leave, on %s; or dfsctl peer remove %s --yes", p.Name, p.Name)
+		return removal, fault.Advise(fault.New(op, fault.Refused,
+			"%s is %s: it would lose its mount and its place in the cluster", target.Name,
+			admin.StateText(removal.State)),
+			"dfsd leave, on %s; or dfsctl peer remove %s --yes", target.Name, target.Name)
 	case live:
-		err = mb.retire(ctx, p.ID, 0)
-	case len(survivors) > 0 && !req.ForceLost && (present.Only.Extents > 0 || lacking != ""):
+		err = mb.retire(ctx, target.ID, 0)
+	case len(survivors) > 0 && !req.ForceLost && (withPresent.Only.Extents > 0 || lacking != ""):
 		names := strings.Join(survivors, " and ")
-		return r, fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
-			p.Name, names), "start %s, and see dfsctl status there; if that is impossible: dfsctl peer remove %s "+
-			"--also-lost %s", names, p.Name, strings.Join(slices.Concat(req.AlsoLost, survivors), ","))
-	case present.Only.Extents > 0 && !req.ForceLost:
-		return r, mb.refuseLoss(p, all, present, r)
+		return removal, fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
+			target.Name, names), "start %s, and see dfsctl status there; if that is impossible: dfsctl peer remove %s "+
+			"--also-lost %s", names, target.Name, strings.Join(slices.Concat(req.AlsoLost, survivors), ","))
+	case withPresent.Only.Extents > 0 && !req.ForceLost:
+		return removal, mb.refuseLoss(target, withAll, withPresent, removal)
 	case lacking != "":
-		return r, fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", p.Name,
-			lacking), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
-			p.Name, p.Name)
+		return removal,
+			fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", target.Name,
+				lacking), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
+				target.Name, target.Name)
 	default:
-		if req.ForceLost && all.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
+		if req.ForceLost && withAll.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
 			if err := mb.State.CountLoss(ctx); err != nil {
-				return r, err
+				return removal, err
 			}
 		}
 
-		mb.Log.Warn("a member is removed", "peer", p.ID.Short(), "name", p.Name, "lost extents", present.Only.Extents)
-		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: p.ID})
+		mb.Log.Warn("a member is removed", "peer", target.ID.Short(), "name", target.Name, "lost extents",
+			withPresent.Only.Extents)
+		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: target.ID})
 		if errors.Is(err, fault.NotExist) { // another request removed it first
 			err = nil
 		}
 	}
 
-	r.Removed = err == nil
-	return r, err
+	removal.Removed = err == nil
+	return removal, err
 }
 
 // findAlsoLost returns the further members that a request gives up. They no longer rejoin by themselves.
@@ -144,11 +148,11 @@ func absentHolders(v cluster.View, lost []cluster.PeerID) (names []string) {
 // lackingDisk names another member's disk that is out of use while the maps still count its copies, or returns "". The
 // maps then do not show which data would be lost with the member id, so it must stay if it holds any.
 func lackingDisk(
-	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, all RemovalEffect,
+	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, effect RemovalEffect,
 ) string {
 	for _, p := range v.Peers {
 		h := hints[p.ID]
-		if all.Held.Extents > 0 && p.ID != id && p.Seen != cluster.Dead && h.DiskTrouble != "" &&
+		if effect.Held.Extents > 0 && p.ID != id && p.Seen != cluster.Dead && h.DiskTrouble != "" &&
 			(h.Surveying || h.Bad > 0) {
 			return p.Name + ": " + admin.Printable(h.DiskTrouble)
 		}
@@ -159,17 +163,17 @@ func lackingDisk(
 // awaitsSurvey reports whether the member id holds data while another one still checks its store. That one may have
 // lost copies that the maps still count.
 func awaitsSurvey(
-	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, all RemovalEffect,
+	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, effect RemovalEffect,
 ) bool {
-	return all.Held.Extents > 0 && slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
+	return effect.Held.Extents > 0 && slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
 		return p.ID != id && p.Counts() && p.Seen != cluster.Dead && hints[p.ID].Surveying
 	})
 }
 
 // refuseWithoutDisk returns an error if a living member must stay because of lackingDisk.
 func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
-	all, _, _ := mb.Holdings.EffectOfRemoval(id) // the leader checks again
-	lacking := lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, all)
+	effect, _, _ := mb.Holdings.EffectOfRemoval(id) // the leader checks again
+	lacking := lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, effect)
 	if lacking == "" {
 		return nil
 	}
@@ -179,14 +183,14 @@ func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
 }
 
 // refuseLoss lists the data that would be lost with p.
-func (mb *Membership) refuseLoss(p cluster.Peer, all, present RemovalEffect, r admin.Removal) error {
+func (mb *Membership) refuseLoss(p cluster.Peer, withAll, withPresent RemovalEffect, removal admin.Removal) error {
 	where := "only there"
-	if all.Only.Extents < present.Only.Extents {
+	if withAll.Only.Extents < withPresent.Only.Extents {
 		where = "only there or on peers that are away too"
 	}
 
-	files := strings.Join(r.Files, ", ")
-	if len(r.Files) >= LossPathsMax {
+	files := strings.Join(removal.Files, ", ")
+	if len(removal.Files) >= LossPathsMax {
 		files += ", ..."
 	}
 	if files != "" {
@@ -194,7 +198,7 @@ func (mb *Membership) refuseLoss(p cluster.Peer, all, present RemovalEffect, r a
 	}
 
 	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %s that are %s%s",
-		p.Name, cluster.FormatBytes(int64(present.Only.Blocks)*blockstore.Size), where, files),
+		p.Name, cluster.FormatBytes(int64(withPresent.Only.Blocks)*blockstore.Size), where, files),
 		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
 }
 
@@ -283,21 +287,21 @@ func (s *stallDetector) isStalled(now time.Time, left uint64, timeout time.Durat
 
 // isLeaveStalled reports whether nothing was done with the data of a leaving member for timeout.
 func (mb *Membership) isLeaveStalled(
-	ctx context.Context, id cluster.PeerID, s *stallDetector, timeout time.Duration,
+	ctx context.Context, id cluster.PeerID, detector *stallDetector, timeout time.Duration,
 ) bool {
 	if timeout > 0 && mb.isVerifying(ctx, id) {
-		*s = stallDetector{}
+		*detector = stallDetector{}
 	}
 
 	timedOut := func() bool {
 		all, _, err := mb.Holdings.EffectOfRemoval(id)
-		return err == nil && s.isStalled(time.Now(), all.Less.Extents, timeout)
+		return err == nil && detector.isStalled(time.Now(), all.Less.Extents, timeout)
 	}
-	if !timedOut() || (s.left > 0 && mb.isLeaderCopying(ctx)) {
+	if !timedOut() || (detector.left > 0 && mb.isLeaderCopying(ctx)) {
 		return false
 	}
 	// A long batch may just have ended, and this peer may not have its result yet.
-	return s.left == 0 || mb.State.Applied.CatchUp(ctx) != nil || timedOut()
+	return detector.left == 0 || mb.State.Applied.CatchUp(ctx) != nil || timedOut()
 }
 
 // retire declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing was
@@ -343,24 +347,24 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, idleTimeout
 		// The removal has stalled or was canceled. The member must stay, also if ctx has ended.
 		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
-		all, _, err := mb.Holdings.EffectOfRemoval(id)
+		effect, _, err := mb.Holdings.EffectOfRemoval(id)
 		verifyCtx, cancelVerify := context.WithTimeout(undoCtx, time.Second) // a silent member must not use up the time
 		verified := mb.verification(verifyCtx, id)
 		cancelVerify()
-		if derr := mb.ProposeState(undoCtx, id, cluster.Alive); derr != nil {
-			return errors.Join(err, derr)
+		if undoErr := mb.ProposeState(undoCtx, id, cluster.Alive); undoErr != nil {
+			return errors.Join(err, undoErr)
 		}
 
 		if err := mb.refuseWithoutDisk(id); err != nil {
 			return err
 		}
-		if awaitsSurvey(mb.Roster.View(), mb.Roster.AllHints(), id, all) {
+		if awaitsSurvey(mb.Roster.View(), mb.Roster.AllHints(), id, effect) {
 			return fault.Advise(fault.New("leave", fault.Refused, "another peer still checks its copies"),
 				"dfsctl wait healthy; then try again")
 		}
-		if all.Less.Extents > 0 {
+		if effect.Less.Extents > 0 {
 			return fault.Advise(fault.New("leave", fault.Refused, "%d extents could not be copied to others in time",
-				all.Less.Extents),
+				effect.Less.Extents),
 				"add a peer or space, or delete the damaged files that dfsctl fsck lists; then try again")
 		}
 		if verified != nil && !verified.Done {
@@ -438,21 +442,21 @@ func (l *LeaderDuties) finishedLeavers(now time.Time) (finished []cluster.Peer) 
 	defer l.mu.Unlock()
 	leaving := map[cluster.PeerID]leavingMember{}
 	for i, p := range lost {
-		f, known := l.leavingMembers[p.ID]
+		leaver, known := l.leavingMembers[p.ID]
 		if !known {
-			f = leavingMember{since: now, index: applied}
+			leaver = leavingMember{since: now, index: applied}
 		}
-		leaving[p.ID] = f
+		leaving[p.ID] = leaver
 
 		acked := l.acked[p.ID]
 		hasUnsent := l.hasUnsent[p.ID]
 
 		// A dead member cannot report, so only the time counts for it.
 		if dead[i] {
-			acked = f.index
+			acked = leaver.index
 			hasUnsent = false
 		}
-		if f.hasFinished(now, acked, hasUnsent) {
+		if leaver.hasFinished(now, acked, hasUnsent) {
 			finished = append(finished, p)
 		}
 	}
@@ -471,22 +475,23 @@ func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 		return err
 	}
 
-	st := l.State.Group.Status()
+	status := l.State.Group.Status()
 	for _, p := range leavers {
 		// A member keeps its place until setVoters has taken its vote away.
-		if slices.Contains(st.Voters, p.ID) || st.Joint {
+		if slices.Contains(status.Voters, p.ID) || status.Joint {
 			continue
 		}
 
-		all, present, err := l.Holdings.EffectOfRemoval(p.ID)
+		withAll, withPresent, err := l.Holdings.EffectOfRemoval(p.ID)
 		if err != nil {
 			return err
 		}
 
 		v := l.Roster.View()
 		hints := l.Roster.AllHints()
-		if !mayLeave(all, present, l.leavingDuration(p.ID, time.Now())) || lackingDisk(v, hints, p.ID, all) != "" ||
-			awaitsSurvey(v, hints, p.ID, all) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
+		if !mayLeave(withAll, withPresent, l.leavingDuration(p.ID, time.Now())) ||
+			lackingDisk(v, hints, p.ID, withAll) != "" ||
+			awaitsSurvey(v, hints, p.ID, withAll) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
 			continue
 		}
 
@@ -510,6 +515,7 @@ const waitForSilent = 10 * time.Second
 
 // mayLeave reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
-func mayLeave(all, present RemovalEffect, waited time.Duration) bool {
-	return all.Less.Extents == 0 || (waited >= waitForSilent && present.Less.Extents == 0 && present.Only.Extents == 0)
+func mayLeave(withAll, withPresent RemovalEffect, waited time.Duration) bool {
+	return withAll.Less.Extents == 0 ||
+		(waited >= waitForSilent && withPresent.Less.Extents == 0 && withPresent.Only.Extents == 0)
 }

@@ -39,11 +39,11 @@ func (a *Admitter) SetRole(ctx context.Context, req admin.PeerRole) (admin.PeerR
 
 	if role != cluster.Admin { // a refused change must not make a mount read-only
 		err := a.State.ReadFacts(func(v state.View) error {
-			all, err := v.Members()
+			members, err := v.Members()
 			if err != nil {
 				return err
 			}
-			return checkAdminRemains(all, p.ID)
+			return checkAdminRemains(members, p.ID)
 		})
 		if err != nil {
 			return req, fault.Advise(err, "dfsctl peer list")
@@ -62,14 +62,14 @@ func (a *Admitter) SetRole(ctx context.Context, req admin.PeerRole) (admin.PeerR
 
 // checkAdminRemains returns fault.Refused if no admin is left when a member loses that role. The log refuses that only
 // while there are other members, but nobody could give a lone one its role back.
-func checkAdminRemains(all []cluster.Member, id cluster.PeerID) error {
-	loses := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == id && m.Role == cluster.Admin })
-	if loses < 0 || slices.ContainsFunc(all, func(m cluster.Member) bool {
+func checkAdminRemains(members []cluster.Member, id cluster.PeerID) error {
+	loses := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == id && m.Role == cluster.Admin })
+	if loses < 0 || slices.ContainsFunc(members, func(m cluster.Member) bool {
 		return m.ID != id && m.Role == cluster.Admin && m.State != cluster.Lost && m.State != cluster.Dead
 	}) {
 		return nil
 	}
-	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", all[loses].Name)
+	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", members[loses].Name)
 }
 
 // isDefiniteRefusal reports whether the log refused a change. After other errors it may still carry it out.

@@ -41,8 +41,8 @@ func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.T
 	}
 
 	now := time.Now()
-	t := a.ID.NewToken(now.Add(req.TTL), a.reachableAddrs())
-	stored := state.Token{ID: state.TokenID(t.ID), Key: t.Key(), Expiry: t.Expiry.UnixNano(), Uses: anyUses,
+	token := a.ID.NewToken(now.Add(req.TTL), a.reachableAddrs())
+	stored := state.Token{ID: state.TokenID(token.ID), Key: token.Key(), Expiry: token.Expiry.UnixNano(), Uses: anyUses,
 		Created: now.UnixNano(), Role: role}
 	if req.Uses > 0 {
 		stored.Uses = uint32(min(req.Uses, anyUses/2))
@@ -53,7 +53,7 @@ func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.T
 	}
 
 	out := toAdminToken(stored)
-	out.Text = t.Text()
+	out.Text = token.Text()
 	return out, nil
 }
 
@@ -61,28 +61,28 @@ func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.T
 // rest of this peer's. A token has room for three. Peers that others cannot dial come last.
 func (a *Admitter) reachableAddrs() []string {
 	own := a.Addresses.Own.Addrs()
-	var others, closed []string
+	var others, undialable []string
 	for _, p := range a.Roster.View().Peers {
 		if p.ID == a.ID.ID() || p.Seen != cluster.Alive || p.Role != cluster.Admin { // only admins admit
 			continue
 		}
-		if way, _ := a.Net.ConnKindTo(p.ID); way > peer.Direct {
-			closed = append(closed, a.Addresses.Best(p.ID))
+		if kind, _ := a.Net.ConnKindTo(p.ID); kind > peer.Direct {
+			undialable = append(undialable, a.Addresses.Best(p.ID))
 		} else {
 			others = append(others, a.Addresses.Best(p.ID))
 		}
 	}
 	if a.Net.IsUndialable() {
-		return addr.Merge(others, own, closed)
+		return addr.Merge(others, own, undialable)
 	}
-	return addr.Merge(own[:min(2, len(own))], others, own, closed)
+	return addr.Merge(own[:min(2, len(own))], others, own, undialable)
 }
 
 // Tokens implements admin.Node.
 func (a *Admitter) Tokens(context.Context) (out []admin.Token, err error) {
 	err = a.State.ReadFacts(func(v state.View) error {
-		all, err := v.Tokens()
-		for _, t := range all {
+		tokens, err := v.Tokens()
+		for _, t := range tokens {
 			if !t.IsDead(time.Now().UnixNano()) {
 				out = append(out, toAdminToken(t))
 			}
@@ -99,13 +99,13 @@ func toAdminToken(t state.Token) admin.Token {
 
 // RevokeToken implements admin.Node.
 func (a *Admitter) RevokeToken(ctx context.Context, id string) error {
-	all, err := a.Tokens(ctx)
+	tokens, err := a.Tokens(ctx)
 	if err != nil {
 		return err
 	}
 
 	found := ""
-	for _, t := range all {
+	for _, t := range tokens {
 		if strings.HasPrefix(t.ID, id) {
 			if found != "" {
 				return fault.New("token revoke", fault.Invalid, "%q begins several ids; say more of it", id)

@@ -46,7 +46,9 @@ func (mb *Membership) AwaitsVerification() bool {
 }
 
 // IsFullyCopied reports whether a member's data has as many other copies as all members, or the present ones, can hold.
-func IsFullyCopied(all, present RemovalEffect) bool { return mayLeave(all, present, waitForSilent) }
+func IsFullyCopied(withAll, withPresent RemovalEffect) bool {
+	return mayLeave(withAll, withPresent, waitForSilent)
+}
 
 // verification returns how far the data of a leaving member is verified, or nil if that is unknown or has not begun.
 func (mb *Membership) verification(ctx context.Context, id cluster.PeerID) *cluster.Verification {
@@ -87,21 +89,21 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 			continue
 		}
 		calls.Go(func() {
-			s, err := mb.Verifier.StoreCondition(ctx, p.ID)
+			condition, err := mb.Verifier.StoreCondition(ctx, p.ID)
 			mu.Lock()
 			defer mu.Unlock()
 
 			h := hints[p.ID]
 			if err == nil {
-				h.Surveying = s.Surveying
-				h.Bad = s.Bad
-				h.Damaged = s.Damaged
-				h.DiskTrouble = s.DiskTrouble
+				h.Surveying = condition.Surveying
+				h.Bad = condition.Bad
+				h.Damaged = condition.Damaged
+				h.DiskTrouble = condition.DiskTrouble
 			} else if p.Available() && !errors.Is(err, fault.Unsupported) {
 				h.Surveying = true // its copies count, and gossip may not say yet that they are unverified
 			}
 			hints[p.ID] = h
-			if s.Unverified {
+			if condition.Unverified {
 				unverified = h.ScrubLeft.Describe(p.Name)
 			}
 		})
@@ -114,14 +116,14 @@ func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]rost
 // awaitSurveys waits until the other members know which copies they lack. It reads no blocks, because a dead member
 // may be stolen. It returns why that member may have the last copies of something although the maps deny it, or "".
 func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doubt string, err error) {
-	all, _, err := mb.Holdings.EffectOfRemoval(id)
-	if err != nil || all.Held.Extents == 0 {
+	effect, _, err := mb.Holdings.EffectOfRemoval(id)
+	if err != nil || effect.Held.Extents == 0 {
 		return "", err
 	}
 	for {
 		v := mb.Roster.View()
 		hints, unverified := mb.freshHints(ctx)
-		if doubt = lackingDisk(v, hints, id, all); doubt != "" || !awaitsSurvey(v, hints, id, all) {
+		if doubt = lackingDisk(v, hints, id, effect); doubt != "" || !awaitsSurvey(v, hints, id, effect) {
 			return cmp.Or(doubt, unverified, describeUnhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
 		if !clock.Sleep(ctx, stage.CheckInterval) {

@@ -15,42 +15,43 @@ import (
 
 // setVoters makes the consensus configuration match the members. Package voters makes the decisions.
 func (l *LeaderDuties) setVoters(ctx context.Context) error {
-	s, err := l.Absences.voteSituation()
-	st := s.Log
-	if err != nil || !st.Leading || st.Joint {
+	situation, err := l.Absences.voteSituation()
+	status := situation.Log
+	if err != nil || !status.Leading || status.Joint {
 		return err
 	}
 
-	if out := l.pendingReadmissions(st); len(out) > 0 {
+	if out := l.pendingReadmissions(status); len(out) > 0 {
 		// The change may pass through a state with two voters. They tolerate no fewer failures than three voters of
 		// which one is silent.
-		return l.State.Group.SetMembers(ctx, without(st.Voters, out), without(st.Learners, out))
+		return l.State.Group.SetMembers(ctx, without(status.Voters, out), without(status.Learners, out))
 	}
 
 	l.mu.Lock()
-	s.Now = time.Now()
-	s.Began = l.ledSince
-	s.Grace = l.VoterGrace
+	situation.Now = time.Now()
+	situation.Began = l.ledSince
+	situation.Grace = l.VoterGrace
 	l.mu.Unlock()
 	hints := l.Roster.AllHints()
-	s.Well = func(p *cluster.Peer) bool {
-		return p.ID != st.Self && isWellAndStaying(p, hints[p.ID]) && !roster.LacksDirectLink(l.Net, p.ID)
+	situation.Well = func(p *cluster.Peer) bool {
+		return p.ID != status.Self && isWellAndStaying(p, hints[p.ID]) && !roster.LacksDirectLink(l.Net, p.ID)
 	}
 
-	vote, learn := l.voting.Plan(s)
-	if len(vote) == 0 { // nobody can take over yet, and a new member never could without the log
-		vote, learn = st.Voters, without(learn, st.Voters)
+	nextVoters, nextLearners := l.voting.Plan(situation)
+	if len(nextVoters) == 0 { // nobody can take over yet, and a new member never could without the log
+		nextVoters, nextLearners = status.Voters, without(nextLearners, status.Voters)
 	}
 
-	if voters.SameSet(vote, st.Voters) && voters.SameSet(learn, st.Learners) {
-		if !st.Changing {
+	if voters.SameSet(nextVoters, status.Voters) && voters.SameSet(nextLearners, status.Learners) {
+		if !status.Changing {
 			return nil
 		}
-		return l.State.Group.SetMembers(ctx, vote, learn) // withdraws a request that still waits for some member
+		// withdraws a request that still waits for some member
+		return l.State.Group.SetMembers(ctx, nextVoters, nextLearners)
 	}
 
-	l.Log.Info("voters change", "from", len(st.Voters), "to", len(vote), "non_voters", len(learn))
-	if err := l.State.Group.SetMembers(ctx, vote, learn); !errors.Is(err, fault.NotLeader) {
+	l.Log.Info("voters change", "from", len(status.Voters), "to", len(nextVoters), "non_voters", len(nextLearners))
+	if err := l.State.Group.SetMembers(ctx, nextVoters, nextLearners); !errors.Is(err, fault.NotLeader) {
 		return err
 	}
 	return nil // the next leader completes the change
@@ -64,19 +65,19 @@ func (l *LeaderDuties) passLeadToStoringVoter(ctx context.Context) error {
 		return nil
 	}
 
-	st := l.State.Group.Status()
+	status := l.State.Group.Status()
 	v := l.Roster.View()
 	hints := l.Roster.AllHints()
-	known, err := l.Absences.Recorded()
-	if err != nil || !st.Leading || st.Joint || len(st.Voters) < 3 {
+	absences, err := l.Absences.Recorded()
+	if err != nil || !status.Leading || status.Joint || len(status.Voters) < 3 {
 		return err
 	}
 
-	for _, id := range st.Voters {
+	for _, id := range status.Voters {
 		p := v.Find(id)
-		m := st.Match[id]
-		if p != nil && voters.StoresAtOnce(&p.Member) && m.Recent && m.Match+voters.LagMax >= st.Commit &&
-			isFitToLead(p, hints[id], known[id], time.Now()) && !roster.LacksDirectLink(l.Net, id) {
+		m := status.Match[id]
+		if p != nil && voters.StoresAtOnce(&p.Member) && m.Recent && m.Match+voters.LagMax >= status.Commit &&
+			isFitToLead(p, hints[id], absences[id], time.Now()) && !roster.LacksDirectLink(l.Net, id) {
 			l.handedOverAt = time.Now()
 			l.Log.Info("handing leadership over to a voter that stores data", "to", p.Name)
 			return l.State.Group.Transfer(ctx, id)
@@ -87,10 +88,10 @@ func (l *LeaderDuties) passLeadToStoringVoter(ctx context.Context) error {
 
 // AwaitVote returns when the log can record a member's --vote. It returns fault.Refused if another member prevents
 // that.
-func AwaitVote(ctx context.Context, l *roster.LevelTracker) error {
-	if awaitLevel(ctx, l, level.Homes) || ctx.Err() != nil {
+func AwaitVote(ctx context.Context, levels *roster.LevelTracker) error {
+	if awaitLevel(ctx, levels, level.Homes) || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err := fault.New("start", fault.Refused, "%s: %s", identity.VoteNeedsUpdate, whyLevelHeldBack(l))
+	err := fault.New("start", fault.Refused, "%s: %s", identity.VoteNeedsUpdate, whyLevelHeldBack(levels))
 	return fault.Advise(err, "install the newest dfs on every peer, or do without: dfsd config set vote auto")
 }

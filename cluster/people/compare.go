@@ -68,7 +68,7 @@ func (a account) displayName() string {
 	return a.person + " (with the account " + a.Name + ")"
 }
 
-func accountsOf(k Kind, m MachineLogins) (all []account) {
+func accountsOf(k Kind, m MachineLogins) (accounts []account) {
 	taken := map[string]bool{}
 	for _, l := range m.Of(k) {
 		taken[cmp.Or(l.Alias, l.Name)] = taken[cmp.Or(l.Alias, l.Name)] || l.Alias == ""
@@ -81,9 +81,9 @@ func accountsOf(k Kind, m MachineLogins) (all []account) {
 			l.Alias = ""
 		}
 		taken[l.Alias] = true
-		all = append(all, account{l, cmp.Or(l.Alias, l.Name), m.Name})
+		accounts = append(accounts, account{l, cmp.Or(l.Alias, l.Name), m.Name})
 	}
-	return all
+	return accounts
 }
 
 // numberTable gives each person one number, and each number one person.
@@ -106,19 +106,19 @@ func newNumberTable(k Kind, machines []MachineLogins, reg NumberRegister) *numbe
 		}
 	}
 
-	all := slices.Concat(t.accounts...)
-	t.findConflicts(all)
-	t.addRegistered(reg, all)
+	accounts := slices.Concat(t.accounts...)
+	t.findConflicts(accounts)
+	t.addRegistered(reg, accounts)
 
 	// A person keeps the number of the earliest account, unless another person has it already.
-	for _, a := range all {
+	for _, a := range accounts {
 		if t.number[a.person] == 0 && t.person[a.Drive] == "" {
 			t.number[a.person], t.person[a.Drive] = a.Drive, a.person
 		}
 	}
 
 	free := uint32(firstFree)
-	for _, a := range all {
+	for _, a := range accounts {
 		for ; t.number[a.person] == 0; free++ {
 			if !used[free] && t.person[free] == "" && isMappable(free) {
 				t.number[a.person] = free
@@ -130,10 +130,10 @@ func newNumberTable(k Kind, machines []MachineLogins, reg NumberRegister) *numbe
 	return t
 }
 
-func (t *numberTable) findConflicts(all []account) {
+func (t *numberTable) findConflicts(accounts []account) {
 	byNumber := map[uint32]account{}
 	byPerson := map[string]account{}
-	for _, a := range all {
+	for _, a := range accounts {
 		if first, ok := byNumber[a.Drive]; !ok {
 			byNumber[a.Drive] = a
 		} else if first.person != a.person {
@@ -151,7 +151,7 @@ func (t *numberTable) findConflicts(all []account) {
 }
 
 // addRegistered enters the people of reg, and adds the conflicts with those who have no account.
-func (t *numberTable) addRegistered(reg NumberRegister, all []account) {
+func (t *numberTable) addRegistered(reg NumberRegister, accounts []account) {
 	for _, r := range reg {
 		if r.Kind == t.kind && r.Name != "" {
 			t.person[r.Number] = r.Name
@@ -160,14 +160,14 @@ func (t *numberTable) addRegistered(reg NumberRegister, all []account) {
 	}
 
 	present := map[uint32]bool{}
-	for _, a := range slices.Backward(all) { // of a person's numbers, that on the earliest machine counts
+	for _, a := range slices.Backward(accounts) { // of a person's numbers, that on the earliest machine counts
 		if t.person[a.Drive] == a.person {
 			t.number[a.person] = a.Drive
 			present[a.Drive] = true
 		}
 	}
 
-	for _, a := range all {
+	for _, a := range accounts {
 		if formerName := t.person[a.Drive]; formerName != "" && !present[a.Drive] {
 			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: formerName,
 				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, formerName, a.displayName(),

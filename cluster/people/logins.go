@@ -83,16 +83,16 @@ func (ids IDs) Local(everybody bool) Logins {
 
 // logins returns the pairs of m, and the wanted accounts of a file like /etc/passwd. Of several names for one number,
 // the first counts.
-func (m *Map) logins(file string, wanted func(int) bool) (all []Login) {
+func (m *Map) logins(file string, wanted func(int) bool) (list []Login) {
 	if m != nil {
 		for _, p := range m.pairs {
-			all = append(all, Login{Pair: p})
+			list = append(list, Login{Pair: p})
 		}
 	}
 
 	for line := range strings.Lines(file) {
 		fields := strings.Split(line, ":")
-		if len(fields) < 4 || !isPlainName(fields[0]) || len(all) >= loginsMax {
+		if len(fields) < 4 || !isPlainName(fields[0]) || len(list) >= loginsMax {
 			continue
 		}
 		n, err := strconv.ParseUint(fields[2], 10, 32)
@@ -100,11 +100,11 @@ func (m *Map) logins(file string, wanted func(int) bool) (all []Login) {
 			continue
 		}
 		here := uint32(n)
-		if i := slices.IndexFunc(all, func(l Login) bool { return l.Here == here }); i < 0 {
-			all = append(all, Login{fields[0], Pair{Here: here, Drive: m.Drive(here)}})
-		} else if all[i].Name == "" {
-			all[i].Name = fields[0]
+		if i := slices.IndexFunc(list, func(l Login) bool { return l.Here == here }); i < 0 {
+			list = append(list, Login{fields[0], Pair{Here: here, Drive: m.Drive(here)}})
+		} else if list[i].Name == "" {
+			list[i].Name = fields[0]
 		}
 	}
-	return all
+	return list
 }

@@ -81,17 +81,17 @@ func Parse(k Kind, text string) (*Map, error) {
 	}
 
 	m := &Map{drive: map[uint32]uint32{}, here: map[uint32]uint32{}}
-	for _, one := range list {
-		p, err := parsePair(k, one)
+	for _, item := range list {
+		p, err := parsePair(k, item)
 		switch {
 		case err != nil:
 			return nil, err
 		case slices.Contains(m.pairs, p):
 			continue
 		case m.drive[p.Here] != 0:
-			return nil, k.invalidError("%q: this %s has the number %d already", one, k, m.drive[p.Here])
+			return nil, k.invalidError("%q: this %s has the number %d already", item, k, m.drive[p.Here])
 		case m.here[p.Drive] != 0:
-			return nil, k.invalidError("%q: two %ss cannot have the number %d", one, k, p.Drive)
+			return nil, k.invalidError("%q: two %ss cannot have the number %d", item, k, p.Drive)
 		}
 		m.pairs = append(m.pairs, p)
 		m.drive[p.Here] = p.Drive
@@ -194,9 +194,9 @@ func (m *Map) String() string {
 	if m == nil {
 		return ""
 	}
-	var all []string
+	var texts []string
 	for _, p := range m.pairs {
-		all = append(all, p.text(decimal(p.Here)))
+		texts = append(texts, p.text(decimal(p.Here)))
 	}
-	return strings.Join(all, ",")
+	return strings.Join(texts, ",")
 }

@@ -49,18 +49,18 @@ type NumberRegister []NumberRecord
 // Merge returns the valid records of both. For one number, the higher version wins, and then the earlier record. So
 // peers reach the same result in any order.
 func (reg NumberRegister) Merge(other NumberRegister) NumberRegister {
-	all := slices.DeleteFunc(slices.Concat(reg, other), func(r NumberRecord) bool { return !r.isValid() })
-	slices.SortFunc(all, func(a, b NumberRecord) int {
+	merged := slices.DeleteFunc(slices.Concat(reg, other), func(r NumberRecord) bool { return !r.isValid() })
+	slices.SortFunc(merged, func(a, b NumberRecord) int {
 		return cmp.Or(compareNumbers(a, b), cmp.Compare(b.Version, a.Version), cmp.Compare(a.Since, b.Since),
 			cmp.Compare(a.Name, b.Name))
 	})
-	all = slices.CompactFunc(all, func(a, b NumberRecord) bool { return compareNumbers(a, b) == 0 })
-	if len(all) > recordsMax { // new accounts must not push out former people
-		slices.SortStableFunc(all, func(a, b NumberRecord) int { return cmp.Compare(a.Since, b.Since) })
-		all = all[:recordsMax]
-		slices.SortFunc(all, compareNumbers)
+	merged = slices.CompactFunc(merged, func(a, b NumberRecord) bool { return compareNumbers(a, b) == 0 })
+	if len(merged) > recordsMax { // new accounts must not push out former people
+		slices.SortStableFunc(merged, func(a, b NumberRecord) int { return cmp.Compare(a.Since, b.Since) })
+		merged = merged[:recordsMax]
+		slices.SortFunc(merged, compareNumbers)
 	}
-	return all
+	return merged
 }
 
 // Add gives a number to a name, unless one of them is invalid. It returns fault.Conflict if the number has another

@@ -25,12 +25,12 @@ const (
 // isFlushDue reports whether a state of the given size should be flushed, so that the log before it can be cut and
 // need not be replayed. The argument log is the weight of the entries since the last flush. The argument keep is
 // Options.Keep: a shorter log needs more frequent flushes.
-func isFlushDue(log, state int64, keep uint64) bool {
-	limit := min(max(state, flushWeightMin), flushWeightMax)
+func isFlushDue(logWeight, stateSize int64, keep uint64) bool {
+	limit := min(max(stateSize, flushWeightMin), flushWeightMax)
 	if keep > 0 {
 		limit = min(limit, int64(min(keep, 1<<20))*10*entryWeight)
 	}
-	return log > limit
+	return logWeight > limit
 }
 
 // catchUpChooser decides on the leader which followers get a snapshot instead of the log, because that is less work. It
@@ -83,15 +83,15 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 		return 0
 	}
 
-	var pr tracker.Progress
+	var follower tracker.Progress
 	node.WithProgress(func(progressID uint64, _ etcd.ProgressType, p tracker.Progress) {
 		if progressID == id {
-			pr = p
+			follower = p
 		}
 	})
 
 	// The follower installs a snapshot or accepts entries, so there is nothing to choose.
-	if pr.State == tracker.StateSnapshot || (pr.State == tracker.StateReplicate && !refused) {
+	if follower.State == tracker.StateSnapshot || (follower.State == tracker.StateReplicate && !refused) {
 		delete(c.owed, id)
 		return 0
 	}
@@ -100,11 +100,11 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 		return owed
 	}
 
-	next := pr.Next
+	next := follower.Next
 
 	// A refusal says where the follower's log may end, which can be far before the next probe.
 	if refused {
-		next = max(min(next, m.GetRejectHint()+1), pr.Match+1)
+		next = max(min(next, m.GetRejectHint()+1), follower.Match+1)
 	}
 	if next >= first {
 		return 0
@@ -148,8 +148,8 @@ func (c *Core) cutLimit() uint64 {
 	if !c.leading {
 		return limit
 	}
-	for _, at := range c.catchUps.sent {
-		limit = min(limit, at)
+	for _, snapIndex := range c.catchUps.sent {
+		limit = min(limit, snapIndex)
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if id != c.id && pr.State == tracker.StateReplicate && c.isResponsive(id) {

@@ -51,37 +51,37 @@ type idlePeer struct {
 // recordIdleReport records at the leader whether a peer is idle.
 func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
-	s := c.idlePeers.byID[id]
+	idle := c.idlePeers.byID[id]
 
 	// The peer no longer wants batches or has left its standby, so it gets all that was held for it.
-	if s != nil && ((s.batches && !r.Batches) || (s.standby && !r.Standby)) {
+	if idle != nil && ((idle.batches && !r.Batches) || (idle.standby && !r.Standby)) {
 		c.lastAnswer[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 	}
 
 	switch {
-	case r.Lease != 0 && s == nil:
+	case r.Lease != 0 && idle == nil:
 		return
 	case r.Lease != 0:
 		delete(c.idlePeers.byID, id)
 		c.idlePeers.wakingUntil = c.now + lease.Length
 		return
-	case s == nil:
-		s = &idlePeer{}
-		c.idlePeers.byID[id] = s
+	case idle == nil:
+		idle = &idlePeer{}
+		c.idlePeers.byID[id] = idle
 	}
 
-	s.lastReport = c.now
-	s.batches = r.Batches
-	s.standby = r.Standby
-	s.eager = r.Eager
-	s.ackedUpTo = r.Seen.Prefix
+	idle.lastReport = c.now
+	idle.batches = r.Batches
+	idle.standby = r.Standby
+	idle.eager = r.Eager
+	idle.ackedUpTo = r.Seen.Prefix
 }
 
 // servePromptly makes the leader serve an idle peer like any other for a while, because that peer waits for something.
 func (c *Core) servePromptly(id cluster.PeerID) {
-	if s := c.idlePeers.byID[id.Raft()]; s != nil && s.batches {
-		s.promptUntil = c.now + lease.IdleReportInterval
+	if idle := c.idlePeers.byID[id.Raft()]; idle != nil && idle.batches {
+		idle.promptUntil = c.now + lease.IdleReportInterval
 		c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 	}
 }
@@ -89,12 +89,12 @@ func (c *Core) servePromptly(id cluster.PeerID) {
 // dormantLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
 // leader must know at each moment which peers answer.
 func (c *Core) dormantLearner(id uint64) *idlePeer {
-	s := c.idlePeers.byID[id]
-	if s == nil || !s.batches || c.change != nil || !c.isLearner(id) ||
-		c.now-s.lastReport >= idleSilenceMax+extraSilence(s.standby) {
+	idle := c.idlePeers.byID[id]
+	if idle == nil || !idle.batches || c.change != nil || !c.isLearner(id) ||
+		c.now-idle.lastReport >= idleSilenceMax+extraSilence(idle.standby) {
 		return nil
 	}
-	return s
+	return idle
 }
 
 // mayDelay reports whether a peer's delayed messages may wait for its next heartbeat.
@@ -110,12 +110,12 @@ func (c *Core) getsBatches(id uint64) bool {
 }
 
 // recordUrgent finds the urgent ones among the leader's new entries.
-func (c *Core) recordUrgent(es []*pb.Entry) {
+func (c *Core) recordUrgent(entries []*pb.Entry) {
 	if len(c.idlePeers.byID) == 0 || c.opts.Rests == nil {
 		return
 	}
 	urgent := func(p Proposal) bool { return c.opts.Rests.Urgent(p.Body) }
-	for _, e := range es {
+	for _, e := range entries {
 		var ps []Proposal
 		if e.GetType() == pb.EntryNormal {
 			ps, _ = readProposals(e.GetData())
@@ -130,27 +130,27 @@ func (c *Core) recordUrgent(es []*pb.Entry) {
 
 // sendToIdlePeer sends, holds or drops m if its receiver asks for batches. It returns false if m takes the usual way.
 func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
-	s := c.idlePeers.byID[m.GetTo()]
-	if s == nil || !s.batches {
+	idle := c.idlePeers.byID[m.GetTo()]
+	if idle == nil || !idle.batches {
 		return false
 	}
 
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		dormant := c.dormantLearner(m.GetTo()) != nil
-		if dormant && c.now >= s.promptUntil && c.now-s.lastHeartbeat < c.heartbeatInterval(s)-Tick {
+		if dormant && c.now >= idle.promptUntil && c.now-idle.lastHeartbeat < c.heartbeatInterval(idle)-Tick {
 			return true
 		}
-		if dormant && s.standby { // the answer to its next report may be a whole period later
+		if dormant && idle.standby { // the answer to its next report may be a whole period later
 			c.delayedFor(to).release = &lease.ReleaseNotice{Released: c.holder.Released()}
 		}
-		s.lastHeartbeat = c.now
+		idle.lastHeartbeat = c.now
 	case pb.MsgReadIndexResp:
-		s.readIndex = m.GetIndex()
+		idle.readIndex = m.GetIndex()
 	case pb.MsgApp:
 		// The peer still lacks an urgent entry or one that its read needs, so this message must not wait.
-		owed := s.sentUpTo < max(c.idlePeers.urgent, s.readIndex)
-		s.sentUpTo = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
+		owed := idle.sentUpTo < max(c.idlePeers.urgent, idle.readIndex)
+		idle.sentUpTo = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
 		if owed {
 			c.sendNow(to, m)
 			return true
@@ -165,28 +165,29 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 
 // addToBatch joins m to the delayed message for a peer, and sends the result when it is full.
 func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
-	w := c.delayedFor(to)
-	if w.app != nil && w.app.GetIndex()+uint64(len(w.app.GetEntries())) != m.GetIndex() { // the library repeats entries
+	delayed := c.delayedFor(to)
+	// The library repeats entries.
+	if delayed.app != nil && delayed.app.GetIndex()+uint64(len(delayed.app.GetEntries())) != m.GetIndex() {
 		c.sendNow(to, m)
 		return
 	}
 
-	if w.app == nil {
-		w.app = m
+	if delayed.app == nil {
+		delayed.app = m
 		m.Entries = slices.Clip(m.Entries) // the library may own the array
 	} else {
-		w.app.Entries = append(w.app.Entries, m.GetEntries()...)
-		w.app.Commit = m.Commit
+		delayed.app.Entries = append(delayed.app.Entries, m.GetEntries()...)
+		delayed.app.Commit = m.Commit
 	}
 	for _, e := range m.GetEntries() {
-		w.bytes += len(e.GetData())
+		delayed.bytes += len(e.GetData())
 	}
 
 	limit := batchEntries
 	if c.idlePeers.byID[m.GetTo()].standby {
 		limit = standbyEntries
 	}
-	if len(w.app.GetEntries()) >= limit || w.bytes >= batchBytes {
+	if len(delayed.app.GetEntries()) >= limit || delayed.bytes >= batchBytes {
 		c.out.Send = append(c.out.Send, c.takeDelayed(to, nil)...)
 	}
 }

@@ -30,26 +30,26 @@ type busiestTracker struct {
 // pickLeader compares the proposals since the last check. It returns the peer that should lead instead of this one. The
 // given function reports whether a peer is fit to lead.
 func (b *busiestTracker) pickLeader(
-	now time.Duration, st Status, mayLead func(cluster.PeerID) bool,
+	now time.Duration, status Status, mayLead func(cluster.PeerID) bool,
 ) (to cluster.PeerID, ok bool) {
-	if !st.Leading {
+	if !status.Leading {
 		*b = busiestTracker{}
 		return to, false
 	}
 
 	before := b.counts
-	if st.Term != b.term {
-		b.term = st.Term
+	if status.Term != b.term {
+		b.term = status.Term
 		b.since = now
 		before = nil
 	}
-	b.counts = st.Proposed
-	if before == nil || now-b.since < busyTenureMin || st.Joint {
+	b.counts = status.Proposed
+	if before == nil || now-b.since < busyTenureMin || status.Joint {
 		return to, false
 	}
 
 	var total, highest uint64
-	for id, n := range st.Proposed {
+	for id, n := range status.Proposed {
 		n -= before[id]
 		total += n
 		if n > highest {
@@ -57,13 +57,13 @@ func (b *busiestTracker) pickLeader(
 			highest = n
 		}
 	}
-	if to == st.Self || highest < busyProposalsMin || highest < busyFactor*(total-highest) {
+	if to == status.Self || highest < busyProposalsMin || highest < busyFactor*(total-highest) {
 		return cluster.PeerID{}, false
 	}
 
-	m := st.Match[to]
-	for _, id := range st.Voters {
-		if id == to && m.Recent && m.Match+busyLagMax >= st.Commit && mayLead(to) {
+	m := status.Match[to]
+	for _, id := range status.Voters {
+		if id == to && m.Recent && m.Match+busyLagMax >= status.Commit && mayLead(to) {
 			return to, true
 		}
 	}
@@ -73,16 +73,16 @@ func (b *busiestTracker) pickLeader(
 // FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The given function reports whether
 // a peer is fit to lead.
 func (g *Group) FollowBusiest(ctx context.Context, mayLead func(cluster.PeerID) bool) error {
-	var b busiestTracker
+	var tracker busiestTracker
 	for clock.Sleep(ctx, busyInterval) {
-		to, ok := b.pickLeader(g.o.Now(), g.Status(), mayLead)
+		to, ok := tracker.pickLeader(g.options.Now(), g.Status(), mayLead)
 		if !ok {
 			continue
 		}
-		g.o.Log.Info("handing leadership over to the peer that writes most", "to", to.Short())
+		g.options.Log.Info("handing leadership over to the peer that writes most", "to", to.Short())
 		if err := g.Transfer(ctx, to); err != nil && ctx.Err() == nil && fault.KindOf(err) != fault.NotLeader {
-			g.o.Log.Info("leadership was not handed over", "err", err)
-			b.since = g.o.Now() // a peer that did not take over is not asked again at once
+			g.options.Log.Info("leadership was not handed over", "err", err)
+			tracker.since = g.options.Now() // a peer that did not take over is not asked again at once
 		}
 	}
 	return nil

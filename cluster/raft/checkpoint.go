@@ -17,35 +17,35 @@ const (
 )
 
 // isCheckpointDue is isFlushDue for checkpoints.
-func isCheckpointDue(log, state int64, keep uint64) bool {
-	limit := max(state, checkpointWeightMin)
+func isCheckpointDue(logWeight, stateSize int64, keep uint64) bool {
+	limit := max(stateSize, checkpointWeightMin)
 	if keep > 0 {
 		limit = min(limit, int64(min(keep, 1<<20))*10*checkpointEntryWeight)
 	}
-	return log > limit
+	return logWeight > limit
 }
 
 // holdForCheckpoint limits a compaction to the machine's checkpoint, and asks for a new one if that is due. plain says
 // that the log has entries which must go because they are not encrypted.
-func (g *Group) holdForCheckpoint(c *compactionJob, plain bool) {
-	m, ok := g.o.Machine.(Checkpointer)
+func (g *Group) holdForCheckpoint(job *compactionJob, plain bool) {
+	m, ok := g.options.Machine.(Checkpointer)
 	if !ok {
 		return
 	}
 	checkpointed := m.Checkpointed()
-	applied := g.o.Machine.Applied()
+	applied := g.options.Machine.Applied()
 	size := g.size.Load()
 
 	// With a size of 0 the checkpoint is due at the least weight, so the log stays short.
-	if g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull() {
+	if g.options.DiskNearlyFull != nil && g.options.DiskNearlyFull() {
 		size = 0
 	}
 
-	since := g.log.Weight(checkpointed, checkpointEntryWeight) - g.log.Weight(max(checkpointed, applied),
+	weightSince := g.log.Weight(checkpointed, checkpointEntryWeight) - g.log.Weight(max(checkpointed, applied),
 		checkpointEntryWeight)
-	if plain || checkpointed+1 < g.log.First() || isCheckpointDue(since, size, g.o.Keep) {
+	if plain || checkpointed+1 < g.log.First() || isCheckpointDue(weightSince, size, g.options.Keep) {
 		m.RequestCheckpoint()
 	}
-	c.to = min(c.to, checkpointed)
-	c.toMax = min(c.toMax, checkpointed)
+	job.to = min(job.to, checkpointed)
+	job.toMax = min(job.toMax, checkpointed)
 }

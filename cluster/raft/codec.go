@@ -80,22 +80,22 @@ func readLimit(r *wire.Reader) time.Duration {
 }
 
 // forwardedProposals carries proposals to the leader.
-type forwardedProposals struct{ ps []Proposal }
+type forwardedProposals struct{ proposals []Proposal }
 
 func (*forwardedProposals) Kind() wire.Kind          { return kindForward }
-func (m *forwardedProposals) Append(b []byte) []byte { return appendProposals(b, m.ps) }
+func (m *forwardedProposals) Append(b []byte) []byte { return appendProposals(b, m.proposals) }
 func (m *forwardedProposals) Decode(b []byte) (err error) {
-	m.ps, err = readProposals(b)
+	m.proposals, err = readProposals(b)
 	return err
 }
 
 // libraryMessage carries one message of the consensus library.
-type libraryMessage struct{ m *pb.Message }
+type libraryMessage struct{ msg *pb.Message }
 
 func (*libraryMessage) Kind() wire.Kind { return kindRaft }
 
 func (m *libraryMessage) Append(b []byte) []byte {
-	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.m)
+	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.msg)
 	if err != nil {
 		panic(err) // unreachable: the message has no required fields and no invalid text
 	}
@@ -103,15 +103,15 @@ func (m *libraryMessage) Append(b []byte) []byte {
 }
 
 func (m *libraryMessage) Decode(b []byte) error {
-	m.m = &pb.Message{}
+	m.msg = &pb.Message{}
 	if len(b) > messageMax {
 		return fault.New("raft message", fault.TooBig, "%d bytes", len(b))
 	}
-	if err := proto.Unmarshal(b, m.m); err != nil {
+	if err := proto.Unmarshal(b, m.msg); err != nil {
 		return fault.WrapKind("raft message", fault.Invalid, err)
 	}
-	if !sentToPeers[m.m.GetType()] {
-		return fault.New("raft message", fault.Invalid, "%v from a peer", m.m.GetType())
+	if !sentToPeers[m.msg.GetType()] {
+		return fault.New("raft message", fault.Invalid, "%v from a peer", m.msg.GetType())
 	}
 	return nil
 }

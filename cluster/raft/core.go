@@ -121,8 +121,8 @@ type Core struct {
 	snapSize        int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag             lagTracker
 	laggards        laggardTracker
-	late            lateSyncState
-	pace            delayState
+	lateSync        lateSyncState
+	delays          delayState
 	idle            idleState
 	idlePeers       idlePeers
 	pendingWrites   []*LogWrite          // handed out and not yet persisted, oldest first
@@ -202,13 +202,13 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 	// The state and the configuration contain only committed entries, even if the stored index lags.
 	hard.Commit = min(max(hard.Commit, start, opts.Applied), log.Last())
-	v := &libraryStorage{log: log, conf: conf.state}
+	storage := &libraryStorage{log: log, conf: conf.state}
 	if hard != (wal.HardState{}) {
-		v.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
+		storage.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
 	}
 
 	c := &Core{
-		opts: opts, id: opts.Self.Raft(), log: log, storage: v, now: now,
+		opts: opts, id: opts.Self.Raft(), log: log, storage: storage, now: now,
 		conf: conf, applied: start, confIndex: start, peerIDs: map[uint64]cluster.PeerID{},
 		holder:             lease.NewHolder(opts.Mounted, opts.Lease),
 		lastRemoval:        now - lease.LeaderWait(lease.LengthMax),
@@ -227,7 +227,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 		proposed:  map[cluster.PeerID]uint64{},
 		matches:   newMatchTracker(),
-		late:      lateSyncState{settled: log.Last()},
+		lateSync:  lateSyncState{settled: log.Last()},
 		idle:      idleState{began: now, lastDoze: -1},
 		idlePeers: idlePeers{byID: map[uint64]*idlePeer{}},
 	}
@@ -243,7 +243,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		ID:                        c.id,
 		ElectionTick:              electionTicks,
 		HeartbeatTick:             heartbeatTicks,
-		Storage:                   v,
+		Storage:                   storage,
 		Applied:                   start,
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             messageBytes,
@@ -383,14 +383,14 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		return c.stepLibrary(from, m.m)
+		return c.stepLibrary(from, m.msg)
 	case kindForward:
 		var m forwardedProposals
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.servePromptly(from)
-		c.enqueue(from, c.filterProposals(from, m.ps))
+		c.enqueue(from, c.filterProposals(from, m.proposals))
 		return nil
 	case kindCopyTo:
 		var m copyAckRequest
@@ -502,15 +502,15 @@ func (c *Core) isInstalling() bool {
 func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 	c.now = now
 	c.pendingWrites = slices.Delete(c.pendingWrites, 0, 1)
-	if in := w.Install; in != nil {
-		c.conf = in.conf
-		c.applied = in.Index
-		c.confIndex = in.Index
-		c.registerPeers(in.conf.peers...)
-		if in.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
+	if install := w.Install; install != nil {
+		c.conf = install.conf
+		c.applied = install.Index
+		c.confIndex = install.Index
+		c.registerPeers(install.conf.peers...)
+		if install.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
 			c.lastRemoval = now
 		}
-		c.kernelAcked = lease.NewIndexSet(max(in.Index, c.kernelAcked.Prefix), nil)
+		c.kernelAcked = lease.NewIndexSet(max(install.Index, c.kernelAcked.Prefix), nil)
 		c.emptyEntries = nil
 		c.holder.SnapshotInstalled(c.kernelAcked.Prefix)
 	}
@@ -556,17 +556,17 @@ func (c *Core) send(m *pb.Message) {
 }
 
 // Applied reports that the machine contains the entries of a, and that their results are filled in.
-func (c *Core) Applied(now time.Duration, a *ApplyBatch) {
+func (c *Core) Applied(now time.Duration, batch *ApplyBatch) {
 	c.now = now
-	confAt := c.confIndex
-	for i := range a.Entries {
-		c.applyOne(&a.Entries[i])
+	confIndexBefore := c.confIndex
+	for i := range batch.Entries {
+		c.applyOne(&batch.Entries[i])
 	}
 
-	c.deliverResponses(a.responses)
+	c.deliverResponses(batch.responses)
 
 	// The change may have given this peer the vote that it lacked for a take-over.
-	if c.confIndex != confAt {
+	if c.confIndex != confIndexBefore {
 		c.retryTakeOver()
 	}
 	c.advanceChange()

@@ -101,16 +101,17 @@ func (c *Core) queueWrite(m *pb.Message) {
 			panic(libraryPanic{"snapshot: " + err.Error()}) // unreachable: it was checked on arrival
 		}
 		conf.state = s.GetMetadata().GetConfState()
-		at := wal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
-		w.Batch.Base = &at
-		w.Batch.Conf = &wal.Conf{Index: at.Index, Data: conf.appendTo(nil)}
+		base := wal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
+		w.Batch.Base = &base
+		w.Batch.Conf = &wal.Conf{Index: base.Index, Data: conf.appendTo(nil)}
 
-		c.handedToApply = max(c.handedToApply, at.Index)
+		c.handedToApply = max(c.handedToApply, base.Index)
 		c.tail = nil
 		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
 		c.holder.EntriesUndone()
-		w.Install = &SnapshotInstall{Index: at.Index, Term: at.Term, From: c.snapFrom, Bytes: c.snapSize, conf: conf}
+		w.Install = &SnapshotInstall{Index: base.Index, Term: base.Term, From: c.snapFrom, Bytes: c.snapSize,
+			conf: conf}
 	}
 
 	c.emitWrite(w, voteChanged)
@@ -128,16 +129,16 @@ func (c *Core) respondAfterWrites(responses []*pb.Message) {
 
 // queueApply turns committed entries into an Apply effect.
 func (c *Core) queueApply(m *pb.Message) {
-	a := &ApplyBatch{responses: m.GetResponses(), Entries: make([]Entry, 0, len(m.GetEntries()))}
+	batch := &ApplyBatch{responses: m.GetResponses(), Entries: make([]Entry, 0, len(m.GetEntries()))}
 	for _, e := range m.GetEntries() {
-		out, err := decodeEntry(e.GetIndex(), e.GetType(), e.GetData())
+		entry, err := decodeEntry(e.GetIndex(), e.GetType(), e.GetData())
 		if err != nil {
 			panic(libraryPanic{err.Error()})
 		}
-		a.Entries = append(a.Entries, out)
-		c.handedToApply = out.Index
-		if out.change != nil {
-			c.handedConf = out.Index
+		batch.Entries = append(batch.Entries, entry)
+		c.handedToApply = entry.Index
+		if entry.change != nil {
+			c.handedConf = entry.Index
 		}
 	}
 
@@ -145,7 +146,7 @@ func (c *Core) queueApply(m *pb.Message) {
 	if c.prepared != nil && c.prepared.Index <= c.handedToApply {
 		c.prepared = nil
 	}
-	c.out.Apply = append(c.out.Apply, a)
+	c.out.Apply = append(c.out.Apply, batch)
 }
 
 func decodeEntry(index uint64, kind pb.EntryType, data []byte) (e Entry, err error) {
@@ -165,11 +166,11 @@ func decodeEntry(index uint64, kind pb.EntryType, data []byte) (e Entry, err err
 
 // observeLeader records the current leader and the commit index.
 func (c *Core) observeLeader() {
-	st := c.node.BasicStatus()
-	leading := st.RaftState == etcd.StateLeader
-	term := st.GetTerm()
-	leader := c.peerIDs[st.Lead]
-	c.commit = st.GetCommit()
+	status := c.node.BasicStatus()
+	leading := status.RaftState == etcd.StateLeader
+	term := status.GetTerm()
+	leader := c.peerIDs[status.Lead]
+	c.commit = status.GetCommit()
 	c.lag.observe(c.applied, c.commit)
 
 	if leading != c.leading || leader != c.leader || term != c.term {
@@ -227,7 +228,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 
 	if newlyLeading {
 		removedLately := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
-		c.pace.limitKnown = false
+		c.delays.limitKnown = false
 		c.laggards = laggardTracker{mounts: map[cluster.PeerID]ackLateness{}}
 		c.table = lease.NewHolderTable(c.now, c.conf.peers, removedLately)
 	}

@@ -42,14 +42,14 @@ func (c *Core) delayedFor(to cluster.PeerID) *delayedMessages {
 		c.delayed = append(c.delayed, &delayedMessages{to: to, due: c.now + c.maxDelayFor(to.Raft())})
 	}
 
-	w := c.delayed[n]
+	delayed := c.delayed[n]
 	if !c.mayDelay(to.Raft()) {
-		w.due = min(w.due, c.now+MaxDelay)
+		delayed.due = min(delayed.due, c.now+MaxDelay)
 	}
 	if len(c.awaitedBy[to]) > 0 {
-		w.due = min(w.due, c.now+shortDelay)
+		delayed.due = min(delayed.due, c.now+shortDelay)
 	}
-	return w
+	return delayed
 }
 
 // Hurry asks the leader to send the delayed messages for this peer, because a caller here waits for a release.
@@ -67,7 +67,7 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []Outgoing
 	if n < 0 {
 		return nil
 	}
-	w := c.delayed[n]
+	delayed := c.delayed[n]
 	c.delayed = slices.Delete(c.delayed, n, n+1)
 
 	covers := func(old *pb.Message, t pb.MessageType) bool {
@@ -75,14 +75,14 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []Outgoing
 			first.GetCommit() >= old.GetCommit() && first.GetIndex() >= old.GetIndex() && !first.GetReject()
 	}
 
-	if m := w.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
+	if m := delayed.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
 		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
 	}
-	if m := w.resp; m != nil && !covers(m, pb.MsgAppResp) {
+	if m := delayed.resp; m != nil && !covers(m, pb.MsgAppResp) {
 		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
 	}
-	if w.release != nil {
-		out = append(out, OutgoingMessage{to, w.release})
+	if delayed.release != nil {
+		out = append(out, OutgoingMessage{to, delayed.release})
 	}
 	return out
 }
@@ -90,14 +90,14 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []Outgoing
 // Flush sends the messages whose delay has ended. Call it at Effects.Wake.
 func (c *Core) Flush(now time.Duration) {
 	c.now = now
-	for _, w := range slices.Clone(c.delayed) {
-		if w.due > now {
+	for _, delayed := range slices.Clone(c.delayed) {
+		if delayed.due > now {
 			continue
 		}
-		if w.app != nil && c.leading && c.table.LacksAck(w.to, c.commit) {
-			delete(c.acksEarly, w.to) // it did not acknowledge early, so stop delaying its commit index
+		if delayed.app != nil && c.leading && c.table.LacksAck(delayed.to, c.commit) {
+			delete(c.acksEarly, delayed.to) // it did not acknowledge early, so stop delaying its commit index
 		}
-		c.out.Send = append(c.out.Send, c.takeDelayed(w.to, nil)...)
+		c.out.Send = append(c.out.Send, c.takeDelayed(delayed.to, nil)...)
 	}
 }
 
@@ -120,11 +120,11 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 			return false
 		}
 
-		w := c.delayedFor(to)
-		if len(w.app.GetEntries()) > 0 { // the peer has just stopped getting batches
+		delayed := c.delayedFor(to)
+		if len(delayed.app.GetEntries()) > 0 { // the peer has just stopped getting batches
 			return false
 		}
-		w.app = m
+		delayed.app = m
 	case pb.MsgAppResp:
 		// The leader waits for a refusal or a new acknowledgement, so these go out at once.
 		if m.GetReject() || m.GetIndex() > c.ackedToLeader {

@@ -44,7 +44,7 @@ func (g *Group) ForEachUnapplied(fn func(index uint64, ps []Proposal)) error {
 	if g.core == nil { // the state will be fetched
 		return nil
 	}
-	return forEachEntry(g.log, g.o.Machine.Applied(), func(e *Entry) error {
+	return forEachEntry(g.log, g.options.Machine.Applied(), func(e *Entry) error {
 		if len(e.Proposals) > 0 && e.Index <= g.core.commit {
 			fn(e.Index, e.Proposals)
 		}
@@ -60,6 +60,6 @@ func (c *Core) isShunned(id cluster.PeerID) bool {
 }
 
 // withoutShunned removes the messages to shunned peers.
-func (c *Core) withoutShunned(all []OutgoingMessage) []OutgoingMessage {
-	return slices.DeleteFunc(all, func(o OutgoingMessage) bool { return c.isShunned(o.To) })
+func (c *Core) withoutShunned(messages []OutgoingMessage) []OutgoingMessage {
+	return slices.DeleteFunc(messages, func(o OutgoingMessage) bool { return c.isShunned(o.To) })
 }

@@ -42,7 +42,7 @@ func (f *stateFlusher) run(ctx context.Context) error {
 // measureState records the size of the machine's state and the index up to which it is durable. It is safe for
 // concurrent use.
 func (g *Group) measureState() {
-	g.durable.Store(g.o.Machine.Durable())
+	g.durable.Store(g.options.Machine.Durable())
 	if g.flusher != nil {
 		g.size.Store(g.flusher.machine.Size())
 	}

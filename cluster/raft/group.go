@@ -102,9 +102,9 @@ const (
 
 // Group is one peer's running replica of the log. It is safe for concurrent use.
 type Group struct {
-	o     Options
-	log   *wal.Log
-	slots chan struct{} // one for each proposal that is not yet applied here
+	options Options
+	log     *wal.Log
+	slots   chan struct{} // one for each proposal that is not yet applied here
 
 	inbox         *eventQueue
 	writer        *jobQueue[writeJob]
@@ -123,10 +123,10 @@ type Group struct {
 	coreStartIndex uint64 // index at which the core started
 	prepared       bool   // the machine has prepared an entry
 	// newest snapshot installed while the core ran; belongs to the goroutine that applies
-	restored *snapshotOpenReply
-	alarm    *time.Timer   // for Core.Flush
-	alarmAt  time.Duration // when the alarm goes off; 0: never. Only used in a turn
-	closed   chan struct{} // closed when Run has ended
+	restored     *snapshotOpenReply
+	flushTimer   *time.Timer   // for Core.Flush
+	flushTimerAt time.Duration // when the alarm goes off; 0: never. Only used in a turn
+	closed       chan struct{} // closed when Run has ended
 
 	loopEnd   chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
@@ -136,21 +136,21 @@ type Group struct {
 
 	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
 	// runs at a time, on the goroutine that has posted an event.
-	core       *Core
-	now        time.Duration // start of the turn
-	leaving    bool
-	failed     bool
-	opening    bool // a snapshot for the core is being opened
-	waiters    map[uint64]*proposalWaiter
-	reads      map[uint64]chan uint64
-	changes    map[uint64]chan error
-	watches    []*conditionWaiter
-	released   lease.IndexSet
-	leaseState lease.State
-	leaseUntil time.Duration
-	term       uint64
-	leading    bool
-	standby    bool
+	core            *Core
+	now             time.Duration // start of the turn
+	leaving         bool
+	failed          bool
+	openingSnapshot bool // a snapshot for the core is being opened
+	waiters         map[uint64]*proposalWaiter
+	reads           map[uint64]chan uint64
+	changes         map[uint64]chan error
+	conditions      []*conditionWaiter
+	released        lease.IndexSet
+	leaseState      lease.State
+	leaseUntil      time.Duration
+	term            uint64
+	leading         bool
+	standby         bool
 
 	mu     sync.Mutex
 	status Status
@@ -179,7 +179,7 @@ func Open(opts Options) (*Group, error) {
 	}
 
 	g := &Group{
-		o: opts, log: log, appliedAtOpen: opts.Machine.Applied(),
+		options: opts, log: log, appliedAtOpen: opts.Machine.Applied(),
 		slots:           make(chan struct{}, WindowMax),
 		loopEnd:         make(chan error, 1),
 		intervalChanged: make(chan struct{}, 1),
@@ -230,8 +230,8 @@ func OwnerOf(dir string) (name string, peer cluster.PeerID, err error) {
 
 // createCore creates the core, unless the state must be fetched first.
 func (g *Group) createCore() (err error) {
-	if g.o.Bootstrap && g.log.Last() == 0 {
-		entry, conf := Bootstrap(g.o.Self)
+	if g.options.Bootstrap && g.log.Last() == 0 {
+		entry, conf := Bootstrap(g.options.Self)
 		err := g.log.Save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
 			Hard:    &wal.HardState{Term: 1, Commit: 1},
@@ -243,38 +243,40 @@ func (g *Group) createCore() (err error) {
 	}
 
 	// Without a log or a state, Run first fetches a snapshot and creates the core then.
-	if g.o.Lost || g.lacksState() {
+	if g.options.Lost || g.lacksState() {
 		return nil
 	}
-	if applied, last := g.o.Machine.Applied(), g.log.Last(); applied > last {
+	if applied, last := g.options.Machine.Applied(), g.log.Last(); applied > last {
 		// Only synced entries reach the state's files, so the log has lost its end.
 		return fault.New("raft open", fault.Corrupt, "the state is that of entry %d, and the log ends at %d", applied,
 			last)
 	}
 
 	opts := CoreOptions{
-		Self: g.o.Self, Session: g.o.Session, Applied: g.o.Machine.Applied(), Mounted: g.o.Mounted,
-		Lease: uint64(g.o.Wall().UnixNano()), Log: g.o.Log, Far: g.o.Far, Stalls: g.o.Stalls,
-		Delays: g.o.Delays, Rests: g.o.Rests, Ahead: g.o.Ahead, StoresNothing: g.o.StoresNothing,
+		Self: g.options.Self, Session: g.options.Session, Applied: g.options.Machine.Applied(),
+		Mounted: g.options.Mounted,
+		Lease:   uint64(g.options.Wall().UnixNano()), Log: g.options.Log, Far: g.options.Far, Stalls: g.options.Stalls,
+		Delays: g.options.Delays, Rests: g.options.Rests, Ahead: g.options.Ahead,
+		StoresNothing: g.options.StoresNothing,
 	}
 
-	if m, ok := g.o.Machine.(OpRecognizer); ok {
+	if m, ok := g.options.Machine.(OpRecognizer); ok {
 		opts.Knows = m.Knows
 	}
-	if m, ok := g.o.Machine.(LevelFilter); ok {
+	if m, ok := g.options.Machine.(LevelFilter); ok {
 		opts.Admits = m.Admits
 	}
-	if m, ok := g.o.Machine.(SessionAuthority); ok {
+	if m, ok := g.options.Machine.(SessionAuthority); ok {
 		opts.Owns = m.Owns
 		opts.MayLead = m.MayLead
 	}
 
-	g.core, err = NewCore(opts, g.log, g.o.Now())
+	g.core, err = NewCore(opts, g.log, g.options.Now())
 	return err
 }
 
 // lacksState reports whether the machine is empty and the log no longer has its first entry.
-func (g *Group) lacksState() bool { return g.o.Machine.Applied() == 0 && g.log.First() > 1 }
+func (g *Group) lacksState() bool { return g.options.Machine.Applied() == 0 && g.log.First() > 1 }
 
 // handleMessage processes messages from other peers.
 func (g *Group) handleMessage(
@@ -288,7 +290,7 @@ func (g *Group) handleMessage(
 	}
 	g.inbox.offer(func() {
 		if err := g.core.Receive(g.now, from, kind, body); err != nil {
-			g.o.Log.Warn("message refused", "peer", from.Short(), "err", err)
+			g.options.Log.Warn("message refused", "peer", from.Short(), "err", err)
 		}
 	})
 	return nil, nil
@@ -367,13 +369,13 @@ type proposeArgs struct {
 	keepSending bool   // send it until it is applied, even if the caller stops waiting
 }
 
-func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, error) {
+func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, error) {
 	const op = "propose"
-	body := p.body
+	body := args.body
 	if len(body) > BodyMax {
 		return 0, nil, fault.New(op, fault.TooBig, "%d bytes", len(body))
 	}
-	if m, ok := g.o.Machine.(LevelFilter); ok {
+	if m, ok := g.options.Machine.(LevelFilter); ok {
 		if err := m.Admits(body); err != nil {
 			return 0, nil, err
 		}
@@ -388,44 +390,44 @@ func (g *Group) propose(ctx context.Context, p proposeArgs) (uint64, []byte, err
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
 
-	w := &proposalWaiter{applied: make(chan ProposalOutcome, 1), released: make(chan struct{})}
+	waiter := &proposalWaiter{applied: make(chan ProposalOutcome, 1), released: make(chan struct{})}
 	var seq uint64
 	g.inbox.post(func() {
 		var err error
-		if p.renew != 0 {
-			g.core.RenewSession(g.now, p.renew)
+		if args.renew != 0 {
+			g.core.RenewSession(g.now, args.renew)
 		}
 
 		// The check runs in the turn, so the session cannot change between it and the proposal.
-		if p.session != 0 && p.session != g.core.opts.Session {
+		if args.session != 0 && args.session != g.core.opts.Session {
 			<-g.slots
-			w.done = true
-			w.applied <- ProposalOutcome{Ended: true}
+			waiter.done = true
+			waiter.applied <- ProposalOutcome{Ended: true}
 			return
 		}
 
-		if seq, err = g.core.Propose(g.now, g.o.Wall().UnixNano(), body); err != nil {
+		if seq, err = g.core.Propose(g.now, g.options.Wall().UnixNano(), body); err != nil {
 			panic(err) // unreachable: slots and size were checked before
 		}
-		g.waiters[seq] = w
+		g.waiters[seq] = waiter
 	})
-	return g.awaitOutcome(ctx, p, w, &seq)
+	return g.awaitOutcome(ctx, args, waiter, &seq)
 }
 
-// awaitOutcome waits for the outcome of p. seq points to the proposal's sequence number. That number is set in a turn
-// (the handling of one event; see the package comment), so it may be read only in a turn.
+// awaitOutcome waits for the outcome of args. seq points to the proposal's sequence number. That number is set in a
+// turn (the handling of one event; see the package comment), so it may be read only in a turn.
 func (g *Group) awaitOutcome(
-	ctx context.Context, p proposeArgs, w *proposalWaiter, seq *uint64,
+	ctx context.Context, args proposeArgs, waiter *proposalWaiter, seq *uint64,
 ) (uint64, []byte, error) {
 	const op = "propose"
 	var out ProposalOutcome
 	select {
-	case out = <-w.applied:
+	case out = <-waiter.applied:
 	case <-ctx.Done():
-		g.abandonWait(w, seq, p.keepSending)
-		if p.keepSending {
+		g.abandonWait(waiter, seq, args.keepSending)
+		if args.keepSending {
 			return 0, nil, &UnknownOutcomeError{contextError(op, ctx), func(ctx context.Context) ([]byte, error) {
-				_, result, err := g.awaitOutcome(ctx, p, w, seq)
+				_, result, err := g.awaitOutcome(ctx, args, waiter, seq)
 				return result, err
 			}}
 		}
@@ -437,30 +439,30 @@ func (g *Group) awaitOutcome(
 	if out.Ended {
 		return 0, nil, fault.New(op, fault.Ended, "")
 	}
-	if !p.release {
-		g.abandonWait(w, seq, false)
+	if !args.release {
+		g.abandonWait(waiter, seq, false)
 		return out.Index, out.Result, nil
 	}
 
 	select {
-	case <-w.released:
+	case <-waiter.released:
 		return out.Index, out.Result, nil
 	case <-ctx.Done():
-		g.abandonWait(w, seq, false)
+		g.abandonWait(waiter, seq, false)
 		return 0, nil, contextError(op, ctx)
 	case <-g.closed:
 		return 0, nil, fault.New(op, fault.Closed, "")
 	}
 }
 
-// abandonWait records that the caller of w has stopped waiting. If the proposal is not applied yet, keepSending decides
-// whether it is sent again. Even if it is not, a copy that was sent earlier may still be applied. For seq, see
+// abandonWait records that the caller of waiter has stopped waiting. If the proposal is not applied yet, keepSending
+// decides whether it is sent again. Even if it is not, a copy that was sent earlier may still be applied. For seq, see
 // Group.awaitOutcome.
-func (g *Group) abandonWait(w *proposalWaiter, seq *uint64, keepSending bool) {
+func (g *Group) abandonWait(waiter *proposalWaiter, seq *uint64, keepSending bool) {
 	g.inbox.post(func() {
-		w.abandoned = true
+		waiter.abandoned = true
 		switch {
-		case w.done:
+		case waiter.done:
 			delete(g.waiters, *seq)
 			g.core.Forget(*seq)
 		case keepSending:

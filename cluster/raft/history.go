@@ -69,13 +69,13 @@ func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, applied 
 func (ml MergedLog) provenEntry(index uint64) (Entry, bool) {
 	// One leader wrote all entries of a term, in one sequence. So an entry belongs to the history if it has the term of
 	// an entry of the history at the same or a later index.
-	var proven []uint64
+	var provenTerms []uint64
 	for i, l := range ml.logs {
 		next := l.FirstFrom(index)
-		if next.Index == 0 || (i > 0 && next.Index > l.Commit && !slices.Contains(proven, next.Term)) {
+		if next.Index == 0 || (i > 0 && next.Index > l.Commit && !slices.Contains(provenTerms, next.Term)) {
 			continue
 		}
-		proven = append(proven, next.Term)
+		provenTerms = append(provenTerms, next.Term)
 		if stored, err := l.Entry(index); err == nil {
 			if e, err := decodeWAL(stored); err == nil {
 				return e, true

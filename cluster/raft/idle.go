@@ -159,13 +159,13 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 	err := g.runInTurn(context.Background(), func() { wasIdle <- g.core.AddWatchers(g.now, 1) })
 	if err == nil && <-wasIdle && catchUp() != nil {
 		// met after the hooks have run
-		w := &conditionWaiter{isMet: func() bool { return true }, done: make(chan struct{})}
+		waiter := &conditionWaiter{isMet: func() bool { return true }, done: make(chan struct{})}
 		g.inbox.post(func() {
 			g.core.holder.AbortIdle()
-			g.watches = append(g.watches, w)
+			g.conditions = append(g.conditions, waiter)
 		})
 		select {
-		case <-w.done:
+		case <-waiter.done:
 		case <-g.closed:
 		}
 	}
@@ -174,9 +174,10 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 
 // isPeerIdle reports whether a peer has just told this leader that it needs no lease.
 func (c *Core) isPeerIdle(id cluster.PeerID) bool {
-	s := c.idlePeers.byID[id.Raft()]
-	if s == nil || (s.ackedUpTo < s.askedUpTo && c.now-max(s.askedAt, s.lastReport) >= c.idleSilenceLimit(false)) {
+	idle := c.idlePeers.byID[id.Raft()]
+	if idle == nil ||
+		(idle.ackedUpTo < idle.askedUpTo && c.now-max(idle.askedAt, idle.lastReport) >= c.idleSilenceLimit(false)) {
 		return false
 	}
-	return c.now-s.lastReport < c.idleSilenceLimit(s.standby)
+	return c.now-idle.lastReport < c.idleSilenceLimit(idle.standby)
 }

@@ -9,17 +9,17 @@ import "sync"
 type eventQueue struct {
 	run func([]func()) // runs all events, then their consequences
 
-	mu   sync.Mutex
-	idle sync.Cond // of mu: signals that no goroutine works
-	fns  []func()
-	open bool // events may run
-	busy bool // a goroutine works
+	mu     sync.Mutex
+	idle   sync.Cond // of mu: signals that no goroutine works
+	events []func()
+	open   bool // events may run
+	busy   bool // a goroutine works
 }
 
 func newEventQueue(run func([]func())) *eventQueue {
-	b := &eventQueue{run: run}
-	b.idle.L = &b.mu
-	return b
+	q := &eventQueue{run: run}
+	q.idle.L = &q.mu
+	return q
 }
 
 // post adds fn, however long the queue is. The number of posters is limited, and most of them wait for their event.
@@ -31,8 +31,8 @@ func (q *eventQueue) offer(fn func()) { q.add(fn, true) }
 
 func (q *eventQueue) add(fn func(), bounded bool) {
 	q.mu.Lock()
-	if !bounded || len(q.fns) < inboxMax {
-		q.fns = append(q.fns, fn)
+	if !bounded || len(q.events) < inboxMax {
+		q.events = append(q.events, fn)
 	}
 
 	// The working goroutine, or start, will run this event.
@@ -46,7 +46,7 @@ func (q *eventQueue) add(fn func(), bounded bool) {
 // start opens the inbox, with first as the first event.
 func (q *eventQueue) start(first func()) {
 	q.mu.Lock()
-	q.fns = append([]func(){first}, q.fns...)
+	q.events = append([]func(){first}, q.events...)
 	q.open = true
 	q.runQueued()
 }
@@ -69,9 +69,9 @@ func (q *eventQueue) runQueued() {
 		q.idle.Broadcast()
 		q.mu.Unlock()
 	}()
-	for q.open && len(q.fns) > 0 {
-		fns := q.fns
-		q.fns = nil
+	for q.open && len(q.events) > 0 {
+		fns := q.events
+		q.events = nil
 		q.mu.Unlock()
 
 		// The deferred Lock keeps the cleanup above correct even if an event panics.

@@ -33,53 +33,53 @@ type ackLateness struct {
 
 // watchLaggards continues the leader's measurement, or begins the next one.
 func (c *Core) watchLaggards() {
-	l := &c.laggards
-	l.awaited = slices.DeleteFunc(l.awaited, func(id cluster.PeerID) bool {
-		if c.table.LacksAck(id, l.index) {
+	tracker := &c.laggards
+	tracker.awaited = slices.DeleteFunc(tracker.awaited, func(id cluster.PeerID) bool {
+		if c.table.LacksAck(id, tracker.index) {
 			return false
 		}
-		l.record(id, c.now)
+		tracker.record(id, c.now)
 		return true
 	})
 
-	if c.commit > l.commit && len(l.awaited) == 0 && c.now-l.committed >= Tick {
-		l.index = c.commit
-		l.committed = c.now
+	if c.commit > tracker.commit && len(tracker.awaited) == 0 && c.now-tracker.committed >= Tick {
+		tracker.index = c.commit
+		tracker.committed = c.now
 		for _, id := range c.conf.peers {
 			switch {
-			case slices.Contains(c.awaitedBy[id], l.index): // its own change
-			case c.table.LacksAck(id, l.index):
-				l.awaited = append(l.awaited, id)
+			case slices.Contains(c.awaitedBy[id], tracker.index): // its own change
+			case c.table.LacksAck(id, tracker.index):
+				tracker.awaited = append(tracker.awaited, id)
 			default:
-				l.record(id, c.now)
+				tracker.record(id, c.now)
 			}
 		}
 	}
-	l.commit = c.commit
+	tracker.commit = c.commit
 }
 
 // record notes that the measured entry no longer waits for a mount.
 func (l *laggardTracker) record(id cluster.PeerID, now time.Duration) {
-	m := l.mounts[id]
+	lateness := l.mounts[id]
 	wait := now - l.committed
 	switch {
 	case wait < laggardWait:
-		m.score = max(m.score-1, 0)
-	case m.score == 0:
-		m = ackLateness{1, wait, now}
+		lateness.score = max(lateness.score-1, 0)
+	case lateness.score == 0:
+		lateness = ackLateness{1, wait, now}
 	default:
-		m = ackLateness{min(m.score+1, 2*laggardScore), (3*m.wait + wait) / 4, now}
+		lateness = ackLateness{min(lateness.score+1, 2*laggardScore), (3*lateness.wait + wait) / 4, now}
 	}
-	l.mounts[id] = m
+	l.mounts[id] = lateness
 }
 
 // worstLaggard returns the laggard with the longest waits, or the zero id.
 func (c *Core) worstLaggard() (worst cluster.PeerID) {
-	all := c.laggards.mounts
+	mounts := c.laggards.mounts
 	for _, id := range c.conf.peers {
-		m := all[id]
+		m := mounts[id]
 		if m.score >= laggardScore && c.now-m.lastLate < laggardMemory && c.table.IsHolder(id) &&
-			m.wait > all[worst].wait {
+			m.wait > mounts[worst].wait {
 			worst = id
 		}
 	}

@@ -44,7 +44,7 @@ type lateSyncState struct {
 
 // isBystander reports whether no configuration in this peer's log needs its disk.
 func (c *Core) isBystander() bool {
-	settled := c.applied >= c.late.settled && len(c.unsavedConfChanges) == 0 &&
+	settled := c.applied >= c.lateSync.settled && len(c.unsavedConfChanges) == 0 &&
 		len(c.conf.state.GetVotersOutgoing()) == 0
 	return settled && c.isLearner(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
 		c.opts.StoresNothing != nil && c.opts.StoresNothing()
@@ -55,7 +55,7 @@ func (c *Core) maySyncLater() bool {
 	switch {
 	case len(c.inFlight) > 0: // a shortcut or an fsync may count on this log
 		return false
-	case c.shortcut.synced.Term != c.hard.Term, c.late.probed: // the leader searches for the end of this log
+	case c.shortcut.synced.Term != c.hard.Term, c.lateSync.probed: // the leader searches for the end of this log
 		return false
 	}
 	return c.isBystander() && c.holder.State(c.now) == lease.Held
@@ -63,21 +63,21 @@ func (c *Core) maySyncLater() bool {
 
 // emitWrite adds a write to the effects. voteChanged says that it changes the term or the vote.
 func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
-	s := &c.late
+	late := &c.lateSync
 	if w.Install != nil {
-		s.settled = max(s.settled, w.Install.Index)
+		late.settled = max(late.settled, w.Install.Index)
 	}
 	if n := len(c.unsavedConfChanges); n > 0 {
-		s.settled = max(s.settled, c.unsavedConfChanges[n-1])
+		late.settled = max(late.settled, c.unsavedConfChanges[n-1])
 	}
 
 	// A vote or a term is a promise to other peers, so it is always synced at once.
 	if !voteChanged && !w.Batch.Lazy && c.maySyncLater() {
 		w.Batch.SyncLater = true
-		s.handed++
+		late.handed++
 	}
 	if len(w.Batch.Entries) > 0 {
-		s.probed = false
+		late.probed = false
 	}
 
 	c.pendingWrites = append(c.pendingWrites, w)
@@ -86,47 +86,47 @@ func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
 
 // recordSaved is called when the log has saved b.
 func (c *Core) recordSaved(b *wal.Batch) {
-	s := &c.late
+	late := &c.lateSync
 	switch {
 	case b.SyncLater:
-		if s.written == s.begun {
-			s.since = c.now
-			s.bytes = 0
+		if late.written == late.begun {
+			late.since = c.now
+			late.bytes = 0
 		}
-		s.written++
+		late.written++
 		for _, e := range b.Entries {
-			s.bytes += len(e.Data)
+			late.bytes += len(e.Data)
 		}
 	case !b.Lazy: // its sync has covered all earlier writes
 		if n := len(b.Entries); n > 0 {
 			c.shortcut.synced = wal.LogPosition{Index: b.Entries[n-1].Index, Term: b.Entries[n-1].Term}
 		}
-		s.begun = s.written
-		s.synced = s.written
-		c.sendHeld(&s.afterRunning)
-		c.sendHeld(&s.afterNext)
+		late.begun = late.written
+		late.synced = late.written
+		c.sendHeld(&late.afterRunning)
+		c.sendHeld(&late.afterNext)
 	}
 }
 
 // holdUntilSynced reports whether m may acknowledge unsynced entries, and then keeps it for later.
 func (c *Core) holdUntilSynced(m *pb.Message) bool {
-	s := &c.late
+	late := &c.lateSync
 	if m.GetType() != pb.MsgAppResp {
 		return false
 	}
 	if m.GetReject() {
-		s.probed = true
-		s.wanted = s.handed
+		late.probed = true
+		late.wanted = late.handed
 		return false
 	}
-	if s.synced == s.written {
+	if late.synced == late.written {
 		return false
 	}
 
 	// The running sync covers the entries only if nothing was written since it began.
-	held := &s.afterNext
-	if s.begun == s.written {
-		held = &s.afterRunning
+	held := &late.afterNext
+	if late.begun == late.written {
+		held = &late.afterRunning
 	}
 
 	// An acknowledgement includes all earlier ones, so only the highest is kept.
@@ -147,16 +147,16 @@ func (c *Core) sendHeld(held **pb.Message) {
 
 // syncIfDue asks for a background sync.
 func (c *Core) syncIfDue() {
-	s := &c.late
-	if s.running || s.begun == s.written {
+	late := &c.lateSync
+	if late.running || late.begun == late.written {
 		return
 	}
-	if s.wanted > s.begun || s.written-s.begun >= lateWritesMax || s.bytes >= lateBytesMax ||
-		c.now-s.since >= lateDelayMax {
-		s.running = true
-		s.begun = s.written
-		s.afterRunning = s.afterNext
-		s.afterNext = nil
+	if late.wanted > late.begun || late.written-late.begun >= lateWritesMax || late.bytes >= lateBytesMax ||
+		c.now-late.since >= lateDelayMax {
+		late.running = true
+		late.begun = late.written
+		late.afterRunning = late.afterNext
+		late.afterNext = nil
 		c.out.Sync = true
 	}
 }
@@ -164,16 +164,16 @@ func (c *Core) syncIfDue() {
 // Synced answers Effects.Sync.
 func (c *Core) Synced(now time.Duration) {
 	c.now = now
-	c.late.running = false
-	c.late.synced = c.late.begun
-	c.sendHeld(&c.late.afterRunning)
+	c.lateSync.running = false
+	c.lateSync.synced = c.lateSync.begun
+	c.sendHeld(&c.lateSync.afterRunning)
 }
 
 // hurrySync lets the late writes so far be synced at once. It returns a function that reports whether they are.
 func (c *Core) hurrySync() (synced func() bool) {
-	newest := c.late.handed
-	c.late.wanted = newest
-	return func() bool { return c.late.synced >= newest }
+	newest := c.lateSync.handed
+	c.lateSync.wanted = newest
+	return func() bool { return c.lateSync.synced >= newest }
 }
 
 // syncLate is the goroutine that carries out Effects.Sync.

@@ -46,16 +46,16 @@ func (c *Core) updateHolder() {
 		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-1<<10) // this happens only on a peer without a mount
 	}
 
-	all := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)
-	slices.Sort(all)
-	seen := lease.NewIndexSet(c.kernelAcked.Prefix, slices.Compact(all))
-	for len(c.emptyEntries) > 0 && c.emptyEntries[0] <= seen.Prefix {
-		c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, min(seen.Prefix, c.emptyEntries[0]))
+	above := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)
+	slices.Sort(above)
+	acked := lease.NewIndexSet(c.kernelAcked.Prefix, slices.Compact(above))
+	for len(c.emptyEntries) > 0 && c.emptyEntries[0] <= acked.Prefix {
+		c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, min(acked.Prefix, c.emptyEntries[0]))
 		c.emptyEntries = c.emptyEntries[1:]
 	}
 
-	c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, seen.Prefix)
-	c.holder.SetAcked(seen, c.note)
+	c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, acked.Prefix)
+	c.holder.SetAcked(acked, c.note)
 	c.note = nil
 }
 
@@ -108,18 +108,18 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body)
 }
 
 // handleReport handles a peer's report at the leader.
-func (c *Core) handleReport(from cluster.PeerID, r lease.HolderReport) {
+func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
 	if !c.leading || !slices.Contains(c.conf.peers, from) {
 		return
 	}
-	c.recordIdleReport(from, r)
-	c.table.HandleReport(c.now, from, r)
-	if len(r.Note) > 0 {
-		c.out.Reports = append(c.out.Reports, PeerNote{from, r.Note})
+	c.recordIdleReport(from, report)
+	c.table.HandleReport(c.now, from, report)
+	if len(report.Note) > 0 {
+		c.out.Reports = append(c.out.Reports, PeerNote{from, report.Note})
 	}
 
 	// A renewal is answered by a grant, which has the released entries. Other reports need their own answer.
-	if r.Seq == 0 && from != c.opts.Self {
+	if report.Seq == 0 && from != c.opts.Self {
 		released := c.collectReleased() // first, because it may send and remove the delayed messages for this peer
 		c.delayedFor(from).release = &lease.ReleaseNotice{Released: released}
 	}
@@ -127,11 +127,11 @@ func (c *Core) handleReport(from cluster.PeerID, r lease.HolderReport) {
 
 // collectReleased returns the released entries according to the lease table. It tells every peer if there are new ones.
 func (c *Core) collectReleased() lease.IndexSet {
-	seen, grown := c.table.Released()
+	released, grown := c.table.Released()
 	if grown {
-		c.broadcastRelease(seen)
+		c.broadcastRelease(released)
 	}
-	return seen
+	return released
 }
 
 // broadcastRelease tells every peer which entries are released. The message goes out at once to a peer that proposed
@@ -178,11 +178,11 @@ func (c *Core) exchangeLeases() {
 		c.out.Lapsed = true
 	}
 
-	for _, l := range c.table.TakeGrants() {
-		if l.To == c.opts.Self {
-			c.holder.HandleGrant(c.now, l.Grant)
+	for _, outgoing := range c.table.TakeGrants() {
+		if outgoing.To == c.opts.Self {
+			c.holder.HandleGrant(c.now, outgoing.Grant)
 		} else {
-			c.out.Send = append(c.out.Send, OutgoingMessage{l.To, &l.Grant})
+			c.out.Send = append(c.out.Send, OutgoingMessage{outgoing.To, &outgoing.Grant})
 		}
 	}
 	c.collectReleased()
@@ -233,9 +233,9 @@ func (c *Core) completeReleased() {
 	if len(c.awaitingRelease) == 0 {
 		return
 	}
-	seen := c.holder.Released()
+	released := c.holder.Released()
 	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u unreleasedProposal) bool {
-		if !seen.Has(u.index) {
+		if !released.Has(u.index) {
 			return false
 		}
 		c.out.Released = append(c.out.Released, u.seq)
@@ -328,7 +328,7 @@ func (c *Core) roundConfirmed(ctx string, index uint64) {
 // next round. A round for leases is not repeated, because the next renewal begins another one.
 func (c *Core) retryRounds() {
 	c.rounds = slices.DeleteFunc(c.rounds, func(r *readRound) bool {
-		if r.term == c.term && c.now-r.began < roundRetry+3*c.pace.delay { // a follower needs two round trips
+		if r.term == c.term && c.now-r.began < roundRetry+3*c.delays.delay { // a follower needs two round trips
 			return false
 		}
 		c.reads = append(c.reads, r.tokens...)

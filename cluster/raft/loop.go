@@ -20,7 +20,7 @@ import (
 // leadership. So the transport must run longer than Run. When Run returns, all goroutines have ended and the log is
 // closed. The error is nil if ctx ended.
 func (g *Group) Run(ctx context.Context) error {
-	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	workCtx, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	defer close(g.closed)
 	defer g.served.clear()
@@ -31,7 +31,7 @@ func (g *Group) Run(ctx context.Context) error {
 		var wg sync.WaitGroup
 		run := func(fn func(context.Context) error) {
 			wg.Go(func() {
-				if err := fn(work); err != nil {
+				if err := fn(workCtx); err != nil {
 					stop(err)
 				}
 			})
@@ -44,7 +44,7 @@ func (g *Group) Run(ctx context.Context) error {
 			run(g.flusher.run)
 		}
 
-		err = g.loop(ctx, work)
+		err = g.loop(ctx, workCtx)
 		stop(err)
 		wg.Wait()
 		if err == nil {
@@ -52,11 +52,11 @@ func (g *Group) Run(ctx context.Context) error {
 		}
 	}
 
-	if cause := context.Cause(work); err == nil && cause != nil && !errors.Is(cause, context.Canceled) {
+	if cause := context.Cause(workCtx); err == nil && cause != nil && !errors.Is(cause, context.Canceled) {
 		err = cause
 	}
-	if cerr := g.log.Close(); err == nil {
-		err = cerr
+	if closeErr := g.log.Close(); err == nil {
+		err = closeErr
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil
@@ -68,7 +68,7 @@ func (g *Group) Run(ctx context.Context) error {
 func (g *Group) loadState(ctx context.Context) error {
 	if g.core == nil {
 		fetch := g.fetchState
-		if g.o.Lost {
+		if g.options.Lost {
 			fetch = g.readmit
 		}
 		if err := fetch(ctx); err != nil {
@@ -79,23 +79,23 @@ func (g *Group) loadState(ctx context.Context) error {
 		}
 	}
 
-	m := g.o.Machine
+	machine := g.options.Machine
 	g.measureState()
 	g.core.SetStateSize(g.size.Load())
-	g.lastReported = m.Applied()
+	g.lastReported = machine.Applied()
 
 	// The core begins at the index of the log's configuration, so the machine must get there first.
-	for next := max(m.Applied()+1, g.log.First()); next <= g.log.Conf().Index && next <= g.log.Last(); {
-		es, err := g.log.Entries(next, g.log.Conf().Index+1, applyBytes)
+	for next := max(machine.Applied()+1, g.log.First()); next <= g.log.Conf().Index && next <= g.log.Last(); {
+		entries, err := g.log.Entries(next, g.log.Conf().Index+1, applyBytes)
 		if err != nil {
 			return err
 		}
-		for _, e := range es {
-			out, err := decodeWAL(e)
+		for _, e := range entries {
+			entry, err := decodeWAL(e)
 			if err != nil {
 				return fault.WrapKind("raft replay", fault.Corrupt, err)
 			}
-			if err := g.applyEntry(&out); err != nil {
+			if err := g.applyEntry(&entry); err != nil {
 				return err
 			}
 			next = e.Index + 1
@@ -105,7 +105,7 @@ func (g *Group) loadState(ctx context.Context) error {
 }
 
 // loop drives the ticks until the replica ends.
-func (g *Group) loop(ctx, work context.Context) error {
+func (g *Group) loop(ctx, workCtx context.Context) error {
 	tick := clock.NewTicker(ctx, Tick)
 	interval := Tick
 	defer tick.Stop()
@@ -113,14 +113,14 @@ func (g *Group) loop(ctx, work context.Context) error {
 	stopping := ctx.Done()
 	transferDeadline := (<-chan time.Time)(nil)
 
-	g.alarm = time.AfterFunc(time.Hour, func() {
+	g.flushTimer = time.AfterFunc(time.Hour, func() {
 		g.inbox.post(func() {
-			g.alarmAt = 0
+			g.flushTimerAt = 0
 			g.core.Flush(g.now)
 		})
 	})
 	defer g.inbox.stop()
-	defer g.alarm.Stop()
+	defer g.flushTimer.Stop()
 	g.inbox.start(func() {})
 	g.looping.Store(true)
 
@@ -129,14 +129,14 @@ func (g *Group) loop(ctx, work context.Context) error {
 		case <-g.intervalChanged:
 			interval = time.Duration(g.tickInterval.Load())
 			tick.SetPeriod(interval)
-		case at := <-tick.C:
+		case tickTime := <-tick.C:
 			pause := interval
 			g.inbox.post(func() {
 				switch {
 				case pause != Tick:
 					g.core.SlowTick(g.now)
 					ticks += int(pause/Tick) - 1
-				case steady && at.Sub(last) > Tick*3/2:
+				case steady && tickTime.Sub(last) > Tick*3/2:
 					g.core.Tick(g.now)
 					ticks++
 					fallthrough
@@ -150,11 +150,11 @@ func (g *Group) loop(ctx, work context.Context) error {
 					g.compact()
 				}
 
-				last = at
+				last = tickTime
 				steady = pause == Tick && g.core.MaySkipTick()
 				tick.SetIdle(steady)
 			})
-			g.served.expire(g.o.Now())
+			g.served.expire(g.options.Now())
 		case <-stopping:
 			stopping = nil
 			timer := time.NewTimer(stopTransferTimeout)
@@ -163,8 +163,8 @@ func (g *Group) loop(ctx, work context.Context) error {
 			g.inbox.post(g.beginShutdown)
 		case <-transferDeadline:
 			return nil
-		case <-work.Done():
-			return context.Cause(work)
+		case <-workCtx.Done():
+			return context.Cause(workCtx)
 		case err := <-g.loopEnd:
 			return err
 		}
@@ -193,13 +193,13 @@ func (g *Group) endLoop(err error) {
 func (g *Group) runTurn(fns []func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			cp, ok := p.(libraryPanic)
+			libPanic, ok := p.(libraryPanic)
 			if !ok {
 				panic(p)
 			}
 			g.failed = true
-			err := fault.New("raft", fault.Corrupt, "%s", cp.text)
-			if strings.HasPrefix(cp.text, beyondLogPrefix) {
+			err := fault.New("raft", fault.Corrupt, "%s", libPanic.text)
+			if strings.HasPrefix(libPanic.text, beyondLogPrefix) {
 				err = &RolledBackError{err}
 			}
 			g.endLoop(err)
@@ -210,7 +210,7 @@ func (g *Group) runTurn(fns []func()) {
 	if g.failed {
 		return
 	}
-	g.now = g.o.Now() // read once: all events of this turn have happened by now
+	g.now = g.options.Now() // read once: all events of this turn have happened by now
 	for _, fn := range fns {
 		fn()
 	}
@@ -226,46 +226,46 @@ func (g *Group) runTurn(fns []func()) {
 }
 
 // runEffects performs the core's effects.
-func (g *Group) runEffects(e Effects) {
-	for _, w := range e.Write {
+func (g *Group) runEffects(effects Effects) {
+	for _, w := range effects.Write {
 		g.writer.push(writeJob{write: w})
 	}
-	if e.Sync {
+	if effects.Sync {
 		clock.Wake(g.syncDue)
 	}
 
-	g.send(e.Send)
+	g.send(effects.Send)
 
-	if e.Drop {
+	if effects.Drop {
 		g.applier.push(applyJob{drop: true})
 	}
-	for _, a := range e.Apply {
+	for _, a := range effects.Apply {
 		g.applier.push(applyJob{apply: a})
 	}
-	if e.Prepare != nil {
-		g.applier.push(applyJob{prepare: e.Prepare})
+	if effects.Prepare != nil {
+		g.applier.push(applyJob{prepare: effects.Prepare})
 	}
 
-	if e.Wake != 0 && (g.alarmAt == 0 || e.Wake < g.alarmAt) {
-		g.alarmAt = e.Wake
-		g.alarm.Reset(max(e.Wake-g.now, 0))
-	} else if e.Wake == 0 && g.alarmAt != 0 {
-		g.alarmAt = 0
-		g.alarm.Stop()
+	if effects.Wake != 0 && (g.flushTimerAt == 0 || effects.Wake < g.flushTimerAt) {
+		g.flushTimerAt = effects.Wake
+		g.flushTimer.Reset(max(effects.Wake-g.now, 0))
+	} else if effects.Wake == 0 && g.flushTimerAt != 0 {
+		g.flushTimerAt = 0
+		g.flushTimer.Stop()
 	}
 
-	if e.Snapshot && !g.opening { // the core asks repeatedly
-		g.opening = true
+	if effects.Snapshot && !g.openingSnapshot { // the core asks repeatedly
+		g.openingSnapshot = true
 		g.applier.push(applyJob{open: func(s Snapshot, index uint64) {
-			g.served.add(s, index, g.o.Now())
+			g.served.add(s, index, g.options.Now())
 			g.inbox.post(func() {
-				g.opening = false
+				g.openingSnapshot = false
 				g.core.SnapshotOpened(g.now, index)
 			})
 		}})
 	}
 
-	for _, out := range e.Applied {
+	for _, out := range effects.Applied {
 		<-g.slots
 		w := g.waiters[out.Seq]
 		w.done = true
@@ -277,33 +277,33 @@ func (g *Group) runEffects(e Effects) {
 			g.core.Forget(out.Seq)
 		}
 	}
-	for _, seq := range e.Released {
+	for _, seq := range effects.Released {
 		if w := g.waiters[seq]; w != nil {
 			close(w.released)
 			delete(g.waiters, seq)
 		}
 	}
 
-	for _, r := range e.Reads {
+	for _, r := range effects.Reads {
 		if ch := g.reads[r.Token]; ch != nil {
 			ch <- r.Index
 			delete(g.reads, r.Token)
 		}
 	}
-	for _, c := range e.Changed {
+	for _, c := range effects.Changed {
 		if ch := g.changes[c.Token]; ch != nil {
 			ch <- c.Err
 			delete(g.changes, c.Token)
 		}
 	}
 
-	if g.o.OnNote != nil {
-		for _, t := range e.Reports {
-			g.o.OnNote(t.From, t.Note)
+	if g.options.OnNote != nil {
+		for _, report := range effects.Reports {
+			g.options.OnNote(report.From, report.Note)
 		}
 	}
-	if e.Lapsed && g.o.OnLapse != nil {
-		g.o.OnLapse()
+	if effects.Lapsed && g.options.OnLapse != nil {
+		g.options.OnLapse()
 	}
 
 	g.callHooks()
@@ -312,7 +312,7 @@ func (g *Group) runEffects(e Effects) {
 	}
 
 	// Conditions are checked last, so their waiters see the results of the hooks.
-	g.watches = slices.DeleteFunc(g.watches, func(w *conditionWaiter) bool {
+	g.conditions = slices.DeleteFunc(g.conditions, func(w *conditionWaiter) bool {
 		if !w.abandoned && !w.isMet() {
 			return false
 		}
@@ -327,14 +327,14 @@ func (g *Group) send(outgoing []OutgoingMessage) {
 		to := outgoing[0].To
 		var ms []wire.Message
 		var others []OutgoingMessage
-		for _, l := range outgoing {
-			if l.To != to {
-				others = append(others, l)
-			} else if !g.repeats.isTooSoon(l, g.o.Now) {
-				ms = append(ms, l.Message)
+		for _, msg := range outgoing {
+			if msg.To != to {
+				others = append(others, msg)
+			} else if !g.repeats.isTooSoon(msg, g.options.Now) {
+				ms = append(ms, msg.Message)
 			}
 		}
-		g.o.Transport.Send(to, ms...)
+		g.options.Transport.Send(to, ms...)
 		outgoing = others
 	}
 }
@@ -342,39 +342,39 @@ func (g *Group) send(outgoing []OutgoingMessage) {
 // callHooks calls the hooks whose subject has changed.
 func (g *Group) callHooks() {
 	released := g.core.Released()
-	if g.o.OnReleased != nil &&
+	if g.options.OnReleased != nil &&
 		(released.Prefix != g.released.Prefix || !slices.Equal(released.Above, g.released.Above)) {
-		g.o.OnReleased(released)
+		g.options.OnReleased(released)
 	}
 	g.released = released
 
 	state, until := g.core.Lease(g.now)
-	if g.o.OnLease != nil {
+	if g.options.OnLease != nil {
 		switch {
 		case state == lease.Held && until != g.leaseUntil:
-			g.o.OnLease(until)
+			g.options.OnLease(until)
 		case state == lease.Lost && g.leaseState != lease.Lost:
-			g.o.OnLease(0)
+			g.options.OnLease(0)
 		}
 	}
 	g.leaseState = state
 	g.leaseUntil = until
 
-	if on := g.core.OnStandby(); on != g.standby && g.o.OnStandby != nil {
+	if on := g.core.OnStandby(); on != g.standby && g.options.OnStandby != nil {
 		g.standby = on
-		g.o.OnStandby(on)
+		g.options.OnStandby(on)
 	}
 
 	if g.core.term != g.term || g.core.leading != g.leading {
 		g.term = g.core.term
 		g.leading = g.core.leading
 		if g.core.leader.IsZero() {
-			g.o.Log.Info("no leader", "term", g.term)
+			g.options.Log.Info("no leader", "term", g.term)
 		} else {
-			g.o.Log.Info("leader", "term", g.term, "peer", g.core.leader.Short(), "leading", g.leading)
+			g.options.Log.Info("leader", "term", g.term, "peer", g.core.leader.Short(), "leading", g.leading)
 		}
-		if g.o.OnLeader != nil {
-			g.o.OnLeader(g.term, g.leading)
+		if g.options.OnLeader != nil {
+			g.options.OnLeader(g.term, g.leading)
 		}
 	}
 }

@@ -63,9 +63,9 @@ func (g *Group) readmit(ctx context.Context) error {
 		if err == nil || fault.KindOf(err) == fault.Corrupt || errors.As(err, &localError{}) {
 			return err
 		}
-		if now := g.o.Now(); now-lastWarning > time.Minute && ctx.Err() == nil {
+		if now := g.options.Now(); now-lastWarning > time.Minute && ctx.Err() == nil {
 			lastWarning = now
-			g.o.Log.Warn("the log is lost; waiting until a leader admits this peer again", "err", err)
+			g.options.Log.Warn("the log is lost; waiting until a leader admits this peer again", "err", err)
 		}
 		clock.Sleep(ctx, readmitRetryDelay)
 	}
@@ -73,14 +73,14 @@ func (g *Group) readmit(ctx context.Context) error {
 }
 
 func (g *Group) readmitOnce(ctx context.Context) error {
-	admission, err := g.o.Readmit(ctx)
+	admission, err := g.options.Readmit(ctx)
 	if err != nil {
 		return err
 	}
 
 	pullCtx, cancel := progress.WithIdleTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	from := append([]cluster.PeerID{admission.Leader}, g.o.Members()...)
+	from := append([]cluster.PeerID{admission.Leader}, g.options.Members()...)
 	opened, err := g.pullFromAny(pullCtx, from, admission.Index)
 
 	// pullFromAny retries all errors of peers, so one before the timeout comes from this machine.
@@ -97,8 +97,8 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	}
 
 	// A snapshot from before the removal would give this peer its vote back without its promises.
-	if slices.Contains(conf.state.Voters, g.o.Self.Raft()) ||
-		slices.Contains(conf.state.VotersOutgoing, g.o.Self.Raft()) {
+	if slices.Contains(conf.state.Voters, g.options.Self.Raft()) ||
+		slices.Contains(conf.state.VotersOutgoing, g.options.Self.Raft()) {
 		return fault.New("readmit", fault.Conflict, "the snapshot of entry %d counts this peer as a voter",
 			opened.index)
 	}
@@ -118,9 +118,9 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 		return localError{fault.Wrap("readmit", err)}
 	}
 
-	g.o.Log.Info("admitted again", "index", opened.index, "term", hard.Term)
-	g.o.Lost = false
-	return g.o.Readmitted()
+	g.options.Log.Info("admitted again", "index", opened.index, "term", hard.Term)
+	g.options.Lost = false
+	return g.options.Readmitted()
 }
 
 // VerifyLog reads the log in dir, which may be open, and checks every record. If it returns fault.Corrupt, close the
@@ -184,9 +184,9 @@ type SalvagedLog struct {
 }
 
 // Salvage reads the remains of the log in dir, which must not be open.
-func Salvage(dir string) (r SalvagedLog, err error) {
+func Salvage(dir string) (salvaged SalvagedLog, err error) {
 	var added []cluster.PeerID
-	r.SalvageResult, err = wal.Salvage(disk.Dir(dir), func(e wal.Entry) {
+	salvaged.SalvageResult, err = wal.Salvage(disk.Dir(dir), func(e wal.Entry) {
 		if pb.EntryType(e.Kind) != pb.EntryConfChangeV2 {
 			return
 		}
@@ -199,18 +199,18 @@ func Salvage(dir string) (r SalvagedLog, err error) {
 		}
 	})
 	if err != nil {
-		return r, err
+		return salvaged, err
 	}
 
-	conf, err := readConfig(r.Conf.Data)
+	conf, err := readConfig(salvaged.Conf.Data)
 	if err != nil {
-		return r, fault.WrapKind("log salvage", fault.Corrupt, err)
+		return salvaged, fault.WrapKind("log salvage", fault.Corrupt, err)
 	}
 	for _, n := range append(conf.state.GetVoters(), conf.state.GetVotersOutgoing()...) {
-		r.Voters = append(r.Voters, peersWithNumber(conf.peers, n)...)
+		salvaged.Voters = append(salvaged.Voters, peersWithNumber(conf.peers, n)...)
 	}
-	r.Voters = sortedIDs(append(r.Voters, added...))
-	return r, nil
+	salvaged.Voters = sortedIDs(append(salvaged.Voters, added...))
+	return salvaged, nil
 }
 
 func peersWithNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
@@ -225,9 +225,9 @@ func peersWithNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
 // RestartLog replaces the log in dir with one that begins after the state of index, which must be durable. It is for a
 // peer that is the only voter. Such a peer has made no promises to others beyond its state. RestartLog returns the
 // directory to which the old segments have moved.
-func RestartLog(dir string, self cluster.PeerID, index uint64, r SalvagedLog) (aside string, err error) {
+func RestartLog(dir string, self cluster.PeerID, index uint64, salvaged SalvagedLog) (aside string, err error) {
 	_, conf := Bootstrap(self)
-	term := max(r.Term, 1)
+	term := max(salvaged.Term, 1)
 	return wal.RestartAfter(disk.Dir(dir), wal.LogPosition{Index: index, Term: term},
 		wal.HardState{Term: term, Commit: index},
 		wal.Conf{Index: index, Data: conf})

@@ -75,18 +75,18 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	}
 
 	var reached uint64
-	w := &conditionWaiter{done: make(chan struct{}), isMet: func() bool {
+	waiter := &conditionWaiter{done: make(chan struct{}), isMet: func() bool {
 		reached = g.core.Match(peer)
 		return reached >= index || ctx.Err() != nil
 	}}
 	g.inbox.post(func() {
 		g.core.servePromptly(peer)
-		g.watches = append(g.watches, w)
+		g.conditions = append(g.conditions, waiter)
 	})
 	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls met
 
 	select {
-	case <-w.done:
+	case <-waiter.done:
 		return reached, nil
 	case <-g.closed:
 		return 0, fault.New(op, fault.Closed, "")

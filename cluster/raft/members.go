@@ -23,7 +23,7 @@ type memberChange struct {
 	voters, learners []cluster.PeerID // sorted, disjoint
 	token            uint64
 	underWay         bool          // a step was proposed
-	sent             time.Duration // when the step was proposed
+	proposedAt       time.Duration // when the step was proposed
 }
 
 // stepRetryDelay is the time after which a step is proposed again. The first proposal may have been refused.
@@ -76,7 +76,7 @@ func (c *Core) advanceChange() {
 	if c.change == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
 		return
 	}
-	if c.change.underWay && c.now-c.change.sent < c.scaleTimeout(stepRetryDelay) {
+	if c.change.underWay && c.now-c.change.proposedAt < c.scaleTimeout(stepRetryDelay) {
 		return
 	}
 
@@ -99,7 +99,7 @@ func (c *Core) advanceChange() {
 			cc.Transition = pb.ConfChangeTransitionAuto.Enum()
 		}
 		c.change.underWay = true
-		c.change.sent = c.now
+		c.change.proposedAt = c.now
 		_ = c.node.ProposeConfChange(cc)
 	case c.isChangeComplete() && !c.unsavedConfChanges.anyUpTo(c.commit): // the others have been told
 		c.endChange(nil)
@@ -121,9 +121,9 @@ func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, successor cluster.
 	}
 	state := c.conf.state
 	has := func(list []uint64, id cluster.PeerID) bool { return slices.Contains(list, id.Raft()) }
-	match := c.progress()
+	replicas := c.progress()
 	caughtUp := func(id cluster.PeerID) bool {
-		pr := match[id.Raft()]
+		pr := replicas[id.Raft()]
 		return pr.RecentActive && pr.Match > 0 && pr.Match+catchUpLagMax >= c.commit
 	}
 
@@ -188,12 +188,12 @@ func (c *Core) isChangeComplete() bool {
 // progress returns the leader's record of each replica. RecentActive means that the replica answered within the last
 // election timeout. The library's own flag is cleared at the end of each election timeout.
 func (c *Core) progress() map[uint64]tracker.Progress {
-	all := map[uint64]tracker.Progress{}
+	replicas := map[uint64]tracker.Progress{}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		pr.RecentActive = id == c.id || c.isResponsive(id)
-		all[id] = pr
+		replicas[id] = pr
 	})
-	return all
+	return replicas
 }
 
 // Members returns the voters and the learners, sorted. During a change it includes the voters of both configurations.
@@ -237,8 +237,8 @@ func (c *Core) reconfigure(e *Entry) {
 // retryTakeOver repeats the leader's recent request to take over. The library ignores the request until this peer has
 // applied the change that gives it a vote, and the log would stand still until the leader gives up.
 func (c *Core) retryTakeOver() {
-	if m := c.takeOver.m; m != nil && m.GetTerm() == c.term &&
-		c.now-c.takeOver.at < c.scaleTimeout(electionTicks*Tick) {
+	if m := c.takeOver.msg; m != nil && m.GetTerm() == c.term &&
+		c.now-c.takeOver.sentAt < c.scaleTimeout(electionTicks*Tick) {
 		_ = c.node.Step(m)
 	}
 	c.takeOver = electionBid{}
@@ -345,28 +345,28 @@ type ReplicaProgress struct {
 
 // Status returns the replica's state.
 func (c *Core) Status(now time.Duration) Status {
-	s := Status{
+	status := Status{
 		Self: c.opts.Self, Leader: c.leader, Leading: c.leading, Term: c.term,
 		Commit: c.commit, Applied: c.applied, First: c.log.First(), Last: c.log.Last(),
 		Joint:    len(c.conf.state.GetVotersOutgoing()) > 0,
 		Released: c.holder.Released(), Window: len(c.inFlight),
 	}
-	s.Voters, s.Learners = c.Members()
-	s.Lease, s.LeaseUntil = c.Lease(now)
+	status.Voters, status.Learners = c.Members()
+	status.Lease, status.LeaseUntil = c.Lease(now)
 	if !c.leading {
-		return s
+		return status
 	}
 
-	s.Changing = c.change != nil
-	s.Behind = c.table.LaggingHolders()
-	s.Laggard = c.worstLaggard()
-	s.Holders, s.HoldersKnown = c.table.Holders()
-	s.Proposed = maps.Clone(c.proposed)
-	s.Match = map[cluster.PeerID]ReplicaProgress{}
+	status.Changing = c.change != nil
+	status.Behind = c.table.LaggingHolders()
+	status.Laggard = c.worstLaggard()
+	status.Holders, status.HoldersKnown = c.table.Holders()
+	status.Proposed = maps.Clone(c.proposed)
+	status.Match = map[cluster.PeerID]ReplicaProgress{}
 	for id, pr := range c.progress() {
 		peer := c.peerIDs[id]
-		s.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.table.FirstUnseen(peer), c.isPeerIdle(peer),
+		status.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.table.FirstUnseen(peer), c.isPeerIdle(peer),
 			c.getsBatches(id)}
 	}
-	return s
+	return status
 }

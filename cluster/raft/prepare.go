@@ -17,17 +17,17 @@ import (
 
 // entriesAppended is called with the entries that are about to be written to the log. It discards the prepared entry if
 // they replace it, and remembers the last of them as the candidate for Core.prepareNext.
-func (c *Core) entriesAppended(es []*pb.Entry) {
-	if len(es) == 0 {
+func (c *Core) entriesAppended(entries []*pb.Entry) {
+	if len(entries) == 0 {
 		return
 	}
-	if c.prepared != nil && es[0].GetIndex() <= c.prepared.Index {
+	if c.prepared != nil && entries[0].GetIndex() <= c.prepared.Index {
 		c.dropPrepared()
 	}
 
-	c.recordProposers(es)
+	c.recordProposers(entries)
 	c.tail = nil
-	if last := es[len(es)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 &&
+	if last := entries[len(entries)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 &&
 		!isLimitEntry(last.GetData()) {
 		c.tail = last
 	}
@@ -36,20 +36,20 @@ func (c *Core) entriesAppended(es []*pb.Entry) {
 // recordProposers records, at the leader, which peers have proposals in these entries. If there is a single entry and
 // all earlier ones are committed, it may also offer the shortcut: a distant proposer then counts the acknowledgements
 // itself, instead of waiting for the leader (shortcut.go).
-func (c *Core) recordProposers(es []*pb.Entry) {
+func (c *Core) recordProposers(entries []*pb.Entry) {
 	if !c.leading {
 		return
 	}
 
-	c.recordUrgent(es)
-	if es[0].GetIndex() == c.commit+1 && len(es) == 1 {
+	c.recordUrgent(entries)
+	if entries[0].GetIndex() == c.commit+1 && len(entries) == 1 {
 		c.soloEntry = c.commit + 1
 	}
 	if len(c.sessionOwner) == 0 {
 		return
 	}
 
-	for _, e := range es {
+	for _, e := range entries {
 		if e.GetType() != pb.EntryNormal {
 			continue
 		}
@@ -63,7 +63,7 @@ func (c *Core) recordProposers(es []*pb.Entry) {
 		}
 	}
 
-	if c.soloEntry == es[0].GetIndex() {
+	if c.soloEntry == entries[0].GetIndex() {
 		c.offerShortcut(c.soloEntry)
 	}
 }
@@ -134,25 +134,25 @@ func (c *Core) sendPrepared() {
 	if !e.kernelAcked || (!c.preparedLogged && !c.leading) || c.leader.IsZero() {
 		return
 	}
-	m, ok := c.holder.AnnouncePrepared(c.now, e.Index, e.Term)
+	ack, ok := c.holder.AnnouncePrepared(c.now, e.Index, e.Term)
 	switch {
 	case !ok:
 	case c.leading:
-		c.peerAckedPrepared(c.opts.Self, m)
+		c.peerAckedPrepared(c.opts.Self, ack)
 	default:
-		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &m})
-		c.copyPrepared(m)
+		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &ack})
+		c.copyPrepared(ack)
 	}
 }
 
 // peerAckedPrepared handles a peer's report that its kernel has acknowledged a prepared entry. The leader uses the
 // report only for an entry of its own term, because only such an entry is certain to be in its log. A follower gets
 // such reports when it counts the acknowledgements of its own proposal (shortcut.go).
-func (c *Core) peerAckedPrepared(from cluster.PeerID, e lease.PrepareAck) {
+func (c *Core) peerAckedPrepared(from cluster.PeerID, ack lease.PrepareAck) {
 	if !c.leading {
-		c.recordPrepareAck(from, e)
-	} else if e.Term == c.term {
+		c.recordPrepareAck(from, ack)
+	} else if ack.Term == c.term {
 		c.acksEarly[from] = true
-		c.table.HandlePrepareAck(c.now, from, e)
+		c.table.HandlePrepareAck(c.now, from, ack)
 	}
 }

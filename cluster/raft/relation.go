@@ -24,33 +24,34 @@ func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
 	winner := logs[0]
 	loser := logs[1]
 	end := min(a.Last().Index, b.Last().Index)
-	found := Unproven
+	relation := Unproven
 
-	for at := loser.FirstFrom(1); at.Index != 0 && at.Index <= end; at = loser.FirstFrom(at.Index + 1) {
-		other := winner.FirstFrom(at.Index)
-		if other.Index == at.Index && other.Term != at.Term {
-			if at.Index <= loser.Commit {
+	for pos := loser.FirstFrom(1); pos.Index != 0 && pos.Index <= end; pos = loser.FirstFrom(pos.Index + 1) {
+		other := winner.FirstFrom(pos.Index)
+		if other.Index == pos.Index && other.Term != pos.Term {
+			if pos.Index <= loser.Commit {
 				return TwoHistories
 			}
 			return Unproven // a later leader has replaced the entry, unless the state shows that it was committed
 		}
 
-		x, xerr := winner.Entry(at.Index)
-		y, yerr := loser.Entry(at.Index)
+		winnerEntry, winnerErr := winner.Entry(pos.Index)
+		loserEntry, loserErr := loser.Entry(pos.Index)
 		switch {
-		case xerr != nil || yerr != nil:
-			found = Unproven
-		case !bytes.Equal(x.Data, y.Data):
+		case winnerErr != nil || loserErr != nil:
+			relation = Unproven
+		case !bytes.Equal(winnerEntry.Data, loserEntry.Data):
 			return TwoHistories
-		case x.Kind == proposalsKind && len(x.Data) > 0 && !isLimitEntry(x.Data): // other entries are equal by chance
-			found = OneHistory
+		case winnerEntry.Kind == proposalsKind && len(winnerEntry.Data) > 0 && !isLimitEntry(winnerEntry.Data):
+			// other entries are equal by chance
+			relation = OneHistory
 		}
 	}
 
 	if a.Ragged || b.Ragged { // a state may go further than its log
 		return Unproven
 	}
-	return found
+	return relation
 }
 
 // ReplayCommitted is Replay without the entries that no log knows to be committed.

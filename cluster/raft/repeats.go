@@ -22,18 +22,18 @@ type repeatFilter struct {
 
 type largeAppend struct {
 	term, index uint64
-	at          time.Duration
+	sentAt      time.Duration
 }
 
-// isTooSoon reports whether l repeats the last large append to its peer within a second.
-func (r *repeatFilter) isTooSoon(l OutgoingMessage, now func() time.Duration) bool {
-	m, ok := l.Message.(*libraryMessage)
-	if !ok || m.m.GetType() != pb.MsgApp {
+// isTooSoon reports whether outgoing repeats the last large append to its peer within a second.
+func (r *repeatFilter) isTooSoon(outgoing OutgoingMessage, now func() time.Duration) bool {
+	m, ok := outgoing.Message.(*libraryMessage)
+	if !ok || m.msg.GetType() != pb.MsgApp {
 		return false
 	}
 
 	bytes := 0
-	for _, e := range m.m.GetEntries() {
+	for _, e := range m.msg.GetEntries() {
 		bytes += len(e.GetData())
 	}
 	if bytes < largeBytes {
@@ -42,14 +42,14 @@ func (r *repeatFilter) isTooSoon(l OutgoingMessage, now func() time.Duration) bo
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	current := largeAppend{m.m.GetTerm(), m.m.GetIndex(), now()}
-	last := r.last[l.To]
-	if current.term == last.term && current.index == last.index && current.at-last.at < time.Second {
+	current := largeAppend{m.msg.GetTerm(), m.msg.GetIndex(), now()}
+	last := r.last[outgoing.To]
+	if current.term == last.term && current.index == last.index && current.sentAt-last.sentAt < time.Second {
 		return true
 	}
 	if r.last == nil {
 		r.last = map[cluster.PeerID]largeAppend{}
 	}
-	r.last[l.To] = current
+	r.last[outgoing.To] = current
 	return false
 }

@@ -47,7 +47,7 @@ func (g *Group) Status() Status {
 		_ = g.runInTurn(context.Background(), func() {
 			s := g.core.Status(g.now)
 			// the machine's index is more recent, because the core hears of applied entries in batches
-			s.CatchUp = g.core.lag.progress(max(s.Applied, g.o.Machine.Applied()))
+			s.CatchUp = g.core.lag.progress(max(s.Applied, g.options.Machine.Applied()))
 			if p := g.pullProgress.progress(); p.Active {
 				s.CatchUp = p
 			}
@@ -64,7 +64,7 @@ func (g *Group) Status() Status {
 
 // statusBeforeCore returns the status before the core runs, while the state is being fetched or the log replayed.
 func (g *Group) statusBeforeCore() Status {
-	s := Status{Self: g.o.Self, First: g.log.First(), Last: g.log.Last(), Applied: g.o.Machine.Applied()}
+	s := Status{Self: g.options.Self, First: g.log.First(), Last: g.log.Last(), Applied: g.options.Machine.Applied()}
 	s.CatchUp = g.pullProgress.progress()
 	if s.CatchUp.Active || g.lacksState() { // without a state nothing is replayed
 		return s
@@ -134,14 +134,14 @@ func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerI
 // voter. A zero id selects the voter with the longest log. Nothing is committed during a transfer, so Transfer gives
 // up after a few election timeouts. It returns fault.NotLeader, fault.NotExist, fault.Invalid or fault.Timeout.
 func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
-	w := &conditionWaiter{done: make(chan struct{})}
+	waiter := &conditionWaiter{done: make(chan struct{})}
 	var refused error
 	err := g.runInTurn(ctx, func() {
 		if refused = g.core.Transfer(g.now, to); refused != nil {
 			return
 		}
 		tries := 1
-		w.isMet = func() bool {
+		waiter.isMet = func() bool {
 			if g.core.leading && !g.core.IsTransferring() { // given up: the other peer was not ready
 				tries++
 				if tries > transferTries || g.core.Transfer(g.now, to) != nil {
@@ -151,17 +151,17 @@ func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 			}
 			return !g.core.leading && !g.core.leader.IsZero()
 		}
-		g.watches = append(g.watches, w)
+		g.conditions = append(g.conditions, waiter)
 	})
 	if err != nil || refused != nil {
 		return errors.Join(err, refused)
 	}
 
 	select {
-	case <-w.done:
+	case <-waiter.done:
 		return refused
 	case <-ctx.Done():
-		g.inbox.post(func() { w.abandoned = true })
+		g.inbox.post(func() { waiter.abandoned = true })
 		return contextError("transfer", ctx)
 	case <-g.closed:
 		return fault.New("transfer", fault.Closed, "")
@@ -180,8 +180,8 @@ func (g *Group) Hurry() {
 }
 
 // KernelAcked reports the entries that this peer's kernel has acknowledged.
-func (g *Group) KernelAcked(seen lease.IndexSet) {
-	g.inbox.post(func() { g.core.KernelAcked(g.now, seen) })
+func (g *Group) KernelAcked(acked lease.IndexSet) {
+	g.inbox.post(func() { g.core.KernelAcked(g.now, acked) })
 }
 
 // SendNote attaches a note of at most 48 KiB to this peer's next report to the leader. The note may be lost.

@@ -21,7 +21,7 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 		last := g.core.saveCommit()
 		synced := g.core.hurrySync()
 		w.isMet = func() bool { return synced() && !slices.Contains(g.core.pendingWrites, last) }
-		g.watches = append(g.watches, w)
+		g.conditions = append(g.conditions, w)
 	})
 	select {
 	case <-w.done:

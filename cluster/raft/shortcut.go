@@ -85,41 +85,43 @@ func (c *Core) offerShortcut(index uint64) {
 // follow in a second message. A holder that applies the entry before its kernel has acknowledged it reports only to the
 // leader. So a last message says when the release waits for the proposer alone.
 func (c *Core) sendConditions() {
-	o := c.shortcut.offered
-	if o == nil {
+	offer := c.shortcut.offered
+	if offer == nil {
 		return
 	}
-	if !c.leading || c.holder.Released().Has(o.index) || c.isChangingMembers() {
+	if !c.leading || c.holder.Released().Has(offer.index) || c.isChangingMembers() {
 		c.shortcut.offered = nil
 		return
 	}
 
 	// c.conf has the voters as of the last applied entry. So wait until all entries before this one are applied.
-	if !c.hasSynced(c.term, o.index) || c.applied+1 < o.index {
+	if !c.hasSynced(c.term, offer.index) || c.applied+1 < offer.index {
 		return
 	}
 
-	cond := &shortcutConditions{term: c.term, index: o.index, voters: slices.Clone(c.conf.state.GetVoters())}
-	if !c.table.LacksAck(c.opts.Self, o.index) {
+	cond := &shortcutConditions{term: c.term, index: offer.index, voters: slices.Clone(c.conf.state.GetVoters())}
+	if !c.table.LacksAck(c.opts.Self, offer.index) {
 		var holders []lease.AwaitedHolder
-		holders, cond.releases = c.table.AllowShortcut(o.index)
+		holders, cond.releases = c.table.AllowShortcut(offer.index)
 		for _, h := range holders {
 			cond.holders = append(cond.holders, leaseHolder{h.Peer.Raft(), h.Lease})
 		}
 	}
 	// Once only the proposer is left to wait for, this message is the last. Otherwise only news is sent.
-	if cond.releases && !slices.ContainsFunc(cond.holders, func(h leaseHolder) bool { return h.peer != o.to.Raft() }) {
+	if cond.releases && !slices.ContainsFunc(cond.holders, func(h leaseHolder) bool {
+		return h.peer != offer.to.Raft()
+	}) {
 		c.shortcut.offered = nil
-	} else if o.committed && (o.releases || !cond.releases) {
+	} else if offer.committed && (offer.releases || !cond.releases) {
 		return
 	}
 
-	o.committed = true
-	o.releases = cond.releases
+	offer.committed = true
+	offer.releases = cond.releases
 
 	// The proposer may now commit the entry before this leader does, so reads must include it.
-	c.shortcut.promised = o.index
-	c.out.Send = append(c.out.Send, OutgoingMessage{o.to, cond})
+	c.shortcut.promised = offer.index
+	c.out.Send = append(c.out.Send, OutgoingMessage{offer.to, cond})
 }
 
 // hasSynced reports whether the log on disk has the entry that the leader of term made at index.

@@ -40,27 +40,27 @@ func (c *Core) measureDelay() {
 		delays = append(delays, c.delayOf(c.peerIDs[v]))
 	}
 	slices.Sort(delays)
-	c.pace.delay = c.delayOf(c.leader)
+	c.delays.delay = c.delayOf(c.leader)
 	if len(delays) > 0 {
-		c.pace.delay = max(c.pace.delay, delays[len(delays)/2])
+		c.delays.delay = max(c.delays.delay, delays[len(delays)/2])
 	}
 }
 
 // scaleTimeout scales a time limit for work that needs the leader and a majority.
 func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
-	return latency.ScaleTimeout(limit, c.pace.delay)
+	return latency.ScaleTimeout(limit, c.delays.delay)
 }
 
 // isResponsive reports whether the leader has heard from a follower within that follower's election timeout. An idle
 // learner is asked seldom, and has longer.
 func (c *Core) isResponsive(id uint64) bool {
-	at, ok := c.lastAnswer[id]
+	lastAnswer, ok := c.lastAnswer[id]
 	limit := electionTicks * Tick
 	if s := c.dormantLearner(id); s != nil {
 		limit = idleSilenceMax
-		at = at + extraSilence(s.standby)
+		lastAnswer = lastAnswer + extraSilence(s.standby)
 	}
-	return ok && c.now-at < latency.ScaleTimeout(limit, c.delayOf(c.peerIDs[id]))
+	return ok && c.now-lastAnswer < latency.ScaleTimeout(limit, c.delayOf(c.peerIDs[id]))
 }
 
 // tickLibrary passes the time on to the consensus library. Its timeouts are fixed numbers of ticks, so on slow machines
@@ -72,12 +72,13 @@ func (c *Core) tickLibrary() {
 
 	tick := c.scaleTimeout(Tick)
 	if tick == Tick {
-		c.pace.tickedUpTo = c.now
+		c.delays.tickedUpTo = c.now
 		c.node.Tick()
 		return
 	}
-	c.pace.tickedUpTo = max(c.pace.tickedUpTo, c.now-c.pace.delay) // a longer pause says nothing about the other peers
-	for ; c.pace.tickedUpTo+tick <= c.now; c.pace.tickedUpTo += tick {
+	// A longer pause says nothing about the other peers.
+	c.delays.tickedUpTo = max(c.delays.tickedUpTo, c.now-c.delays.delay)
+	for ; c.delays.tickedUpTo+tick <= c.now; c.delays.tickedUpTo += tick {
 		c.node.Tick()
 	}
 
@@ -93,7 +94,7 @@ func (c *Core) adaptLeases() {
 		return
 	}
 	for _, id := range c.conf.peers {
-		c.table.SetNeededLength(id, lease.LengthFor(max(c.pace.delay, c.delayOf(id))))
+		c.table.SetNeededLength(id, lease.LengthFor(max(c.delays.delay, c.delayOf(id))))
 	}
 	if limit, wanted := c.table.NextLimit(c.now); wanted && c.node.Propose(newLimitEntry(limit)) == nil {
 		c.table.LimitProposed(limit)
@@ -106,8 +107,8 @@ func (c *Core) applyLimit(e *Entry) {
 	if e.limit != 0 {
 		c.conf.limit = e.limit
 	}
-	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.limit != 0 || !c.pace.limitKnown) {
-		c.pace.limitKnown = true
+	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.limit != 0 || !c.delays.limitKnown) {
+		c.delays.limitKnown = true
 		c.table.LimitApplied(c.now, max(c.conf.limit, lease.Length))
 	}
 }

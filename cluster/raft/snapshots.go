@@ -30,9 +30,9 @@ const (
 
 // servedSnapshots holds the snapshots that other peers pull from this one.
 type servedSnapshots struct {
-	mu   sync.Mutex
-	next uint64
-	open []*servedSnapshot
+	mu     sync.Mutex
+	lastID uint64
+	open   []*servedSnapshot
 }
 
 // servedSnapshot is one snapshot being pulled.
@@ -42,11 +42,11 @@ type servedSnapshot struct {
 	puller   cluster.PeerID // zero: not pulled yet
 	lastUsed time.Duration
 
-	mu    sync.Mutex
-	snap  Snapshot
-	n     uint64 // number of the chunk in last
-	last  []byte
-	ended bool
+	mu         sync.Mutex
+	snap       Snapshot
+	lastNumber uint64 // number of the chunk in last
+	lastChunk  []byte
+	ended      bool
 }
 
 // add adds a snapshot for the first peer that asks.
@@ -58,8 +58,8 @@ func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *s
 			return cmp.Or(cmp.Compare(a.pullers(), b.pullers()), cmp.Compare(a.lastUsed, b.lastUsed))
 		}))
 	}
-	s.next++
-	e := &servedSnapshot{id: s.next, index: index, snap: snap, lastUsed: now}
+	s.lastID++
+	e := &servedSnapshot{id: s.lastID, index: index, snap: snap, lastUsed: now}
 	s.open = append(s.open, e)
 	return e
 }
@@ -73,11 +73,11 @@ func (e *servedSnapshot) pullers() int {
 }
 
 // claim returns a snapshot of at least min from which no peer has pulled.
-func (s *servedSnapshots) claim(by cluster.PeerID, min uint64, now time.Duration) *servedSnapshot {
+func (s *servedSnapshots) claim(by cluster.PeerID, minIndex uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.open {
-		if e.puller.IsZero() && e.index >= min {
+		if e.puller.IsZero() && e.index >= minIndex {
 			e.puller = by
 			e.lastUsed = now
 			return e
@@ -144,29 +144,29 @@ func (e *servedSnapshot) readChunk(n uint64) ([]byte, error) {
 	switch {
 	case e.ended:
 		return nil, fault.New("snapshot", fault.Stale, "closed")
-	case n == e.n && n > 0:
-		return e.last, nil
-	case n != e.n+1:
-		return nil, fault.New("snapshot", fault.Invalid, "chunk %d after %d", n, e.n)
+	case n == e.lastNumber && n > 0:
+		return e.lastChunk, nil
+	case n != e.lastNumber+1:
+		return nil, fault.New("snapshot", fault.Invalid, "chunk %d after %d", n, e.lastNumber)
 	}
 
 	b, err := e.snap.Next()
 	if err != nil {
 		return nil, err
 	}
-	e.n = n
-	e.last = b
+	e.lastNumber = n
+	e.lastChunk = b
 	return b, nil
 }
 
 // snapshotOpenRequest asks for a snapshot of at least min.
-type snapshotOpenRequest struct{ min uint64 }
+type snapshotOpenRequest struct{ minIndex uint64 }
 
 func (*snapshotOpenRequest) Kind() wire.Kind          { return kindSnapOpen }
-func (m *snapshotOpenRequest) Append(b []byte) []byte { return wire.AppendUint(b, m.min) }
+func (m *snapshotOpenRequest) Append(b []byte) []byte { return wire.AppendUint(b, m.minIndex) }
 func (m *snapshotOpenRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.min = r.Uint()
+	m.minIndex = r.Uint()
 	return r.Done()
 }
 
@@ -192,15 +192,15 @@ func (m *snapshotOpenReply) Decode(b []byte) error {
 }
 
 // chunkRequest asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
-type chunkRequest struct{ id, n uint64 }
+type chunkRequest struct{ id, number uint64 }
 
 func (*chunkRequest) Kind() wire.Kind { return kindSnapNext }
 func (m *chunkRequest) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(b, m.id), m.n)
+	return wire.AppendUint(wire.AppendUint(b, m.id), m.number)
 }
 func (m *chunkRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = chunkRequest{id: r.Uint(), n: r.Uint()}
+	*m = chunkRequest{id: r.Uint(), number: r.Uint()}
 	return r.Done()
 }
 func (m *chunkRequest) Payload() [][]byte         { return [][]byte{{0}} }
@@ -208,15 +208,15 @@ func (m *chunkRequest) SetPayload(p []byte) error { return nil }
 
 // snapshotChunk is a chunk. An empty one marks the end.
 type snapshotChunk struct {
-	n    uint64
-	data []byte
+	number uint64
+	data   []byte
 }
 
 func (*snapshotChunk) Kind() wire.Kind          { return kindSnapNext }
-func (m *snapshotChunk) Append(b []byte) []byte { return wire.AppendUint(b, m.n) }
+func (m *snapshotChunk) Append(b []byte) []byte { return wire.AppendUint(b, m.number) }
 func (m *snapshotChunk) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.n = r.Uint()
+	m.number = r.Uint()
 	return r.Done()
 }
 func (m *snapshotChunk) Payload() [][]byte { return [][]byte{m.data} }
@@ -230,15 +230,17 @@ func (m *snapshotChunk) SetPayload(p []byte) error {
 
 // serveSnapshotOpen begins to send a snapshot.
 func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
-	var m snapshotOpenRequest
-	if err := body.DecodeInto(&m); err != nil {
+	var req snapshotOpenRequest
+	if err := body.DecodeInto(&req); err != nil {
 		return nil, err
 	}
 
-	e := g.served.claim(from, m.min, g.o.Now())
-	if e == nil {
+	served := g.served.claim(from, req.minIndex, g.options.Now())
+	if served == nil {
 		opened := make(chan *servedSnapshot, 1)
-		g.applier.push(applyJob{open: func(s Snapshot, index uint64) { opened <- g.served.add(s, index, g.o.Now()) }})
+		g.applier.push(applyJob{open: func(s Snapshot, index uint64) {
+			opened <- g.served.add(s, index, g.options.Now())
+		}})
 		select {
 		case <-opened:
 		case <-ctx.Done():
@@ -246,23 +248,23 @@ func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body
 		}
 
 		// Another peer may claim the new snapshot first, or it may be too old.
-		if e = g.served.claim(from, m.min, g.o.Now()); e == nil {
-			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", m.min)
+		if served = g.served.claim(from, req.minIndex, g.options.Now()); served == nil {
+			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", req.minIndex)
 		}
 	}
 
-	reply := &snapshotOpenReply{id: e.id, index: e.index}
+	reply := &snapshotOpenReply{id: served.id, index: served.index}
 	var err error
 	turnErr := g.runInTurn(ctx, func() {
 		g.core.SnapshotPulled(g.now, from)
-		reply.term, err = g.log.Term(e.index)
+		reply.term, err = g.log.Term(served.index)
 		if err != nil {
 			return
 		}
 
 		// The core knows only its newest configuration, which must also be that of the snapshot.
-		if g.core.confIndex > e.index {
-			err = fault.New("snapshot", fault.Conflict, "the configuration changed since entry %d", e.index)
+		if g.core.confIndex > served.index {
+			err = fault.New("snapshot", fault.Conflict, "the configuration changed since entry %d", served.index)
 			return
 		}
 		reply.conf = g.core.conf.appendTo(nil)
@@ -272,7 +274,7 @@ func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body
 		err = turnErr
 	}
 	if err != nil {
-		g.served.drop(e)
+		g.served.drop(served)
 		return nil, err
 	}
 	return reply, nil
@@ -280,34 +282,34 @@ func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body
 
 // serveChunk sends one chunk.
 func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
-	var m chunkRequest
-	if err := body.DecodeInto(&m); err != nil {
+	var req chunkRequest
+	if err := body.DecodeInto(&req); err != nil {
 		return nil, err
 	}
 
-	e := g.served.find(m.id, from, g.o.Now())
-	if e == nil {
-		return nil, fault.New("snapshot", fault.Stale, "snapshot %d", m.id)
+	served := g.served.find(req.id, from, g.options.Now())
+	if served == nil {
+		return nil, fault.New("snapshot", fault.Stale, "snapshot %d", req.id)
 	}
 
-	b, err := e.readChunk(m.n)
+	b, err := served.readChunk(req.number)
 	if err != nil {
-		g.served.drop(e)
+		g.served.drop(served)
 		return nil, err
 	}
 	if len(b) == 0 {
-		g.served.drop(e)
+		g.served.drop(served)
 	}
 	g.inbox.offer(func() { g.core.SnapshotPulled(g.now, from) })
-	return &snapshotChunk{m.n, b}, nil
+	return &snapshotChunk{req.number, b}, nil
 }
 
-// fetchSnapshot installs a snapshot of at least in.Index into the machine. It asks the peer that offered the snapshot,
-// and then all others. It tries until it succeeds, ctx ends, or the machine itself fails.
-func (g *Group) fetchSnapshot(ctx context.Context, in *SnapshotInstall) error {
-	from := append([]cluster.PeerID{in.From}, in.conf.peers...)
-	g.pullProgress.total.Store(in.Bytes)
-	opened, err := g.pullFromAny(ctx, from, in.Index)
+// fetchSnapshot installs a snapshot of at least install.Index into the machine. It asks the peer that offered the
+// snapshot, and then all others. It tries until it succeeds, ctx ends, or the machine itself fails.
+func (g *Group) fetchSnapshot(ctx context.Context, install *SnapshotInstall) error {
+	from := append([]cluster.PeerID{install.From}, install.conf.peers...)
+	g.pullProgress.total.Store(install.Bytes)
+	opened, err := g.pullFromAny(ctx, from, install.Index)
 	if err == nil {
 		g.restored = opened
 	}
@@ -318,14 +320,14 @@ func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, minIndex
 	wait := 100 * time.Millisecond
 	for {
 		for _, id := range from {
-			if id == g.o.Self || id.IsZero() {
+			if id == g.options.Self || id.IsZero() {
 				continue
 			}
 			opened, machineFailed, err := g.pullSnapshot(ctx, id, minIndex)
 			if machineFailed || err == nil {
 				return opened, err
 			}
-			g.o.Log.Info("snapshot not received", "peer", id.Short(), "err", err)
+			g.options.Log.Info("snapshot not received", "peer", id.Short(), "err", err)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
@@ -349,32 +351,32 @@ func (g *Group) pullSnapshot(
 		return nil, false, fault.New("snapshot", fault.Invalid, "of entry %d, asked for %d", opened.index, minIndex)
 	}
 
-	g.o.Log.Info("snapshot begins", "peer", from.Short(), "index", opened.index)
+	g.options.Log.Info("snapshot begins", "peer", from.Short(), "index", opened.index)
 	g.pullProgress.begin()
 	defer g.pullProgress.end()
-	if g.o.OnFetched != nil {
-		ctx = progress.Observe(ctx, g.o.OnFetched)
+	if g.options.OnFetched != nil {
+		ctx = progress.Observe(ctx, g.options.OnFetched)
 	}
 
 	var callErr error
-	var n uint64
+	var number uint64
 	var invested time.Duration // in the chunks so far
-	err = g.o.Machine.Restore(opened.index, func() ([]byte, error) {
-		n++
+	err = g.options.Machine.Restore(opened.index, func() ([]byte, error) {
+		number++
 		var chunk snapshotChunk
 		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
-		for end := g.o.Now() + min(invested, pulledTimeout); ; {
-			began := g.o.Now()
-			if callErr = g.callWithRetries(ctx, from, &chunkRequest{opened.id, n}, &chunk); callErr == nil {
-				invested += g.o.Now() - began
+		for end := g.options.Now() + min(invested, pulledTimeout); ; {
+			began := g.options.Now()
+			if callErr = g.callWithRetries(ctx, from, &chunkRequest{opened.id, number}, &chunk); callErr == nil {
+				invested += g.options.Now() - began
 			}
-			if !isUnanswered(callErr) || g.o.Now()+chunkRetryDelay > end || !clock.Sleep(ctx, chunkRetryDelay) {
+			if !isUnanswered(callErr) || g.options.Now()+chunkRetryDelay > end || !clock.Sleep(ctx, chunkRetryDelay) {
 				break
 			}
 		}
 
-		if callErr == nil && chunk.n != n {
-			callErr = fault.New("snapshot", fault.Invalid, "chunk %d for %d", chunk.n, n)
+		if callErr == nil && chunk.number != number {
+			callErr = fault.New("snapshot", fault.Invalid, "chunk %d for %d", chunk.number, number)
 		}
 		if callErr != nil || len(chunk.data) == 0 {
 			return nil, callErr
@@ -391,8 +393,8 @@ func (g *Group) pullSnapshot(
 	}
 
 	g.lastReported = max(g.lastReported, opened.index)
-	if g.o.OnReset != nil {
-		g.o.OnReset(opened.index)
+	if g.options.OnReset != nil {
+		g.options.OnReset(opened.index)
 	}
 	return opened, false, nil
 }
@@ -401,11 +403,11 @@ func (g *Group) pullSnapshot(
 func (g *Group) callWithRetries(ctx context.Context, to cluster.PeerID, req, reply wire.Message) (err error) {
 	for range chunkTries {
 		limit := chunkIdleTimeout
-		if g.o.Delays != nil {
-			limit = latency.ScaleTimeout(limit, g.o.Delays.Delay(to))
+		if g.options.Delays != nil {
+			limit = latency.ScaleTimeout(limit, g.options.Delays.Delay(to))
 		}
 		callCtx, cancel := progress.WithIdleTimeout(ctx, limit)
-		err = g.o.Transport.Call(callCtx, to, req, reply)
+		err = g.options.Transport.Call(callCtx, to, req, reply)
 		cancel()
 		if !isUnanswered(err) || ctx.Err() != nil {
 			return err
@@ -424,7 +426,7 @@ func (g *Group) fetchState(ctx context.Context) error {
 	if err != nil {
 		return fault.WrapKind("raft open", fault.Corrupt, err)
 	}
-	g.o.Log.Info("state is being fetched", "index", g.log.First()-1)
+	g.options.Log.Info("state is being fetched", "index", g.log.First()-1)
 	opened, err := g.pullFromAny(ctx, conf.peers, g.log.First()-1)
 	if err != nil {
 		return err
@@ -436,7 +438,7 @@ func (g *Group) fetchState(ctx context.Context) error {
 // and it may be newer than the log's record. Without this step the log would seem to have lost its end at the next
 // start.
 func (g *Group) alignLog() error {
-	if g.restored == nil || g.o.Machine.Applied() != g.restored.index {
+	if g.restored == nil || g.options.Machine.Applied() != g.restored.index {
 		return nil
 	}
 	return g.beginAfter(g.restored)

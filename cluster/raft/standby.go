@@ -25,20 +25,20 @@ func extraSilence(standby bool) time.Duration {
 
 // updateStandby begins and ends this peer's standby.
 func (c *Core) updateStandby() {
-	r := &c.idle
+	idle := &c.idle
 	var may, eager bool
-	if r.batches && c.isLearner(c.id) && len(c.inFlight) == 0 {
+	if idle.batches && c.isLearner(c.id) && len(c.inFlight) == 0 {
 		may, eager = c.opts.Rests.Standby()
 	}
 	if !may {
-		r.lastNeeded = c.now
+		idle.lastNeeded = c.now
 	}
 
-	on := may && c.now-r.lastNeeded >= c.opts.Rests.StandbyAfter()
-	if r.standby && !on {
-		r.lastRelease = c.now // the shorter silence counts from now
+	on := may && c.now-idle.lastNeeded >= c.opts.Rests.StandbyAfter()
+	if idle.standby && !on {
+		idle.lastRelease = c.now // the shorter silence counts from now
 	}
-	r.standby = on
+	idle.standby = on
 	c.holder.SetStandby(on, on && eager)
 }
 
@@ -47,10 +47,10 @@ func (c *Core) OnStandby() bool { return c.idle.standby }
 
 // heartbeatInterval returns the time between two heartbeats for a dormant learner. Each takes the learner's batch
 // along, and reveals a lost one.
-func (c *Core) heartbeatInterval(s *idlePeer) time.Duration {
-	lacks := s.ackedUpTo < max(c.idlePeers.urgent, s.askedUpTo) ||
-		(s.ackedUpTo < c.commit && (s.eager || !c.logHasCopy()))
-	if s.standby && !lacks {
+func (c *Core) heartbeatInterval(idle *idlePeer) time.Duration {
+	lacks := idle.ackedUpTo < max(c.idlePeers.urgent, idle.askedUpTo) ||
+		(idle.ackedUpTo < c.commit && (idle.eager || !c.logHasCopy()))
+	if idle.standby && !lacks {
 		return lease.StandbyReportInterval
 	}
 	return lease.IdleReportInterval

@@ -123,8 +123,8 @@ func forEachEntry(log *wal.Log, after uint64, fn func(*Entry) error) error {
 		if err != nil {
 			return err
 		}
-		for _, one := range es {
-			e, err := decodeWAL(one)
+		for _, stored := range es {
+			e, err := decodeWAL(stored)
 			if err != nil {
 				return fault.WrapKind("raft replay", fault.Corrupt, err)
 			}
@@ -138,14 +138,14 @@ func forEachEntry(log *wal.Log, after uint64, fn func(*Entry) error) error {
 }
 
 // RestartAfter replaces the log with one that begins after the given mark, in the mark's term, with this peer as the
-// only voter. The state of at.Index must be on disk, because the old log is deleted. The replacement is atomic: a crash
-// leaves either the old log or the new one.
-func (s *SurvivorLog) RestartAfter(at wal.LogPosition) error {
+// only voter. The state of base.Index must be on disk, because the old log is deleted. The replacement is atomic: a
+// crash leaves either the old log or the new one.
+func (s *SurvivorLog) RestartAfter(base wal.LogPosition) error {
 	_, conf := Bootstrap(s.self)
 	return s.log.Save(wal.Batch{
-		Base: &at,
-		Conf: &wal.Conf{Index: at.Index, Data: conf},
-		Hard: &wal.HardState{Term: at.Term, Commit: at.Index},
+		Base: &base,
+		Conf: &wal.Conf{Index: base.Index, Data: conf},
+		Hard: &wal.HardState{Term: base.Term, Commit: base.Index},
 	})
 }
 
@@ -203,10 +203,10 @@ func entriesBeyond(log *wal.Log, e cluster.Epoch) (entries uint64, more bool, si
 		if err != nil {
 			break
 		}
-		if one, err := decodeWAL(es[0]); err == nil && len(one.Proposals) > 0 {
+		if entry, err := decodeWAL(es[0]); err == nil && len(entry.Proposals) > 0 {
 			entries++
 			if since.IsZero() {
-				since = time.Unix(0, one.Proposals[0].Time)
+				since = time.Unix(0, entry.Proposals[0].Time)
 			}
 		}
 	}

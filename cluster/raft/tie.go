@@ -19,13 +19,13 @@ const tieWindow = 4 * Tick
 
 // electionBid is a message that begins an election, with its time.
 type electionBid struct {
-	m  *pb.Message
-	at time.Duration
+	msg    *pb.Message
+	sentAt time.Duration
 }
 
 // winTie reports whether this peer ignores m in favour of its own bid, and remembers that.
 func (c *Core) winTie(m *pb.Message) bool {
-	wonInVain := c.wonTie.m.GetTerm() == m.GetTerm() && c.wonTie.at != c.bid.at
+	wonInVain := c.wonTie.msg.GetTerm() == m.GetTerm() && c.wonTie.sentAt != c.bid.sentAt
 	if wonInVain || !c.isTie(m) {
 		return false
 	}
@@ -35,8 +35,8 @@ func (c *Core) winTie(m *pb.Message) bool {
 
 // isTie reports whether m asks for a pre-vote at the same time as this peer, and has no better claim.
 func (c *Core) isTie(m *pb.Message) bool {
-	own := c.bid.m
-	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.at < c.scaleTimeout(tieWindow) &&
+	own := c.bid.msg
+	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.sentAt < c.scaleTimeout(tieWindow) &&
 		m.GetFrom() < c.id &&
 		m.GetTerm() == own.GetTerm() && m.GetLogTerm() == own.GetLogTerm() && m.GetIndex() == own.GetIndex()
 }

@@ -52,7 +52,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		}
 		answered := slices.ContainsFunc(slices.Concat(first.Send, c.Next().Send), func(l OutgoingMessage) bool {
 			m, ok := l.Message.(*libraryMessage)
-			return ok && m.m.GetType() == pb.MsgPreVoteResp && !m.m.GetReject()
+			return ok && m.msg.GetType() == pb.MsgPreVoteResp && !m.msg.GetReject()
 		})
 		if answered != test.answered {
 			t.Errorf("%s: answered is %v", test.name, answered)

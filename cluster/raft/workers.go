@@ -31,7 +31,7 @@ func (g *Group) compact() {
 	g.writer.push(writeJob{compact: &compactionJob{min(toMax, g.compactLimit(applied)), toMax, g.core.Conf()}})
 
 	unflushed := g.log.Weight(durable, entryWeight) - g.log.Weight(max(durable, applied), entryWeight)
-	if g.flusher != nil && isFlushDue(unflushed, g.size.Load(), g.o.Keep) {
+	if g.flusher != nil && isFlushDue(unflushed, g.size.Load(), g.options.Keep) {
 		g.flusher.request()
 	}
 }
@@ -41,8 +41,8 @@ func (g *Group) compact() {
 func (g *Group) compactLimit(applied uint64) uint64 {
 	behind := func(n uint64) uint64 { return applied - min(applied, n) }
 	needed := max(g.core.cutLimit(), behind(holdEntriesMax))
-	if g.o.Keep > 0 {
-		return min(behind(g.o.Keep), needed)
+	if g.options.Keep > 0 {
+		return min(behind(g.options.Keep), needed)
 	}
 	return min(max(g.core.catchUps.breakEven(), behind(keepEntriesMax)), behind(keepEntriesMin), needed)
 }
@@ -64,9 +64,9 @@ func (g *Group) writeLoop(ctx context.Context) error {
 			if err := g.log.Save(batches...); err != nil {
 				return err
 			}
-			ws := done
+			writes := done
 			g.inbox.post(func() {
-				for _, w := range ws {
+				for _, w := range writes {
 					g.core.Persisted(g.now, w)
 				}
 			})
@@ -106,12 +106,12 @@ func (g *Group) writeLoop(ctx context.Context) error {
 	}
 }
 
-func (g *Group) runCompaction(c *compactionJob) error {
+func (g *Group) runCompaction(job *compactionJob) error {
 	if err := g.log.MarkSynced(); err != nil {
 		return err
 	}
 
-	encrypts := g.o.Cipher.Enabled()
+	encrypts := g.options.Cipher.Enabled()
 	plain, err := g.log.HasPlainData()
 	if err != nil {
 		return err
@@ -121,21 +121,21 @@ func (g *Group) runCompaction(c *compactionJob) error {
 		g.flusher.request() // unencrypted entries can be deleted only after the state is flushed
 	}
 
-	g.holdForCheckpoint(c, plain)
-	if c.toMax == 0 {
+	g.holdForCheckpoint(job, plain)
+	if job.toMax == 0 {
 		return nil
 	}
 
-	if err := g.log.Compact(c.to, c.conf); err != nil {
+	if err := g.log.Compact(job.to, job.conf); err != nil {
 		return err
 	}
 
 	// Plain data must go, and a full disk has no room for entries that only followers need.
-	if plain || (g.o.DiskNearlyFull != nil && g.o.DiskNearlyFull()) {
-		return g.log.Compact(c.toMax, c.conf)
+	if plain || (g.options.DiskNearlyFull != nil && g.options.DiskNearlyFull()) {
+		return g.log.Compact(job.toMax, job.conf)
 	}
-	if g.log.Size() > g.o.KeepBytes {
-		return g.log.Compact(min(c.toMax, g.log.OldestWithin(g.o.KeepBytes/2, 0)), c.conf)
+	if g.log.Size() > g.options.KeepBytes {
+		return g.log.Compact(min(job.toMax, g.log.OldestWithin(g.options.KeepBytes/2, 0)), job.conf)
 	}
 	return nil
 }
@@ -144,9 +144,9 @@ func (g *Group) runCompaction(c *compactionJob) error {
 func (g *Group) Encrypted() bool { return g.encrypted.Load() }
 
 // awaitInstall makes the applier fetch a snapshot, and waits for it.
-func (g *Group) awaitInstall(ctx context.Context, in *SnapshotInstall) error {
+func (g *Group) awaitInstall(ctx context.Context, install *SnapshotInstall) error {
 	done := make(chan error, 1)
-	g.applier.push(applyJob{install: in, done: done})
+	g.applier.push(applyJob{install: install, done: done})
 	select {
 	case err := <-done:
 		return err
@@ -169,8 +169,8 @@ type applyJob struct {
 
 // applyLoop is the goroutine that owns the machine.
 func (g *Group) applyLoop(ctx context.Context) error {
-	through := g.coreStartIndex // newest entry that was handed out
-	defer g.unprepare()         // a prepared entry holds the machine's store open
+	handedUpTo := g.coreStartIndex // newest entry that was handed out
+	defer g.unprepare()            // a prepared entry holds the machine's store open
 
 	for {
 		jobs := g.applier.takeAll(ctx.Done())
@@ -185,7 +185,7 @@ func (g *Group) applyLoop(ctx context.Context) error {
 					if err := g.applyEntry(&job.apply.Entries[i]); err != nil {
 						return err
 					}
-					through = job.apply.Entries[i].Index
+					handedUpTo = job.apply.Entries[i].Index
 				}
 				g.inbox.post(func() { g.core.Applied(g.now, job.apply) })
 			case job.then != nil:
@@ -195,19 +195,19 @@ func (g *Group) applyLoop(ctx context.Context) error {
 			case job.measure:
 				g.measureState() // not after each entry, because it looks at every table
 			case job.prepare != nil:
-				g.prepareEntry(job.prepare, through)
+				g.prepareEntry(job.prepare, handedUpTo)
 			case job.open != nil:
-				s, err := g.o.Machine.Snapshot()
+				s, err := g.options.Machine.Snapshot()
 				if err != nil {
 					return fault.Wrap("raft snapshot", err)
 				}
-				job.open(s, max(through, s.Index()))
+				job.open(s, max(handedUpTo, s.Index()))
 			case job.install != nil:
 				// A prepared entry belongs to the state that the snapshot replaces.
 				g.unprepare()
 				err := g.fetchSnapshot(ctx, job.install)
 				if err == nil {
-					through = job.install.Index
+					handedUpTo = job.install.Index
 				}
 				job.done <- err
 				if err != nil {
@@ -223,16 +223,16 @@ func (g *Group) applyLoop(ctx context.Context) error {
 }
 
 // prepareEntry makes the machine prepare an entry, if it can.
-func (g *Group) prepareEntry(p *PrepareRequest, through uint64) {
-	m, ok := g.o.Machine.(EntryPreparer)
-	if !ok || g.o.OnPrepared == nil || p.Index != through+1 {
+func (g *Group) prepareEntry(req *PrepareRequest, handedUpTo uint64) {
+	m, ok := g.options.Machine.(EntryPreparer)
+	if !ok || g.options.OnPrepared == nil || req.Index != handedUpTo+1 {
 		return
 	}
-	if err := m.Prepare(p.Index, p.Proposals); err != nil {
+	if err := m.Prepare(req.Index, req.Proposals); err != nil {
 		return // Apply will report the error
 	}
 	g.prepared = true
-	g.o.OnPrepared(p.ID)
+	g.options.OnPrepared(req.ID)
 }
 
 func (g *Group) unprepare() {
@@ -240,14 +240,14 @@ func (g *Group) unprepare() {
 		return
 	}
 	g.prepared = false
-	g.o.Machine.(EntryPreparer).Unprepare()
-	g.o.OnUnprepared()
+	g.options.Machine.(EntryPreparer).Unprepare()
+	g.options.OnUnprepared()
 }
 
 // applyEntry passes an entry to the machine, unless the machine already has it.
 func (g *Group) applyEntry(e *Entry) error {
-	if len(e.Proposals) > 0 && e.Index > g.o.Machine.Applied() {
-		results, err := g.o.Machine.Apply(e.Index, e.Proposals)
+	if len(e.Proposals) > 0 && e.Index > g.options.Machine.Applied() {
+		results, err := g.options.Machine.Apply(e.Index, e.Proposals)
 		if err != nil {
 			return fault.Wrap("raft apply", err)
 		}
@@ -260,8 +260,8 @@ func (g *Group) applyEntry(e *Entry) error {
 	g.prepared = false
 	if e.Index > g.lastReported {
 		g.lastReported = e.Index
-		if g.o.OnApplied != nil {
-			g.o.OnApplied(e.Index)
+		if g.options.OnApplied != nil {
+			g.options.OnApplied(e.Index)
 		}
 	}
 	return nil

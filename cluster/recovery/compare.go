@@ -79,25 +79,27 @@ func (h *ownHistory) logHasEnd(c state.HistoryRange) bool {
 	return p.Index != 0 && p.Fingerprint == c.LastPrint
 }
 
-// compare returns the relation to the history of the peer that sent g. It calls a history different only with proof.
-func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
-	if p := h.entryIDAt(g.end.Index); g.differs || (p.Index != 0 && p.Term == g.end.Term && p != g.end) {
+// compare returns the relation to the history of the peer that sent greeting. It calls a history different only with
+// proof.
+func (h *ownHistory) compare(greeting historyGreeting) (historyRelation, error) {
+	if p := h.entryIDAt(greeting.end.Index); greeting.differs ||
+		(p.Index != 0 && p.Term == greeting.end.Term && p != greeting.end) {
 		return historyDiffers, nil // Raft replaces an uncommitted entry only if its term differs
 	}
 
-	r, applied := h.machine.At(0)
-	defer r.Close()
-	v := state.NewView(r)
+	reader, applied := h.machine.At(0)
+	defer reader.Close()
+	v := state.NewView(reader)
 	own, err := h.tipOf(v)
-	if err != nil || g.tip.Last > max(own.Last, applied) {
+	if err != nil || greeting.tip.Last > max(own.Last, applied) {
 		return historyAhead, err
 	}
 
-	has, err := v.Contains(g.tip)
+	has, err := v.Contains(greeting.tip)
 	switch {
 	case err != nil:
 		return historyAhead, err
-	case has || slices.ContainsFunc(h.replay, func(c state.HistoryRange) bool { return c.Continues(g.tip) }):
+	case has || slices.ContainsFunc(h.replay, func(c state.HistoryRange) bool { return c.Continues(greeting.tip) }):
 	case applied == 0 && !h.replayComplete: // a snapshot is being installed, so history ranges are missing
 		return historyAhead, nil
 	default:
@@ -106,7 +108,7 @@ func (h *ownHistory) compare(g historyGreeting) (historyRelation, error) {
 
 	// Only the log knows the inside of a history range. It has no stale entry before one that is committed.
 	if h.logHasEnd(own) {
-		if p := h.entryIDAt(g.tip.Last); p.Index != 0 && p.Fingerprint != g.tip.LastPrint {
+		if p := h.entryIDAt(greeting.tip.Last); p.Index != 0 && p.Fingerprint != greeting.tip.LastPrint {
 			return historyDiffers, nil
 		}
 	}

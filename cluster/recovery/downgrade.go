@@ -11,8 +11,8 @@ import (
 // format levels. It would apply entries without adding them to the history ranges, which gives the peer a different
 // history.
 type downgradeGuard struct {
-	e    *EpochManager
-	once sync.Once
+	epochs *EpochManager
+	once   sync.Once
 }
 
 // Applied implements state.Subscriber.
@@ -22,12 +22,12 @@ func (g *downgradeGuard) Applied(state.AppliedEntry) { g.mark() }
 func (g *downgradeGuard) Reset(uint64) { g.mark() }
 
 func (g *downgradeGuard) mark() {
-	if g.e.ID.Encrypts.Load() || g.e.State.Machine.Level() < level.Homes { // it refuses encryption anyway
+	if g.epochs.ID.Encrypts.Load() || g.epochs.State.Machine.Level() < level.Homes { // it refuses encryption anyway
 		return
 	}
 	g.once.Do(func() {
-		if err := g.e.Data.Identity().MarkNewer(g.e.ID); err != nil {
-			g.e.Log.Warn("cannot mark the data directory as too new for dfs 0.1.0", "err", err)
+		if err := g.epochs.Data.Identity().MarkNewer(g.epochs.ID); err != nil {
+			g.epochs.Log.Warn("cannot mark the data directory as too new for dfs 0.1.0", "err", err)
 		}
 	})
 }

@@ -68,8 +68,8 @@ type EpochManager struct {
 }
 
 // OpenEpochs reads this peer's history. Call it before the log and the transport run.
-func OpenEpochs(p Dependencies) (_ *EpochManager, err error) {
-	e := &EpochManager{Dependencies: p, outdated: make(chan struct{}, 1)}
+func OpenEpochs(deps Dependencies) (_ *EpochManager, err error) {
+	e := &EpochManager{Dependencies: deps, outdated: make(chan struct{}, 1)}
 	e.Histories, err = openHistories(e)
 	if err != nil {
 		return nil, err
@@ -82,19 +82,19 @@ func OpenEpochs(p Dependencies) (_ *EpochManager, err error) {
 // FinishRequest carries out the request that a person gave to the last daemon. No part of this peer is open yet.
 func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, eventList *events.List, log *slog.Logger) error {
 	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
-	p := StoppedPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
+	stopped := StoppedPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
 		Begun: func() error { return errors.Join(data.FinishRecovery(), clearDivergence(data)) },
 		Dropped: func(why error) {
 			eventList.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
 
-	if _, err := p.Finish(); err != nil {
+	if _, err := stopped.Finish(); err != nil {
 		return err
 	}
 
-	r := Rejoiner{Data: data.Path, Lock: data.Lock, Log: log,
+	rejoiner := Rejoiner{Data: data.Path, Lock: data.Lock, Log: log,
 		Lost: func(why error) error { return errors.Join(data.MarkRejoin(why), clearDivergence(data)) }}
-	done, err := r.Finish()
+	done, err := rejoiner.Finish()
 	if done {
 		eventList.Add("rejoined",
 			"this machine rejoins the drive; once you miss no file, delete "+data.PartPath(asideDir)+
@@ -117,58 +117,58 @@ func (e *EpochManager) restartAfter(store func() error) error {
 }
 
 // Recover implements admin.Node.
-func (e *EpochManager) Recover(ctx context.Context, yes bool) (r admin.Recovery, err error) {
+func (e *EpochManager) Recover(ctx context.Context, yes bool) (report admin.Recovery, err error) {
 	members := e.Roster.View()
 	self, others := e.survey(ctx, members)
-	r = admin.Recovery{Peer: self.name, Epoch: e.ID.Epoch.String(), Index: self.tail.Last}
-	r.Unreachable = []string{}
-	r.Survivors = []admin.Survivor{}
+	report = admin.Recovery{Peer: self.name, Epoch: e.ID.Epoch.String(), Index: self.tail.Last}
+	report.Unreachable = []string{}
+	report.Survivors = []admin.Survivor{}
 	if !self.tail.Written.IsZero() {
-		r.Written = &self.tail.Written
+		report.Written = &self.tail.Written
 	}
-	r.LateSync = e.syncsLate()
+	report.LateSync = e.syncsLate()
 
 	stay := []cluster.PeerID{self.id}
 	gone := []cluster.PeerID{}
 	var givenUp []cluster.PeerID
-	for _, o := range others {
-		if !o.answers && (o.voter || self.logless) { // only the log says who votes
-			givenUp = append(givenUp, o.id)
+	for _, other := range others {
+		if !other.answers && (other.voter || self.logless) { // only the log says who votes
+			givenUp = append(givenUp, other.id)
 		}
-		if o.answers {
-			r.Survivors = append(r.Survivors, admin.Survivor{Peer: o.name, Index: o.tail.Last})
-			stay = append(stay, o.id)
+		if other.answers {
+			report.Survivors = append(report.Survivors, admin.Survivor{Peer: other.name, Index: other.tail.Last})
+			stay = append(stay, other.id)
 		} else {
-			r.Unreachable = append(r.Unreachable, o.name)
-			gone = append(gone, o.id)
+			report.Unreachable = append(report.Unreachable, other.name)
+			gone = append(gone, other.id)
 		}
 	}
 
-	r.Rival = e.RecoveredWithout()
-	r.Different = e.Histories.names(e.Histories.differentPeers())
-	r.Restored = e.Histories.restoredPeer()
-	if err := e.addLoss(&r, gone, stay); err != nil {
-		return r, err
+	report.Rival = e.RecoveredWithout()
+	report.Different = e.Histories.names(e.Histories.differentPeers())
+	report.Restored = e.Histories.restoredPeer()
+	if err := e.addLoss(&report, gone, stay); err != nil {
+		return report, err
 	}
 
-	r.Refused, r.Next = whyNotRecover(self, others)
+	report.Refused, report.Next = whyNotRecover(self, others)
 	if by := e.adminOfLaterEpoch(ctx); by != "" {
-		r.Refused = "the drive was recovered already, and goes on with " + by
-		r.Next = cmp.Or(e.Advice(), adviceRejoin)
-	} else if best := newestSurvivor(self, others); r.Next == adviceRecoverOn(best) {
-		r.Newest = best.name
+		report.Refused = "the drive was recovered already, and goes on with " + by
+		report.Next = cmp.Or(e.Advice(), adviceRejoin)
+	} else if best := newestSurvivor(self, others); report.Next == adviceRecoverOn(best) {
+		report.Newest = best.name
 	}
 
-	if r.Refused != "" || !yes {
-		return r, nil
+	if report.Refused != "" || !yes {
+		return report, nil
 	}
 
 	err = e.restartAfter(func() error {
-		e.Log.Warn("restarting the cluster from this peer", "without", strings.Join(r.Unreachable, ", "))
+		e.Log.Warn("restarting the cluster from this peer", "without", strings.Join(report.Unreachable, ", "))
 		return StoreRequest(e.Data.Path, givenUp...)
 	})
-	r.Begun = err == nil
-	return r, err
+	report.Begun = err == nil
+	return report, err
 }
 
 // adminOfLaterEpoch returns the name of an admin that answers from a later epoch, or "". Other members cannot prevent a
@@ -187,18 +187,18 @@ func (e *EpochManager) adminOfLaterEpoch(ctx context.Context) string {
 	return ""
 }
 
-// addLoss adds to r the data that would have no copy if only the peers in stay survived.
-func (e *EpochManager) addLoss(r *admin.Recovery, gone, stay []cluster.PeerID) error {
+// addLoss adds to report the data that would have no copy if only the peers in stay survived.
+func (e *EpochManager) addLoss(report *admin.Recovery, gone, stay []cluster.PeerID) error {
 	only, files, err := e.Members.Holdings.LostWithout(gone, stay, member.LossPathsMax)
 	if errors.Is(err, statelog.ErrFetching) {
-		r.Unread = true
+		report.Unread = true
 		return nil
 	}
-	r.LostExtents = only.Extents
-	r.LostBytes = int64(only.Blocks) * blockstore.Size
-	r.Files = files
+	report.LostExtents = only.Extents
+	report.LostBytes = int64(only.Blocks) * blockstore.Size
+	report.Files = files
 	if err == nil {
-		r.FarState, err = e.Members.Holdings.FarOffer(stay)
+		report.FarState, err = e.Members.Holdings.FarOffer(stay)
 	}
 	return err
 }
@@ -232,20 +232,20 @@ func whyNotRecover(self surveyedMember, others []surveyedMember) (refused, next 
 	present := 0
 	var names []string
 	best := newestSurvivor(self, others)
-	for _, o := range append([]surveyedMember{self}, others...) {
+	for _, candidate := range append([]surveyedMember{self}, others...) {
 		switch {
-		case o.answers && o.leader != "":
+		case candidate.answers && candidate.leader != "":
 			return fmt.Sprintf("%s answers and has a leader (%s): the cluster works, and this peer does not reach it",
-				o.name, o.leader), "dfsctl status, on " + o.name
-		case o.answers && o.tooOld:
-			return fmt.Sprintf("%s answers, and its dfs is too old to say whether it has a leader", o.name),
+				candidate.name, candidate.leader), "dfsctl status, on " + candidate.name
+		case candidate.answers && candidate.tooOld:
+			return fmt.Sprintf("%s answers, and its dfs is too old to say whether it has a leader", candidate.name),
 				"update dfs there; or end it, then try again"
 		}
-		if o.voter {
+		if candidate.voter {
 			voters++
-			if o.answers && !o.logless && !o.held {
+			if candidate.answers && !candidate.logless && !candidate.held {
 				present++
-				names = append(names, o.name)
+				names = append(names, candidate.name)
 			}
 		}
 	}
@@ -293,19 +293,19 @@ func (e *EpochManager) OtherEpochProblems() map[cluster.PeerID]string {
 	for _, id := range e.Histories.differentPeers() {
 		problems[id] = fmt.Sprintf("%s is refused: it has a different history; `%s` there", e.nameOf(id), adviceRejoin)
 	}
-	for _, a := range e.otherEpochMembers() {
-		name := e.nameOf(a.Peer)
+	for _, other := range e.otherEpochMembers() {
+		name := e.nameOf(other.Peer)
 		switch {
-		case a.Older:
-			problems[a.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
+		case other.Older:
+			problems[other.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
 				"update it, then `%s` there", name, adviceRejoin)
-		case a.Epoch.Number < own.Number:
-			problems[a.Peer] = name + notRejoinedText
-		case hasRemoved(a):
-			problems[a.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name,
+		case other.Epoch.Number < own.Number:
+			problems[other.Peer] = name + notRejoinedText
+		case hasRemoved(other):
+			problems[other.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name,
 				e.adviceRemoved())
 		default:
-			problems[a.Peer] = fmt.Sprintf("there are two drives: %s has a recovered one; "+
+			problems[other.Peer] = fmt.Sprintf("there are two drives: %s has a recovered one; "+
 				"`%s` on the machine whose drive is to go", name, adviceRejoin)
 		}
 	}

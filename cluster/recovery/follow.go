@@ -51,10 +51,10 @@ func (e *EpochManager) mayFollow(ctx context.Context) (_ cluster.Epoch, ok bool)
 }
 
 // findInviter returns the recovering peer among the members of later epochs, and its invitation.
-func findInviter(later []peer.OtherEpochPeer) (by cluster.PeerID, i rejoinInvitation, ok bool) {
+func findInviter(later []peer.OtherEpochPeer) (by cluster.PeerID, invitation rejoinInvitation, ok bool) {
 	for _, a := range later {
-		if wire.ReadKnownFields([]byte(a.Answer), i.fields) == nil {
-			return a.Peer, i, true
+		if wire.ReadKnownFields([]byte(a.Answer), invitation.fields) == nil {
+			return a.Peer, invitation, true
 		}
 	}
 	return by, rejoinInvitation{}, false
@@ -66,9 +66,9 @@ func (e *EpochManager) signOfMistake(others []surveyedMember) string {
 	if e.hasUndone() {
 		return "an earlier rejoin was undone here"
 	}
-	_, invited, _ := findInviter(e.laterEpochMembers())
+	_, invitation, _ := findInviter(e.laterEpochMembers())
 	for _, o := range others {
-		if o.answers && slices.Contains(invited.givenUp, o.id) {
+		if o.answers && slices.Contains(invitation.givenUp, o.id) {
 			return o.name + " was given up as lost, but still runs"
 		}
 	}
@@ -89,9 +89,9 @@ func (e *EpochManager) doubtOfInviter() string {
 
 // rejoinObstacle tells people why this peer does not make the rejoin r by itself, or returns "".
 func (e *EpochManager) rejoinObstacle(r admin.Rejoin, mistake string) string {
-	_, invited, _ := findInviter(e.laterEpochMembers())
+	_, invitation, _ := findInviter(e.laterEpochMembers())
 	switch {
-	case slices.Contains(invited.givenUp, e.ID.ID()):
+	case slices.Contains(invitation.givenUp, e.ID.ID()):
 		return "it was given up as lost"
 	case mistake != "":
 		return mistake
@@ -110,21 +110,21 @@ func (e *EpochManager) rejoinObstacle(r admin.Rejoin, mistake string) string {
 // historyInDoubt reports whether the recovering peer has answered, without confirming this peer's history. Terms and
 // indexes do not prove that, because a voter that was restored from a backup uses them again.
 func (e *EpochManager) historyInDoubt() bool {
-	_, invited, ok := findInviter(e.laterEpochMembers())
+	_, invitation, ok := findInviter(e.laterEpochMembers())
 	tip, err := e.Histories.own.tip()
-	return ok && (err != nil || tip.First == 0 || invited.contains != tip)
+	return ok && (err != nil || tip.First == 0 || invitation.contains != tip)
 }
 
 // hasUndone reports whether this peer has returned from a later epoch, or cannot tell.
 func (e *EpochManager) hasUndone() bool {
-	var note rejoinRecord
-	return readJSONFile(e.Data.Path, rejoinedFile, &note) != nil || note.Highest > e.ID.Epoch.Number
+	var record rejoinRecord
+	return readJSONFile(e.Data.Path, rejoinedFile, &record) != nil || record.Highest > e.ID.Epoch.Number
 }
 
 // hasFollowed reports whether this peer has come to its epoch by itself, and has met no newer drive since.
 func (e *EpochManager) hasFollowed() bool {
-	var note rejoinRecord
-	if readJSONFile(e.Data.Path, rejoinedFile, &note) != nil || !note.ByItself || !note.To.Same(e.ID.Epoch) {
+	var record rejoinRecord
+	if readJSONFile(e.Data.Path, rejoinedFile, &record) != nil || !record.ByItself || !record.To.Same(e.ID.Epoch) {
 		return false
 	}
 	isRival := func(a peer.OtherEpochPeer) bool { return a.Epoch.Number >= e.ID.Epoch.Number }

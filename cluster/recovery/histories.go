@@ -48,7 +48,7 @@ type divergenceRecord struct {
 // of the voters, usually the only one, starts from a backup. Such peers refuse each other's connections. A peer also
 // stops unless it can belong to a majority: it restarts, and does not open its log until a person has chosen one side.
 type HistoryGuard struct {
-	e       *EpochManager
+	epochs  *EpochManager
 	own     ownHistory
 	stopped bool             // since the start
 	voters  []cluster.PeerID // at the time of the stop
@@ -68,40 +68,41 @@ type peerComparison struct {
 
 var _ peer.Greeter = (*HistoryGuard)(nil)
 
-// openHistories returns the histories of e, which greet each new connection.
-func openHistories(e *EpochManager) (*HistoryGuard, error) {
-	h := &HistoryGuard{e: e, own: ownHistory{machine: e.State.Machine, entryIDAt: e.State.Group.EntryIDAt},
+// openHistories returns the histories of epochs, which greet each new connection.
+func openHistories(epochs *EpochManager) (*HistoryGuard, error) {
+	h := &HistoryGuard{epochs: epochs,
+		own:  ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},
 		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerComparison{}}
 
 	unapplied := func(expect func(uint64, []raft.Proposal)) error {
-		return e.State.Group.ForEachUnapplied(func(index uint64, ps []raft.Proposal) {
-			e.roles.add(index, ps)
+		return epochs.State.Group.ForEachUnapplied(func(index uint64, ps []raft.Proposal) {
+			epochs.roles.add(index, ps)
 			expect(index, ps)
 		})
 	}
 	if err := h.own.addUnapplied(unapplied); err != nil {
-		return nil, e.Data.AdviseUnreadable("log", err)
+		return nil, epochs.Data.AdviseUnreadable("log", err)
 	}
 
-	text, err := os.ReadFile(e.Data.PartPath(stopFile))
+	text, err := os.ReadFile(epochs.Data.PartPath(stopFile))
 	h.stopped = err == nil
 	if h.stopped {
-		var note divergenceRecord
-		if json.Unmarshal(text, &note) != nil { // then every member must agree
-			note.Peers = e.Roster.IDs()
+		var record divergenceRecord
+		if json.Unmarshal(text, &record) != nil { // then every member must agree
+			record.Peers = epochs.Roster.IDs()
 		}
-		for _, id := range note.Peers {
+		for _, id := range record.Peers {
 			h.others[id] = peerComparison{relation: historyDiffers}
 		}
-		delete(h.others, e.ID.ID())
-		h.voters = note.Voters
-		h.spare = note.Spare
+		delete(h.others, epochs.ID.ID())
+		h.voters = record.Voters
+		h.spare = record.Spare
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.WrapKind("data directory", fault.Permission, err)
 	}
 
-	e.Net.OnGreeting(h)
-	e.State.Machine.Subscribe(&downgradeGuard{e: e})
+	epochs.Net.OnGreeting(h)
+	epochs.State.Machine.Subscribe(&downgradeGuard{epochs: epochs})
 	return h, nil
 }
 
@@ -121,7 +122,7 @@ func (h *HistoryGuard) encodeGreeting(g historyGreeting) []byte {
 	if err != nil {
 		return nil
 	}
-	st := h.e.State.Group.Status()
+	st := h.epochs.State.Group.Status()
 	g.end = h.own.entryIDAt(st.Last)
 	g.serves = !st.Leader.IsZero()
 	return wire.AppendFields(nil, g.fields)
@@ -129,30 +130,30 @@ func (h *HistoryGuard) encodeGreeting(g historyGreeting) []byte {
 
 // Greeted implements peer.Greeter.
 func (h *HistoryGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
-	c := peerComparison{receivedAt: time.Now()}
-	if err := wire.ReadKnownFields(b, c.fields); err != nil {
+	comparison := peerComparison{receivedAt: time.Now()}
+	if err := wire.ReadKnownFields(b, comparison.fields); err != nil {
 		return nil, err
 	}
 
-	c.relation, err = h.own.compare(c.historyGreeting)
+	comparison.relation, err = h.own.compare(comparison.historyGreeting)
 	if err != nil {
 		return nil, err
 	}
 
 	h.mu.Lock()
 	// Often only one side has the proof. So only an answer, for which both have compared, ends a difference.
-	if c.answer || h.others[from].relation != historyDiffers {
-		h.others[from] = c
+	if comparison.answer || h.others[from].relation != historyDiffers {
+		h.others[from] = comparison
 	}
 	h.mu.Unlock()
 
-	if c.relation != historyContained {
+	if comparison.relation != historyContained {
 		clock.Wake(h.wake)
 	}
-	if c.relation == historyDiffers {
+	if comparison.relation == historyDiffers {
 		err = errDifferent
 	}
-	if !c.answer {
+	if !comparison.answer {
 		answer = h.encodeGreeting(historyGreeting{answer: true, differs: err != nil})
 	}
 	return answer, err
@@ -167,14 +168,14 @@ func (h *HistoryGuard) Ahead(id cluster.PeerID) bool {
 }
 
 // peersWith returns the members whose histories have one relation to this peer's.
-func (h *HistoryGuard) peersWith(s historyRelation) map[cluster.PeerID]peerComparison {
+func (h *HistoryGuard) peersWith(relation historyRelation) map[cluster.PeerID]peerComparison {
 	h.mu.Lock()
-	all := maps.Clone(h.others)
+	matching := maps.Clone(h.others)
 	h.mu.Unlock()
-	maps.DeleteFunc(all, func(id cluster.PeerID, c peerComparison) bool {
-		return c.relation != s || (!h.stopped && !h.e.Roster.IsMember(id))
+	maps.DeleteFunc(matching, func(id cluster.PeerID, c peerComparison) bool {
+		return c.relation != relation || (!h.stopped && !h.epochs.Roster.IsMember(id))
 	})
-	return all
+	return matching
 }
 
 func (h *HistoryGuard) differentPeers() []cluster.PeerID {
@@ -189,19 +190,19 @@ func (h *HistoryGuard) Run(ctx context.Context) error {
 		longer := h.compareAgain()
 		others := h.differentPeers()
 		for _, id := range slices.Concat(longer, others) {
-			h.e.Net.Greet(id)
+			h.epochs.Net.Greet(id)
 		}
 
-		st := h.e.State.Group.Status()
+		status := h.epochs.State.Group.Status()
 		switch {
 		case h.stopped && len(h.admins(others)) == 0:
-			h.e.Log.Info("the other peers have this peer's history again")
-			return h.e.restartAfter(func() error { return clearDivergence(h.e.Data) })
-		case !h.stopped && st.Applied >= st.Commit && majority.mustStop(st.Voters, h.admins(others)):
-			return h.e.restartAfter(func() error { return h.recordDivergence(others, st.Voters) })
+			h.epochs.Log.Info("the other peers have this peer's history again")
+			return h.epochs.restartAfter(func() error { return clearDivergence(h.epochs.Data) })
+		case !h.stopped && status.Applied >= status.Commit && majority.mustStop(status.Voters, h.admins(others)):
+			return h.epochs.restartAfter(func() error { return h.recordDivergence(others, status.Voters) })
 		}
 
-		marked = st.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.beginHistoryRange(ctx))
+		marked = status.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.beginHistoryRange(ctx))
 		if len(longer)+len(others) == 0 {
 			clock.Await(ctx, h.wake)
 		} else {
@@ -236,18 +237,18 @@ func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
 // seems to be behind. The history range gives the others their proof. A leader that was merely deposed cannot commit
 // it.
 func (h *HistoryGuard) beginHistoryRange(ctx context.Context) bool {
-	if h.e.State.Machine.Level() < level.Homes {
+	if h.epochs.State.Machine.Level() < level.Homes {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	_, err := h.e.State.Propose(ctx, state.SetLevel{Level: level.Homes})
+	_, err := h.epochs.State.Propose(ctx, state.SetLevel{Level: level.Homes})
 	return err == nil
 }
 
 func (h *HistoryGuard) admins(ids []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
-		m, ok := h.e.Roster.Member(id)
+		m, ok := h.epochs.Roster.Member(id)
 		return (ok && m.Role != cluster.Admin) || (!ok && !h.stopped) // a stopped peer has not replayed its log
 	})
 }
@@ -279,18 +280,18 @@ func (o *outvotedAdmins) mustStop(voters, admins []cluster.PeerID) bool {
 }
 
 func (h *HistoryGuard) recordDivergence(others, voting []cluster.PeerID) error {
-	h.e.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
+	h.epochs.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
 	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: h.admins(others), Voters: voting,
-		Spare: voters.HasSpare(h.e.Roster.View().Peers)})
+		Spare: voters.HasSpare(h.epochs.Roster.View().Peers)})
 	if err != nil {
 		return err
 	}
-	return disk.Replace(h.e.Data.Path, stopFile, append(text, '\n'))
+	return disk.Replace(h.epochs.Data.Path, stopFile, append(text, '\n'))
 }
 
 func (h *HistoryGuard) names(ids []cluster.PeerID) (names []string) {
 	for _, id := range ids {
-		names = append(names, h.e.nameOf(id))
+		names = append(names, h.epochs.nameOf(id))
 	}
 	slices.Sort(names)
 	return names
@@ -305,29 +306,29 @@ func (h *HistoryGuard) restoredPeer() string {
 	if len(h.voters) != 1 || h.spare {
 		return ""
 	}
-	return h.e.nameOf(h.voters[0])
+	return h.epochs.nameOf(h.voters[0])
 }
 
 // GossipKey returns the key of this daemon's gossip. A stopped peer gets a key of its own, so that the others do not
 // count on it or its copies.
 func (h *HistoryGuard) GossipKey() []byte {
-	epoch := h.e.ID.Epoch
+	epoch := h.epochs.ID.Epoch
 	if h.stopped {
 		epoch = epoch.Next(0, 0, time.Time{})
 	}
-	return identity.GossipKey(h.e.ID.Secret, epoch)
+	return identity.GossipKey(h.epochs.ID.Secret, epoch)
 }
 
 // Confirmed reports whether no storing peer can have a different history unnoticed. Until then an extent that the state
 // does not name may belong to files that were written after this peer's backup.
 func (h *HistoryGuard) Confirmed() bool {
-	if h.e.State.Machine.Level() < level.Homes || len(h.e.State.Group.Status().Voters) >= 3 {
+	if h.epochs.State.Machine.Level() < level.Homes || len(h.epochs.State.Group.Status().Voters) >= 3 {
 		return true
 	}
 	agree := h.peersWith(historyContained)
-	return !slices.ContainsFunc(h.e.Roster.View().Peers, func(p cluster.Peer) bool {
+	return !slices.ContainsFunc(h.epochs.Roster.View().Peers, func(p cluster.Peer) bool {
 		_, ok := agree[p.ID]
-		return !ok && !p.NoStore && p.ID != h.e.ID.ID()
+		return !ok && !p.NoStore && p.ID != h.epochs.ID.ID()
 	})
 }
 
@@ -347,7 +348,7 @@ func (h *HistoryGuard) problem() (why, next string) {
 	if len(others) == 0 {
 		return "", ""
 	}
-	if st := h.e.State.Group.Status(); !h.stopped && !h.e.OwnLog.Lost.Load() &&
+	if st := h.epochs.State.Group.Status(); !h.stopped && !h.epochs.OwnLog.Lost.Load() &&
 		(!st.Leader.IsZero() || len(st.Voters) < 3 || mustStop(st.Voters, others)) { // it goes on, or is about to stop
 		return "", ""
 	}

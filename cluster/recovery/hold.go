@@ -28,66 +28,68 @@ func (e *EpochManager) Rejoin(ctx context.Context, epoch string, yes bool) (admi
 	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasFollowed() {
 		return admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: own, To: own, By: []string{}, Already: true}, nil
 	}
-	r, to, err := e.previewRejoin(ctx, epoch)
+	preview, to, err := e.previewRejoin(ctx, epoch)
 	if err != nil || !yes {
-		return r, err
+		return preview, err
 	}
 	err = e.restartAfter(func() (err error) {
-		r.Aside, err = RequestRejoin(e.Data.Path, e.ID.Epoch, to)
+		preview.Aside, err = RequestRejoin(e.Data.Path, e.ID.Epoch, to)
 		return err
 	})
-	r.Begun = err == nil
-	return r, err
+	preview.Begun = err == nil
+	return preview, err
 }
 
 // previewRejoin describes a rejoin of the drive whose epoch begins with prefix.
-func (e *EpochManager) previewRejoin(ctx context.Context, prefix string) (r admin.Rejoin, to cluster.Epoch, err error) {
-	r = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
+func (e *EpochManager) previewRejoin(
+	ctx context.Context, prefix string,
+) (preview admin.Rejoin, to cluster.Epoch, err error) {
+	preview = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
 	to, by, err := e.driveToRejoin(ctx, prefix)
 	if err != nil {
-		return r, to, err
+		return preview, to, err
 	}
 
-	r.By = by
-	r.To = to.String()
-	r.Recovered = to.Number > e.ID.Epoch.Number
+	preview.By = by
+	preview.To = to.String()
+	preview.Recovered = to.Number > e.ID.Epoch.Number
 	if to.Number < e.ID.Epoch.Number {
-		r.Followers = e.linkedNames()
+		preview.Followers = e.linkedNames()
 	}
 
 	var others []surveyedMember
-	if r.Recovered { // first, because it may take seconds, in which programs can write
+	if preview.Recovered { // first, because it may take seconds, in which programs can write
 		_, others = e.survey(ctx, e.Roster.View())
 	}
 
 	var since time.Time
-	r.Missed = to.Number > e.ID.Epoch.Number+1
-	if !r.Missed {
-		r.Entries, r.More, since = e.State.Group.EntriesBeyond(to)
+	preview.Missed = to.Number > e.ID.Epoch.Number+1
+	if !preview.Missed {
+		preview.Entries, preview.More, since = e.State.Group.EntriesBeyond(to)
 	}
 	if e.OwnLog.Lost.Load() { // its state may still have changes that the other drive lacks
-		r.More = e.State.Machine.Applied() > to.Index
+		preview.More = e.State.Machine.Applied() > to.Index
 	}
 
-	r.Different = len(e.Histories.differentPeers()) > 0
-	if r.Different { // terms and indexes say nothing then
-		r.Entries = 0
-		r.More = true
+	preview.Different = len(e.Histories.differentPeers()) > 0
+	if preview.Different { // terms and indexes say nothing then
+		preview.Entries = 0
+		preview.More = true
 		since = time.Time{}
 	}
 
-	e.Unsent(&r)
+	e.Unsent(&preview)
 	if !since.IsZero() {
-		r.Since = &since
+		preview.Since = &since
 	}
 
-	if r.Recovered {
-		r.More = r.More || (r.Entries == 0 && e.historyInDoubt())
+	if preview.Recovered {
+		preview.More = preview.More || (preview.Entries == 0 && e.historyInDoubt())
 		mistake := e.signOfMistake(others)
-		r.Doubt = cmp.Or(mistake, e.doubtOfInviter())
-		r.Obstacle = e.rejoinObstacle(r, mistake)
+		preview.Doubt = cmp.Or(mistake, e.doubtOfInviter())
+		preview.Obstacle = e.rejoinObstacle(preview, mistake)
 	}
-	return r, to, nil
+	return preview, to, nil
 }
 
 // linkedNames returns the names of the members that are connected to this peer, and so share its epoch.
@@ -185,10 +187,10 @@ func (e *EpochManager) laterEpochMembers() []peer.OtherEpochPeer {
 func (e *EpochManager) Hold(ctx context.Context) {
 	e.callAllOnce(ctx)
 	for first := true; ; first = false {
-		by := e.laterEpochMembers()
+		later := e.laterEpochMembers()
 
 		e.mu.Lock()
-		for _, a := range by {
+		for _, a := range later {
 			if i := slices.IndexFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == a.Peer }); i < 0 {
 				e.held = append(e.held, a)
 			} else if a.Answered {
@@ -208,9 +210,9 @@ func (e *EpochManager) Hold(ctx context.Context) {
 			return
 		}
 
-		if _, _, invited := findInviter(by); invited {
+		if _, _, invited := findInviter(later); invited {
 			clock.Wake(e.outdated)
-		} else if len(by) == 0 || !first { // a member that has only called may still invite this peer
+		} else if len(later) == 0 || !first { // a member that has only called may still invite this peer
 			e.announceHold()
 		}
 

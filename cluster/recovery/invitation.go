@@ -41,11 +41,11 @@ func (i *rejoinInvitation) fields(f *wire.FieldCodec) {
 
 // readRecovered lets this peer invite the survivors, if its epoch has begun here.
 func (e *EpochManager) readRecovered() {
-	var note recoveryRecord
-	if err := readJSONFile(e.Data.Path, recoveredFile, &note); err != nil {
+	var record recoveryRecord
+	if err := readJSONFile(e.Data.Path, recoveredFile, &record); err != nil {
 		e.Log.Warn("no survivor will rejoin by itself", "err", err)
-	} else if !note.Epoch.IsZero() && note.Epoch.Same(e.ID.Epoch) {
-		e.recovered.Store(&note)
+	} else if !record.Epoch.IsZero() && record.Epoch.Same(e.ID.Epoch) {
+		e.recovered.Store(&record)
 		e.Net.OnOtherEpoch(e.invite)
 	}
 }
@@ -56,15 +56,15 @@ func (e *EpochManager) invite(greeted []byte) []byte {
 	if wire.ReadKnownFields(greeted, g.fields) != nil {
 		return nil
 	}
-	standing, err := e.Histories.own.compare(g)
+	relation, err := e.Histories.own.compare(g)
 	if err != nil {
 		return nil
 	}
-	i := rejoinInvitation{givenUp: e.recovered.Load().GivenUp}
-	if standing == historyContained {
-		i.contains = g.tip
+	invitation := rejoinInvitation{givenUp: e.recovered.Load().GivenUp}
+	if relation == historyContained {
+		invitation.contains = g.tip
 	}
-	return wire.AppendFields(nil, i.fields)
+	return wire.AppendFields(nil, invitation.fields)
 }
 
 // GiveUp keeps further members from rejoining by themselves.
@@ -75,16 +75,16 @@ func (e *EpochManager) GiveUp(ids []cluster.PeerID) error {
 	if old == nil {
 		return nil
 	}
-	note := *old
-	note.GivenUp = slices.Concat(old.GivenUp, ids)
-	slices.SortFunc(note.GivenUp, cluster.PeerID.Compare)
-	note.GivenUp = slices.Compact(note.GivenUp)
-	e.recovered.Store(&note)
-	return writeJSONFile(e.Data.Path, recoveredFile, note)
+	record := *old
+	record.GivenUp = slices.Concat(old.GivenUp, ids)
+	slices.SortFunc(record.GivenUp, cluster.PeerID.Compare)
+	record.GivenUp = slices.Compact(record.GivenUp)
+	e.recovered.Store(&record)
+	return writeJSONFile(e.Data.Path, recoveredFile, record)
 }
 
 // readJSONFile decodes a file of the data directory. It leaves note unchanged if there is none.
-func readJSONFile(data, name string, note any) error {
+func readJSONFile(data, name string, record any) error {
 	text, err := os.ReadFile(filepath.Join(data, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -92,11 +92,11 @@ func readJSONFile(data, name string, note any) error {
 	if err != nil {
 		return fault.WrapKind(name, fault.Permission, err)
 	}
-	return fault.WrapKind(name, fault.Corrupt, json.Unmarshal(text, note))
+	return fault.WrapKind(name, fault.Corrupt, json.Unmarshal(text, record))
 }
 
-func writeJSONFile(data, name string, note any) error {
-	text, err := json.Marshal(note)
+func writeJSONFile(data, name string, record any) error {
+	text, err := json.Marshal(record)
 	if err != nil {
 		return fault.WrapKind(name, fault.Other, err)
 	}

@@ -26,20 +26,20 @@ func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err 
 	const op = "rejoin"
 	var found []string
 	answers := false
-	for _, a := range o.members {
-		if !a.Answered || !strings.HasPrefix(a.Epoch.String(), prefix) {
+	for _, other := range o.members {
+		if !other.Answered || !strings.HasPrefix(other.Epoch.String(), prefix) {
 			continue
 		}
-		if !a.Member {
+		if !other.Member {
 			return to, nil, fault.Advise(fault.New(op, fault.Refused, "%s has removed this peer from its cluster",
-				o.name(a.Peer)), "%s", o.startOver)
+				o.name(other.Peer)), "%s", o.startOver)
 		}
-		if !slices.Contains(found, a.Epoch.String()) {
-			found = append(found, a.Epoch.String())
+		if !slices.Contains(found, other.Epoch.String()) {
+			found = append(found, other.Epoch.String())
 		}
-		to = a.Epoch
-		answers = answers || !a.Heard.Before(o.asked)
-		by = append(by, o.name(a.Peer))
+		to = other.Epoch
+		answers = answers || !other.Heard.Before(o.asked)
+		by = append(by, o.name(other.Peer))
 	}
 
 	if len(found) == 0 {

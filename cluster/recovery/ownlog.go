@@ -52,9 +52,9 @@ type LogRepairer struct {
 }
 
 // OpenLogRepairer finds out whether the log is lost. Call it before the log is opened.
-func OpenLogRepairer(l LocalPeer) (*LogRepairer, error) {
-	o := &LogRepairer{LocalPeer: l, nonce: statelog.Random()}
-	return o, o.readLost()
+func OpenLogRepairer(local LocalPeer) (*LogRepairer, error) {
+	repairer := &LogRepairer{LocalPeer: local, nonce: statelog.Random()}
+	return repairer, repairer.readLost()
 }
 
 // readLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
@@ -79,27 +79,27 @@ func (l *LogRepairer) readLost() error {
 // peer is the only voter and the state then includes every entry, the log begins anew from the state, because no other
 // peer was promised anything. If there are other voters, the log is put aside, and this peer neither votes nor answers
 // until a leader has readmitted it.
-func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
+func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) error {
 	dir := l.Data.PartPath("log")
 	remains, err := raft.Salvage(dir)
 	if err == nil {
-		_, err = raft.ReplayRemains(dir, l.Data.Cipher, m, false)
+		_, err = raft.ReplayRemains(dir, l.Data.Cipher, machine, false)
 	}
 
 	var alone bool
 	var others int
 	if err == nil {
-		alone, others, err = l.votesAlone(m, remains)
+		alone, others, err = l.votesAlone(machine, remains)
 	}
 
 	var need uint64
 
 	// The only voter has no other source, so its uncommitted entries count too.
 	if err == nil && alone {
-		need, err = raft.ReplayRemains(dir, l.Data.Cipher, m, true)
+		need, err = raft.ReplayRemains(dir, l.Data.Cipher, machine, true)
 	}
 	if err == nil {
-		err = m.Flush(context.Background())
+		err = machine.Flush(context.Background())
 	}
 	if err != nil {
 		return l.Data.AdviseUnreadable("log", fault.Wrap("mend the log", err))
@@ -112,7 +112,7 @@ func (l *LogRepairer) HandleCorruption(m *state.Machine, cause error) error {
 	if remains.Hole && others > 0 {
 		need = max(need, remains.Last+1) // another peer may have the entry
 	}
-	applied := m.Applied()
+	applied := machine.Applied()
 	if applied < need || applied == 0 {
 		return l.Data.BeyondRepairError(
 			"the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
@@ -202,9 +202,9 @@ func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.Readmission,
 		if id == l.ID.ID() {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, readmitTimeout)
+		callCtx, cancel := context.WithTimeout(ctx, readmitTimeout)
 		var reply member.ReadmitReply
-		err := l.Net.Call(call, id, &member.ReadmitRequest{Nonce: l.nonce}, &reply)
+		err := l.Net.Call(callCtx, id, &member.ReadmitRequest{Nonce: l.nonce}, &reply)
 		cancel()
 		if err == nil {
 			return reply.Readmission, nil
@@ -222,13 +222,13 @@ func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.Readmission,
 
 // WaitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if
 // the peer has both, or receives them now.
-func (l *LogRepairer) WaitsFor(g raft.Status) string {
+func (l *LogRepairer) WaitsFor(status raft.Status) string {
 	switch {
-	case g.CatchUp.Active:
+	case status.CatchUp.Active:
 		return ""
 	case l.Lost.Load():
 		return l.Data.ReadLostLog().WaitReason() + "; start them, or if most voters have lost theirs: " + adviceRecover
-	case g.Applied == 0 && g.First > 1:
+	case status.Applied == 0 && status.First > 1:
 		return "fetching the state from the others, but none sends it yet: start them, or if none has it: " +
 			l.Data.SalvageCommand()
 	}

@@ -219,23 +219,23 @@ func removeRequest(data string) error {
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.
-func (p *StoppedPeer) inspect(s *raft.SurvivorLog, id *identity.Identity, req *recoveryRequest) error {
+func (p *StoppedPeer) inspect(survivor *raft.SurvivorLog, id *identity.Identity, req *recoveryRequest) error {
 	m, close, err := p.openState(id)
 	if err != nil {
 		return err
 	}
 	defer close()
 
-	if err := s.Check(m); err != nil {
+	if err := survivor.Check(m); err != nil {
 		return err
 	}
-	if found, err := HasDrive(m, s); err != nil {
+	if found, err := HasDrive(m, survivor); err != nil {
 		return err
 	} else if !found {
 		return fault.New("recover", fault.Refused, "no state here: neither the log nor the state has a cluster")
 	}
 
-	last, term := s.End()
+	last, term := survivor.End()
 	req.Epoch = id.Epoch.Next(max(last.Index, m.Applied()), last.Term, time.Now())
 	req.From = max(last.Index, m.Applied()) + raft.RecoveryIndexGap
 	req.Term = term + 1
@@ -256,7 +256,7 @@ func (p *StoppedPeer) openState(id *identity.Identity) (m *state.Machine, close 
 
 // advanceState applies entries up to the beginning of the new log. It returns that index once the state is on disk.
 func (p *StoppedPeer) advanceState(
-	s *raft.SurvivorLog, id *identity.Identity, req recoveryRequest,
+	survivor *raft.SurvivorLog, id *identity.Identity, req recoveryRequest,
 ) (applied uint64, err error) {
 	m, close, err := p.openState(id)
 	if err != nil {
@@ -265,7 +265,7 @@ func (p *StoppedPeer) advanceState(
 
 	// An interrupted start may have replayed the log already.
 	if m.Applied() < req.From {
-		err = s.Replay(m)
+		err = survivor.Replay(m)
 	}
 	if err == nil {
 		err = p.stepDone("replay")
@@ -321,9 +321,9 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 		}
 	}
 
-	for _, one := range members {
-		if one.ID != self && one.State != cluster.Lost && one.State != cluster.Dead {
-			facts = append(facts, state.SetMember{ID: one.ID, Mask: state.SetState, State: cluster.Dead})
+	for _, member := range members {
+		if member.ID != self && member.State != cluster.Lost && member.State != cluster.Dead {
+			facts = append(facts, state.SetMember{ID: member.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}
 
@@ -377,8 +377,8 @@ func applyFacts(m *state.Machine, from uint64, facts []state.Fact, step func() e
 	now := time.Now().UnixNano()
 	for i, f := range facts {
 		seq := uint64(i) + 1
-		one := raft.Proposal{Session: session, Seq: seq, Low: seq, Time: now, Body: state.Encode(f)}
-		results, err := m.Apply(max(from, m.Applied()+1), []raft.Proposal{one})
+		proposal := raft.Proposal{Session: session, Seq: seq, Low: seq, Time: now, Body: state.Encode(f)}
+		results, err := m.Apply(max(from, m.Applied()+1), []raft.Proposal{proposal})
 		if err != nil {
 			return err
 		}

@@ -65,8 +65,8 @@ func requestRejoin(data string, from, to cluster.Epoch, byItself bool) (aside st
 
 // AsideDirs returns the directories in data that contain logs and states moved aside.
 func AsideDirs(data string) (dirs []string) {
-	all, _ := os.ReadDir(filepath.Join(data, asideDir)) // usually there are none
-	for _, e := range all {
+	entries, _ := os.ReadDir(filepath.Join(data, asideDir)) // usually there are none
+	for _, e := range entries {
 		if e.IsDir() {
 			dirs = append(dirs, filepath.Join(data, asideDir, e.Name()))
 		}
@@ -104,9 +104,9 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 
 	var last rejoinRecord
 	_ = readJSONFile(r.Data, rejoinedFile, &last) // a damaged one is replaced
-	note := rejoinRecord{Schema: 1, To: req.To, Highest: max(last.Highest, id.Epoch.Number, req.To.Number),
+	record := rejoinRecord{Schema: 1, To: req.To, Highest: max(last.Highest, id.Epoch.Number, req.To.Number),
 		ByItself: req.ByItself}
-	if err := writeJSONFile(r.Data, rejoinedFile, note); err != nil {
+	if err := writeJSONFile(r.Data, rejoinedFile, record); err != nil {
 		return false, err
 	}
 

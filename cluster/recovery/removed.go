@@ -62,37 +62,37 @@ func (e *EpochManager) describeRemoval(r *datadir.Removal) string {
 
 // watchRemoval records a removal, and decides whether it makes this peer read-only.
 func (e *EpochManager) watchRemoval() {
-	r := &e.removal
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	removal := &e.removal
+	removal.mu.Lock()
+	defer removal.mu.Unlock()
 
-	before := r.known
-	if r.known == nil {
-		r.known = e.reportedRemoval()
-	} else if e.isVoid(r.known) {
-		r.known = nil
+	before := removal.known
+	if removal.known == nil {
+		removal.known = e.reportedRemoval()
+	} else if e.isVoid(removal.known) {
+		removal.known = nil
 	}
 
-	if r.known != before {
-		if err := e.Data.SetRemoval(r.known); err != nil {
+	if removal.known != before {
+		if err := e.Data.SetRemoval(removal.known); err != nil {
 			e.Log.Error("cannot record whether this peer was removed", "err", err)
 		}
 	}
 
-	if r.known == nil {
-		r.enforced.Store(nil)
+	if removal.known == nil {
+		removal.enforced.Store(nil)
 		return
 	}
 
-	g := e.State.Group.Status()
-	if !g.Leader.IsZero() && (g.Leader != e.ID.ID() || len(g.Voters) > 1) {
-		r.lastWithVoter = time.Now()
+	status := e.State.Group.Status()
+	if !status.Leader.IsZero() && (status.Leader != e.ID.ID() || len(status.Voters) > 1) {
+		removal.lastWithVoter = time.Now()
 	}
 
-	if time.Since(r.lastWithVoter) < electionGrace {
-		r.enforced.Store(nil)
-	} else if r.enforced.Swap(r.known) == nil && e.HeldBack() == "" { // the hold has an event of its own
-		text := e.describeRemoval(r.known) + "; " + e.adviceRemoved()
+	if time.Since(removal.lastWithVoter) < electionGrace {
+		removal.enforced.Store(nil)
+	} else if removal.enforced.Swap(removal.known) == nil && e.HeldBack() == "" { // the hold has an event of its own
+		text := e.describeRemoval(removal.known) + "; " + e.adviceRemoved()
 		e.Log.Error("this peer is read-only", "why", text)
 		e.Events.Add("recovered apart", text)
 	}

@@ -81,8 +81,8 @@ func (e *EpochManager) ownLogSummary() logSummary {
 
 // ServeLogSummary describes this peer's log to a peer that looks for the best survivor.
 func (e *EpochManager) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
-	w := e.ownLogSummary()
-	return &w, nil
+	summary := e.ownLogSummary()
+	return &summary, nil
 }
 
 // survey asks all other members at the same time.

@@ -11,11 +11,12 @@ import (
 // TailOf asks a storing member for the synced end of its log, from which a recovery there would begin. It is zero if
 // that log is lost or not in use. Release 0.1.0 answers with fault.Unsupported.
 func (e *EpochManager) TailOf(ctx context.Context, id cluster.PeerID) (raft.LogTail, error) {
-	var w logSummary
-	if err := e.Net.Call(ctx, id, &logSummaryRequest{}, &w); err != nil || w.logless || w.stateless || w.held {
+	var summary logSummary
+	if err := e.Net.Call(ctx, id, &logSummaryRequest{}, &summary); err != nil || summary.logless || summary.stateless ||
+		summary.held {
 		return raft.LogTail{}, err
 	}
-	return w.tail, nil
+	return summary.tail, nil
 }
 
 // syncsLate reports whether a power cut may have taken applied entries from this peer's log.

@@ -88,7 +88,7 @@ func (w *simulation) finishBalanceWalk() {
 	}
 	w.plan = nil
 	w.residualSpread = p.Spread()
-	w.res.Rests++
+	w.outcome.Rests++
 }
 
 // prepareMove returns how to move a replica or shard, and how many bytes that copies. It returns nil if the part can no
@@ -111,7 +111,7 @@ func (w *simulation) prepareMove(m moveJob) (bytes int64, do func()) {
 		m.extent.location.Peers[slices.Index(m.extent.location.Peers, m.from)] = m.to
 		w.addStored(m.from, -m.item.Bytes)
 		w.addStored(m.to, m.item.Bytes)
-		w.res.Traffic.Balanced += m.item.Bytes
+		w.outcome.Traffic.Balanced += m.item.Bytes
 		w.moved++
 	}
 }

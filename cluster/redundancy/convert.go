@@ -29,7 +29,7 @@ func (w *simulation) convert() {
 	}
 
 	var collector striping.Collector[*extent]
-	var loads []striping.PendingStripe[*extent]
+	var stripes []striping.PendingStripe[*extent]
 	before := w.time().Add(-striping.QuietTime)
 	young := false
 	for _, e := range w.extents {
@@ -38,18 +38,18 @@ func (w *simulation) convert() {
 		case !striping.IsOldEnough(e.written, before):
 			young = true
 		default:
-			if full, any := collector.Put(w.Layout, blocksOf(e.bytes), e); any {
-				loads = append(loads, full)
+			if full, isFull := collector.Put(w.Layout, blocksOf(e.bytes), e); isFull {
+				stripes = append(stripes, full)
 			}
 		}
 	}
 
-	if loads = append(loads, collector.Remaining(false)...); len(loads) > 0 {
+	if stripes = append(stripes, collector.Remaining(false)...); len(stripes) > 0 {
 		defer w.membersChanged()
 	}
 
-	for _, load := range loads {
-		switch err := w.makeStripe(load); {
+	for _, stripe := range stripes {
+		switch err := w.makeStripe(stripe); {
 		case err == nil:
 			continue
 		case fault.KindOf(err) == fault.NoSpace: // the next stripe would fail, too
@@ -66,26 +66,27 @@ func (w *simulation) convert() {
 
 // makeStripe makes a stripe of extents. One that is larger than a real stripe stands for many of them on the same
 // peers.
-func (w *simulation) makeStripe(load striping.PendingStripe[*extent]) error {
+func (w *simulation) makeStripe(stripe striping.PendingStripe[*extent]) error {
 	bytes := int64(0)
-	for _, e := range load.Pieces {
+	for _, e := range stripe.Pieces {
 		bytes += e.bytes
 	}
 
-	picked, err := striping.PickPeers(w.policy(load.Layout, nil), w.members, load.Layout,
-		blocksOf(bytes/int64(load.Layout.Data)))
+	picked, err := striping.PickPeers(w.policy(stripe.Layout, nil), w.members, stripe.Layout,
+		blocksOf(bytes/int64(stripe.Layout.Data)))
 	if err != nil {
 		return err
 	}
 
-	for _, e := range load.Pieces {
+	for _, e := range stripe.Pieces {
 		for _, id := range e.location.Peers {
 			w.addStored(id, -e.bytesPerHolder())
 		}
-		e.location = placement.Location{Data: load.Layout.Data, Parity: load.Layout.Parity, Peers: slices.Clone(picked)}
+		e.location = placement.Location{Data: stripe.Layout.Data, Parity: stripe.Layout.Parity,
+			Peers: slices.Clone(picked)}
 		for _, id := range picked {
 			w.addStored(id, e.bytesPerHolder())
-			w.res.Traffic.Converted += e.bytesPerHolder()
+			w.outcome.Traffic.Converted += e.bytesPerHolder()
 		}
 	}
 	return nil

@@ -112,14 +112,14 @@ func (c *Config) Check() error {
 
 // Run simulates a cluster to its end. Equal configurations have equal results.
 func Run(c Config) (Result, error) {
-	w, err := newSimulation(c)
+	sim, err := newSimulation(c)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := w.run(); err != nil {
+	if err := sim.run(); err != nil {
 		return Result{}, err
 	}
-	return w.result(), nil
+	return sim.result(), nil
 }
 
 // storageShape returns on how many peers an extent is finally stored, and how many bytes each of them stores for a byte

@@ -99,12 +99,12 @@ func (w *simulation) startNextCopy() {
 			if do == nil && w.needsRepair(e, w.countingMembers()) {
 				w.stuck++
 			}
-		case len(w.dead) > 0 && w.allRepaired():
-			for _, at := range w.dead {
-				w.res.Repairs = append(w.res.Repairs, w.now-at)
+		case len(w.deathTimes) > 0 && w.allRepaired():
+			for _, at := range w.deathTimes {
+				w.outcome.Repairs = append(w.outcome.Repairs, w.now-at)
 			}
-			w.logf("all data has its copies again, %s after the first death", formatDuration(w.now-w.dead[0]))
-			w.dead = nil
+			w.logf("all data has its copies again, %s after the first death", formatDuration(w.now-w.deathTimes[0]))
+			w.deathTimes = nil
 			continue
 		case len(w.moves) > 0:
 			m := w.moves[0]
@@ -198,7 +198,7 @@ func (w *simulation) prepareRepair(e *extent) (bytes int64, do func()) {
 				continue
 			}
 			w.addStored(id, e.bytesPerHolder())
-			w.res.Traffic.Repaired += e.bytesPerHolder()
+			w.outcome.Traffic.Repaired += e.bytesPerHolder()
 			w.replaceHolder(e, id)
 		}
 	}
@@ -237,7 +237,7 @@ func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
 		e.written = w.time()
 		for _, id := range picked {
 			w.addStored(id, e.bytes)
-			w.res.Traffic.Repaired += e.bytes
+			w.outcome.Traffic.Repaired += e.bytes
 		}
 	}
 }

@@ -27,17 +27,17 @@ func Risk(c Config, runs int) (LossOdds, error) {
 		return LossOdds{}, err
 	}
 	r := newRiskModel(c)
-	o := LossOdds{Runs: runs, Formula: r.formula()}
+	odds := LossOdds{Runs: runs, Formula: r.formula()}
 	rng := newRand(c.Seed)
 	for range runs {
-		l := simulatedCluster{riskModel: r, shares: map[uint64]float64{}}
-		p := -math.Expm1(-l.simulate(rng))
-		o.Simulated += p / float64(runs)
+		sim := simulatedCluster{riskModel: r, shares: map[uint64]float64{}}
+		p := -math.Expm1(-sim.simulate(rng))
+		odds.Simulated += p / float64(runs)
 		if p > 0 {
-			o.Close++
+			odds.Close++
 		}
 	}
-	return o, nil
+	return odds, nil
 }
 
 // riskModel has the figures that determine the probability. Times are in years.
@@ -52,12 +52,12 @@ type riskModel struct {
 }
 
 func newRiskModel(c Config) *riskModel {
-	n, each := storageShape(c.Layout, c.Peers)
-	data := c.Fill * float64(c.Capacity) * float64(c.Peers) / (float64(n) * each)
+	n, bytesPerByte := storageShape(c.Layout, c.Peers)
+	data := c.Fill * float64(c.Capacity) * float64(c.Peers) / (float64(n) * bytesPerByte)
 	r := &riskModel{peers: float64(c.Peers), n: n, k: 1, rate: c.Failures, years: c.Years,
 		grace: float64(c.Grace.Vanished) / float64(Year), restore: data / float64(c.Rate) / Year.Seconds(),
 		extents: math.Ceil(data / (blockstore.MaxBlocks * blockstore.Size))}
-	if each < 1 {
+	if bytesPerByte < 1 {
 		// The more stripes there are, the more probable it is that one of them is on exactly the peers that fail
 		// together.
 		r.k = int(c.Layout.Data)
@@ -89,8 +89,8 @@ type simulatedCluster struct {
 }
 
 type deadPeer struct {
-	bit   uint64
-	known float64 // time at which the peers begin to replace its copies
+	bit        uint64
+	repairFrom float64 // time at which the peers begin to replace its copies
 }
 
 // negligible is the number of extents below which a group is forgotten.
@@ -148,10 +148,10 @@ func (c *simulatedCluster) passTime(now, until float64) {
 		known := uint64(0)
 		step := until
 		for _, d := range c.dead {
-			if d.known <= now {
+			if d.repairFrom <= now {
 				known |= d.bit
 			} else {
-				step = min(step, d.known)
+				step = min(step, d.repairFrom)
 			}
 		}
 

@@ -22,41 +22,41 @@ type EventParser struct {
 }
 
 // Read returns the step that the words of a line describe: TIME VERB [PEER or SIZE].
-func (p EventParser) Read(words []string) (s ScenarioEvent, err error) {
+func (p EventParser) Read(words []string) (event ScenarioEvent, err error) {
 	if len(words) < 2 {
-		return s, p.Wrong("want TIME VERB [PEER or SIZE]")
+		return event, p.Wrong("want TIME VERB [PEER or SIZE]")
 	}
 
-	s.At, err = p.Duration(words[0])
+	event.At, err = p.Duration(words[0])
 	if err != nil {
-		return s, p.Wrong("%q: want a time, such as 10d or 2h", words[0])
+		return event, p.Wrong("%q: want a time, such as 10d or 2h", words[0])
 	}
 
-	s.Verb = strings.ToLower(words[1])
-	needs, known := verbs[s.Verb]
+	event.Verb = strings.ToLower(words[1])
+	needs, known := verbs[event.Verb]
 	rest := words[2:]
 	switch {
 	case !known:
-		return s, p.Wrong("%q: want one of %s", words[1], strings.Join(Verbs(), ", "))
+		return event, p.Wrong("%q: want one of %s", words[1], strings.Join(Verbs(), ", "))
 	case len(rest) > 1 || (len(rest) == 0 && needs != "size?"):
-		return s, p.Wrong("%s wants one %s", s.Verb, strings.TrimSuffix(needs, "?"))
+		return event, p.Wrong("%s wants one %s", event.Verb, strings.TrimSuffix(needs, "?"))
 	case len(rest) == 0:
 	case needs == "peer":
 		n, err := p.Number(strings.TrimPrefix(strings.ToLower(rest[0]), "p"), "the number of a peer", 1)
 		if err != nil {
-			return s, err
+			return event, err
 		}
-		s.Peer = int(min(n, 1<<23))
+		event.Peer = int(min(n, 1<<23))
 	default:
-		s.Bytes, err = p.Size(rest[0])
-		if err != nil || s.Bytes <= 0 {
-			return s, p.Wrong("%q: want a size, such as 500G or 4T", rest[0])
+		event.Bytes, err = p.Size(rest[0])
+		if err != nil || event.Bytes <= 0 {
+			return event, p.Wrong("%q: want a size, such as 500G or 4T", rest[0])
 		}
 	}
-	return s, nil
+	return event, nil
 }
 
 // SortByTime sorts steps by time. Steps at the same time keep their order.
-func SortByTime(steps []ScenarioEvent) {
-	slices.SortStableFunc(steps, func(a, b ScenarioEvent) int { return int(min(max(a.At-b.At, -1), 1)) })
+func SortByTime(events []ScenarioEvent) {
+	slices.SortStableFunc(events, func(a, b ScenarioEvent) int { return int(min(max(a.At-b.At, -1), 1)) })
 }

@@ -51,13 +51,13 @@ type simulation struct {
 	began time.Duration // when all data was written
 	queue agenda.Queue[func()]
 
-	members     cluster.View
-	lastNumber  int   // number of the newest peer
-	memberIndex []int // index in members, by number; -1: not a member
-	absences    map[cluster.PeerID]state.Absence
-	gone        map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
-	watch       absence.Tracker
-	extents     []*extent
+	members        cluster.View
+	lastNumber     int   // number of the newest peer
+	memberIndex    []int // index in members, by number; -1: not a member
+	absences       map[cluster.PeerID]state.Absence
+	gone           map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
+	absenceTracker absence.Tracker
+	extents        []*extent
 
 	repairs       []repairJob
 	stale         bool // members or their states have changed since the last list of repairs
@@ -77,8 +77,8 @@ type simulation struct {
 	moved          int     // in this walk
 	residualSpread float64 // the difference that balancing could not remove
 
-	dead []time.Duration // failures that are not repaired yet
-	res  Result
+	deathTimes []time.Duration // failures that are not repaired yet
+	outcome    Result
 
 	check func() // called after each event; may be nil (for tests)
 }
@@ -87,18 +87,18 @@ func newSimulation(c Config) (*simulation, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	w := &simulation{Config: c, rng: newRand(c.Seed), absences: map[cluster.PeerID]state.Absence{},
+	sim := &simulation{Config: c, rng: newRand(c.Seed), absences: map[cluster.PeerID]state.Absence{},
 		gone: map[cluster.PeerID]bool{}}
 	for range c.Peers {
-		w.join(0)
+		sim.join(0)
 	}
-	return w, nil
+	return sim, nil
 }
 
 // run writes the data and simulates the time after that.
 func (w *simulation) run() error {
-	n, each := storageShape(w.Layout, w.Peers)
-	total := w.Fill * float64(w.Capacity) * float64(w.Peers) / (float64(n) * each)
+	n, bytesPerByte := storageShape(w.Layout, w.Peers)
+	total := w.Fill * float64(w.Capacity) * float64(w.Peers) / (float64(n) * bytesPerByte)
 	count := max(fillSteps, min(piecesPerPeer*w.Peers, piecesMax)/n)
 	size := int64(total/float64(count)) / blockstore.Size * blockstore.Size
 
@@ -134,9 +134,9 @@ func (w *simulation) run() error {
 
 // startStatistics is called when the data is written. Statistics start there.
 func (w *simulation) startStatistics() {
-	w.res.Traffic = Traffic{}
-	w.res.Log = nil
-	w.res.Rests = 0
+	w.outcome.Traffic = Traffic{}
+	w.outcome.Log = nil
+	w.outcome.Rests = 0
 	w.scheduleDeath()
 }
 
@@ -154,34 +154,34 @@ func (w *simulation) scheduleDeath() {
 	})
 }
 
-func (w *simulation) applyEvent(s ScenarioEvent) {
-	p := w.peer(idOf(s.Peer))
-	if p == nil && s.Verb != Join && s.Verb != Write && s.Verb != Delete {
-		w.logf("there is no p%d to %s", s.Peer, s.Verb)
+func (w *simulation) applyEvent(event ScenarioEvent) {
+	p := w.peer(idOf(event.Peer))
+	if p == nil && event.Verb != Join && event.Verb != Write && event.Verb != Delete {
+		w.logf("there is no p%d to %s", event.Peer, event.Verb)
 		return
 	}
 
-	switch s.Verb {
+	switch event.Verb {
 	case Join:
-		w.join(s.Bytes)
+		w.join(event.Bytes)
 		w.logf("p%d joins", w.lastNumber)
 	case Die:
 		w.killPeer(p)
 	case Away, Stop:
-		w.logf("p%d is away", s.Peer)
-		w.leave(p, s.Verb == Stop)
+		w.logf("p%d is away", event.Peer)
+		w.leave(p, event.Verb == Stop)
 	case Back:
-		w.logf("p%d is back", s.Peer)
+		w.logf("p%d is back", event.Peer)
 		w.returnPeer(p)
 	case Drain:
-		w.logf("p%d is drained", s.Peer)
+		w.logf("p%d is drained", event.Peer)
 		p.State = cluster.Draining
 	case Write:
-		w.logf("new data: %s", formatSize(s.Bytes))
-		w.writeData(s.Bytes, max(s.Bytes/fillSteps, blockstore.Size))
+		w.logf("new data: %s", formatSize(event.Bytes))
+		w.writeData(event.Bytes, max(event.Bytes/fillSteps, blockstore.Size))
 	case Delete:
-		w.logf("%s are deleted", formatSize(s.Bytes))
-		w.deleteOldest(s.Bytes)
+		w.logf("%s are deleted", formatSize(event.Bytes))
+		w.deleteOldest(event.Bytes)
 	}
 
 	w.membersChanged()
@@ -235,7 +235,7 @@ func (w *simulation) checkAbsences() {
 		}
 	}
 
-	for _, f := range w.watch.Check(w.time(), away, w.Grace) {
+	for _, f := range w.absenceTracker.Check(w.time(), away, w.Grace) {
 		w.apply(f)
 	}
 
@@ -245,12 +245,12 @@ func (w *simulation) checkAbsences() {
 		if p.State != cluster.Alive {
 			continue
 		}
-		at := w.now + 5*time.Second // until the log records its absence
+		due := w.now + 5*time.Second // until the log records its absence
 		if k := w.absences[a.ID]; k.Since != 0 {
-			at = max(w.Grace.Due(k).Sub(epoch), w.now+time.Minute)
+			due = max(w.Grace.Due(k).Sub(epoch), w.now+time.Minute)
 		}
-		if next == 0 || at < next {
-			next = at
+		if next == 0 || due < next {
+			next = due
 		}
 	}
 
@@ -291,8 +291,8 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 	}
 
 	w.gone[id] = true
-	w.res.Deaths++
-	w.dead = append(w.dead, w.now)
+	w.outcome.Deaths++
+	w.deathTimes = append(w.deathTimes, w.now)
 	w.logf("p%d dies", numberOf(id))
 
 	lost := int64(0)
@@ -306,7 +306,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 		}
 	}
 	if lost > 0 {
-		w.res.Lost += lost
+		w.outcome.Lost += lost
 		w.logf("%s are lost", formatSize(lost))
 	}
 
@@ -352,7 +352,7 @@ func (w *simulation) writeData(bytes, extentSize int64) {
 		e := &extent{bytes: extentSize, location: placement.Location{Data: 1, Peers: picked}, written: w.time()}
 		for _, id := range picked {
 			w.addStored(id, extentSize)
-			w.res.Traffic.Written += extentSize
+			w.outcome.Traffic.Written += extentSize
 		}
 		w.extents = append(w.extents, e)
 	}
@@ -394,7 +394,7 @@ func (w *simulation) countingMembers() (n int) {
 }
 
 func (w *simulation) result() Result {
-	r := w.res
+	r := w.outcome
 	r.Peers = len(w.members.Peers)
 	r.Extents = len(w.extents)
 	r.Least = 1
@@ -408,9 +408,9 @@ func (w *simulation) result() Result {
 }
 
 func (w *simulation) logf(format string, args ...any) {
-	w.res.Log = append(w.res.Log, LogEntry{w.now - w.began, fmt.Sprintf(format, args...)})
-	if len(w.res.Log) > logMax {
-		w.res.Log = w.res.Log[1:]
+	w.outcome.Log = append(w.outcome.Log, LogEntry{w.now - w.began, fmt.Sprintf(format, args...)})
+	if len(w.outcome.Log) > logMax {
+		w.outcome.Log = w.outcome.Log[1:]
 	}
 }
 

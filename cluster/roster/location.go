@@ -24,10 +24,10 @@ type OwnAddresses struct {
 
 // NewOwnAddresses returns the addresses of a peer that listens at listen. given is the value of --advertise, or "".
 func NewOwnAddresses(given, listen string, log *slog.Logger) *OwnAddresses {
-	l := &OwnAddresses{Given: given, Listen: listen, Log: log}
+	addrs := &OwnAddresses{Given: given, Listen: listen, Log: log}
 	own := addr.Own()
-	l.own.Store(&own)
-	return l
+	addrs.own.Store(&own)
+	return addrs
 }
 
 // Addrs returns this peer's addresses, HOST:PORT, the most promising first; one at least.
@@ -39,14 +39,14 @@ func (a *OwnAddresses) First() string { return a.Addrs()[0] }
 // Towards returns the address for a machine that this one reaches from its address local: that one, if this peer
 // advertises it.
 func (a *OwnAddresses) Towards(local net.Addr) string {
-	all := a.Addrs()
+	addrs := a.Addrs()
 	if host, _, err := net.SplitHostPort(local.String()); err == nil {
-		_, port, _ := net.SplitHostPort(all[0])
-		if at := net.JoinHostPort(host, port); slices.Contains(all, at) {
+		_, port, _ := net.SplitHostPort(addrs[0])
+		if at := net.JoinHostPort(host, port); slices.Contains(addrs, at) {
 			return at
 		}
 	}
-	return all[0]
+	return addrs[0]
 }
 
 // Run notices when this machine's addresses change, until ctx ends. follow works like addr.Follow.

@@ -97,7 +97,7 @@ func New(self cluster.PeerID, known []cluster.Member) *Roster {
 }
 
 // SetMembers replaces the facts.
-func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
+func (r *Roster) SetMembers(index uint64, members []cluster.Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -107,8 +107,8 @@ func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
 	}
 
 	r.index = index
-	r.members = make(map[cluster.PeerID]cluster.Member, len(ms))
-	for _, m := range ms {
+	r.members = make(map[cluster.PeerID]cluster.Member, len(members))
+	for _, m := range members {
 		r.members[m.ID] = m
 		delete(r.leaving, m.ID)
 		delete(r.newcomers, m.ID)
@@ -119,19 +119,19 @@ func (r *Roster) SetMembers(index uint64, ms []cluster.Member) {
 }
 
 // SetAbsences replaces the absences that the log records.
-func (r *Roster) SetAbsences(all map[cluster.PeerID]state.Absence) {
+func (r *Roster) SetAbsences(absences map[cluster.PeerID]state.Absence) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.absent = all
+	r.absent = absences
 }
 
 // Introduce adds members that another member has seen join since the newest facts. This peer opens links to them,
 // because one of them may be the leader, which sends the log. In all other respects only the facts decide who is a
 // member.
-func (r *Roster) Introduce(all []Newcomer) {
+func (r *Roster) Introduce(newcomers []Newcomer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, p := range all {
+	for _, p := range newcomers {
 		if _, ok := r.members[p.ID]; !ok && p.ID != r.Self {
 			r.newcomers[p.ID] = newcomerTicks
 			r.addrs[p.ID] = addr.Merge([]string{p.Addr}, r.addrs[p.ID])
@@ -166,15 +166,15 @@ func (r *Roster) CaughtUp() {
 }
 
 // JoinedSince returns the members that the log admitted after index.
-func (r *Roster) JoinedSince(index uint64) (all []Newcomer) {
+func (r *Roster) JoinedSince(index uint64) (joined []Newcomer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, m := range r.members {
-		if m.Joined > index && len(all) < NewcomersMax {
-			all = append(all, Newcomer{ID: id, Addr: firstPortable(r.addrsLocked(id))})
+		if m.Joined > index && len(joined) < NewcomersMax {
+			joined = append(joined, Newcomer{ID: id, Addr: firstPortable(r.addrsLocked(id))})
 		}
 	}
-	return all
+	return joined
 }
 
 // Tick counts time, and reports whether links must be cut.
@@ -229,10 +229,10 @@ func (r *Roster) SetReportedAddrs(id cluster.PeerID, addrs ...string) {
 }
 
 // SetHints replaces the hints about all members. The caller must not change the map afterwards.
-func (r *Roster) SetHints(all map[cluster.PeerID]PeerHints) {
+func (r *Roster) SetHints(hints map[cluster.PeerID]PeerHints) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hints = all
+	r.hints = hints
 }
 
 // AllHints returns the hints about each member. The caller must not change the map.
@@ -359,11 +359,11 @@ func (r *Roster) NameOf(id cluster.PeerID) string {
 const sightingsMax = 4
 
 // RecordSighting notes addresses at which a member has proved its identity, by a beacon or a handshake.
-func (r *Roster) RecordSighting(id cluster.PeerID, at []string) {
+func (r *Roster) RecordSighting(id cluster.PeerID, addrs []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.members[id]; ok || r.newcomers[id] > 0 {
-		r.sightings[id] = at[:min(len(at), sightingsMax)]
+		r.sightings[id] = addrs[:min(len(addrs), sightingsMax)]
 	}
 }
 

@@ -90,36 +90,36 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 
 	tick := clock.NewTicker(ctx, pollInterval)
 	defer tick.Stop()
-	var j stallJudge
+	var judge stallJudge
 	var answers chan roundResult // of the round in progress; nil: there is none
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case r := <-answers:
-			j.recordRound(r.asked, r.prompt)
+			judge.recordRound(r.asked, r.prompt)
 			answers = nil
 			continue
 		case <-tick.C:
 		}
 
-		doubt := j.verdict != Well || j.busy
-		log := m.parts[0].poll(doubt)
-		blocks := m.parts[1].poll(doubt)
-		polls := max(log, blocks)
-		verdict := j.update(polls, m.scaledAge(polls),
+		doubt := judge.verdict != Well || judge.busy
+		logPolls := m.parts[0].poll(doubt)
+		blockPolls := m.parts[1].poll(doubt)
+		polls := max(logPolls, blockPolls)
+		verdict := judge.update(polls, m.scaledAge(polls),
 			m.scaledAge(max(m.parts[0].sinceProgress, m.parts[1].sinceProgress)))
 
-		m.logLate.Store(log > 0 && (verdict == Stalled || j.behind))
-		m.busy.Store(j.busy)
+		m.logLate.Store(logPolls > 0 && (verdict == Stalled || judge.behind))
+		m.busy.Store(judge.busy)
 		if m.verdict.Swap(uint32(verdict)) != uint32(verdict) {
 			clock.Wake(m.changed)
 		}
-		m.shared.Store(j.shared)
+		m.shared.Store(judge.shared)
 
-		if j.age == 0 {
+		if judge.age == 0 {
 			answers = nil // the round says nothing about the next wait
-		} else if answers == nil && j.shouldAskPeers() {
+		} else if answers == nil && judge.shouldAskPeers() {
 			c := make(chan roundResult, 1)
 			answers = c
 			wg.Go(func() { c <- m.askPeers(ctx) })

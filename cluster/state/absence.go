@@ -54,64 +54,64 @@ func (a *storedAbsence) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (a *factApplier) setAbsence(f SetAbsence) error {
-	_, ok, err := a.member(f.Peer)
+func (a *factApplier) setAbsence(fact SetAbsence) error {
+	_, ok, err := a.member(fact.Peer)
 	if err != nil {
 		return err
 	}
 	if !ok {
-		return noMemberError(f.Peer)
+		return noMemberError(fact.Peer)
 	}
 
-	b, known, err := a.tx.Get(absenceKey(f.Peer))
+	b, known, err := a.tx.Get(absenceKey(fact.Peer))
 	if err != nil {
 		return err
 	}
-	next := storedAbsence{Absence: Absence{Peer: f.Peer}}
+	next := storedAbsence{Absence: Absence{Peer: fact.Peer}}
 	if known {
 		if err := wrapCorrupt("absence", wire.ReadFields(b, next.fields)); err != nil {
 			return err
 		}
 	}
 
-	if f.Mask&SetAway != 0 {
+	if fact.Mask&SetAway != 0 {
 		switch current, err := (View{r: a.tx}).Level(); {
 		case err != nil:
 			return err
-		case f.Since == 0:
+		case fact.Since == 0:
 			next.Index = 0
-		case current >= level.Programs && (next.Since == 0 || f.Planned):
-			next.Index = a.c.Index
+		case current >= level.Programs && (next.Since == 0 || fact.Planned):
+			next.Index = a.proposal.Index
 		}
-		next.Since = f.Since
-		next.Planned = f.Planned
+		next.Since = fact.Since
+		next.Planned = fact.Planned
 	}
-	if f.Mask&SetUntil != 0 {
-		next.Until = f.Until
+	if fact.Mask&SetUntil != 0 {
+		next.Until = fact.Until
 	}
 
 	a.changed.Absences = true
 	if next.Since != 0 || next.Until != 0 {
-		return a.tx.Set(absenceKey(f.Peer), wire.AppendFields(nil, next.fields))
+		return a.tx.Set(absenceKey(fact.Peer), wire.AppendFields(nil, next.fields))
 	}
 	if known {
-		return a.tx.Delete(absenceKey(f.Peer))
+		return a.tx.Delete(absenceKey(fact.Peer))
 	}
 	return nil
 }
 
 // Absences returns the members that are away or in maintenance.
 func (v View) Absences() (map[cluster.PeerID]Absence, error) {
-	all := map[cluster.PeerID]Absence{}
-	return all, v.eachAbsence(func(a storedAbsence) { all[a.Peer] = a.Absence })
+	absences := map[cluster.PeerID]Absence{}
+	return absences, v.eachAbsence(func(a storedAbsence) { absences[a.Peer] = a.Absence })
 }
 
 // AwayFrom returns the members that are away, each with the log index at which it went, or 0 if that is unknown.
 func (v View) AwayFrom() (map[cluster.PeerID]uint64, error) {
-	all := map[cluster.PeerID]uint64{}
-	return all, v.eachAbsence(func(a storedAbsence) {
+	indexes := map[cluster.PeerID]uint64{}
+	return indexes, v.eachAbsence(func(a storedAbsence) {
 		if a.Since != 0 {
-			all[a.Peer] = a.Index
+			indexes[a.Peer] = a.Index
 		}
 	})
 }

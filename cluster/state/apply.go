@@ -11,59 +11,59 @@ import (
 )
 
 // Apply applies one entry. It returns fault.Invalid for an entry that the state contains already.
-func (m *Machine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
+func (m *Machine) Apply(index uint64, proposals []raft.Proposal) ([][]byte, error) {
 	if index <= m.Applied() {
 		return nil, fault.New("state apply", fault.Invalid, "entry %d after %d", index, m.Applied())
 	}
-	if len(ps) == 0 {
+	if len(proposals) == 0 {
 		m.setApplied(index) // not stored: after a restart such entries are replayed and change nothing
 		return nil, nil
 	}
 
-	p := m.prepared
+	prepared := m.prepared
 	m.prepared = nil
 
 	// A new leader has replaced the prepared entry.
-	if p != nil && !p.matches(index, ps) {
-		p.entry.tx.Close()
-		p = nil
+	if prepared != nil && !prepared.matches(index, proposals) {
+		prepared.entry.tx.Close()
+		prepared = nil
 	}
-	if p == nil {
+	if prepared == nil {
 		var err error
-		if p, err = m.applyUncommitted(index, ps); err != nil {
+		if prepared, err = m.applyUncommitted(index, proposals); err != nil {
 			return nil, err
 		}
 	}
 
-	defer p.entry.tx.Close()
-	if err := p.entry.tx.Commit(); err != nil {
+	defer prepared.entry.tx.Close()
+	if err := prepared.entry.tx.Commit(); err != nil {
 		return nil, fault.Wrap("state commit", err)
 	}
 
 	m.setApplied(index)
-	a := p.applied()
-	for _, c := range a.Changes {
+	applied := prepared.applied()
+	for _, c := range applied.Changes {
 		if f, ok := c.What.(*FactChanges); ok && f.Level > 0 {
 			m.level.Store(f.Level)
 		}
 	}
 
-	for _, f := range m.subscribers {
-		f.Applied(a)
+	for _, subscriber := range m.subscribers {
+		subscriber.Applied(applied)
 	}
-	return p.results, nil
+	return prepared.results, nil
 }
 
 // preparedEntry is an entry that was applied in a transaction that is not committed yet.
 type preparedEntry struct {
-	entry   entryApplier
-	ps      []raft.Proposal
-	results [][]byte
+	entry     entryApplier
+	proposals []raft.Proposal
+	results   [][]byte
 }
 
 // matches reports whether p is the entry at index with these proposals.
 func (p *preparedEntry) matches(index uint64, ps []raft.Proposal) bool {
-	return p.entry.index == index && slices.EqualFunc(p.ps, ps, func(a, b raft.Proposal) bool {
+	return p.entry.index == index && slices.EqualFunc(p.proposals, ps, func(a, b raft.Proposal) bool {
 		return a.Session == b.Session && a.Seq == b.Seq && a.Low == b.Low && a.Time == b.Time &&
 			bytes.Equal(a.Body, b.Body)
 	})
@@ -76,23 +76,23 @@ func (p *preparedEntry) applied() AppliedEntry {
 }
 
 // applyUncommitted applies an entry in a new transaction and does not commit it.
-func (m *Machine) applyUncommitted(index uint64, ps []raft.Proposal) (_ *preparedEntry, err error) {
-	p := &preparedEntry{ps: ps, results: make([][]byte, len(ps)),
-		entry: entryApplier{m: m, tx: m.store.Begin(index), index: index}}
+func (m *Machine) applyUncommitted(index uint64, proposals []raft.Proposal) (_ *preparedEntry, err error) {
+	p := &preparedEntry{proposals: proposals, results: make([][]byte, len(proposals)),
+		entry: entryApplier{machine: m, tx: m.store.Begin(index), index: index}}
 	defer func() {
 		if err != nil {
 			p.entry.tx.Close()
 		}
 	}()
 
-	for i, one := range ps {
-		p.results[i], err = p.entry.applyProposal(uint32(i), one)
+	for i, proposal := range proposals {
+		p.results[i], err = p.entry.applyProposal(uint32(i), proposal)
 		if err != nil {
 			return nil, fault.Wrap("state apply", err)
 		}
 	}
 
-	if err := p.entry.extendHistory(ps); err != nil {
+	if err := p.entry.extendHistory(proposals); err != nil {
 		return nil, fault.Wrap("state apply", err)
 	}
 	if err := p.entry.tx.Set(appliedKey, wire.AppendUint(nil, index)); err != nil {
@@ -114,8 +114,8 @@ func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 
 	m.prepared = p
 	a := p.applied()
-	for _, f := range m.subscribers {
-		if f, ok := f.(PrepareSubscriber); ok {
+	for _, subscriber := range m.subscribers {
+		if f, ok := subscriber.(PrepareSubscriber); ok {
 			f.Prepared(a)
 		}
 	}
@@ -132,7 +132,7 @@ func (m *Machine) Unprepare() {
 
 // entryApplier is a log entry that is being applied.
 type entryApplier struct {
-	m            *Machine
+	machine      *Machine
 	tx           kv.Txn
 	index        uint64
 	changes      []PartChange
@@ -146,16 +146,16 @@ type entryApplier struct {
 // applyProposal applies one proposal and returns its encoded result. For a repeat it returns the stored result. The
 // error of a failed op is part of the result. A returned error stops the replica: it means that the store failed, or
 // that only a later version of dfs knows the proposal.
-func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) {
-	c := ProposalContext{Index: e.index, Op: n, Session: p.Session, Time: p.Time}
-	o := newProposalTx(e.tx)
-	s, known, err := readSession(o, p.Session)
+func (e *entryApplier) applyProposal(opNumber uint32, p raft.Proposal) ([]byte, error) {
+	propCtx := ProposalContext{Index: e.index, Op: opNumber, Session: p.Session, Time: p.Time}
+	tx := newProposalTx(e.tx)
+	session, known, err := readSession(tx, p.Session)
 	if err != nil {
 		return nil, err
 	}
 
 	if known {
-		if r, done, err := s.resultWithoutApplying(o, p); err != nil || done {
+		if r, done, err := session.resultWithoutApplying(tx, p); err != nil || done {
 			e.showsEarlier = true // the result comes from an earlier entry
 			return r, err
 		}
@@ -163,33 +163,33 @@ func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) 
 		return EncodeResult(nil, errSessionEnded(p.Session)), nil
 	}
 
-	c.Peer = s.Peer
-	if known && e.m.hasNonAdmins.Load() {
-		c.Role, err = roleOf(o, s.Peer)
+	propCtx.Peer = session.Peer
+	if known && e.machine.hasNonAdmins.Load() {
+		propCtx.Role, err = roleOf(tx, session.Peer)
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	e.stamp = ProposalStamp{Peer: c.Peer, Time: c.Time}
-	payload, changes, opErr := e.dispatch(o, c, p.Body)
+	e.stamp = ProposalStamp{Peer: propCtx.Peer, Time: propCtx.Time}
+	payload, changes, opErr := e.dispatch(tx, propCtx, p.Body)
 
 	// A part may have swallowed a failure of the store, so the transaction is asked, not the part.
-	if o.storeErr != nil {
-		return nil, o.storeErr
+	if tx.storeErr != nil {
+		return nil, tx.storeErr
 	}
 	if !IsKnown(opErr) {
 		return nil, opErr
 	}
 
 	// The first proposal of an entry is exempt, so that a large one can be applied at all.
-	if opErr == nil && (e.writes+len(o.writes) > EntryWrites || e.bytes+o.bytes > EntryBytes) && n > 0 {
+	if opErr == nil && (e.writes+len(tx.writes) > EntryWrites || e.bytes+tx.bytes > EntryBytes) && opNumber > 0 {
 		opErr = fault.New("apply", fault.Busy, "entry %d is full", e.index)
 	}
 
 	// A failed op changes nothing, so its writes are dropped.
 	if opErr != nil {
-		o = newProposalTx(e.tx)
+		tx = newProposalTx(e.tx)
 		changes = nil
 		e.showsEarlier = true
 	}
@@ -200,36 +200,36 @@ func (e *entryApplier) applyProposal(n uint32, p raft.Proposal) ([]byte, error) 
 	result := EncodeResult(payload, opErr)
 
 	// The result must be stored even if the op has reached its limits.
-	o.unlimited = true
-	if err := storeResult(o, p, result); err != nil {
+	tx.unlimited = true
+	if err := storeResult(tx, p, result); err != nil {
 		return nil, err
 	}
 
-	e.bytes += o.bytes
-	e.writes += len(o.writes)
-	e.keys = append(e.keys, o.sortedKeys()...)
+	e.bytes += tx.bytes
+	e.writes += len(tx.writes)
+	e.keys = append(e.keys, tx.sortedKeys()...)
 	for _, ch := range changes {
 		ch.Session = p.Session
 		ch.Seq = p.Seq
 		e.changes = append(e.changes, ch)
 	}
-	return result, o.flush()
+	return result, tx.flush()
 }
 
 // dispatch passes the body to the part that its tag names.
-func (e *entryApplier) dispatch(o *proposalTx, c ProposalContext, body []byte) ([]byte, []PartChange, error) {
+func (e *entryApplier) dispatch(tx *proposalTx, propCtx ProposalContext, body []byte) ([]byte, []PartChange, error) {
 	if len(body) == 0 {
 		return nil, nil, fault.New("apply", fault.Invalid, "no body")
 	}
 	tag := body[0]
 	if tag == TagFacts {
-		return e.applyFact(o, c, body[1:])
+		return e.applyFact(tx, propCtx, body[1:])
 	}
-	part, ok := e.m.parts[tag]
+	part, ok := e.machine.parts[tag]
 	if !ok {
 		return nil, nil, NewerVersionError("part %d of the state", tag)
 	}
-	payload, what, err := part.Apply(o, c, body[1:])
+	payload, what, err := part.Apply(tx, propCtx, body[1:])
 	if err != nil || what == nil {
 		return payload, nil, err
 	}
@@ -237,10 +237,10 @@ func (e *entryApplier) dispatch(o *proposalTx, c ProposalContext, body []byte) (
 }
 
 // notifyParts sends an event to all parts.
-func (e *entryApplier) notifyParts(o *proposalTx, c ProposalContext, ev FactEvent) ([]PartChange, error) {
+func (e *entryApplier) notifyParts(tx *proposalTx, propCtx ProposalContext, ev FactEvent) ([]PartChange, error) {
 	var changes []PartChange
-	for _, tag := range e.m.tags {
-		what, err := e.m.parts[tag].Event(o, c, ev)
+	for _, tag := range e.machine.tags {
+		what, err := e.machine.parts[tag].Event(tx, propCtx, ev)
 		if err != nil {
 			return nil, err
 		}

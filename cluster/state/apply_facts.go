@@ -9,42 +9,42 @@ import (
 )
 
 // applyFact applies one proposal with TagFacts. If sessions ended or members changed, it notifies the parts.
-func (e *entryApplier) applyFact(o *proposalTx, c ProposalContext, body []byte) ([]byte, []PartChange, error) {
-	f, err := decodeFact(wire.NewReader(body))
+func (e *entryApplier) applyFact(tx *proposalTx, propCtx ProposalContext, body []byte) ([]byte, []PartChange, error) {
+	fact, err := decodeFact(wire.NewReader(body))
 	if err != nil {
 		return nil, nil, err
 	}
 
-	a := factApplier{tx: o, c: c}
-	if err := a.checkRole(f); err != nil {
+	applier := factApplier{tx: tx, proposal: propCtx}
+	if err := applier.checkRole(fact); err != nil {
 		return nil, nil, err
 	}
-	payload, err := a.apply(f)
+	payload, err := applier.apply(fact)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	if a.changed.NonAdmin {
-		e.m.hasNonAdmins.Store(true) // before the next proposal of this entry
+	if applier.changed.NonAdmin {
+		e.machine.hasNonAdmins.Store(true) // before the next proposal of this entry
 	}
 
-	changes := []PartChange{{Tag: TagFacts, What: &a.changed}}
-	open, _ := f.(OpenSession)
-	for _, s := range a.changed.Ended {
-		more, err := e.notifyParts(o, c, SessionEnded{Session: s, Inherited: open.Inherits})
+	changes := []PartChange{{Tag: TagFacts, What: &applier.changed}}
+	open, _ := fact.(OpenSession)
+	for _, s := range applier.changed.Ended {
+		more, err := e.notifyParts(tx, propCtx, SessionEnded{Session: s, Inherited: open.Inherits})
 		if err != nil {
 			return nil, nil, err
 		}
 		changes = append(changes, more...)
 	}
 
-	if a.changed.Members {
-		v := View{r: o}
+	if applier.changed.Members {
+		v := View{r: tx}
 		members, err := v.Members()
 		if err != nil {
 			return nil, nil, err
 		}
-		more, err := e.notifyParts(o, c, MembersChanged{Members: members})
+		more, err := e.notifyParts(tx, propCtx, MembersChanged{Members: members})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -55,9 +55,9 @@ func (e *entryApplier) applyFact(o *proposalTx, c ProposalContext, body []byte) 
 
 // factApplier applies one fact.
 type factApplier struct {
-	tx      Tx
-	c       ProposalContext
-	changed FactChanges
+	tx       Tx
+	proposal ProposalContext
+	changed  FactChanges
 }
 
 func (a *factApplier) apply(f Fact) ([]byte, error) {
@@ -156,7 +156,7 @@ func (a *factApplier) useToken(id TokenID) (cluster.Role, error) {
 	switch {
 	case err != nil:
 		return 0, err
-	case t.Expiry != 0 && a.c.Time >= t.Expiry:
+	case t.Expiry != 0 && a.proposal.Time >= t.Expiry:
 		return 0, fault.New("admit", fault.Refused, "token %x has expired", id)
 	case t.Uses == 0:
 		return 0, fault.New("admit", fault.Refused, "token %x is used up", id)
@@ -173,16 +173,16 @@ func (a *factApplier) addMember(m cluster.Member, role cluster.Role) ([]byte, er
 	}
 
 	v := View{r: a.tx}
-	all, err := v.Members()
+	members, err := v.Members()
 	if err != nil {
 		return nil, err
 	}
-	if len(all) >= membersMax {
-		return nil, fault.New("admit", fault.Quota, "%d members", len(all))
+	if len(members) >= membersMax {
+		return nil, fault.New("admit", fault.Quota, "%d members", len(members))
 	}
 
 	m.State = cluster.Alive
-	m.Joined = a.c.Index
+	m.Joined = a.proposal.Index
 	b, err := a.saveMember(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
 	if err == nil {
 		admitted, err := DecodeMember(b)
@@ -212,12 +212,12 @@ func (a *factApplier) saveMember(m, old cluster.Member) ([]byte, error) {
 // uniqueName returns name, or name-2, name-3 and so on if another member has it.
 func (a *factApplier) uniqueName(name string, id cluster.PeerID) (string, error) {
 	v := View{r: a.tx}
-	all, err := v.Members()
+	members, err := v.Members()
 	if err != nil {
 		return "", err
 	}
 	taken := map[string]bool{}
-	for _, m := range all {
+	for _, m := range members {
 		if m.ID != id {
 			taken[m.Name] = true
 		}
@@ -302,11 +302,11 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 	}
 
 	v := View{r: a.tx}
-	all, err := v.Members()
+	members, err := v.Members()
 	if err != nil {
 		return err
 	}
-	if len(all) == 1 {
+	if len(members) == 1 {
 		return fault.New("remove member", fault.Refused, "it is the last one")
 	}
 	if err := a.checkNotLastAdmin(m); err != nil {
@@ -336,18 +336,18 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 
 func (a *factApplier) createToken(f CreateToken) error {
 	v := View{r: a.tx}
-	all, err := v.Tokens()
+	tokens, err := v.Tokens()
 	if err != nil {
 		return err
 	}
 
 	live := 0
-	for _, t := range all { // Dead tokens are kept for a while, so that a joiner learns why its token does not work.
+	for _, t := range tokens { // Dead tokens are kept for a while, so that a joiner learns why its token does not work.
 		if t.ID == f.Token.ID {
 			return fault.New("token create", fault.Exist, "%x", t.ID)
 		}
-		if t.IsDead(a.c.Time) &&
-			(len(all) >= tokensMax || (t.Expiry != 0 && t.Expiry+expiredTokenRetention <= a.c.Time)) {
+		if t.IsDead(a.proposal.Time) &&
+			(len(tokens) >= tokensMax || (t.Expiry != 0 && t.Expiry+expiredTokenRetention <= a.proposal.Time)) {
 			if err := a.tx.Delete(tokenKey(t.ID)); err != nil {
 				return err
 			}
@@ -374,19 +374,19 @@ func (a *factApplier) revokeToken(f RevokeToken) error {
 }
 
 func (a *factApplier) openSession(f OpenSession) error {
-	if s, known, err := readSession(a.tx, a.c.Session); err != nil {
+	if s, known, err := readSession(a.tx, a.proposal.Session); err != nil {
 		return err
 	} else if known && s.Peer == f.Peer && s.Incarnation == f.Incarnation {
 		return nil // a repeat: the first answer was lost
 	} else if known {
-		return fault.New("open session", fault.Exist, "%x", a.c.Session)
+		return fault.New("open session", fault.Exist, "%x", a.proposal.Session)
 	}
 
 	// A late repeat of its opening must not revive a session that has ended.
-	if ended, _, err := NewView(a.tx).SessionEnd(a.c.Session); err != nil {
+	if ended, _, err := NewView(a.tx).SessionEnd(a.proposal.Session); err != nil {
 		return err
-	} else if ended != 0 || a.c.Session == 0 {
-		return errSessionEnded(a.c.Session)
+	} else if ended != 0 || a.proposal.Session == 0 {
+		return errSessionEnded(a.proposal.Session)
 	}
 
 	_, begun, err := a.tx.Get(genesisKey)
@@ -405,19 +405,20 @@ func (a *factApplier) openSession(f OpenSession) error {
 		return fault.New("open session", fault.Stale, "%s has a newer session", f.Peer)
 	}
 
-	a.changed.Opened = a.c.Session
-	s := Session{ID: a.c.Session, Peer: f.Peer, Incarnation: f.Incarnation, Opened: a.c.Index, Since: a.c.Time, Low: 1}
+	a.changed.Opened = a.proposal.Session
+	s := Session{ID: a.proposal.Session, Peer: f.Peer, Incarnation: f.Incarnation, Opened: a.proposal.Index,
+		Since: a.proposal.Time, Low: 1}
 	return a.tx.Set(sessionKey(s.ID), s.encode())
 }
 
 // endSessionsOf ends a peer's sessions up to an incarnation and reports whether there is a newer one.
 func (a *factApplier) endSessionsOf(id cluster.PeerID, incarnation uint64) (newer bool, err error) {
 	v := View{r: a.tx}
-	all, err := v.Sessions()
+	sessions, err := v.Sessions()
 	if err != nil {
 		return false, err
 	}
-	for _, s := range all {
+	for _, s := range sessions {
 		if s.Peer != id {
 			continue
 		}
@@ -436,7 +437,7 @@ func (a *factApplier) endSession(f EndSession) error {
 		return err
 	}
 	a.changed.Ended = append(a.changed.Ended, s.ID)
-	return endSession(a.tx, a.c.Index, s, f.Silent)
+	return endSession(a.tx, a.proposal.Index, s, f.Silent)
 }
 
 func (a *factApplier) member(id cluster.PeerID) (cluster.Member, bool, error) {

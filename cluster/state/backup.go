@@ -84,12 +84,12 @@ func (a *factApplier) setBackup(f SetBackup) error {
 	case !known && f.Change != BackupDefined:
 		return fault.New("backup", fault.NotExist, "%x", f.ID)
 	case !known:
-		all, err := View{r: a.tx}.Backups()
+		backups, err := View{r: a.tx}.Backups()
 		if err != nil {
 			return err
 		}
-		if len(all) >= BackupsMax {
-			return fault.New("backup", fault.Quota, "the cluster has %d backups", len(all))
+		if len(backups) >= BackupsMax {
+			return fault.New("backup", fault.Quota, "the cluster has %d backups", len(backups))
 		}
 		b = Backup{ID: f.ID, Peer: f.Peer, Dir: f.Dir, Repository: f.Repository}
 	}
@@ -141,16 +141,16 @@ func (v View) Backup(id BackupID) (b Backup, known bool, err error) {
 }
 
 // Backups returns the records of all backups, ordered by id.
-func (v View) Backups() (all []Backup, err error) {
+func (v View) Backups() (backups []Backup, err error) {
 	var failed error
 	err = v.r.Scan(backupPrefix, nil, func(_, raw []byte) bool {
 		var b Backup
 		failed = wrapCorrupt("backup", wire.ReadFields(raw, b.fields))
-		all = append(all, b)
+		backups = append(backups, b)
 		return failed == nil
 	})
 	if err == nil {
 		err = failed
 	}
-	return all, err
+	return backups, err
 }

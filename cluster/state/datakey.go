@@ -37,11 +37,11 @@ func (a *factApplier) addDataKey(f AddDataKey) error {
 	if err := a.checkWrappingGeneration(0); err != nil {
 		return err
 	}
-	all, err := View{r: a.tx}.DataKeys()
+	keys, err := View{r: a.tx}.DataKeys()
 	if err != nil {
 		return err
 	}
-	if next := uint32(len(all)) + 1; f.Generation != next {
+	if next := uint32(len(keys)) + 1; f.Generation != next {
 		return fault.New("add data key", fault.Conflict, "generation %d, the next one is %d", f.Generation, next)
 	}
 	if len(f.Wrapped) == 0 {
@@ -57,8 +57,8 @@ func (a *factApplier) addDataKey(f AddDataKey) error {
 // markDataKeyDue records that a new data key is needed, because a removed peer knows the newest one. The leader then
 // adds the next key. In a cluster without encryption it does nothing.
 func (a *factApplier) markDataKeyDue() error {
-	all, err := View{r: a.tx}.DataKeys()
-	if err != nil || len(all) == 0 {
+	keys, err := View{r: a.tx}.DataKeys()
+	if err != nil || len(keys) == 0 {
 		return err
 	}
 	return a.tx.Set(dataKeyDueKey, []byte{1})
@@ -69,18 +69,18 @@ func (v View) NextDataKey() (generation uint32, err error) {
 	if _, due, err := v.r.Get(dataKeyDueKey); err != nil || !due {
 		return 0, err
 	}
-	all, err := v.DataKeys()
-	return uint32(len(all)) + 1, err
+	keys, err := v.DataKeys()
+	return uint32(len(keys)) + 1, err
 }
 
 // DataKeys returns all data keys of the cluster, oldest first. There are none if it does not encrypt.
-func (v View) DataKeys() (all []DataKey, err error) {
+func (v View) DataKeys() (keys []DataKey, err error) {
 	err = v.scanPrefix(dataKeyPrefix, func(k, b []byte) error {
 		if len(k) != len(dataKeyPrefix)+4 {
 			return wrapCorrupt("data key", invalidError("a key of %d bytes", len(k)))
 		}
-		all = append(all, DataKey{binary.BigEndian.Uint32(k[len(dataKeyPrefix):]), append([]byte{}, b...)})
+		keys = append(keys, DataKey{binary.BigEndian.Uint32(k[len(dataKeyPrefix):]), append([]byte{}, b...)})
 		return nil
 	})
-	return all, err
+	return keys, err
 }

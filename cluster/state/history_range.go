@@ -79,21 +79,21 @@ func (v View) Tip() (HistoryRange, error) { return v.rangeAt(tipKey) }
 // Contains reports whether this state has the history that ends with another state's tip. If neither of two states
 // contains the tip of the other, they have different histories. Every state contains the zero HistoryRange.
 func (v View) Contains(tip HistoryRange) (bool, error) {
-	c, err := v.Tip()
-	if err == nil && c.First != tip.First {
-		c, err = v.rangeAt(historyRangeKey(tip.First))
+	own, err := v.Tip()
+	if err == nil && own.First != tip.First {
+		own, err = v.rangeAt(historyRangeKey(tip.First))
 	}
-	return err == nil && c.Continues(tip), err
+	return err == nil && own.Continues(tip), err
 }
 
 // rangeAt returns the history range under a key, or the zero HistoryRange.
-func (v View) rangeAt(key []byte) (c HistoryRange, err error) {
+func (v View) rangeAt(key []byte) (r HistoryRange, err error) {
 	b, ok, err := v.r.Get(key)
 	if err != nil || !ok {
-		return c, err
+		return r, err
 	}
-	err = wire.ReadFields(b, c.Fields)
-	return c, wrapCorrupt("chapter", err)
+	err = wire.ReadFields(b, r.Fields)
+	return r, wrapCorrupt("chapter", err)
 }
 
 // extendHistory adds the entry to the history ranges.

@@ -61,7 +61,7 @@ func (e noticeList) key(seq uint64) []byte {
 func (a *factApplier) addNotice(f AddNotice) error {
 	list := generalNotices
 	last := uint64(0)
-	if f.Kind == Audit && a.c.Role == cluster.Admin {
+	if f.Kind == Audit && a.proposal.Role == cluster.Admin {
 		list = auditNotices
 	}
 
@@ -94,25 +94,25 @@ func (v View) Notices(after uint64) ([]Notice, error) { return v.notices(general
 
 // Audit returns the remaining notices about administrative acts, those of admins first, each the oldest first.
 func (v View) Audit() ([]Notice, error) {
-	all, err := v.notices(auditNotices, 0)
+	ofAdmins, err := v.notices(auditNotices, 0)
 	if err != nil {
 		return nil, err
 	}
 	others, err := v.notices(generalNotices, 0)
 	others = slices.DeleteFunc(others, func(e Notice) bool { return e.Kind != Audit })
-	return append(all, others...), err
+	return append(ofAdmins, others...), err
 }
 
-func (v View) notices(list noticeList, after uint64) (all []Notice, err error) {
+func (v View) notices(list noticeList, after uint64) (notices []Notice, err error) {
 	var failed error
 	err = v.r.Scan(list.prefix, list.key(after+1), func(_, b []byte) bool {
 		var e Notice
 		failed = wrapCorrupt("event", wire.ReadFields(b, e.fields))
-		all = append(all, e)
+		notices = append(notices, e)
 		return failed == nil
 	})
 	if err == nil {
 		err = failed
 	}
-	return all, err
+	return notices, err
 }

@@ -13,7 +13,7 @@ func (SetNoWriters) level() uint32                { return level.Programs }
 func (s *SetNoWriters) fields(f *wire.FieldCodec) { wire.Bools(f, &s.On) }
 
 func (a *factApplier) setNoWriters(f SetNoWriters) error {
-	s, known, err := readSession(a.tx, a.c.Session)
+	s, known, err := readSession(a.tx, a.proposal.Session)
 	if !known {
 		return err
 	}

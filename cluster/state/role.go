@@ -58,13 +58,13 @@ func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
 	if m.Role != cluster.Admin {
 		return nil
 	}
-	all, err := View{r: a.tx}.Members()
+	members, err := View{r: a.tx}.Members()
 	if err != nil {
 		return err
 	}
 
 	hasOthers := false
-	for _, o := range all {
+	for _, o := range members {
 		if o.ID == m.ID || o.State == cluster.Lost || o.State == cluster.Dead {
 			continue
 		}
@@ -82,22 +82,22 @@ func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
 // checkRole returns fault.Permission if the proposer's role does not allow f. An admin may propose every fact. Other
 // members may propose only some facts about themselves. The leader is always an admin, because only admins vote.
 func (a *factApplier) checkRole(f Fact) error {
-	if a.c.Role == cluster.Admin {
+	if a.proposal.Role == cluster.Admin {
 		return nil
 	}
 
 	allowed := false
 	switch f := f.(type) {
 	case OpenSession:
-		allowed = f.Peer == a.c.Peer
+		allowed = f.Peer == a.proposal.Peer
 	case EndSession:
 		s, known, err := readSession(a.tx, f.Session)
 		if err != nil {
 			return err
 		}
-		allowed = !known || s.Peer == a.c.Peer
+		allowed = !known || s.Peer == a.proposal.Peer
 	case SetMember:
-		allowed = f.ID == a.c.Peer
+		allowed = f.ID == a.proposal.Peer
 		if allowed && f.Mask&SetState != 0 { // it may leave, change its mind, and return after a long absence
 			m, _, err := a.member(f.ID)
 			if err != nil {
@@ -112,19 +112,20 @@ func (a *factApplier) checkRole(f Fact) error {
 			allowed = f.State == cluster.Lost || (mayReturn && f.State == cluster.Alive)
 		}
 	case SetAbsence:
-		allowed = f.Peer == a.c.Peer && f.Mask == SetAway
+		allowed = f.Peer == a.proposal.Peer && f.Mask == SetAway
 	case SetNoWriters:
 		allowed = true
 	case CountLoss: // it may give up a disk of its own
 		allowed = true
 	case AddNotice:
-		allowed = f.Peer == a.c.Peer
+		allowed = f.Peer == a.proposal.Peer
 	}
 
 	if allowed {
 		return nil
 	}
-	return fault.New("role", fault.Permission, "this peer has the role %s, and only an admin may do that", a.c.Role)
+	return fault.New("role", fault.Permission, "this peer has the role %s, and only an admin may do that",
+		a.proposal.Role)
 }
 
 func roleOf(r kvReader, id cluster.PeerID) (cluster.Role, error) {
@@ -139,9 +140,9 @@ func roleOf(r kvReader, id cluster.PeerID) (cluster.Role, error) {
 func (m *Machine) loadHasNonAdmins() error {
 	r, _ := m.At(0)
 	defer r.Close()
-	all, err := NewView(r).Members()
-	for _, one := range all {
-		if one.Role != cluster.Admin {
+	members, err := NewView(r).Members()
+	for _, member := range members {
+		if member.Role != cluster.Admin {
 			m.hasNonAdmins.Store(true)
 		}
 	}
@@ -157,8 +158,8 @@ func (m *Machine) MayLead(peer cluster.PeerID) bool {
 	}
 	r, _ := m.At(0)
 	defer r.Close()
-	one, known, err := readMemberAt(r, peer)
-	return err == nil && (!known || one.MayVote())
+	member, known, err := readMemberAt(r, peer)
+	return err == nil && (!known || member.MayVote())
 }
 
 // Owns implements raft.SessionAuthority.

@@ -33,19 +33,19 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Snapshot returns the state at Applied. It stays readable while later entries are applied. The caller must close it.
 func (m *Machine) Snapshot() (raft.Snapshot, error) {
 	r, index := m.At(0)
-	return &snapshotReader{index: index, r: r}, nil
+	return &snapshotReader{index: index, reader: r}, nil
 }
 
 type snapshotReader struct {
 	index  uint64
-	r      kv.Reader
+	reader kv.Reader
 	from   []byte // first key not yet sent
 	number uint64
 	done   bool
 }
 
 func (s *snapshotReader) Index() uint64 { return s.index }
-func (s *snapshotReader) Close()        { s.r.Close() }
+func (s *snapshotReader) Close()        { s.reader.Close() }
 
 func (s *snapshotReader) Next() ([]byte, error) {
 	if s.done {
@@ -55,7 +55,7 @@ func (s *snapshotReader) Next() ([]byte, error) {
 	var body []byte
 	pairs := uint64(0)
 	more := false
-	err := s.r.Scan(nil, s.from, func(k, v []byte) bool {
+	err := s.reader.Scan(nil, s.from, func(k, v []byte) bool {
 		if len(body)+len(k)+len(v) > chunkFill && pairs > 0 {
 			s.from = append([]byte(nil), k...)
 			more = true
@@ -124,8 +124,8 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 		return fault.Wrap("state restore", err)
 	}
 
-	in := snapshotInstaller{store: m.store, index: index}
-	if err := in.run(next); err != nil {
+	installer := snapshotInstaller{store: m.store, index: index}
+	if err := installer.run(next); err != nil {
 		return err
 	}
 	if err := m.Flush(context.Background()); err != nil {
@@ -136,8 +136,8 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 	if err := errors.Join(m.loadLevel(), m.loadHasNonAdmins()); err != nil {
 		return fault.Wrap("state restore", err)
 	}
-	for _, f := range m.subscribers {
-		f.Reset(index)
+	for _, subscriber := range m.subscribers {
+		subscriber.Reset(index)
 	}
 	return nil
 }

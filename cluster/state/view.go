@@ -37,13 +37,13 @@ func (v View) Genesis() (Genesis, error) {
 }
 
 // Members returns all members, sorted by ID.
-func (v View) Members() (all []cluster.Member, err error) {
+func (v View) Members() (members []cluster.Member, err error) {
 	err = v.scanPrefix(memberPrefix, func(_, b []byte) (err error) {
 		m, err := DecodeMember(b)
-		all = append(all, m)
+		members = append(members, m)
 		return wrapCorrupt("member", err)
 	})
-	return all, err
+	return members, err
 }
 
 // Member returns one member, or fault.NotExist.
@@ -56,13 +56,13 @@ func (v View) Member(id cluster.PeerID) (cluster.Member, error) {
 }
 
 // Tokens returns all tokens that were not revoked, sorted by ID. Used-up and expired ones are included.
-func (v View) Tokens() (all []Token, err error) {
+func (v View) Tokens() (tokens []Token, err error) {
 	err = v.scanPrefix(tokenPrefix, func(_, b []byte) error {
 		t, err := decodeToken(b)
-		all = append(all, t)
+		tokens = append(tokens, t)
 		return err
 	})
-	return all, err
+	return tokens, err
 }
 
 // Token returns one token, or fault.NotExist.
@@ -83,14 +83,16 @@ func decodeToken(b []byte) (t Token, err error) {
 }
 
 // Sessions returns all sessions that have not ended, oldest first.
-func (v View) Sessions() (all []Session, err error) {
+func (v View) Sessions() (sessions []Session, err error) {
 	err = v.scanPrefix(sessionPrefix, func(k, b []byte) error {
 		s, err := decodeSession(numberAt(k), b)
-		all = append(all, s)
+		sessions = append(sessions, s)
 		return err
 	})
-	slices.SortStableFunc(all, func(a, b Session) int { return int(min(max(int64(a.Opened)-int64(b.Opened), -1), 1)) })
-	return all, err
+	slices.SortStableFunc(sessions, func(a, b Session) int {
+		return int(min(max(int64(a.Opened)-int64(b.Opened), -1), 1))
+	})
+	return sessions, err
 }
 
 // Session returns one session, or fault.NotExist if it was never opened or has ended.

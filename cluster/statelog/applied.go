@@ -25,10 +25,10 @@ type AppliedIndex struct {
 
 // NewAppliedIndex returns an Applied that begins at the given index.
 func NewAppliedIndex(
-	at uint64, quorum func(context.Context) (uint64, error), advice func() string,
+	index uint64, quorum func(context.Context) (uint64, error), advice func() string,
 	stretch func(time.Duration) time.Duration,
 ) *AppliedIndex {
-	return &AppliedIndex{index: at, Quorum: quorum, advice: advice, Stretch: stretch}
+	return &AppliedIndex{index: index, Quorum: quorum, advice: advice, Stretch: stretch}
 }
 
 // CatchUp returns when this replica includes everything that was committed before the call. It returns fault.CutOff
@@ -49,11 +49,11 @@ func (r *AppliedIndex) CatchUp(ctx context.Context) error {
 }
 
 // Advance records that the log is applied up to at.
-func (r *AppliedIndex) Advance(at uint64) {
+func (r *AppliedIndex) Advance(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at > r.index {
-		r.index = at
+	if index > r.index {
+		r.index = index
 		r.next.Send()
 	}
 }
@@ -69,10 +69,10 @@ func (r *AppliedIndex) Index() uint64 {
 func (r *AppliedIndex) Wait(ctx context.Context, index uint64) error {
 	for {
 		r.mu.Lock()
-		at := r.index
+		applied := r.index
 		next := r.next.C()
 		r.mu.Unlock()
-		if at >= index {
+		if applied >= index {
 			return nil
 		}
 		if !clock.Await(ctx, next) {

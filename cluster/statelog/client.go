@@ -62,21 +62,21 @@ var ErrFetching = fault.New("state", fault.Busy, "the state is being fetched fro
 
 // ReadFacts calls fn with the newest members, tokens and sessions. It returns ErrFetching while there is no state.
 func (s *Client) ReadFacts(fn func(state.View) error) error {
-	r, at := s.Machine.At(0)
+	r, index := s.Machine.At(0)
 	defer r.Close()
-	if at == 0 {
+	if index == 0 {
 		return ErrFetching
 	}
 	return fn(state.NewView(r))
 }
 
 // Sessions returns the sessions that have not ended, oldest first.
-func (s *Client) Sessions() (all []state.Session, err error) {
+func (s *Client) Sessions() (sessions []state.Session, err error) {
 	err = s.ReadFacts(func(v state.View) (err error) {
-		all, err = v.Sessions()
+		sessions, err = v.Sessions()
 		return err
 	})
-	return all, err
+	return sessions, err
 }
 
 // Propose sends a state.Fact through the log: an op about the cluster itself, such as its members, tokens or sessions.

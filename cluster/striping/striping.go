@@ -67,24 +67,25 @@ type Collector[P any] struct {
 // one, which is full, and begins another.
 func (p *Collector[P]) Put(layout placement.Layout, blocks uint32, pieces ...P) (full PendingStripe[P], isFull bool) {
 	layout = Shape(layout)
-	l := p.pending[layout]
-	if l == nil {
-		l = &PendingStripe[P]{Layout: layout}
+	stripe := p.pending[layout]
+	if stripe == nil {
+		stripe = &PendingStripe[P]{Layout: layout}
 		if p.pending == nil {
 			p.pending = map[placement.Layout]*PendingStripe[P]{}
 		}
-		p.pending[layout] = l
+		p.pending[layout] = stripe
 	}
 
-	if len(l.Pieces) > 0 &&
-		(len(l.Pieces)+len(pieces) > MaxPieces || uint64(l.Blocks)+uint64(blocks) > uint64(BlocksMax(layout))) {
-		full = *l
+	if len(stripe.Pieces) > 0 &&
+		(len(stripe.Pieces)+len(pieces) > MaxPieces ||
+			uint64(stripe.Blocks)+uint64(blocks) > uint64(BlocksMax(layout))) {
+		full = *stripe
 		isFull = true
-		*l = PendingStripe[P]{Layout: layout}
+		*stripe = PendingStripe[P]{Layout: layout}
 	}
 
-	l.Pieces = append(l.Pieces, pieces...)
-	l.Blocks += blocks
+	stripe.Pieces = append(stripe.Pieces, pieces...)
+	stripe.Blocks += blocks
 	return full, isFull
 }
 
@@ -96,13 +97,13 @@ func BlocksMax(layout placement.Layout) uint32 {
 // Remaining returns the stripes that are not full and still worth their cost. If somebody waits for them, small ones
 // are, too.
 func (p *Collector[P]) Remaining(awaited bool) (list []PendingStripe[P]) {
-	for w, l := range p.pending {
-		if len(l.Pieces) == 0 || (!awaited && int64(l.Blocks)*blockstore.Size < stripeBytesMin) {
+	for layout, stripe := range p.pending {
+		if len(stripe.Pieces) == 0 || (!awaited && int64(stripe.Blocks)*blockstore.Size < stripeBytesMin) {
 			continue
 		}
 		// A few blocks would leave most data shards empty, and such a stripe is refused. They stay replicated.
-		if !IsSparse(l.Blocks, w.Data, ShardBlocks(l.Blocks, w)) {
-			list = append(list, *l)
+		if !IsSparse(stripe.Blocks, layout.Data, ShardBlocks(stripe.Blocks, layout)) {
+			list = append(list, *stripe)
 		}
 	}
 	return list
@@ -111,10 +112,12 @@ func (p *Collector[P]) Remaining(awaited bool) (list []PendingStripe[P]) {
 // PickPeers chooses a peer for each shard of a stripe; blocks is the size of a shard. If too few can take one, the
 // error is fault.NoSpace, or fault.Unreachable if enough will be there once all members answer again. It also waits for
 // absent members without which the shards would be crowded. A member in maintenance counts as absent.
-func PickPeers(p placement.Policy, v cluster.View, layout placement.Layout, blocks uint32) ([]cluster.PeerID, error) {
+func PickPeers(
+	policy placement.Policy, v cluster.View, layout placement.Layout, blocks uint32,
+) ([]cluster.PeerID, error) {
 	v = placement.SpareMaintenance(placement.WithoutFar(v))
 	shards := int(layout.Data) + int(layout.Parity)
-	picked, _, err := p.Pick(v, shards, blocks, nil)
+	picked, _, err := policy.Pick(v, shards, blocks, nil)
 
 	members := 0
 	silent := 0

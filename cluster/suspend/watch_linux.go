@@ -49,15 +49,15 @@ func watch(ctx context.Context, s Sleeper) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case x, open := <-signals:
+		case sig, open := <-signals:
 			if !open {
 				return fault.New("D-Bus", fault.Closed, "the connection has ended")
 			}
-			if len(x.Body) != 1 || x.Name != manager+"."+signal || !fromLogind(ctx, bus, x) {
+			if len(sig.Body) != 1 || sig.Name != manager+"."+signal || !fromLogind(ctx, bus, sig) {
 				continue
 			}
 
-			if sleeping, _ := x.Body[0].(bool); sleeping {
+			if sleeping, _ := sig.Body[0].(bool); sleeping {
 				s.Sleep(ctx)
 				lock.Close() // the machine may fall asleep
 				continue
@@ -74,10 +74,10 @@ func watch(ctx context.Context, s Sleeper) error {
 
 // fromLogind reports whether logind has sent a signal. Every user may send one with the same name, and could thereby
 // make the calls of other users fail.
-func fromLogind(ctx context.Context, bus *dbus.Conn, x *dbus.Signal) bool {
+func fromLogind(ctx context.Context, bus *dbus.Conn, sig *dbus.Signal) bool {
 	var owner string
 	err := bus.BusObject().CallWithContext(ctx, "org.freedesktop.DBus.GetNameOwner", 0, logind).Store(&owner)
-	return err == nil && owner == x.Sender
+	return err == nil && owner == sig.Sender
 }
 
 // takeDelayLock takes a lock of logind. It is held until the file is closed, and delays suspensions for some seconds at

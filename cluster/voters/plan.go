@@ -33,21 +33,21 @@ const LagMax = 1000
 // A majority of the new voters must be present. Otherwise the voters stay as they are, because the new configuration
 // could commit nothing, not even its own reversal. An empty result means that no change is possible yet.
 func planVoters(
-	peers []cluster.Peer, st raft.Status, absent, steady []cluster.PeerID,
+	peers []cluster.Peer, status raft.Status, absent, steady []cluster.PeerID,
 ) (voters, learners []cluster.PeerID) {
-	chosen, want := voteCandidates(remaining(peers, st))
+	chosen, want := voteCandidates(remaining(peers, status))
 	var staying, able []cluster.PeerID // oldest first
 	for _, p := range chosen {
 		staying = append(staying, p.ID)
-		if slices.Contains(st.Voters, p.ID) {
+		if slices.Contains(status.Voters, p.ID) {
 			voters = append(voters, p.ID)
 		}
-		if p.ID == st.Self || canBecomeVoter(p, st) {
+		if p.ID == status.Self || canBecomeVoter(p, status) {
 			able = append(able, p.ID)
 		}
 	}
 
-	for _, id := range neededStandIns(peers, st, voters, able) {
+	for _, id := range neededStandIns(peers, status, voters, able) {
 		if len(voters) < want {
 			voters = append(voters, id)
 			able = append(able, id)
@@ -55,7 +55,7 @@ func planVoters(
 	}
 
 	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
-	for _, candidates := range [][]cluster.PeerID{without(staying, able...), without(able, st.Self)} {
+	for _, candidates := range [][]cluster.PeerID{without(staying, able...), without(able, status.Self)} {
 		for ok := true; ok && len(voters) > want; {
 			voters, ok = dropBest(peers, voters, candidates)
 		}
@@ -63,7 +63,7 @@ func planVoters(
 
 	// A voter that has been away for long is replaced, if an able member can take its vote.
 	for _, id := range slices.Clone(voters) {
-		if !slices.Contains(absent, id) || id == st.Self {
+		if !slices.Contains(absent, id) || id == status.Self {
 			continue
 		}
 		if next, ok := addBest(peers, without(voters, id), without(able, absent...)); ok {
@@ -84,12 +84,12 @@ func planVoters(
 
 	switch away := len(without(voters, able...)); {
 	case len(voters) == 2 || (len(voters) > 0 && 2*away >= len(voters)):
-		voters = slices.Clone(st.Voters)
-	case len(voters) > 1 && SameSet(voters, st.Voters): // the only vote has its own rules, see LeaderView.Heir
-		if next, ok := moveVoteToYes(peers, voters, able, st.Self); ok {
+		voters = slices.Clone(status.Voters)
+	case len(voters) > 1 && SameSet(voters, status.Voters): // the only vote has its own rules, see LeaderView.Heir
+		if next, ok := moveVoteToYes(peers, voters, able, status.Self); ok {
 			voters = next
 		} else if away == 0 {
-			voters = swapForSpread(peers, voters, without(able, without(able, steady...)...), st.Self)
+			voters = swapForSpread(peers, voters, without(able, without(able, steady...)...), status.Self)
 		}
 	}
 
@@ -104,16 +104,16 @@ func planVoters(
 // neededStandIns returns the running voters that no longer count, such as those with --vote no, if a member with
 // --vote yes would get one of their votes while another voter is away. As in moveVoteToYes, they keep their votes
 // meanwhile. counted are the voters that count.
-func neededStandIns(peers []cluster.Peer, st raft.Status, counted, able []cluster.PeerID) (ids []cluster.PeerID) {
+func neededStandIns(peers []cluster.Peer, status raft.Status, counted, able []cluster.PeerID) (ids []cluster.PeerID) {
 	newcomers := without(able, counted...)
 	claimsVote := func(p cluster.Peer) bool { return p.Vote == cluster.VoteYes && slices.Contains(newcomers, p.ID) }
 	if len(without(counted, able...)) == 0 || !slices.ContainsFunc(peers, claimsVote) {
 		return nil
 	}
 
-	standIns := without(st.Voters, counted...)
-	for _, p := range remaining(peers, st) {
-		if slices.Contains(standIns, p.ID) && p.MayVote() && (p.ID == st.Self || canBecomeVoter(p, st)) {
+	standIns := without(status.Voters, counted...)
+	for _, p := range remaining(peers, status) {
+		if slices.Contains(standIns, p.ID) && p.MayVote() && (p.ID == status.Self || canBecomeVoter(p, status)) {
 			ids = append(ids, p.ID)
 		}
 	}
@@ -129,21 +129,21 @@ func byAge(peers []cluster.Peer) []cluster.Peer {
 
 // remaining returns the peers that are neither lost nor dead, oldest first. A dead voter remains until another member
 // can take its vote. With fewer voters the drive would stop at the next failure, although the dead one may come back.
-func remaining(peers []cluster.Peer, st raft.Status) []cluster.Peer {
+func remaining(peers []cluster.Peer, status raft.Status) []cluster.Peer {
 	return slices.DeleteFunc(byAge(peers), func(p cluster.Peer) bool {
-		return p.State == cluster.Lost || (p.State == cluster.Dead && !slices.Contains(st.Voters, p.ID))
+		return p.State == cluster.Lost || (p.State == cluster.Dead && !slices.Contains(status.Voters, p.ID))
 	})
 }
 
 // canBecomeVoter reports whether p can be made a voter now.
-func canBecomeVoter(p cluster.Peer, st raft.Status) bool {
-	return p.Seen == cluster.Alive && keepsUp(p, st)
+func canBecomeVoter(p cluster.Peer, status raft.Status) bool {
+	return p.Seen == cluster.Alive && keepsUp(p, status)
 }
 
 // keepsUp reports whether p answers the leader, and lacks few entries.
-func keepsUp(p cluster.Peer, st raft.Status) bool {
-	m, ok := st.Match[p.ID]
-	return ok && m.Recent && m.Match+LagMax >= st.Commit && !p.Stalled
+func keepsUp(p cluster.Peer, status raft.Status) bool {
+	m, ok := status.Match[p.ID]
+	return ok && m.Recent && m.Match+LagMax >= status.Commit && !p.Stalled
 }
 
 // SameSet reports whether two lists without repeats have the same peers.

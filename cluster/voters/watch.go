@@ -42,9 +42,9 @@ type LeaderView struct {
 }
 
 // Plan returns who should vote and who should learn. Without voters, no change is possible yet.
-func (planner *Planner) Plan(s LeaderView) (voters, learners []cluster.PeerID) {
-	if !s.Began.Equal(planner.began) {
-		planner.began = s.Began
+func (planner *Planner) Plan(view LeaderView) (voters, learners []cluster.PeerID) {
+	if !view.Began.Equal(planner.began) {
+		planner.began = view.Began
 		planner.away = nil
 		planner.well = nil
 	}
@@ -55,27 +55,27 @@ func (planner *Planner) Plan(s LeaderView) (voters, learners []cluster.PeerID) {
 	lasted := func(old, next map[cluster.PeerID]time.Time, id cluster.PeerID) time.Duration {
 		since, known := old[id]
 		if !known {
-			since = s.Now
+			since = view.Now
 		}
 		next[id] = since
-		return s.Now.Sub(since)
+		return view.Now.Sub(since)
 	}
 
 	var absent, steady []cluster.PeerID
-	for i := range s.Peers {
-		p := &s.Peers[i]
+	for i := range view.Peers {
+		p := &view.Peers[i]
 		required := steadyAfter
 		unreliable[p.ID] = planner.unreliable[p.ID]
 		if unreliable[p.ID] {
 			required = trustedAfter
 		}
 		switch {
-		case p.Stalled || (p.Seen == cluster.Dead && !s.Log.Match[p.ID].Recent):
-			if slices.Contains(s.Log.Voters, p.ID) && lasted(planner.away, away, p.ID) >= s.Grace {
+		case p.Stalled || (p.Seen == cluster.Dead && !view.Log.Match[p.ID].Recent):
+			if slices.Contains(view.Log.Voters, p.ID) && lasted(planner.away, away, p.ID) >= view.Grace {
 				absent = append(absent, p.ID)
 				unreliable[p.ID] = true
 			}
-		case s.Well(p) && lasted(planner.well, well, p.ID) >= required:
+		case view.Well(p) && lasted(planner.well, well, p.ID) >= required:
 			steady = append(steady, p.ID)
 			unreliable[p.ID] = false
 		}
@@ -85,8 +85,8 @@ func (planner *Planner) Plan(s LeaderView) (voters, learners []cluster.PeerID) {
 	planner.well = well
 	planner.unreliable = unreliable
 
-	if s.followsRanks() {
-		return s.planSole()
+	if view.followsRanks() {
+		return view.planSole()
 	}
-	return planVoters(s.Peers, s.Log, absent, steady)
+	return planVoters(view.Peers, view.Log, absent, steady)
 }

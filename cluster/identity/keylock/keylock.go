@@ -115,8 +115,8 @@ func Decode(text []byte) (s Slots, err error) {
 	if s.Schema != 1 {
 		return s, fault.New("slots", fault.Unsupported, "they were written by a newer version")
 	}
-	for _, x := range s.List {
-		if c := x.Cost; c.Passes == 0 || c.Threads == 0 || c.Passes > passesMax || c.KiB > kibMax {
+	for _, slot := range s.List {
+		if c := slot.Cost; c.Passes == 0 || c.Threads == 0 || c.Passes > passesMax || c.KiB > kibMax {
 			return s, fault.New("slots", fault.Corrupt, "argon2id with %+v", c)
 		}
 	}
@@ -138,29 +138,29 @@ func (s Slots) Encode() []byte {
 
 // With returns the slots with one for a secret, which replaces an earlier one of the same method.
 func (s Slots) With(k Key, method UnlockMethod, secret []byte, cost Cost, now time.Time) Slots {
-	x := Slot{Way: method, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
-	rand.Read(x.Salt)
-	x.Key = x.wrappingKey(secret).Seal(string(method), k[:])
-	return Slots{List: append(s.Without(method).List, x)}
+	slot := Slot{Way: method, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
+	rand.Read(slot.Salt)
+	slot.Key = slot.wrappingKey(secret).Seal(string(method), k[:])
+	return Slots{List: append(s.Without(method).List, slot)}
 }
 
 // Without returns the slots without those of a method.
 func (s Slots) Without(method UnlockMethod) Slots {
-	return Slots{List: slices.DeleteFunc(slices.Clone(s.List), func(x Slot) bool { return x.Way == method })}
+	return Slots{List: slices.DeleteFunc(slices.Clone(s.List), func(slot Slot) bool { return slot.Way == method })}
 }
 
 // Methods returns the methods that open the slots.
 func (s Slots) Methods() (list []UnlockMethod) {
-	for _, x := range s.List {
-		list = append(list, x.Way)
+	for _, slot := range s.List {
+		list = append(list, slot.Way)
 	}
 	return list
 }
 
 // Open returns the key if a secret opens any slot, or else fault.Refused.
 func (s Slots) Open(secret []byte) (k Key, err error) {
-	for _, x := range s.List {
-		if b, err := x.wrappingKey(secret).Open(string(x.Way), x.Key); err == nil && len(b) == len(k) {
+	for _, slot := range s.List {
+		if b, err := slot.wrappingKey(secret).Open(string(slot.Way), slot.Key); err == nil && len(b) == len(k) {
 			return Key(b), nil
 		}
 	}

@@ -15,8 +15,8 @@ import (
 // can then be told from a torn tail. The record itself makes no promise, so it is not synced. Call MarkSynced when
 // nothing is being saved. Close calls it too.
 func (l *Log) MarkSynced() error {
-	if l.broken != nil {
-		return l.broken
+	if l.failure != nil {
+		return l.failure
 	}
 
 	l.updateSyncedOffset()
@@ -33,8 +33,8 @@ func (l *Log) MarkSynced() error {
 	}
 
 	if err := seg.file.WriteAll(seg.end, rec); err != nil {
-		l.broken = disk.WrapError("log marker", err)
-		return l.broken
+		l.failure = disk.WrapError("log marker", err)
+		return l.failure
 	}
 	seg.end += int64(len(rec))
 	l.marked = true
@@ -129,8 +129,8 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 			rec, ok := parseRecord(b[off:], recordPosition{seq, off})
 			if !ok {
 				// Only the record of an entry can hide an entry.
-				if n := b[off : off+headerBytes]; !isAllZeros(n) &&
-					(recordKind(n[16]) == kindEntry || recordKind(n[16]) > kindConf) {
+				if header := b[off : off+headerBytes]; !isAllZeros(header) &&
+					(recordKind(header[16]) == kindEntry || recordKind(header[16]) > kindConf) {
 					r.Hole = true
 				}
 				off += align

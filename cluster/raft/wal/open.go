@@ -85,16 +85,16 @@ func Owner(d disk.Disk) (id string, err error) {
 // written.
 func readID(d disk.Disk) (id string, lost []string, err error) {
 	for _, name := range idNames {
-		one, err := readIDFile(d, name)
+		stored, err := readIDFile(d, name)
 		switch {
 		case err != nil:
 			return "", nil, disk.WrapError("log id", err)
-		case one == "":
+		case stored == "":
 			lost = append(lost, name)
 		case id == "":
-			id = one
-		case id != one:
-			return "", nil, fault.New("log id", fault.Conflict, "the log names two owners: %s and %s", id, one)
+			id = stored
+		case id != stored:
+			return "", nil, fault.New("log id", fault.Conflict, "the log names two owners: %s and %s", id, stored)
 		}
 	}
 	return id, lost, nil
@@ -120,14 +120,14 @@ func readIDFile(d disk.Disk, name string) (id string, err error) {
 }
 
 // checkID compares the id files with id. It writes them if there is no log yet.
-func (l *Log) checkID(id string, used bool) error {
+func (l *Log) checkID(id string, hasSegments bool) error {
 	stored, lost, err := readID(l.disk)
 	switch {
 	case err != nil:
 		return err
 	case stored != "" && stored != id:
 		return fault.New("log id", fault.Conflict, "the log belongs to %s, not to %s", stored, id)
-	case stored == "" && used:
+	case stored == "" && hasSegments:
 		return fault.New("log id", fault.Conflict, "the log does not name its owner")
 	}
 	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
@@ -277,39 +277,39 @@ func isAllZeros(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 // replay adds the records of a segment to the log.
 func (l *Log) replay(seg *segment, records []locatedRecord) error {
 	corrupt := func(err error) error { return fault.WrapKind("log replay", fault.Corrupt, err) }
-	h, err := readHead(records[0].payload)
-	if err != nil || h.seq != seg.seq {
+	head, err := readHead(records[0].payload)
+	if err != nil || head.seq != seg.seq {
 		return corrupt(fault.New("head", fault.Corrupt, "segment %d: %v", seg.seq, err))
 	}
 
-	seg.base = h.base
+	seg.base = head.base
 	first := len(l.segs) == 1
 	switch {
 	case !first && seg.seq != l.segs[len(l.segs)-2].seq+1:
 		return fault.New("log replay", fault.Corrupt, "segment %d is missing", seg.seq-1)
 	// the older segments are obsolete, and their removal was interrupted
-	case first || h.reset || h.base.Index < l.base.Index:
+	case first || head.reset || head.base.Index < l.base.Index:
 		if err := l.removeSegments(l.segs[:len(l.segs)-1]); err != nil {
 			return err
 		}
 		l.segs = []*segment{seg}
-		l.base = h.base
+		l.base = head.base
 		l.slots = nil
 		l.firstCached = 0
 		l.cachedBytes = 0
-	case h.base.Index > l.last():
+	case head.base.Index > l.last():
 		return fault.New("log replay", fault.Corrupt, "segment %d goes on after entry %d, the log has %d to %d",
-			seg.seq, h.base.Index, l.base.Index+1, l.last())
+			seg.seq, head.base.Index, l.base.Index+1, l.last())
 	default:
-		if term, err := l.Term(h.base.Index); err != nil || term != h.base.Term {
+		if term, err := l.Term(head.base.Index); err != nil || term != head.base.Term {
 			return fault.New("log replay", fault.Corrupt, "segment %d after entry %d of term %d", seg.seq,
-				h.base.Index, h.base.Term)
+				head.base.Index, head.base.Term)
 		}
-		l.slots = l.slots[:h.base.Index-l.base.Index]
+		l.slots = l.slots[:head.base.Index-l.base.Index]
 	}
 
-	l.hard = h.hard
-	l.conf = h.conf
+	l.hard = head.hard
+	l.conf = head.conf
 	for _, rec := range records[1:] {
 		if err := l.replayRecord(seg, rec); errors.Is(err, fault.Refused) {
 			return err // the log is sound, but this peer cannot read it

@@ -40,11 +40,11 @@ type recordPosition struct {
 
 // checksum returns the checksum of a record, header included.
 func (p recordPosition) checksum(rec []byte) uint32 {
-	var at [20]byte
-	binary.LittleEndian.PutUint64(at[0:], p.seq)
-	binary.LittleEndian.PutUint64(at[8:], uint64(p.off))
-	copy(at[16:], rec[:4])
-	return crc32.Update(crc32.Checksum(at[:], castagnoli), castagnoli, rec[8:])
+	var prefix [20]byte
+	binary.LittleEndian.PutUint64(prefix[0:], p.seq)
+	binary.LittleEndian.PutUint64(prefix[8:], uint64(p.off))
+	copy(prefix[16:], rec[:4])
+	return crc32.Update(crc32.Checksum(prefix[:], castagnoli), castagnoli, rec[8:])
 }
 
 // record is one record as read from the disk.
@@ -152,12 +152,12 @@ func appendEntry(b []byte, e Entry) []byte {
 }
 
 // appendEncryptedEntry is appendEntry with encrypted data.
-func appendEncryptedEntry(b []byte, e Entry, c *crypt.LocalCipher) []byte {
+func appendEncryptedEntry(b []byte, e Entry, cipher *crypt.LocalCipher) []byte {
 	start := len(b)
 	data := e.Data
 	e.Data = nil
 	b = appendEntry(b, e)
-	return c.Seal(b, data, associatedData(b[start:]))
+	return cipher.Seal(b, data, associatedData(b[start:]))
 }
 
 // associatedData returns the associated data of an entry: it belongs to one index, term and kind.
@@ -165,13 +165,13 @@ func associatedData(description []byte) []byte { return append([]byte("log "), d
 
 // decodeEntry decodes the entry in a record. Its data may alias the record. It returns fault.Refused if the data was
 // encrypted with another key.
-func (r *record) decodeEntry(c *crypt.LocalCipher) (Entry, error) {
+func (r *record) decodeEntry(cipher *crypt.LocalCipher) (Entry, error) {
 	e, err := readEntry(r.payload)
 	if err != nil || r.kind != kindEncrypted {
 		return e, err
 	}
 	associated := associatedData(r.payload[:len(r.payload)-len(e.Data)])
-	e.Data, err = c.Open(nil, e.Data, associated)
+	e.Data, err = cipher.Open(nil, e.Data, associated)
 	if err != nil { // the sum is right, so the bytes are, too
 		return Entry{}, fault.New("log entry", fault.Refused,
 			"entry %d is encrypted with another key than that in identity/", e.Index)
@@ -194,7 +194,7 @@ func readEntry(b []byte) (Entry, error) {
 }
 
 // readEntryAt returns the entry whose record is at off and has n bytes of data.
-func (s *segment) readEntryAt(off int64, n int, c *crypt.LocalCipher) (Entry, error) {
+func (s *segment) readEntryAt(off int64, n int, cipher *crypt.LocalCipher) (Entry, error) {
 	const varints = 10 + 10 + 1
 	b := make([]byte, min(int64(headerBytes+varints+n+crypt.LocalOverhead+align), s.size-off))
 	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {
@@ -206,5 +206,5 @@ func (s *segment) readEntryAt(off int64, n int, c *crypt.LocalCipher) (Entry, er
 	if !ok || (rec.kind != kindEntry && rec.kind != kindEncrypted) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d at %d", s.seq, off)
 	}
-	return rec.decodeEntry(c)
+	return rec.decodeEntry(cipher)
 }

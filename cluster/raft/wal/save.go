@@ -13,14 +13,14 @@ import (
 // non-lazy one, and for those with SyncLater. The Log owns the entries' data afterwards. A failure is permanent: every
 // later Save returns it.
 func (l *Log) Save(batches ...Batch) error {
-	if l.broken != nil {
-		return l.broken
+	if l.failure != nil {
+		return l.failure
 	}
 	err := l.save(batches)
 	if err != nil {
-		l.broken = fault.Wrap("log save", err)
+		l.failure = fault.Wrap("log save", err)
 	}
-	return l.broken
+	return l.failure
 }
 
 func (l *Log) save(batches []Batch) error {
@@ -110,21 +110,21 @@ func (l *Log) addEntries(entries []Entry) error {
 				return err
 			}
 		}
-		k := kindEntry
+		kind := kindEntry
 		size := len(e.Data) + 24
 		payload := func(p []byte) []byte { return appendEntry(p, e) }
 		if e.Kind == l.opts.Secret && len(e.Data) > 0 && l.opts.Cipher.Enabled() {
-			k = kindEncrypted
+			kind = kindEncrypted
 			size = size + crypt.LocalOverhead
 			payload = func(p []byte) []byte { return appendEncryptedEntry(p, e, l.opts.Cipher) }
 		}
 
-		seg, off, err := l.addRecord(k, size, payload)
+		seg, off, err := l.addRecord(kind, size, payload)
 		if err != nil {
 			return err
 		}
 
-		seg.plain = seg.plain || l.isExposed(k, e)
+		seg.plain = seg.plain || l.isExposed(kind, e)
 		data := e.Data
 		if data == nil {
 			data = []byte{} // nil means not cached
@@ -174,10 +174,10 @@ func (l *Log) HasPlainData() (bool, error) {
 	if !l.opts.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.plain }) {
 		return false, nil
 	}
-	if l.broken == nil && l.segs[len(l.segs)-1].plain {
-		l.broken = fault.Wrap("log cut", l.nextSegment(0))
+	if l.failure == nil && l.segs[len(l.segs)-1].plain {
+		l.failure = fault.Wrap("log cut", l.nextSegment(0))
 	}
-	return true, l.broken
+	return true, l.failure
 }
 
 // flush writes and syncs the buffer and the record written by MarkSynced. The entries can then be read.
@@ -283,18 +283,18 @@ func (l *Log) reset(base LogPosition) error {
 
 // beginSegment begins a new segment after base. Every earlier segment must be synced.
 func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
-	h := segmentHead{base: base, reset: reset, hard: l.hard, conf: l.conf, seq: 1}
+	head := segmentHead{base: base, reset: reset, hard: l.hard, conf: l.conf, seq: 1}
 	if n := len(l.segs); n > 0 {
-		h.seq = l.segs[n-1].seq + 1
+		head.seq = l.segs[n-1].seq + 1
 	}
-	rec := appendRecord(nil, recordPosition{h.seq, 0}, 0, kindHead, h.appendTo)
+	rec := appendRecord(nil, recordPosition{head.seq, 0}, 0, kindHead, head.appendTo)
 	size := max(l.opts.SegmentBytes, int64(len(rec))+need)
 
-	file, err := l.disk.Open(segmentName(h.seq), true)
+	file, err := l.disk.Open(segmentName(head.seq), true)
 	if err != nil {
 		return disk.WrapError("log create", err)
 	}
-	seg := &segment{seq: h.seq, base: base, file: file, size: size, end: int64(len(rec)), synced: int64(len(rec))}
+	seg := &segment{seq: head.seq, base: base, file: file, size: size, end: int64(len(rec)), synced: int64(len(rec))}
 	l.segs = append(l.segs, seg)
 	l.marked = false
 
@@ -316,8 +316,8 @@ func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 // Compact deletes the segments whose entries are all up to index. Conf is the configuration as of index or later, but
 // of an applied entry at most. It is saved first, because the records that it came from may be deleted.
 func (l *Log) Compact(index uint64, conf Conf) error {
-	if l.broken != nil {
-		return l.broken
+	if l.failure != nil {
+		return l.failure
 	}
 
 	n := l.droppableSegments(index)
@@ -349,9 +349,9 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 	l.mu.Unlock()
 
 	if err := l.removeSegments(old); err != nil {
-		l.broken = fault.Wrap("log compact", err)
+		l.failure = fault.Wrap("log compact", err)
 	}
-	return l.broken
+	return l.failure
 }
 
 // droppableSegments returns how many of the oldest segments can be deleted. The remaining log must begin at index at

@@ -104,7 +104,7 @@ type Log struct {
 	segs     []*segment  // the last one is being written
 	buf      []byte      // records not yet written
 	buffered []entrySlot // the entries in buf
-	broken   error
+	failure  error
 	marked   bool // no save since the last MarkSynced
 
 	mu          sync.RWMutex
@@ -219,7 +219,7 @@ func (l *Log) Entries(lo, hi, max uint64) ([]Entry, error) {
 
 // Close writes lazy batches and closes the files. The Log must not be used afterwards.
 func (l *Log) Close() error {
-	err := l.broken
+	err := l.failure
 	if err == nil {
 		err = l.flush()
 	}
