@@ -33,58 +33,58 @@ type rightHolders struct {
 }
 
 func (f *FilePerms) holdersOf(right uint32) rightHolders {
-	a := rightHolders{users: map[uint32]bool{}, groups: map[uint32]bool{}, others: f.Mode&right != 0}
+	holders := rightHolders{users: map[uint32]bool{}, groups: map[uint32]bool{}, others: f.Mode&right != 0}
 	inMask := f.Mode>>3&right != 0
 	if len(f.List) == 0 {
-		a.groups[f.GID] = inMask
+		holders.groups[f.GID] = inMask
 	}
 
 	for _, e := range f.List {
 		has := inMask && uint32(e.Perm)&right != 0
 		switch e.Tag {
 		case User:
-			_, repeated := a.users[e.ID]
+			_, repeated := holders.users[e.ID]
 			if !repeated {
-				a.users[e.ID] = has
+				holders.users[e.ID] = has
 			}
 		case GroupObj:
-			a.groups[f.GID] = a.groups[f.GID] || has
+			holders.groups[f.GID] = holders.groups[f.GID] || has
 		case Group:
-			a.groups[e.ID] = a.groups[e.ID] || has
+			holders.groups[e.ID] = holders.groups[e.ID] || has
 		}
 	}
-	return a
+	return holders
 }
 
-// isSubsetOf reports whether b has every user of a, whatever groups they are in. The exempt users do not count.
-func (h rightHolders) isSubsetOf(b rightHolders, exempt ...uint32) bool {
-	anyGroupWillDo := b.others
-	for gid, has := range b.groups {
+// isSubsetOf reports whether other has every user of a, whatever groups they are in. The exempt users do not count.
+func (h rightHolders) isSubsetOf(other rightHolders, exempt ...uint32) bool {
+	anyGroupWillDo := other.others
+	for gid, has := range other.groups {
 		_, named := h.groups[gid]
 		if !has && !named && h.others {
 			return false
 		}
 		anyGroupWillDo = anyGroupWillDo && has
 	}
-	if h.others && !b.others {
+	if h.others && !other.others {
 		return false
 	}
 
 	admitsUnnamed := h.others
 	for gid, has := range h.groups {
-		if has && !b.groups[gid] && !anyGroupWillDo {
+		if has && !other.groups[gid] && !anyGroupWillDo {
 			return false
 		}
 		admitsUnnamed = admitsUnnamed || has
 	}
 
 	for uid, has := range h.users {
-		_, named := b.users[uid]
+		_, named := other.users[uid]
 		if has && !named && !anyGroupWillDo && !slices.Contains(exempt, uid) {
 			return false
 		}
 	}
-	for uid, has := range b.users {
+	for uid, has := range other.users {
 		admitted, named := h.users[uid]
 		if !named {
 			admitted = admitsUnnamed

@@ -24,27 +24,29 @@ type PendingChanges struct {
 }
 
 // Durable reports whether a file, or everything below a directory, is as safe as its layout asks.
-func (c Checker) Durable(ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges) (bool, error) {
+func (c Checker) Durable(ctx context.Context, v *meta.FullView, top meta.Inode, pending PendingChanges) (bool, error) {
 	if top.Ino == meta.Root {
-		return c.durableBy(ctx, v, top, m, (*durabilityCheck).wholeDriveDurable)
+		return c.durableBy(ctx, v, top, pending, (*durabilityCheck).wholeDriveDurable)
 	}
-	return c.DurableByWalk(ctx, v, top, m)
+	return c.DurableByWalk(ctx, v, top, pending)
 }
 
 // DurableByWalk is Durable by a walk through the directories, which is slower for the root.
-func (c Checker) DurableByWalk(ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges) (bool, error) {
-	return c.durableBy(ctx, v, top, m, (*durabilityCheck).treeDurable)
+func (c Checker) DurableByWalk(
+	ctx context.Context, v *meta.FullView, top meta.Inode, pending PendingChanges,
+) (bool, error) {
+	return c.durableBy(ctx, v, top, pending, (*durabilityCheck).treeDurable)
 }
 
 func (c Checker) durableBy(
-	ctx context.Context, v *meta.FullView, top meta.Inode, m PendingChanges,
+	ctx context.Context, v *meta.FullView, top meta.Inode, pending PendingChanges,
 	judge func(*durabilityCheck, context.Context, meta.Inode) (bool, error),
 ) (bool, error) {
 	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
 		return false, err // the files in a moved directory do not have its new layout yet
 	}
 	d := c.newDurabilityCheck(v)
-	d.mounts = m
+	d.pending = pending
 	return judge(d, ctx, top)
 }
 
@@ -77,7 +79,7 @@ type durabilityCheck struct {
 	judge    *placement.SafetyJudge
 	hints    map[cluster.PeerID]roster.PeerHints
 	verified verifiedCache
-	mounts   PendingChanges
+	pending  PendingChanges
 	hurried  []cluster.PeerID
 
 	unsynced       inoListCursor
@@ -172,8 +174,8 @@ func (d *durabilityCheck) inodeDurable(ctx context.Context, top, i *meta.Inode) 
 	switch {
 	case ctx.Err() != nil:
 		return false, fault.WrapKind("durable", fault.Timeout, ctx.Err())
-	case i.DelegatedTo != 0 && !d.mounts.Current(*i):
-		return false, d.mounts.RecallBelow(ctx, *top)
+	case i.DelegatedTo != 0 && !d.pending.Current(*i):
+		return false, d.pending.RecallBelow(ctx, *top)
 	case i.Type != meta.Dir:
 		return d.isFlushed(ctx, i)
 	}
@@ -206,7 +208,7 @@ func (d *durabilityCheck) shadowsDurable(ctx context.Context, dir meta.Inode) (b
 
 // isFlushed reports whether all changes of a file are synced, and its name and map are safe.
 func (d *durabilityCheck) isFlushed(ctx context.Context, i *meta.Inode) (bool, error) {
-	if d.mounts.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
+	if d.pending.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
 	if listed, err := d.unsynced.has(i.Ino); !listed {
@@ -221,10 +223,10 @@ func (d *durabilityCheck) extentsDurable(ctx context.Context, i *meta.Inode) (bo
 	if i.Type == meta.Dir || i.Size == 0 {
 		return true, nil
 	}
-	m, err := d.view.Extents(i.Ino, 0, i.Size)
+	extents, err := d.view.Extents(i.Ino, 0, i.Size)
 	ok := err == nil
-	for k := 0; ok && k < len(m); k++ {
-		ok, err = d.extentDurable(ctx, i, m[k])
+	for k := 0; ok && k < len(extents); k++ {
+		ok, err = d.extentDurable(ctx, i, extents[k])
 	}
 	return ok, err
 }

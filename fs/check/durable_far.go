@@ -19,22 +19,22 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 
-	f, err := d.view.FarStates()
+	states, err := d.view.FarStates()
 	covers := func(s *meta.FarState) bool {
-		return s != nil && (d.changed < s.Index || (f.Current && s == f.Newest()))
+		return s != nil && (d.changed < s.Index || (states.Current && s == states.Newest()))
 	}
 	if err != nil || !slices.ContainsFunc(d.judge.FarMembers(), func(id cluster.PeerID) bool {
-		return !covers(f.NewestOn(id)) || !f.NewestOn(id).IsCompleteOn(id)
+		return !covers(states.NewestOn(id)) || !states.NewestOn(id).IsCompleteOn(id)
 	}) {
 		return err == nil, err
 	}
 
-	s := f.Newest()
+	newest := states.Newest()
 	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
-		return len(s.Holders) > 0 && f.NewestOn(id) == nil && d.Store.Safety().Late[id].Extents == 0
+		return len(newest.Holders) > 0 && states.NewestOn(id) == nil && d.Store.Safety().Late[id].Extents == 0
 	}
-	if !f.Wanted && !f.Current &&
-		(!covers(s) || len(s.Gapped) > 0 || slices.ContainsFunc(d.judge.FarMembers(), joinedLater)) {
+	if !states.Wanted && !states.Current &&
+		(!covers(newest) || len(newest.Gapped) > 0 || slices.ContainsFunc(d.judge.FarMembers(), joinedLater)) {
 		_, _ = d.Store.Apply(ctx, meta.RequestFarState{}) // the caller asks again
 	}
 	return false, nil

@@ -25,9 +25,9 @@ type PathResolver func(ctx context.Context, path string, fn func(*meta.FullView,
 // DurableAt is Durable for a path, after the reachable mounts have sent their changes. It returns fault.Busy with the
 // reason if one of them cannot do that yet, or if the whole drive waits for a scrub.
 func (c Checker) DurableAt(
-	ctx context.Context, f *drive.ClusterFlusher, path string, resolve PathResolver,
+	ctx context.Context, flusher *drive.ClusterFlusher, path string, resolve PathResolver,
 ) (ok bool, err error) {
-	if err := c.checkReports(ctx, f); err != nil {
+	if err := c.checkReports(ctx, flusher); err != nil {
 		return false, err
 	}
 	if scrub := UnverifiedDisk(c.Roster.View(), c.Roster.AllHints()); path == "/" && scrub != "" {
@@ -36,29 +36,29 @@ func (c Checker) DurableAt(
 	}
 
 	c.CatchUp(ctx)
-	failed, err := f.FlushJournals(ctx)
+	failed, err := flusher.FlushJournals(ctx)
 	if err != nil {
 		return false, err
 	}
 
 	var logged []uint64
 	if path == "/" { // a smaller tree must not wait for other open files
-		logged = f.FlushDelegated(ctx)
+		logged = flusher.FlushDelegated(ctx)
 	}
 
-	here := f.Mounted
-	if err := here.CheckJournal(); err != nil { // its files may belong anywhere
+	mount := flusher.Mounted
+	if err := mount.CheckJournal(); err != nil { // its files may belong anywhere
 		return false, err
 	}
 
 	mounts := PendingChanges{
 		Unflushed:   func(meta.Ino) bool { return false },
 		Current:     func(i meta.Inode) bool { return c.isOurs(i) || slices.Contains(logged, i.DelegatedTo) },
-		RecallBelow: func(ctx context.Context, top meta.Inode) error { return c.recallBelow(ctx, here, top) },
+		RecallBelow: func(ctx context.Context, top meta.Inode) error { return c.recallBelow(ctx, mount, top) },
 	}
-	if here.FS != nil {
-		before := here.FS.AllUnflushed() // before the view is taken, which lacks the bytes of a later flush
-		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || here.FS.Unflushed(ino) }
+	if mount.FS != nil {
+		before := mount.FS.AllUnflushed() // before the view is taken, which lacks the bytes of a later flush
+		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || mount.FS.Unflushed(ino) }
 	}
 
 	err = resolve(ctx, path, func(v *meta.FullView, i meta.Inode) error {
@@ -70,14 +70,14 @@ func (c Checker) DurableAt(
 		return false, nil
 	}
 	if ok && err == nil { // only now, because a peer that has returned meanwhile counts for the copies
-		err = f.CheckAbsent(failed)
+		err = flusher.CheckAbsent(failed)
 	}
 	return ok && err == nil, err
 }
 
 // checkReports returns fault.Busy while a member has an unverified disk that its hints do not show yet. It asks the
 // members whose disks may just have come back. For one that does not answer, the hints hold.
-func (c Checker) checkReports(ctx context.Context, f *drive.ClusterFlusher) error {
+func (c Checker) checkReports(ctx context.Context, flusher *drive.ClusterFlusher) error {
 	var doubtful []cluster.PeerID
 	hints := c.Roster.AllHints()
 	for _, p := range c.Roster.View().Peers {
@@ -85,8 +85,8 @@ func (c Checker) checkReports(ctx context.Context, f *drive.ClusterFlusher) erro
 			doubtful = append(doubtful, p.ID)
 		}
 	}
-	return cmp.Or(f.ForEachPeer(ctx, doubtful, func(ctx context.Context, id cluster.PeerID) error {
-		if now, err := c.Upkeep.StoreCondition(ctx, id); err == nil && now.Unverified {
+	return cmp.Or(flusher.ForEachPeer(ctx, doubtful, func(ctx context.Context, id cluster.PeerID) error {
+		if condition, err := c.Upkeep.StoreCondition(ctx, id); err == nil && condition.Unverified {
 			return fault.New("durable", fault.Busy, "%s has yet to report a returned disk", c.Roster.NameOf(id))
 		}
 		return nil
@@ -98,7 +98,7 @@ func (c Checker) isOurs(i meta.Inode) bool { return i.DelegatedTo == c.Store.Ses
 // recallBelow asks other mounts to end their delegations of top and below it. With one recall for each question, a wait
 // would walk the tree once for each delegation. It reads the newest state, since a recall brings new files to light and
 // ends the delegations of neighbours.
-func (c Checker) recallBelow(ctx context.Context, here *drive.Mount, top meta.Inode) error {
+func (c Checker) recallBelow(ctx context.Context, mount *drive.Mount, top meta.Inode) error {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
@@ -120,7 +120,7 @@ func (c Checker) recallBelow(ctx context.Context, here *drive.Mount, top meta.In
 		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.isOurs(i) && !skip {
 			slots <- struct{}{}
 			requests.Go(func() {
-				if here.Recalls.Recall(ctx, i.DelegatedTo, i.Ino) != nil {
+				if mount.Recalls.Recall(ctx, i.DelegatedTo, i.Ino) != nil {
 					silent.Store(i.DelegatedTo, true)
 				}
 				clock.Sleep(ctx, recallPause)

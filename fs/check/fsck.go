@@ -61,12 +61,12 @@ type fsckRun struct {
 	pieces []filePiece // the batch
 	index  uint64      // of the view from which its first piece was read
 
-	send     func(FsckReport)
-	tick     <-chan time.Time
-	total    atomic.Int64
-	out      FsckReport
-	outBytes int
-	last     *checkedFile // the newest damaged one
+	send        func(FsckReport)
+	tick        <-chan time.Time
+	total       atomic.Int64
+	report      FsckReport
+	reportSize  int
+	lastDamaged *checkedFile // the newest damaged one
 }
 
 // checkedFile is a file with pieces in a batch.
@@ -91,9 +91,9 @@ func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bo
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 
-	f := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: quick},
+	run := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: quick},
 		tick: time.Tick(reportInterval)}
-	f.send = func(r FsckReport) {
+	run.send = func(r FsckReport) {
 		if ctx.Err() != nil { // all peers seem to be away then
 			return
 		}
@@ -102,17 +102,17 @@ func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bo
 		}
 	}
 
-	f.skipDead()
-	counting.Go(func() { f.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
+	run.skipDead()
+	counting.Go(func() { run.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
 	err := c.eachFile(ctx, path, top, func(n pathNode, i meta.Inode, inTrash bool) error {
-		return f.addFile(ctx, &checkedFile{n, i.Ino, i.Layout, inTrash})
+		return run.addFile(ctx, &checkedFile{n, i.Ino, i.Layout, inTrash})
 	})
 
 	if err == nil {
-		err = f.checkBatch(ctx)
+		err = run.checkBatch(ctx)
 	}
 	if err == nil {
-		f.sendReport()
+		run.sendReport()
 	}
 	return cmp.Or(context.Cause(ctx), err)
 }
@@ -126,17 +126,17 @@ func (f *fsckRun) skipDead() {
 }
 
 func (f *fsckRun) sendReport() {
-	f.out.Checked = f.checkedBytes.Load()
-	f.out.Total = f.total.Load()
-	f.send(f.out)
-	f.out.Damaged = nil
-	f.out.Continues = false
-	f.outBytes = 0
+	f.report.Checked = f.checkedBytes.Load()
+	f.report.Total = f.total.Load()
+	f.send(f.report)
+	f.report.Damaged = nil
+	f.report.Continues = false
+	f.reportSize = 0
 }
 
 // addFile adds the pieces of a file to the batch, and checks the batch whenever it is full.
-func (f *fsckRun) addFile(ctx context.Context, x *checkedFile) error {
-	f.out.Files++
+func (f *fsckRun) addFile(ctx context.Context, file *checkedFile) error {
+	f.report.Files++
 	select {
 	case <-f.tick:
 		f.sendReport()
@@ -146,17 +146,17 @@ func (f *fsckRun) addFile(ctx context.Context, x *checkedFile) error {
 	for off, more := int64(0), true; more && ctx.Err() == nil; {
 		var m extent.Map
 		var err error
-		if m, off, more, err = f.mapFrom(x.ino, off); err != nil {
+		if m, off, more, err = f.mapFrom(file.ino, off); err != nil {
 			return ignoreNotExist(err)
 		}
 
 		for _, e := range m {
-			f.out.Extents++
-			f.out.Bytes += e.Span.Bytes()
+			f.report.Extents++
+			f.report.Bytes += e.Span.Bytes()
 			if e.Inline != "" { // its bytes came with the map
 				f.checkedBytes.Add(e.Span.Bytes())
 			} else {
-				f.pieces = append(f.pieces, filePiece{x, e})
+				f.pieces = append(f.pieces, filePiece{file, e})
 			}
 		}
 
@@ -243,18 +243,20 @@ func (f *fsckRun) awaitAnswers(ctx context.Context) {
 	}
 }
 
-// judgePiece notes the lost ranges of p that its file still has. Blocks that have left the map during the check were
-// deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged there.
-func (f *fsckRun) judgePiece(ctx context.Context, p filePiece, members *cluster.View, catchUp func(), moves int) error {
+// judgePiece notes the lost ranges of piece that its file still has. Blocks that have left the map during the check
+// were deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged there.
+func (f *fsckRun) judgePiece(
+	ctx context.Context, piece filePiece, members *cluster.View, catchUp func(), moves int,
+) error {
 	var bad uint64
-	lost, state := f.lostBlocks(ctx, WithoutReplaced(p.Extent, p.layout, members), &bad)
+	lost, state := f.lostBlocks(ctx, WithoutReplaced(piece.Extent, piece.layout, members), &bad)
 	if len(lost) == 0 && bad == 0 {
 		return nil
 	}
 
 	catchUp()
 	v := f.Store.FullView(0)
-	current, err := v.Extents(p.ino, p.Off, p.Span.Bytes())
+	current, err := v.Extents(piece.ino, piece.Off, piece.Span.Bytes())
 	v.Close()
 	if err != nil {
 		return ignoreNotExist(err)
@@ -262,47 +264,47 @@ func (f *fsckRun) judgePiece(ctx context.Context, p filePiece, members *cluster.
 
 	var kept blockset.Set
 	var moved extent.Map
-	for _, part := range current.Slice(p.Off, p.Span.Bytes()) {
+	for _, part := range current.Slice(piece.Off, piece.Span.Bytes()) {
 		switch {
-		case part.Block(part.Off) != p.Block(part.Off):
-		case part.Location.Equal(p.Location):
+		case part.Block(part.Off) != piece.Block(part.Off):
+		case part.Location.Equal(piece.Location):
 			kept = kept.Union(blockset.Of(part.Span.First, part.Span.Count))
 		case len(lost) > 0 && moves > 0:
 			moved = append(moved, part)
 		}
 	}
 
-	if lost = lost.Intersect(kept); len(lost) > 0 || kept.Len() == p.Span.Count {
-		f.out.Bad += bad
+	if lost = lost.Intersect(kept); len(lost) > 0 || kept.Len() == piece.Span.Count {
+		f.report.Bad += bad
 	}
 	for _, r := range lost {
-		f.addDamage(p.checkedFile, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
-			Offset: p.Off + int64(r.First-p.Span.First)*blockstore.Size})
+		f.addDamage(piece.checkedFile, DamagedRange{State: state, Bytes: int64(r.End-r.First) * blockstore.Size,
+			Offset: piece.Off + int64(r.First-piece.Span.First)*blockstore.Size})
 	}
 
 	for i := 0; i < len(moved) && err == nil; i++ {
-		err = f.judgePiece(ctx, filePiece{p.checkedFile, moved[i]}, members, catchUp, moves-1)
+		err = f.judgePiece(ctx, filePiece{piece.checkedFile, moved[i]}, members, catchUp, moves-1)
 	}
 	return err
 }
 
 // addDamage adds a range to the next report.
-func (f *fsckRun) addDamage(x *checkedFile, r DamagedRange) {
-	if x != f.last {
-		f.out.DamagedFiles++
+func (f *fsckRun) addDamage(file *checkedFile, r DamagedRange) {
+	if file != f.lastDamaged {
+		f.report.DamagedFiles++
 	}
-	if x != f.last || len(f.out.Damaged) == 0 {
-		d := DamagedFile{Path: x.name.path(), Ino: x.ino, InTrash: x.inTrash}
-		f.out.Damaged = append(f.out.Damaged, d)
-		f.out.Continues = f.out.Continues || x == f.last
-		f.last = x
-		f.outBytes = f.outBytes + len(d.Path)
+	if file != f.lastDamaged || len(f.report.Damaged) == 0 {
+		d := DamagedFile{Path: file.name.path(), Ino: file.ino, InTrash: file.inTrash}
+		f.report.Damaged = append(f.report.Damaged, d)
+		f.report.Continues = f.report.Continues || file == f.lastDamaged
+		f.lastDamaged = file
+		f.reportSize = f.reportSize + len(d.Path)
 	}
 
-	d := &f.out.Damaged[len(f.out.Damaged)-1]
+	d := &f.report.Damaged[len(f.report.Damaged)-1]
 	d.Ranges = append(d.Ranges, r)
-	f.outBytes += rangeBytes
-	if reportBytes.Full(f.outBytes) {
+	f.reportSize += rangeBytes
+	if reportBytes.Full(f.reportSize) {
 		f.sendReport()
 	}
 }

@@ -60,8 +60,8 @@ func (c Checker) blocksBelow(ctx context.Context, top meta.Inode) (blocks uint64
 	if top.Ino == meta.Root {
 		v := c.Store.FullView(0)
 		defer v.Close()
-		all, _ := v.Usage()
-		return all.Blocks
+		usage, _ := v.Usage()
+		return usage.Blocks
 	}
 	err := c.eachFile(ctx, "", top, func(_ pathNode, i meta.Inode, _ bool) error {
 		blocks += i.Blocks

@@ -45,10 +45,10 @@ type replicaReader struct {
 }
 
 // planQuery notes a question for askPlanned.
-func (rr *replicaReader) planQuery(p cluster.PeerID, s blockstore.Span, bytes int64) {
-	r := replicaKey{p, s.Extent}
+func (rr *replicaReader) planQuery(peer cluster.PeerID, span blockstore.Span, bytes int64) {
+	r := replicaKey{peer, span.Extent}
 	q := rr.batch[r]
-	if _, away := rr.away.Load(p); away || rr.known.covers(p, s) || (q != nil && q.answered) {
+	if _, away := rr.away.Load(peer); away || rr.known.covers(peer, span) || (q != nil && q.answered) {
 		rr.checkedBytes.Add(bytes)
 		return
 	}
@@ -59,9 +59,9 @@ func (rr *replicaReader) planQuery(p cluster.PeerID, s blockstore.Span, bytes in
 	if q == nil {
 		q = &replicaQuery{replicaKey: r}
 		rr.batch[r] = q
-		rr.planned[p] = append(rr.planned[p], q)
+		rr.planned[peer] = append(rr.planned[peer], q)
 	}
-	q.want = q.want.Union(blockset.Of(s.First, s.Count))
+	q.want = q.want.Union(blockset.Of(span.First, span.Count))
 	q.bytes = q.bytes + bytes
 }
 
@@ -84,7 +84,7 @@ func (rr *replicaReader) askPlanned(ctx context.Context) {
 
 // splitIntoStreams divides the questions to a peer.
 func (rr *replicaReader) splitIntoStreams(
-	ctx context.Context, p cluster.PeerID, list []*replicaQuery,
+	ctx context.Context, peer cluster.PeerID, list []*replicaQuery,
 ) map[byte][]*replicaQuery {
 	ids := make([]blockstore.ID, len(list))
 	numbers := make([]byte, len(list))
@@ -93,7 +93,7 @@ func (rr *replicaReader) splitIntoStreams(
 		numbers[i] = byte(i % quickStreams)
 	}
 	if !rr.quick && len(list) > 1 {
-		numbers = rr.stores.DisksOf(ctx, p, ids)
+		numbers = rr.stores.DisksOf(ctx, peer, ids)
 	}
 	streams := map[byte][]*replicaQuery{}
 	for i, n := range numbers {
@@ -122,13 +122,13 @@ func (rr *replicaReader) runQuery(ctx context.Context, q *replicaQuery) {
 // missingBlocks returns the blocks of s that are missing or rotten on a peer, and whether the peer has answered. It
 // asks now unless the question was planned.
 func (rr *replicaReader) missingBlocks(
-	ctx context.Context, p cluster.PeerID, s blockstore.Span,
+	ctx context.Context, peer cluster.PeerID, span blockstore.Span,
 ) (_ blockset.Set, answered bool) {
-	r := replicaKey{p, s.Extent}
-	want := blockset.Of(s.First, s.Count)
+	r := replicaKey{peer, span.Extent}
+	want := blockset.Of(span.First, span.Count)
 	q := rr.batch[r]
 	if q == nil || len(want.Minus(q.good).Minus(q.want)) > 0 {
-		if _, away := rr.away.Load(p); !away && rr.known.covers(p, s) {
+		if _, away := rr.away.Load(peer); !away && rr.known.covers(peer, span) {
 			return nil, true
 		}
 		q = &replicaQuery{replicaKey: r, want: want}

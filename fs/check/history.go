@@ -120,25 +120,25 @@ func filesInTrash(
 		return err
 	}
 
-	b, err := trash.Open(ctx, v, acl.Subject{})
+	browser, err := trash.Open(ctx, v, acl.Subject{})
 	if err != nil {
 		return err
 	}
-	top, err := b.PathOf(dir.Ino)
+	top, err := browser.PathOf(dir.Ino)
 	if err != nil {
 		return err
 	}
 
 	seen := map[meta.Ino]bool{}
-	return b.Each(ctx, top, func(it trash.PathEntry) error {
-		if it.Type != meta.File || seen[it.Ino] || (only != nil && !only(it.Ino)) {
+	return browser.Each(ctx, top, func(entry trash.PathEntry) error {
+		if entry.Type != meta.File || seen[entry.Ino] || (only != nil && !only(entry.Ino)) {
 			return nil
 		}
-		st, err := v.Stat(it.Ino)
+		st, err := v.Stat(entry.Ino)
 		if err != nil || !st.InTrash() {
 			return err
 		}
-		seen[it.Ino] = true
-		return fn(it.Path, st)
+		seen[entry.Ino] = true
+		return fn(entry.Path, st)
 	})
 }

@@ -14,8 +14,8 @@ func (c Checker) LostFiles(ctx context.Context, files []meta.Ino) (map[meta.Ino]
 		return nil, err
 	}
 	lost := map[meta.Ino]bool{}
-	f := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: true}}
-	f.send = func(r FsckReport) {
+	run := &fsckRun{Checker: c, replicaReader: replicaReader{stores: c.Upkeep, quick: true}}
+	run.send = func(r FsckReport) {
 		for _, d := range r.Damaged {
 			if slices.ContainsFunc(d.Ranges, func(r DamagedRange) bool { return r.State != Unreachable }) {
 				lost[d.Ino] = true
@@ -23,15 +23,15 @@ func (c Checker) LostFiles(ctx context.Context, files []meta.Ino) (map[meta.Ino]
 		}
 	}
 
-	f.skipDead()
+	run.skipDead()
 	for _, ino := range files {
-		if err := f.addFile(ctx, &checkedFile{ino: ino}); err != nil {
+		if err := run.addFile(ctx, &checkedFile{ino: ino}); err != nil {
 			return nil, err
 		}
 	}
 
-	err := f.checkBatch(ctx)
-	f.sendReport()
+	err := run.checkBatch(ctx)
+	run.sendReport()
 	return lost, err
 }
 

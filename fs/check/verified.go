@@ -37,19 +37,19 @@ type verifiedCache struct {
 // missingBlocks returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new
 // answer, because the peer may have got the blocks since an earlier one.
 func (v *verifiedCache) missingBlocks(
-	ctx context.Context, h extentExaminer, p cluster.PeerID, s blockstore.Span, quick bool,
+	ctx context.Context, examiner extentExaminer, peer cluster.PeerID, span blockstore.Span, quick bool,
 ) (blockset.Set, error) {
-	if v.covers(p, s) {
+	if v.covers(peer, span) {
 		return nil, nil
 	}
-	r := replicaKey{p, s.Extent}
+	r := replicaKey{peer, span.Extent}
 	v.forget(r)
-	has, err := h.ExamineAt(ctx, p, upkeep.ExamineRequest{Extent: s.Extent, Quick: quick, Once: v.once})
+	has, err := examiner.ExamineAt(ctx, peer, upkeep.ExamineRequest{Extent: span.Extent, Quick: quick, Once: v.once})
 	if err != nil {
 		return nil, err
 	}
 	good := has.Live.Minus(has.Bad)
-	wanted := blockset.Of(s.First, s.Count)
+	wanted := blockset.Of(span.First, span.Count)
 	if len(good.Minus(wanted)) > 0 { // most extents are one piece of one file, and need no room here
 		v.remember(r, good)
 	}
@@ -57,9 +57,9 @@ func (v *verifiedCache) missingBlocks(
 }
 
 // covers reports whether a peer is known to have all blocks of s.
-func (v *verifiedCache) covers(p cluster.PeerID, s blockstore.Span) bool {
-	r := replicaKey{p, s.Extent}
-	want := blockset.Run{First: s.First, End: s.First + s.Count}
+func (v *verifiedCache) covers(peer cluster.PeerID, span blockstore.Span) bool {
+	r := replicaKey{peer, span.Extent}
+	want := blockset.Run{First: span.First, End: span.First + span.Count}
 	return v.young[r].Covers(want) || v.old[r].Covers(want)
 }
 

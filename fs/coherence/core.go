@@ -64,14 +64,14 @@ type Core struct {
 
 	prepared *pendingChange // the prepared log entry, whose index is applied+1; nil if there is none
 
-	ops         map[uint64]*pendingChange // changes that are prepared, not acknowledged, or not known to be released
+	changes     map[uint64]*pendingChange // changes that are prepared, not acknowledged, or not known to be released
 	order       []uint64                  // their indexes, ascending
 	objects     map[CachedObject][]uint64 // per object, the indexes of the ops that changed it, ascending
 	showEarlier []uint64                  // unacknowledged ops that have showsEarlier set, by ascending index
 	notifies    map[uint64]*pendingNotify // notifies that are not done
 	dirs        map[meta.Ino]*dirState
 	lastID      uint64
-	out         []Notify
+	queued      []Notify
 
 	marks       *LongNameMarks
 	requested   map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see BeginNameChange
@@ -119,10 +119,10 @@ type dirState struct {
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
 // the mount's own changes.
 func NewCore(session, applied uint64) *Core {
-	m := &Core{session: session, cacheEmpty: true, marks: new(LongNameMarks),
+	core := &Core{session: session, cacheEmpty: true, marks: new(LongNameMarks),
 		requested: map[meta.Ino][]meta.NameChange{}}
-	m.Reset(applied)
-	return m
+	core.Reset(applied)
+	return core
 }
 
 // Reset restarts Core at index, with an empty kernel cache. Core does not learn what the changes up to index were.
@@ -130,7 +130,7 @@ func (m *Core) Reset(index uint64) {
 	m.applied = index
 	m.barrier = index
 	m.acked = lease.NewIndexSet(index, nil)
-	m.ops = map[uint64]*pendingChange{}
+	m.changes = map[uint64]*pendingChange{}
 	m.order = nil
 	m.showEarlier = nil
 	m.prepared = nil
@@ -143,17 +143,17 @@ func (m *Core) Reset(index uint64) {
 		d.pending = 0
 		m.prune(ino)
 	}
-	m.out = nil
+	m.queued = nil
 }
 
 // Apply records the changes of the next log entry, after the replica has applied it. An entry may have ops of several
 // sessions, so there may be several changes with the same index.
-func (m *Core) Apply(cs ...meta.Change) {
-	index := cs[0].Index
-	o := m.prepared
-	if o != nil && o.index != index {
+func (m *Core) Apply(changes ...meta.Change) {
+	index := changes[0].Index
+	pending := m.prepared
+	if pending != nil && pending.index != index {
 		m.Unprepare()
-		o = nil
+		pending = nil
 	}
 
 	for i := m.applied + 1; i < index; i++ {
@@ -162,25 +162,25 @@ func (m *Core) Apply(cs ...meta.Change) {
 	m.applied = index
 
 	// The entry was prepared, so its notifies are queued already.
-	if o != nil {
+	if pending != nil {
 		m.prepared = nil
-		o.prepared = false
-		m.acknowledgeIfReady(o)
+		pending.prepared = false
+		m.acknowledgeIfReady(pending)
 		return
 	}
-	m.beginChange(&pendingChange{index: index}, cs)
+	m.beginChange(&pendingChange{index: index}, changes)
 }
 
 // Prepare records the changes of the next log entry before that entry is committed. Apply must follow, or Unprepare if
 // another entry replaces it. Once the changes are acknowledged, requests about their objects wait until the entry is
 // applied.
-func (m *Core) Prepare(cs ...meta.Change) {
+func (m *Core) Prepare(changes ...meta.Change) {
 	m.Unprepare()
-	if cs[0].Index != m.applied+1 {
+	if changes[0].Index != m.applied+1 {
 		return
 	}
-	m.prepared = &pendingChange{index: cs[0].Index, prepared: true}
-	m.beginChange(m.prepared, cs)
+	m.prepared = &pendingChange{index: changes[0].Index, prepared: true}
+	m.beginChange(m.prepared, changes)
 }
 
 // AckedPrepared reports whether the prepared entry, and everything before it, is acknowledged.
@@ -190,13 +190,13 @@ func (m *Core) AckedPrepared() bool {
 
 // Unprepare reports that the prepared entry will not be applied.
 func (m *Core) Unprepare() {
-	o := m.prepared
-	if o == nil {
+	pending := m.prepared
+	if pending == nil {
 		return
 	}
 	m.prepared = nil
 	for _, n := range m.notifies {
-		if n.change == o && !n.obsolete {
+		if n.change == pending && !n.obsolete {
 			n.obsolete = true
 			if n.returned {
 				delete(m.notifies, n.ID)
@@ -207,41 +207,41 @@ func (m *Core) Unprepare() {
 			}
 		}
 	}
-	m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == o.index })
-	m.removeChange(o)
+	m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == pending.index })
+	m.removeChange(pending)
 }
 
 // beginChange records the changes of a log entry and queues their notifies.
-func (m *Core) beginChange(o *pendingChange, cs []meta.Change) {
-	for _, c := range cs {
-		m.addChange(o, c)
+func (m *Core) beginChange(pending *pendingChange, changes []meta.Change) {
+	for _, c := range changes {
+		m.addChange(pending, c)
 	}
 
-	if len(o.objects) > 0 || o.showsEarlier {
-		m.ops[o.index] = o
-		m.order = append(m.order, o.index)
-		for _, obj := range o.objects {
-			if is := m.objects[obj]; len(is) == 0 || is[len(is)-1] != o.index {
-				m.objects[obj] = append(is, o.index)
+	if len(pending.objects) > 0 || pending.showsEarlier {
+		m.changes[pending.index] = pending
+		m.order = append(m.order, pending.index)
+		for _, obj := range pending.objects {
+			if indexes := m.objects[obj]; len(indexes) == 0 || indexes[len(indexes)-1] != pending.index {
+				m.objects[obj] = append(indexes, pending.index)
 			}
 		}
 	} else {
-		o.acked = true
+		pending.acked = true
 	}
 
-	if o.showsEarlier {
-		m.showEarlier = append(m.showEarlier, o.index)
+	if pending.showsEarlier {
+		m.showEarlier = append(m.showEarlier, pending.index)
 	}
-	m.acknowledgeIfReady(o)
+	m.acknowledgeIfReady(pending)
 	m.skipUncached()
 }
 
 // addChange records one change and queues its notifies.
-func (m *Core) addChange(o *pendingChange, c meta.Change) {
-	o.showsEarlier = o.showsEarlier || c.ShowsEarlier
+func (m *Core) addChange(pending *pendingChange, c meta.Change) {
+	pending.showsEarlier = pending.showsEarlier || c.ShowsEarlier
 	own := c.Session == m.session
 	if own && (c.Local || c.Batched) {
-		o.shown = append(o.shown, c.Attrs...)
+		pending.shown = append(pending.shown, c.Attrs...)
 	}
 
 	if len(c.Names) > 0 {
@@ -253,32 +253,32 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 	// No other kernel has cached a delegated inode, unless it has a long name or was acquired just now.
 	if c.Local && !long && !m.isBeingAcquired(c.Attrs) {
 		if own {
-			m.addLocal(o, c)
+			m.addLocal(pending, c)
 		}
 		return
 	}
 	if len(c.Acquired) > 0 {
-		m.addAcquired(o, c.Acquired, own)
+		m.addAcquired(pending, c.Acquired, own)
 	}
 
 	content := map[meta.Ino]bool{}
 	for _, d := range c.Data {
-		o.objects = append(o.objects, Bytes(d.Ino))
+		pending.objects = append(pending.objects, Bytes(d.Ino))
 
 		// This kernel has its own writes in its pages, unless they were merged with those of another mount.
 		if !own || d.Merged {
 			content[d.Ino] = true
-			o.bytes = append(o.bytes, d.Ino)
-			m.queueNotify(o, Notify{Kind: InvalBytes, Ino: d.Ino})
+			pending.bytes = append(pending.bytes, d.Ino)
+			m.queueNotify(pending, Notify{Kind: InvalBytes, Ino: d.Ino})
 		}
 	}
 
 	for _, ino := range c.Attrs {
-		o.objects = append(o.objects, Attr(ino))
+		pending.objects = append(pending.objects, Attr(ino))
 
 		// InvalBytes drops the attributes too.
 		if !content[ino] {
-			m.queueNotify(o, Notify{Kind: InvalAttr, Ino: ino})
+			m.queueNotify(pending, Notify{Kind: InvalAttr, Ino: ino})
 		}
 	}
 
@@ -287,7 +287,7 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 	}
 
 	for _, n := range c.Names {
-		o.objects = append(o.objects, Entry(n.Dir, n.Name), List(n.Dir))
+		pending.objects = append(pending.objects, Entry(n.Dir, n.Name), List(n.Dir))
 		if own && !long && m.dirOf(n.Dir).lockHolders > 0 {
 			continue // this mount made the change, and the kernel learns of it from the reply
 		}
@@ -295,14 +295,14 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 		if long {
 			drop.files = [2]meta.Ino{n.Child, m.markedBeforeRequest(n)}
 		}
-		m.queueNotify(o, drop)
+		m.queueNotify(pending, drop)
 	}
 
 	// Two names mean a rename. If it is an exchange, two inodes have moved.
 	if n := c.Names; !own && len(n) == 2 {
-		m.queueNotify(o, Notify{Kind: Moved, Ino: n[0].Child})
+		m.queueNotify(pending, Notify{Kind: Moved, Ino: n[0].Child})
 		if n[1].Child != n[0].Child {
-			m.queueNotify(o, Notify{Kind: Moved, Ino: n[1].Child})
+			m.queueNotify(pending, Notify{Kind: Moved, Ino: n[1].Child})
 		}
 	}
 }
@@ -310,7 +310,7 @@ func (m *Core) addChange(o *pendingChange, c meta.Change) {
 // addLocal records a change that this mount made under a delegation. No other kernel has cached its objects, and this
 // mount's kernel already knows the new names and bytes. But this kernel may have old attributes of inodes that changed
 // as a side effect, such as the parent directory.
-func (m *Core) addLocal(o *pendingChange, c meta.Change) {
+func (m *Core) addLocal(pending *pendingChange, c meta.Change) {
 	m.carryValidity(c.Names)
 	handled := make(map[meta.Ino]bool, len(c.Delegated))
 	for _, ino := range c.Delegated {
@@ -322,8 +322,8 @@ func (m *Core) addLocal(o *pendingChange, c meta.Change) {
 	for _, ino := range c.Attrs {
 		if !handled[ino] {
 			handled[ino] = true
-			o.objects = append(o.objects, Attr(ino))
-			m.queueNotify(o, Notify{Kind: InvalAttr, Ino: ino})
+			pending.objects = append(pending.objects, Attr(ino))
+			m.queueNotify(pending, Notify{Kind: InvalAttr, Ino: ino})
 		}
 	}
 }

@@ -21,24 +21,25 @@ func allNames(dir meta.Ino) CachedObject { return CachedObject{kind: kindAllName
 
 // addAcquired records that a mount has got the delegation of existing inodes (meta.AcquireDelegations). It marks the
 // inodes as changed, so that the delegation is released only after all earlier changes of them.
-func (m *Core) addAcquired(o *pendingChange, acquired []meta.AcquiredInode, own bool) {
-	o.acquires = true
-	for _, t := range acquired {
-		o.objects = append(o.objects, Attr(t.Ino))
-		if t.Dir {
-			o.objects = append(o.objects, List(t.Ino), allNames(t.Ino))
+func (m *Core) addAcquired(pending *pendingChange, acquired []meta.AcquiredInode, own bool) {
+	pending.acquires = true
+	for _, inode := range acquired {
+		pending.objects = append(pending.objects, Attr(inode.Ino))
+		if inode.Dir {
+			pending.objects = append(pending.objects, List(inode.Ino), allNames(inode.Ino))
 		} else {
-			o.objects = append(o.objects, Bytes(t.Ino))
+			pending.objects = append(pending.objects, Bytes(inode.Ino))
 		}
 		if own {
 			continue
 		}
-		m.queueNotify(o, Notify{Kind: InvalBytes, Ino: t.Ino})
-		if t.Dir {
-			m.queueNotify(o, Notify{Kind: InvalNames, Ino: t.Ino})
+		m.queueNotify(pending, Notify{Kind: InvalBytes, Ino: inode.Ino})
+		if inode.Dir {
+			m.queueNotify(pending, Notify{Kind: InvalNames, Ino: inode.Ino})
 		} else {
-			o.bytes = append(o.bytes, t.Ino)
-			m.queueNotify(o, Notify{Kind: Moved, Ino: t.Ino}) // the holder's renames of the file will cause no notifies
+			pending.bytes = append(pending.bytes, inode.Ino)
+			// The holder's renames of the file will cause no notifies.
+			m.queueNotify(pending, Notify{Kind: Moved, Ino: inode.Ino})
 		}
 	}
 }
@@ -48,7 +49,7 @@ func (m *Core) addAcquired(o *pendingChange, acquired []meta.AcquiredInode, own 
 func (m *Core) isBeingAcquired(inos []meta.Ino) bool {
 	for _, ino := range inos {
 		for _, i := range m.objects[Attr(ino)] {
-			if m.ops[i].acquires {
+			if m.changes[i].acquires {
 				return true
 			}
 		}

@@ -7,28 +7,28 @@ import (
 	"dfs/fs/meta"
 )
 
-// queueNotify queues n for the kernel; o is acknowledged only after n is done. Without a lease, the kernel's cache is
-// empty, so nothing needs to be dropped. A notify could even block then, behind a request that waits for the lease. So
-// without a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
-func (m *Core) queueNotify(o *pendingChange, n Notify) {
+// queueNotify queues n for the kernel; pending is acknowledged only after n is done. Without a lease, the kernel's
+// cache is empty, so nothing needs to be dropped. A notify could even block then, behind a request that waits for the
+// lease. So without a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
+func (m *Core) queueNotify(pending *pendingChange, n Notify) {
 	if m.cacheEmpty && n.Kind != Moved {
 		return
 	}
 
 	m.lastID++
 	n.ID = m.lastID
-	o.openNotifies++
-	m.notifies[n.ID] = &pendingNotify{Notify: n, change: o}
+	pending.openNotifies++
+	m.notifies[n.ID] = &pendingNotify{Notify: n, change: pending}
 	if n.Kind.needsDirLock() {
 		m.dirOf(n.Ino).pending++
 	}
-	m.out = append(m.out, n)
+	m.queued = append(m.queued, n)
 }
 
 // TakeNotifies returns the queued notifies and empties the queue.
 func (m *Core) TakeNotifies() []Notify {
-	out := m.out
-	m.out = nil
+	out := m.queued
+	m.queued = nil
 	return out
 }
 
@@ -50,7 +50,7 @@ func (m *Core) NotifyDone(id uint64) {
 	if n.resend {
 		n.begun = false
 		n.resend = false
-		m.out = append(m.out, n.Notify)
+		m.queued = append(m.queued, n.Notify)
 		return
 	}
 
@@ -102,10 +102,10 @@ func (m *Core) CachesDropped() {
 		*d = dirState{lockHolders: d.lockHolders, dirBarrier: d.dirBarrier}
 		d.closeBarrier()
 	}
-	m.out = slices.DeleteFunc(m.out, func(n Notify) bool { return n.Kind != Moved })
+	m.queued = slices.DeleteFunc(m.queued, func(n Notify) bool { return n.Kind != Moved })
 	for _, i := range slices.Clone(m.order) {
-		if o := m.ops[i]; o != nil {
-			m.acknowledgeIfReady(o)
+		if pending := m.changes[i]; pending != nil {
+			m.acknowledgeIfReady(pending)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 	for _, ino := range dirs {
 		m.dirOf(ino).lockHolders++
 	}
-	return m.skipUncached() || len(m.out) > 0
+	return m.skipUncached() || len(m.queued) > 0
 }
 
 // Unhold undoes one Hold.

@@ -37,13 +37,13 @@ func (m *Core) fixWaitLimit(q *ReadQuery) {
 	}
 	q.fixed = true
 	q.seen = max(q.seen, m.lastShown(q.object.ino))
-	switch is := m.objects[q.object]; {
+	switch indexes := m.objects[q.object]; {
 	case q.continues:
 		q.waitUpTo = q.seen
 	case q.object.kind == kindBytes || q.object.kind == kindEntry:
 		q.waitUpTo = math.MaxUint64
-	case len(is) > 0:
-		q.waitUpTo = is[len(is)-1]
+	case len(indexes) > 0:
+		q.waitUpTo = indexes[len(indexes)-1]
 	}
 }
 
@@ -51,7 +51,7 @@ func (m *Core) fixWaitLimit(q *ReadQuery) {
 // to it, or 0. Every change of an inode's names or bytes also changes its attributes.
 func (m *Core) lastShown(ino meta.Ino) uint64 {
 	for _, i := range slices.Backward(m.objects[Attr(ino)]) {
-		if o := m.ops[i]; !o.prepared && slices.Contains(o.shown, ino) {
+		if o := m.changes[i]; !o.prepared && slices.Contains(o.shown, ino) {
 			return i
 		}
 	}
@@ -75,22 +75,23 @@ func (m *Core) Answer(q *ReadQuery) ReadDecision {
 	}
 
 	for n, i := range m.objects[obj] {
-		o := m.ops[i]
-		if !o.acked && obj.kind == kindBytes { // a read must not wait here, because the notify waits for its pages
+		pending := m.changes[i]
+		// A read must not wait here, because the notify waits for its pages.
+		if !pending.acked && obj.kind == kindBytes {
 			at := max(i-1, q.seen)
 			for _, later := range m.objects[obj][n:] {
 				if later > at {
-					m.dropAgain(m.ops[later], obj.ino)
+					m.dropAgain(m.changes[later], obj.ino)
 				}
 			}
 			return ReadDecision{At: at}
 		}
 
 		// The change is not acknowledged, so no program may have seen it, and the state before it is the answer.
-		if !o.acked && i > q.seen {
+		if !pending.acked && i > q.seen {
 			return ReadDecision{At: i - 1}
 		}
-		if !o.acked || o.prepared || !m.released.Has(i) {
+		if !pending.acked || pending.prepared || !m.released.Has(i) {
 			if i > q.waitUpTo {
 				return ReadDecision{At: i - 1}
 			}
@@ -101,17 +102,17 @@ func (m *Core) Answer(q *ReadQuery) ReadDecision {
 	return ReadDecision{At: m.applied, Cache: true}
 }
 
-// dropAgain makes sure that a notify which drops the pages of ino starts after this call. The op o is not acknowledged
-// until that notify is done.
-func (m *Core) dropAgain(o *pendingChange, ino meta.Ino) {
+// dropAgain makes sure that a notify which drops the pages of ino starts after this call. The op pending is not
+// acknowledged until that notify is done.
+func (m *Core) dropAgain(pending *pendingChange, ino meta.Ino) {
 	for _, n := range m.notifies {
-		if n.change == o && n.Kind == InvalBytes && n.Ino == ino {
+		if n.change == pending && n.Kind == InvalBytes && n.Ino == ino {
 			n.resend = n.begun
 			return
 		}
 	}
-	if slices.Contains(o.bytes, ino) { // the op's notify for these pages has already ended, so send another
-		m.queueNotify(o, Notify{Kind: InvalBytes, Ino: ino})
+	if slices.Contains(pending.bytes, ino) { // the op's notify for these pages has already ended, so send another
+		m.queueNotify(pending, Notify{Kind: InvalBytes, Ino: ino})
 	}
 }
 

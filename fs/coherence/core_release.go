@@ -8,57 +8,57 @@ import (
 
 // acknowledgeIfReady marks a change as acknowledged when its notifies are done and every earlier op on its objects is
 // acknowledged. Then it checks the ops that waited for this one.
-func (m *Core) acknowledgeIfReady(o *pendingChange) {
-	if !o.acked {
-		if o.openNotifies > 0 || !m.earlierAcked(o) {
+func (m *Core) acknowledgeIfReady(pending *pendingChange) {
+	if !pending.acked {
+		if pending.openNotifies > 0 || !m.earlierAcked(pending) {
 			return
 		}
-		o.acked = true
+		pending.acked = true
 	}
 
 	// A prepared entry may still be replaced, so it enters the acknowledged set only when it is applied.
-	if o.prepared {
+	if pending.prepared {
 		return
 	}
 
-	m.acked = withIndex(m.acked, o.index)
+	m.acked = withIndex(m.acked, pending.index)
 	var next []uint64
-	for _, obj := range o.objects {
+	for _, obj := range pending.objects {
 		for _, i := range m.objects[obj] {
-			if i > o.index {
+			if i > pending.index {
 				next = append(next, i)
 				break
 			}
 		}
 	}
 
-	if o.showsEarlier {
-		m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == o.index })
+	if pending.showsEarlier {
+		m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == pending.index })
 	}
-	m.removeIfReleased(o)
+	m.removeIfReleased(pending)
 	if len(m.showEarlier) > 0 {
 		next = append(next, m.showEarlier[0])
 	}
 
 	for _, i := range next {
-		if p := m.ops[i]; p != nil && !p.acked {
+		if p := m.changes[i]; p != nil && !p.acked {
 			m.acknowledgeIfReady(p)
 		}
 	}
 }
 
-// earlierAcked reports whether every earlier op on o's objects is acknowledged. If o failed, was repeated or changed
-// nothing (showsEarlier), the earlier ops on all other objects must be acknowledged, too.
-func (m *Core) earlierAcked(o *pendingChange) bool {
-	if o.showsEarlier && m.acked.Prefix+1 < o.index {
+// earlierAcked reports whether every earlier op on pending's objects is acknowledged. If pending failed, was repeated
+// or changed nothing (showsEarlier), the earlier ops on all other objects must be acknowledged, too.
+func (m *Core) earlierAcked(pending *pendingChange) bool {
+	if pending.showsEarlier && m.acked.Prefix+1 < pending.index {
 		return false
 	}
-	for _, obj := range o.objects {
+	for _, obj := range pending.objects {
 		for _, i := range m.objects[obj] {
-			if i >= o.index {
+			if i >= pending.index {
 				break
 			}
-			if !m.ops[i].acked {
+			if !m.changes[i].acked {
 				return false
 			}
 		}
@@ -67,24 +67,24 @@ func (m *Core) earlierAcked(o *pendingChange) bool {
 }
 
 // removeIfReleased removes an op that is acknowledged and released.
-func (m *Core) removeIfReleased(o *pendingChange) {
-	if o.acked && !o.prepared && m.released.Has(o.index) {
-		m.removeChange(o)
+func (m *Core) removeIfReleased(pending *pendingChange) {
+	if pending.acked && !pending.prepared && m.released.Has(pending.index) {
+		m.removeChange(pending)
 	}
 }
 
 // removeChange removes an op.
-func (m *Core) removeChange(o *pendingChange) {
-	if m.ops[o.index] != o {
+func (m *Core) removeChange(pending *pendingChange) {
+	if m.changes[pending.index] != pending {
 		return
 	}
-	delete(m.ops, o.index)
-	if at, ok := slices.BinarySearch(m.order, o.index); ok {
+	delete(m.changes, pending.index)
+	if at, ok := slices.BinarySearch(m.order, pending.index); ok {
 		m.order = slices.Delete(m.order, at, at+1)
 	}
 
-	for _, obj := range o.objects {
-		left := slices.DeleteFunc(m.objects[obj], func(i uint64) bool { return i == o.index })
+	for _, obj := range pending.objects {
+		left := slices.DeleteFunc(m.objects[obj], func(i uint64) bool { return i == pending.index })
 		if len(left) == 0 {
 			delete(m.objects, obj)
 		} else {
@@ -100,7 +100,7 @@ func (m *Core) Release(released lease.IndexSet) {
 		m.barrier = 0
 	}
 	for _, i := range slices.Clone(m.order) {
-		if o := m.ops[i]; o != nil {
+		if o := m.changes[i]; o != nil {
 			m.removeIfReleased(o)
 		}
 	}

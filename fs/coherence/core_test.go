@@ -311,7 +311,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 		m.Acked().Prefix != 5 || m.AckedPrepared() || len(m.TakeNotifies()) > 0 {
 		t.Fatalf("applied: %+v, acknowledged %+v", d, m.Acked())
 	}
-	if !m.IsClean(obj) || len(m.ops) > 0 {
+	if !m.IsClean(obj) || len(m.changes) > 0 {
 		t.Fatal("the op was not removed")
 	}
 }
@@ -332,7 +332,7 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 			t.Fatalf("%v: %+v", obj, d)
 		}
 	}
-	if len(m.ops)+len(m.order)+len(m.showEarlier)+len(m.dirs) > 0 {
+	if len(m.changes)+len(m.order)+len(m.showEarlier)+len(m.dirs) > 0 {
 		t.Fatalf("left: %+v", m)
 	}
 	m.Prepare(create(9, other, "c"))

@@ -20,12 +20,12 @@ type DenialTracker struct {
 
 // Add notes a holder's answer that ino is not delegated, and the pause before the next recall. Call it only if this
 // mount has seen the delegation under a lease. It returns an error once the pauses add up to the scaled denialsTimeout.
-func (d *DenialTracker) Add(ino meta.Ino, pause time.Duration, stretch func(time.Duration) time.Duration) error {
+func (d *DenialTracker) Add(ino meta.Ino, pause time.Duration, scale func(time.Duration) time.Duration) error {
 	if ino != d.ino {
 		*d = DenialTracker{ino: ino}
 	}
 	d.paused += pause
-	if d.paused < stretch(denialsTimeout) {
+	if d.paused < scale(denialsTimeout) {
 		return nil
 	}
 	return fault.New("recall", fault.Other,

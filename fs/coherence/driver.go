@@ -121,7 +121,7 @@ type Driver struct {
 	dropAt          time.Duration // earliest time to drop them
 	servedStale     bool          // a read was answered without a lease since the caches were last dropped
 	noStaleUntil    time.Duration // no answers without a lease before this time, because a lease is expected
-	hastyUntil      time.Duration // see SkipLeaseWait
+	skipWaitUntil   time.Duration // see SkipLeaseWait
 	dropNow         bool          // names and attributes must be dropped at once, before dropAt
 	validUntil      time.Duration // latest end of any validity given to the kernel under a guard
 	namesUntil      time.Duration // end of the validity of names that were cached under a guard, and cannot be expired
@@ -155,21 +155,21 @@ func NewDriver(applied uint64, opts Options) *Driver {
 }
 
 // Attach sets the kernel. Call it before the first reply to that kernel. canExpire says that the kernel can expire all
-// names without a lock. Only such a kernel can have a guard; g is nil if there is none.
-func (d *Driver) Attach(k Kernel, canExpire bool, g Guard) {
-	if gated, ok := k.(BarrierKernel); ok {
-		gated.UseBarriers(d)
+// names without a lock. Only such a kernel can have a guard; guard is nil if there is none.
+func (d *Driver) Attach(kernel Kernel, canExpire bool, guard Guard) {
+	if barrierKernel, ok := kernel.(BarrierKernel); ok {
+		barrierKernel.UseBarriers(d)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if pruner, ok := k.(PruningKernel); ok {
+	if pruner, ok := kernel.(PruningKernel); ok {
 		d.pruner = pruner
 		d.core.UseMarks(pruner.UseLongNames(d))
 	}
-	d.kernel = k
+	d.kernel = kernel
 	d.canExpire = canExpire
-	d.guard = g
-	d.guarded = g != nil && g.Working()
+	d.guard = guard
+	d.guarded = guard != nil && guard.Working()
 	d.updateGuard()
 }
 
@@ -182,11 +182,11 @@ func (d *Driver) SetSession(session uint64) {
 
 // Applied records the changes of one log entry, after the replica has applied it. Call it for every entry in log order,
 // even if the entry changed nothing. Applied sends the notifies that cannot block, and leaves the others to Run.
-func (d *Driver) Applied(cs ...meta.Change) {
+func (d *Driver) Applied(changes ...meta.Change) {
 	d.mu.Lock()
 	prepared := d.core.prepared != nil
-	d.core.Apply(cs...)
-	d.pushes.changed(cs)
+	d.core.Apply(changes...)
+	d.pushes.changed(changes)
 	if prepared {
 		d.wakeRequests() // the release may have arrived before the entry was applied
 	}
@@ -196,10 +196,10 @@ func (d *Driver) Applied(cs ...meta.Change) {
 
 // Prepared records the changes of the next log entry before that entry is committed. Applied or Unprepared must follow.
 // When the kernel has acknowledged the changes, the driver calls Options.AckedPrepared with id.
-func (d *Driver) Prepared(id uint64, cs ...meta.Change) {
+func (d *Driver) Prepared(id uint64, changes ...meta.Change) {
 	d.mu.Lock()
-	d.core.Prepare(cs...)
-	d.pushes.changed(cs)
+	d.core.Prepare(changes...)
+	d.pushes.changed(changes)
 	d.preparedID = id
 	d.mu.Unlock()
 	d.dispatchNotifies()
@@ -229,17 +229,17 @@ func (d *Driver) notifyNow() (moreLeft bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	k := d.kernel
+	kernel := d.kernel
 	var attrs []Notify
 	for _, n := range d.core.TakeNotifies() {
 		switch {
-		case k != nil && n.Kind == Moved:
+		case kernel != nil && n.Kind == Moved:
 			d.core.NotifyBegun(n.ID)
 			// Report the move even if the kernel does not know the inode yet, because a rename may be about to look the
 			// inode up.
-			k.Moved(n.Ino)
+			kernel.Moved(n.Ino)
 			d.core.NotifyDone(n.ID)
-		case k == nil || (!k.Has(n.Ino) && d.pushes[n.Ino] == nil):
+		case kernel == nil || (!kernel.Has(n.Ino) && d.pushes[n.Ino] == nil):
 			d.core.NotifyBegun(n.ID)
 			d.core.NotifyDone(n.ID)
 		case n.Kind == InvalAttr:
@@ -253,7 +253,7 @@ func (d *Driver) notifyNow() (moreLeft bool) {
 	// The kernel must not be called under mu.
 	for _, n := range attrs {
 		d.mu.Unlock()
-		done := k.InvalAttrNow(n.Ino)
+		done := kernel.InvalAttrNow(n.Ino)
 		d.mu.Lock()
 		if done {
 			d.core.NotifyDone(n.ID)

@@ -115,44 +115,44 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r := &d.idling
+	idle := &d.idling
 	now := d.opts.Now()
-	if r.phase != phaseAwake || d.opts.Rest == nil {
+	if idle.phase != phaseAwake || d.opts.Rest == nil {
 		return
 	}
 
-	if r.used || d.early {
-		r.used = false
-		r.since = now
-		if r.lastAttempt != 0 && now-r.lastAttempt < d.opts.RestAfter/5 {
-			r.doublings = min(r.doublings+1, doublingsMax)
-		} else if r.lastAttempt != 0 {
-			r.doublings = 0
+	if idle.used || d.early {
+		idle.used = false
+		idle.since = now
+		if idle.lastAttempt != 0 && now-idle.lastAttempt < d.opts.RestAfter/5 {
+			idle.doublings = min(idle.doublings+1, doublingsMax)
+		} else if idle.lastAttempt != 0 {
+			idle.doublings = 0
 		}
-		r.lastAttempt = 0
+		idle.lastAttempt = 0
 	}
 
-	if now-r.since < d.opts.RestAfter<<r.doublings || !d.mayGoIdle(now) {
+	if now-idle.since < d.opts.RestAfter<<idle.doublings || !d.mayGoIdle(now) {
 		return
 	}
 
-	r.phase = phaseEmptying
-	k := d.kernel
+	idle.phase = phaseEmptying
+	kernel := d.kernel
 	senders.Go(func() {
 		unused := d.opts.Unused(ctx)
 		open := unused && d.anyOpen()
-		ok := unused && d.emptyKernelCache(ctx, k)
+		ok := unused && d.emptyKernelCache(ctx, kernel)
 
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if open {
-			r.lastAttempt = d.opts.Now()
+			idle.lastAttempt = d.opts.Now()
 		}
 
 		// A failed attempt counts as use, so the next one waits for the full time.
-		r.used = r.used || !ok
-		if r.phase == phaseEmptying {
-			r.phase = phaseEmptied
+		idle.used = idle.used || !ok
+		if idle.phase == phaseEmptying {
+			idle.phase = phaseEmptied
 			d.wakeRun()
 		}
 	})
@@ -191,15 +191,15 @@ func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
 // their order. It reports whether the mount is idle now.
 func (d *Driver) advanceIdlePhase() (idle bool) {
 	d.mu.Lock()
-	r := &d.idling
+	state := &d.idling
 	before := d.idling.phase
 	switch {
 	case before == phaseCalled:
-		r.phase = phaseWaking
-	case before == phaseEmptied && (r.used || !d.mayGoIdle(d.opts.Now())):
-		r.phase = phaseAwake
+		state.phase = phaseWaking
+	case before == phaseEmptied && (state.used || !d.mayGoIdle(d.opts.Now())):
+		state.phase = phaseAwake
 	case before == phaseEmptied:
-		r.phase = phaseIdle
+		state.phase = phaseIdle
 		d.leasesLost.Add(1)
 		d.leaseHeld = false
 		d.leaseEnd = 0
@@ -211,7 +211,7 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 			d.guard.Watch(0)
 		}
 	}
-	idle = r.phase == phaseIdle
+	idle = state.phase == phaseIdle
 	d.mu.Unlock()
 
 	// These hooks call into the log, so they run without mu.

@@ -114,12 +114,12 @@ func (d *Driver) loseLease() {
 // and use it until dropCaches runs.
 func (d *Driver) dropUrgently() {
 	d.mu.Lock()
-	k := d.kernel
+	kernel := d.kernel
 	urgent := d.dropNow
 	d.dropNow = false
 	d.mu.Unlock()
-	if k != nil && urgent {
-		d.forgetAttrs(k, d.mayExpire())
+	if kernel != nil && urgent {
+		d.forgetAttrs(kernel, d.mayExpire())
 	}
 	if urgent && d.opts.Lost != nil {
 		d.opts.Lost()
@@ -167,7 +167,7 @@ func (d *Driver) expireNames(k Kernel) {
 // are not cached beyond the lease (Validity).
 func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	d.mu.Lock()
-	k := d.kernel
+	kernel := d.kernel
 	now := d.opts.Now()
 	due := d.guarded && d.leaseHeld && now < d.validUntil && d.revokedLeaseEnd != d.leaseEnd &&
 		now >= d.leaseEnd-GuardMargin
@@ -186,7 +186,7 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	}
 
 	if d.mayExpire() {
-		d.expireNames(k)
+		d.expireNames(kernel)
 	}
 
 	dropped := map[meta.Ino]bool{}
@@ -195,7 +195,7 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 			if !dropped[ino] {
 				dropped[ino] = true
 				// This fails if a reply with the inode is on its way. dropCaches handles such inodes.
-				k.InvalAttrNow(ino)
+				kernel.InvalAttrNow(ino)
 			}
 		}
 	}
@@ -203,16 +203,16 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 		dropAttrs(d.opts.Open())
 	}
 	// There may be many inodes, and Run must not miss the end of the lease.
-	senders.Go(func() { dropAttrs(k.Remembered()) })
+	senders.Go(func() { dropAttrs(kernel.Remembered()) })
 }
 
 // checkGuard notices when the guard's process has died or has been restarted. Without a guard, nothing may be cached
 // beyond the lease. So checkGuard then makes the kernel forget all names and attributes.
 func (d *Driver) checkGuard() {
 	d.mu.Lock()
-	k := d.kernel
-	g := d.guard
-	if g == nil || g.Working() == d.guarded {
+	kernel := d.kernel
+	guard := d.guard
+	if guard == nil || guard.Working() == d.guarded {
 		d.mu.Unlock()
 		return
 	}
@@ -227,7 +227,7 @@ func (d *Driver) checkGuard() {
 	d.mu.Unlock()
 
 	if !guarded {
-		d.forgetAttrs(k, d.mayExpire())
+		d.forgetAttrs(kernel, d.mayExpire())
 	}
 }
 
@@ -320,7 +320,7 @@ func (d *Driver) checkLease() {
 // dropped in the background (driver_pages.go).
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
-	k := d.kernel
+	kernel := d.kernel
 	drop := d.mustDrop && (d.kernel == nil || d.opts.Now() >= d.dropAt)
 	d.mu.Unlock()
 	if !drop {
@@ -331,8 +331,8 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	if !expireNames && d.awaitsNames() {
 		return false
 	}
-	if k != nil {
-		d.dropPages(k, d.forgetAttrs(k, expireNames), senders)
+	if kernel != nil {
+		d.dropPages(kernel, d.forgetAttrs(kernel, expireNames), senders)
 	}
 
 	d.mu.Lock()
@@ -356,13 +356,13 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 // took longer than DeliverySlack to reach the kernel.
 func (d *Driver) dropAgain() {
 	d.mu.Lock()
-	k := d.kernel
+	kernel := d.kernel
 	due := d.dropAgainAt > 0 && d.opts.Now() >= d.dropAgainAt
 	if due {
 		d.dropAgainAt = 0
 	}
 	d.mu.Unlock()
-	if due && k != nil {
-		d.forgetAttrs(k, d.mayExpire())
+	if due && kernel != nil {
+		d.forgetAttrs(kernel, d.mayExpire())
 	}
 }

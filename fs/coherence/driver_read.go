@@ -144,14 +144,14 @@ func (d *Driver) SkipLeaseWait(duration time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.opts.WhenCutOff == Read {
-		d.hastyUntil = d.opts.Now() + duration
+		d.skipWaitUntil = d.opts.Now() + duration
 		d.changed.Send()
 	}
 }
 
 // readWaitLeft is waitLeft for reads.
 func (d *Driver) readWaitLeft(now time.Duration) time.Duration {
-	if now < d.hastyUntil {
+	if now < d.skipWaitUntil {
 		return d.lostAt - now // positive while a mount wakes from an idle period
 	}
 	return d.waitLeft(now)
@@ -172,12 +172,12 @@ func (d *Driver) awaitView(ctx context.Context, q *ReadQuery) (v meta.View, cach
 		now := d.opts.Now()
 		leased := d.leaseHeld && now < d.leaseEnd
 		if leased && !d.hasStalePages(q.object) {
-			if dec := d.core.Answer(q); !dec.Wait {
+			if decision := d.core.Answer(q); !decision.Wait {
 				// Open the view while mu is held. Otherwise Driver.Floor could meanwhile report that the state at
-				// dec.At is no longer needed, and that state could be discarded.
-				v, err = d.opts.Views(dec.At)
+				// decision.At is no longer needed, and that state could be discarded.
+				v, err = d.opts.Views(decision.At)
 				d.mu.Unlock()
-				return v, dec.Cache, false, err
+				return v, decision.Cache, false, err
 			}
 		}
 

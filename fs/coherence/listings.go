@@ -94,32 +94,32 @@ func (l *ListingCache) Inherit(dir meta.Ino) *ListingHandle {
 // Open decides whether the handle uses the pages, and whether the kernel keeps those that it has. The directory is in
 // the given state, and its attributes are valid until the given time. If use is false, the caller must call Close.
 func (h *ListingHandle) Open(state DirVersion, now, until time.Duration) (use, keep bool) {
-	l := h.cache
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	cache := h.cache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
 	if h.spoiled || until <= now {
 		return false, false
 	}
 
-	if l.current == nil || now-l.rotated > keepPagesFor {
-		l.previous = l.current
-		l.current = map[meta.Ino]cachedPages{}
-		l.rotated = now
+	if cache.current == nil || now-cache.rotated > keepPagesFor {
+		cache.previous = cache.current
+		cache.current = map[meta.Ino]cachedPages{}
+		cache.rotated = now
 	}
 
-	f, found := l.current[h.dir]
+	pages, found := cache.current[h.dir]
 	if !found {
-		f = l.previous[h.dir]
+		pages = cache.previous[h.dir]
 	}
-	if kept, found := l.kept[h.dir]; found {
-		f = kept
+	if kept, found := cache.kept[h.dir]; found {
+		pages = kept
 	}
 
 	h.state = state
-	h.complete = f.state == state && now < f.until
+	h.complete = pages.state == state && now < pages.until
 	if !h.complete {
-		delete(l.kept, h.dir)
-		l.current[h.dir] = cachedPages{state, min(until, now+keepPagesFor)}
+		delete(cache.kept, h.dir)
+		cache.current[h.dir] = cachedPages{state, min(until, now+keepPagesFor)}
 	}
 	return true, h.complete
 }
@@ -135,13 +135,13 @@ func (h *ListingHandle) End() (drop bool) {
 // Keep lets opens keep the pages until the given time, before which no name of a file in them times out. It may follow
 // an End that has returned false.
 func (h *ListingHandle) Keep(until time.Duration) {
-	l := h.cache
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.kept == nil || len(l.kept) >= keptMax {
-		l.kept = map[meta.Ino]cachedPages{}
+	cache := h.cache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.kept == nil || len(cache.kept) >= keptMax {
+		cache.kept = map[meta.Ino]cachedPages{}
 	}
-	l.kept[h.dir] = cachedPages{h.state, until}
+	cache.kept[h.dir] = cachedPages{h.state, until}
 }
 
 // Close lets another handle use the pages.

@@ -87,20 +87,20 @@ func (m *LongNameMarks) setName(ino meta.Ino, name meta.NameInDir) {
 // unsetName removes a marked file from m.names, unless another file has taken its place. The caller holds mu.
 func (m *LongNameMarks) unsetName(ino meta.Ino) {
 	name := m.files[ino].name
-	in := m.names[name.Dir]
-	if in[name.Name] == ino {
-		delete(in, name.Name)
+	inDir := m.names[name.Dir]
+	if inDir[name.Name] == ino {
+		delete(inDir, name.Name)
 	}
-	if len(in) == 0 {
+	if len(inDir) == 0 {
 		delete(m.names, name.Dir)
 	}
 }
 
 // remove removes the mark of a file, if it has one. The caller holds mu.
 func (m *LongNameMarks) remove(ino meta.Ino) {
-	if k := m.files[ino]; k != nil {
+	if mark := m.files[ino]; mark != nil {
 		m.unsetName(ino)
-		k.erase()
+		mark.erase()
 		delete(m.files, ino)
 		delete(m.revoked, ino)
 	}
@@ -159,8 +159,8 @@ func (m *LongNameMarks) All() []meta.Ino {
 func (m *LongNameMarks) Until(ino meta.Ino) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if k := m.files[ino]; k != nil && !k.ending {
-		return k.granted + LongValidity
+	if mark := m.files[ino]; mark != nil && !mark.ending {
+		return mark.granted + LongValidity
 	}
 	return 0
 }
@@ -181,9 +181,9 @@ func (m *LongNameMarks) beginEnding(inos []meta.Ino) (names []meta.NameChange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, ino := range slices.AppendSeq(slices.Clip(inos), maps.Keys(m.revoked)) {
-		if k := m.files[ino]; k != nil {
-			k.ending = true
-			names = append(names, meta.NameChange{Dir: k.name.Dir, Name: k.name.Name, Child: ino})
+		if mark := m.files[ino]; mark != nil {
+			mark.ending = true
+			names = append(names, meta.NameChange{Dir: mark.name.Dir, Name: mark.name.Name, Child: ino})
 		}
 	}
 	return names
@@ -193,7 +193,7 @@ func (m *LongNameMarks) beginEnding(inos []meta.Ino) (names []meta.NameChange) {
 func (m *LongNameMarks) finishEnding(ino meta.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if k := m.files[ino]; k != nil && k.ending {
+	if mark := m.files[ino]; mark != nil && mark.ending {
 		m.remove(ino)
 	}
 }
@@ -207,9 +207,9 @@ func (m *LongNameMarks) sweep(now time.Duration) {
 		return
 	}
 	m.swept = now
-	for ino, k := range m.files {
-		k.sweeps++
-		if k.sweeps > int(MarkLifetime/marksSweepInterval) {
+	for ino, mark := range m.files {
+		mark.sweeps++
+		if mark.sweeps > int(MarkLifetime/marksSweepInterval) {
 			m.remove(ino)
 		}
 	}

@@ -108,13 +108,13 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 	}
 
 	d.markUsed()
-	p := d.pushes.begin(ino)
+	push := d.pushes.begin(ino)
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.pushes.end(ino, p)
-		if p.late {
+		d.pushes.end(ino, push)
+		if push.late {
 			d.wakeRequests()
 		}
 	}()
@@ -126,19 +126,19 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 
 	// A change or a lost lease during the read has made the bytes stale.
 	d.mu.Lock()
-	deliver := !p.stale && d.mayPush(ino)
+	deliver := !push.stale && d.mayPush(ino)
 	if deliver {
-		p.delivered = make(chan struct{})
+		push.delivered = make(chan struct{})
 	}
 	d.mu.Unlock()
 	if !deliver {
 		return nil
 	}
 
-	defer close(p.delivered)
+	defer close(push.delivered)
 	err = k.Store(ino, off, bytes)
 	d.mu.Lock()
-	late := p.late
+	late := push.late
 	d.mu.Unlock()
 
 	if late {

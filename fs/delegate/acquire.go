@@ -53,25 +53,25 @@ type changeCount struct {
 type recallBackoff struct{ until, pause time.Duration }
 
 // newDelegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
-func (t *acquireState) newDelegation(x meta.AcquiredInode, now time.Duration) *delegation {
+func (t *acquireState) newDelegation(inode meta.AcquiredInode, now time.Duration) *delegation {
 	return &delegation{
-		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: t.dirOf[x.Ino],
+		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: t.dirOf[inode.Ino],
 	}
 }
 
 // recordChange notes a change of a directory's names that went through the log. It reports whether to acquire the
 // directory.
 func (t *acquireState) recordChange(dir meta.Ino, now time.Duration) bool {
-	h := t.changes[dir]
-	if h.changes == 0 || now-h.since > acquireWindow {
-		h = changeCount{since: now}
+	count := t.changes[dir]
+	if count.changes == 0 || now-count.since > acquireWindow {
+		count = changeCount{since: now}
 	}
-	h.changes++
+	count.changes++
 	if t.changes == nil || len(t.changes) >= trackedMax {
 		t.changes = map[meta.Ino]changeCount{}
 	}
-	t.changes[dir] = h
-	return h.changes >= acquireAfter && !t.inFlight && now >= t.nextAt && t.mayAcquire(dir, now)
+	t.changes[dir] = count
+	return count.changes >= acquireAfter && !t.inFlight && now >= t.nextAt && t.mayAcquire(dir, now)
 }
 
 // mayAcquire reports whether no other mount has recalled dir lately.
@@ -79,26 +79,26 @@ func (t *acquireState) mayAcquire(dir meta.Ino, now time.Duration) bool {
 	return dir != meta.Root && now >= t.backoff[dir].until
 }
 
-// recordRecall records a recall of ino, whose delegation is h. Neither ino nor its directory is acquired again for a
+// recordRecall records a recall of ino, whose delegation is held. Neither ino nor its directory is acquired again for a
 // while. Each recall makes this pause four times as long.
-func (t *acquireState) recordRecall(now time.Duration, ino meta.Ino, h *delegation) {
-	if h == nil {
+func (t *acquireState) recordRecall(now time.Duration, ino meta.Ino, held *delegation) {
+	if held == nil {
 		return
 	}
-	for _, dir := range []meta.Ino{ino, h.dir} {
-		a := t.backoff[dir]
-		if dir == 0 || now < a.until {
+	for _, dir := range []meta.Ino{ino, held.dir} {
+		backoff := t.backoff[dir]
+		if dir == 0 || now < backoff.until {
 			continue
 		}
-		if now-a.until > backoffMax {
-			a.pause = 0
+		if now-backoff.until > backoffMax {
+			backoff.pause = 0
 		}
-		a.pause = min(max(backoffFirst, 4*a.pause), backoffMax)
-		a.until = now + a.pause
+		backoff.pause = min(max(backoffFirst, 4*backoff.pause), backoffMax)
+		backoff.until = now + backoff.pause
 		if t.backoff == nil || len(t.backoff) >= trackedMax {
 			t.backoff = map[meta.Ino]recallBackoff{}
 		}
-		t.backoff[dir] = a
+		t.backoff[dir] = backoff
 	}
 }
 
@@ -146,11 +146,11 @@ func (m *Manager) recordDirChanges(op meta.Op) {
 
 // mustLog reports whether the caller of a local op must wait until the op is in the log. That is the case in acquired
 // directories, except for removals and changes of the atime.
-func (m *Manager) mustLog(op meta.Op, t touchedInodes) bool {
+func (m *Manager) mustLog(op meta.Op, touched touchedInodes) bool {
 	if e := meta.TraitsOf(op).Effect; e == meta.Removal || e == meta.AccessTime {
 		return false
 	}
-	return slices.ContainsFunc(t.inos, func(i meta.Ino) bool { return m.delegations[i].oldDir })
+	return slices.ContainsFunc(touched.inos, func(i meta.Ino) bool { return m.delegations[i].oldDir })
 }
 
 // acquireLoop gets the wanted directories until ctx ends.
@@ -206,8 +206,8 @@ func (m *Manager) endFailedAcquire(ctx context.Context) {
 	var inos []meta.Ino
 	m.lock()
 	if m.acquiring.failed {
-		for ino, h := range m.delegations {
-			if h.unreleased {
+		for ino, held := range m.delegations {
+			if held.unreleased {
 				inos = append(inos, ino)
 			}
 		}
@@ -286,7 +286,7 @@ type acquireCandidate struct{ ino, dir meta.Ino }
 // findCandidates returns the inodes to acquire after changes in dir. That is dir itself and, if files is true,
 // everything below it. If a program seems to be walking through a tree, findCandidates adds the parent and the siblings
 // of dir.
-func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (all []acquireCandidate) {
+func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (candidates []acquireCandidate) {
 	m.lock()
 	v := m.view()
 	m.mu.Unlock()
@@ -300,48 +300,48 @@ func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (a
 	m.lock()
 	if !files {
 		defer m.mu.Unlock()
-		m.addCandidates(nil, &all, now, 1, top.Parent, top)
-		return all
+		m.addCandidates(nil, &candidates, now, 1, top.Parent, top)
+		return candidates
 	}
 
 	limit := m.acquiring.nextSize(now)
 	walksTree := limit > acquireFirst || m.delegations[top.Parent] != nil
-	dirs := m.addCandidates(nil, &all, now, limit, top.Parent, top)
+	dirs := m.addCandidates(nil, &candidates, now, limit, top.Parent, top)
 	m.mu.Unlock()
 	if up, err := v.Stat(top.Parent); err == nil && walksTree {
 		m.lock()
-		dirs = m.addCandidates(dirs, &all, now, limit, up.Parent, up)
+		dirs = m.addCandidates(dirs, &candidates, now, limit, up.Parent, up)
 		m.mu.Unlock()
 	}
 
-	for budget := scanNamesMax; len(dirs) > 0 && budget > 0 && len(all) < limit; dirs = dirs[1:] {
+	for budget := scanNamesMax; len(dirs) > 0 && budget > 0 && len(candidates) < limit; dirs = dirs[1:] {
 		list, err := v.List(dirs[0], 0, budget)
 		if err != nil {
 			continue // it is gone
 		}
 		budget -= len(list)
 
-		in := make([]meta.Inode, 0, len(list))
+		children := make([]meta.Inode, 0, len(list))
 		for _, e := range list {
 			if e.Inode.Ino != dir {
-				in = append(in, e.Inode)
+				children = append(children, e.Inode)
 			}
 		}
 
 		m.lock()
-		dirs = m.addCandidates(dirs, &all, now, limit, dirs[0], in...)
+		dirs = m.addCandidates(dirs, &candidates, now, limit, dirs[0], children...)
 		m.mu.Unlock()
 	}
-	return all
+	return candidates
 }
 
-// addCandidates adds to the list "all" those inodes of the list "in" that are not delegated, up to limit. dir is their
-// directory. It appends their subdirectories to dirs, for the caller to search next. It skips subdirectories that were
-// recalled recently, or that are delegated to another mount.
+// addCandidates adds to the list "candidates" those inodes of the list "inodes" that are not delegated, up to limit.
+// dir is their directory. It appends their subdirectories to dirs, for the caller to search next. It skips
+// subdirectories that were recalled recently, or that are delegated to another mount.
 func (m *Manager) addCandidates(
-	dirs []meta.Ino, all *[]acquireCandidate, now time.Duration, limit int, dir meta.Ino, in ...meta.Inode,
+	dirs []meta.Ino, candidates *[]acquireCandidate, now time.Duration, limit int, dir meta.Ino, inodes ...meta.Inode,
 ) []meta.Ino {
-	for _, st := range in {
+	for _, st := range inodes {
 		if st.Type == meta.Dir {
 			ours := st.DelegatedTo == 0 || m.delegations[st.Ino] != nil
 			if st.Layout.CommitClose || !ours || !m.acquiring.mayAcquire(st.Ino, now) {
@@ -350,8 +350,8 @@ func (m *Manager) addCandidates(
 			dirs = append(dirs, st.Ino)
 		}
 		// A new delegation would hide from the log that queued ops are late.
-		if st.DelegatedTo == 0 && m.lastOpOn[st.Ino] == 0 && len(*all) < limit {
-			*all = append(*all, acquireCandidate{st.Ino, dir})
+		if st.DelegatedTo == 0 && m.lastOpOn[st.Ino] == 0 && len(*candidates) < limit {
+			*candidates = append(*candidates, acquireCandidate{st.Ino, dir})
 		}
 	}
 	return dirs

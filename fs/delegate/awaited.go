@@ -18,7 +18,7 @@ import (
 
 // undecidedOp is an awaited op in the queue.
 type undecidedOp struct {
-	n      uint64
+	number uint64
 	inos   []meta.Ino // that it changes
 	keys   []string   // that it writes
 	failed bool       // its caller has got an error
@@ -63,44 +63,44 @@ func (m *Manager) namesIfShortened(op meta.SetAttr) []meta.NameInDir {
 	return names
 }
 
-// journalOp gives q its conditions, and writes it to the journal. index is that of its try. Without a lease the log may
-// refuse q, so its caller must wait. The caller holds mu.
-func (m *Manager) journalOp(q *queuedOp, index uint64) error {
-	q.sent = m.withConditions(q, index)
-	if err := m.appendToJournal(q); err != nil {
+// journalOp gives queued its conditions, and writes it to the journal. index is that of its try. Without a lease the
+// log may refuse queued, so its caller must wait. The caller holds mu.
+func (m *Manager) journalOp(queued *queuedOp, index uint64) error {
+	queued.sent = m.withConditions(queued, index)
+	if err := m.appendToJournal(queued); err != nil {
 		return err
 	}
-	if q.waits || m.hasLease() { // only now, because the disk may have stalled
+	if queued.waits || m.hasLease() { // only now, because the disk may have stalled
 		return nil
 	}
-	q.waits = true
-	q.sent = m.withConditions(q, index)
-	if q.isAwaited() {
-		q.replaced = q.ticket
-		if err := m.appendToJournal(q); err != nil { // the first record has used up the op's number
+	queued.waits = true
+	queued.sent = m.withConditions(queued, index)
+	if queued.isAwaited() {
+		queued.replaced = queued.ticket
+		if err := m.appendToJournal(queued); err != nil { // the first record has used up the op's number
 			m.opts.Log.Warn("cannot mark a change in the journal; a crash may apply it although it fails", "err", err)
 		}
 	}
 	return nil
 }
 
-func (m *Manager) withConditions(q *queuedOp, index uint64) meta.Op {
+func (m *Manager) withConditions(queued *queuedOp, index uint64) meta.Op {
 	switch {
-	case !changesNameOrSize(q.op) || m.Level() < level.NoSurprises:
-		return q.op
-	case q.waits:
-		return meta.ConditionalOp{Op: q.op, Holder: m.session}
-	case len(meta.Targets(q.op)) > 0:
-		return meta.ConditionalOp{Op: q.op, Index: index}
+	case !changesNameOrSize(queued.op) || m.Level() < level.NoSurprises:
+		return queued.op
+	case queued.waits:
+		return meta.ConditionalOp{Op: queued.op, Holder: m.session}
+	case len(meta.Targets(queued.op)) > 0:
+		return meta.ConditionalOp{Op: queued.op, Index: index}
 	}
-	return q.op
+	return queued.op
 }
 
-func (m *Manager) appendToJournal(q *queuedOp) (err error) {
-	enc := meta.Encode(q.sent)
-	q.bytes = len(enc)
+func (m *Manager) appendToJournal(queued *queuedOp) (err error) {
+	enc := meta.Encode(queued.sent)
+	queued.bytes = len(enc)
 	if m.opts.Journal != nil {
-		q.ticket, err = m.opts.Journal.Append(KindOp, wire.AppendUint(nil, q.n), enc)
+		queued.ticket, err = m.opts.Journal.Append(KindOp, wire.AppendUint(nil, queued.number), enc)
 	}
 	return err
 }
@@ -109,18 +109,20 @@ func (m *Manager) appendToJournal(q *queuedOp) (err error) {
 // during the wait.
 func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes, error) {
 	for {
-		t, err := m.inspectOp(op)
+		touched, err := m.inspectOp(op)
 		_, fills := m.numberOf(op) // then it comes before the undecided op, which waits for it
-		i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return slices.ContainsFunc(t.inos, u.changes) })
+		i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool {
+			return slices.ContainsFunc(touched.inos, u.changes)
+		})
 		if err != nil || fills || i < 0 {
-			return t, err
+			return touched, err
 		}
-		n := m.undecided[i].n
+		n := m.undecided[i].number
 		m.mu.Unlock()
 		err = m.waitApplied(ctx, n)
 		m.lock()
 		if err != nil {
-			return t, err
+			return touched, err
 		}
 	}
 }
@@ -128,24 +130,24 @@ func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes
 func (u undecidedOp) changes(ino meta.Ino) bool { return slices.Contains(u.inos, ino) }
 
 // finishAwaited is called when the caller of an awaited op has stopped waiting, with the given error.
-func (m *Manager) finishAwaited(ctx context.Context, l *localOp, err error) {
+func (m *Manager) finishAwaited(ctx context.Context, local *localOp, err error) {
 	m.lock()
 	if err == nil {
-		m.updateLastKnownAfter(l)
+		m.updateLastKnownAfter(local)
 	}
-	if i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return u.n == l.n }); i >= 0 {
+	if i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return u.number == local.number }); i >= 0 {
 		m.undecided[i].failed = true
 	}
-	stale := m.staleAttrs(&l.queuedOp)
+	stale := m.staleAttrs(&local.queuedOp)
 	m.mu.Unlock()
-	m.invalidateAttrs(ctx, l.op, stale, err == nil)
+	m.invalidateAttrs(ctx, local.op, stale, err == nil)
 }
 
 // failedOn returns the number of the undecided op on ino whose call has failed, or 0. The caller holds mu.
 func (m *Manager) failedOn(ino meta.Ino) uint64 {
 	for _, u := range m.undecided {
 		if u.failed && u.changes(ino) {
-			return u.n
+			return u.number
 		}
 	}
 	return 0
@@ -175,7 +177,7 @@ func (m *Manager) uncoverAccepted(r kv.Reader) {
 		return // the reader of r meets the same error
 	}
 	for _, u := range m.undecided {
-		if logged(u.n) {
+		if logged(u.number) {
 			m.overlay.Drop(u.keys)
 		}
 	}

@@ -14,9 +14,9 @@ import (
 func (m *Manager) CarriedExtent(id blockstore.ID) *blockstore.Extent {
 	m.lock()
 	defer m.mu.Unlock()
-	for _, x := range m.carried {
-		if x.ID == id {
-			return x
+	for _, extent := range m.carried {
+		if extent.ID == id {
+			return extent
 		}
 	}
 	return nil

@@ -9,23 +9,25 @@ import (
 	"dfs/net/fault"
 )
 
-// withRemoved returns the failures of a batch of n ops, and among them the commits that went into a file which others
-// had removed. The log accepts these while the file is in the trash or open.
-func (m *Manager) withRemoved(failures []meta.BatchFailure, n int, op func(int) meta.Op) (all []meta.BatchFailure) {
+// withRemoved returns the failures of a batch of count ops, and among them the commits that went into a file which
+// others had removed. The log accepts these while the file is in the trash or open.
+func (m *Manager) withRemoved(
+	failures []meta.BatchFailure, count int, op func(int) meta.Op,
+) (merged []meta.BatchFailure) {
 	m.lock()
 	defer m.mu.Unlock()
 	if len(m.lostFiles) == 0 {
 		return failures
 	}
-	for i := range n {
+	for i := range count {
 		if len(failures) > 0 && failures[0].At == i {
-			all, failures = append(all, failures[0]), failures[1:]
+			merged, failures = append(merged, failures[0]), failures[1:]
 		} else if c, is := op(i).(meta.Commit); is && m.lostFiles[c.Ino].Name != "" && m.isNamelessInLog(c.Ino) {
-			all = append(all, meta.BatchFailure{At: i,
+			merged = append(merged, meta.BatchFailure{At: i,
 				Err: fault.New("batch", fault.Stale, "inode %d was removed", c.Ino)})
 		}
 	}
-	return all
+	return merged
 }
 
 func (m *Manager) isNamelessInLog(ino meta.Ino) bool {
@@ -42,7 +44,7 @@ type rescuedNames struct {
 // batchRescue keeps the files of one late batch.
 type batchRescue struct {
 	rescuedNames
-	m       *Manager
+	manager *Manager
 	apply   func(meta.Op) (meta.Result, error)
 	commits map[meta.Ino][]meta.Commit
 }
@@ -57,38 +59,39 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 		m.rescued = rescuedNames{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return m.applyWithRetries(ctx, op) }
-	k := batchRescue{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
+	rescue := batchRescue{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
 	wanted := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
-	for _, r := range refused {
-		if err := k.rescueOp(r); err != nil {
-			m.opts.Log.Error("a conflict copy lacks a change", "op", meta.Describe(r.op), "err", err)
+	for _, refusal := range refused {
+		if err := rescue.rescueOp(refusal); err != nil {
+			m.opts.Log.Error("a conflict copy lacks a change", "op", meta.Describe(refusal.op), "err", err)
 		}
-		if ino, name := nameGivenBy(r.op); ino != 0 && !r.awaited {
+		if ino, name := nameGivenBy(refusal.op); ino != 0 && !refusal.awaited {
 			wanted[ino] = name
 		}
 	}
 
-	for ino, commits := range k.commits {
+	for ino, commits := range rescue.commits {
 		m.copyOvertaken(ctx, m.Label(ino), commits, wait)
 	}
 
 	for ino, name := range wanted {
-		if m.opts.Rescued != nil && k.actual[ino] != name && !m.isNamelessInLog(ino) && !m.isWrittenElsewhere(ino) {
+		if m.opts.Rescued != nil && rescue.actual[ino] != name && !m.isNamelessInLog(ino) &&
+			!m.isWrittenElsewhere(ino) {
 			m.opts.Rescued(ino, false)
 		}
 	}
 }
 
 // rescueOp carries out a refused op in another place, or notes it for a copy.
-func (k *batchRescue) rescueOp(r refusedOp) (err error) {
-	commit, writes := r.op.(meta.Commit)
-	if r.awaited && !(writes && placeIsGone(r.err) && k.isRescued(commit.Ino)) {
+func (k *batchRescue) rescueOp(refusal refusedOp) (err error) {
+	commit, writes := refusal.op.(meta.Commit)
+	if refusal.awaited && !(writes && placeIsGone(refusal.err) && k.isRescued(commit.Ino)) {
 		return nil // the caller is told, unless the file of a commit seems gone
 	}
 
-	switch o := r.op.(type) {
+	switch o := refusal.op.(type) {
 	case meta.Create:
-		return k.create(o, r.err)
+		return k.create(o, refusal.err)
 	case meta.Rename:
 		return k.rename(o)
 	case meta.Unlink:
@@ -102,11 +105,11 @@ func (k *batchRescue) rescueOp(r refusedOp) (err error) {
 		delete(k.wanted, o.Ino) // the new name may be taken too, so the copy must stay
 	}
 
-	if placeIsGone(r.err) && slices.ContainsFunc(meta.Touches(r.op).Inos, k.isRescued) {
-		_, r.err = k.apply(r.op)
-		err = r.err
+	if placeIsGone(refusal.err) && slices.ContainsFunc(meta.Touches(refusal.op).Inos, k.isRescued) {
+		_, refusal.err = k.apply(refusal.op)
+		err = refusal.err
 	}
-	if writes && r.err != nil {
+	if writes && refusal.err != nil {
 		k.commits[commit.Ino] = append(k.commits[commit.Ino], commit)
 		return nil
 	}
@@ -114,7 +117,7 @@ func (k *batchRescue) rescueOp(r refusedOp) (err error) {
 }
 
 func (k *batchRescue) isRescued(ino meta.Ino) bool {
-	return k.actual[ino].Dir != 0 && !k.m.isNamelessInLog(ino)
+	return k.actual[ino].Dir != 0 && !k.manager.isNamelessInLog(ino)
 }
 
 // placeIsGone reports whether an op has failed because others have removed its inode, or closed it to this peer.
@@ -125,22 +128,22 @@ func placeIsGone(err error) bool {
 
 // create creates an inode that the log has refused for the given reason.
 func (k *batchRescue) create(op meta.Create, reason error) (err error) {
-	at := meta.NameInDir{Dir: op.Dir, Name: op.Name}
-	k.wanted[op.Ino] = at
+	place := meta.NameInDir{Dir: op.Dir, Name: op.Name}
+	k.wanted[op.Ino] = place
 	op.Delegate = false
 	switch {
 	case errors.Is(reason, fault.Exist):
-		at.Name, _, err = meta.CreateConflictCopy(op, k.apply)
+		place.Name, _, err = meta.CreateConflictCopy(op, k.apply)
 	case k.isRescued(op.Dir):
 		_, err = k.apply(op)
 	case placeIsGone(reason):
-		at, _, err = meta.CreateInLostFound(op, k.m, k.apply)
+		place, _, err = meta.CreateInLostFound(op, k.manager, k.apply)
 	default:
 		return nil
 	}
 
 	if err == nil {
-		k.actual[op.Ino] = at
+		k.actual[op.Ino] = place
 	}
 	return err
 }
@@ -154,7 +157,7 @@ func (k *batchRescue) rename(op meta.Rename) error {
 	k.wanted[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
 	op.OldDir = k.actual[op.Ino].Dir
 	op.OldName = k.actual[op.Ino].Name
-	if k.m.isNamelessInLog(op.NewDir) {
+	if k.manager.isNamelessInLog(op.NewDir) {
 		op.NewDir = op.OldDir
 	}
 	if !k.isRescued(op.Over) { // outside a batch nothing would protect a replaced file that others have written to

@@ -157,11 +157,11 @@ type Options struct {
 type Manager struct {
 	level atomic.Uint32 // the last result of Level
 
-	metadata Metadata
-	coh      CoherenceDriver
-	opts     Options
-	began    time.Time
-	rescued  rescuedNames
+	metadata  Metadata
+	coherence CoherenceDriver
+	opts      Options
+	began     time.Time
+	rescued   rescuedNames
 	// unsettled says why the sender has left a rescue to the next daemon. It must not send that batch again.
 	unsettled error
 
@@ -229,7 +229,7 @@ type delegation struct {
 
 // queuedOp is a local op that the log has not applied yet.
 type queuedOp struct {
-	n        uint64
+	number   uint64
 	op       meta.Op
 	sent     meta.Op // op with its conditions, as the journal and the log get it
 	waits    bool    // its caller was not answered early
@@ -259,7 +259,7 @@ func New(below Metadata, coh CoherenceDriver, opts Options) *Manager {
 
 	opts.DelegatedMax = cmp.Or(opts.DelegatedMax, delegatedMax)
 	m := &Manager{
-		metadata: below, coh: coh, opts: opts, began: opts.Now(),
+		metadata: below, coherence: coh, opts: opts, began: opts.Now(),
 		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
 		acquireWanted: make(chan struct{}, 1),
 		slots:         commitSlots{byFile: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
@@ -337,8 +337,8 @@ func (m *Manager) processChange(c meta.Change) {
 	}
 
 	for _, ino := range c.Ended {
-		if h := m.delegations[ino]; h != nil && !(h.ending && c.Session == m.session) {
-			m.keepLastKnown(ino, h)
+		if held := m.delegations[ino]; held != nil && !(held.ending && c.Session == m.session) {
+			m.keepLastKnown(ino, held)
 		}
 		delete(m.delegations, ino)
 	}
@@ -348,8 +348,8 @@ func (m *Manager) processChange(c meta.Change) {
 }
 
 // addDelegation adds a delegation. The caller holds mu.
-func (m *Manager) addDelegation(ino meta.Ino, h *delegation) {
-	m.delegations[ino] = h
+func (m *Manager) addDelegation(ino meta.Ino, held *delegation) {
+	m.delegations[ino] = held
 	if len(m.delegations) > m.opts.DelegatedMax/8*7 {
 		clock.Wake(m.nearLimit)
 	}
@@ -379,22 +379,22 @@ func (m *Manager) Reset() error {
 	m.outdatedUntil = m.lastOp
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
-		h := old[ino]
-		if h == nil { // an Acquire op in the snapshot may have delegated it, and may not be released yet
-			h = &delegation{lastUsed: now, unreleased: true}
+		held := old[ino]
+		if held == nil { // an Acquire op in the snapshot may have delegated it, and may not be released yet
+			held = &delegation{lastUsed: now, unreleased: true}
 		}
-		h.confirmed = true
-		m.delegations[ino] = h
+		held.confirmed = true
+		m.delegations[ino] = held
 	}
 
-	for ino, h := range old {
-		m.keepLastKnown(ino, h)
+	for ino, held := range old {
+		m.keepLastKnown(ino, held)
 		if m.lastOpOn[ino] == 0 || m.delegations[ino] != nil {
 			continue
 		}
 		if _, err := v.Stat(ino); errors.Is(err, fault.NotExist) { // created here, and not in the log yet
-			h.confirmed = false
-			m.delegations[ino] = h
+			held.confirmed = false
+			m.delegations[ino] = held
 		}
 	}
 	return nil
@@ -482,7 +482,7 @@ func (m *Manager) InOldDir(ino meta.Ino) bool {
 
 // hasLease reports whether the mount may answer now.
 func (m *Manager) hasLease() bool {
-	_, ok := m.coh.LeaseUntil()
+	_, ok := m.coherence.LeaseUntil()
 	return ok
 }
 

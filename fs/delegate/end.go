@@ -153,12 +153,12 @@ func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
 func (m *Manager) neighbours(ino meta.Ino) (inos []meta.Ino) {
 	m.lock()
 	v := m.view()
-	h := m.delegations[ino]
-	if h != nil && h.dir != 0 {
+	held := m.delegations[ino]
+	if held != nil && held.dir != 0 {
 		if st, err := v.Stat(ino); err != nil || st.Type != meta.Dir {
 			defer m.mu.Unlock()
 			defer v.Close()
-			return m.siblings(ino, h.dir)
+			return m.siblings(ino, held.dir)
 		}
 	}
 	m.mu.Unlock()
@@ -300,25 +300,25 @@ func (m *Manager) makeRoom(ctx context.Context) {
 // leastRecentlyUsed returns the inodes whose delegations makeRoom ends.
 func (m *Manager) leastRecentlyUsed() []meta.Ino {
 	type lastUse struct {
-		ino meta.Ino
-		at  time.Duration
+		ino    meta.Ino
+		usedAt time.Duration
 	}
 
-	var all []lastUse
+	var uses []lastUse
 	m.lock()
 	excess := len(m.delegations) - m.opts.DelegatedMax/4*3
 	if excess > 0 {
 		for ino, h := range m.delegations {
 			if !h.ending {
-				all = append(all, lastUse{ino, h.lastUsed})
+				uses = append(uses, lastUse{ino, h.lastUsed})
 			}
 		}
 	}
 	m.mu.Unlock()
-	slices.SortFunc(all, func(a, b lastUse) int { return cmp.Compare(a.at, b.at) })
-	inos := make([]meta.Ino, min(max(0, excess), len(all)))
+	slices.SortFunc(uses, func(a, b lastUse) int { return cmp.Compare(a.usedAt, b.usedAt) })
+	inos := make([]meta.Ino, min(max(0, excess), len(uses)))
 	for i := range inos {
-		inos[i] = all[i].ino
+		inos[i] = uses[i].ino
 	}
 	return inos
 }

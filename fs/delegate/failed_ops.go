@@ -36,7 +36,7 @@ func (m *Manager) clearFailedOps(ctx context.Context, session, upto uint64) erro
 // copyFailedOps rescues the bytes of a batch that an earlier daemon has not cleared. That daemon may have begun the
 // rescue, and no extent may be committed twice. So no op is carried out again, and all bytes are copied.
 func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) error {
-	r, _ := a.m.metadata.Newest()
+	r, _ := a.manager.metadata.Newest()
 	failedOps, err := meta.FailedOpsOf(r, left.Session)
 	r.Close()
 	if err != nil || len(failedOps) == 0 {
@@ -56,28 +56,28 @@ func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) er
 		}
 
 		n, op, err := readOp(rec)
-		s, has := byNumber[n]
-		c, writes := op.(meta.Commit)
-		if err != nil || !has || (!s.Refused && !a.m.RemovedByOthers(c.Ino)) {
+		failure, has := byNumber[n]
+		commit, writes := op.(meta.Commit)
+		if err != nil || !has || (!failure.Refused && !a.manager.RemovedByOthers(commit.Ino)) {
 			continue
 		}
 		if meta.AsConditional(op).IsAwaited() {
 			continue
 		}
 
-		refused = append(refused, a.refusalOf(op, s.Err()))
-		a.m.reportRefused(meta.AsConditional(op).Op, s.Err())
+		refused = append(refused, a.refusalOf(op, failure.Err()))
+		a.manager.reportRefused(meta.AsConditional(op).Op, failure.Err())
 		if writes && !a.wasAwaited(op) {
-			commits[c.Ino] = append(commits[c.Ino], c)
+			commits[commit.Ino] = append(commits[commit.Ino], commit)
 		}
 	}
 
-	if a.m.opts.Overtaken != nil {
+	if a.manager.opts.Overtaken != nil {
 		for ino, fileCommits := range commits {
-			a.m.copyOvertaken(ctx, a.m.Label(ino), fileCommits, true)
+			a.manager.copyOvertaken(ctx, a.manager.Label(ino), fileCommits, true)
 		}
 	}
 
-	a.m.reportUndone(refused)
-	return a.m.clearFailedOps(ctx, left.Session, a.batch.Upto)
+	a.manager.reportUndone(refused)
+	return a.manager.clearFailedOps(ctx, left.Session, a.batch.Upto)
 }

@@ -12,9 +12,9 @@ import (
 // is left.
 func (m *Manager) GiveUpAll(ctx context.Context) (done bool) {
 	m.lock()
-	all := slices.Sorted(maps.Keys(m.delegations))
+	delegated := slices.Sorted(maps.Keys(m.delegations))
 	m.mu.Unlock()
-	for part := range slices.Chunk(all, meta.ListMax-1) {
+	for part := range slices.Chunk(delegated, meta.ListMax-1) {
 		if inos := m.claimForEnding(part, true); len(inos) > 0 && m.endDelegations(ctx, inos) != nil {
 			return false
 		}

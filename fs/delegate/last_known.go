@@ -17,22 +17,22 @@ import (
 
 // updateLastKnown updates the last known state of the file that op has changed to st. The caller holds mu.
 func (m *Manager) updateLastKnown(op meta.Op, st *meta.Inode) {
-	h := m.delegations[st.Ino]
-	if h == nil || !h.newDir || st.Type != meta.File {
+	held := m.delegations[st.Ino]
+	if held == nil || !held.newDir || st.Type != meta.File {
 		return
 	}
-	h.lastKnown.UID = st.UID
-	h.lastKnown.GID = st.GID
-	h.lastKnown.Size = st.Size
+	held.lastKnown.UID = st.UID
+	held.lastKnown.GID = st.GID
+	held.lastKnown.Size = st.Size
 	if _, e := nameGivenBy(op); e.Name != "" || st.Nlink == 0 {
-		h.lastKnown.Name = e.Name
+		held.lastKnown.Name = e.Name
 	}
 }
 
 // updateLastKnownAfter updates the last known states of all files of a local op. The caller holds mu.
-func (m *Manager) updateLastKnownAfter(l *localOp) {
-	m.updateLastKnown(l.op, &l.result.Inode)
-	for _, ino := range l.orphaned { // a rename has replaced it
+func (m *Manager) updateLastKnownAfter(local *localOp) {
+	m.updateLastKnown(local.op, &local.result.Inode)
+	for _, ino := range local.orphaned { // a rename has replaced it
 		if h := m.delegations[ino]; h != nil {
 			h.lastKnown.Name = ""
 		}
@@ -53,9 +53,9 @@ func nameGivenBy(op meta.Op) (meta.Ino, meta.NameInDir) {
 }
 
 // keepLastKnown keeps the last known state of a delegation that is taken from this mount. The caller holds mu.
-func (m *Manager) keepLastKnown(ino meta.Ino, h *delegation) {
-	if h.lastKnown.Name != "" {
-		m.lostFiles[ino] = h.lastKnown
+func (m *Manager) keepLastKnown(ino meta.Ino, held *delegation) {
+	if held.lastKnown.Name != "" {
+		m.lostFiles[ino] = held.lastKnown
 	}
 }
 
@@ -120,12 +120,12 @@ func (m *Manager) replayLastKnown(
 ) {
 	links := map[meta.Ino]int{} // beyond the first name
 	change := func(ino meta.Ino, fn func(*meta.LastKnownFile)) {
-		l, found := lastKnown[ino]
+		file, found := lastKnown[ino]
 		if !found {
-			l = m.placeholderLastKnown(ino)
+			file = m.placeholderLastKnown(ino)
 		}
-		fn(&l)
-		lastKnown[ino] = l
+		fn(&file)
+		lastKnown[ino] = file
 	}
 
 	for _, rec := range left.Records {

@@ -66,15 +66,15 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 			return m.proposeUninspected(ctx, op, below) // unlocks
 		}
 
-		t, err := m.inspectDecided(ctx, op)
-		if err != nil || !t.local {
-			return m.proposeThroughLog(ctx, op, t, err, below) // unlocks
+		touched, err := m.inspectDecided(ctx, op)
+		if err != nil || !touched.local {
+			return m.proposeThroughLog(ctx, op, touched, err, below) // unlocks
 		}
 
 		c, commit := op.(meta.Commit)
 		fsync := c.Synced && !c.Numbered() && m.syncing.Load() > 0 // overwrites are synced too, but need not wait
 		if commit && (fsync || len(c.Extents) >= directExtents) && m.applied == m.lastOp {
-			return m.commitDirectly(ctx, c, t, below) // unlocks
+			return m.commitDirectly(ctx, c, touched, below) // unlocks
 		}
 
 		// The wait releases mu, so the op's inodes are inspected again afterwards.
@@ -84,12 +84,12 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 				return meta.Result{}, err
 			}
 			m.lock()
-			if t, err = m.inspectDecided(ctx, op); err != nil || !t.local {
-				return m.proposeThroughLog(ctx, op, t, err, below)
+			if touched, err = m.inspectDecided(ctx, op); err != nil || !touched.local {
+				return m.proposeThroughLog(ctx, op, touched, err, below)
 			}
 		}
 
-		r, err := m.applyLocally(ctx, op, t, locked) // unlocks
+		r, err := m.applyLocally(ctx, op, touched, locked) // unlocks
 		switch {
 		case err == errNoNumbers, err == errFull:
 			continue
@@ -114,41 +114,43 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (met
 // applyLocally tries and queues op. Usually it returns at once. It waits for the log beside a lock, in a directory that
 // existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see journalOp). The caller
 // holds mu, which applyLocally unlocks.
-func (m *Manager) applyLocally(ctx context.Context, op meta.Op, t touchedInodes, besideLock bool) (meta.Result, error) {
-	l := localOp{queuedOp: queuedOp{op: op}}
-	l.n, l.fills = m.numberOf(op)
-	l.waits = besideLock || m.mustLog(op, t) || (m.writeThrough.Load() > 0 && !l.fills)
-	if err := m.tryLocally(&l, t); err != nil {
+func (m *Manager) applyLocally(
+	ctx context.Context, op meta.Op, touched touchedInodes, besideLock bool,
+) (meta.Result, error) {
+	local := localOp{queuedOp: queuedOp{op: op}}
+	local.number, local.fills = m.numberOf(op)
+	local.waits = besideLock || m.mustLog(op, touched) || (m.writeThrough.Load() > 0 && !local.fills)
+	if err := m.tryLocally(&local, touched); err != nil {
 		m.mu.Unlock()
 		return meta.Result{}, err
 	}
 
-	var w *opWaiter
-	if l.waits {
-		w = m.beginWaitLocked(l.n, l.n)
+	var waiter *opWaiter
+	if local.waits {
+		waiter = m.beginWaitLocked(local.number, local.number)
 	}
 
 	// An awaited op has no effect before the log's verdict, so finishAwaited does this for it.
 	var stale []meta.Ino
-	if !l.isAwaited() {
-		m.updateLastKnownAfter(&l)
-		stale = m.staleAttrs(&l.queuedOp)
+	if !local.isAwaited() {
+		m.updateLastKnownAfter(&local)
+		stale = m.staleAttrs(&local.queuedOp)
 	}
 	m.mu.Unlock()
 
-	m.invalidateAttrs(ctx, op, stale, !l.waits)
-	if !l.waits {
-		return l.result, nil
+	m.invalidateAttrs(ctx, op, stale, !local.waits)
+	if !local.waits {
+		return local.result, nil
 	}
 
-	err := m.awaitOutcome(ctx, op, w)
-	if l.isAwaited() {
-		m.finishAwaited(ctx, &l, err)
+	err := m.awaitOutcome(ctx, op, waiter)
+	if local.isAwaited() {
+		m.finishAwaited(ctx, &local, err)
 	}
 	if isOvertaken(op, err) {
 		err = errOvertaken
 	}
-	return l.result, err
+	return local.result, err
 }
 
 // isOvertaken reports whether the log has refused a local op only because another mount changed its inodes after the
@@ -181,7 +183,7 @@ func (m *Manager) invalidateAttrs(ctx context.Context, op meta.Op, inos []meta.I
 	ok = ok && certain && meta.TraitsOf(op).Effect.ChangesNames()
 	for _, ino := range inos {
 		if !ok || !request.ReplyInvalidates(ino) {
-			m.coh.InvalidateAttrs(ino)
+			m.coherence.InvalidateAttrs(ino)
 		}
 	}
 }
@@ -195,18 +197,18 @@ func (m *Manager) WriteThrough() (end func()) {
 
 // awaitOutcome waits until the log has accepted or refused a queued op. If ctx ends while the outcome of a commit is
 // unknown, the error is a *meta.UnknownOutcome.
-func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, w *opWaiter) error {
-	err := m.waitApplied(ctx, w.upto)
+func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, waiter *opWaiter) error {
+	err := m.waitApplied(ctx, waiter.upto)
 	if _, ok := op.(meta.Commit); err != nil && ok {
 		outcome := func(ctx context.Context) (happened bool, index uint64, err error) {
-			if err := m.waitApplied(ctx, w.upto); err != nil {
+			if err := m.waitApplied(ctx, waiter.upto); err != nil {
 				return false, 0, err
 			}
-			return m.endWait(w) == nil, 0, nil
+			return m.endWait(waiter) == nil, 0, nil
 		}
 		return &meta.UnknownOutcome{Err: err, Outcome: outcome}
 	}
-	return cmp.Or(err, m.endWait(w))
+	return cmp.Or(err, m.endWait(waiter))
 }
 
 // touchedInodes lists the inodes that an op touches.
@@ -220,50 +222,51 @@ type touchedInodes struct {
 
 // inspectOp returns the inodes that op touches. The caller holds mu. If a name does not exist, the op itself will
 // report that.
-func (m *Manager) inspectOp(op meta.Op) (t touchedInodes, err error) {
+func (m *Manager) inspectOp(op meta.Op) (touched touchedInodes, err error) {
 	uses := meta.Touches(op)
-	t.inos = uses.Inos
-	t.ending = uses.Ending
+	touched.inos = uses.Inos
+	touched.ending = uses.Ending
 	if uses.New.Dir != 0 {
-		t.inos = append([]meta.Ino{uses.New.Dir}, t.inos...)
+		touched.inos = append([]meta.Ino{uses.New.Dir}, touched.inos...)
 	}
 
 	found, err := m.lookupNames(uses.Old)
 	if err != nil {
-		return t, err
+		return touched, err
 	}
-	t.inos = slices.Grow(t.inos, 2*len(uses.Old))
+	touched.inos = slices.Grow(touched.inos, 2*len(uses.Old))
 	for i, e := range uses.Old {
-		t.inos = append(t.inos, e.Dir)
+		touched.inos = append(touched.inos, e.Dir)
 		if found[i] != 0 {
-			t.inos = append(t.inos, found[i])
+			touched.inos = append(touched.inos, found[i])
 		}
 	}
-	t.source = found[0]
-	t.replaced = found[1]
+	touched.source = found[0]
+	touched.replaced = found[1]
 
 	switch {
-	case meta.TraitsOf(op).Route != meta.Batched || len(t.ending) > 0:
-		return t, nil
+	case meta.TraitsOf(op).Route != meta.Batched || len(touched.ending) > 0:
+		return touched, nil
 	case uses.New.Dir != 0 && uses.New.Name == meta.Nameless && len(uses.Inos) == 0:
 		// Mounts tell the leader which nameless files they have open, and the leader must already know the file when
 		// that report arrives.
-		return t, nil
-	case len(uses.Old) == 2 && uses.Old[0].Dir != uses.Old[1].Dir && (m.isDir(t.source) || m.isDir(t.replaced)):
-		return t, nil // only the log can check that a directory is not moved below itself
+		return touched, nil
+	case len(uses.Old) == 2 && uses.Old[0].Dir != uses.Old[1].Dir &&
+		(m.isDir(touched.source) || m.isDir(touched.replaced)):
+		return touched, nil // only the log can check that a directory is not moved below itself
 	}
 	if r, ok := op.(meta.Rename); ok && r.Flags&meta.RenameWhiteout != 0 {
-		return t, nil // the log gives the whiteout its inode number
+		return touched, nil // the log gives the whiteout its inode number
 	}
 	if c, ok := op.(meta.Create); ok && meta.IsWhiteout(c.Type, c.Rdev) && !m.hasLevel(level.Safety) {
-		return t, nil // only the log checks the role, and below that level it refuses the whiteouts of users
+		return touched, nil // only the log checks the role, and below that level it refuses the whiteouts of users
 	}
 
-	t.local = true
-	for _, ino := range t.inos {
-		t.local = t.local && m.isDelegatedLocked(ino) && m.busy[ino] == 0
+	touched.local = true
+	for _, ino := range touched.inos {
+		touched.local = touched.local && m.isDelegatedLocked(ino) && m.busy[ino] == 0
 	}
-	return t, nil
+	return touched, nil
 }
 
 // hasLevel reports whether the cluster has certainly reached a format level.
@@ -323,12 +326,12 @@ type localOp struct {
 	orphaned []meta.Ino // inodes that lose their last name
 }
 
-// tryLocally tries l, completes its fields, and queues it. The caller holds mu.
-func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
-	op := l.op
+// tryLocally tries local, completes its fields, and queues it. The caller holds mu.
+func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
+	op := local.op
 	// A commit that fills a slot is accepted even if the queue is full, because the ops behind the slot are not sent
 	// until that commit arrives.
-	if m.isQueueFull() && !l.fills {
+	if m.isQueueFull() && !local.fills {
 		return errFull
 	}
 
@@ -342,8 +345,8 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 		o.Delegate = len(m.delegations) < m.opts.DelegatedMax
 		op = o
 	case meta.Unlink:
-		o.Ino = t.source
-		o.Unflushed = m.slots.byFile[t.source] != 0 && o.Origin.Temporary()
+		o.Ino = touched.source
+		o.Unflushed = m.slots.byFile[touched.source] != 0 && o.Origin.Temporary()
 		op = o
 	case meta.Commit:
 		// A batch has its own check, which knows all sessions of this mount.
@@ -352,12 +355,12 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 		o.Races = 0
 		op = o
 	case meta.Rmdir:
-		o.Ino = t.source
+		o.Ino = touched.source
 		op = o
 	case meta.Rename:
-		o.Ino = t.source
-		o.Over = t.replaced
-		if t.replaced == 0 {
+		o.Ino = touched.source
+		o.Over = touched.replaced
+		if touched.replaced == 0 {
 			o.Over = meta.Nothing
 		}
 		op = o
@@ -366,8 +369,8 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 	r, index := m.metadata.Newest()
 	defer r.Close()
 	m.tries++
-	res, ch, err := m.overlay.Try(r, m.session, m.tries, op)
-	if m.isNearQuota(ch, err) {
+	res, change, err := m.overlay.Try(r, m.session, m.tries, op)
+	if m.isNearQuota(change, err) {
 		return errNearQuota
 	}
 	if err != nil {
@@ -380,56 +383,56 @@ func (m *Manager) tryLocally(l *localOp, t touchedInodes) error {
 	}
 
 	// A slot would put a later commit of the file before this op, which would change the result.
-	if !l.fills && !commutesWithCommit(op) {
-		m.freeSlots(t.inos...)
+	if !local.fills && !commutesWithCommit(op) {
+		m.freeSlots(touched.inos...)
 	}
 
-	l.op = op
-	l.result = res
-	l.inos = slices.Clone(ch.Attrs)
-	l.orphaned = slices.Clone(ch.Orphaned)
-	if m.journalOp(&l.queuedOp, index) != nil {
+	local.op = op
+	local.result = res
+	local.inos = slices.Clone(change.Attrs)
+	local.orphaned = slices.Clone(change.Orphaned)
+	if m.journalOp(&local.queuedOp, index) != nil {
 		return errNotJournaled
 	}
-	m.enqueue(l.queuedOp, ch, l.fills)
+	m.enqueue(local.queuedOp, change, local.fills)
 	return nil
 }
 
 // enqueue queues the op of the last try, and adds its writes to the overlay unless it is awaited.
-func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
+func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fills bool) {
 	now := m.now()
-	m.lastOp = max(m.lastOp, q.n)
-	q.queuedAt = m.opts.Now()
+	m.lastOp = max(m.lastOp, queued.number)
+	queued.queuedAt = m.opts.Now()
 
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.
 	keys, wrote := m.overlay.LastTryWrites()
-	q.keys = keys
-	q.bytes = max(q.bytes, wrote)
-	if q.isAwaited() {
-		m.undecided = append(m.undecided, undecidedOp{n: q.n, inos: q.inos, keys: keys})
+	queued.keys = keys
+	queued.bytes = max(queued.bytes, wrote)
+	if queued.isAwaited() {
+		m.undecided = append(m.undecided, undecidedOp{number: queued.number, inos: queued.inos, keys: keys})
 	} else {
 		m.overlay.AcceptLastTry()
 		for _, key := range keys {
-			m.lastWriteOf[key] = max(m.lastWriteOf[key], q.n)
+			m.lastWriteOf[key] = max(m.lastWriteOf[key], queued.number)
 		}
 	}
 
-	m.bytes += q.bytes
-	m.fileBytes += committedBy(q.op)
+	m.bytes += queued.bytes
+	m.fileBytes += committedBy(queued.op)
 
-	switch o := q.op.(type) {
+	switch o := queued.op.(type) {
 	case meta.Create:
 		m.nextIno = o.Ino + 1
-		if len(ch.Delegated) > 0 {
+		if len(change.Delegated) > 0 {
 			old := o.Type != meta.Dir && m.delegations[o.Dir].oldDir
 			m.addDelegation(o.Ino, &delegation{
-				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, harmlessUpTo: q.n, dir: o.Dir,
+				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, harmlessUpTo: queued.number, dir: o.Dir,
 			})
 		}
 	case meta.SetAccessTimes:
-		for _, ino := range ch.Attrs {
+		for _, ino := range change.Attrs {
 			if h := m.delegations[ino]; h != nil && m.lastOpOn[ino] <= h.harmlessUpTo {
-				h.harmlessUpTo = q.n
+				h.harmlessUpTo = queued.number
 			}
 		}
 	case meta.Rename:
@@ -442,32 +445,32 @@ func (m *Manager) enqueue(q queuedOp, ch *meta.Change, fills bool) {
 		}
 	}
 
-	for _, ino := range ch.Attrs {
-		m.lastOpOn[ino] = max(m.lastOpOn[ino], q.n)
+	for _, ino := range change.Attrs {
+		m.lastOpOn[ino] = max(m.lastOpOn[ino], queued.number)
 		if h := m.delegations[ino]; h != nil {
 			h.lastUsed = now
 		}
 	}
 
-	if len(ch.Trashed) == 0 { // a file that the trash keeps gets its bytes before its removal
-		m.freeSlots(ch.Orphaned...)
+	if len(change.Trashed) == 0 { // a file that the trash keeps gets its bytes before its removal
+		m.freeSlots(change.Orphaned...)
 	}
-	m.freeSlots(ch.Gone...)
+	m.freeSlots(change.Gone...)
 
-	if c, ok := q.op.(meta.Commit); ok && fills {
-		m.fillSlot(c.Ino, q)
+	if c, ok := queued.op.(meta.Commit); ok && fills {
+		m.fillSlot(c.Ino, queued)
 	} else {
-		m.appendToQueue(q)
+		m.appendToQueue(queued)
 	}
 }
 
-// staleAttrs returns the inodes whose attributes the kernel must drop because of q. The caller holds mu.
-func (m *Manager) staleAttrs(q *queuedOp) (stale []meta.Ino) {
-	for _, ino := range q.inos {
+// staleAttrs returns the inodes whose attributes the kernel must drop because of queued. The caller holds mu.
+func (m *Manager) staleAttrs(queued *queuedOp) (stale []meta.Ino) {
+	for _, ino := range queued.inos {
 		switch h := m.delegations[ino]; {
-		case h == nil && q.isAwaited(): // the delegation has ended during the wait
+		case h == nil && queued.isAwaited(): // the delegation has ended during the wait
 			stale = append(stale, ino)
-		case h != nil && h.cached && (h.typ == meta.Dir || !isKnownToKernel(q.op)):
+		case h != nil && h.cached && (h.typ == meta.Dir || !isKnownToKernel(queued.op)):
 			h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidateAttrs
 			stale = append(stale, ino)
 		}
@@ -488,10 +491,10 @@ func (m *Manager) appendToQueue(q queuedOp) {
 // change. The kernel then ignores the attributes in older replies by itself, and needs no invalidation.
 func isKnownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Contents }
 
-// proposeThroughLog proposes op, once the log has applied the queued ops on the same inodes. t and err are the results
-// of Manager.inspectOp. The caller holds mu, which proposeThroughLog unlocks.
+// proposeThroughLog proposes op, once the log has applied the queued ops on the same inodes. touched and err are the
+// results of Manager.inspectOp. The caller holds mu, which proposeThroughLog unlocks.
 func (m *Manager) proposeThroughLog(
-	ctx context.Context, op meta.Op, t touchedInodes, err error, below applyFunc,
+	ctx context.Context, op meta.Op, touched touchedInodes, err error, below applyFunc,
 ) (meta.Result, error) {
 	if err != nil {
 		m.mu.Unlock()
@@ -500,15 +503,15 @@ func (m *Manager) proposeThroughLog(
 	m.recordDirChanges(op)
 	// Give up the queue's placeholders (slots) for commits of these inodes. op may be such a commit. It would then wait
 	// for queued ops that its own placeholder holds back.
-	m.freeSlots(t.inos...)
+	m.freeSlots(touched.inos...)
 
 	// While the inodes are busy, no local op can overtake this one.
 	after := uint64(0)
-	for _, ino := range t.inos {
+	for _, ino := range touched.inos {
 		after = max(after, m.lastOpOn[ino])
 		m.busy[ino]++
 	}
-	for _, ino := range t.ending {
+	for _, ino := range touched.ending {
 		if h := m.delegations[ino]; h != nil {
 			h.ending = true
 		}
@@ -520,7 +523,7 @@ func (m *Manager) proposeThroughLog(
 		m.lock()
 		defer m.mu.Unlock()
 		m.updateLastKnown(op, &r.Inode)
-		for _, ino := range t.inos {
+		for _, ino := range touched.inos {
 			m.busy[ino]--
 			if m.busy[ino] == 0 {
 				delete(m.busy, ino)
@@ -544,9 +547,9 @@ const directExtents = 256
 // cached it. Result.Index is then 0, so that the caller does not wait for a release. The caller holds mu, which
 // commitDirectly unlocks.
 func (m *Manager) commitDirectly(
-	ctx context.Context, op meta.Commit, t touchedInodes, below applyFunc,
+	ctx context.Context, op meta.Commit, touched touchedInodes, below applyFunc,
 ) (meta.Result, error) {
-	r, err := m.proposeThroughLog(ctx, op, t, nil, below)
+	r, err := m.proposeThroughLog(ctx, op, touched, nil, below)
 	m.lock() // this also updates m.delegations, in case the delegation has ended meanwhile
 	defer m.mu.Unlock()
 	if err == nil && m.isDelegatedLocked(op.Ino) {
@@ -559,7 +562,7 @@ func (m *Manager) commitDirectly(
 // awaitLocalReady waits until an op can be tried locally. That needs a lease, room in the queue, and reserved inode
 // numbers.
 func (m *Manager) awaitLocalReady(ctx context.Context, op meta.Op) error {
-	if err := m.coh.Ready(ctx); err != nil {
+	if err := m.coherence.Ready(ctx); err != nil {
 		return err
 	}
 	if err := m.metadata.Admit(op); err != nil {

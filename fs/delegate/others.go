@@ -111,12 +111,12 @@ func (m *Manager) withRecalls(below applyFunc) applyFunc {
 // recallFor recalls the inodes of op that are delegated to other sessions.
 func (m *Manager) recallFor(ctx context.Context, recalls *recallAttempts, op meta.Op) error {
 	m.lock()
-	t, err := m.inspectOp(op)
+	touched, err := m.inspectOp(op)
 	m.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return m.recallAll(ctx, recalls, t.inos)
+	return m.recallAll(ctx, recalls, touched.inos)
 }
 
 // recallAll returns when none of inos is delegated to another session.
@@ -145,14 +145,14 @@ const recallLostTimeout = 10 * time.Second
 // recallLost runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have lost
 // their delegations, too. Another mount may then have taken the inodes, and the log would refuse the ops. So recallLost
 // recalls each inode of the batch that is now delegated to another mount.
-func (m *Manager) recallLost(ctx context.Context, b []queuedOp) {
+func (m *Manager) recallLost(ctx context.Context, batch []queuedOp) {
 	if m.opts.Recall == nil {
 		return
 	}
 
 	var lost []meta.Ino
 	m.lock()
-	for _, q := range b {
+	for _, q := range batch {
 		for _, ino := range q.inos {
 			if m.delegations[ino] == nil {
 				lost = append(lost, ino)

@@ -16,12 +16,12 @@ import (
 var errNearQuota = errors.New("a quota is nearly used up")
 
 // isNearQuota reports whether the queued ops could change the outcome of a try. The caller holds mu.
-func (m *Manager) isNearQuota(ch *meta.Change, err error) bool {
+func (m *Manager) isNearQuota(change *meta.Change, err error) bool {
 	queued := int64(m.lastOp - m.applied)
 	if err != nil {
 		return queued > 0 && errors.Is(err, fault.Quota)
 	}
-	return ch.Limited && queued >= ch.Fits
+	return change.Limited && queued >= change.Fits
 }
 
 // waitQueue waits until the log has applied all earlier local ops.

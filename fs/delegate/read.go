@@ -45,7 +45,7 @@ func (m *Manager) Read(
 			if err := m.waitApplied(ctx, after); err != nil {
 				return 0, err
 			}
-			valid, err := m.coh.Read(ctx, obj, func(v meta.View) error {
+			valid, err := m.coherence.Read(ctx, obj, func(v meta.View) error {
 				if err := m.checkOtherHolder(v, obj); err != nil {
 					return err
 				}
@@ -67,7 +67,7 @@ func (m *Manager) Read(
 		}
 
 		mayCache := true
-		valid, err := m.coh.ReadDelegated(ctx, obj, func() error {
+		valid, err := m.coherence.ReadDelegated(ctx, obj, func() error {
 			m.lock()
 			if !m.isDelegatedLocked(obj.Ino()) {
 				m.mu.Unlock()
@@ -94,26 +94,26 @@ var errEnded = errors.New("the delegation has ended")
 
 // Hold implements the method of coherence.Driver.
 func (m *Manager) Hold(exclusive bool, dirs ...meta.Ino) (end func()) {
-	return m.coh.Hold(exclusive, dirs...)
+	return m.coherence.Hold(exclusive, dirs...)
 }
 
 // LeaseNumber implements the method of coherence.Driver.
-func (m *Manager) LeaseNumber() uint64 { return m.coh.LeaseNumber() }
+func (m *Manager) LeaseNumber() uint64 { return m.coherence.LeaseNumber() }
 
 // Wake implements vfs.Coherence.
-func (m *Manager) Wake(ctx context.Context) { m.coh.Wake(ctx) }
+func (m *Manager) Wake(ctx context.Context) { m.coherence.Wake(ctx) }
 
 // AwaitFresh implements vfs.Coherence.
-func (m *Manager) AwaitFresh(ctx context.Context) error { return m.coh.AwaitFresh(ctx) }
+func (m *Manager) AwaitFresh(ctx context.Context) error { return m.coherence.AwaitFresh(ctx) }
 
 // InvalidateAttrs implements the method of coherence.Driver.
-func (m *Manager) InvalidateAttrs(ino meta.Ino) { m.coh.InvalidateAttrs(ino) }
+func (m *Manager) InvalidateAttrs(ino meta.Ino) { m.coherence.InvalidateAttrs(ino) }
 
 // Push puts bytes of a file into the kernel's cache before the kernel asks for them; see coherence.Driver.Push. It
 // returns fault.Unsupported if the CoherenceDriver has no such method. A delegated file needs no special care. Only
 // this mount's own programs can change it, and the caller keeps them from writing during the push.
 func (m *Manager) Push(ino meta.Ino, read func() (off int64, p []byte, err error)) error {
-	if c, ok := m.coh.(coherence.PagePusher); ok {
+	if c, ok := m.coherence.(coherence.PagePusher); ok {
 		return c.Push(ino, read)
 	}
 	return fault.New("push", fault.Unsupported, "")
@@ -131,7 +131,7 @@ func (m *Manager) IsClean(obj coherence.CachedObject) bool {
 	case m.lastOpOn[obj.Ino()] != 0:
 		return false
 	}
-	return m.coh.IsClean(obj)
+	return m.coherence.IsClean(obj)
 }
 
 // mayCacheAttrs reports whether the kernel may cache the attributes of the delegated inode ino. A file's attributes may

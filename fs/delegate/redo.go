@@ -102,7 +102,7 @@ func (m *Manager) redoJournal(
 
 	left.Records = mergeSlots(left.Records)
 	m.restoreLastKnown(left, files, func(n uint64) bool { return n <= upto })
-	last := newestRecords(left, files)
+	newest := newestRecords(left, files)
 	changed, marked, err := m.changedSince(left, sessions, files)
 	if err != nil {
 		return err
@@ -118,12 +118,12 @@ func (m *Manager) redoJournal(
 		return ctx.Err()
 	}
 
-	batch := redoBatch{m: m, sessions: sessions, batch: meta.Batch{For: left.Session, Upto: upto}}
+	batch := redoBatch{manager: m, sessions: sessions, batch: meta.Batch{For: left.Session, Upto: upto}}
 	if err := batch.copyFailedOps(ctx, left); err != nil {
 		return err
 	}
 
-	for at, rec := range left.Records {
+	for pos, rec := range left.Records {
 		if rec.Kind == KindOp {
 			n, op, err := readOp(rec)
 			ino, only := attrsOf(op)
@@ -155,7 +155,7 @@ func (m *Manager) redoJournal(
 		}
 
 		ino, kept := files.FileOf(rec)
-		if !kept || at < last[ino] || skip(rec) {
+		if !kept || pos < newest[ino] || skip(rec) {
 			continue
 		}
 
@@ -234,11 +234,13 @@ func (m *Manager) changedSince(
 	v := meta.NewView(r, index)
 	defer v.Close()
 
-	all, err := v.Journals()
+	journals, err := v.Journals()
 	if err != nil {
 		return nil, false, err
 	}
-	marked = slices.ContainsFunc(all, func(j meta.JournalInfo) bool { return j.Session == left.Session && j.Marked })
+	marked = slices.ContainsFunc(journals, func(j meta.JournalInfo) bool {
+		return j.Session == left.Session && j.Marked
+	})
 	marks := m.Level() >= level.Homes
 	changed = map[meta.Ino]bool{}
 
@@ -287,8 +289,8 @@ func (m *Manager) journalProgress(journal uint64) (upto uint64, sessions []uint6
 	}
 	// This daemon may have a new session by now, and an earlier one may have continued the journal.
 	sessions = []uint64{journal, m.opts.Session}
-	all, err := v.Journals()
-	for _, j := range all {
+	journals, err := v.Journals()
+	for _, j := range journals {
 		if j.In == journal {
 			sessions = append(sessions, j.Session)
 		}
@@ -358,7 +360,7 @@ func readCompletedOp(rec journal.Record, logged func(op uint64) bool) (uint64, m
 func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
 	completed := map[uint64]bool{}
-	for at, rec := range left.Records {
+	for pos, rec := range left.Records {
 		if rec.Kind != KindOp {
 			continue
 		}
@@ -368,16 +370,16 @@ func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 		case c.Record != 0:
 			completed[c.Record] = true
 		case c.Mtime != 0 || c.Attrs.Mask&^meta.KillPriv != 0:
-			last[c.Ino] = at
+			last[c.Ino] = pos
 		}
 	}
 
-	for at, rec := range left.Records { // the slot of a commit may come before its record
+	for pos, rec := range left.Records { // the slot of a commit may come before its record
 		if ino, kept := files.FileOf(rec); kept {
 			if _, number, _ := writeback.ReadNumbers(rec.Body); completed[number] {
-				at++
+				pos++
 			}
-			last[ino] = max(last[ino], at)
+			last[ino] = max(last[ino], pos)
 		}
 	}
 	return last
@@ -385,7 +387,7 @@ func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 
 // redoBatch is a batch of ops that is being filled and sent.
 type redoBatch struct {
-	m        *Manager
+	manager  *Manager
 	sessions []uint64 // of the journal
 	batch    meta.Batch
 	bytes    int
@@ -408,8 +410,8 @@ func (a *redoBatch) add(ctx context.Context, n uint64, op meta.Op, bytes int) er
 
 // skipOp skips an op that cannot be read or must not be done any more.
 func (a *redoBatch) skipOp(ctx context.Context, n uint64, reason error) error {
-	a.m.opts.Log.Error("skipped a change from before a crash", "err", reason)
-	a.m.reportNotRedone(0)
+	a.manager.opts.Log.Error("skipped a change from before a crash", "err", reason)
+	a.manager.reportNotRedone(0)
 	if err := a.send(ctx); err != nil {
 		return err
 	}
@@ -421,7 +423,7 @@ func (a *redoBatch) send(ctx context.Context) error {
 	if len(a.batch.Ops) == 0 {
 		return nil
 	}
-	a.m.recallLostFor(ctx, a.batch.Ops)
+	a.manager.recallLostFor(ctx, a.batch.Ops)
 	b := a.batch
 	a.batch.Ops = nil
 	a.bytes = 0
@@ -430,14 +432,14 @@ func (a *redoBatch) send(ctx context.Context) error {
 
 // sendAndRescue splits a batch that exceeds one log entry. An op that the log can never accept counts as refused.
 func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
-	failures, err := a.m.sendUntilDone(ctx, b)
-	switch k := len(b.Ops) / 2; {
-	case isPermanent(err) && k > 0:
-		first := meta.Batch{For: b.For, Upto: b.Upto - uint64(len(b.Ops)-k), Ops: b.Ops[:k]}
+	failures, err := a.manager.sendUntilDone(ctx, b)
+	switch half := len(b.Ops) / 2; {
+	case isPermanent(err) && half > 0:
+		first := meta.Batch{For: b.For, Upto: b.Upto - uint64(len(b.Ops)-half), Ops: b.Ops[:half]}
 		if err := a.sendAndRescue(ctx, first); err != nil {
 			return err
 		}
-		return a.sendAndRescue(ctx, meta.Batch{For: b.For, Upto: b.Upto, Ops: b.Ops[k:]})
+		return a.sendAndRescue(ctx, meta.Batch{For: b.For, Upto: b.Upto, Ops: b.Ops[half:]})
 	case isPermanent(err):
 		failures = []meta.BatchFailure{{Err: err}}
 	case err != nil:
@@ -445,15 +447,15 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 	}
 
 	var refused []refusedOp
-	for _, f := range a.m.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
+	for _, f := range a.manager.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
 		refused = append(refused, a.refusalOf(b.Ops[f.At], f.Err))
-		t := meta.AsConditional(b.Ops[f.At])
-		if t.IsAwaited() {
+		conditional := meta.AsConditional(b.Ops[f.At])
+		if conditional.IsAwaited() {
 			continue
 		}
-		a.m.opts.Log.Warn("a change from before a crash is no longer possible",
-			"op", meta.Describe(t.Op), "err", f.Err)
-		a.m.reportRefused(t.Op, f.Err)
+		a.manager.opts.Log.Warn("a change from before a crash is no longer possible",
+			"op", meta.Describe(conditional.Op), "err", f.Err)
+		a.manager.reportRefused(conditional.Op, f.Err)
 	}
 
 	a.ops += len(b.Ops) - len(failures)
@@ -461,25 +463,25 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 		return nil
 	}
 
-	a.m.rescueRefused(ctx, refused, true)
-	a.m.reportUndone(refused)
-	return a.m.clearFailedOps(ctx, b.For, b.Upto)
+	a.manager.rescueRefused(ctx, refused, true)
+	a.manager.reportUndone(refused)
+	return a.manager.clearFailedOps(ctx, b.For, b.Upto)
 }
 
 // refusalOf describes an op of the journal that the log has refused.
 func (a *redoBatch) refusalOf(sent meta.Op, err error) refusedOp {
-	t, isTried := sent.(meta.ConditionalOp)
+	conditional, isTried := sent.(meta.ConditionalOp)
 	if !isTried {
 		return refusedOp{queuedOp{op: sent}, err, a.wasAwaited(sent)}
 	}
-	return refusedOp{queuedOp{op: t.Op}, err, t.IsAwaited()}
+	return refusedOp{queuedOp{op: conditional.Op}, err, conditional.IsAwaited()}
 }
 
 // wasAwaited reports whether op creates or writes a file in an old directory. Its caller was still waiting at the
 // crash, so it needs no conflict copy.
 func (a *redoBatch) wasAwaited(op meta.Op) bool {
 	t := meta.Touches(op)
-	v := meta.NewView(a.m.metadata.Newest())
+	v := meta.NewView(a.manager.metadata.Newest())
 	defer v.Close()
 	st, err := v.Stat(cmp.Or(t.New.Dir, t.Overwrites))
 	return err == nil && st.AcquiredBy(a.sessions)

@@ -23,7 +23,7 @@ const (
 
 // Run sends the queued ops until ctx ends. Then it tries for finalSendTimeout to send the remaining ops.
 func (m *Manager) Run(ctx context.Context) error {
-	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
+	sendCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(finalSendTimeout, stop) })()
 
@@ -42,7 +42,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	for {
 		if len(m.nearLimit) > 0 { // first, because new files get no delegation while select happens to prefer work
 			<-m.nearLimit
-			m.makeRoom(sending)
+			m.makeRoom(sendCtx)
 		}
 
 		select {
@@ -57,7 +57,7 @@ func (m *Manager) Run(ctx context.Context) error {
 					_, awaited = m.opProgress()
 				}
 
-				stopped, pause, err := m.sendQueued(sending, true)
+				stopped, pause, err := m.sendQueued(sendCtx, true)
 				resume = time.Now().Add(pause)
 				applied, _ := m.opProgress()
 				rush = stopped && applied < awaited
@@ -74,7 +74,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				continue
 			}
 		case <-m.nearLimit:
-			m.makeRoom(sending)
+			m.makeRoom(sendCtx)
 			continue
 		case <-ctx.Done():
 		}
@@ -83,7 +83,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		m.lock()
 		clear(m.slots.byFile) // no file is flushed any more
 		m.mu.Unlock()
-		_, _, err := m.sendQueued(sending, false)
+		_, _, err := m.sendQueued(sendCtx, false)
 		if s := m.Status(); s.Queue > 0 {
 			m.opts.Log.Error("changes made here are not in the log; they stay in the journal", "ops", s.Queue, "err",
 				err)
@@ -134,25 +134,25 @@ func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, 
 	}
 	for limit := meta.BatchMax; ; {
 		_, last := m.opProgress()
-		b, stopped := m.nextBatch(limit)
-		if len(b) == 0 {
+		batch, stopped := m.nextBatch(limit)
+		if len(batch) == 0 {
 			return stopped, 0, nil
 		}
 
-		m.recallLost(ctx, b)
-		ops := make([]meta.Op, len(b))
-		for i := range b {
-			ops[i] = b[i].sent
+		m.recallLost(ctx, batch)
+		ops := make([]meta.Op, len(batch))
+		for i := range batch {
+			ops[i] = batch[i].sent
 		}
 
 		began := time.Now()
-		failures, err := m.sendBatch(ctx, meta.Batch{For: m.opts.Session, Upto: b[len(b)-1].n, Ops: ops})
-		if isPermanent(err) && len(b) == 1 { // the log can never accept it
+		failures, err := m.sendBatch(ctx, meta.Batch{For: m.opts.Session, Upto: batch[len(batch)-1].number, Ops: ops})
+		if isPermanent(err) && len(batch) == 1 { // the log can never accept it
 			failures = []meta.BatchFailure{{Err: err}}
 			err = nil
 		}
 		if err == nil {
-			err = m.finishBatch(ctx, b, failures)
+			err = m.finishBatch(ctx, batch, failures)
 		}
 
 		switch {
@@ -161,18 +161,19 @@ func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, 
 			took := time.Since(began)
 			waited := took // by the oldest op that is left
 			if stopped {
-				waited = m.opts.Now().Sub(b[len(b)-1].queuedAt)
+				waited = m.opts.Now().Sub(batch[len(batch)-1].queuedAt)
 			}
-			pause := pauseAfter(b, took, waited)
-			if mayPause && ((pause > 0 && stopped) || ((pause > 0 || took < batchDelay) && b[len(b)-1].n >= last)) {
+			pause := pauseAfter(batch, took, waited)
+			if mayPause &&
+				((pause > 0 && stopped) || ((pause > 0 || took < batchDelay) && batch[len(batch)-1].number >= last)) {
 				return stopped, pause, nil
 			}
 			limit = meta.BatchMax
 		case isPermanent(err):
-			m.requeue(b)
-			limit = len(b) / 2
+			m.requeue(batch)
+			limit = len(batch) / 2
 		default:
-			m.requeue(b)
+			m.requeue(batch)
 			return false, 0, err
 		}
 	}
@@ -184,10 +185,10 @@ func isPermanent(err error) bool {
 	return kind == fault.TooBig || kind == fault.Invalid
 }
 
-func (m *Manager) requeue(b []queuedOp) {
+func (m *Manager) requeue(batch []queuedOp) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.queue = append(b, m.queue...)
+	m.queue = append(batch, m.queue...)
 }
 
 // sendBatch sends a batch to the log. It retries if the batch did not fit into the current entry.
@@ -202,7 +203,7 @@ func (m *Manager) sendBatch(ctx context.Context, b meta.Batch) (failures []meta.
 
 // nextBatch removes the next batch from the queue. It has at most limit ops. stopped says that an empty slot
 // is next.
-func (m *Manager) nextBatch(limit int) (b []queuedOp, stopped bool) {
+func (m *Manager) nextBatch(limit int) (batch []queuedOp, stopped bool) {
 	m.lock()
 	defer m.mu.Unlock()
 
@@ -219,28 +220,28 @@ func (m *Manager) nextBatch(limit int) (b []queuedOp, stopped bool) {
 		if stopped = m.waitsForCommit(q); stopped {
 			break
 		}
-		if m.slots.byFile[q.slot] == q.n {
+		if m.slots.byFile[q.slot] == q.number {
 			delete(m.slots.byFile, q.slot)
 		}
 		n++
 	}
 
-	b = m.queue[:n:n]
+	batch = m.queue[:n:n]
 	m.queue = m.queue[n:]
-	return b, stopped
+	return batch, stopped
 }
 
 // finishBatch removes a batch from the overlay after the log has applied it. It first reports the refused ops, so that
 // a waiting fsync sees the error. An op whose own caller is still waiting is not reported here: that caller gets the
 // error, and may try again. An error says that ctx or the log has ended.
-func (m *Manager) finishBatch(ctx context.Context, b []queuedOp, failures []meta.BatchFailure) error {
-	refused := m.refusedOps(b, failures)
-	late := m.refusedOps(b, m.withRemoved(failures, len(b), func(i int) meta.Op { return b[i].op }))
+func (m *Manager) finishBatch(ctx context.Context, batch []queuedOp, failures []meta.BatchFailure) error {
+	refused := m.refusedOps(batch, failures)
+	late := m.refusedOps(batch, m.withRemoved(failures, len(batch), func(i int) meta.Op { return batch[i].op }))
 	m.rescueRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
 	m.reportUndone(refused)
 
 	if len(late) > 0 {
-		if err := m.clearFailedOps(ctx, m.opts.Session, b[len(b)-1].n); err != nil {
+		if err := m.clearFailedOps(ctx, m.opts.Session, batch[len(batch)-1].number); err != nil {
 			m.unsettled = err
 			return err
 		}
@@ -263,10 +264,10 @@ func (m *Manager) finishBatch(ctx context.Context, b []queuedOp, failures []meta
 		}
 	}
 
-	m.dropBatch(b, refused)
+	m.dropBatch(batch, refused)
 	m.forgetLostFiles()
 	if len(refused) > 0 {
-		m.coh.ForgetAll() // the kernel has cached the effects of the refused ops
+		m.coherence.ForgetAll() // the kernel has cached the effects of the refused ops
 	}
 	return nil
 }
@@ -278,7 +279,7 @@ type refusedOp struct {
 	awaited bool // its own caller waits for it, or has got an error that stays true
 }
 
-func (m *Manager) refusedOps(b []queuedOp, failures []meta.BatchFailure) (refused []refusedOp) {
+func (m *Manager) refusedOps(batch []queuedOp, failures []meta.BatchFailure) (refused []refusedOp) {
 	m.lock()
 	defer m.mu.Unlock()
 	awaited := map[uint64]bool{}
@@ -286,20 +287,20 @@ func (m *Manager) refusedOps(b []queuedOp, failures []meta.BatchFailure) (refuse
 		awaited[w.from] = true // 0 for callers that wait for all ops
 	}
 	for _, f := range failures {
-		q := b[f.At]
-		refused = append(refused, refusedOp{q, f.Err, awaited[q.n] || q.isAwaited()})
+		q := batch[f.At]
+		refused = append(refused, refusedOp{q, f.Err, awaited[q.number] || q.isAwaited()})
 	}
 	return refused
 }
 
 // dropBatch removes an applied batch from the overlay and the journal, and wakes the callers that wait for its ops.
-func (m *Manager) dropBatch(b []queuedOp, refused []refusedOp) {
+func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 	m.lock()
 	defer m.mu.Unlock()
-	last := b[len(b)-1].n
+	last := batch[len(batch)-1].number
 	var logged []string // keys whose newest value is in the state
 
-	for _, q := range b {
+	for _, q := range batch {
 		m.bytes -= q.bytes
 		m.fileBytes -= committedBy(q.op)
 		for _, k := range q.keys {
@@ -324,19 +325,19 @@ func (m *Manager) dropBatch(b []queuedOp, refused []refusedOp) {
 	}
 
 	m.overlay.Drop(logged)
-	m.undecided = slices.DeleteFunc(m.undecided, func(u undecidedOp) bool { return u.n <= last })
+	m.undecided = slices.DeleteFunc(m.undecided, func(u undecidedOp) bool { return u.number <= last })
 
 	for w := range m.waiters {
 		for _, r := range refused {
-			if w.from == r.n || (w.from < r.n && r.n <= w.upto && !r.awaited) {
+			if w.from == r.number || (w.from < r.number && r.number <= w.upto && !r.awaited) {
 				w.err = r.err
 			}
 		}
 	}
 
 	if m.opts.Journal != nil {
-		tickets := make([]journal.Ticket, 0, 2*len(b))
-		for _, q := range b {
+		tickets := make([]journal.Ticket, 0, 2*len(batch))
+		for _, q := range batch {
 			tickets = append(tickets, q.ticket, q.replaced)
 		}
 		m.opts.Journal.Done(tickets...)
@@ -357,13 +358,13 @@ func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 		m.lock()
 		done := m.applied >= n
 		progress := m.progress.C()
-		empty := len(m.slots.byFile) > 0
+		hasEmptySlot := len(m.slots.byFile) > 0
 		m.mu.Unlock()
 		if done {
 			return nil
 		}
 		clock.Wake(m.urgent)
-		if empty { // the sender may have stopped at an empty slot
+		if hasEmptySlot { // the sender may have stopped at an empty slot
 			clock.Wake(m.work)
 		}
 		if err := m.metadata.Wait(ctx, progress); err != nil {

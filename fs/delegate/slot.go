@@ -39,16 +39,16 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 		return 0
 	}
 
-	q := queuedOp{n: m.lastOp + 1, op: placeholderOp(), sent: placeholderOp(), slot: ino, queuedAt: m.opts.Now()}
+	q := queuedOp{number: m.lastOp + 1, op: placeholderOp(), sent: placeholderOp(), slot: ino, queuedAt: m.opts.Now()}
 	if m.appendToJournal(&q) != nil {
 		return 0
 	}
 
 	m.bytes += q.bytes
-	m.lastOp = q.n
-	m.slots.byFile[ino] = q.n
+	m.lastOp = q.number
+	m.slots.byFile[ino] = q.number
 	m.appendToQueue(q)
-	return q.n
+	return q.number
 }
 
 // FreeSlot reports that the flush for which a slot was reserved has ended. If the slot is still empty, the sender no
@@ -85,7 +85,9 @@ func (m *Manager) numberOf(op meta.Op) (n uint64, fills bool) {
 
 // fillSlot puts the commit of a file into its slot. The caller holds mu.
 func (m *Manager) fillSlot(ino meta.Ino, q queuedOp) {
-	i, _ := slices.BinarySearchFunc(m.queue, q.n, func(q queuedOp, n uint64) int { return cmp.Compare(q.n, n) })
+	i, _ := slices.BinarySearchFunc(m.queue, q.number, func(q queuedOp, n uint64) int {
+		return cmp.Compare(q.number, n)
+	})
 	slot := m.queue[i]
 	q.queuedAt = slot.queuedAt
 	q.bytes = q.bytes + slot.bytes
@@ -97,7 +99,7 @@ func (m *Manager) fillSlot(ino meta.Ino, q queuedOp) {
 
 // waitsForCommit reports whether the sender must wait for the commit in q. The caller holds mu.
 func (m *Manager) waitsForCommit(q queuedOp) bool {
-	return q.slot != 0 && m.slots.byFile[q.slot] == q.n && m.isDelegatedLocked(q.slot) &&
+	return q.slot != 0 && m.slots.byFile[q.slot] == q.number && m.isDelegatedLocked(q.slot) &&
 		m.opts.Now().Sub(q.queuedAt) < slotTimeout
 }
 

@@ -78,7 +78,7 @@ func (m *Manager) isWrittenElsewhere(ino meta.Ino) bool {
 	if err != nil || st.Writer == 0 || st.Writer == m.opts.Session {
 		return false
 	}
-	all, err := v.Journals()
+	journals, err := v.Journals()
 	ours := func(j meta.JournalInfo) bool { return j.Session == st.Writer && j.Peer == m.opts.Peer }
-	return err == nil && !slices.ContainsFunc(all, ours)
+	return err == nil && !slices.ContainsFunc(journals, ours)
 }

@@ -33,36 +33,36 @@ func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]Stran
 		return nil, err
 	}
 
-	all := append(uncommittedFiles(left, logged), unfinishedCopies(left)...)
-	labels := map[meta.Ino]meta.LastKnownFile{}
-	for _, s := range all {
+	stranded := append(uncommittedFiles(left, logged), unfinishedCopies(left)...)
+	lastKnown := map[meta.Ino]meta.LastKnownFile{}
+	for _, s := range stranded {
 		if st, err := v.Stat(s.Ino); err == nil {
-			l := m.placeholderLastKnown(s.Ino)
-			l.UID = st.UID
-			l.GID = st.GID
-			l.Size = st.Size
+			file := m.placeholderLastKnown(s.Ino)
+			file.UID = st.UID
+			file.GID = st.GID
+			file.Size = st.Size
 			if names, _, _ := v.Names(s.Ino); len(names) > 0 {
-				l.Name = names[0].Name
+				file.Name = names[0].Name
 			}
-			labels[s.Ino] = l
+			lastKnown[s.Ino] = file
 		}
 	}
 
-	inState := maps.Clone(labels)
-	m.replayLastKnown(labels, left, files, logged)
-	for i, s := range all {
-		all[i].Label = cmp.Or(s.Label, labels[s.Ino])
+	inState := maps.Clone(lastKnown)
+	m.replayLastKnown(lastKnown, left, files, logged)
+	for i, s := range stranded {
+		stranded[i].Label = cmp.Or(s.Label, lastKnown[s.Ino])
 		if st, err := v.Stat(s.Ino); err == nil && st.Nlink > 0 { // its removal is lost, or it has a further name
-			all[i].Label = cmp.Or(all[i].Label, inState[s.Ino])
+			stranded[i].Label = cmp.Or(stranded[i].Label, inState[s.Ino])
 		}
 	}
 	// This mount removed them.
-	return slices.DeleteFunc(all, func(s StrandedFile) bool { return s.Label.Name == "" }), nil
+	return slices.DeleteFunc(stranded, func(s StrandedFile) bool { return s.Label.Name == "" }), nil
 }
 
 // uncommittedFiles collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit
 // that is not logged keeps the record, whose bytes its peers may have lost.
-func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (all []StrandedFile) {
+func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stranded []StrandedFile) {
 	type file struct {
 		StrandedFile
 		newest []writeback.JournalEntry // the record that is not revoked, if any
@@ -109,28 +109,28 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (all [
 		f := files[ino]
 		f.Changes = append(f.Changes, f.newest...)
 		if len(f.Changes) > 0 {
-			all = append(all, f.StrandedFile)
+			stranded = append(stranded, f.StrandedFile)
 		}
 	}
-	return all
+	return stranded
 }
 
 // unfinishedCopies returns the conflict copies that were not finished.
-func unfinishedCopies(left journal.Leftover) (all []StrandedFile) {
+func unfinishedCopies(left journal.Leftover) (stranded []StrandedFile) {
 	for i, rec := range owedCopies(left) {
 		s := StrandedFile{Key: len(left.Records) + i}
 		if rec.Kind == kindOutdated {
 			body := readOutdated(rec).Body
 			s.Ino, _, _ = writeback.ReadNumbers(body)
 			s.Changes = []writeback.JournalEntry{{Record: body}}
-		} else if label, commits, err := readOvertaken(rec); err == nil {
+		} else if lastKnown, commits, err := readOvertaken(rec); err == nil {
 			s.Ino = commits[0].Ino
-			s.Label = label
+			s.Label = lastKnown
 			for _, c := range commits {
 				s.Changes = append(s.Changes, writeback.JournalEntry{Op: c})
 			}
 		}
-		all = append(all, s)
+		stranded = append(stranded, s)
 	}
-	return all
+	return stranded
 }

@@ -34,21 +34,21 @@ const (
 )
 
 // AwaitReports implements vfs.RoomChecker.
-func (d Blocks) AwaitReports(ctx context.Context, w placement.Layout, bytes int64) {
+func (d Blocks) AwaitReports(ctx context.Context, layout placement.Layout, bytes int64) {
 	for range reportDelayMax / reportPoll {
-		if certainly, perhaps := d.IsFull(ctx, w, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
+		if certainly, perhaps := d.IsFull(ctx, layout, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
 			return
 		}
 	}
 }
 
 // AwaitRoom implements vfs.RoomChecker.
-func (d Blocks) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
+func (d Blocks) AwaitRoom(ctx context.Context, layout placement.Layout, bytes int64) error {
 	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
-	full, _ := d.IsFull(ctx, w, bytes)
-	room := d.newRoomWaiter(ctx, w, int(bytes))
+	full, _ := d.IsFull(ctx, layout, bytes)
+	room := d.newRoomWaiter(ctx, layout, int(bytes))
 	for full && room.Await(ctx) {
-		full, _ = d.IsFull(ctx, w, bytes)
+		full, _ = d.IsFull(ctx, layout, bytes)
 	}
 
 	switch {
@@ -67,11 +67,11 @@ func (d Blocks) diskAway(l placement.Location) bool {
 	})
 }
 
-func (d Blocks) newRoomWaiter(ctx context.Context, w placement.Layout, bytes int) *trash.RoomWaiter {
+func (d Blocks) newRoomWaiter(ctx context.Context, layout placement.Layout, bytes int) *trash.RoomWaiter {
 	loan := blockstore.LoanOf(ctx)
-	coming := func() bool { return d.Store.roomIsComing(placement.WithLoan(d.View(), loan), w, int64(bytes)) }
+	coming := func() bool { return d.Store.roomIsComing(placement.WithLoan(d.View(), loan), layout, int64(bytes)) }
 	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
-		Layout: w, Bytes: bytes, Loan: loan, Coming: coming}
+		Layout: layout, Bytes: bytes, Loan: loan, Coming: coming}
 }
 
 // Write implements vfs.BlockPool. If the drive is full, it waits while the trash gives way.
@@ -112,9 +112,9 @@ func (d Blocks) Write(
 
 // WriteAll implements vfs.BlockPool.
 func (d Blocks) WriteAll(
-	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, p [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) ([][]extent.Extent, error) {
-	pieces, err := d.Pool.WriteAll(ctx, p, n, w)
+	pieces, err := d.Pool.WriteAll(ctx, p, owners, layout)
 	if err != nil {
 		return nil, err
 	}

@@ -104,39 +104,40 @@ func (d *Mount) watchCutOff() {
 		return
 	}
 
-	p, ok := d.LeaseProblem()
-	if !ok {
+	problem, hasLease := d.LeaseProblem()
+	if !hasLease {
 		d.noteOffline()
 	}
 
-	before := d.watchedIndex
+	prevIndex := d.watchedIndex
 	leader := d.Store.Group.Status().Leader
 	d.watchedIndex = d.Store.Applied.Index()
 	switch {
-	case !ok && !p.overdue && d.watchedIndex > before && (d.Net.IsSlow(leader) || d.Net.IsStreaming(leader)):
+	case !hasLease && !problem.overdue && d.watchedIndex > prevIndex &&
+		(d.Net.IsSlow(leader) || d.Net.IsStreaming(leader)):
 		d.Driver.CatchingUp() // the lease waits behind entries on a thin link
-	case p.Busy:
+	case problem.Busy:
 		d.Driver.CatchingUp()
-	case ok && d.cutOffReported:
+	case hasLease && d.cutOffReported:
 		d.Log.Info("the cluster is back: this mount serves again")
 		d.Events.Add("connected", "the cluster is back: this mount serves again")
-	case p.overdue && !d.cutOffReported:
-		d.Log.Warn("cut off from the cluster", "why", p.Why, "now", p.State)
-		d.Events.Add("cut off", p.Why+"; "+p.State)
+	case problem.overdue && !d.cutOffReported:
+		d.Log.Warn("cut off from the cluster", "why", problem.Why, "now", problem.State)
+		d.Events.Add("cut off", problem.Why+"; "+problem.State)
 	}
-	d.cutOffReported = p.overdue
+	d.cutOffReported = problem.overdue
 
 	kind := fault.CutOff
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read {
 		kind = fault.ReadOnly
 	}
-	if p.overdue {
-		d.Store.CutOff.Check(fault.New("change", kind, "%s; %s", p.Why, p.State))
+	if problem.overdue {
+		d.Store.CutOff.Check(fault.New("change", kind, "%s; %s", problem.Why, problem.State))
 	} else {
 		d.Store.CutOff.Check(kind) // the peer may be cut off before the next call, and the kind decides on EROFS or EIO
 	}
 
-	d.setReadOnly(p.overdue && kind == fault.ReadOnly)
+	d.setReadOnly(problem.overdue && kind == fault.ReadOnly)
 }
 
 // MarkedBriefly reports whether the mount is marked read-only and will not stay so. That of a reader stays.

@@ -100,15 +100,15 @@ var _ disconnecter = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
 func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountStage, error) {
-	p := &mountStage{Stage: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
+	mounting := &mountStage{Stage: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
 	if d.FS == nil {
-		return p, nil
+		return mounting, nil
 	}
 
 	begin := func() (Front, error) {
 		d.beginMu.Lock()
 		defer d.beginMu.Unlock()
-		if p.ended || d.HandedOver.Load() {
+		if mounting.ended || d.HandedOver.Load() {
 			return nil, nil
 		}
 		return d.attachFront(ctx)
@@ -121,11 +121,11 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 	// An inherited mount begins only after awaitInherited, so that its programs wait for the replay.
 	if !inherited {
 		if server, err = begin(); err != nil {
-			return p, err
+			return mounting, err
 		}
 	}
 
-	p.Run("mount", func(ctx context.Context) (err error) {
+	mounting.Run("mount", func(ctx context.Context) (err error) {
 		if inherited {
 			if ready, err := d.awaitInherited(ctx); !ready {
 				return err
@@ -142,22 +142,22 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 		}
 		return err
 	})
-	return p, nil
+	return mounting, nil
 }
 
 // End unmounts the drive. If this peer fails and another daemon follows, the mount stays in place until that
 // daemon has its own, because programs must not see the directory below it. err is the result of the peer's run, and
 // ctx its context.
-func (d *Mount) End(ctx context.Context, p *mountStage, err error) {
+func (d *Mount) End(ctx context.Context, mounting *mountStage, err error) {
 	d.beginMu.Lock()
-	alreadyEnded := p.ended
-	p.ended = true
+	alreadyEnded := mounting.ended
+	mounting.ended = true
 	d.beginMu.Unlock()
 	if alreadyEnded {
 		return
 	}
 
-	if s, ok := d.front().(disconnecter); ok && p.keepMount && runFailed(ctx, err) && !d.HandedOver.Load() {
+	if s, ok := d.front().(disconnecter); ok && mounting.keepMount && runFailed(ctx, err) && !d.HandedOver.Load() {
 		d.Unmounted.Store(true) // by this peer
 		d.awaitsSuccessor.Store(true)
 		if err := s.Disconnect(); err != nil {
@@ -165,7 +165,7 @@ func (d *Mount) End(ctx context.Context, p *mountStage, err error) {
 		}
 	}
 
-	p.Stage.End()
+	mounting.Stage.End()
 }
 
 // runFailed reports whether a run that returned err ended by itself, and not because ctx was canceled.

@@ -131,7 +131,7 @@ func (l *LeaderDuties) leaselessSessions(sessions []state.Session) (ids []uint64
 
 // lockingSessions returns the sessions that have locks or wait for some. It also returns those of them that have ended,
 // and that had too many locks for one entry.
-func (l *LeaderDuties) lockingSessions() (all, ended []uint64, err error) {
+func (l *LeaderDuties) lockingSessions() (lockers, ended []uint64, err error) {
 	r, at := l.Store.Machine.At(0) // both are read from one state, so a session that is missing in it never comes back
 	v := meta.NewView(r, at)
 	defer v.Close()
@@ -144,13 +144,13 @@ func (l *LeaderDuties) lockingSessions() (all, ended []uint64, err error) {
 		return nil, nil, err
 	}
 
-	all, err = v.Lockers()
-	for _, id := range all {
+	lockers, err = v.Lockers()
+	for _, id := range lockers {
 		if !slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == id }) {
 			ended = append(ended, id)
 		}
 	}
-	return all, ended, err
+	return lockers, ended, err
 }
 
 // expireSessions ends sessions that have been silent for long: earlier if they have or await locks, and earliest if

@@ -91,16 +91,16 @@ func (l *LeaderDuties) noteLapses(lost []uint64) (begun, expired []uint64) {
 	// The map is built anew, so a session that has its lease again gets a new grace next time.
 	lapses := map[uint64]leaseLapse{}
 	for _, id := range lost {
-		x, known := l.lapses[id]
+		lapse, known := l.lapses[id]
 		if !known {
-			x.began = now
+			lapse.began = now
 			begun = append(begun, id)
 		}
-		if !known || l.reportedAt[id].After(x.silentSince) {
-			x.silentSince = now
+		if !known || l.reportedAt[id].After(lapse.silentSince) {
+			lapse.silentSince = now
 		}
-		lapses[id] = x
-		if now.Sub(x.silentSince) >= silent || now.Sub(x.began) >= alive {
+		lapses[id] = lapse
+		if now.Sub(lapse.silentSince) >= silent || now.Sub(lapse.began) >= alive {
 			expired = append(expired, id)
 		}
 	}

@@ -69,16 +69,17 @@ func (l *LogReplicaWaiter) Await(ctx context.Context, index uint64, enough func(
 func (l *LogReplicaWaiter) await(
 	ctx context.Context, index uint64, skip []cluster.PeerID, enough func([]cluster.PeerID) bool,
 ) (bool, error) {
-	s := l.Log.Status()
-	have := []cluster.PeerID{s.Self}
+	status := l.Log.Status()
+	have := []cluster.PeerID{status.Self}
 
 	// The entry is committed, so the only voter has it.
-	if len(s.Voters) == 1 && s.Voters[0] != s.Self {
-		have = append(have, s.Voters[0])
+	if len(status.Voters) == 1 && status.Voters[0] != status.Self {
+		have = append(have, status.Voters[0])
 	}
 
 	// A commit proves that some majority has the entry. If each majority is enough, no peer has to be asked.
-	if enough(have) || (!s.Joint && len(s.Voters)%2 == 1 && everyMajority(s.Self, s.Voters, enough)) {
+	if enough(have) ||
+		(!status.Joint && len(status.Voters)%2 == 1 && everyMajority(status.Self, status.Voters, enough)) {
 		return true, nil
 	}
 
@@ -101,7 +102,7 @@ func (l *LogReplicaWaiter) await(
 		if p.Awaited() && !slices.Contains(have, p.ID) && !slices.Contains(skip, p.ID) {
 			asked++
 			wg.Go(func() {
-				has, err := l.awaitPeer(ctx, p.ID, index, s)
+				has, err := l.awaitPeer(ctx, p.ID, index, status)
 				answers <- answer{p.ID, has, err}
 			})
 		}
@@ -121,16 +122,16 @@ func (l *LogReplicaWaiter) await(
 	return false, err
 }
 
-// awaitPeer waits until a peer has synced the entry at index, or is away or stalled. s is from after that entry's
+// awaitPeer waits until a peer has synced the entry at index, or is away or stalled. status is from after that entry's
 // commit.
 func (l *LogReplicaWaiter) awaitPeer(
-	ctx context.Context, id cluster.PeerID, index uint64, s raft.Status,
+	ctx context.Context, id cluster.PeerID, index uint64, status raft.Status,
 ) (has bool, err error) {
-	term := s.Term
+	term := status.Term
 	timeout := l.Stretch(logQueryTimeout)
 	for pause := time.Millisecond; !l.isAway(id); pause = min(2*pause, logPollMax) {
 		var last uint64
-		if s.Leading {
+		if status.Leading {
 			short, cancel := context.WithTimeout(ctx, pause)
 			last, err = l.Log.AwaitMatch(short, id, index)
 			cancel()
@@ -150,19 +151,19 @@ func (l *LogReplicaWaiter) awaitPeer(
 		if cut := l.CutOff(); cut != nil {
 			return false, cut
 		}
-		if s.Leader.IsZero() { // that is not the peer's fault
+		if status.Leader.IsZero() { // that is not the peer's fault
 			l.clearLag(id)
 		} else if l.noteLag(id, last) {
 			return false, nil
 		}
 
-		if !s.Leading || err != nil {
+		if !status.Leading || err != nil {
 			clock.Sleep(ctx, pause)
 		}
 		if ctx.Err() != nil {
 			return false, fault.WrapKind("wait for the log of another peer", fault.KindOfContext(ctx), ctx.Err())
 		}
-		s = l.Log.Status()
+		status = l.Log.Status()
 	}
 
 	l.clearLag(id)

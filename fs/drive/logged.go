@@ -38,7 +38,7 @@ var _ vfs.LogCarrier = LogCarrier{}
 
 // Seal implements vfs.LogCarrier.
 func (c LogCarrier) Seal(
-	data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
 	if c.Store.Machine.Level() < level.Safety || c.Store.Cramped.Load() {
 		return nil, extent.Extent{}
@@ -47,12 +47,12 @@ func (c LogCarrier) Seal(
 		return nil, extent.Extent{}
 	}
 
-	meets, awaited := c.logMeetsLayout(w)
+	meets, awaited := c.logMeetsLayout(layout)
 	if n, err := c.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meets {
 		return nil, extent.Extent{}
 	}
 
-	x, piece := c.Pool.SealForLog(data, note, w)
+	x, piece := c.Pool.SealForLog(data, owner, layout)
 	if awaited && slices.ContainsFunc(piece.Location.Peers, c.Logs.wouldSkip) {
 		return nil, extent.Extent{}
 	}

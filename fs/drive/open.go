@@ -48,35 +48,35 @@ type MountDeps struct {
 }
 
 // OpenMount creates the coherence driver. With a mount point it also opens the journal, and creates the file system.
-// files has those of its options that do not follow from p.
-func OpenMount(p MountDeps, files vfs.Options) (_ *Mount, err error) {
-	d := &Mount{MountDeps: p}
+// files has those of its options that do not follow from deps.
+func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
+	d := &Mount{MountDeps: deps}
 	d.Driver = d.newDriver()
-	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: p.Pool, Store: p.Store}, Self: p.ID.ID(), Cache: p.Cache,
-		Silent: p.Net.IsSilent, CutOff: d.cutOffElapsed, newestView: d.newestView, retry: d.retryAcrossOutages}
+	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: deps.Pool, Store: deps.Store}, Self: deps.ID.ID(), Cache: deps.Cache,
+		Silent: deps.Net.IsSilent, CutOff: d.cutOffElapsed, newestView: d.newestView, retry: d.retryAcrossOutages}
 	d.fsOptions = d.commonOptions(files)
-	if p.Config.Mount == "" {
+	if deps.Config.Mount == "" {
 		return d, nil
 	}
 
-	d.Journal, d.unreplayed, err = journal.Open(p.Data.PartPath("journal"), p.Store.Session.ID.Load(),
-		journal.Options{Cipher: p.Data.Cipher, Disabling: p.Early.ledger().Void})
+	d.Journal, d.unreplayed, err = journal.Open(deps.Data.PartPath("journal"), deps.Store.Session.ID.Load(),
+		journal.Options{Cipher: deps.Data.Cipher, Disabling: deps.Early.ledger().Void})
 	if err != nil {
 		return nil, err
 	}
-	if p.Early.ledger().Inherited() {
+	if deps.Early.ledger().Inherited() {
 		if err := d.checkInheritedJournal(); err != nil {
 			return nil, errors.Join(err, d.Close())
 		}
 	}
 
-	if c := p.Config; len(c.Echo) > 0 && (c.Inotify == echo.Watched || c.Inotify == echo.All) {
+	if c := deps.Config; len(c.Echo) > 0 && (c.Inotify == echo.Watched || c.Inotify == echo.All) {
 		d.echoes = echo.NewQueue()
 	}
 
 	d.Delegations = d.newDelegations()
 	d.FS = d.newFS()
-	p.Store.Forecast.Open = d.FS.OpenInodes
+	deps.Store.Forecast.Open = d.FS.OpenInodes
 	return d, nil
 }
 

@@ -30,15 +30,17 @@ func (d *Mount) retryAcrossOutages(ctx context.Context, holders []cluster.PeerID
 	limit := min(restartTimeout, d.Config.cutOffTimeout())
 	wasAbsent := true // unknown for the first request
 	for began := clock.Boot(); err != nil; err = request() {
-		v := d.Pool.View()
+		members := d.Pool.View()
 		kind := fault.KindOf(err)
 		// A write that finds no peer to ask fails with NoSpace.
-		allAbsent := !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Counts() && p.Available() })
+		allAbsent := !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
+			return p.Counts() && p.Available()
+		})
 		unanswered := kind == fault.Unreachable || kind == fault.Timeout ||
 			(kind == fault.NoSpace && (allAbsent || wasAbsent))
 		isRestarting := func(p cluster.Peer) bool {
 			needed := (holders == nil && p.Counts()) || slices.Contains(holders, p.ID)
-			return needed && worthAwaiting(v, p) && d.Net.BrokeWithin(p.ID, limit)
+			return needed && worthAwaiting(members, p) && d.Net.BrokeWithin(p.ID, limit)
 		}
 
 		pause := restartPoll
@@ -50,11 +52,11 @@ func (d *Mount) retryAcrossOutages(ctx context.Context, holders []cluster.PeerID
 		}
 
 		waited := clock.Boot() - began
-		transient := (waited < limit && slices.ContainsFunc(v.Peers, isRestarting)) ||
+		transient := (waited < limit && slices.ContainsFunc(members.Peers, isRestarting)) ||
 			(waited < d.Driver.LeaseTimeout()+reconnectTimeout && d.wasRecentlyOffline())
 		if !unanswered || !transient || d.Ending.Load() || d.cutOffElapsed() || !clock.Sleep(ctx, pause) {
 			stores := func(p cluster.Peer) bool { return p.Counts() }
-			if kind == fault.NoSpace && allAbsent && slices.ContainsFunc(v.Peers, stores) {
+			if kind == fault.NoSpace && allAbsent && slices.ContainsFunc(members.Peers, stores) {
 				return fault.New("write", fault.Unreachable, "all peers that store are away")
 			}
 			break

@@ -74,9 +74,9 @@ func (s *MetaStore) Usage() meta.Usage {
 
 // RootCopies returns how many copies the root's layout asks for with this number of members, at least 1.
 func (s *MetaStore) RootCopies(members int) int {
-	now := s.FullView(0)
-	defer now.Close()
-	root, _ := now.Stat(meta.Root) // without a state, the layout is the default
+	view := s.FullView(0)
+	defer view.Close()
+	root, _ := view.Stat(meta.Root) // without a state, the layout is the default
 	return max(1, placement.TargetCopies(root.Layout, members))
 }
 

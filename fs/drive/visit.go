@@ -87,12 +87,12 @@ var (
 func (v *visitStore) Read(
 	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	now, err := v.NewestFullView()
+	view, err := v.NewestFullView()
 	if err != nil {
 		return 0, err
 	}
-	defer now.Close()
-	return 0, fn(now)
+	defer view.Close()
+	return 0, fn(view)
 }
 
 func (*visitStore) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
@@ -159,8 +159,8 @@ func (v *visitStore) propose(
 
 // delegatedInodes returns the inodes of op that are delegated.
 func (v *visitStore) delegatedInodes(op meta.Op) (inodes []meta.Inode) {
-	now := v.FullView(0)
-	defer now.Close()
+	view := v.FullView(0)
+	defer view.Close()
 	note := func(st meta.Inode, err error) {
 		if err == nil && st.DelegatedTo != 0 {
 			inodes = append(inodes, st)
@@ -169,11 +169,11 @@ func (v *visitStore) delegatedInodes(op meta.Op) (inodes []meta.Inode) {
 
 	uses := meta.Touches(op)
 	for _, ino := range append(uses.Inos, uses.New.Dir) {
-		note(now.Stat(ino))
+		note(view.Stat(ino))
 	}
 	for _, e := range uses.Old {
-		note(now.Stat(e.Dir))
-		note(now.Lookup(e.Dir, e.Name))
+		note(view.Stat(e.Dir))
+		note(view.Lookup(e.Dir, e.Name))
 	}
 	return inodes
 }

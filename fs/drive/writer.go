@@ -31,14 +31,14 @@ func (b *MountBlocks) Write(
 
 // WriteAll implements vfs.BlockPool.
 func (b *MountBlocks) WriteAll(
-	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, p [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) (stored [][]extent.Extent, err error) {
 	err = b.retry(ctx, nil, func() (err error) {
-		stored, err = b.Blocks.WriteAll(ctx, p, n, w)
+		stored, err = b.Blocks.WriteAll(ctx, p, owners, layout)
 		return err
 	})
 	for i := range stored {
-		b.cachePinned(ctx, p[i], n[i], stored[i])
+		b.cachePinned(ctx, p[i], owners[i], stored[i])
 	}
 	return stored, err
 }
@@ -60,12 +60,12 @@ func (b *MountBlocks) Sync(
 
 // cachePinned puts the new extents of a pinned file into the cache. The network may be gone before the pin could fetch
 // them.
-func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, n blockstore.ExtentOwner, stored []extent.Extent) {
+func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, owner blockstore.ExtentOwner, stored []extent.Extent) {
 	elsewhere := func(e extent.Extent) bool { return !slices.Contains(e.Holders(), b.Self) }
 	if b.Cache == nil || !slices.ContainsFunc(stored, elsewhere) {
 		return
 	}
-	covered, fits := b.Pins.Covers(b.newestView, meta.Ino(n.Ino))
+	covered, fits := b.Pins.Covers(b.newestView, meta.Ino(owner.Ino))
 	for _, e := range stored {
 		if covered && elsewhere(e) {
 			b.Cache.AddWritten(ctx, e.Span, p[e.Off:][:e.Span.Bytes()], !fits)
@@ -83,11 +83,11 @@ var _ vfs.LogCarrier = mountCarrier{}
 
 // Seal implements vfs.LogCarrier.
 func (c mountCarrier) Seal(
-	data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
-	x, e := c.LogCarrier.Seal(data, note, w)
+	x, e := c.LogCarrier.Seal(data, owner, layout)
 	if x != nil {
-		c.blocks.cachePinned(context.Background(), data, note, []extent.Extent{e})
+		c.blocks.cachePinned(context.Background(), data, owner, []extent.Extent{e})
 	}
 	return x, e
 }

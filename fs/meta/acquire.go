@@ -24,7 +24,7 @@ type AcquiredInode struct {
 var acquiredMark = []byte{1}
 
 func (a *opApplier) acquire(op AcquireDelegations) error {
-	if a.c.Session == 0 {
+	if a.proposal.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}
 	marks, err := a.usesReplayMarks()
@@ -48,15 +48,15 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 			return nil
 		}
 
-		n.DelegatedTo = a.c.Session
+		n.DelegatedTo = a.proposal.Session
 		n.dirty = true
 		if marks {
-			n.replay.holder = a.c.Session
+			n.replay.holder = a.proposal.Session
 		}
 
 		// The new holder adopts the rights as they are now, so its own late ops do not yield to them.
 		if n.replay.rights != 0 {
-			n.replay.rights = a.c.Session
+			n.replay.rights = a.proposal.Session
 		}
 
 		a.change.Acquired = append(a.change.Acquired, AcquiredInode{n.Ino, n.Type == Dir})
@@ -74,8 +74,8 @@ func (a *opApplier) checkNotAcquired(op Op) error {
 	if e := op.kind().Effect; e == Bookkeeping || e == AccessTime {
 		return nil
 	}
-	for _, n := range a.nodes {
-		if n.DelegatedTo == 0 || n.DelegatedTo == a.c.Session {
+	for _, n := range a.inodes {
+		if n.DelegatedTo == 0 || n.DelegatedTo == a.proposal.Session {
 			continue
 		}
 

@@ -168,7 +168,7 @@ func (a *opApplier) setAccessTimes(op SetAccessTimes) error {
 		}
 
 		// A file that is gone or delegated to another mount does not fail the rest of the list.
-		if n == nil || (n.DelegatedTo != 0 && n.DelegatedTo != a.c.Session) {
+		if n == nil || (n.DelegatedTo != 0 && n.DelegatedTo != a.proposal.Session) {
 			continue
 		}
 
@@ -186,11 +186,11 @@ func (a *opApplier) setAccessTimes(op SetAccessTimes) error {
 // page cache of the writer's kernel.
 func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
 	a.change.Data = append(a.change.Data, DataChange{Ino: n.Ino,
-		Merged: bypassedCache || (n.Writer != 0 && n.Writer != a.c.Session)})
-	n.DataGen = a.c.Index
-	n.Writer = a.c.Session
+		Merged: bypassedCache || (n.Writer != 0 && n.Writer != a.proposal.Session)})
+	n.DataGen = a.proposal.Index
+	n.Writer = a.proposal.Session
 	a.setDataTime(n, at)
-	n.replay.changedBy(a.c.Session)
+	n.replay.changedBy(a.proposal.Session)
 	n.Aside.forgetFormerName()
 }
 
@@ -198,8 +198,8 @@ func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
 // ctime: a delayed flush or a batch arrives later, perhaps after a rename. Flushes can overtake each other, so the
 // latest time stays.
 func (a *opApplier) setDataTime(n *loadedInode, at Time) {
-	now, _ := a.encoder.levelIn(a.tx) // an error of the store stops the replica anyway
-	if now < level.WayBack || at == 0 {
+	formatLevel, _ := a.encoder.levelIn(a.tx) // an error of the store stops the replica anyway
+	if formatLevel < level.WayBack || at == 0 {
 		n.DataTime = 0
 		return
 	}
@@ -231,7 +231,7 @@ func (a *opApplier) nextCtime(least, at Time) Time {
 // isFromFastClock reports whether a stored time is from a wrong clock, judged by a change made at the time "at". The
 // change may have waited long, so the time of its proposal counts, too. Before level.Safety no time is ahead.
 func (a *opApplier) isFromFastClock(stored, at Time) bool {
-	if at == 0 || stored-max(at, Time(a.c.Time)) <= clockSkewMax {
+	if at == 0 || stored-max(at, Time(a.proposal.Time)) <= clockSkewMax {
 		return false
 	}
 	formatLevel, _ := state.NewView(a.tx).Level() // an error of the store stops the replica anyway

@@ -69,9 +69,9 @@ func (l *backlink) readCursor(d *wire.Reader) {
 	}
 }
 
-// findDentry returns the dentry of ino to which l leads, or one without an inode. all has the backlinks of ino, because
-// further names may be in the range of a rough one.
-func (l backlink) findDentry(r stateReader, ino Ino, all []backlink) (found storedDentry, err error) {
+// findDentry returns the dentry of ino to which l leads, or one without an inode. known has the backlinks of ino,
+// because further names may be in the range of a rough one.
+func (l backlink) findDentry(r stateReader, ino Ino, known []backlink) (found storedDentry, err error) {
 	key := dentKey(l.dir, l.cursor&^roughMark)
 	if !l.isRough() {
 		b, _, err := r.Get(key)
@@ -84,7 +84,7 @@ func (l backlink) findDentry(r stateReader, ino Ino, all []backlink) (found stor
 	// The first 12 bytes of the key end with the 16 bits of the cursor that a rough backlink has.
 	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
-		if e.ino == ino && !slices.Contains(all, backlink{LiveIno(l.dir), e.cursor}) {
+		if e.ino == ino && !slices.Contains(known, backlink{LiveIno(l.dir), e.cursor}) {
 			found = e
 		}
 		return found.ino == 0, err

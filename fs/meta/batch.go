@@ -19,14 +19,14 @@ const batchedOpMax = 512 << 10
 // a commit that is too big.
 const triedWritesMax = state.OpWrites * 3 / 4
 
-// TryOp carries out op on l like StatePart, for session and without a log. n must differ for each op whose writes are
-// in l. The result and the writes equal those of applying op later, as long as nobody else changes the inodes that it
-// touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen; Result.Index is 0).
-// After an error l is unchanged.
-func TryOp(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
+// TryOp carries out op on layer like StatePart, for session and without a log. opNumber must differ for each op whose
+// writes are in layer. The result and the writes equal those of applying op later, as long as nobody else changes the
+// inodes that it touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen;
+// Result.Index is 0). After an error layer is unchanged.
+func TryOp(layer *WriteLayer, session, opNumber uint64, op Op) (Result, *Change, error) {
 	a := opApplier{encoder: &inodeEncoder{}}
-	w := opWriteBuffer{below: l}
-	r, ch, err := a.tryOp(&w, session, n, op)
+	w := opWriteBuffer{below: layer}
+	r, ch, err := a.tryOp(&w, session, opNumber, op)
 	if err == nil {
 		err = w.flush()
 	}
@@ -34,11 +34,11 @@ func TryOp(l *WriteLayer, session, n uint64, op Op) (Result, *Change, error) {
 }
 
 // tryOp carries out op, and leaves only its writes in w.
-func (a *opApplier) tryOp(w *opWriteBuffer, session, n uint64, op Op) (Result, *Change, error) {
+func (a *opApplier) tryOp(w *opWriteBuffer, session, opNumber uint64, op Op) (Result, *Change, error) {
 	w.reset()
 
 	// The op has no log index yet, so it gets one that is later than every real index.
-	a.begin(w, state.ProposalContext{Index: 1<<62 + n, Session: session})
+	a.begin(w, state.ProposalContext{Index: 1<<62 + opNumber, Session: session})
 	a.history.eraLoaded = true // as if there were no snapshots: only the log saves history
 	a.isTry = true
 
@@ -65,12 +65,12 @@ type JournalInfo struct {
 }
 
 // Journals returns all of them. Extents that their sessions have placed must not be swept.
-func (v *FullView) Journals() (js []JournalInfo, err error) {
+func (v *FullView) Journals() (journals []JournalInfo, err error) {
 	err = v.r.Scan(keyPrefix('q'), nil, func(k, b []byte) bool {
-		js = append(js, readJournal(uint64At(k, 2), b))
+		journals = append(journals, readJournal(uint64At(k, 2), b))
 		return true
 	})
-	return js, err
+	return journals, err
 }
 
 const uptoLen = 8 // followed by the peer, by In if that is another session, or by In and a byte if Marked
@@ -170,7 +170,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
-	late := conflictChecker{journal: b.For, proposer: c.Session, hasMarks: marks,
+	checker := conflictChecker{journal: b.For, proposer: c.Session, hasMarks: marks,
 		compareCtimes: !readJournal(b.For, stored).Marked}
 	if marks && b.For == c.Session {
 		j := readJournal(b.For, append(appendUint64(nil, b.Upto), ownerBytes...))
@@ -179,8 +179,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 
 	// Each op writes into a buffer first, so that a refused op leaves no writes behind.
 	for i, op := range b.Ops {
-		n := first + uint64(i) + 1
-		if b.Upto > 0 && n <= done {
+		opNumber := first + uint64(i) + 1
+		if b.Upto > 0 && opNumber <= done {
 			continue
 		}
 
@@ -193,7 +193,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 
 		var r Result
 		var ch *Change
-		op, err := late.admitOp(writes, op)
+		op, err := checker.admitOp(writes, op)
 		if err == nil {
 			a.begin(writes, opCtx)
 			a.inBatch = true
@@ -203,7 +203,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		}
 		if err != nil { // also for an error of the store: then the replica stops, whatever the answer is
 			failed = append(failed, BatchFailure{i, err})
-			failedOps = append(failedOps, FailedOp{n, true, fault.KindOf(err)})
+			failedOps = append(failedOps, FailedOp{opNumber, true, fault.KindOf(err)})
 			combined.ShowsEarlier = true
 			continue
 		}
@@ -215,7 +215,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		// The commit has succeeded, but into a file without a name. Its mount must learn that, to rescue the bytes.
 		if c, isCommit := op.(Commit); isCommit && r.Inode.Ino == c.Ino && r.Inode.Nlink == 0 &&
 			r.Inode.DelegatedTo == 0 {
-			failedOps = append(failedOps, FailedOp{Op: n})
+			failedOps = append(failedOps, FailedOp{Op: opNumber})
 		}
 		combined.Local = combined.Local && ch.Local
 		combined.merge(ch)
@@ -265,9 +265,9 @@ type conflictChecker struct {
 // have changed the inode, but rights yield only to other rights. A write loses its attributes if others have set
 // rights. A later session compares clocks itself, because the ops that it repeats have other times.
 func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
-	t := Touches(op)
-	ino := t.Overwrites
-	at := t.At
+	touched := Touches(op)
+	ino := touched.Overwrites
+	at := touched.At
 	if ino == 0 || ino == Nothing {
 		return op, nil
 	}
@@ -284,14 +284,14 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 
 	changed := c.hasMarks && n.ChangedByOthers(ours)
 	written := n.writtenByOthers(ours)
-	if t.AttrsOnly && changed && !c.compareCtimes && !n.RightsSetByOthers(ours...) {
+	if touched.AttrsOnly && changed && !c.compareCtimes && !n.RightsSetByOthers(ours...) {
 		if rights, has := onlyRights(op, written); has {
 			return rights, nil
 		}
 	}
 
 	switch {
-	case t.AttrsOnly && (changed || n.RightsSetByOthers(ours...)),
+	case touched.AttrsOnly && (changed || n.RightsSetByOthers(ours...)),
 		at != 0 && c.compareCtimes && c.journal == c.proposer && n.Ctime > at:
 		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
 	case at == 0 && written:

@@ -101,15 +101,15 @@ func (o ConditionalOp) checkHolder(r stateReader) error {
 
 // admitOp returns the op that the log applies for an op of a batch, or the reason to refuse it.
 func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
-	t, ok := op.(ConditionalOp)
+	cond, ok := op.(ConditionalOp)
 	if !ok {
 		return c.checkConflicts(r, op)
 	}
-	if t.IsAwaited() {
-		return t.Op, t.checkHolder(r)
+	if cond.IsAwaited() {
+		return cond.Op, cond.checkHolder(r)
 	}
 
-	op = t.Op
+	op = cond.Op
 	for _, ino := range Targets(op) {
 		n, found, err := getInode(r, ino)
 		if err != nil {
@@ -117,7 +117,7 @@ func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 		}
 
 		// Nobody has written to the inode since the try, or set its rights, so the sessions need not be read.
-		if !found || (n.DataGen <= t.Index && n.replay.rights == 0) {
+		if !found || (n.DataGen <= cond.Index && n.replay.rights == 0) {
 			continue
 		}
 
@@ -125,7 +125,7 @@ func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 		if err != nil {
 			return op, err
 		}
-		if n.DataGen > t.Index && n.writtenByOthers(ours) {
+		if n.DataGen > cond.Index && n.writtenByOthers(ours) {
 			return op, errWrittenSince(ino)
 		}
 		if n.RightsSetByOthers(ours...) {

@@ -58,19 +58,19 @@ func (w *opWriteBuffer) Get(key []byte) ([]byte, bool, error) {
 func (w *opWriteBuffer) Set(key, value []byte) error { return w.add(keyWrite{key, value, true}) }
 func (w *opWriteBuffer) Delete(key []byte) error     { return w.add(keyWrite{key: key}) }
 
-func (w *opWriteBuffer) add(x keyWrite) error {
+func (w *opWriteBuffer) add(write keyWrite) error {
 	if w.layer != nil || len(w.list) == listWritesMax {
-		return x.applyTo(w.asLayer())
+		return write.applyTo(w.asLayer())
 	}
 
 	// The caller may reuse its key and value, so the list keeps copies.
 	start := len(w.bytes)
-	w.bytes = append(append(w.bytes, x.key...), x.value...)
-	x.key, x.value = w.bytes[start:start+len(x.key)], w.bytes[start+len(x.key):]
-	if old := w.find(x.key); old != nil {
-		*old = x
+	w.bytes = append(append(w.bytes, write.key...), write.value...)
+	write.key, write.value = w.bytes[start:start+len(write.key)], w.bytes[start+len(write.key):]
+	if old := w.find(write.key); old != nil {
+		*old = write
 	} else {
-		w.list = append(w.list, x)
+		w.list = append(w.list, write)
 	}
 	return nil
 }

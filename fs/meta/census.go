@@ -35,25 +35,25 @@ type HistogramCache struct {
 var _ state.Subscriber = (*HistogramCache)(nil)
 
 // Applied implements state.Subscriber.
-func (c *HistogramCache) Applied(a state.AppliedEntry) {
+func (c *HistogramCache) Applied(entry state.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, k := range a.Keys {
+	for _, k := range entry.Keys {
 		if kind := kindOfKey(k); kind == 'h' || kind == 'j' {
 			if c.changed == nil {
 				c.changed = map[string]uint64{}
 			}
-			c.changed[k] = a.Index
-			c.lastBucketChange = a.Index
+			c.changed[k] = entry.Index
+			c.lastBucketChange = entry.Index
 		}
 	}
 
 	// A change of the members can alter the verdict on every bucket.
-	if c.lastIndex == 0 || len(c.changed) > changedBucketsMax || slices.ContainsFunc(a.Keys, state.IsMemberKey) {
-		c.invalidUpTo = a.Index
+	if c.lastIndex == 0 || len(c.changed) > changedBucketsMax || slices.ContainsFunc(entry.Keys, state.IsMemberKey) {
+		c.invalidUpTo = entry.Index
 		c.changed = nil
 	}
-	c.lastIndex = a.Index
+	c.lastIndex = entry.Index
 }
 
 // Reset implements state.Subscriber.

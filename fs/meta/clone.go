@@ -114,7 +114,7 @@ func SameLayout(a, b Inode) bool {
 func (a *opApplier) cloneRecords(
 	list []locatedRecord, dst *loadedInode, op CloneRange,
 ) (copies []mapRecord, err error) {
-	next, err := a.newRecord(dst)
+	template, err := a.newRecord(dst)
 	if err != nil {
 		return nil, err
 	}
@@ -133,16 +133,17 @@ func (a *opApplier) cloneRecords(
 			return nil, err
 		}
 
-		c, _ := rec.Clip(op.SrcOff, end)
+		piece, _ := rec.Clip(op.SrcOff, end)
 
 		// If the range ends inside a block, the rest of that block must read as zeros in the copy.
-		if rest := uint16(end % blockstore.Size); rest != 0 && c.End() > end && (c.Tail == 0 || c.Tail > rest) {
-			c.Tail = rest
+		if rest := uint16(end % blockstore.Size); rest != 0 && piece.End() > end &&
+			(piece.Tail == 0 || piece.Tail > rest) {
+			piece.Tail = rest
 		}
-		c.Off += op.DstOff - op.SrcOff
-		next.Extent = c
-		next.shared = rec.shared
-		copies = append(copies, next)
+		piece.Off += op.DstOff - op.SrcOff
+		template.Extent = piece
+		template.shared = rec.shared
+		copies = append(copies, template)
 	}
 	return copies, nil
 }
@@ -174,12 +175,12 @@ func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []loca
 			return !more
 		})
 	} else {
-		var all []mapRecord
-		var cs pendingTruncations
-		if cs, err = loadTruncations(a.tx, &src.Inode); err == nil {
-			all, more, err = a.firstOverlapping(src, from, to, CloneMax)
+		var records []mapRecord
+		var truncations pendingTruncations
+		if truncations, err = loadTruncations(a.tx, &src.Inode); err == nil {
+			records, more, err = a.firstOverlapping(src, from, to, CloneMax)
 		}
-		for _, rec := range slices.DeleteFunc(all, cs.isDoomed) {
+		for _, rec := range slices.DeleteFunc(records, truncations.isDoomed) {
 			list = append(list, locatedRecord{src.Ino, rec})
 		}
 	}
@@ -203,7 +204,7 @@ func (a *opApplier) markShared(ino Ino, rec *mapRecord) error {
 
 // clearRange removes [from, to) from n's map and returns the removed pieces.
 func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, error) {
-	cs, err := loadTruncations(a.tx, &n.Inode)
+	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +215,7 @@ func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, err
 	if err != nil {
 		return nil, err
 	}
-	return a.removeRange(n, cs, under, from, to)
+	return a.removeRange(n, truncations, under, from, to)
 }
 
 // retireClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is

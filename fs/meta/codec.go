@@ -105,50 +105,50 @@ const (
 func (n *Inode) readFields(d *wire.Reader) error {
 	last := byte(0)
 	for d.Err() == nil && d.Len() > 0 {
-		f := d.Byte()
+		field := d.Byte()
 		switch {
-		case f <= last:
-			return fault.New("decode inode", fault.Invalid, "field %d after %d", f, last)
-		case f == fieldXattrs:
+		case field <= last:
+			return fault.New("decode inode", fault.Invalid, "field %d after %d", field, last)
+		case field == fieldXattrs:
 			n.Special = SpecialXattrs(d.Byte())
 			n.Xattrs = d.Uint32()
 			n.xattrBytes = d.Uint32()
-		case f == fieldFlags:
+		case field == fieldFlags:
 			n.Flags = WindowsFlags(d.Byte())
-		case f == fieldFolded:
+		case field == fieldFolded:
 			n.folded = true
-		case f == fieldDoomed:
+		case field == fieldDoomed:
 			n.doomedBlocks = d.Uint()
-		case f == fieldRough:
+		case field == fieldRough:
 			n.blocksTooHigh = true
-		case f == fieldInline:
+		case field == fieldInline:
 			n.salt, n.inline = readInline(d)
 			n.inlineAge = d.Uint()
-		case f == fieldBacklink:
+		case field == fieldBacklink:
 			n.backlink.readDir(d)
 			n.backlink.readCursor(d)
-		case f == fieldTree:
+		case field == fieldTree:
 			n.Tree = Ino(d.Uint())
-		case f == fieldTrash:
+		case field == fieldTrash:
 			n.trash = readTrashMarks(d)
-		case f == fieldReplay:
+		case field == fieldReplay:
 			n.replay = readReplayMarks(d)
-		case f == fieldLineage:
+		case field == fieldLineage:
 			n.lineage = readLineage(d)
-		case f == fieldLoss:
+		case field == fieldLoss:
 			n.Loss = readEndLoss(d)
-		case f == fieldShared:
+		case field == fieldShared:
 			n.Shared = Ino(d.Uint())
-		case f == fieldSaves:
+		case field == fieldSaves:
 			n.saves = readSaveMarks(d)
-		case f == fieldAside:
+		case field == fieldAside:
 			n.Aside = readAside(d)
-		case f == fieldDataTime:
+		case field == fieldDataTime:
 			n.DataTime = n.Ctime + Time(d.Int())
 		default:
-			return fault.New("decode inode", fault.Invalid, "field %d", f)
+			return fault.New("decode inode", fault.Invalid, "field %d", field)
 		}
-		last = f
+		last = field
 	}
 	return d.Err()
 }

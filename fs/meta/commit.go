@@ -20,16 +20,16 @@ func (a *opApplier) commit(op Commit) error {
 		return err
 	}
 
-	cs, err := loadTruncations(a.tx, &n.Inode)
+	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return err
 	}
 
 	// All conflicts are checked against the map before any record changes.
-	if err := a.checkYield(n, cs, op); err != nil {
+	if err := a.checkYield(n, truncations, op); err != nil {
 		return err
 	}
-	if err := a.checkEdges(n, cs, op); err != nil {
+	if err := a.checkEdges(n, truncations, op); err != nil {
 		return err
 	}
 
@@ -40,7 +40,7 @@ func (a *opApplier) commit(op Commit) error {
 		return err
 	}
 
-	replaced, err := a.insertExtents(n, cs, op.Extents)
+	replaced, err := a.insertExtents(n, truncations, op.Extents)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (a *opApplier) commit(op Commit) error {
 	a.markRecord(n, op)
 
 	// Another session may have the delegation by now, and keeps it.
-	if op.EndDelegation && n.DelegatedTo != 0 && n.DelegatedTo == a.c.Session {
+	if op.EndDelegation && n.DelegatedTo != 0 && n.DelegatedTo == a.proposal.Session {
 		return a.undelegate(n)
 	}
 	return nil
@@ -120,14 +120,14 @@ func checkCommit(n *loadedInode, op Commit) error {
 // checkEdges protects concurrent writes to one block. If a writer has changed only some bytes of a block, it has copied
 // the other bytes from the old block, which op.Edges names. checkEdges returns fault.Conflict if the file has another
 // block at that offset by now. The writer then reads the block again, and retries.
-func (a *opApplier) checkEdges(n *loadedInode, cs pendingTruncations, op Commit) error {
+func (a *opApplier) checkEdges(n *loadedInode, truncations pendingTruncations, op Commit) error {
 	for _, e := range op.Edges {
 		if e.Off < 0 || e.Off%blockstore.Size != 0 {
 			return fault.New("commit", fault.Invalid, "an edge at %d", e.Off)
 		}
 		var current blockstore.Span
 		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec mapRecord) bool {
-			if rec.Off <= e.Off && !cs.isDoomed(rec) {
+			if rec.Off <= e.Off && !truncations.isDoomed(rec) {
 				current = rec.Block(e.Off)
 			}
 			return false
@@ -145,24 +145,24 @@ func (a *opApplier) checkEdges(n *loadedInode, cs pendingTruncations, op Commit)
 // insertExtents enters a commit's extents in the file's map, and returns the pieces of old extents that they replace.
 //
 // The map may also have doomed records: entries that a truncation has cut off, and that the background clean-up (the op
-// TrimTruncated) has not removed yet. cs tells which records are doomed. If a new extent overlaps a doomed record,
-// insert removes the record and frees its blocks at once, instead of returning it.
+// TrimTruncated) has not removed yet. truncations tells which records are doomed. If a new extent overlaps a doomed
+// record, insert removes the record and frees its blocks at once, instead of returning it.
 func (a *opApplier) insertExtents(
-	n *loadedInode, cs pendingTruncations, list []extent.Extent,
+	n *loadedInode, truncations pendingTruncations, extents []extent.Extent,
 ) (replaced []FreedSpan, err error) {
-	old, err := recordsUnder(a.tx, &n.Inode, list)
+	old, err := recordsUnder(a.tx, &n.Inode, extents)
 	if err != nil {
 		return nil, err
 	}
 
 	// Each round handles one run of adjacent new extents.
-	for len(list) > 0 {
+	for len(extents) > 0 {
 		runLen := 1
-		for runLen < len(list) && list[runLen].Off == list[runLen-1].End() {
+		for runLen < len(extents) && extents[runLen].Off == extents[runLen-1].End() {
 			runLen++
 		}
-		from := list[0].Off
-		to := list[runLen-1].End()
+		from := extents[0].Off
+		to := extents[runLen-1].End()
 
 		// Both lists are sorted, so a record that ends before this run lies under no later run either.
 		for len(old) > 0 && old[0].End() <= from {
@@ -173,12 +173,12 @@ func (a *opApplier) insertExtents(
 			overlapping++
 		}
 
-		gone, err := a.removeRange(n, cs, old[:overlapping], from, to)
+		gone, err := a.removeRange(n, truncations, old[:overlapping], from, to)
 		if err != nil {
 			return nil, err
 		}
 		replaced = append(replaced, gone...)
-		if overlapping > 0 && !cs.isDoomed(old[overlapping-1]) {
+		if overlapping > 0 && !truncations.isDoomed(old[overlapping-1]) {
 			last := &old[overlapping-1]
 			if rest, ok := last.Clip(to, last.End()); ok { // it is still in the map, perhaps under the next run
 				last.Extent = rest
@@ -191,12 +191,12 @@ func (a *opApplier) insertExtents(
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range list[:runLen] {
+		for _, e := range extents[:runLen] {
 			if err := a.addNewExtent(n, rec.withExtent(e)); err != nil {
 				return nil, err
 			}
 		}
-		list = list[runLen:]
+		extents = extents[runLen:]
 	}
 	return replaced, nil
 }
@@ -206,36 +206,36 @@ const scanSkipMax = 12
 
 // recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
 // many extents. It ends where the next extent seems to be more than scanSkipMax records away.
-func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRecord, err error) {
-	var seen, size int64 // records, and their bytes
+func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []mapRecord, err error) {
+	var seen, seenBytes int64 // records, and their bytes
 	skipTo := func(off int64) {
-		for len(list) > 0 && list[0].End() <= off {
-			list = list[1:]
+		for len(extents) > 0 && extents[0].End() <= off {
+			extents = extents[1:]
 		}
 	}
 
-	under = make([]mapRecord, 0, len(list))
-	for rescan := len(list) > 0; rescan && err == nil; {
+	under = make([]mapRecord, 0, len(extents))
+	for rescan := len(extents) > 0; rescan && err == nil; {
 		rescan = false
 		passed := 0
-		err = scanRecords(r, n, list[0].Off, func(rec mapRecord) bool {
+		err = scanRecords(r, n, extents[0].Off, func(rec mapRecord) bool {
 			seen = seen + 1
-			size = size + rec.Span.Bytes()
+			seenBytes = seenBytes + rec.Span.Bytes()
 			passed = passed + 1
 			skipTo(rec.Off)
-			if len(list) > 0 && list[0].Off < rec.End() {
+			if len(extents) > 0 && extents[0].Off < rec.End() {
 				under = append(under, rec)
 				passed = 0
 			}
 			skipTo(rec.End())
-			if len(list) == 0 {
+			if len(extents) == 0 {
 				return false
 			}
 
-			gap := list[0].Off - rec.End()
+			gap := extents[0].Off - rec.End()
 
 			// The mean size of the records so far estimates how many of them lie in the gap.
-			rescan = gap > 0 && (passed > 2*scanSkipMax || gap > scanSkipMax*(size/seen))
+			rescan = gap > 0 && (passed > 2*scanSkipMax || gap > scanSkipMax*(seenBytes/seen))
 			return !rescan
 		})
 	}
@@ -246,10 +246,10 @@ func recordsUnder(r stateReader, n *Inode, list []extent.Extent) (under []mapRec
 // pieces, whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has
 // already cut off (a doomed record) is not returned: carve removes it whole, and discards it.
 func (a *opApplier) removeRange(
-	n *loadedInode, cs pendingTruncations, under []mapRecord, from, to int64,
+	n *loadedInode, truncations pendingTruncations, under []mapRecord, from, to int64,
 ) (replaced []FreedSpan, err error) {
 	for _, rec := range under {
-		if cs.isDoomed(rec) {
+		if truncations.isDoomed(rec) {
 			if err := a.dropDoomed(n, rec); err != nil {
 				return nil, err
 			}
@@ -323,12 +323,12 @@ func (a *opApplier) retireReplaced(n *loadedInode, op Commit, replaced []FreedSp
 		}
 	}
 
-	g := unsyncedAppend{peers: sortPeers(peers)}
+	unsynced := unsyncedAppend{peers: sortPeers(peers)}
 	if op.Grows {
-		g.from = n.Size
-		g.to = op.End
+		unsynced.from = n.Size
+		unsynced.to = op.End
 	}
-	return a.putUnsynced(n.Ino, g, replaced)
+	return a.putUnsynced(n.Ino, unsynced, replaced)
 }
 
 // withoutReused returns the replaced pieces, minus the blocks that the commit's new extents still use. In rare cases a
@@ -354,32 +354,32 @@ func withoutReused(replaced []FreedSpan, newExtents []extent.Extent) []FreedSpan
 	return rest
 }
 
-// unusedParts returns the parts of the replaced piece f that may be freed. The given new records refer to the same
-// extent as f. A block that none of them uses may be freed on all peers. A block that one of them uses must stay on the
-// peers of that record, and may be freed on the others.
-func unusedParts(f FreedSpan, list []extent.Extent) []FreedSpan {
-	for i, e := range list {
-		from := max(f.Span.First, e.Span.First)
-		to := min(f.Span.First+f.Span.Count, e.Span.First+e.Span.Count)
+// unusedParts returns the parts of the replaced piece piece that may be freed. The given new records refer to the same
+// extent as piece. A block that none of them uses may be freed on all peers. A block that one of them uses must stay on
+// the peers of that record, and may be freed on the others.
+func unusedParts(piece FreedSpan, records []extent.Extent) []FreedSpan {
+	for i, e := range records {
+		from := max(piece.Span.First, e.Span.First)
+		to := min(piece.Span.First+piece.Span.Count, e.Span.First+e.Span.Count)
 		if from >= to {
 			continue
 		}
 
 		var rest []FreedSpan
-		for _, side := range [][2]uint32{{f.Span.First, from}, {to, f.Span.First + f.Span.Count}} {
+		for _, side := range [][2]uint32{{piece.Span.First, from}, {to, piece.Span.First + piece.Span.Count}} {
 			if side[0] < side[1] {
-				s := blockstore.Span{Extent: f.Span.Extent, First: side[0], Count: side[1] - side[0]}
-				rest = append(rest, unusedParts(FreedSpan{Span: s, Peers: f.Peers}, list[i+1:])...)
+				s := blockstore.Span{Extent: piece.Span.Extent, First: side[0], Count: side[1] - side[0]}
+				rest = append(rest, unusedParts(FreedSpan{Span: s, Peers: piece.Peers}, records[i+1:])...)
 			}
 		}
 
 		// The blocks that both use are freed only on the peers that the new record does not name.
-		if ps := withoutPeers(f.Peers, e.Location.Peers); len(ps) > 0 {
+		if ps := withoutPeers(piece.Peers, e.Location.Peers); len(ps) > 0 {
 			rest = append(rest, FreedSpan{
-				Span: blockstore.Span{Extent: f.Span.Extent, First: from, Count: to - from}, Peers: ps,
+				Span: blockstore.Span{Extent: piece.Span.Extent, First: from, Count: to - from}, Peers: ps,
 			})
 		}
 		return rest
 	}
-	return []FreedSpan{f}
+	return []FreedSpan{piece}
 }

@@ -100,27 +100,27 @@ func (a *opApplier) putEndChecks(ino Ino, checks EndCheckList) error {
 }
 
 // byDataGen returns the check with the given DataGen, or nil.
-func (all EndCheckList) byDataGen(dataGen uint64) *UnsyncedEndCheck {
-	if i := slices.IndexFunc(all, func(c UnsyncedEndCheck) bool { return c.DataGen == dataGen }); i >= 0 {
-		return &all[i]
+func (checks EndCheckList) byDataGen(dataGen uint64) *UnsyncedEndCheck {
+	if i := slices.IndexFunc(checks, func(c UnsyncedEndCheck) bool { return c.DataGen == dataGen }); i >= 0 {
+		return &checks[i]
 	}
 	return nil
 }
 
 // nextCheck returns the check for the unsynced end that n has got since its other checks began. Without such an end, it
 // waits for no peer.
-func (all EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck, error) {
+func (checks EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck, error) {
 	c := UnsyncedEndCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size,
 		born: math.MaxUint64}
 	end, err := unsyncedEnd(r, n, DropMax)
-	if err != nil || len(all) == endChecksMax {
+	if err != nil || len(checks) == endChecksMax {
 		return c, err
 	}
 
-	for _, g := range end {
-		if g.from < n.Size && (len(all) == 0 || g.index() > all[0].DataGen) {
-			c.from = min(c.from, g.from)
-			c.Waiting = sortPeers(append(c.Waiting, g.peers...))
+	for _, commit := range end {
+		if commit.from < n.Size && (len(checks) == 0 || commit.index() > checks[0].DataGen) {
+			c.from = min(c.from, commit.from)
+			c.Waiting = sortPeers(append(c.Waiting, commit.peers...))
 		}
 	}
 
@@ -141,14 +141,14 @@ func (all EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck, er
 func (v *FullView) EndChecks(ino Ino) (EndCheckList, error) { return getEndChecks(v.r, ino) }
 
 // NextEndCheck returns the check that a ReportMissingEnd would add to those of a file.
-func (v *FullView) NextEndCheck(st Inode, all EndCheckList) (UnsyncedEndCheck, error) {
-	return all.nextCheck(v.r, &st)
+func (v *FullView) NextEndCheck(st Inode, checks EndCheckList) (UnsyncedEndCheck, error) {
+	return checks.nextCheck(v.r, &st)
 }
 
 // isCheckingEnd reports whether the peers are checking an end of st that no fsync has covered.
 func (v *FullView) isCheckingEnd(st Inode) (bool, error) {
-	all, err := getEndChecks(v.r, st.Ino)
-	return slices.ContainsFunc(all, func(c UnsyncedEndCheck) bool { return !c.fsynced && c.from < st.Size }), err
+	checks, err := getEndChecks(v.r, st.Ino)
+	return slices.ContainsFunc(checks, func(c UnsyncedEndCheck) bool { return !c.fsynced && c.from < st.Size }), err
 }
 
 // CheckedEnds returns, in order, up to limit inodes after the given one that have an UnsyncedEndCheck.
@@ -172,9 +172,9 @@ func (v *FullView) CheckedPieces(ino Ino, c UnsyncedEndCheck) (list []MapEntry, 
 			continue
 		}
 
-		cs, err := loadTruncations(v.r, &n)
+		truncations, err := loadTruncations(v.r, &n)
 		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec mapRecord) bool {
-			if cs.isDoomed(rec) {
+			if truncations.isDoomed(rec) {
 				more = true
 			} else if c.covers(in, rec) {
 				list = append(list, MapEntry{in, rec.Extent})

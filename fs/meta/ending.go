@@ -16,8 +16,8 @@ const (
 // endDelegation ends delegations: the named ones, or as many of a session as one op may.
 func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 	inos := op.Inos
-	all := len(op.Inos) == 0
-	if all {
+	wholeSession := len(op.Inos) == 0
+	if wholeSession {
 		keys, more, err := a.firstKeys(delegationPrefix(op.Session), nil, func([]byte) bool { return true })
 		if err != nil {
 			return Result{}, err
@@ -41,7 +41,7 @@ func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 		bytes += inodeBytesApprox + len(n.Target) + len(n.Aside.Former.Name)
 
 		// Only the end of all delegations may stop early. A list is limited by ListMax.
-		if all && bytes > opBytesMax {
+		if wholeSession && bytes > opBytesMax {
 			r.More = true
 			break
 		}
@@ -160,10 +160,10 @@ func (a *opApplier) deleteInode(n *loadedInode) error {
 }
 
 // membersChanged stores the members that count, and deletes the records of blocks freed on removed members.
-func (a *opApplier) membersChanged(all []cluster.Member) error {
+func (a *opApplier) membersChanged(members []cluster.Member) error {
 	a.change.Members = true
 	var ids, dead []cluster.PeerID
-	for _, m := range all {
+	for _, m := range members {
 		if m.Counts() {
 			ids = append(ids, m.ID)
 		} else if m.State == cluster.Dead || m.Drains() {

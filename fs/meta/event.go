@@ -33,7 +33,7 @@ const (
 
 // addEvent lists an event of n.
 func (a *opApplier) addEvent(kind EventKind, n *loadedInode, from, to NameInDir) {
-	e := Event{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.c.Time)}
+	e := Event{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.proposal.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
 		e.Was = a.dirAccess(n)
 	}
@@ -73,7 +73,7 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 		return r, err
 	}
 
-	for _, n := range a.nodes {
+	for _, n := range a.inodes {
 		if slices.Contains(a.change.Attrs, n.Ino) && n.Nlink > 0 {
 			a.addEvent(EventChange, n, NameInDir{}, NameInDir{})
 			if n.Ino == target {

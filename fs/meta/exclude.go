@@ -65,13 +65,13 @@ func (a *opApplier) exclude(op ExcludeFromSnapshots) error {
 // readExclusions returns the excluded directories, in order. A removed one may return from the trash, so it keeps its
 // key until another needs the place.
 func readExclusions(r stateReader) (present, removed []Ino, err error) {
-	var all []Ino
+	var excluded []Ino
 	err = r.Scan(keyPrefix('X'), nil, func(k, _ []byte) bool {
-		all = append(all, Ino(uint64At(k, 2)))
+		excluded = append(excluded, Ino(uint64At(k, 2)))
 		return true
 	})
 
-	for _, dir := range all {
+	for _, dir := range excluded {
 		n, _, err := getInode(r, dir)
 		switch {
 		case err != nil:
@@ -102,10 +102,10 @@ type excludedDirList string
 
 const excludedDirBytes = 3 * 8
 
-func (list excludedDirList) with(o excludedDir) excludedDirList {
-	b := appendUint64(nil, uint64(o.dir))
-	b = appendUint64(b, uint64(o.entry.dir))
-	b = appendUint64(b, uint64(o.entry.cursor))
+func (list excludedDirList) with(excluded excludedDir) excludedDirList {
+	b := appendUint64(nil, uint64(excluded.dir))
+	b = appendUint64(b, uint64(excluded.entry.dir))
+	b = appendUint64(b, uint64(excluded.entry.cursor))
 	return list + excludedDirList(b)
 }
 

@@ -56,12 +56,12 @@ func (a *opApplier) newJudge() (*placement.SafetyJudge, error) {
 }
 
 func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
-	f, err := readFarStates(a.tx)
+	states, err := readFarStates(a.tx)
 	if err != nil {
 		return err
 	}
 	// The plan holds only for the far states on which it was made.
-	if !slices.EqualFunc(f.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
+	if !slices.EqualFunc(states.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
 
@@ -151,14 +151,14 @@ func (v *FullView) ShadowPlaces(after WalkPosition) (list []WalkPosition, err er
 
 // PlanFarOnly returns the op for up to FarOnlyMax places in shadows, which are in order.
 func (v *FullView) PlanFarOnly(places []WalkPosition) (op KeepFarOnly, err error) {
-	f, farErr := v.FarStates()
+	states, farErr := v.FarStates()
 	j, judgeErr := v.Judge()
 	listed, err := v.reachExcluding(nil)
 	if err = cmp.Or(err, farErr, judgeErr); err != nil {
 		return op, err
 	}
 
-	for _, s := range f.List {
+	for _, s := range states.List {
 		op.States = append(op.States, s.Number)
 	}
 
@@ -182,7 +182,7 @@ func (v *FullView) PlanFarOnly(places []WalkPosition) (op KeepFarOnly, err error
 		case !found || rec.hasNoHolder():
 		case needed && rec.isFarOnly():
 			op.Return = append(op.Return, at)
-		case !needed && !rec.isFarOnly() && len(f.List) > 0:
+		case !needed && !rec.isFarOnly() && len(states.List) > 0:
 			have, err := v.wholeCopies(rec)
 			if err != nil {
 				return op, err

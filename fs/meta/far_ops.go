@@ -97,17 +97,17 @@ func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
 		return err
 	}
 	s, err := a.beginEra(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
-	*f = FarStates{List: append(f.List, FarState{Snapshot: s, Index: a.c.Index}), Last: op.Time, Current: true}
+	*f = FarStates{List: append(f.List, FarState{Snapshot: s, Index: a.proposal.Index}), Last: op.Time, Current: true}
 	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
-func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
-	i := slices.IndexFunc(f.List, func(s FarState) bool { return s.Number == op.Number })
+func (a *opApplier) advanceFarState(states *FarStates, op AdvanceFarState) error {
+	i := slices.IndexFunc(states.List, func(s FarState) bool { return s.Number == op.Number })
 	if i < 0 {
 		return fault.New("far state", fault.NotExist, "number %d", op.Number)
 	}
 
-	s := &f.List[i]
+	s := &states.List[i]
 	snapshots, err := readSnapshots(a.tx)
 	switch {
 	case err != nil:
@@ -123,11 +123,11 @@ func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 		s.Gapped = withoutPeers(s.Gapped, []cluster.PeerID{op.Peer})
 
 		// The older state is needed until each of its holders has the newer one without gaps.
-		if older := f.List[0]; i > 0 && len(withoutPeers(older.Holders, withoutPeers(s.Holders, s.Gapped))) == 0 {
-			return a.advanceFarState(f, AdvanceFarState{Number: older.Number, Step: FarObsolete})
+		if older := states.List[0]; i > 0 && len(withoutPeers(older.Holders, withoutPeers(s.Holders, s.Gapped))) == 0 {
+			return a.advanceFarState(states, AdvanceFarState{Number: older.Number, Step: FarObsolete})
 		}
 		return nil
-	case op.Step == FarYields && s != f.Unfinished():
+	case op.Step == FarYields && s != states.Unfinished():
 		err = fault.New("far state", fault.Conflict, "number %d has arrived", op.Number)
 	case op.Step == FarYields || op.Step == FarObsolete:
 		err = cmp.Or(a.tx.Delete(snapshotKey(s.slot)), a.leaveEra(s.Snapshot, snapshots))
@@ -138,8 +138,8 @@ func (a *opApplier) advanceFarState(f *FarStates, op AdvanceFarState) error {
 	}
 
 	// Only the steps that end a far state come this far.
-	f.Current = f.Current && s != f.Newest()
-	f.List = slices.Delete(f.List, i, i+1)
+	states.Current = states.Current && s != states.Newest()
+	states.List = slices.Delete(states.List, i, i+1)
 	return err
 }
 
@@ -148,7 +148,7 @@ func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 	if err != nil {
 		return err
 	}
-	shelf, err := a.loadSnapshotDir(root, Time(a.c.Time))
+	snapshotDir, err := a.loadSnapshotDir(root, Time(a.proposal.Time))
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 	for s.Name = s.PublicName(); findSnapshot(snapshots, Root, s.Name) >= 0; {
 		s.Name += "+"
 	}
-	return a.addToSnapshotDir(shelf, s.Snapshot, Time(a.c.Time))
+	return a.addToSnapshotDir(snapshotDir, s.Snapshot, Time(a.proposal.Time))
 }
 
 // outdateFarState notes that a program has changed the drive since the newest far state.
@@ -179,10 +179,10 @@ func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) 
 		return err
 	}
 
-	f, err := readFarStates(a.tx)
+	states, err := readFarStates(a.tx)
 	changed := false
-	for i := range f.List {
-		s := &f.List[i]
+	for i := range states.List {
+		s := &states.List[i]
 		for _, id := range slices.Clone(s.Stored) {
 			if rec.bornAfter < s.Number && lacks(id) {
 				if s.IsCompleteOn(id) {
@@ -197,7 +197,7 @@ func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) 
 	if err != nil || !changed {
 		return err
 	}
-	return a.tx.Set(farKey, f.encode())
+	return a.tx.Set(farKey, states.encode())
 }
 
 // noteReplaced is noteFarGaps for the peers that have rec, but not all of the extents that replace it.

@@ -210,11 +210,13 @@ func (v *FullView) LostForFar(survivors []cluster.PeerID) (lost bool, err error)
 
 // InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
 func (v *FullView) InFarStates() func(Inode) bool {
-	all, listErr := readSnapshots(v.r)
+	snapshots, listErr := readSnapshots(v.r)
 	j, judgeErr := v.Judge()
-	r := newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool { return !s.isFarState() }))
+	membership := newSnapshotMembership(v.r, slices.DeleteFunc(snapshots, func(s Snapshot) bool {
+		return !s.isFarState()
+	}))
 	return func(n Inode) bool {
-		in, err := r.newestContaining(n.Ino, 0, math.MaxUint64)
+		in, err := membership.newestContaining(n.Ino, 0, math.MaxUint64)
 		return cmp.Or(listErr, judgeErr, err) != nil || (in != 0 && len(j.FarFor(n.Layout.Goal())) > 0)
 	}
 }

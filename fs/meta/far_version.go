@@ -96,16 +96,16 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 // VersionRecordLister returns a function that lists the records of an entry which wait for a far member, although only
 // a version needs them. Stripes are left out, because they travel as a whole.
 func (v *FullView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, error), error) {
-	all, listErr := readSnapshots(v.r)
+	snapshots, listErr := readSnapshots(v.r)
 	j, err := v.Judge()
-	f := &FreeingForecast{v: v, keptSnapshots: newSnapshotMembership(v.r, all)} // with the far states
+	forecast := &FreeingForecast{view: v, keptSnapshots: newSnapshotMembership(v.r, snapshots)} // with the far states
 	return func(e TrashEntry) (list []VersionRecord, err error) {
 		n, found, err := getInode(v.r, e.Ino)
 		if err != nil || !found || !e.isSoleHolder(&n) {
 			return nil, err
 		}
 
-		err = f.eachUnneededRecord(&n, func(rec mapRecord) error {
+		err = forecast.eachUnneededRecord(&n, func(rec mapRecord) error {
 			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
 				list = append(list, VersionRecord{e.Key, rec.End()})
 			}

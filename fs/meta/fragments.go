@@ -34,7 +34,7 @@ func (v *FullView) FragmentedWindows(
 	last := after
 	var window FragmentedWindow
 	var previous mapRecord
-	g := recordAgeComparer{r: v.r}
+	ages := recordAgeComparer{r: v.r}
 	finishWindow := func() {
 		if window.Pieces > limit {
 			list = append(list, window)
@@ -66,9 +66,9 @@ func (v *FullView) FragmentedWindows(
 		}
 
 		seam := false
-		g.inShadow = here.Ino.IsShadow()
+		ages.inShadow = here.Ino.IsShadow()
 		if window.Pieces > 0 && rec.Continues(previous.Extent) {
-			if seam, err = g.differInAge(previous, rec); err != nil {
+			if seam, err = ages.differInAge(previous, rec); err != nil {
 				return false, err
 			}
 		}

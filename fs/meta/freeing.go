@@ -22,7 +22,7 @@ type FreeingForecast struct {
 	Spans map[cluster.PeerID][]blockstore.Span
 
 	idle          map[peerExtent]bool // see MarkIdle
-	v             *FullView
+	view          *FullView
 	keptSnapshots *snapshotMembership
 	remainingRefs map[peerExtent]refCounts // references that remain
 	liveBlocks    map[blockstore.ID]uint32 // blocks of stripes that remain
@@ -52,7 +52,7 @@ type peerExtent struct {
 // NewFreeingForecast begins a prediction in which the given snapshots are deleted.
 func (v *FullView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
 	r, err := v.reachExcluding(without)
-	return &FreeingForecast{v: v, keptSnapshots: r, Bytes: map[cluster.PeerID]int64{},
+	return &FreeingForecast{view: v, keptSnapshots: r, Bytes: map[cluster.PeerID]int64{},
 		remainingRefs: map[peerExtent]refCounts{},
 		liveBlocks:    map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[peerExtent]bool{}}, err
 }
@@ -78,9 +78,9 @@ func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 		f.missing[string(key)] = len(f.Missing)
 		f.Missing = append(f.Missing, j.RepairNeedOf(g, peers, int64(blocks)*blockstore.Size))
 	}
-	err := eachBucket(f.v.r, func(b replicaBucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
+	err := eachBucket(f.view.r, func(b replicaBucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
 	if err == nil {
-		err = eachStripeBucket(f.v.r, func(b stripeBucket) {
+		err = eachStripeBucket(f.view.r, func(b stripeBucket) {
 			key := stripeBucketKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
 			add(key, placement.RedundancyGoal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
@@ -89,7 +89,7 @@ func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
 	if err != nil || len(byPeers) == 0 {
 		return err
 	}
-	return eachMultiplyShared(f.v.r, func(peers []cluster.PeerID, bytes int64) { // the histogram counts each record
+	return eachMultiplyShared(f.view.r, func(peers []cluster.PeerID, bytes int64) { // the histogram counts each record
 		for _, i := range byPeers[string(appendPeers(nil, peers))] {
 			less := min(bytes, f.Missing[i].Bytes)
 			f.Missing[i].Bytes -= less
@@ -119,12 +119,12 @@ func eachMultiplyShared(r stateReader, fn func(peers []cluster.PeerID, bytes int
 			id = next
 		}
 
-		ts, err := decodeRefCounts(b)
+		counts, err := decodeRefCounts(b)
 		var blocks int64
-		for _, t := range ts {
+		for _, t := range counts {
 			blocks += int64(t.refs-1) * int64(t.end-t.first)
 		}
-		if len(ts) > 0 {
+		if len(counts) > 0 {
 			peers = append(peers, cluster.PeerID(k[2+len(id):]))
 			repeatedBlocks = max(repeatedBlocks, blocks)
 		}
@@ -141,7 +141,7 @@ func (f *FreeingForecast) DeleteShadowsOf(file Ino) error {
 }
 
 func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
-	return scan(f.v.r, keys, nil, func(k, b []byte) (bool, error) {
+	return scan(f.view.r, keys, nil, func(k, b []byte) (bool, error) {
 		s, err := decodeShadow(k, b)
 		if err != nil {
 			return false, err
@@ -152,7 +152,7 @@ func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 			return true, err
 		}
 
-		n, err := f.v.Stat(s.ino)
+		n, err := f.view.Stat(s.ino)
 		if err != nil {
 			return false, err
 		}
@@ -164,13 +164,13 @@ func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 func (f *FreeingForecast) DeleteFile(n Inode) error { return f.eachUnneededRecord(&n, f.releaseRecord) }
 
 // HeldWith is like Held, if some files are deleted too. It always includes the bytes that no snapshot needs any more.
-func (v *FullView) HeldWith(of []Snapshot, files map[Ino]bool) (int64, error) {
-	size, err := v.BytesHeldBy(append([]Snapshot{{}}, of...)) // no snapshot has the number 0
+func (v *FullView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
+	size, err := v.BytesHeldBy(append([]Snapshot{{}}, snapshots...)) // no snapshot has the number 0
 	if err != nil {
 		return 0, err
 	}
 
-	f, err := v.NewFreeingForecast(of)
+	f, err := v.NewFreeingForecast(snapshots)
 	if err != nil {
 		return 0, err
 	}
@@ -200,7 +200,7 @@ func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(mapRecord) error)
 }
 
 func (f *FreeingForecast) eachRecordBornSince(n *Inode, snapshot uint64, fn func(mapRecord) error) (failed error) {
-	if err := scanRecords(f.v.r, n, 0, func(rec mapRecord) bool {
+	if err := scanRecords(f.view.r, n, 0, func(rec mapRecord) bool {
 		if rec.Inline == "" && !rec.isFarOnly() && rec.bornAfter >= snapshot {
 			failed = fn(rec)
 		}
@@ -243,25 +243,25 @@ func (f *FreeingForecast) dropRefs(rec mapRecord, p cluster.PeerID) (blockset.Se
 		return blockset.Set{rec.blockRun()}, nil
 	}
 
-	at := peerExtent{rec.Span.Extent, p}
-	ts, known := f.remainingRefs[at]
+	key := peerExtent{rec.Span.Extent, p}
+	counts, known := f.remainingRefs[key]
 	if !known {
-		b, _, err := f.v.r.Get(shareKey(at.id, p))
+		b, _, err := f.view.r.Get(shareKey(key.id, p))
 		if err == nil {
-			ts, err = decodeRefCounts(b)
+			counts, err = decodeRefCounts(b)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	ts, gone := ts.dropRef(rec.Span.First, rec.Span.First+rec.Span.Count)
-	f.remainingRefs[at] = ts
+	counts, gone := counts.dropRef(rec.Span.First, rec.Span.First+rec.Span.Count)
+	f.remainingRefs[key] = counts
 	return gone, nil
 }
 
 func (f *FreeingForecast) releaseShard(shard blockstore.ID, blocks uint32) error {
-	s, found, err := f.v.Stripe(shard)
+	s, found, err := f.view.Stripe(shard)
 	if err != nil || !found {
 		return err
 	}
@@ -304,7 +304,7 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 			return nil
 		}
 		if rec.striped() {
-			s, _, err := f.v.Stripe(rec.Span.Extent)
+			s, _, err := f.view.Stripe(rec.Span.Extent)
 			for i := 0; i < len(s.Peers) && f.liveBlocks[s.ID] == 0; i++ {
 				freed(stripeBucketKey(&s), placement.ShardOf(s.ID, i), s.Peers[i])
 			}

@@ -189,7 +189,7 @@ func (t *historyTx) dropLimit() (int, error) {
 
 // snapshotReader reads the keys with history as they were in the snapshot with the given number.
 type snapshotReader struct {
-	r      stateReader
+	live   stateReader
 	number uint64
 }
 
@@ -197,8 +197,8 @@ var _ stateReader = snapshotReader{}
 
 func (r snapshotReader) Get(key []byte) (value []byte, found bool, err error) {
 	saved := false
-	err = scan(r.r, versionPrefix(key), versionKey(key, r.number), func(k, b []byte) (more bool, err error) {
-		v, err := decodeVersion(r.r, k, b)
+	err = scan(r.live, versionPrefix(key), versionKey(key, r.number), func(k, b []byte) (more bool, err error) {
+		v, err := decodeVersion(r.live, k, b)
 		value = v.value
 		found = v.exists
 		saved = true
@@ -207,7 +207,7 @@ func (r snapshotReader) Get(key []byte) (value []byte, found bool, err error) {
 	if err != nil || saved {
 		return value, found, err
 	}
-	return r.r.Get(key)
+	return r.live.Get(key)
 }
 
 // historyScanBatch is the number of versions that a scan of a snapshotReader reads at once.
@@ -218,7 +218,7 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
-	for going := true; going && from != nil; {
+	for more := true; more && from != nil; {
 		l, next, err := r.loadBatch(prefix, from)
 		if err != nil {
 			return err
@@ -227,8 +227,8 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 			if next != nil && bytes.Compare(k, next) >= 0 {
 				return false
 			}
-			going = fn(k, v)
-			return going
+			more = fn(k, v)
+			return more
 		})
 		if err != nil {
 			return err
@@ -241,12 +241,12 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 // loadBatch returns the state with the old values of the keys in [from, next). If next is nil, that is all keys from
 // there.
 func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []byte, err error) {
-	l = &WriteLayer{below: r.r}
+	l = &WriteLayer{below: r.live}
 	var key []byte
 	examined := 0
 	found := false
 
-	err = scan(r.r, historyKey(prefix), historyKey(from), func(k, b []byte) (more bool, err error) {
+	err = scan(r.live, historyKey(prefix), historyKey(from), func(k, b []byte) (more bool, err error) {
 		versionedKey, n := splitVersionKey(k)
 		if key == nil || !bytes.Equal(versionedKey, key[1:]) {
 			key = slices.Concat([]byte{tag}, versionedKey)
@@ -267,7 +267,7 @@ func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []by
 		}
 
 		found = true
-		v, err := decodeVersion(r.r, k, b)
+		v, err := decodeVersion(r.live, k, b)
 		if err != nil || !v.exists {
 			return true, cmp.Or(err, l.Delete(key))
 		}

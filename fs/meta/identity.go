@@ -118,16 +118,16 @@ func (a *opApplier) hasLineage(n *loadedInode) (bool, error) {
 func (d storedDentry) nameHash() uint64 { return uint64(d.cursor >> 8) }
 
 // vacancyKey mixes the hash of a name with its mover, which is a user on one mount.
-func (a *opApplier) vacancyKey(e storedDentry, uid uint32) uint64 {
+func (a *opApplier) vacancyKey(entry storedDentry, uid uint32) uint64 {
 	const odd = 0x9e3779b97f4a7c15
-	return (e.nameHash()*odd+a.c.Session)*odd + uint64(uid)
+	return (entry.nameHash()*odd+a.proposal.Session)*odd + uint64(uid)
 }
 
 // inheritVacatedName gives n the identity of the file that the same mover has just moved away from its new name, unless
 // that file has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a
 // mark.
-func (a *opApplier) inheritVacatedName(dir, n *loadedInode, e storedDentry, uid uint32, at Time) error {
-	if n.Type == File && dir.saves.justRemoved(e, at) {
+func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, uid uint32, at Time) error {
+	if n.Type == File && dir.saves.justRemoved(entry, at) {
 		n.saves.replaces = true
 	}
 
@@ -137,7 +137,7 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, e storedDentry, uid 
 
 	var filled vacatedName
 	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recentVacancies(at), func(v vacatedName) bool {
-		fills := v.key == a.vacancyKey(e, uid)
+		fills := v.key == a.vacancyKey(entry, uid)
 		if fills {
 			filled = v
 		}
@@ -152,7 +152,7 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, e storedDentry, uid 
 		return err
 	}
 	n.takeIdentity(filled.identity)
-	return a.setAside(&moved, n, NameInDir{dir.Ino, e.name}, at)
+	return a.setAside(&moved, n, NameInDir{dir.Ino, entry.name}, at)
 }
 
 // renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,

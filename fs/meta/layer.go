@@ -10,7 +10,7 @@ import (
 
 // WriteSet is a set of changed and deleted keys over some state. It is a value: copies share memory, and a change of
 // one does not affect the others.
-type WriteSet struct{ t treap.Tree }
+type WriteSet struct{ tree treap.Tree }
 
 // The first byte of a value in the tree.
 const (
@@ -19,11 +19,11 @@ const (
 )
 
 // Len returns the number of changed and deleted keys.
-func (w WriteSet) Len() int { return w.t.Len() }
+func (w WriteSet) Len() int { return w.tree.Len() }
 
 // Each calls fn for every key in order. set is false for a deleted key.
 func (w WriteSet) Each(fn func(key, value []byte, set bool)) {
-	w.t.Ascend(nil, func(k, v []byte) bool {
+	w.tree.Ascend(nil, func(k, v []byte) bool {
 		fn(k, v[1:], v[0] == valueByte)
 		return true
 	})
@@ -41,7 +41,7 @@ var _ kv.Reader = (*WriteLayer)(nil)
 
 // NewWriteLayer returns a layer that shows w on top of the given reader. Close of the layer closes that reader, too.
 func NewWriteLayer(below kv.Reader, w WriteSet) *WriteLayer {
-	return &WriteLayer{below: below, writes: w.t.Edit()}
+	return &WriteLayer{below: below, writes: w.tree.Edit()}
 }
 
 // Writes returns all writes so far. Later ones do not change it.
@@ -84,23 +84,23 @@ func (l *WriteLayer) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 		from = prefix
 	}
 
-	c := l.writes.Tree().From(from)
-	hasWrite := func() bool { return c.Valid() && bytes.HasPrefix(c.Key(), prefix) }
+	cursor := l.writes.Tree().From(from)
+	hasWrite := func() bool { return cursor.Valid() && bytes.HasPrefix(cursor.Key(), prefix) }
 	more := true
 	emit := func() {
-		if v := c.Value(); v[0] == valueByte {
-			more = fn(c.Key(), v[1:])
+		if v := cursor.Value(); v[0] == valueByte {
+			more = fn(cursor.Key(), v[1:])
 		}
-		c.Next()
+		cursor.Next()
 	}
 
 	err := l.below.Scan(prefix, from, func(key, value []byte) bool {
-		for more && hasWrite() && bytes.Compare(c.Key(), key) < 0 {
+		for more && hasWrite() && bytes.Compare(cursor.Key(), key) < 0 {
 			emit()
 		}
 		switch {
 		case !more:
-		case hasWrite() && bytes.Equal(c.Key(), key):
+		case hasWrite() && bytes.Equal(cursor.Key(), key):
 			emit()
 		default:
 			more = fn(key, value)

@@ -55,7 +55,7 @@ type GrantedLockWait struct{ Session, ID uint64 }
 // lock applies a Lock.
 func (a *opApplier) lock(op Lock) (Result, error) {
 	l := op.Lock
-	l.Owner.Session = a.c.Session
+	l.Owner.Session = a.proposal.Session
 	if !l.Valid() || op.ID == 0 {
 		return Result{}, fault.New("lock", fault.Invalid, "bytes [%d, %d), request %d", l.From, l.End, op.ID)
 	}
@@ -64,22 +64,22 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	if _, err := a.requireSource(op.Ino); err != nil {
 		return Result{}, err
 	}
-	t, err := a.loadLockTable(op.Ino)
+	table, err := a.loadLockTable(op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
 
-	if err := t.checkRivals(l); err != nil {
+	if err := table.checkRivals(l); err != nil {
 		return Result{}, err
 	}
 
 	if !op.Wait {
-		ok, woken := t.TryLock(l)
+		ok, woken := table.TryLock(l)
 		if !ok {
 			return Result{}, fault.New("lock", fault.Locked, "inode %d", op.Ino)
 		}
-		t.locker = a.c.Session
-		return Result{}, t.save(woken)
+		table.locker = a.proposal.Session
+		return Result{}, table.save(woken)
 	}
 
 	w := lock.Waiter{Lock: l, ID: op.ID}
@@ -87,7 +87,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if dead, err := a.wouldDeadlock(&t.Table, l); err != nil || dead {
+	if deadlock, err := a.wouldDeadlock(&table.Table, l); err != nil || deadlock {
 		if err == nil {
 			err = fault.New("lock", fault.Deadlock, "inode %d", op.Ino)
 		}
@@ -95,16 +95,16 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	}
 
 	// A whole lock that the owner holds is released here, so others may be granted theirs even if this request waits.
-	ok, woken := t.LockOrQueue(w)
+	ok, woken := table.LockOrQueue(w)
 	if ok {
-		t.locker = a.c.Session
+		table.locker = a.proposal.Session
 	}
-	return Result{More: !ok}, t.save(woken)
+	return Result{More: !ok}, table.save(woken)
 }
 
 // unlock applies an Unlock.
 func (a *opApplier) unlock(op Unlock) (r Result, err error) {
-	o := lock.Owner{Session: a.c.Session, ID: op.Owner}
+	o := lock.Owner{Session: a.proposal.Session, ID: op.Owner}
 	t, err := a.loadLockTable(op.Ino)
 	if err != nil {
 		return Result{}, err
@@ -236,7 +236,7 @@ func decodeOwnerCount(b []byte) (ownerLockCount, error) {
 // lockTable is the locks of an inode while an op changes them.
 type lockTable struct {
 	lock.Table
-	a         *opApplier
+	applier   *opApplier
 	ino       Ino
 	before    map[lock.Owner]ownerLockCount
 	lenBefore int
@@ -249,7 +249,7 @@ func (a *opApplier) loadLockTable(ino Ino) (*lockTable, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &lockTable{a: a, ino: ino, bytes: len(b)}
+	t := &lockTable{applier: a, ino: ino, bytes: len(b)}
 	if ok {
 		t.Table, err = lock.Decode(b)
 		if err != nil {
@@ -287,7 +287,7 @@ func countByOwner(t *lock.Table) map[lock.Owner]ownerLockCount {
 
 // save writes the table, and the counts of its owners and their sessions. It adds woken to the Change.
 func (t *lockTable) save(woken []lock.Waiter) error {
-	a := t.a
+	a := t.applier
 
 	// A table that is over the limit may still shrink.
 	if t.Len() > FileLocksMax && t.Len() > t.lenBefore {
@@ -310,16 +310,16 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	sessionDeltas := map[uint64]int64{}
 	for o := range owners {
 		before := t.before[o]
-		now := after[o]
-		if before == now {
+		current := after[o]
+		if before == current {
 			continue
 		}
-		sessionDeltas[o.Session] += int64(now.held+now.waits) - int64(before.held+before.waits)
+		sessionDeltas[o.Session] += int64(current.held+current.waits) - int64(before.held+before.waits)
 		var err error
-		if now == (ownerLockCount{}) {
+		if current == (ownerLockCount{}) {
 			err = a.tx.Delete(ownerKey(o, t.ino))
 		} else {
-			err = a.tx.Set(ownerKey(o, t.ino), now.encode())
+			err = a.tx.Set(ownerKey(o, t.ino), current.encode())
 		}
 		if err != nil {
 			return err
@@ -364,7 +364,7 @@ func (a *opApplier) adjustLockCount(session uint64, delta int64) error {
 	n += delta
 
 	// Only the proposer's own growth is refused, so an op never fails because of another session's count.
-	if n > SessionLocksMax && delta > 0 && session == a.c.Session {
+	if n > SessionLocksMax && delta > 0 && session == a.proposal.Session {
 		return fault.New("lock", fault.TooManyLocks, "%d of session %x", n, session)
 	}
 	if n <= 0 {

@@ -23,7 +23,7 @@ func (a *opApplier) inheritLocks(ended uint64) error {
 		}
 
 		bytes = bytes + t.bytes
-		locks = locks + t.Transfer(ended, a.c.Session)
+		locks = locks + t.Transfer(ended, a.proposal.Session)
 		if bytes > 2*opBytesMax || locks > InheritedLocksMax || i >= 2*InheritedLocksMax {
 			return nil
 		}

@@ -101,7 +101,7 @@ func (t *lockTable) checkRivals(l lock.Lock) error {
 	if l.Write {
 		return nil
 	}
-	_, found, err := rivalIn(t.a.tx, t.ino, &t.Table, l)
+	_, found, err := rivalIn(t.applier.tx, t.ino, &t.Table, l)
 	if found {
 		return fault.New("lock", fault.Locked, "another machine uses the database of inode %d", t.ino)
 	}

@@ -80,9 +80,9 @@ func (a *opApplier) regainLocks(op RegainLocks) error {
 
 // takeAll gives the locks to the proposal's session, and saves the table.
 func (t *lockTable) takeAll(locks []lock.Lock) error {
-	woken := t.ExchangeReservation(t.a.c.Session, locks[0].Whole, locks)
+	woken := t.ExchangeReservation(t.applier.proposal.Session, locks[0].Whole, locks)
 	for _, l := range locks {
-		l.Owner.Session = t.a.c.Session
+		l.Owner.Session = t.applier.proposal.Session
 		if !l.Valid() {
 			return fault.New("regain locks", fault.Invalid, "bytes [%d, %d)", l.From, l.End)
 		}
@@ -96,7 +96,7 @@ func (t *lockTable) takeAll(locks []lock.Lock) error {
 		woken = append(woken, more...)
 	}
 
-	t.locker = t.a.c.Session
+	t.locker = t.applier.proposal.Session
 	return t.save(woken)
 }
 
@@ -110,7 +110,7 @@ func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
 		return errUsedByOther(file.Ino, "removed")
 	case err != nil:
 		return err
-	case n.DataGen > since && n.Writer != a.c.Session:
+	case n.DataGen > since && n.Writer != a.proposal.Session:
 		return errUsedByOther(file.Ino, "changed")
 	}
 
@@ -119,7 +119,7 @@ func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
 		return err
 	}
 	d := wire.NewReader(b)
-	if index, session := d.Uint(), d.Uint(); index > since && session != a.c.Session {
+	if index, session := d.Uint(), d.Uint(); index > since && session != a.proposal.Session {
 		return errUsedByOther(file.Ino, "locked")
 	}
 	return wrapCorrupt("last lock", d.Done())
@@ -137,7 +137,7 @@ func (a *opApplier) noteLocker(ino Ino, session uint64) error {
 	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Homes {
 		return err
 	}
-	return a.tx.Set(lastLockKey(ino), appendUints(nil, a.c.Index, session))
+	return a.tx.Set(lastLockKey(ino), appendUints(nil, a.proposal.Index, session))
 }
 
 // forgetLocker removes that record of a deleted file.

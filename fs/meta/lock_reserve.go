@@ -39,7 +39,7 @@ func (a *opApplier) reserveLocks(op ReserveLocks) error {
 		return err
 	}
 
-	if !slices.Equal(t.Ranges(), op.Held) || !t.Reserve(a.c.Session, op.PID) {
+	if !slices.Equal(t.Ranges(), op.Held) || !t.Reserve(a.proposal.Session, op.PID) {
 		return fault.New("reserve locks", fault.Locked, "inode %d has other locks", op.Ino)
 	}
 
@@ -53,6 +53,6 @@ func (a *opApplier) reserveLocks(op ReserveLocks) error {
 		}
 	}
 
-	t.locker = a.c.Session
+	t.locker = a.proposal.Session
 	return t.save(nil)
 }

@@ -84,71 +84,71 @@ func decodeLoggedInfo(id blockstore.ID, b []byte) (LoggedExtentInfo, error) {
 	return w, wrapCorrupt("logged extent", err)
 }
 
-func getLoggedInfo(r stateReader, id blockstore.ID) (w LoggedExtentInfo, found bool, err error) {
+func getLoggedInfo(r stateReader, id blockstore.ID) (info LoggedExtentInfo, found bool, err error) {
 	b, found, err := r.Get(loggedInfoKey(id))
 	if err != nil || !found {
-		return w, false, err
+		return info, false, err
 	}
-	w, err = decodeLoggedInfo(id, b)
-	return w, err == nil, err
+	info, err = decodeLoggedInfo(id, b)
+	return info, err == nil, err
 }
 
 // keepLogged saves the bytes of a commit's logged extent.
 func (a *opApplier) keepLogged(op Commit) error {
-	x := op.Logged
-	if x == nil {
+	logged := op.Logged
+	if logged == nil {
 		return nil
 	}
-	if err := x.Check(); err != nil {
+	if err := logged.Check(); err != nil {
 		return fault.WrapKind("commit", fault.Invalid, err)
 	}
-	i := slices.IndexFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID })
+	i := slices.IndexFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == logged.ID })
 	if i < 0 {
-		return fault.New("commit", fault.Invalid, "no piece names the logged extent %v", x.ID)
+		return fault.New("commit", fault.Invalid, "no piece names the logged extent %v", logged.ID)
 	}
 	location := op.Extents[i].Location
-	if !location.IsSealed() || location.Key != x.Key || int(location.Blocks) != len(x.Sums) {
-		return fault.New("commit", fault.Invalid, "the logged extent %v does not fit its location", x.ID)
+	if !location.IsSealed() || location.Key != logged.Key || int(location.Blocks) != len(logged.Sums) {
+		return fault.New("commit", fault.Invalid, "the logged extent %v does not fit its location", logged.ID)
 	}
 
 	// A flush that is committed in several ops sends the extent with each.
-	if _, known, err := getLoggedInfo(a.tx, x.ID); err != nil || known {
+	if _, known, err := getLoggedInfo(a.tx, logged.ID); err != nil || known {
 		return err
 	}
 
-	w := LoggedExtentInfo{Span: blockstore.Span{Extent: x.ID, Count: location.Blocks}, Note: x.Note,
+	info := LoggedExtentInfo{Span: blockstore.Span{Extent: logged.ID, Count: location.Blocks}, Note: logged.Note,
 		Waiting: location.Peers}
 	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
 
-	c.loggedBlocks += w.weight()
-	if err := a.tx.Set(loggedInfoKey(x.ID), wire.AppendFields(nil, w.fields)); err != nil {
+	c.loggedBlocks += info.weight()
+	if err := a.tx.Set(loggedInfoKey(logged.ID), wire.AppendFields(nil, info.fields)); err != nil {
 		return err
 	}
-	return a.tx.Set(loggedKey(x.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, x) }))
+	return a.tx.Set(loggedKey(logged.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, logged) }))
 }
 
 func (a *opApplier) confirmStored(op ConfirmStored) error {
 	for _, id := range op.Extents {
-		w, _, err := getLoggedInfo(a.tx, id)
+		info, _, err := getLoggedInfo(a.tx, id)
 		if err != nil {
 			return err
 		}
-		i := slices.Index(w.Waiting, op.Peer)
+		i := slices.Index(info.Waiting, op.Peer)
 
 		// The op is a repetition, or the extent was never meant for this peer.
 		if i < 0 {
 			continue
 		}
 
-		w.Waiting = slices.Delete(w.Waiting, i, i+1)
-		w.Stored = true
-		if len(w.Waiting) > 0 {
-			err = a.tx.Set(loggedInfoKey(id), wire.AppendFields(nil, w.fields))
+		info.Waiting = slices.Delete(info.Waiting, i, i+1)
+		info.Stored = true
+		if len(info.Waiting) > 0 {
+			err = a.tx.Set(loggedInfoKey(id), wire.AppendFields(nil, info.fields))
 		} else {
-			err = a.dropLogged(w)
+			err = a.dropLogged(info)
 		}
 		if err != nil {
 			return err
@@ -157,13 +157,13 @@ func (a *opApplier) confirmStored(op ConfirmStored) error {
 	return nil
 }
 
-func (a *opApplier) dropLogged(w LoggedExtentInfo) error {
+func (a *opApplier) dropLogged(info LoggedExtentInfo) error {
 	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
-	c.loggedBlocks -= w.weight()
-	return a.deleteAll([][]byte{loggedInfoKey(w.Span.Extent), loggedKey(w.Span.Extent)}, nil)
+	c.loggedBlocks -= info.weight()
+	return a.deleteAll([][]byte{loggedInfoKey(info.Span.Extent), loggedKey(info.Span.Extent)}, nil)
 }
 
 // Logged returns an extent if the state has its bytes, or else nil.

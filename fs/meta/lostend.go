@@ -56,10 +56,10 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 		return err
 	}
 
-	c := checks.byDataGen(op.DataGen)
+	check := checks.byDataGen(op.DataGen)
 	reporter := []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
-		n, rec, err := a.checkedPiece(op.Ino, c, MapEntry{op.In, e}, op.Peer)
+		n, rec, err := a.checkedPiece(op.Ino, check, MapEntry{op.In, e}, op.Peer)
 		if err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 		case n.Ino.IsShadow():
 			err = a.dropLost(n, rec)
 		default:
-			c.Lost = min(c.Lost, rec.Off)
+			check.Lost = min(check.Lost, rec.Off)
 			op.Final = false
 		}
 		if err != nil {
@@ -83,7 +83,7 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 
 	// The last holder of a lost piece keeps waiting, so the check lasts until the file is cut or punched.
 	if op.Final {
-		c.Waiting = withoutPeers(c.Waiting, reporter)
+		check.Waiting = withoutPeers(check.Waiting, reporter)
 	}
 	return a.putEndChecks(op.Ino, checks)
 }
@@ -112,12 +112,12 @@ func (a *opApplier) checkedPiece(
 		return nil, mapRecord{}, cmp.Or[error](err, changed)
 	}
 
-	cs, err := loadTruncations(a.tx, &n.Inode)
+	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return nil, mapRecord{}, err
 	}
 	rec, found, err := a.loadRecord(n.Ino, m.Extent.End())
-	if !found || rec.Span != m.Extent.Span || cs.isDoomed(rec) || !c.covers(n.Ino, rec) ||
+	if !found || rec.Span != m.Extent.Span || truncations.isDoomed(rec) || !c.covers(n.Ino, rec) ||
 		!slices.Contains(rec.Location.Peers, holder) {
 		return nil, mapRecord{}, cmp.Or[error](err, changed)
 	}
@@ -150,22 +150,22 @@ func (a *opApplier) cutLostEnd(op CutLostEnd) error {
 		return err
 	}
 
-	c := checks.byDataGen(n.DataGen)
-	if err := a.checkAbandoned(n, c); err != nil {
+	check := checks.byDataGen(n.DataGen)
+	if err := a.checkAbandoned(n, check); err != nil {
 		return err
 	}
-	if !c.CanCut(n.Inode) {
+	if !check.CanCut(n.Inode) {
 		return fault.New("cut", fault.Conflict, "inode %d has no lost end", n.Ino)
 	}
 
-	if err := a.setSize(n, SetAttr{Size: c.Lost, Time: n.Mtime}); err != nil {
+	if err := a.setSize(n, SetAttr{Size: check.Lost, Time: n.Mtime}); err != nil {
 		return err
 	}
-	if err := a.markLoss(n, c); err != nil {
+	if err := a.markLoss(n, check); err != nil {
 		return err
 	}
 
-	c.DataGen = n.DataGen // another holder may have lost an earlier piece
+	check.DataGen = n.DataGen // another holder may have lost an earlier piece
 	return a.putEndChecks(n.Ino, checks)
 }
 
@@ -205,13 +205,13 @@ func (a *opApplier) punchLostEnd(op PunchLostEnd) error {
 	if err != nil {
 		return err
 	}
-	c := checks.byDataGen(op.DataGen)
-	if err := a.checkAbandoned(n, c); err != nil {
+	check := checks.byDataGen(op.DataGen)
+	if err := a.checkAbandoned(n, check); err != nil {
 		return err
 	}
 
 	for _, e := range op.Missing {
-		_, rec, err := a.checkedPiece(n.Ino, c, MapEntry{n.Ino, e}, op.Peer)
+		_, rec, err := a.checkedPiece(n.Ino, check, MapEntry{n.Ino, e}, op.Peer)
 		if err != nil || len(rec.Location.Peers) > 1 {
 			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", e.Span.Extent))
 		}
@@ -219,8 +219,8 @@ func (a *opApplier) punchLostEnd(op PunchLostEnd) error {
 			return err
 		}
 	}
-	a.noteWrite(n, Time(a.c.Time), false)
-	return a.markLoss(n, c)
+	a.noteWrite(n, Time(a.proposal.Time), false)
+	return a.markLoss(n, check)
 }
 
 // checkedFile returns the file that the op is about, and its checks.
@@ -246,8 +246,8 @@ func (a *opApplier) checkAbandoned(n *loadedInode, c *UnsyncedEndCheck) error {
 
 // markLoss shows to people and to the writer of c's pieces that n has lost some.
 func (a *opApplier) markLoss(n *loadedInode, c *UnsyncedEndCheck) error {
-	a.setWriteTimes(n, n.Mtime, Time(a.c.Time))
-	a.setDataTime(n, Time(a.c.Time))
+	a.setWriteTimes(n, n.Mtime, Time(a.proposal.Time))
+	a.setDataTime(n, Time(a.proposal.Time))
 	n.Writer = CutWriter(c.Writer)
 	n.replay.holder = 0
 	n.Loss = EndLoss{n.Writer, n.DataGen}

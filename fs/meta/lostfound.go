@@ -48,9 +48,9 @@ func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (Name
 
 // CreateInLostFoundOf is CreateInLostFound with another parent than the root.
 func CreateInLostFoundOf(
-	top Ino, op Create, s Store, apply func(Op) (Result, error),
+	parent Ino, op Create, s Store, apply func(Op) (Result, error),
 ) (_ NameInDir, r Result, err error) {
-	op.Dir, err = ensureLostFound(top, op, s, apply)
+	op.Dir, err = ensureLostFound(parent, op, s, apply)
 	if err != nil {
 		return NameInDir{}, r, err
 	}
@@ -62,9 +62,9 @@ func CreateInLostFoundOf(
 }
 
 // ensureLostFound finds or creates the directory for a file. It passes over names that others could open.
-func ensureLostFound(top Ino, file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
+func ensureLostFound(parent Ino, file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
 	first := fmt.Sprint(lostFoundPrefix, file.UID)
-	op := Create{Dir: top, Name: first, Type: Dir, Mode: 0o700, UID: file.UID, GID: file.GID, Time: file.Time}
+	op := Create{Dir: parent, Name: first, Type: Dir, Mode: 0o700, UID: file.UID, GID: file.GID, Time: file.Time}
 	for n := 2; ; n++ {
 		if r, err := apply(op); !errors.Is(err, fault.Exist) {
 			return r.Inode.Ino, err
@@ -76,8 +76,8 @@ func ensureLostFound(top Ino, file Create, s Store, apply func(Op) (Result, erro
 		}
 
 		// A directory of that name that exists already is used only if it is as private as a new one.
-		st, err := v.Lookup(top, op.Name)
-		private := st.Mode&0o077 == 0 || (top != Root && st.Shared != 0 && st.Mode&0o007 == 0)
+		st, err := v.Lookup(parent, op.Name)
+		private := st.Mode&0o077 == 0 || (parent != Root && st.Shared != 0 && st.Mode&0o007 == 0)
 		v.Close()
 		if err != nil || (st.Type == Dir && st.UID == op.UID && private) {
 			return st.Ino, err

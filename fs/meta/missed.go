@@ -19,15 +19,15 @@ func syncedUpTo(p cluster.PeerID, marks map[cluster.PeerID]uint64, members []clu
 	return marks[p]
 }
 
-// recordMissed records w's file for the peers that had not synced when w became stable.
+// recordMissed records commit's file for the peers that had not synced when commit became stable.
 func (a *opApplier) recordMissed(
-	w unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID,
+	commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID,
 ) error {
-	for _, p := range w.peers {
-		if syncedUpTo(p, marks, members) >= w.index {
+	for _, p := range commit.peers {
+		if syncedUpTo(p, marks, members) >= commit.index {
 			continue
 		}
-		if err := a.tx.Set(missedKey(p, w.ino), appendUint64(nil, a.c.Index)); err != nil {
+		if err := a.tx.Set(missedKey(p, commit.ino), appendUint64(nil, a.proposal.Index)); err != nil {
 			return err
 		}
 	}

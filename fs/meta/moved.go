@@ -141,7 +141,7 @@ func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 // raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at up to
 // budget extents, and lists n in the stages that remain.
 func (a *opApplier) raiseGoals(n *loadedInode, off int64, budget *int) (more bool, err error) {
-	cs, err := loadTruncations(a.tx, &n.Inode)
+	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return false, err
 	}
@@ -156,7 +156,7 @@ func (a *opApplier) raiseGoals(n *loadedInode, off int64, budget *int) (more boo
 	weak := false
 	for _, rec := range list {
 		switch {
-		case cs.isDoomed(rec) || rec.Inline != "":
+		case truncations.isDoomed(rec) || rec.Inline != "":
 		case rec.striped():
 			weak = weak || int(rec.Location.Parity) < failures
 		case rec.goal != goal && (placement.Layout{Copies: rec.goal.Copies}).ToleratedFailures() <= failures:

@@ -34,7 +34,7 @@ func (a *opApplier) addInode(n *loadedInode) error {
 		return err
 	}
 	c.inodes++
-	a.nodes = append(a.nodes, n)
+	a.inodes = append(a.inodes, n)
 	a.subject = n
 	a.touch(n)
 	return nil
@@ -47,9 +47,9 @@ func (a *opApplier) create(op Create) error {
 	}
 
 	nameless := op.Name == Nameless && op.Type == File
-	var e storedDentry
+	var entry storedDentry
 	if !nameless {
-		if e, err = a.vacantEntry(dir, op.Name); err != nil {
+		if entry, err = a.vacantEntry(dir, op.Name); err != nil {
 			return err
 		}
 	}
@@ -108,8 +108,8 @@ func (a *opApplier) create(op Create) error {
 		return err
 	}
 
-	if op.Delegate && a.c.Session != 0 && (n.Type != Dir || !n.Layout.CommitClose) {
-		n.DelegatedTo = a.c.Session
+	if op.Delegate && a.proposal.Session != 0 && (n.Type != Dir || !n.Layout.CommitClose) {
+		n.DelegatedTo = a.proposal.Session
 		a.change.Delegated = append(a.change.Delegated, n.Ino)
 		if err := a.delegateNew(n.Ino, op); err != nil {
 			return err
@@ -128,12 +128,12 @@ func (a *opApplier) create(op Create) error {
 		return a.markOrphan(n)
 	}
 
-	e.ino = n.Ino
-	e.typ = n.Type
-	if err := a.inheritVacatedName(dir, n, e, n.UID, op.Time); err != nil {
+	entry.ino = n.Ino
+	entry.typ = n.Type
+	if err := a.inheritVacatedName(dir, n, entry, n.UID, op.Time); err != nil {
 		return err
 	}
-	return a.addDirEntry(dir, e, op.Time)
+	return a.addDirEntry(dir, entry, op.Time)
 }
 
 // checkReserved returns fault.Invalid unless ino was reserved and is unused.
@@ -176,7 +176,7 @@ func (a *opApplier) link(op Link) error {
 	if err != nil {
 		return err
 	}
-	e, err := a.vacantEntry(dir, op.Name)
+	entry, err := a.vacantEntry(dir, op.Name)
 	if err != nil {
 		return err
 	}
@@ -211,12 +211,12 @@ func (a *opApplier) link(op Link) error {
 		return err
 	}
 
-	e.ino = n.Ino
-	e.typ = n.Type
-	if err := a.inheritVacatedName(dir, n, e, n.UID, op.Time); err != nil {
+	entry.ino = n.Ino
+	entry.typ = n.Type
+	if err := a.inheritVacatedName(dir, n, entry, n.UID, op.Time); err != nil {
 		return err
 	}
-	return a.addDirEntry(dir, e, op.Time)
+	return a.addDirEntry(dir, entry, op.Time)
 }
 
 func (a *opApplier) unlink(op Unlink) error {
@@ -430,5 +430,5 @@ func (a *opApplier) markOrphan(n *loadedInode) error {
 		a.change.Trashed = append(a.change.Trashed, n.Ino)
 		return nil
 	}
-	return a.tx.Set(orphanKey(n.Ino), appendUint64(nil, a.c.Index))
+	return a.tx.Set(orphanKey(n.Ino), appendUint64(nil, a.proposal.Index))
 }

@@ -368,12 +368,12 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 }
 
 func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
-	t, err := a.trashState()
+	trash, err := a.trashState()
 	if err != nil {
 		return Result{}, err
 	}
 
-	t.Uptime = max(t.Uptime, op.Uptime)
+	trash.Uptime = max(trash.Uptime, op.Uptime)
 	if err := a.readTrashedAhead(op.Keys); err != nil {
 		return Result{}, err
 	}
@@ -406,18 +406,18 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			continue
 		}
 
-		more, err := lost.add(a, e, &n.Inode)
-		bytes += more
+		noteBytes, err := lost.add(a, e, &n.Inode)
+		bytes += noteBytes
 		if err != nil {
 			return Result{}, err
 		}
 
-		t.DroppedAt = op.Time
+		trash.DroppedAt = op.Time
 		switch op.Cause {
 		case OverLimit:
-			t.OverLimitAt = op.Time
+			trash.OverLimitAt = op.Time
 		case GaveWay:
-			t.GaveWayAt = op.Time
+			trash.GaveWayAt = op.Time
 		}
 
 		err = a.takeFromTrash(n, e)
@@ -426,7 +426,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			if e.isOverwritten() {
 				since = 1 // it never had a name, so its room need not wait for absent mounts
 			}
-			err = a.tx.Set(orphanKey(n.Ino), appendUint64(appendUint64(nil, a.c.Index), since))
+			err = a.tx.Set(orphanKey(n.Ino), appendUint64(appendUint64(nil, a.proposal.Index), since))
 		}
 		if err != nil {
 			return Result{}, err

@@ -40,11 +40,11 @@ func (o *Overlay) edit() *treap.Editor {
 
 // Try is the function TryOp on r with the overlay, but only Keep adds the op's writes. The Change is valid until the
 // next try.
-func (o *Overlay) Try(r kv.Reader, session, n uint64, op Op) (Result, *Change, error) {
+func (o *Overlay) Try(r kv.Reader, session, opNumber uint64, op Op) (Result, *Change, error) {
 	o.base = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
 	o.lastWrites.below = &o.base
 	o.encoder, o.applier.encoder = inodeEncoder{}, &o.encoder // the level may have risen
-	res, ch, err := o.applier.tryOp(&o.lastWrites, session, n, op)
+	res, ch, err := o.applier.tryOp(&o.lastWrites, session, opNumber, op)
 	o.base = WriteLayer{}
 	return res, ch, err
 }

@@ -75,8 +75,8 @@ func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
 }
 
 // checkYield checks Commit.YieldsFrom, Over and Races.
-func (a *opApplier) checkYield(n *loadedInode, cs pendingTruncations, op Commit) error {
-	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || (op.Over == 0 && n.Writer == a.c.Session) {
+func (a *opApplier) checkYield(n *loadedInode, truncations pendingTruncations, op Commit) error {
+	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || (op.Over == 0 && n.Writer == a.proposal.Session) {
 		return nil
 	}
 	// An unchanged ctime proves nothing: the writer's clock may be behind it.
@@ -86,7 +86,7 @@ func (a *opApplier) checkYield(n *loadedInode, cs pendingTruncations, op Commit)
 	if op.Over != 0 {
 		records, err := recordsUnder(a.tx, &n.Inode, op.Extents)
 		var old extent.Map
-		for _, rec := range slices.DeleteFunc(records, cs.isDoomed) {
+		for _, rec := range slices.DeleteFunc(records, truncations.isDoomed) {
 			old = append(old, rec.Extent)
 		}
 		if err != nil || Fingerprint(old, op.Extents) == op.Over {

@@ -142,16 +142,16 @@ func (u *conversionFinder) liveBlocks(id blockstore.ID) (uint32, error) {
 		return n, nil
 	}
 
-	list, err := u.v.Shared(id)
-	var all blockset.Set
+	list, err := u.view.Shared(id)
+	var live blockset.Set
 	for _, h := range list {
-		all = all.Union(h.Blocks)
+		live = live.Union(h.Blocks)
 	}
 	if u.live == nil {
 		u.live = map[blockstore.ID]uint32{}
 	}
-	u.live[id] = all.Len()
-	return all.Len(), err
+	u.live[id] = live.Len()
+	return live.Len(), err
 }
 
 // AloneInPack reports whether e is a small part of a shared extent that no other record names. Such a part can be

@@ -82,7 +82,7 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 		return Result{}, nil, err
 	}
 
-	r.Index = a.c.Index
+	r.Index = a.proposal.Index
 	if a.subject != nil {
 		r.Inode = a.subject.Inode
 	}
@@ -124,11 +124,11 @@ func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) 
 type opApplier struct {
 	tx              state.Tx // history
 	history         historyTx
-	c               state.ProposalContext
+	proposal        state.ProposalContext
 	change          Change
-	nodes           []*loadedInode
+	inodes          []*loadedInode
 	memory          *applierScratch
-	nodesUsed       int          // of memory.nodes
+	inodesUsed      int          // of memory.nodes
 	subject         *loadedInode // the inode in the result
 	counts          counterDelta
 	trash           loadedTrashState
@@ -150,8 +150,8 @@ type opApplier struct {
 
 // applierScratch serves one op after the other.
 type applierScratch struct {
-	nodes [2]loadedInode // most ops use a directory and a file
-	pair  []byte         // the key and the value of the inode that is being written
+	inodes [2]loadedInode // most ops use a directory and a file
+	pair   []byte         // the key and the value of the inode that is being written
 }
 
 // loadedInode is an inode that an op uses.
@@ -180,7 +180,8 @@ func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 
 	// The slices of the previous op keep their memory, because a batch has many small ops.
 	*a = opApplier{
-		history: historyTx{Tx: tx, index: c.Index}, c: c, encoder: a.encoder, nodes: a.nodes[:0], memory: a.memory,
+		history: historyTx{Tx: tx, index: c.Index}, proposal: c, encoder: a.encoder, inodes: a.inodes[:0],
+		memory: a.memory,
 		change: Change{
 			Index: c.Index, Session: c.Session, Attrs: a.change.Attrs[:0], Names: a.change.Names[:0],
 			Events:    a.change.Events[:0],
@@ -197,7 +198,7 @@ func (a *opApplier) finish() error {
 		return err
 	}
 
-	for _, n := range a.nodes {
+	for _, n := range a.inodes {
 		var err error
 		switch {
 		case n.gone:
@@ -241,12 +242,12 @@ func (a *opApplier) writeInode(n *Inode) error {
 
 // allocInode returns a node that is valid until the next op begins.
 func (a *opApplier) allocInode(in Inode) *loadedInode {
-	if a.nodesUsed == len(a.memory.nodes) {
+	if a.inodesUsed == len(a.memory.inodes) {
 		return &loadedInode{Inode: in}
 	}
-	n := &a.memory.nodes[a.nodesUsed]
+	n := &a.memory.inodes[a.inodesUsed]
 	*n = loadedInode{Inode: in}
-	a.nodesUsed++
+	a.inodesUsed++
 	return n
 }
 
@@ -259,7 +260,7 @@ func (a *opApplier) loadInode(ino Ino) (*loadedInode, error) {
 }
 
 func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
-	for _, n := range a.nodes {
+	for _, n := range a.inodes {
 		if n.Ino == ino {
 			if n.gone {
 				return nil, nil
@@ -278,10 +279,10 @@ func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	n.wasNameless = in.Type == File && in.Nlink == 0 && in.Tree != 0
 	n.countedBefore = n.usage()
 	n.trashBlocksBefore = in.trashBlocks()
-	a.nodes = append(a.nodes, n)
+	a.inodes = append(a.inodes, n)
 
 	// Other kernels may have cached such an inode, so the change is not local.
-	if (n.DelegatedTo == 0 || n.DelegatedTo != a.c.Session) && !ino.IsShadow() {
+	if (n.DelegatedTo == 0 || n.DelegatedTo != a.proposal.Session) && !ino.IsShadow() {
 		a.foreignInodes++
 	}
 	return n, nil
@@ -315,7 +316,7 @@ func (a *opApplier) requireDir(ino Ino) (*loadedInode, error) {
 // touch marks the attributes as changed by this op.
 func (a *opApplier) touch(n *loadedInode) {
 	n.dirty = true
-	n.Changed = a.c.Index
+	n.Changed = a.proposal.Index
 	if !slices.Contains(a.change.Attrs, n.Ino) {
 		a.change.Attrs = append(a.change.Attrs, n.Ino)
 	}

@@ -38,15 +38,15 @@ func (sar *snapshotAwareReader) Close() {
 }
 
 // snapshot returns the snapshot in a slot, and whether there is one.
-func (sar *snapshotAwareReader) snapshot(at inoSlot) (_ Snapshot, found bool, err error) {
-	if sar.last.slot == at {
+func (sar *snapshotAwareReader) snapshot(slot inoSlot) (_ Snapshot, found bool, err error) {
+	if sar.last.slot == slot {
 		return sar.last, true, nil
 	}
-	b, found, err := sar.logged.Get(snapshotKey(at))
+	b, found, err := sar.logged.Get(snapshotKey(slot))
 	if err != nil || !found {
 		return Snapshot{}, false, err
 	}
-	s, err := decodeSnapshot(at, b)
+	s, err := decodeSnapshot(slot, b)
 	if err == nil {
 		sar.last = s
 	}
@@ -86,11 +86,11 @@ func (s Snapshot) shownValue(key, value []byte) ([]byte, error) {
 }
 
 func (sar *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
-	at := slotOfKey(key)
-	if !at.isSnapshot() {
+	slot := slotOfKey(key)
+	if !slot.isSnapshot() {
 		return sar.stateReader.Get(key)
 	}
-	s, found, err := sar.snapshot(at)
+	s, found, err := sar.snapshot(slot)
 	if err != nil || !found {
 		return nil, false, err
 	}
@@ -104,18 +104,18 @@ func (sar *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
 }
 
 func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	at := slotOfKey(prefix)
-	if !at.isSnapshot() {
+	slot := slotOfKey(prefix)
+	if !slot.isSnapshot() {
 		return sar.stateReader.Scan(prefix, from, fn)
 	}
-	s, found, err := sar.snapshot(at)
+	s, found, err := sar.snapshot(slot)
 	if err != nil || !found {
 		return err
 	}
 	return scan(snapshotReader{sar.logged, s.Number}, inSlot(prefix, liveSlot), inSlot(from, liveSlot),
 		func(k, v []byte) (bool, error) {
 			v, err := s.shownValue(k, v)
-			return err == nil && fn(inSlot(k, at), v), err
+			return err == nil && fn(inSlot(k, slot), v), err
 		})
 }
 
@@ -174,14 +174,14 @@ type locatedRecord struct {
 // eachLiveRecord calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns
 // false.
 func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(locatedRecord) bool) error {
-	cs, err := loadTruncations(sar, n)
+	truncations, err := loadTruncations(sar, n)
 	if err != nil {
 		return err
 	}
 
 	more := true
 	each := func(rec locatedRecord) bool {
-		more = rec.Off < end && (cs.isDoomed(rec.mapRecord) || fn(rec))
+		more = rec.Off < end && (truncations.isDoomed(rec.mapRecord) || fn(rec))
 		return more
 	}
 	// In a snapshot this finds only inline bytes.

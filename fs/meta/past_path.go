@@ -8,27 +8,27 @@ import (
 // snapshotPath is Path for an inode that is not in the live drive. For a shadow it returns the path of its file in the
 // newest snapshot that reads it. The path begins with the one that the top directory had when that snapshot was taken.
 func (v *FullView) snapshotPath(ino Ino) (string, error) {
-	all, err := v.Snapshots()
+	snapshots, err := v.Snapshots()
 	if err != nil {
 		return "", err
 	}
 
-	r := newSnapshotMembership(v.r, all)
+	membership := newSnapshotMembership(v.r, snapshots)
 	upto := uint64(0)
-	if i := slices.IndexFunc(all, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {
+	if i := slices.IndexFunc(snapshots, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {
 		ino = LiveIno(ino)
-		upto = all[i].Number
+		upto = snapshots[i].Number
 	} else if ino.IsShadow() {
 		ino, upto, err = v.fileOfShadow(ino)
 	}
 	if err == nil {
-		upto, err = r.newestContaining(ino, 0, upto)
+		upto, err = membership.newestContaining(ino, 0, upto)
 	}
 	if err != nil || upto == 0 {
 		return "", err
 	}
-	s := all[slices.IndexFunc(all, func(s Snapshot) bool { return s.Number == upto })]
-	below, found, err := r.pathIn(s, ino)
+	s := snapshots[slices.IndexFunc(snapshots, func(s Snapshot) bool { return s.Number == upto })]
+	below, found, err := membership.pathIn(s, ino)
 	if !found {
 		return "", err
 	}
@@ -45,7 +45,7 @@ func (v *FullView) PathIn(s Snapshot, ino Ino) (below string, found bool, err er
 
 func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, found bool, _ error) {
 	for depth := 0; ino != s.Dir; depth++ {
-		n, found, err := getInode(snapshotReader{sm.r, s.Number}, ino)
+		n, found, err := getInode(snapshotReader{sm.state, s.Number}, ino)
 		if err != nil || !found {
 			return "", false, err
 		}

@@ -89,10 +89,10 @@ func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
 	if err != nil || formatLevel < level.Homes || len(merges) == 0 {
 		return merges, err
 	}
-	all, err := readSnapshots(a.tx)
+	snapshots, err := readSnapshots(a.tx)
 	return slices.DeleteFunc(slices.Clone(merges), func(m ShadowMerge) bool {
 		isTarget := func(s Snapshot) bool { return s.Number == m.Into }
-		return 0 < m.Into && m.Into < m.Number && !slices.ContainsFunc(all, isTarget)
+		return 0 < m.Into && m.Into < m.Number && !slices.ContainsFunc(snapshots, isTarget)
 	}), err
 }
 
@@ -101,26 +101,26 @@ func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err erro
 	if m.Into > m.Number {
 		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)
 	}
-	s, err := a.loadShadow(m.File, m.Number)
-	if err != nil || s == nil {
+	shadow, err := a.loadShadow(m.File, m.Number)
+	if err != nil || shadow == nil {
 		return false, err
 	}
 
 	// The shadow's own snapshot still needs it, so only its layout changes.
 	if m.Into == m.Number {
-		s.Layout = m.Layout
-		s.dirty = true
+		shadow.Layout = m.Layout
+		shadow.dirty = true
 		return false, nil
 	}
 
-	list, more, err := a.firstOverlapping(s, 0, math.MaxInt64, *budget)
+	list, more, err := a.firstOverlapping(shadow, 0, math.MaxInt64, *budget)
 	if err != nil {
 		return false, err
 	}
 
 	*budget -= len(list)
 	for _, rec := range list {
-		if err := a.dropRecord(s, rec); err != nil {
+		if err := a.dropRecord(shadow, rec); err != nil {
 			return false, err
 		}
 
@@ -135,7 +135,7 @@ func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err erro
 		}
 	}
 
-	s.gone = !more
+	shadow.gone = !more
 	if more {
 		return true, nil
 	}

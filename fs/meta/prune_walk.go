@@ -89,11 +89,11 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 
 // Outdated reports whether a snapshot has been deleted since the last pass began.
 func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
-	all, err := readSnapshots(v.r)
+	snapshots, err := readSnapshots(v.r)
 	had := p.lastPass.snapshots
 
 	// Numbers only grow, so the old snapshots are all there exactly if the last of them is still in its place.
-	return len(had) > 0 && (len(all) < len(had) || all[len(had)-1].Number != had[len(had)-1]), err
+	return len(had) > 0 && (len(snapshots) < len(had) || snapshots[len(had)-1].Number != had[len(had)-1]), err
 }
 
 // needsJudgingFunc reports whether a part of the history must be judged. It was saved at a log index, for the snapshots
@@ -101,12 +101,12 @@ func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
 type needsJudgingFunc func(index, after, upto uint64) bool
 
 // judgeListed judges the next of the listed keys.
-func (p *HistoryPruner) judgeListed(r *snapshotMembership) (op PruneHistory, err error) {
+func (p *HistoryPruner) judgeListed(membership *snapshotMembership) (op PruneHistory, err error) {
 	for n := 0; len(p.todo) > 0 && n < pruneStepMax && err == nil; n++ {
 		if len(op.Versions) == pruneVersionsMax || len(op.Shadows) == pruneShadowsMax {
 			break
 		}
-		err = r.judgeKey([]byte(p.todo[0]), &op)
+		err = membership.judgeKey([]byte(p.todo[0]), &op)
 		p.todo = p.todo[1:]
 	}
 	if len(p.todo) == 0 {
@@ -117,7 +117,7 @@ func (p *HistoryPruner) judgeListed(r *snapshotMembership) (op PruneHistory, err
 
 // judgeKey adds the version or shadow under a key to op, if it is still there and needs an op.
 func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
-	b, found, err := sm.r.Get(k)
+	b, found, err := sm.state.Get(k)
 	if err != nil || !found || bytes.HasPrefix(k, overflowKey(keyPrefix('H'))) {
 		return err
 	}
@@ -148,11 +148,13 @@ func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
 }
 
 // judgeShadows judges the next shadows.
-func (p *HistoryPruner) judgeShadows(r *snapshotMembership, stale needsJudgingFunc) (list []ShadowMerge, err error) {
+func (p *HistoryPruner) judgeShadows(
+	membership *snapshotMembership, stale needsJudgingFunc,
+) (list []ShadowMerge, err error) {
 	// The first kind of versions.
 	next := append(keyPrefix('H'), 'a')
 	examined := 0
-	err = scan(r.r, keyPrefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
+	err = scan(membership.state, keyPrefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
 		examined++
 		if examined > pruneStepMax || len(list) == pruneShadowsMax {
 			next = bytes.Clone(k)
@@ -162,7 +164,7 @@ func (p *HistoryPruner) judgeShadows(r *snapshotMembership, stale needsJudgingFu
 		if err != nil || !stale(s.index, 0, s.number) {
 			return true, err
 		}
-		m, needed, err := r.planMerge(s)
+		m, needed, err := membership.planMerge(s)
 		if needed {
 			list = append(list, m)
 		}
@@ -174,31 +176,33 @@ func (p *HistoryPruner) judgeShadows(r *snapshotMembership, stale needsJudgingFu
 
 // judgeVersions judges the next versions. It stops only between two keys, because the snapshots that read a version
 // follow from the version before it.
-func (p *HistoryPruner) judgeVersions(r *snapshotMembership, stale needsJudgingFunc) (list [][]byte, err error) {
+func (p *HistoryPruner) judgeVersions(
+	membership *snapshotMembership, stale needsJudgingFunc,
+) (list [][]byte, err error) {
 	var next, key []byte
 	examined := 0
-	before := uint64(0)
-	err = scan(r.r, keyPrefix('H'), p.from, func(k, b []byte) (more bool, err error) {
+	prevVersion := uint64(0)
+	err = scan(membership.state, keyPrefix('H'), p.from, func(k, b []byte) (more bool, err error) {
 		versionedKey, n := splitVersionKey(k)
 		examined++
 		if !bytes.Equal(versionedKey, key) {
 			key = bytes.Clone(versionedKey)
-			before = 0
+			prevVersion = 0
 		}
 
-		if len(list) == pruneVersionsMax || (examined > pruneStepMax && before == 0) {
+		if len(list) == pruneVersionsMax || (examined > pruneStepMax && prevVersion == 0) {
 			next = slices.Concat(keyPrefix('H'), key)
 			return false, nil
 		}
 
-		after := before
-		before = n
-		v, err := decodeVersion(r.r, k, b)
+		after := prevVersion
+		prevVersion = n
+		v, err := decodeVersion(membership.state, k, b)
 		if err != nil || !stale(v.index, after, n) {
 			return true, err
 		}
 
-		needed, err := r.newestContaining(Ino(uint64At(k, 3)), after, n)
+		needed, err := membership.newestContaining(Ino(uint64At(k, 3)), after, n)
 		if needed == 0 {
 			list = append(list, bytes.Clone(k[2:]))
 		}
@@ -211,7 +215,7 @@ func (p *HistoryPruner) judgeVersions(r *snapshotMembership, stale needsJudgingF
 // BytesHeldBy returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots
 // frees them, except for those that a copy within the drive shares.
 func (v *FullView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
-	r, err := v.reachExcluding(snapshots)
+	membership, err := v.reachExcluding(snapshots)
 	if err != nil || len(snapshots) == 0 {
 		return 0, err
 	}
@@ -222,7 +226,7 @@ func (v *FullView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 			return false, err
 		}
 
-		into, err := r.newestContaining(s.file, 0, s.number)
+		into, err := membership.newestContaining(s.file, 0, s.number)
 		if err != nil || into == s.number {
 			return true, err
 		}
@@ -249,7 +253,7 @@ func (sm *snapshotMembership) planMerge(s shadowEntry) (m ShadowMerge, needed bo
 	if err != nil || m.Into == 0 {
 		return m, true, err
 	}
-	n, _, err := getInode(sm.r, s.ino)
+	n, _, err := getInode(sm.state, s.ino)
 	if err == nil {
 		m.Layout, err = sm.shadowLayout(m.Into, s.file, n.Layout)
 	}
@@ -264,11 +268,11 @@ func (sm *snapshotMembership) shadowLayout(
 ) (placement.Layout, error) {
 	var oldRedundancy placement.Redundancy
 	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
-		then, found, err := getInode(snapshotReader{sm.r, snapshot}, ino)
+		then, found, err := getInode(snapshotReader{sm.state, snapshot}, ino)
 		if err != nil || !found || (ino != file && then.Layout.Redundancy() != oldRedundancy) {
 			return current, err
 		}
-		n, _, err := getInode(sm.r, ino)
+		n, _, err := getInode(sm.state, ino)
 		switch {
 		case err != nil:
 			return current, err

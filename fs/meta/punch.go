@@ -34,7 +34,7 @@ func (a *opApplier) punch(op PunchHole) (Result, error) {
 		return Result{}, fault.New("punch", fault.Invalid, "%d bytes", op.N)
 	}
 
-	cs, err := loadTruncations(a.tx, &n.Inode)
+	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return Result{}, err
 	}
@@ -47,7 +47,7 @@ func (a *opApplier) punch(op PunchHole) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	gone, err := a.removeRange(n, cs, under, op.Off, op.Off+op.N)
+	gone, err := a.removeRange(n, truncations, under, op.Off, op.Off+op.N)
 	if err != nil {
 		return Result{}, err
 	}
@@ -55,7 +55,7 @@ func (a *opApplier) punch(op PunchHole) (Result, error) {
 		return Result{}, err
 	}
 	// Reads skip doomed records, so removing only those changes no bytes.
-	if slices.ContainsFunc(under, func(rec mapRecord) bool { return !cs.isDoomed(rec) }) {
+	if slices.ContainsFunc(under, func(rec mapRecord) bool { return !truncations.isDoomed(rec) }) {
 		a.noteWrite(n, op.Time, false)
 	}
 	a.noteReplacedRanges(n, ByteRange{op.Off, op.Off + op.N})

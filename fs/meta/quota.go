@@ -134,7 +134,7 @@ func (a *opApplier) moveUsage(from, to quotaUsage) error {
 // updateQuotaUsage updates the usage of the trees for all inodes that the op has changed. It runs before they are
 // written.
 func (a *opApplier) updateQuotaUsage() error {
-	for _, n := range a.nodes {
+	for _, n := range a.inodes {
 		if n.wasNameless {
 			if err := a.recountNameless(n); err != nil {
 				return err

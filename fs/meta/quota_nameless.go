@@ -46,14 +46,14 @@ type namelessUsage struct {
 
 func namelessKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
 
-func readNamelessUsage(r stateReader, ino Ino) (g namelessUsage, found bool, err error) {
+func readNamelessUsage(r stateReader, ino Ino) (usage namelessUsage, found bool, err error) {
 	b, found, err := r.Get(namelessKey(ino))
 	if err != nil || !found {
-		return g, false, err
+		return usage, false, err
 	}
 	d := wire.NewReader(b)
-	g = namelessUsage{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
-	return g, true, wrapCorrupt("file without a name", d.Done())
+	usage = namelessUsage{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
+	return usage, true, wrapCorrupt("file without a name", d.Done())
 }
 
 func (a *opApplier) countNameless(op CountNameless) error {
@@ -64,21 +64,21 @@ func (a *opApplier) countNameless(op CountNameless) error {
 		}
 		_, found, err := readNamelessUsage(a.tx, file.Ino)
 		if err == nil && !found && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.saveNamelessUsage(&n, namelessUsage{session: a.c.Session, exempt: file.Exempt})
+			err = a.saveNamelessUsage(&n, namelessUsage{session: a.proposal.Session, exempt: file.Exempt})
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return a.closeNameless(a.c.Session, op.Closed)
+	return a.closeNameless(a.proposal.Session, op.Closed)
 }
 
 // closeNameless ends the counting of those files for which a session has begun it.
 func (a *opApplier) closeNameless(session uint64, files []Ino) error {
 	for _, ino := range files {
-		g, found, err := readNamelessUsage(a.tx, ino)
-		if err == nil && found && g.session == session {
-			err = a.dropNamelessUsage(ino, g)
+		usage, found, err := readNamelessUsage(a.tx, ino)
+		if err == nil && found && usage.session == session {
+			err = a.dropNamelessUsage(ino, usage)
 		}
 		if err != nil {
 			return err
@@ -104,26 +104,27 @@ func (a *opApplier) endNameless(session uint64) error {
 
 // recountNameless updates the count of a file that had no name before the op.
 func (a *opApplier) recountNameless(n *loadedInode) error {
-	g, found, err := readNamelessUsage(a.tx, n.Ino)
+	usage, found, err := readNamelessUsage(a.tx, n.Ino)
 	switch {
 	case err != nil || !found:
 		return err
 	case n.gone || n.Nlink > 0:
-		return a.dropNamelessUsage(n.Ino, g)
+		return a.dropNamelessUsage(n.Ino, usage)
 	}
-	return a.saveNamelessUsage(&n.Inode, g)
+	return a.saveNamelessUsage(&n.Inode, usage)
 }
 
-func (a *opApplier) saveNamelessUsage(n *Inode, g namelessUsage) error {
-	now := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, g.exempt))}
-	if err := a.moveUsage(g.counted, now); err != nil || now == g.counted {
+func (a *opApplier) saveNamelessUsage(n *Inode, usage namelessUsage) error {
+	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, usage.exempt))}
+	if err := a.moveUsage(usage.counted, current); err != nil || current == usage.counted {
 		return err
 	}
-	return a.tx.Set(namelessKey(n.Ino), appendUints(nil, g.session, g.exempt, uint64(now.tree), uint64(now.blocks)))
+	return a.tx.Set(namelessKey(n.Ino), appendUints(nil, usage.session, usage.exempt, uint64(current.tree),
+		uint64(current.blocks)))
 }
 
-func (a *opApplier) dropNamelessUsage(ino Ino, g namelessUsage) error {
-	if err := a.moveUsage(g.counted, quotaUsage{}); err != nil {
+func (a *opApplier) dropNamelessUsage(ino Ino, usage namelessUsage) error {
+	if err := a.moveUsage(usage.counted, quotaUsage{}); err != nil {
 		return err
 	}
 	return a.tx.Delete(namelessKey(ino))

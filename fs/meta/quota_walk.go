@@ -99,8 +99,8 @@ func (a *opApplier) setQuota(op SetQuota) error {
 
 // peekInode returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
 func (a *opApplier) peekInode(ino Ino) (Inode, error) {
-	if i := slices.IndexFunc(a.nodes, func(n *loadedInode) bool { return n.Ino == ino }); i >= 0 {
-		return a.nodes[i].Inode, nil
+	if i := slices.IndexFunc(a.inodes, func(n *loadedInode) bool { return n.Ino == ino }); i >= 0 {
+		return a.inodes[i].Inode, nil
 	}
 	n, _, err := getInode(a.tx, ino)
 	return n, err

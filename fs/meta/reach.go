@@ -12,7 +12,7 @@ import (
 // therefore counts only if the directory has the entry. The history of an inode inside is whole, so no wrong value
 // makes it look like one outside.
 type snapshotMembership struct {
-	r         stateReader
+	state     stateReader
 	snapshots []Snapshot
 	cache     map[dirInSnapshot]bool
 }
@@ -26,7 +26,7 @@ type dirInSnapshot struct {
 const membershipCacheMax = 1 << 16
 
 func newSnapshotMembership(r stateReader, snapshots []Snapshot) *snapshotMembership {
-	return &snapshotMembership{r: r, snapshots: snapshots, cache: map[dirInSnapshot]bool{}}
+	return &snapshotMembership{state: r, snapshots: snapshots, cache: map[dirInSnapshot]bool{}}
 }
 
 // newestContaining returns the highest number in (after, upto] of a snapshot that contains ino, or 0.
@@ -44,7 +44,7 @@ func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uin
 		}
 		var err error
 		if s.Number <= since {
-			if n, found, err = getInode(snapshotReader{sm.r, s.Number}, ino); err == nil {
+			if n, found, err = getInode(snapshotReader{sm.state, s.Number}, ino); err == nil {
 				since, err = sm.changedBefore(inodeKey(ino), s.Number)
 			}
 		}
@@ -62,7 +62,7 @@ func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uin
 
 // changedBefore returns the number of the last version of a key before a snapshot, or 0.
 func (sm *snapshotMembership) changedBefore(key []byte, snapshot uint64) (last uint64, err error) {
-	err = sm.r.Scan(versionPrefix(key), nil, func(k, _ []byte) bool {
+	err = sm.state.Scan(versionPrefix(key), nil, func(k, _ []byte) bool {
 		_, n := splitVersionKey(k)
 		if n < snapshot {
 			last = n
@@ -92,7 +92,7 @@ func (sm *snapshotMembership) contains(s Snapshot, n *Inode) (bool, error) {
 
 // nameIn returns a name that n has in s, or the zero value if it finds none. complete says that it knows all names.
 func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, complete bool, err error) {
-	atSnapshot := snapshotReader{sm.r, s.Number}
+	atSnapshot := snapshotReader{sm.state, s.Number}
 	links, complete, err := backlinks(atSnapshot, n)
 	for _, l := range links {
 		var in bool
@@ -116,7 +116,7 @@ func (sm *snapshotMembership) containsDir(s Snapshot, dir Ino) (in bool, err err
 		return in, nil
 	}
 	sm.cache[key] = false // wrong values may form a cycle
-	n, found, err := getInode(snapshotReader{sm.r, s.Number}, dir)
+	n, found, err := getInode(snapshotReader{sm.state, s.Number}, dir)
 	if found {
 		in, err = sm.contains(s, &n)
 	}

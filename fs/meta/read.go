@@ -66,12 +66,12 @@ func (d storedDentry) encode() []byte {
 	return append(wire.AppendUint(b, uint64(d.ino)), d.name...)
 }
 
-func decodeDent(at DirCursor, b []byte) (storedDentry, error) {
+func decodeDent(cursor DirCursor, b []byte) (storedDentry, error) {
 	if len(b) == 0 {
-		return storedDentry{cursor: at}, nil
+		return storedDentry{cursor: cursor}, nil
 	}
 	d := wire.NewReader(b)
-	e := storedDentry{cursor: at, typ: InodeType(d.Byte()), ino: Ino(d.Uint()), name: string(d.Rest())}
+	e := storedDentry{cursor: cursor, typ: InodeType(d.Byte()), ino: Ino(d.Uint()), name: string(d.Rest())}
 	return e, wrapCorrupt("dentry", d.Err())
 }
 
@@ -87,32 +87,32 @@ func findDent(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, 
 // probeDent is findDent among the entries with one hash, which begin at first.
 func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDentry, ok bool, err error) {
 	free := DirCursor(0)
-	for at := first; ; at++ {
-		b, found, err := r.Get(dentKey(dir, at))
+	for cursor := first; ; cursor++ {
+		b, found, err := r.Get(dentKey(dir, cursor))
 		if err != nil {
 			return storedDentry{}, false, err
 		}
 
 		if !found {
 			if free == 0 {
-				free = at
+				free = cursor
 			}
 			return storedDentry{cursor: free, name: name}, false, nil
 		}
 
-		if e, err = decodeDent(at, b); err != nil {
+		if e, err = decodeDent(cursor, b); err != nil {
 			return storedDentry{}, false, err
 		}
 
 		// A new name takes the first place of a removed one, but the search must go on: the name may come later.
 		if e.ino == 0 && free == 0 {
-			free = at
+			free = cursor
 		}
 		if e.ino != 0 && e.name == name {
 			return e, true, nil
 		}
 
-		if at&0xff == 0xff { // 256 names with one 54-bit hash are no accident
+		if cursor&0xff == 0xff { // 256 names with one 54-bit hash are no accident
 			if free != 0 {
 				return storedDentry{cursor: free, name: name}, false, nil
 			}
@@ -144,11 +144,11 @@ func findVariant(r stateReader, dir *Inode, keyFold, fold string) (e storedDentr
 		to = DirCursor(1) << 62
 	}
 	err = scan(r, dirPrefix(dir.Ino), dentKey(dir.Ino, from), func(k, b []byte) (more bool, err error) {
-		at := DirCursor(uint64At(k, 10))
-		if at >= to {
+		cursor := DirCursor(uint64At(k, 10))
+		if cursor >= to {
 			return false, nil
 		}
-		e, err = decodeDent(at, b)
+		e, err = decodeDent(cursor, b)
 		ok = err == nil && e.ino != 0 && FoldCase(e.name) == fold
 		return !ok, err
 	})

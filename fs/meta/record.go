@@ -222,7 +222,7 @@ func (a *opApplier) writeFreed() error {
 		}
 		n := uint16(0)
 		for part := range slices.Chunk(list, spansMax) {
-			if err := a.tx.Set(freedKey(p, a.c.Index, a.c.Op, n), encodeSpans(part)); err != nil {
+			if err := a.tx.Set(freedKey(p, a.proposal.Index, a.proposal.Op, n), encodeSpans(part)); err != nil {
 				return err
 			}
 			n++

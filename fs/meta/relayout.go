@@ -65,21 +65,21 @@ func (a *opApplier) scheduleRelayout(dir Ino, old placement.Redundancy) error {
 		return err
 	}
 
-	f, _, err := readRelayoutProgress(a.tx, dir)
+	progress, _, err := readRelayoutProgress(a.tx, dir)
 	if err != nil {
 		return err
 	}
 
 	// The walk starts again, because the entries that have followed already now have an old redundancy, too.
-	f.after = 0
-	if !slices.Contains(f.oldRedundancies, old) {
-		f.oldRedundancies = append(f.oldRedundancies, old)
+	progress.after = 0
+	if !slices.Contains(progress.oldRedundancies, old) {
+		progress.oldRedundancies = append(progress.oldRedundancies, old)
 	}
-	return a.tx.Set(relayoutKey(dir), f.encode())
+	return a.tx.Set(relayoutKey(dir), progress.encode())
 }
 
 func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
-	f, ok, err := readRelayoutProgress(a.tx, op.Dir)
+	progress, ok, err := readRelayoutProgress(a.tx, op.Dir)
 	if err != nil {
 		return Result{}, err
 	}
@@ -100,12 +100,12 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 
 	var inos []Ino
 	more := false
-	err = scan(a.tx, dirPrefix(op.Dir), dentKey(op.Dir, f.after+1), func(k, b []byte) (bool, error) {
+	err = scan(a.tx, dirPrefix(op.Dir), dentKey(op.Dir, progress.after+1), func(k, b []byte) (bool, error) {
 		if more = len(inos) == DropMax; more {
 			return false, nil
 		}
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
-		f.after = e.cursor
+		progress.after = e.cursor
 		if e.ino != 0 && (e.typ == File || e.typ == Dir) {
 			inos = append(inos, e.ino)
 		}
@@ -119,12 +119,12 @@ func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
 			n, err = a.loadInode(ino)
 		}
 		if n != nil {
-			err = a.followDirLayout(n, dir, f.oldRedundancies, moved, &budget)
+			err = a.followDirLayout(n, dir, progress.oldRedundancies, moved, &budget)
 		}
 	}
 
 	if err == nil {
-		err = a.tx.Set(relayoutKey(op.Dir), f.encode())
+		err = a.tx.Set(relayoutKey(op.Dir), progress.encode())
 	}
 	if err != nil || more {
 		return Result{More: more}, err
@@ -185,7 +185,7 @@ func (a *opApplier) protectChosenLayout(n *loadedInode) error {
 }
 
 // spreadToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
-// directories stay out of a.nodes, because their delegations do not hinder a PropagateLayout either.
+// directories stay out of a.inodes, because their delegations do not hinder a PropagateLayout either.
 func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 	var above []*loadedInode
 	for at := n; at.Ino != Root && at.Nlink > 0 && len(above) < depthMax; {
@@ -204,7 +204,7 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 	for i := len(above) - 1; i > 0; i-- {
 		dir := above[i]
 		entry := above[i-1]
-		f, pending, err := readRelayoutProgress(a.tx, dir.Ino)
+		progress, pending, err := readRelayoutProgress(a.tx, dir.Ino)
 		if err != nil {
 			return nil, err
 		} else if !pending {
@@ -213,7 +213,7 @@ func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
 
 		_, moved, err := a.tx.Get(movedKey(MovedDirs, dir.Ino))
 		if err == nil {
-			err = a.followDirLayout(entry, dir, f.oldRedundancies, moved, nil)
+			err = a.followDirLayout(entry, dir, progress.oldRedundancies, moved, nil)
 		}
 		if err == nil && entry.dirty {
 			err = a.writeInode(&entry.Inode)
@@ -236,7 +236,7 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 			continue
 		}
 
-		cs, err := loadTruncations(a.tx, &n.Inode)
+		truncations, err := loadTruncations(a.tx, &n.Inode)
 		if err != nil {
 			return err
 		}
@@ -250,7 +250,7 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 			return err
 		}
 		for _, rec := range list {
-			if cs.isDoomed(rec) || rec.Inline != "" || rec.goal == goal || rec.isFarOnly() {
+			if truncations.isDoomed(rec) || rec.Inline != "" || rec.goal == goal || rec.isFarOnly() {
 				continue
 			}
 			if err := a.setGoal(n, rec, goal); err != nil {

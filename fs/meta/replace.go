@@ -38,7 +38,7 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 			"inode %d is delegated to a mount, which may have written to these blocks", n.Ino)
 	}
 
-	cs, err := loadTruncations(a.tx, &n.Inode)
+	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 		if err != nil {
 			return err
 		}
-		if !ok || !rec.matches(e) || cs.isDoomed(rec) || (rec.isFarOnly() && indexOfPiece(op.New, e) < 0) {
+		if !ok || !rec.matches(e) || truncations.isDoomed(rec) || (rec.isFarOnly() && indexOfPiece(op.New, e) < 0) {
 			return fault.New("replace", fault.Conflict, "inode %d changed at %d", n.Ino, e.Off)
 		}
 		old[i] = rec
@@ -85,8 +85,8 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 			return 1
 		})
 
-		heirs, err := seams.replacementRecords(n, e, old[i:])
-		for _, next := range heirs {
+		replacements, err := seams.replacementRecords(n, e, old[i:])
+		for _, next := range replacements {
 			switch {
 			case err != nil:
 			case old[i].Off == e.Off && old[i].Span == e.Span:

@@ -127,15 +127,15 @@ func (m *replayMarks) changedBy(session uint64) {
 func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
 	// While its creator has the delegation, no other mount knows the inode, so it needs no marks.
 	marks, err := a.usesReplayMarks()
-	if creator := n.DelegatedTo == a.c.Session && n.replay.holder == 0; marks && !creator {
+	if creator := n.DelegatedTo == a.proposal.Session && n.replay.holder == 0; marks && !creator {
 		if rights {
-			n.replay.rights = a.c.Session
+			n.replay.rights = a.proposal.Session
 		}
 		// Late rights are older than the changes of the present setter, which must hold against further late ops.
-		if !a.inBatch || !rights || n.replay.setter == 0 || n.replay.holder == a.c.Session {
-			n.replay.setter = a.c.Session
+		if !a.inBatch || !rights || n.replay.setter == 0 || n.replay.holder == a.proposal.Session {
+			n.replay.setter = a.proposal.Session
 		}
-		n.replay.changedBy(a.c.Session)
+		n.replay.changedBy(a.proposal.Session)
 	}
 	return err
 }
@@ -180,11 +180,11 @@ func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 
 // isOtherPeerSession reports whether a session, which may be 0 for none, is not known to be of the proposer's peer.
 func (a *opApplier) isOtherPeerSession(session uint64) (bool, error) {
-	if session == 0 || session == a.c.Session {
+	if session == 0 || session == a.proposal.Session {
 		return false, nil
 	}
 	var peers [2]cluster.PeerID
-	for i, s := range [...]uint64{a.c.Session, session} {
+	for i, s := range [...]uint64{a.proposal.Session, session} {
 		b, _, err := a.tx.Get(journalKey(s))
 		if err != nil {
 			return false, err

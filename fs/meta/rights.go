@@ -17,10 +17,10 @@ import (
 // checkRole returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
 func (a *opApplier) checkRole(op Op) error {
 	switch {
-	case a.c.Role == cluster.Admin || op.kind().readerMay(op, a.c):
+	case a.proposal.Role == cluster.Admin || op.kind().readerMay(op, a.proposal):
 		return nil
-	case a.c.Role != cluster.User:
-		return fault.New("change", fault.ReadOnly, "this peer has the role %s", a.c.Role)
+	case a.proposal.Role != cluster.User:
+		return fault.New("change", fault.ReadOnly, "this peer has the role %s", a.proposal.Role)
 	}
 	ok, err := op.kind().userMay(a, op)
 	if err == nil && !ok {

@@ -185,7 +185,7 @@ func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, erro
 // amendHiddenMarks changes marks that programs cannot see, in an inode that the op need not have loaded. That inode may
 // be delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
 func (a *opApplier) amendHiddenMarks(ino Ino, change func(*Inode)) error {
-	for _, n := range a.nodes {
+	for _, n := range a.inodes {
 		if n.Ino == ino {
 			change(&n.Inode)
 			n.dirty = true

@@ -163,16 +163,16 @@ func (a *opApplier) setSchedule(op SnapshotSchedule) error {
 		return err
 	}
 
-	all, err := readSchedules(a.tx)
+	schedules, err := readSchedules(a.tx)
 	switch {
 	case err != nil:
 		return err
 	case slices.Max(op.Keep[:]) > RetentionMax:
 		return fault.New("schedule", fault.Invalid, "%v keeps too many", op.Keep)
-	case len(all) >= SchedulesMax && !slices.ContainsFunc(all, func(s SnapshotSchedule) bool {
+	case len(schedules) >= SchedulesMax && !slices.ContainsFunc(schedules, func(s SnapshotSchedule) bool {
 		return s.Dir == op.Dir
 	}):
-		return fault.New("schedule", fault.TooBig, "the drive has %d schedules", len(all))
+		return fault.New("schedule", fault.TooBig, "the drive has %d schedules", len(schedules))
 	}
 	return a.tx.Set(scheduleKey(op.Dir), wire.AppendFields(nil, op.fields))
 }

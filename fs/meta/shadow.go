@@ -25,8 +25,8 @@ type shadowEntry struct {
 	index  uint64 // of the log entry that created it
 }
 
-func shadowPrefix(file Ino) []byte        { return appendUint64(keyPrefix('Y'), uint64(file)) }
-func shadowKey(file Ino, n uint64) []byte { return appendUint64(shadowPrefix(file), n) }
+func shadowPrefix(file Ino) []byte               { return appendUint64(keyPrefix('Y'), uint64(file)) }
+func shadowKey(file Ino, snapshot uint64) []byte { return appendUint64(shadowPrefix(file), snapshot) }
 
 func decodeShadow(k, b []byte) (shadowEntry, error) {
 	d := wire.NewReader(b)
@@ -36,8 +36,8 @@ func decodeShadow(k, b []byte) (shadowEntry, error) {
 }
 
 // shadowsFrom returns the shadows of a file from a snapshot's number on.
-func shadowsFrom(r stateReader, file Ino, n uint64) (list []Ino, err error) {
-	err = scan(r, shadowPrefix(file), shadowKey(file, n), func(k, b []byte) (more bool, err error) {
+func shadowsFrom(r stateReader, file Ino, snapshot uint64) (list []Ino, err error) {
+	err = scan(r, shadowPrefix(file), shadowKey(file, snapshot), func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
 		list = append(list, s.ino)
 		return true, err
@@ -70,9 +70,9 @@ func (v *FullView) EachShadow(from, to Ino, fn func(Inode)) error {
 		})
 }
 
-// loadShadow returns the shadow of a file for the snapshot with the number n, or nil if there is none.
-func (a *opApplier) loadShadow(file Ino, n uint64) (*loadedInode, error) {
-	k := shadowKey(file, n)
+// loadShadow returns the shadow of a file for the snapshot with the number snapshot, or nil if there is none.
+func (a *opApplier) loadShadow(file Ino, snapshot uint64) (*loadedInode, error) {
+	k := shadowKey(file, snapshot)
 	b, exists, err := a.tx.Get(k)
 	if err != nil || !exists {
 		return nil, err
@@ -89,24 +89,25 @@ func (a *opApplier) loadShadow(file Ino, n uint64) (*loadedInode, error) {
 }
 
 // newShadow creates such a shadow.
-func (a *opApplier) newShadow(file Ino, n uint64, layout placement.Layout) (*loadedInode, error) {
+func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout) (*loadedInode, error) {
 	low, err := a.allocIno()
 	if err != nil {
 		return nil, err
 	}
 	s := &loadedInode{Inode: Inode{Ino: shadowSlot.inoOf(low), Type: File, Nlink: 1, Parent: file, Layout: layout},
 		dirty: true}
-	a.nodes = append(a.nodes, s)
+	a.inodes = append(a.inodes, s)
 	a.history.bytesWritten += 2 * keyBytes
-	return s, a.tx.Set(shadowKey(file, n), appendUints(nil, uint64(low), a.c.Index))
+	return s, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(low), a.proposal.Index))
 }
 
-// moveToShadow adds rec, which was just dropped from a map, to a file's shadow for the snapshot n. The record counts as
-// shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
-func (a *opApplier) moveToShadow(file Ino, n uint64, layout placement.Layout, rec mapRecord) error {
-	s, err := a.loadShadow(file, n)
+// moveToShadow adds rec, which was just dropped from a map, to a file's shadow for the snapshot snapshot. The record
+// counts as shared from now on, because its extent is no longer in the file that it was written for, where a sweep
+// would seek it.
+func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec mapRecord) error {
+	s, err := a.loadShadow(file, snapshot)
 	if err == nil && s == nil {
-		s, err = a.newShadow(file, n, layout)
+		s, err = a.newShadow(file, snapshot, layout)
 	}
 	if err == nil && !rec.shared {
 		rec.shared, err = true, a.addRefs(rec.Span, rec.holders())
@@ -207,20 +208,22 @@ func (v *FullView) Seams(ino Ino, off, n int64) ([]int64, error) {
 
 // FarSeams returns those of the Seams that far states cause.
 func (v *FullView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
-	all, err := readSnapshots(v.r)
-	if all = slices.DeleteFunc(all, func(s Snapshot) bool { return !s.isFarState() }); err != nil || len(all) == 0 {
+	farStates, err := readSnapshots(v.r)
+	if farStates = slices.DeleteFunc(farStates, func(s Snapshot) bool {
+		return !s.isFarState()
+	}); err != nil || len(farStates) == 0 {
 		return nil, err
 	}
-	return v.seams(recordAgeComparer{snapshots: all, loaded: true}, ino, off, n)
+	return v.seams(recordAgeComparer{snapshots: farStates, loaded: true}, ino, off, n)
 }
 
-func (v *FullView) seams(g recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
+func (v *FullView) seams(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
 	var last *mapRecord
 	err = scan(v.r, extentPrefix(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		seam := false
 		if err == nil && last != nil {
-			seam, err = g.differInAge(*last, rec)
+			seam, err = ages.differInAge(*last, rec)
 		}
 		last = &rec
 		if seam {

@@ -28,49 +28,49 @@ type refCounts []refCountRun
 const refsMax = 1 << 20
 
 // push appends t, or merges it with an equal last run.
-func (c refCounts) push(t refCountRun) refCounts {
-	if t.first >= t.end || t.refs == 0 {
+func (c refCounts) push(run refCountRun) refCounts {
+	if run.first >= run.end || run.refs == 0 {
 		return c
 	}
-	if k := len(c) - 1; k >= 0 && c[k].end == t.first && c[k].refs == t.refs {
-		c[k].end = t.end
+	if k := len(c) - 1; k >= 0 && c[k].end == run.first && c[k].refs == run.refs {
+		c[k].end = run.end
 		return c
 	}
-	return append(c, t)
+	return append(c, run)
 }
 
 // addRef returns c with one more reference to [first, end), and the highest count in that range.
 func (c refCounts) addRef(first, end uint32) (next refCounts, refsPeak uint32) {
-	at := first
-	for _, t := range c {
-		if t.first >= end {
-			next = next.push(refCountRun{at, end, 1})
-			at = end
+	pos := first
+	for _, run := range c {
+		if run.first >= end {
+			next = next.push(refCountRun{pos, end, 1})
+			pos = end
 		}
-		next = next.push(refCountRun{t.first, min(t.end, first), t.refs})
-		if from, to := max(t.first, first), min(t.end, end); from < to {
-			next = next.push(refCountRun{at, from, 1})
-			next = next.push(refCountRun{from, to, t.refs + 1})
-			at = to
-			refsPeak = max(refsPeak, t.refs+1)
+		next = next.push(refCountRun{run.first, min(run.end, first), run.refs})
+		if from, to := max(run.first, first), min(run.end, end); from < to {
+			next = next.push(refCountRun{pos, from, 1})
+			next = next.push(refCountRun{from, to, run.refs + 1})
+			pos = to
+			refsPeak = max(refsPeak, run.refs+1)
 		}
-		next = next.push(refCountRun{max(t.first, end), t.end, t.refs})
+		next = next.push(refCountRun{max(run.first, end), run.end, run.refs})
 	}
-	return next.push(refCountRun{at, end, 1}), max(refsPeak, 1)
+	return next.push(refCountRun{pos, end, 1}), max(refsPeak, 1)
 }
 
 // dropRef returns c with one reference less to [first, end), and the blocks without any reference left. It does not
 // return blocks that were never counted, because they may be in use.
 func (c refCounts) dropRef(first, end uint32) (next refCounts, gone blockset.Set) {
-	for _, t := range c {
-		next = next.push(refCountRun{t.first, min(t.end, first), t.refs})
-		if from, to := max(t.first, first), min(t.end, end); from < to {
-			next = next.push(refCountRun{from, to, t.refs - 1})
-			if t.refs == 1 {
+	for _, run := range c {
+		next = next.push(refCountRun{run.first, min(run.end, first), run.refs})
+		if from, to := max(run.first, first), min(run.end, end); from < to {
+			next = next.push(refCountRun{from, to, run.refs - 1})
+			if run.refs == 1 {
 				gone = gone.Add(blockset.Run{First: from, End: to})
 			}
 		}
-		next = next.push(refCountRun{max(t.first, end), t.end, t.refs})
+		next = next.push(refCountRun{max(run.first, end), run.end, run.refs})
 	}
 	return next, gone
 }
@@ -102,20 +102,21 @@ func (c refCounts) encode() (b []byte) {
 	return b
 }
 
-func decodeRefCounts(b []byte) (ts refCounts, err error) {
+func decodeRefCounts(b []byte) (counts refCounts, err error) {
 	d := wire.NewReader(b)
 	at := uint32(0)
 	for d.Err() == nil && d.Len() > 0 {
-		t := refCountRun{first: at + d.Uint32()}
-		t.end = t.first + d.Uint32()
-		t.refs = d.Uint32()
-		if d.Err() == nil && (t.first < at || t.end <= t.first || t.end > blockstore.MaxBlocks || t.refs == 0) {
-			return nil, wrapCorrupt("shares", fault.New("tallies", fault.Invalid, "%+v", t))
+		run := refCountRun{first: at + d.Uint32()}
+		run.end = run.first + d.Uint32()
+		run.refs = d.Uint32()
+		if d.Err() == nil &&
+			(run.first < at || run.end <= run.first || run.end > blockstore.MaxBlocks || run.refs == 0) {
+			return nil, wrapCorrupt("shares", fault.New("tallies", fault.Invalid, "%+v", run))
 		}
-		ts = append(ts, t)
-		at = t.end
+		counts = append(counts, run)
+		at = run.end
 	}
-	return ts, wrapCorrupt("shares", d.Err())
+	return counts, wrapCorrupt("shares", d.Err())
 }
 
 // peerRefCounts is the counts of one shared extent on one peer. An empty one stays while the extent is shared on any
@@ -189,16 +190,16 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	}
 
 	for _, p := range peers {
-		h, err := a.loadRefCounts(s.Extent, p)
+		refs, err := a.loadRefCounts(s.Extent, p)
 		if err != nil {
 			return err
 		}
 		var refsPeak uint32
-		h.counts, refsPeak = h.counts.addRef(s.First, s.First+s.Count)
+		refs.counts, refsPeak = refs.counts.addRef(s.First, s.First+s.Count)
 		if refsPeak > refsMax {
 			return fault.New("share", fault.TooManyLinks, "%d records name %v", refsPeak, s.Extent)
 		}
-		h.changed = true
+		refs.changed = true
 	}
 	return nil
 }
@@ -220,13 +221,13 @@ func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error
 	}
 
 	for _, p := range peers {
-		h, err := a.loadRefCounts(s.Extent, p)
+		refs, err := a.loadRefCounts(s.Extent, p)
 		if err != nil {
 			return err
 		}
 		var gone blockset.Set
-		h.counts, gone = h.counts.dropRef(s.First, s.First+s.Count)
-		h.changed = true
+		refs.counts, gone = refs.counts.dropRef(s.First, s.First+s.Count)
+		refs.changed = true
 
 		// Peers on which the same blocks become free are freed together.
 		if !equalRuns(gone, last) {
@@ -369,8 +370,8 @@ type PeerBlocks struct {
 // blocks of unshared records.
 func (v *FullView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 	err = scan(v.r, sharePrefix(id), nil, func(k, b []byte) (more bool, err error) {
-		ts, err := decodeRefCounts(b)
-		list = append(list, PeerBlocks{Peer: cluster.PeerID(k[18:]), Blocks: ts.blocks()})
+		counts, err := decodeRefCounts(b)
+		list = append(list, PeerBlocks{Peer: cluster.PeerID(k[18:]), Blocks: counts.blocks()})
 		return true, err
 	})
 	return list, err
@@ -384,17 +385,17 @@ func (v *FullView) ClonedBytes(m extent.Map) (int64, error) {
 	for _, e := range m {
 		var shared uint32
 		for _, p := range e.Location.Peers {
-			at := peerExtent{e.Span.Extent, p}
-			if _, ok := known[at]; !ok {
-				b, _, err := v.r.Get(shareKey(at.id, p))
+			key := peerExtent{e.Span.Extent, p}
+			if _, ok := known[key]; !ok {
+				b, _, err := v.r.Get(shareKey(key.id, p))
 				if err == nil {
-					known[at], err = decodeRefCounts(b)
+					known[key], err = decodeRefCounts(b)
 				}
 				if err != nil {
 					return 0, err
 				}
 			}
-			shared = max(shared, known[at].multiplyReferenced(e.Span.First, e.Span.First+e.Span.Count))
+			shared = max(shared, known[key].multiplyReferenced(e.Span.First, e.Span.First+e.Span.Count))
 		}
 		blocks += int64(shared)
 	}

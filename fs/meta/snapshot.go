@@ -144,9 +144,9 @@ func (s Snapshot) encode() []byte {
 	return b
 }
 
-func decodeSnapshot(at inoSlot, b []byte) (Snapshot, error) {
+func decodeSnapshot(slot inoSlot, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
-	s := Snapshot{slot: at, Number: d.Uint(), Dir: Ino(d.Uint()), shownSlot: inoSlot(d.Uint()), Time: Time(d.Int()),
+	s := Snapshot{slot: slot, Number: d.Uint(), Dir: Ino(d.Uint()), shownSlot: inoSlot(d.Uint()), Time: Time(d.Int()),
 		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
 	if d.Len() > 0 {
 		s.Owner = d.Uint32()
@@ -201,7 +201,7 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return err
 	}
 
-	shelf, err := a.loadSnapshotDir(dir, op.Time)
+	snapshotDir, err := a.loadSnapshotDir(dir, op.Time)
 	if err != nil {
 		return err
 	}
@@ -211,44 +211,45 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return fault.New("snapshot", fault.Exist, "%q", op.Name)
 	case i >= 0:
 		s.shownSlot = snapshots[i].shownSlot
-		if err := a.removeFromSnapshotDir(shelf, snapshots[i], op.Time); err != nil {
+		if err := a.removeFromSnapshotDir(snapshotDir, snapshots[i], op.Time); err != nil {
 			return err
 		}
 	case len(snapshots) >= SnapshotsMax:
 		return fault.New("snapshot", fault.TooBig, "the drive has %d snapshots", len(snapshots))
 	}
-	return a.addToSnapshotDir(shelf, s, op.Time)
+	return a.addToSnapshotDir(snapshotDir, s, op.Time)
 }
 
 // beginEra gives a new snapshot its number and its slot. Later ops save history for it.
 func (a *opApplier) beginEra(s Snapshot, snapshots []Snapshot) (Snapshot, error) {
-	e, err := readEra(a.tx)
+	era, err := readEra(a.tx)
 	if err != nil {
 		return s, err
 	}
-	s.Number = e.last + 1
-	s.slot = e.slot.nextFree(snapshots)
+	s.Number = era.last + 1
+	s.slot = era.slot.nextFree(snapshots)
 	s.shownSlot = s.slot
 	s.backlinked, err = allBacklinked(a.tx)
-	e.last = s.Number
-	e.index = a.c.Index
-	e.slot = s.slot
-	e.newest = s.Number
-	return s, cmp.Or(err, a.tx.Set(eraKey, e.encode()))
+	era.last = s.Number
+	era.index = a.proposal.Index
+	era.slot = s.slot
+	era.newest = s.Number
+	return s, cmp.Or(err, a.tx.Set(eraKey, era.encode()))
 }
 
 // addToSnapshotDir stores the record and the name of s.
-func (a *opApplier) addToSnapshotDir(shelf *loadedInode, s Snapshot, now Time) error {
-	name, err := a.vacantEntry(shelf, s.Name)
+func (a *opApplier) addToSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
+	name, err := a.vacantEntry(snapshotDir, s.Name)
 	if err != nil {
 		return err
 	}
 
 	name.ino = s.Root()
 	name.typ = Dir
-	a.subject = shelf
-	a.countInSnapshotDir(shelf, name, 1, now)
-	return cmp.Or(a.tx.Set(dentKey(shelf.Ino, name.cursor), name.encode()), a.tx.Set(snapshotKey(s.slot), s.encode()))
+	a.subject = snapshotDir
+	a.countInSnapshotDir(snapshotDir, name, 1, now)
+	return cmp.Or(a.tx.Set(dentKey(snapshotDir.Ino, name.cursor), name.encode()),
+		a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
 // snapshotTop returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op does not
@@ -292,30 +293,30 @@ func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
 	}
 
 	n := &loadedInode{Inode: in}
-	a.nodes = append(a.nodes, n)
+	a.inodes = append(a.inodes, n)
 	a.foreignInodes++
 	return n, nil
 }
 
 // removeFromSnapshotDir deletes the record and the name of s.
-func (a *opApplier) removeFromSnapshotDir(shelf *loadedInode, s Snapshot, now Time) error {
-	name, found, err := findDent(a.tx, &shelf.Inode, s.Name)
+func (a *opApplier) removeFromSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
+	name, found, err := findDent(a.tx, &snapshotDir.Inode, s.Name)
 	if err == nil && !found {
 		err = wrapCorrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
 	}
 	if err != nil {
 		return err
 	}
-	a.countInSnapshotDir(shelf, name, -1, now)
-	return cmp.Or(a.deleteEntryKey(shelf, name), a.tx.Delete(snapshotKey(s.slot)))
+	a.countInSnapshotDir(snapshotDir, name, -1, now)
+	return cmp.Or(a.deleteEntryKey(snapshotDir, name), a.tx.Delete(snapshotKey(s.slot)))
 }
 
 // countInSnapshotDir updates the attributes of a snapshot directory for an entry more (n is 1) or less (-1).
-func (a *opApplier) countInSnapshotDir(shelf *loadedInode, e storedDentry, n int64, now Time) {
-	shelf.Size += n
-	shelf.Nlink = uint32(2 + shelf.Size)
-	a.touchDir(shelf, now)
-	a.change.Names = append(a.change.Names, NameChange{Dir: shelf.Ino, Name: e.name, Child: e.ino})
+func (a *opApplier) countInSnapshotDir(snapshotDir *loadedInode, e storedDentry, n int64, now Time) {
+	snapshotDir.Size += n
+	snapshotDir.Nlink = uint32(2 + snapshotDir.Size)
+	a.touchDir(snapshotDir, now)
+	a.change.Names = append(a.change.Names, NameChange{Dir: snapshotDir.Ino, Name: e.name, Child: e.ino})
 }
 
 func (a *opApplier) dropSnapshot(op DropSnapshot) error {
@@ -328,36 +329,36 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 		return fault.New("snapshot", fault.NotExist, "%q", op.Name)
 	}
 
-	now := Time(a.c.Time)
-	shelf, err := a.loadSnapshotDir(Inode{Ino: op.Dir}, now)
+	now := Time(a.proposal.Time)
+	snapshotDir, err := a.loadSnapshotDir(Inode{Ino: op.Dir}, now)
 	if err != nil {
 		return err
 	}
-	if err := a.removeFromSnapshotDir(shelf, snapshots[i], now); err != nil {
+	if err := a.removeFromSnapshotDir(snapshotDir, snapshots[i], now); err != nil {
 		return err
 	}
 
 	// The directory of snapshots exists only while it lists one.
-	shelf.gone = shelf.Size == 0
-	if shelf.gone {
-		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: shelf.Ino})
+	snapshotDir.gone = snapshotDir.Size == 0
+	if snapshotDir.gone {
+		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: snapshotDir.Ino})
 	}
 	return a.leaveEra(snapshots[i], snapshots)
 }
 
 // leaveEra stops the saving of history for a dropped snapshot.
 func (a *opApplier) leaveEra(dropped Snapshot, snapshots []Snapshot) error {
-	e, err := readEra(a.tx)
+	era, err := readEra(a.tx)
 	if err != nil {
 		return err
 	}
 
 	// The list is in ascending order, so the last remaining snapshot is the newest.
-	e.newest = 0
+	era.newest = 0
 	for _, s := range snapshots {
 		if s.Number != dropped.Number {
-			e.newest = s.Number
+			era.newest = s.Number
 		}
 	}
-	return a.tx.Set(eraKey, e.encode())
+	return a.tx.Set(eraKey, era.encode())
 }

@@ -25,11 +25,11 @@ func IsRemovedSnapshotsName(dir Ino, name string) bool {
 }
 
 // closeIfRemoved closes a snapshot directory to other users if its directory is removed, and moves it into the root.
-func closeIfRemoved(r stateReader, shelf *Inode) error {
-	dir, _, err := getInode(r, shelf.Parent)
+func closeIfRemoved(r stateReader, snapshotDir *Inode) error {
+	dir, _, err := getInode(r, snapshotDir.Parent)
 	if err == nil && dir.Nlink == 0 {
-		shelf.Mode = 0o500
-		shelf.Parent = Root
+		snapshotDir.Mode = 0o500
+		snapshotDir.Parent = Root
 	}
 	return err
 }

@@ -19,15 +19,15 @@ func levelOfTakeSnapshot(op TakeSnapshot) uint32 {
 	return level.Safety
 }
 
-// checkOwner returns an error unless the owner of op may take it. all has the snapshots of the drive.
-func (op TakeSnapshot) checkOwner(dir Inode, all []Snapshot) error {
+// checkOwner returns an error unless the owner of op may take it. snapshots has the snapshots of the drive.
+func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {
 	if op.Owner == 0 {
 		return nil
 	}
 
 	own := 0
 	users := 0
-	for _, s := range all {
+	for _, s := range snapshots {
 		if s.Owner != 0 {
 			users++
 		}
@@ -36,10 +36,10 @@ func (op TakeSnapshot) checkOwner(dir Inode, all []Snapshot) error {
 		}
 	}
 
-	switch i := findSnapshot(all, op.Dir, op.Name); {
+	switch i := findSnapshot(snapshots, op.Dir, op.Name); {
 	case dir.UID != op.Owner:
 		return fault.New("snapshot", fault.Permission, "the directory belongs to another user")
-	case i >= 0 && op.Replace && all[i].Owner != op.Owner:
+	case i >= 0 && op.Replace && snapshots[i].Owner != op.Owner:
 		return fault.New("snapshot", fault.Permission, "you have not taken %q", op.Name)
 	case i >= 0: // the number does not grow
 	case own >= UserSnapshotsMax:

@@ -15,7 +15,7 @@ import (
 type unsyncedCommitPart struct {
 	index    uint64
 	op       uint32
-	n        uint16
+	part     uint16
 	ino      Ino
 	peers    []cluster.PeerID // peers with replicas of the committed extents
 	replaced []FreedSpan
@@ -24,32 +24,32 @@ type unsyncedCommitPart struct {
 // replacedMax is the most replaced pieces in one part: 64 KiB per value.
 const replacedMax = 512
 
-func (a *opApplier) putUnsynced(ino Ino, g unsyncedAppend, replaced []FreedSpan) error {
-	if len(g.peers) > peersMax {
-		return fault.New("commit", fault.TooBig, "%d peers", len(g.peers))
+func (a *opApplier) putUnsynced(ino Ino, commit unsyncedAppend, replaced []FreedSpan) error {
+	if len(commit.peers) > peersMax {
+		return fault.New("commit", fault.TooBig, "%d peers", len(commit.peers))
 	}
 	replaced = slices.DeleteFunc(replaced, func(f FreedSpan) bool { return len(f.Peers) == 0 }) // it was in the inode
-	w := unsyncedCommitPart{index: a.c.Index, op: a.c.Op, ino: ino, peers: g.peers}
-	if err := a.tx.Set(unsyncedByInoKey(ino, w.index, w.op), g.encode()); err != nil {
+	record := unsyncedCommitPart{index: a.proposal.Index, op: a.proposal.Op, ino: ino, peers: commit.peers}
+	if err := a.tx.Set(unsyncedByInoKey(ino, record.index, record.op), commit.encode()); err != nil {
 		return err
 	}
 
 	// A stored value has a size limit, so a long list is split into several parts.
 	for {
-		w.replaced = replaced
-		if b := w.encode(); len(b) <= 60<<10 {
-			return a.tx.Set(unsyncedKey(w.index, w.op, w.n), b)
+		record.replaced = replaced
+		if b := record.encode(); len(b) <= 60<<10 {
+			return a.tx.Set(unsyncedKey(record.index, record.op, record.part), b)
 		}
 
-		w.replaced = replaced[:min(replacedMax, (len(replaced)+1)/2)]
-		if len(w.encode()) > 60<<10 {
-			w.replaced = w.replaced[:min(len(w.replaced), 32)]
+		record.replaced = replaced[:min(replacedMax, (len(replaced)+1)/2)]
+		if len(record.encode()) > 60<<10 {
+			record.replaced = record.replaced[:min(len(record.replaced), 32)]
 		}
-		if err := a.tx.Set(unsyncedKey(w.index, w.op, w.n), w.encode()); err != nil {
+		if err := a.tx.Set(unsyncedKey(record.index, record.op, record.part), record.encode()); err != nil {
 			return err
 		}
-		replaced = replaced[len(w.replaced):]
-		w.n++
+		replaced = replaced[len(record.replaced):]
+		record.part++
 	}
 }
 
@@ -88,7 +88,7 @@ func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 
 	d := wire.NewReader(v)
 	w := unsyncedCommitPart{index: uint64At(k, 2), op: binary.BigEndian.Uint32(k[10:]),
-		n: binary.BigEndian.Uint16(k[14:])}
+		part: binary.BigEndian.Uint16(k[14:])}
 	w.ino = Ino(d.Uint())
 	w.peers = readPeers(d, peersMax)
 	var last []cluster.PeerID
@@ -155,15 +155,15 @@ func (a *opApplier) markStable(op MarkStable) (Result, error) {
 	if op.legacyLimit {
 		room = math.MaxInt
 	}
-	for _, w := range synced {
+	for _, commit := range synced {
 		if a.pendingBytes >= room {
 			more = true
 			break
 		}
-		if err := a.recordMissed(w, marks, members); err != nil {
+		if err := a.recordMissed(commit, marks, members); err != nil {
 			return Result{}, err
 		}
-		whole, err := a.retirePart(w, room)
+		whole, err := a.retirePart(commit, room)
 		if err != nil {
 			return Result{}, err
 		}
@@ -212,17 +212,17 @@ func (o MarkStable) highestMarks() map[cluster.PeerID]uint64 {
 	return marks
 }
 
-// isSynced reports whether the data of w survives a power cut. Every peer with a replica must have synced it, or not be
-// waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
-func isSynced(w unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent, members []cluster.PeerID) bool {
+// isSynced reports whether the data of commit survives a power cut. Every peer with a replica must have synced it, or
+// not be waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
+func isSynced(commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent, members []cluster.PeerID) bool {
 	synced := false
 	alive := false
-	for _, p := range w.peers {
+	for _, p := range commit.peers {
 		if !isMember(members, p) {
 			continue
 		}
 		alive = true
-		if marks[p] >= w.index {
+		if marks[p] >= commit.index {
 			synced = true
 		} else if !slices.Contains(absent, p) {
 			return false
@@ -233,25 +233,25 @@ func isSynced(w unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent, mem
 
 // retirePart frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If there is
 // not enough room for all of them, whole is false, and the rest waits for the next op.
-func (a *opApplier) retirePart(w unsyncedCommitPart, room int) (whole bool, err error) {
-	a.pendingBytes += (2 + len(w.peers)) * keyBytes
-	for len(w.replaced) > 0 && a.pendingBytes < room {
-		if err := a.freeBlocks(w.replaced[0]); err != nil {
+func (a *opApplier) retirePart(commit unsyncedCommitPart, room int) (whole bool, err error) {
+	a.pendingBytes += (2 + len(commit.peers)) * keyBytes
+	for len(commit.replaced) > 0 && a.pendingBytes < room {
+		if err := a.freeBlocks(commit.replaced[0]); err != nil {
 			return false, err
 		}
-		w.replaced = w.replaced[1:]
+		commit.replaced = commit.replaced[1:]
 	}
 
-	key := unsyncedKey(w.index, w.op, w.n)
-	if whole = len(w.replaced) == 0; whole {
+	key := unsyncedKey(commit.index, commit.op, commit.part)
+	if whole = len(commit.replaced) == 0; whole {
 		err = a.tx.Delete(key)
 	} else {
-		err = a.tx.Set(key, w.encode())
+		err = a.tx.Set(key, commit.encode())
 	}
 	if err != nil {
 		return false, err
 	}
-	return whole, a.tx.Delete(unsyncedByInoKey(w.ino, w.index, w.op))
+	return whole, a.tx.Delete(unsyncedByInoKey(commit.ino, commit.index, commit.op))
 }
 
 // confirmFreed deletes the records of blocks that a peer has deleted.

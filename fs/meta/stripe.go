@@ -102,16 +102,16 @@ func (s *Stripe) append(b []byte) []byte {
 }
 
 func readStripe(d *wire.Reader) (s Stripe, err error) {
-	f := d.Byte()
-	if d.Err() == nil && (f < stripeFormat || f > stripeFar) {
-		return s, fault.New("decode stripe", fault.Invalid, "format %d", f)
+	format := d.Byte()
+	if d.Err() == nil && (format < stripeFormat || format > stripeFar) {
+		return s, fault.New("decode stripe", fault.Invalid, "format %d", format)
 	}
 	s = Stripe{Data: d.Byte(), Parity: d.Byte(), Blocks: d.Uint32(), Live: d.Uint32()}
 	s.Peers = readPeers(d, placement.MaxData+placement.MaxParity)
-	if f >= stripeSealed {
+	if format >= stripeSealed {
 		s.Key = d.Uint32()
 	}
-	if f == stripeFar {
+	if format == stripeFar {
 		s.Far = readPeers(d, peersMax)
 	}
 	return s, d.Err()
@@ -337,14 +337,14 @@ func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, mapRecord, 
 	if err != nil || n == nil || n.Type != File || n.DelegatedTo != 0 {
 		return nil, mapRecord{}, err
 	}
-	cs, err := loadTruncations(a.tx, &n.Inode)
+	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return nil, mapRecord{}, err
 	}
 
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
 	rec, ok, err := a.loadRecord(n.Ino, old.End())
-	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || cs.isDoomed(rec) ||
+	if err != nil || !ok || rec.Off != p.Off || rec.Span != p.Span || rec.Tail != p.Tail || truncations.isDoomed(rec) ||
 		rec.isFarOnly() {
 		return nil, rec, err
 	}
@@ -435,7 +435,7 @@ func (a *opApplier) moveShard(op MoveShard) error {
 type stripeBucket struct {
 	data, parity uint8
 	peers, far   []cluster.PeerID // sorted
-	n            uint64
+	stripes      uint64
 	blocks       uint64 // blocks on each of the peers
 }
 
@@ -451,7 +451,7 @@ func (b stripeBucket) shardCounts(members []cluster.PeerID) (have, want int) {
 
 // shardsSize returns the size of n shards of each stripe.
 func (b stripeBucket) shardsSize(n int) DataAmount {
-	return DataAmount{Extents: b.n * uint64(n), Blocks: b.blocks * uint64(n)}
+	return DataAmount{Extents: b.stripes * uint64(n), Blocks: b.blocks * uint64(n)}
 }
 
 func stripeBucketKey(s *Stripe) []byte {
@@ -467,7 +467,7 @@ func eachStripeBucket(r stateReader, fn func(stripeBucket)) error {
 		d := wire.NewReader(v)
 		g, peers := splitBucketKey(k)
 		n := min(len(peers), int(g.Data)+int(g.Parity))
-		fn(stripeBucket{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], n: d.Uint(),
+		fn(stripeBucket{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], stripes: d.Uint(),
 			blocks: d.Uint()})
 		return true, wrapCorrupt("stripes", d.Done())
 	})

@@ -10,13 +10,13 @@ import (
 
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leave where the
 // others are enough. It reads the histogram.
-func (v *FullView) Surplus(leave []cluster.PeerID) (a DataAmount, err error) {
+func (v *FullView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return a, err
 	}
 	err = eachBucket(v.r, func(b replicaBucket) {
-		if n := uint64(surplusCopies(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leave)); n > 0 {
+		if n := uint64(surplusCopies(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leaving)); n > 0 {
 			a.addAmount(DataAmount{b.extents * n, b.blocks * n})
 		}
 	})
@@ -24,14 +24,14 @@ func (v *FullView) Surplus(leave []cluster.PeerID) (a DataAmount, err error) {
 }
 
 func surplusCopies(
-	j *placement.SafetyJudge, g placement.RedundancyGoal, v placement.Verdict, holders, leave []cluster.PeerID,
+	j *placement.SafetyJudge, g placement.RedundancyGoal, v placement.Verdict, holders, leaving []cluster.PeerID,
 ) (n int) {
 	if v.Have < v.Want || (v.Late > 0 && j.NeedsFar(g)) {
 		return 0
 	}
 	n = v.Have - v.Want - v.Far
 	for _, id := range holders {
-		if (slices.Contains(leave, id) && !j.Counts(id)) || slices.Contains(j.FarMembers(), id) {
+		if (slices.Contains(leaving, id) && !j.Counts(id)) || slices.Contains(j.FarMembers(), id) {
 			n++
 		}
 	}
@@ -41,7 +41,7 @@ func surplusCopies(
 // SurplusIn looks at up to examine extents after place and returns those with a surplus, and where to go on; done says
 // that there are no more. Shards have none.
 func (v *FullView) SurplusIn(
-	leave []cluster.PeerID, after WalkPosition, examine int,
+	leaving []cluster.PeerID, after WalkPosition, examine int,
 ) (list []UnderReplicated, next WalkPosition, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
@@ -51,7 +51,7 @@ func (v *FullView) SurplusIn(
 	var found []repairCandidate
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
-		if !rec.isFarOnly() && surplusCopies(j, rec.goal, verdict, rec.Location.Peers, leave) > 0 {
+		if !rec.isFarOnly() && surplusCopies(j, rec.goal, verdict, rec.Location.Peers, leaving) > 0 {
 			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict},
 				rec})
 		}
@@ -75,7 +75,7 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 	if err != nil {
 		return nil, 0, err
 	}
-	cs, err := loadTruncations(v.r, &file)
+	truncations, err := loadTruncations(v.r, &file)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -83,7 +83,7 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 	var shards extent.Map
 	err = scanRecords(v.r, &file, 0, func(rec mapRecord) bool {
 		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
-		case rec.Inline != "" || cs.isDoomed(rec) || rec.isFarOnly():
+		case rec.Inline != "" || truncations.isDoomed(rec) || rec.isFarOnly():
 		case rec.striped():
 			shards = append(shards, rec.Extent)
 		case verdict.Repairable:

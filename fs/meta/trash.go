@@ -262,13 +262,13 @@ func (a *opApplier) trashState() (_ *TrashState, err error) {
 // writeTrash stores the state of the trash. Its size follows the inodes of the op, so that it is also right when a
 // program goes on writing to a removed file.
 func (a *opApplier) writeTrash() error {
-	for _, n := range a.nodes {
-		if now := n.trashBlocks(); now != n.trashBlocksBefore {
+	for _, n := range a.inodes {
+		if blocks := n.trashBlocks(); blocks != n.trashBlocksBefore {
 			t, err := a.trashState()
 			if err != nil {
 				return err
 			}
-			t.Blocks += now - n.trashBlocksBefore
+			t.Blocks += blocks - n.trashBlocksBefore
 		}
 	}
 
@@ -324,7 +324,7 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 	n.trash.entries++
 	t.Entries++
 
-	e.Key = TrashKey{retention, a.c.Index, a.c.Op}
+	e.Key = TrashKey{retention, a.proposal.Index, a.proposal.Op}
 	e.Uptime = t.Uptime
 	e.Ino = n.Ino
 	e.Type = n.Type

@@ -122,36 +122,37 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 		return nil
 	}
 
-	f, err := getFallback(a.tx, n.Ino)
+	fallback, err := getFallback(a.tx, n.Ino)
 	if err != nil {
 		return err
 	}
 
 	// After a failed or empty save, the old fallback still has the last whole text, so it stays.
-	retry := f != nil && (f.ServesNextSave(&n.Inode) || (op.Mask&SavingAgain != 0 && f.Peer == a.c.Peer))
+	retry := fallback != nil &&
+		(fallback.ServesNextSave(&n.Inode) || (op.Mask&SavingAgain != 0 && fallback.Peer == a.proposal.Peer))
 	switch {
 	case retry:
 	case version == (TrashKey{}) || n.Size > FallbackMax:
-		if f == nil || len(f.Held) == 0 { // otherwise the end of this save decides about the held texts
+		if fallback == nil || len(fallback.Held) == 0 { // otherwise the end of this save decides about the held texts
 			return nil
 		}
 	default:
-		last := f
-		f = &SaveFallback{File: n.Ino, Key: version, Bytes: n.Size}
-		if last != nil && last.MayBeFragment(&n.Inode) {
-			f.Earlier = last.Key
-			f.EarlierBytes = last.Bytes
+		previous := fallback
+		fallback = &SaveFallback{File: n.Ino, Key: version, Bytes: n.Size}
+		if previous != nil && previous.MayBeFragment(&n.Inode) {
+			fallback.Earlier = previous.Key
+			fallback.EarlierBytes = previous.Bytes
 		}
-		if last != nil {
-			f.Held = last.Held
+		if previous != nil {
+			fallback.Held = previous.Held
 		}
 	}
 
-	f.Peer = a.c.Peer
-	f.State = SaveRuns
-	f.Index = a.c.Index
-	f.Time = op.Time
-	return a.putFallback(f)
+	fallback.Peer = a.proposal.Peer
+	fallback.State = SaveRuns
+	fallback.Index = a.proposal.Index
+	fallback.Time = op.Time
+	return a.putFallback(fallback)
 }
 
 // EndSaves reports how saves have ended. It skips those of other peers, and those that began after the log index Seen.
@@ -206,12 +207,13 @@ func levelOfEndSaves(o EndSaves) uint32 {
 
 func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
 	// The report is outdated if another save has begun since, or if the save has ended already.
-	f, err := getFallback(a.tx, s.File)
-	if err != nil || f == nil || f.State != SaveRuns || f.Peer != a.c.Peer || f.Index > op.Seen {
+	fallback, err := getFallback(a.tx, s.File)
+	if err != nil || fallback == nil || fallback.State != SaveRuns || fallback.Peer != a.proposal.Peer ||
+		fallback.Index > op.Seen {
 		return err
 	}
 	if s.State == SaveRefused {
-		return a.holdTexts(f)
+		return a.holdTexts(fallback)
 	}
 
 	file, err := a.peekInode(s.File)
@@ -219,21 +221,21 @@ func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
 		return err
 	}
 	if s.State == SaveClosed {
-		if file.Size >= f.Bytes {
-			return a.deleteFallback(f)
+		if file.Size >= fallback.Bytes {
+			return a.deleteFallback(fallback)
 		}
-		if err := a.releaseTexts(f); err != nil {
+		if err := a.releaseTexts(fallback); err != nil {
 			return err
 		}
 	}
 
-	f.State = SaveDoubtful
-	f.Index = a.c.Index
-	f.Time = op.Time
+	fallback.State = SaveDoubtful
+	fallback.Index = a.proposal.Index
+	fallback.Time = op.Time
 	if s.State == SaveFailed {
-		f.State = SaveFailed
+		fallback.State = SaveFailed
 	}
-	return a.putFallback(f)
+	return a.putFallback(fallback)
 }
 
 // asFallback returns the fallback that an entry is, or nil.

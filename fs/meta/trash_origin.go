@@ -108,20 +108,20 @@ func (l *droppedNamesList) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (l droppedNamesList) with(x DroppedNames) droppedNamesList {
-	if i := slices.IndexFunc(l, func(y DroppedNames) bool { return y.Removal == x.Removal }); i >= 0 {
-		x.Names = x.Names + l[i].Names
-		x.Born = min(x.Born, l[i].Born)
-		if l[i].Last.Compare(x.Last) > 0 {
-			x.Last = l[i].Last
-			x.Time = l[i].Time
+func (l droppedNamesList) with(loss DroppedNames) droppedNamesList {
+	if i := slices.IndexFunc(l, func(y DroppedNames) bool { return y.Removal == loss.Removal }); i >= 0 {
+		loss.Names = loss.Names + l[i].Names
+		loss.Born = min(loss.Born, l[i].Born)
+		if l[i].Last.Compare(loss.Last) > 0 {
+			loss.Last = l[i].Last
+			loss.Time = l[i].Time
 		}
 		l = slices.Delete(l, i, i+1)
 	} else if len(l) == lossesMax {
 		l = l[1:]
 	}
-	i, _ := slices.BinarySearchFunc(l, x, func(a, b DroppedNames) int { return a.Last.Compare(b.Last) })
-	return slices.Insert(l, i, x)
+	i, _ := slices.BinarySearchFunc(l, loss, func(a, b DroppedNames) int { return a.Last.Compare(b.Last) })
+	return slices.Insert(l, i, loss)
 }
 
 // EachDroppedNames calls fn for the losses of all directories.
@@ -166,16 +166,16 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 		size = lossBytes + bornBytes
 	}
 
-	var more droppedNamesList
+	var losses droppedNamesList
 	if e.Type == Dir {
-		if more, err = d.load(a.tx, e.Ino); len(more) > 0 {
+		if losses, err = d.load(a.tx, e.Ino); len(losses) > 0 {
 			d[e.Ino] = nil
 		}
 	}
 	if e.Origin.Kind == Deliberate {
-		more = append(more, own)
+		losses = append(losses, own)
 	}
-	if err != nil || len(more) == 0 {
+	if err != nil || len(losses) == 0 {
 		return 0, err
 	}
 
@@ -189,7 +189,7 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 	}
 
 	list, err := d.load(a.tx, e.Dir)
-	for _, l := range more {
+	for _, l := range losses {
 		list = list.with(l)
 	}
 	d[e.Dir] = list

@@ -64,15 +64,15 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 		return TrashKey{}, err
 	}
 
-	old, err := a.cloneWhole(n)
-	if err != nil || old == nil {
+	version, err := a.cloneWhole(n)
+	if err != nil || version == nil {
 		return TrashKey{}, err
 	}
 
-	old.saves.emptiedAt = began
+	version.saves.emptiedAt = began
 	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten},
 		SaveLink: SaveLink{Successor: n.Ino, Document: n.Document()}}
-	return TrashKey{retention, a.c.Index, a.c.Op}, a.addTrashEntry(old, &dir, e, retention)
+	return TrashKey{retention, a.proposal.Index, a.proposal.Op}, a.addTrashEntry(version, &dir, e, retention)
 }
 
 // cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if it cannot be cloned. The
@@ -89,29 +89,29 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 	}
 
 	a.counts.totals.inodes++
-	old := a.allocInode(Inode{Ino: ino, Type: File, Mode: ClearSetID(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
-		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.c.Index, DataGen: n.DataGen,
+	version := a.allocInode(Inode{Ino: ino, Type: File, Mode: ClearSetID(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
+		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.proposal.Index, DataGen: n.DataGen,
 		DataTime: n.DataTime, Writer: n.Writer, Layout: n.Layout, Flags: n.Flags, Shared: n.Shared})
-	old.Aside.Arrived = n.Aside.Arrived
-	old.dirty = true
-	a.nodes = append(a.nodes, old)
+	version.Aside.Arrived = n.Aside.Arrived
+	version.dirty = true
+	a.inodes = append(a.inodes, version)
 
 	value, found, err := a.loadXattr(n, AccessACL)
 	if found {
-		err = a.putXattr(old, AccessACL, value, 0, false)
+		err = a.putXattr(version, AccessACL, value, 0, false)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	copies, err := a.cloneRecords(list, old, CloneRange{Src: n.Ino, N: n.Size})
+	copies, err := a.cloneRecords(list, version, CloneRange{Src: n.Ino, N: n.Size})
 	if err == nil {
-		err = a.addCopies(old, copies)
+		err = a.addCopies(version, copies)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return old, a.retireClone(n, old, copies, nil)
+	return version, a.retireClone(n, version, copies, nil)
 }
 
 // clonableRecords returns all records of n, and whether a clone of them is sure to succeed.

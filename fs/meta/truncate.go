@@ -67,16 +67,16 @@ func (t pendingTruncations) isDoomed(rec mapRecord) bool {
 }
 
 // loadTruncations returns the file's unfinished truncations, oldest first.
-func loadTruncations(r stateReader, n *Inode) (cs pendingTruncations, err error) {
+func loadTruncations(r stateReader, n *Inode) (truncations pendingTruncations, err error) {
 	if n.pendingCuts == 0 {
 		return nil, nil
 	}
 	err = scan(r, cutPrefix(n.Ino), cutKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
-		cs = append(cs, pendingTruncation{gen: uint64At(k, 10), from: d.Int()})
+		truncations = append(truncations, pendingTruncation{gen: uint64At(k, 10), from: d.Int()})
 		return true, wrapCorrupt("truncation", d.Done())
 	})
-	return cs, err
+	return truncations, err
 }
 
 // truncateRecords drops the records of n from size on, at most limit of them. The others are doomed, and left to
@@ -141,22 +141,22 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	}
 
 	// The remaining records beyond the end are hidden now, and dropped by later ops.
-	c := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
+	cut := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
 	if more {
-		if err := a.markDoomed(n, old, c); err != nil {
+		if err := a.markDoomed(n, old, cut); err != nil {
 			return 0, err
 		}
 	}
-	return len(drop), a.putTruncations(n, old, c, more)
+	return len(drop), a.putTruncations(n, old, cut, more)
 }
 
 // doomScanMax is the most records that a truncation counts without dropping them. It is part of the format.
 const doomScanMax = 8 * DropMax
 
-// markDoomed subtracts the blocks doomed by c from n's count. It counts the remaining records or, if there are too
+// markDoomed subtracts the blocks doomed by cut from n's count. It counts the remaining records or, if there are too
 // many, the doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough
 // until TrimTruncated is done.
-func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, c pendingTruncation) error {
+func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendingTruncation) error {
 	total := n.Blocks + n.doomedBlocks
 	sum := func(from, to int64, ok func(mapRecord) bool) (blocks uint64, whole bool, err error) {
 		if from >= to { // a scan would step over all the records that were just dropped
@@ -175,7 +175,7 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, c pending
 		})
 		return blocks, budget >= 0, err
 	}
-	stay, whole, err := sum(0, c.from, func(rec mapRecord) bool { return !old.isDoomed(rec) })
+	stay, whole, err := sum(0, cut.from, func(rec mapRecord) bool { return !old.isDoomed(rec) })
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, c pending
 		n.blocksTooHigh = false
 		return nil
 	}
-	gone, whole, err := sum(c.from, SizeMax, func(rec mapRecord) bool { return !old.isDoomed(rec) })
+	gone, whole, err := sum(cut.from, SizeMax, func(rec mapRecord) bool { return !old.isDoomed(rec) })
 	if err == nil && whole {
 		n.Blocks = n.Blocks - gone
 		n.doomedBlocks = n.doomedBlocks + gone
@@ -194,10 +194,10 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, c pending
 	return err
 }
 
-// putTruncations deletes the cuts that c covers. It stores c if TrimTruncated must drop more records.
-func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, c pendingTruncation, more bool) error {
+// putTruncations deletes the cuts that cut covers. It stores cut if TrimTruncated must drop more records.
+func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, cut pendingTruncation, more bool) error {
 	for _, o := range old {
-		if o.from < c.from {
+		if o.from < cut.from {
 			continue
 		}
 		if err := a.tx.Delete(cutKey(n.Ino, o.gen)); err != nil {
@@ -220,7 +220,7 @@ func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, c pen
 		return fault.New("set size", fault.Busy, "inode %d: %d truncations wait", n.Ino, n.pendingCuts)
 	}
 	n.pendingCuts++
-	return a.tx.Set(cutKey(n.Ino, c.gen), wire.AppendInt(nil, c.from))
+	return a.tx.Set(cutKey(n.Ino, cut.gen), wire.AppendInt(nil, cut.from))
 }
 
 // trim applies a TrimTruncated.
@@ -242,21 +242,21 @@ const trimScanMax = 4 * DropMax
 
 // dropDoomedBatch drops up to DropMax doomed records, from the position of the last TrimTruncated on.
 func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
-	cs, err := loadTruncations(a.tx, &n.Inode)
-	if err != nil || len(cs) == 0 {
+	truncations, err := loadTruncations(a.tx, &n.Inode)
+	if err != nil || len(truncations) == 0 {
 		return err
 	}
 
 	// The scan begins at the lowest truncation, or where the last op has stopped.
-	at := cs[0].from
-	for _, c := range cs {
-		at = min(at, c.from)
+	off := truncations[0].from
+	for _, c := range truncations {
+		off = min(off, c.from)
 	}
 	if b, ok, err := a.tx.Get(cutKey(n.Ino, 0)); err != nil {
 		return err
 	} else if ok {
 		d := wire.NewReader(b)
-		at = max(at, d.Int())
+		off = max(off, d.Int())
 		if err := d.Done(); err != nil {
 			return wrapCorrupt("truncation", err)
 		}
@@ -270,13 +270,13 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 	var drop []mapRecord
 	examined := 0
 	more := false
-	err = scanRecords(a.tx, &n.Inode, at, func(rec mapRecord) bool {
+	err = scanRecords(a.tx, &n.Inode, off, func(rec mapRecord) bool {
 		if more = len(drop) >= limit || examined >= trimScanMax; more {
 			return false
 		}
 		examined++
-		at = rec.End()
-		if cs.isDoomed(rec) {
+		off = rec.End()
+		if truncations.isDoomed(rec) {
 			drop = append(drop, rec)
 		}
 		return true
@@ -295,7 +295,7 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 	}
 
 	if more {
-		return a.tx.Set(cutKey(n.Ino, 0), wire.AppendInt(nil, at))
+		return a.tx.Set(cutKey(n.Ino, 0), wire.AppendInt(nil, off))
 	}
 
 	// The scan has reached the end of the map, so no truncation has doomed records left.

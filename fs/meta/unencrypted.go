@@ -11,7 +11,7 @@ func (v *FullView) Unencrypted(
 ) (list []ConvertiblePiece, next WalkPosition, done bool, err error) {
 	next = after
 	done = true
-	finder := conversionFinder{v: v}
+	finder := conversionFinder{view: v}
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
@@ -43,10 +43,10 @@ func (u *conversionFinder) asUnencrypted(rec mapRecord) (ConvertiblePiece, bool,
 		return ConvertiblePiece{}, false, nil
 	}
 	m := extent.Map{rec.Extent}
-	if err := u.v.fillStripePeers(m); err != nil || m[0].Location.IsSealed() {
+	if err := u.view.fillStripePeers(m); err != nil || m[0].Location.IsSealed() {
 		return ConvertiblePiece{}, false, err
 	}
-	names, err := u.v.refCount(rec)
+	names, err := u.view.refCount(rec)
 	found := ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
 		Names: names}
 	return found, err == nil, err

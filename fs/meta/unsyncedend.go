@@ -59,27 +59,27 @@ func unsyncedAppendsOf(r stateReader, ino Ino) (list []unsyncedAppend, err error
 // unsyncedEnd returns up to limit entries, newest first, that together have added all pieces from some offset on. Bytes
 // that a stable commit has added, and all before them, are never part of the unsynced end.
 func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err error) {
-	all, err := unsyncedAppendsOf(r, n.Ino)
-	if err != nil || len(all) == 0 {
+	appends, err := unsyncedAppendsOf(r, n.Ino)
+	if err != nil || len(appends) == 0 {
 		return nil, err
 	}
 
-	cs, err := loadTruncations(r, n)
+	truncations, err := loadTruncations(r, n)
 	from := n.Size
-	other := false
-	for _, g := range slices.Backward(all) {
+	interrupted := false
+	for _, commit := range slices.Backward(appends) {
 		// A live record between two of these commits is from a stable one, so the unsynced end begins after it.
-		if gap := extent.Ceil(g.to); err == nil && gap < from {
+		if gap := extent.Ceil(commit.to); err == nil && gap < from {
 			err = scanRecords(r, n, gap, func(rec mapRecord) bool {
-				other = rec.Off < from && !cs.isDoomed(rec)
-				return rec.Off < from && !other
+				interrupted = rec.Off < from && !truncations.isDoomed(rec)
+				return rec.Off < from && !interrupted
 			})
 		}
-		if err != nil || other || len(end) == limit {
+		if err != nil || interrupted || len(end) == limit {
 			break
 		}
-		end = append(end, g)
-		from = min(from, g.from)
+		end = append(end, commit)
+		from = min(from, commit.from)
 	}
 	return end, err
 }
@@ -126,12 +126,12 @@ var recordFsyncOp = registerOp(opSpec[RecordFsync]{
 })
 
 func (a *opApplier) recordFsync(op RecordFsync) (Result, error) {
-	all, err := unsyncedAppendsOf(a.tx, op.Ino)
+	appends, err := unsyncedAppendsOf(a.tx, op.Ino)
 	if err != nil {
 		return Result{}, err
 	}
-	all = slices.DeleteFunc(all, func(g unsyncedAppend) bool { return g.from >= op.Size })
-	for _, g := range all[:min(len(all), DropMax)] {
+	appends = slices.DeleteFunc(appends, func(g unsyncedAppend) bool { return g.from >= op.Size })
+	for _, g := range appends[:min(len(appends), DropMax)] {
 		g.from = op.Size
 		if err := a.tx.Set(g.key, g.encode()); err != nil {
 			return Result{}, err
@@ -145,7 +145,7 @@ func (a *opApplier) recordFsync(op RecordFsync) (Result, error) {
 		}
 		err = a.putEndChecks(op.Ino, checks)
 	}
-	return Result{More: len(all) > DropMax}, err
+	return Result{More: len(appends) > DropMax}, err
 }
 
 // FileEndState says whether a file could still be shortened after a power cut.
@@ -162,8 +162,8 @@ func (v *FullView) EndState(st Inode) (FileEndState, error) {
 	if checked, err := v.isCheckingEnd(st); err != nil || checked {
 		return EndSuspect, err
 	}
-	all, err := unsyncedAppendsOf(v.r, st.Ino)
-	if slices.ContainsFunc(all, func(g unsyncedAppend) bool { return g.from < st.Size }) {
+	appends, err := unsyncedAppendsOf(v.r, st.Ino)
+	if slices.ContainsFunc(appends, func(g unsyncedAppend) bool { return g.from < st.Size }) {
 		return EndUnsynced, err
 	}
 	return EndFirm, err

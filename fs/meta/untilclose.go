@@ -18,7 +18,7 @@ func (a *opApplier) delegateNew(ino Ino, op Create) error {
 			mark = untilCloseMark
 		}
 	}
-	return a.tx.Set(delegationKey(a.c.Session, ino), mark)
+	return a.tx.Set(delegationKey(a.proposal.Session, ino), mark)
 }
 
 // DelegatedUntilClose returns up to limit files of a session whose delegations cannot hide a close.

@@ -166,7 +166,7 @@ func (v *FullView) Extents(ino Ino, off, n int64) (extent.Map, error) {
 }
 
 func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
-	node, err := v.Stat(ino)
+	file, err := v.Stat(ino)
 	if err != nil || n <= 0 {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	}
 
 	var m extent.Map
-	err = v.r.eachLiveRecord(&node, max(off, 0), end, func(rec locatedRecord) bool {
+	err = v.r.eachLiveRecord(&file, max(off, 0), end, func(rec locatedRecord) bool {
 		if withFarOnly || !rec.isFarOnly() {
 			m = append(m, rec.Extent)
 		}
@@ -200,7 +200,7 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 	if !st.blocksTooHigh {
 		return st.Blocks, nil
 	}
-	cs, err := loadTruncations(v.r, &st)
+	truncations, err := loadTruncations(v.r, &st)
 	if err != nil {
 		return 0, err
 	}
@@ -209,7 +209,7 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 	budget := blocksScanMax
 	err = scanRecords(v.r, &st, 0, func(rec mapRecord) bool {
 		budget--
-		if budget >= 0 && !cs.isDoomed(rec) {
+		if budget >= 0 && !truncations.isDoomed(rec) {
 			blocks += uint64(rec.Span.Count)
 		}
 		return budget >= 0
@@ -222,11 +222,11 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 
 // ExtentsFrom returns, in order, up to limit extents of a file that end after off.
 func (v *FullView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err error) {
-	node, err := v.Stat(ino)
+	file, err := v.Stat(ino)
 	if err != nil {
 		return nil, err
 	}
-	err = v.r.eachLiveRecord(&node, max(off, 0), SizeMax, func(rec locatedRecord) bool {
+	err = v.r.eachLiveRecord(&file, max(off, 0), SizeMax, func(rec locatedRecord) bool {
 		m = append(m, rec.Extent)
 		return len(m) < limit
 	})
@@ -238,11 +238,11 @@ func (v *FullView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err
 
 // ExtentCount returns the number of extents of a file.
 func (v *FullView) ExtentCount(ino Ino) (n uint64, err error) {
-	node, err := v.Stat(ino)
+	file, err := v.Stat(ino)
 	if err != nil {
 		return 0, err
 	}
-	err = v.r.eachLiveRecord(&node, 0, SizeMax, func(locatedRecord) bool {
+	err = v.r.eachLiveRecord(&file, 0, SizeMax, func(locatedRecord) bool {
 		n++
 		return true
 	})

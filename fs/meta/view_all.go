@@ -30,10 +30,10 @@ func (v *FullView) EachMap(inode func(*Inode) error, piece func(extent.Extent) e
 // eachMapOf is EachMap for some consecutive inodes.
 func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(extent.Extent) error) error {
 	var n *Inode
-	var cs pendingTruncations
+	var truncations pendingTruncations
 
 	visit := func(rec mapRecord) error {
-		if rec.Off >= n.Size || cs.isDoomed(rec) || (n.Ino.IsShadow() && rec.isFarOnly()) {
+		if rec.Off >= n.Size || truncations.isDoomed(rec) || (n.Ino.IsShadow() && rec.isFarOnly()) {
 			return nil
 		}
 		m := extent.Map{rec.Extent}
@@ -47,7 +47,7 @@ func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(
 		for err == nil && len(page) > 0 && page[0].Ino <= to {
 			n = &page[0]
 			page = page[1:]
-			if cs, err = loadTruncations(v.r, n); err == nil {
+			if truncations, err = loadTruncations(v.r, n); err == nil {
 				err = inode(n)
 			}
 			if err == nil && n.inline != "" {

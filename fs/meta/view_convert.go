@@ -41,7 +41,7 @@ func (v *FullView) ToConvert(
 	after WalkPosition, examine int, before time.Time,
 ) (found ConversionWork, next WalkPosition, done bool,
 	err error) {
-	finder := conversionFinder{v: v, before: before}
+	finder := conversionFinder{view: v, before: before}
 	next, done, err = finder.scan(keyPrefix('x'), after, &examine)
 	return finder.found, next, done, err
 }
@@ -51,7 +51,7 @@ func (v *FullView) ToConvertIn(
 	inos []Ino, after WalkPosition, examine int, before time.Time,
 ) (found ConversionWork, next WalkPosition,
 	done bool, err error) {
-	finder := conversionFinder{v: v, before: before}
+	finder := conversionFinder{view: v, before: before}
 	first, _ := slices.BinarySearch(inos, after.Ino)
 	for _, ino := range inos[first:] {
 		if ino != after.Ino {
@@ -74,7 +74,7 @@ func (u *conversionFinder) scan(
 ) (next WalkPosition, done bool, err error) {
 	next = after
 	done = true
-	err = scan(u.v.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
+	err = scan(u.view.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		*examine--
 		if *examine < 0 {
 			done = false
@@ -96,7 +96,7 @@ func (u *conversionFinder) scan(
 
 // ToConvertOf is ToConvert for all of one file.
 func (v *FullView) ToConvertOf(ino Ino, before time.Time) (ConversionWork, error) {
-	finder := conversionFinder{v: v, before: before}
+	finder := conversionFinder{view: v, before: before}
 	if err := finder.loadFile(ino); err != nil {
 		return finder.found, err
 	}
@@ -112,7 +112,7 @@ func (v *FullView) ToConvertOf(ino Ino, before time.Time) (ConversionWork, error
 
 // conversionFinder collects pieces file by file.
 type conversionFinder struct {
-	v      *FullView
+	view   *FullView
 	before time.Time
 
 	file          Inode
@@ -128,16 +128,16 @@ func (u *conversionFinder) loadFile(ino Ino) (err error) {
 	if u.file.Ino == ino {
 		return nil
 	}
-	u.file, err = u.v.Stat(ino)
+	u.file, err = u.view.Stat(ino)
 	if err != nil {
 		return err
 	}
 	u.unsyncedKnown = false
-	u.goal, err = goalOf(u.v.r, &u.file)
+	u.goal, err = goalOf(u.view.r, &u.file)
 	if err != nil {
 		return err
 	}
-	u.truncations, err = loadTruncations(u.v.r, &u.file)
+	u.truncations, err = loadTruncations(u.view.r, &u.file)
 	return err
 }
 
@@ -181,7 +181,7 @@ func (u *conversionFinder) examineRecord(rec mapRecord) error {
 func (u *conversionFinder) asRewritable(rec mapRecord) (piece *ConvertiblePiece, young bool, err error) {
 	u.noteFile()
 	if !u.unsyncedKnown {
-		u.unsynced, err = isUnsynced(u.v.r, u.file.Ino)
+		u.unsynced, err = isUnsynced(u.view.r, u.file.Ino)
 		if err != nil {
 			return nil, false, err
 		}
@@ -191,13 +191,13 @@ func (u *conversionFinder) asRewritable(rec mapRecord) (piece *ConvertiblePiece,
 	if u.unsynced || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), u.before) {
 		return nil, true, nil
 	}
-	names, err := u.v.refCount(rec)
+	names, err := u.view.refCount(rec)
 	if err != nil || names == 0 {
 		return nil, false, err
 	}
 
 	m := extent.Map{rec.Extent}
-	if err := u.v.fillStripePeers(m); err != nil {
+	if err := u.view.fillStripePeers(m); err != nil {
 		return nil, false, err
 	}
 	return &ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
@@ -209,11 +209,11 @@ func (u *conversionFinder) asRewritable(rec mapRecord) (piece *ConvertiblePiece,
 func (u *conversionFinder) fitsLayout(rec mapRecord) (bool, error) {
 	sparse := false
 	if u.file.Layout.IsStriped() && rec.striped() {
-		s, ok, err := u.v.Stripe(rec.Span.Extent)
+		s, ok, err := u.view.Stripe(rec.Span.Extent)
 		if err != nil || !ok {
 			return false, err
 		}
-		j, err := u.v.Judge()
+		j, err := u.view.Judge()
 		if err != nil {
 			return false, err
 		}
@@ -249,12 +249,12 @@ func (v *FullView) refCount(rec mapRecord) (uint32, error) {
 		if err != nil || !ok {
 			return 0, err
 		}
-		ts, err := decodeRefCounts(b)
+		counts, err := decodeRefCounts(b)
 		if err != nil {
 			return 0, err
 		}
 
-		for _, t := range ts {
+		for _, t := range counts {
 			if t.end <= rec.Span.First || t.first >= rec.Span.First+rec.Span.Count {
 				continue
 			}

@@ -34,8 +34,8 @@ func (v *FullView) Names(ino Ino) (names []NameInDir, complete bool, err error) 
 }
 
 // nameAt returns the name to which l, one of all the backlinks of ino, leads.
-func (v *FullView) nameAt(ino Ino, l backlink, all []backlink) (string, error) {
-	e, err := l.findDentry(v.r, ino, all)
+func (v *FullView) nameAt(ino Ino, l backlink, links []backlink) (string, error) {
+	e, err := l.findDentry(v.r, ino, links)
 	if err == nil && e.ino != ino {
 		err = fault.New("names", fault.Corrupt, "inode %d is not where it says in directory %d", ino, l.dir)
 	}
@@ -86,7 +86,7 @@ func (v *FullView) Paths(inos ...Ino) ([]string, error) {
 		}
 	}
 
-	if all, err := v.AllBacklinked(); err != nil || all {
+	if complete, err := v.AllBacklinked(); err != nil || complete {
 		return paths, err
 	}
 

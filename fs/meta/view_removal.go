@@ -33,11 +33,11 @@ type RemovalEffect struct {
 
 // EffectOfRemoving returns the effect on the data of the peers in gone if only those in stay were left. It
 // reads the histogram, not the extents.
-func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffect, err error) {
+func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect RemovalEffect, err error) {
 	stay = sortPeers(slices.Clone(stay))
 	j, err := v.Judge()
 	if err != nil {
-		return p, err
+		return effect, err
 	}
 	near := slices.DeleteFunc(slices.Clone(stay), func(id cluster.PeerID) bool {
 		return slices.Contains(j.FarMembers(), id)
@@ -46,19 +46,20 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffec
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
 			return
 		}
-		p.Held.addBucket(b)
-		p.TooFew = p.TooFew || (b.goal != farOnlyGoal && j.HasTooFewMembers(placement.Layout{Copies: b.goal.Copies}))
+		effect.Held.addBucket(b)
+		effect.TooFew = effect.TooFew ||
+			(b.goal != farOnlyGoal && j.HasTooFewMembers(placement.Layout{Copies: b.goal.Copies}))
 
 		have, want := b.replicaCounts(stay)
 		offered := len(stay)
 		if b.goal.Version {
 			offered = len(near)
 		} else if have == 0 {
-			p.Only.addBucket(b)
+			effect.Only.addBucket(b)
 		}
 		haveNear, _ := b.replicaCounts(near) // a far replica does not stand in for one that a near peer could have
 		if have < min(want, max(1, offered)) || haveNear < min(want, len(near)) {
-			p.Less.addBucket(b)
+			effect.Less.addBucket(b)
 		}
 	})
 	if err != nil {
@@ -81,18 +82,18 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (p RemovalEffec
 			return
 		}
 
-		p.Held.addAmount(b.shardsSize(leaving))
-		p.TooFew = p.TooFew || j.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
+		effect.Held.addAmount(b.shardsSize(leaving))
+		effect.TooFew = effect.TooFew || j.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
 		have, want := b.shardCounts(stay)
 		if !b.isReadableFrom(stay) {
 			// Nothing of it can be read, or only the shards on the remaining peers.
-			p.Only.addAmount(b.shardsSize(int(b.data)))
+			effect.Only.addAmount(b.shardsSize(int(b.data)))
 		}
 		if have < want { // a stripe with too many shards for the remaining peers must become replicas again
-			p.Less.addAmount(b.shardsSize(leaving))
+			effect.Less.addAmount(b.shardsSize(leaving))
 		}
 	})
-	return p, err
+	return effect, err
 }
 
 // SoleHolderAmounts returns, for each of the given peers, the amount of data that would be unreachable if only that

@@ -46,17 +46,17 @@ func (v *FullView) Repairs(
 	}
 
 	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
-		s := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
+		piece := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
 		switch l := rec.Location; {
 		case rec.isFarOnly():
 		case !rec.striped():
-			s.Verdict = j.Verdict(rec.goal, l.Peers)
+			piece.Verdict = j.Verdict(rec.goal, l.Peers)
 		case int(l.Data)+int(l.Parity) > j.MemberCount() || needsFarCopy(rec):
 			want := min(int(l.Parity)+1, j.MemberCount())
-			s.Verdict = placement.Verdict{Have: want - 1, Want: want, Need: int(l.Data), Repairable: true}
+			piece.Verdict = placement.Verdict{Have: want - 1, Want: want, Need: int(l.Data), Repairable: true}
 		}
-		if !s.Safe() {
-			list = append(list, repairCandidate{s, rec})
+		if !piece.Safe() {
+			list = append(list, repairCandidate{piece, rec})
 		}
 	})
 
@@ -117,18 +117,18 @@ func (v *FullView) eachRecord(after WalkPosition, examine int, fn func(Ino, mapR
 // withoutDoomed removes doomed records, which need no repair.
 func (v *FullView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
 	var n Inode
-	var cs pendingTruncations
+	var truncations pendingTruncations
 	for _, s := range list {
 		if s.Ino != n.Ino {
 			if n, err = v.Stat(s.Ino); err != nil {
 				return nil, err
 			}
-			if cs, err = loadTruncations(v.r, &n); err != nil {
+			if truncations, err = loadTruncations(v.r, &n); err != nil {
 				return nil, err
 			}
 		}
 
-		if cs.isDoomed(s.rec) {
+		if truncations.isDoomed(s.rec) {
 			continue
 		}
 		m := extent.Map{s.Extent}

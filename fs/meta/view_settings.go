@@ -30,17 +30,17 @@ func (v *FullView) SettingsBelow(top Ino) ([]Ino, error) {
 
 	slices.Sort(dirs)
 	below := map[Ino]bool{}
-	for _, at := range slices.Compact(dirs) {
+	for _, dir := range slices.Compact(dirs) {
 		var chain []Ino
-		for err == nil && at != top && at > Root && len(chain) < depthMax {
+		for err == nil && dir != top && dir > Root && len(chain) < depthMax {
 			var n Inode
-			if n, _, err = getInode(v.r, at); n.Nlink == 0 {
+			if n, _, err = getInode(v.r, dir); n.Nlink == 0 {
 				break
 			}
-			chain = append(chain, at)
-			at = n.Parent
+			chain = append(chain, dir)
+			dir = n.Parent
 		}
-		for i := 0; at == top && i < len(chain); i++ {
+		for i := 0; dir == top && i < len(chain); i++ {
 			below[chain[i]] = true
 		}
 	}

@@ -45,7 +45,7 @@ func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 type HistoryWatcher struct {
 	Shadows job.DirtySet[Ino] // whose inodes were written
 
-	n       atomic.Uint64
+	changes atomic.Uint64
 	layouts atomic.Uint64
 	keys    job.DirtySet[string] // of versions, and of the index of shadows
 	index   atomic.Uint64        // of the last entry whose keys were added
@@ -55,15 +55,15 @@ var _ state.Subscriber = (*HistoryWatcher)(nil)
 
 // Count returns a number that grows with each change, and is never 0. A view that is opened after the call has the
 // counted changes.
-func (h *HistoryWatcher) Count() uint64 { return 1 + h.n.Load() }
+func (h *HistoryWatcher) Count() uint64 { return 1 + h.changes.Load() }
 
 // Layouts returns a number that grows when a file or directory gets another layout, which shadows must follow.
 func (h *HistoryWatcher) Layouts() uint64 { return h.layouts.Load() }
 
 // Applied implements state.Subscriber.
-func (h *HistoryWatcher) Applied(a state.AppliedEntry) {
+func (h *HistoryWatcher) Applied(entry state.AppliedEntry) {
 	changed := false
-	for _, k := range a.Keys {
+	for _, k := range entry.Keys {
 		switch kind := kindOfKey(k); kind {
 		case 'S':
 			changed = true
@@ -80,15 +80,15 @@ func (h *HistoryWatcher) Applied(a state.AppliedEntry) {
 		}
 	}
 
-	for _, c := range a.Changes {
+	for _, c := range entry.Changes {
 		if what, ok := c.What.(*Change); ok && what.NewLayout {
 			h.layouts.Add(1)
 		}
 	}
 
-	h.index.Store(a.Index)
+	h.index.Store(entry.Index)
 	if changed {
-		h.n.Add(1)
+		h.changes.Add(1)
 	}
 }
 
@@ -97,5 +97,5 @@ func (h *HistoryWatcher) Reset(uint64) {
 	h.keys.MarkAll()
 	h.Shadows.MarkAll()
 	h.layouts.Add(1)
-	h.n.Add(1)
+	h.changes.Add(1)
 }

@@ -195,8 +195,8 @@ func AbortCopies(device string, ended func() bool) {
 		}
 	}
 
-	all, _ := Table()
-	for _, m := range all {
+	mounts, _ := Table()
+	for _, m := range mounts {
 		if m.Device == device && !ended() {
 			_ = Abort(m.Point, device)
 		}

@@ -58,9 +58,9 @@ type RequestKindStats struct {
 
 // Stats returns the counts until now. Kinds that never came are left out, and those of one name are added up.
 func (m *RequestMeter) Stats() Stats {
-	f := Stats{Read: m.read.Load(), Wrote: m.written.Load()}
+	stats := Stats{Read: m.read.Load(), Wrote: m.written.Load()}
 	for i := range m.failed {
-		f.Failed[i] = m.failed[i].Load()
+		stats.Failed[i] = m.failed[i].Load()
 	}
 
 	for i := range m.kinds {
@@ -68,17 +68,17 @@ func (m *RequestMeter) Stats() Stats {
 		if kind.Name == "" || kind.Count() == 0 {
 			continue
 		}
-		same := slices.IndexFunc(f.Kinds, func(k RequestKindStats) bool { return k.Name == kind.Name })
+		same := slices.IndexFunc(stats.Kinds, func(k RequestKindStats) bool { return k.Name == kind.Name })
 		if same < 0 {
-			f.Kinds = append(f.Kinds, kind)
+			stats.Kinds = append(stats.Kinds, kind)
 			continue
 		}
 
-		f.Kinds[same].Spent += kind.Spent
+		stats.Kinds[same].Spent += kind.Spent
 		for slot, n := range kind.Slots {
-			f.Kinds[same].Slots[slot] += n
+			stats.Kinds[same].Slots[slot] += n
 		}
 	}
-	slices.SortFunc(f.Kinds, func(a, b RequestKindStats) int { return strings.Compare(a.Name, b.Name) })
-	return f
+	slices.SortFunc(stats.Kinds, func(a, b RequestKindStats) int { return strings.Compare(a.Name, b.Name) })
+	return stats
 }

@@ -14,12 +14,12 @@ func (set *Set) publishIndex() {
 		set.pinIndex.Store(nil)
 		return
 	}
-	p := &pinIndex{roots: map[meta.Ino]bool{}, parentDirs: map[meta.Ino]bool{}}
+	index := &pinIndex{roots: map[meta.Ino]bool{}, parentDirs: map[meta.Ino]bool{}}
 	for _, t := range set.trees {
-		p.roots[t.root] = p.roots[t.root] || t.fits
-		p.parentDirs[t.parentDir] = p.parentDirs[t.parentDir] || t.fits
+		index.roots[t.root] = index.roots[t.root] || t.fits
+		index.parentDirs[t.parentDir] = index.parentDirs[t.parentDir] || t.fits
 	}
-	set.pinIndex.Store(p)
+	set.pinIndex.Store(index)
 }
 
 // ancestorsMax limits the directories that Covers reads.
@@ -29,8 +29,8 @@ const ancestorsMax = 256
 // into the cache. It does not wait for the trees, which lag behind, and lack the files that are not in the log yet.
 // Instead it looks for a pin above the file, in a view of the writer.
 func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, fits bool) {
-	p := set.pinIndex.Load()
-	if p == nil {
+	index := set.pinIndex.Load()
+	if index == nil {
 		return false, false
 	}
 
@@ -46,12 +46,12 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 		fits = fits || fitting
 	}
 	dirs, complete := directoriesOf(v, ino)
-	checkPin(p.roots, ino)
+	checkPin(index.roots, ino)
 
 	left := ancestorsMax
 	for _, dir := range dirs {
-		for checkPin(p.parentDirs, dir); dir != 0 && !fits && left > 0; left-- {
-			checkPin(p.roots, dir)
+		for checkPin(index.parentDirs, dir); dir != 0 && !fits && left > 0; left-- {
+			checkPin(index.roots, dir)
 			st, err := v.Stat(dir)
 			if err != nil || dir == meta.Root {
 				break

@@ -127,15 +127,15 @@ func (set *Set) fetch(ctx context.Context, attempts []*fetchAttempt) {
 	group.SetLimit(fetchers)
 	var mu sync.Mutex // guards the errors of the tries
 
-	for _, t := range attempts {
+	for _, attempt := range attempts {
 		fail := func(err error) {
 			mu.Lock()
 			defer mu.Unlock()
-			t.err = cmp.Or(t.err, err)
+			attempt.err = cmp.Or(attempt.err, err)
 		}
 
 		for from := int64(0); from >= 0 && ctx.Err() == nil; {
-			m, next, err := set.extents(t.ino, from)
+			m, next, err := set.extents(attempt.ino, from)
 			from = next
 
 			// A file that was deleted meanwhile needs no blocks.
@@ -170,16 +170,16 @@ func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err
 // errors.
 func (set *Set) recordResults(ctx context.Context, attempts []*fetchAttempt) (failed int, firstErr error) {
 	_ = set.withTrees(ctx, func() error {
-		for _, t := range attempts {
-			switch n := t.tree.nodes[t.ino]; {
+		for _, attempt := range attempts {
+			switch n := attempt.tree.nodes[attempt.ino]; {
 			case n == nil:
-			case t.tree.isCached(n):
-				delete(t.tree.lacking, t.ino)
+			case attempt.tree.isCached(n):
+				delete(attempt.tree.lacking, attempt.ino)
 			case !n.wanted: // otherwise its map has changed, and the error may concern the old one
-				t.tree.lacking[t.ino] = t.err
-				set.noRoom = set.noRoom || errors.Is(t.err, fault.NoSpace)
+				attempt.tree.lacking[attempt.ino] = attempt.err
+				set.noRoom = set.noRoom || errors.Is(attempt.err, fault.NoSpace)
 				failed = failed + 1
-				firstErr = cmp.Or(firstErr, t.err)
+				firstErr = cmp.Or(firstErr, attempt.err)
 			}
 		}
 		return nil

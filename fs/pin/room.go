@@ -16,12 +16,12 @@ func (set *Set) shareRoom() {
 		return
 	}
 
-	var old, others, fitting []*pinnedTree
+	var fittedBefore, others, fitting []*pinnedTree
 	demand := map[*pinnedTree]int64{}
 	for _, t := range set.trees {
 		switch {
 		case t.fits:
-			old = append(old, t)
+			fittedBefore = append(fittedBefore, t)
 			demand[t] = t.need - t.lastNeed
 		case !set.scanned:
 			others = append(others, t)
@@ -34,11 +34,11 @@ func (set *Set) shareRoom() {
 	byDemand := func(a, b *pinnedTree) int {
 		return cmp.Or(cmp.Compare(demand[a], demand[b]), cmp.Compare(a.need, b.need))
 	}
-	slices.SortStableFunc(old, byDemand)
+	slices.SortStableFunc(fittedBefore, byDemand)
 	slices.SortStableFunc(others, byDemand)
 
-	left := set.opts.Cache.Capacity()
-	for _, t := range append(old, others...) {
+	roomLeft := set.opts.Cache.Capacity()
+	for _, t := range append(fittedBefore, others...) {
 		t.lastNeed = t.need
 		if slices.ContainsFunc(fitting, t.isWithin) {
 			t.setFits(true)
@@ -53,9 +53,9 @@ func (set *Set) shareRoom() {
 			}
 		}
 
-		t.setFits(need <= left)
+		t.setFits(need <= roomLeft)
 		if t.fits {
-			left -= need
+			roomLeft -= need
 			fitting = append(slices.DeleteFunc(fitting, func(inner *pinnedTree) bool { return inner.isWithin(t) }), t)
 		}
 	}

@@ -94,11 +94,11 @@ func (t *pinnedTree) update(v *meta.FullView, limit int) error {
 	for ; limit > 0 && len(t.stale) > 0; limit-- {
 		ino := t.stale[0]
 		if n := t.nodes[ino]; n != nil && n.stale {
-			now, err := t.readNode(v, ino, len(n.children))
+			fresh, err := t.readNode(v, ino, len(n.children))
 			if err != nil {
 				return err
 			}
-			unnamed = t.replaceNode(ino, n, now, unnamed)
+			unnamed = t.replaceNode(ino, n, fresh, unnamed)
 		}
 		t.stale = t.stale[1:]
 	}

@@ -17,7 +17,7 @@ func (j *Jobs) backlinksJob() job.Job {
 }
 
 func (j *Jobs) addBacklinks(ctx context.Context) (job.StepResult, error) {
-	v, err := j.rp.opts.View()
+	v, err := j.repairer.opts.View()
 	if err != nil {
 		return job.Retry, err
 	}
@@ -26,7 +26,7 @@ func (j *Jobs) addBacklinks(ctx context.Context) (job.StepResult, error) {
 	for err == nil && !done {
 		began := time.Now()
 		var r meta.Result
-		r, err = j.rp.opts.Propose(ctx, meta.AddBacklinks{})
+		r, err = j.repairer.opts.Propose(ctx, meta.AddBacklinks{})
 		if done = !r.More; !done {
 			clock.Sleep(ctx, time.Since(began)) // programs get half of the log's time
 		}

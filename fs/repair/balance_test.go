@@ -35,14 +35,14 @@ func (r *rig) loads(capacity int64) cluster.View {
 // balanceOnce walks once and returns the number of moves.
 func (r *rig) balanceOnce(capacity int64) (moves int) {
 	r.t.Helper()
-	o := rewrite.BalanceOptions{
+	opts := rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(capacity), 0),
 		Shared: &rewrite.SharedMoves{},
 		Go:     func(context.Context) error { return nil },
 		Moved:  func(_, _ cluster.PeerID, bytes int64) { moves++ },
 	}
-	for ; o.Plan != nil || o.Shared.Unfinished(); o.Plan = nil {
-		if err := r.Balance(ctx, o); err != nil {
+	for ; opts.Plan != nil || opts.Shared.Unfinished(); opts.Plan = nil {
+		if err := r.Balance(ctx, opts); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -249,18 +249,18 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	r.join()
 	before := r.proposed()
 	moves := 0
-	o := rewrite.BalanceOptions{
+	opts := rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
 		Shared: &rewrite.SharedMoves{},
 		Go:     func(context.Context) error { return errors.New("stopped") },
 		Moved:  func(_, _ cluster.PeerID, _ int64) { moves++ },
 	}
-	if err := r.Balance(ctx, o); err == nil || moves != 0 || r.proposed() != before {
+	if err := r.Balance(ctx, opts); err == nil || moves != 0 || r.proposed() != before {
 		t.Errorf("%d moves, %v", moves, err)
 	}
-	o.Plan = balance.NewPlan(r.loads(1000), 0)
-	o.Look = true
-	if err := r.Balance(ctx, o); err != nil || moves < 5 || r.proposed() != before {
+	opts.Plan = balance.NewPlan(r.loads(1000), 0)
+	opts.Look = true
+	if err := r.Balance(ctx, opts); err != nil || moves < 5 || r.proposed() != before {
 		t.Errorf("%d moves would be made, %v", moves, err)
 	}
 }

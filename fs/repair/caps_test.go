@@ -85,13 +85,13 @@ func TestConversionReachesAllClones(t *testing.T) {
 	stay, inos := r.twins(6, twoAndOne, 5), r.twins(10, twoAndOne, 10)
 	r.quiet()
 	caps.Shrink(t)
-	o := rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Files: append(stay, inos...)}
+	opts := rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Files: append(stay, inos...)}
 	for more := true; more; {
-		done, err := r.Convert(ctx, o)
+		done, err := r.Convert(ctx, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.From = done.Next
+		opts.From = done.Next
 		more = done.Partial()
 	}
 	for i, ino := range inos {
@@ -110,14 +110,14 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	r.quiet()
 	r.join()
 	caps.Shrink(t)
-	o := rewrite.BalanceOptions{Shared: &rewrite.SharedMoves{}, Go: func(context.Context) error { return nil },
+	opts := rewrite.BalanceOptions{Shared: &rewrite.SharedMoves{}, Go: func(context.Context) error { return nil },
 		Moved: func(_, _ cluster.PeerID, _ int64) {}}
-	for walks := 0; walks < 24 || o.Shared.Unfinished(); walks++ {
-		o.Plan = nil
-		if !o.Shared.Unfinished() {
-			o.Plan = balance.NewPlan(r.loads(1000), 0)
+	for walks := 0; walks < 24 || opts.Shared.Unfinished(); walks++ {
+		opts.Plan = nil
+		if !opts.Shared.Unfinished() {
+			opts.Plan = balance.NewPlan(r.loads(1000), 0)
 		}
-		if err := r.Balance(ctx, o); err != nil {
+		if err := r.Balance(ctx, opts); err != nil {
 			t.Fatal(err)
 		}
 		r.quiet()

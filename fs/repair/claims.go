@@ -208,35 +208,35 @@ func (c *HoldingChecker) findMissing(ctx context.Context, list []meta.MapEntry) 
 		id  blockstore.ID
 	}
 	seen := map[piece]bool{} // the list and the walk may overlap
-	for i, k := range slices.Concat(list, more) {
-		id := k.Extent.Span.Extent
+	for i, entry := range slices.Concat(list, more) {
+		id := entry.Extent.Span.Extent
 		live, err := c.Live(ctx, id)
 		if err != nil {
 			return nil, false, err
 		}
-		if len(blocksOf(k.Extent).Minus(live)) == 0 {
+		if len(blocksOf(entry.Extent).Minus(live)) == 0 {
 			continue
 		}
 
 		if waits, err := v.Awaits(id, c.Self); err != nil {
 			return nil, false, err
-		} else if waits && (c.Refused == nil || !c.Refused() || len(k.Extent.Holders()) == 1) {
-			c.queueRecheck(k) // the LoggedExtentStorer will put it
+		} else if waits && (c.Refused == nil || !c.Refused() || len(entry.Extent.Holders()) == 1) {
+			c.queueRecheck(entry) // the LoggedExtentStorer will put it
 			continue
 		}
 
-		pieces := []meta.MapEntry{k}
+		pieces := []meta.MapEntry{entry}
 		if i < len(list) { // it is from an older state
-			if pieces, err = v.Pieces(id, k.Ino, k.Extent.Off, k.Extent.Span.Bytes()); err != nil {
+			if pieces, err = v.Pieces(id, entry.Ino, entry.Extent.Off, entry.Extent.Span.Bytes()); err != nil {
 				return nil, false, err
 			}
 		}
 
 		for _, p := range pieces {
-			at := piece{p.Ino, p.Extent.Off, id}
-			if !seen[at] && slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
+			key := piece{p.Ino, p.Extent.Off, id}
+			if !seen[key] && slices.Contains(p.Extent.Holders(), c.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
 				missing = append(missing, p)
-				seen[at] = true
+				seen[key] = true
 				listed = listed || i < len(list)
 			}
 		}

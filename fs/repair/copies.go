@@ -34,31 +34,31 @@ const (
 // Pieces that must cross the line to a far peer come last.
 func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err error) {
 	for again := true; again && err == nil; {
-		var spares []int
-		if spares, err = rp.lossMargins(); err != nil {
+		var margins []int
+		if margins, err = rp.lossMargins(); err != nil {
 			return restored, 0, err
 		}
 
-		r := repairRound{Repairer: rp, startMargins: spares}
+		round := repairRound{Repairer: rp, startMargins: margins}
 
 		// The most endangered extents get walks of their own. The last walk takes all that are left.
-		for i := 0; i < len(spares)-1 && !r.worsened && err == nil; i++ {
-			_, err = r.walk(ctx, spares[i])
+		for i := 0; i < len(margins)-1 && !round.worsened && err == nil; i++ {
+			_, err = round.walk(ctx, margins[i])
 		}
-		if !r.worsened && err == nil {
-			left, err = r.walk(ctx, math.MaxInt)
+		if !round.worsened && err == nil {
+			left, err = round.walk(ctx, math.MaxInt)
 		}
 
-		if r.postponed && !r.worsened && err == nil {
-			r.sendFar = true
-			r.startMargins, err = rp.lossMargins()
+		if round.postponed && !round.worsened && err == nil {
+			round.sendFar = true
+			round.startMargins, err = rp.lossMargins()
 			if err == nil {
-				left, err = r.walk(ctx, math.MaxInt)
+				left, err = round.walk(ctx, math.MaxInt)
 			}
 		}
 
-		restored = restored + r.restored
-		again = r.worsened
+		restored = restored + round.restored
+		again = round.worsened
 	}
 	return restored, left, err
 }
@@ -104,16 +104,16 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 				below[i].urgent = !r.sendFar
 			}
 
-			ok := r.RestoreBatch(ctx, below[:n])
+			restored := r.RestoreBatch(ctx, below[:n])
 			for i := range n {
 				r.postponed = r.postponed || below[i].Err == errNeedsFarCopy
 			}
-			r.restored = r.restored + ok
-			left = left + n - ok
+			r.restored = r.restored + restored
+			left = left + n - restored
 			below = below[n:]
 
-			now, err := r.lossMargins()
-			r.worsened = len(now) > 0 && len(r.startMargins) > 0 && now[0] < r.startMargins[0]
+			margins, err := r.lossMargins()
+			r.worsened = len(margins) > 0 && len(r.startMargins) > 0 && margins[0] < r.startMargins[0]
 			if r.worsened || err != nil {
 				return left, err
 			}
@@ -225,11 +225,11 @@ func (rp *Repairer) checkReplacements(ctx context.Context, plans []CopyPlan) {
 	})
 }
 
-// copyReplicas makes the missing replicas of p on peers that the file's layout selects. One new replica counts as a
+// copyReplicas makes the missing replicas of plan on peers that the file's layout selects. One new replica counts as a
 // success.
-func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardTargets) error {
-	if p.Ino == meta.Striped {
-		return rp.copyShard(ctx, p, taken)
+func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, taken *shardTargets) error {
+	if plan.Ino == meta.Striped {
+		return rp.copyShard(ctx, plan, taken)
 	}
 
 	v, err := rp.opts.View()
@@ -237,22 +237,22 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 		return err
 	}
 	defer v.Close()
-	file, err := v.Stat(p.Ino)
+	file, err := v.Stat(plan.Ino)
 	if err != nil {
 		return err
 	}
 
-	note := blockstore.ExtentOwner{Ino: uint64(p.Ino), Off: p.Extent.Off, Time: int64(file.Mtime)}
-	e := p.Extent
+	note := blockstore.ExtentOwner{Ino: uint64(plan.Ino), Off: plan.Extent.Off, Time: int64(file.Mtime)}
+	e := plan.Extent
 	if e.Location.IsStriped() { // there are too few peers for its stripe
-		return rp.rewritePiece(ctx, p, note, file)
+		return rp.rewritePiece(ctx, plan, note, file)
 	}
 
-	if rp.opts.Gate.isBeingReclaimed(ctx, p) {
+	if rp.opts.Gate.isBeingReclaimed(ctx, plan) {
 		return fault.New("raise", fault.Conflict, "a returned disk has a copy")
 	}
-	if now, err := v.Extents(p.Ino, e.Off, 1); err == nil && len(now) == 1 &&
-		len(now[0].Location.Peers) > len(e.Location.Peers) {
+	if current, err := v.Extents(plan.Ino, e.Off, 1); err == nil && len(current) == 1 &&
+		len(current[0].Location.Peers) > len(e.Location.Peers) {
 		return fault.New("raise", fault.Conflict, "it has got another copy meanwhile")
 	}
 
@@ -260,35 +260,35 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 	if err != nil {
 		return err
 	}
-	if !p.latePeer.IsZero() {
-		return rp.copyLate(ctx, p, note, file, shared)
+	if !plan.latePeer.IsZero() {
+		return rp.copyLate(ctx, plan, note, file, shared)
 	}
 
-	p.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
-	if err := rp.findRelief(p); err != nil {
+	plan.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
+	if err := rp.findRelief(plan); err != nil {
 		return err
 	}
 	have := e.Location.Peers
 	policy := rp.opts.Pick(file.Layout, e.Location.Peers)
-	p.New = rp.sharingPeers(policy, p, shared)
-	missing := p.missingReplicas() - len(p.New)
-	whole := p.CoversExtent(shared)
+	plan.New = rp.sharingPeers(policy, plan, shared)
+	missing := plan.missingReplicas() - len(plan.New)
+	whole := plan.CoversExtent(shared)
 
 	// A store accepts only whole extents, so a piece of one is written as a new extent.
-	if !whole && len(p.New) == 0 {
-		return rp.rewritePiece(ctx, p, note, file)
+	if !whole && len(plan.New) == 0 {
+		return rp.rewritePiece(ctx, plan, note, file)
 	}
 
 	var picked []cluster.PeerID
 	if whole && missing > 0 {
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
-		picked, _, err = policy.Pick(rp.targetMembers(p), missing, e.Span.Count,
-			slices.Concat(have, PeersOf(shared), p.Dropping, p.useless))
+		picked, _, err = policy.Pick(rp.targetMembers(plan), missing, e.Span.Count,
+			slices.Concat(have, PeersOf(shared), plan.Dropping, plan.useless))
 		switch {
-		case err == nil || len(p.New) > 0:
+		case err == nil || len(plan.New) > 0:
 		case len(shared) > 0:
-			return rp.rewritePiece(ctx, p, note, file)
+			return rp.rewritePiece(ctx, plan, note, file)
 		default:
 			return err
 		}
@@ -299,17 +299,17 @@ func (rp *Repairer) copyReplicas(ctx context.Context, p *CopyPlan, taken *shardT
 			return err
 		}
 		if err = rp.opts.Pool.Copy(ctx, e.Span, note, e.Location, to); err == nil {
-			p.New = append(p.New, to)
+			plan.New = append(plan.New, to)
 		}
 	}
 
-	if len(p.New) == 0 { // err has the reason
+	if len(plan.New) == 0 { // err has the reason
 		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
-			return rp.rewritePiece(ctx, p, note, file)
+			return rp.rewritePiece(ctx, plan, note, file)
 		}
 		return err
 	}
-	rp.addNewHolders(p)
+	rp.addNewHolders(plan)
 	return nil
 }
 
@@ -349,31 +349,33 @@ func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []
 }
 
 // rewritePiece writes a piece of an extent as new extents.
-func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode) error {
-	e := p.Extent
+func (rp *Repairer) rewritePiece(
+	ctx context.Context, plan *CopyPlan, note blockstore.ExtentOwner, file meta.Inode,
+) error {
+	e := plan.Extent
 	if placement.JudgeOf(rp.opts.Members()).NeedsDrained(file.Layout, e.Location) {
 		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
 	}
 
 	var picked []cluster.PeerID
 	if !e.Location.IsStriped() {
-		if err := rp.checkRewrite(p, file.Layout); err != nil {
+		if err := rp.checkRewrite(plan, file.Layout); err != nil {
 			return err
 		}
 	} else {
 		var err error
-		picked, _, err = rp.opts.Pick(file.Layout, nil).Pick(rp.targetMembers(p), p.Want, e.Span.Count, nil)
+		picked, _, err = rp.opts.Pick(file.Layout, nil).Pick(rp.targetMembers(plan), plan.Want, e.Span.Count, nil)
 		if err != nil {
 			return err
 		}
-		if len(picked) <= p.Have {
+		if len(picked) <= plan.Have {
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
-		p.far = placement.JudgeOf(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
-		if p.Repairable {
-			err = rp.skipFarPeers(p, rp.targetMembers(p))
+		plan.far = placement.JudgeOf(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
+		if plan.Repairable {
+			err = rp.skipFarPeers(plan, rp.targetMembers(plan))
 		} else { // only its layout has changed
-			err = rp.checkFarRoom(p.far, e.Span.Count)
+			err = rp.checkFarRoom(plan.far, e.Span.Count)
 		}
 		if err != nil {
 			return err
@@ -403,13 +405,13 @@ func (rp *Repairer) rewritePiece(ctx context.Context, p *CopyPlan, note blocksto
 	for _, run := range blocksOf(e).Minus(lost) {
 		part := partOf(e, run)
 		note.Off = part.Off
-		if err := rp.writePart(ctx, p, data[part.Off-e.Off:part.End()-e.Off], part.Tail, note, file); err != nil {
-			rp.Discard(p)
+		if err := rp.writePart(ctx, plan, data[part.Off-e.Off:part.End()-e.Off], part.Tail, note, file); err != nil {
+			rp.Discard(plan)
 			return err
 		}
 	}
 	for _, run := range lost {
-		p.lost = append(p.lost, neverStored(partOf(e, run), picked))
+		plan.lost = append(plan.lost, neverStored(partOf(e, run), picked))
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ type noRoomBackoff struct {
 // TB takes minutes, and a home may wait days for its new disk.
 func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, left int, err error) {
 	began := time.Now()
-	room, roomErr := j.rp.roomForCopies()
+	room, roomErr := j.repairer.roomForCopies()
 	if roomErr == nil && room <= j.noRoom.room && began.Before(j.noRoom.until) {
 		return 0, 0, nil
 	}

@@ -19,10 +19,10 @@ func (j *Jobs) copiesJob() job.Job {
 func (j *Jobs) Copying() bool { return j.copying.Load() }
 
 // RepairDue reports whether copies are missing that can be made. Other work waits for them.
-func (j *Jobs) RepairDue() bool { return j.c.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
+func (j *Jobs) RepairDue() bool { return j.hooks.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
 
 func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
-	if j.c.Safety().Repairable.Extents == 0 {
+	if j.hooks.Safety().Repairable.Extents == 0 {
 		return job.Done, nil
 	}
 
@@ -35,7 +35,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	}
 
 	if restored > 0 || err != nil {
-		j.rp.opts.Log.Info("made missing copies", "extents", restored, "left", left,
+		j.repairer.opts.Log.Info("made missing copies", "extents", restored, "left", left,
 			"took", time.Since(began).Round(time.Millisecond), "err", err)
 	}
 
@@ -57,36 +57,36 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 // copies on that store were not counted, even if the restart came long before them. Such a failure does not mean that
 // the repair is stuck.
 func (j *Jobs) restoreCopies(ctx context.Context) (restored, left int, err error) {
-	since := j.rp.opts.Pool.RestartMark()
-	restarted := func(p cluster.Peer) bool { return j.rp.opts.Pool.RestartedSince(p.ID, since) }
-	restored, left, err = j.rp.RestoreCopies(ctx)
-	if left == 0 || err != nil || !slices.ContainsFunc(j.rp.opts.Members().Peers, restarted) {
+	since := j.repairer.opts.Pool.RestartMark()
+	restarted := func(p cluster.Peer) bool { return j.repairer.opts.Pool.RestartedSince(p.ID, since) }
+	restored, left, err = j.repairer.RestoreCopies(ctx)
+	if left == 0 || err != nil || !slices.ContainsFunc(j.repairer.opts.Members().Peers, restarted) {
 		return restored, left, err
 	}
-	more, left, err := j.rp.RestoreCopies(ctx)
+	more, left, err := j.repairer.RestoreCopies(ctx)
 	return restored + more, left, err
 }
 
 // reportStuck records an event for a repair that cannot go on.
 func (j *Jobs) reportStuck() {
-	if below := j.c.Safety().Below.Bytes(); below > 0 {
-		j.rp.opts.Log.Warn("the repair is stuck", "bytes", below)
-		j.c.Event("repair stuck",
+	if below := j.hooks.Safety().Below.Bytes(); below > 0 {
+		j.repairer.opts.Log.Warn("the repair is stuck", "bytes", below)
+		j.hooks.Event("repair stuck",
 			cluster.FormatBytes(below)+" cannot be copied: the other peers are too few, full or away")
 	}
 }
 
 // reportEnd records an event when a repair by this peer has ended.
 func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
-	members := j.c.Roster().Peers
+	members := j.hooks.Roster().Peers
 	j.mu.Lock()
-	n := j.episode.pollEnd(members, func() bool { return !j.Copying() && j.c.Safety().Repairable.Extents == 0 })
+	n := j.episode.pollEnd(members, func() bool { return !j.Copying() && j.hooks.Safety().Repairable.Extents == 0 })
 	j.mu.Unlock()
-	if n > 0 && j.c.Safety().Below.Extents > 0 {
+	if n > 0 && j.hooks.Safety().Below.Extents > 0 {
 		j.reportStuck()
 	} else if n > 0 {
-		j.rp.opts.Log.Info("the repair is done", "extents", n)
-		j.c.Event("repair done", "all files have their copies again")
+		j.repairer.opts.Log.Info("the repair is done", "extents", n)
+		j.hooks.Event("repair done", "all files have their copies again")
 		return job.Done, job.Count(ctx, nil)
 	}
 	return job.Done, nil
@@ -118,17 +118,17 @@ func (r *repairEpisode) recordWalk(restored int) (stuck bool) {
 // pollEnd takes the members, and a function that reports whether all copies exist. At the end of a repair it returns
 // how many extents this peer has copied for it, otherwise 0.
 func (r *repairEpisode) pollEnd(members []cluster.Peer, complete func() bool) (copied int) {
-	now := make(map[cluster.PeerID]bool, len(members))
+	current := make(map[cluster.PeerID]bool, len(members))
 	for i := range members {
 		p := &members[i]
 		_, known := r.counted[p.ID]
-		now[p.ID] = p.Counts()
+		current[p.ID] = p.Counts()
 		r.running = r.running || (!known && !p.Counts())
 	}
 	for id, counted := range r.counted {
-		r.running = r.running || (counted && !now[id])
+		r.running = r.running || (counted && !current[id])
 	}
-	r.counted = now
+	r.counted = current
 
 	if (!r.running && r.copied == 0) || !complete() {
 		return 0

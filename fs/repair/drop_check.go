@@ -85,11 +85,11 @@ func (r *DropRequest) enoughStay() bool {
 // them from the copies that are to go, or report the damage.
 func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
 	since := d.Pool.RestartMark()
-	c := dropCheckRound{DropCheck: d}
+	round := dropCheckRound{DropCheck: d}
 	size := func(i int) int64 { // a peer reads the whole extent
 		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
 	}
-	ForEachSized(len(list), size, func(i int) { list[i].Err = c.checkRequest(ctx, list[i]) })
+	ForEachSized(len(list), size, func(i int) { list[i].Err = round.checkRequest(ctx, list[i]) })
 
 	// The verified copies must also be on disk before others are given up.
 	var peers []cluster.PeerID

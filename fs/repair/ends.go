@@ -89,8 +89,8 @@ func (c *FileEndChecker) filterFiles(
 
 // checkedFile is a file in one view. If the file is gone, st has only its number.
 type checkedFile struct {
-	v      *meta.FullView
-	st     meta.Inode
+	view   *meta.FullView
+	inode  meta.Inode
 	checks meta.EndCheckList
 }
 
@@ -98,25 +98,25 @@ type checkedFile struct {
 func (c *FileEndChecker) proposePlanned(
 	ctx context.Context, ino meta.Ino, plan func(context.Context, checkedFile) ([]meta.Op, error),
 ) (ops []meta.Op, err error) {
-	var f checkedFile
-	f.v, err = c.View()
+	var file checkedFile
+	file.view, err = c.View()
 	if err != nil {
 		return nil, err
 	}
 
-	f.st, err = f.v.Stat(ino)
+	file.inode, err = file.view.Stat(ino)
 	if err == nil || errors.Is(err, fault.NotExist) {
-		f.st.Ino = ino
-		f.checks, err = f.v.EndChecks(ino)
+		file.inode.Ino = ino
+		file.checks, err = file.view.EndChecks(ino)
 	}
 	if err == nil {
-		ops, err = plan(ctx, f)
+		ops, err = plan(ctx, file)
 	}
-	f.v.Close()
+	file.view.Close()
 
 	// The mount that holds the delegation must give it up before an op may change the file.
-	if err == nil && f.st.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
-		err = c.Recall(ctx, f.st.DelegatedTo, ino)
+	if err == nil && file.inode.DelegatedTo != 0 && slices.ContainsFunc(ops, changesFile) {
+		err = c.Recall(ctx, file.inode.DelegatedTo, ino)
 	}
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (c *FileEndChecker) proposePlanned(
 
 // firstReports returns the ops that begin a check, if the file needs one.
 func (c *FileEndChecker) firstReports(ctx context.Context, f checkedFile) ([]meta.Op, error) {
-	check, err := f.v.NextEndCheck(f.st, f.checks)
+	check, err := f.view.NextEndCheck(f.inode, f.checks)
 	if err != nil || !slices.Contains(check.Waiting, c.Self) {
 		return nil, err
 	}
@@ -150,9 +150,9 @@ func (c *FileEndChecker) firstReports(ctx context.Context, f checkedFile) ([]met
 // nextOps returns the ops of the first check that this peer can advance.
 func (c *FileEndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op, error) {
 	for _, check := range f.checks {
-		if check.CanCut(f.st) {
-			if ended, err := f.v.WriterEnded(check); err != nil || ended {
-				return []meta.Op{meta.CutLostEnd{Ino: f.st.Ino}}, err
+		if check.CanCut(f.inode) {
+			if ended, err := f.view.WriterEnded(check); err != nil || ended {
+				return []meta.Op{meta.CutLostEnd{Ino: f.inode.Ino}}, err
 			}
 		}
 		if len(check.Waiting) == 0 { // its peers were removed, and any report drops it
@@ -169,7 +169,7 @@ func (c *FileEndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op,
 }
 
 func (c *FileEndChecker) emptyReport(f checkedFile, check meta.UnsyncedEndCheck) meta.ReportMissingEnd {
-	return meta.ReportMissingEnd{Ino: f.st.Ino, DataGen: check.DataGen, Peer: c.Self}
+	return meta.ReportMissingEnd{Ino: f.inode.Ino, DataGen: check.DataGen, Peer: c.Self}
 }
 
 // endFindings are the result of looking for the pieces of a check in this peer's store.
@@ -186,14 +186,14 @@ func (c *FileEndChecker) checkPieces(
 ) (found endFindings, _ error) {
 	// A disk may leave during the look-ups, so Whole is asked before and after them.
 	wasWhole := c.Whole()
-	pieces, more, err := f.v.CheckedPieces(f.st.Ino, check)
+	pieces, more, err := f.view.CheckedPieces(f.inode.Ino, check)
 	if err != nil {
 		return found, err
 	}
 
 	for _, m := range pieces {
 		found.others = found.others || !slices.Contains(m.Extent.Holders(), c.Self)
-		if lost, err := hasLost(ctx, f.v, c.Store, c.Self, m.Extent); err != nil {
+		if lost, err := hasLost(ctx, f.view, c.Store, c.Self, m.Extent); err != nil {
 			return found, err
 		} else if lost {
 			found.missing = append(found.missing, m)
@@ -202,7 +202,7 @@ func (c *FileEndChecker) checkPieces(
 
 	found.more = more
 	found.certain = len(found.missing) == 0 || (wasWhole && c.Whole())
-	found.writerEnded, err = f.v.WriterEnded(check)
+	found.writerEnded, err = f.view.WriterEnded(check)
 	return found, err
 }
 
@@ -216,9 +216,9 @@ func (c *FileEndChecker) reportOps(f checkedFile, check meta.UnsyncedEndCheck, f
 	unreported := map[meta.Ino]extent.Map{}
 	for _, m := range found.missing {
 		switch e := m.Extent; {
-		case len(e.Holders()) > 1 || m.Ino.IsShadow() || (check.DataGen == f.st.DataGen && e.Off < check.Lost):
+		case len(e.Holders()) > 1 || m.Ino.IsShadow() || (check.DataGen == f.inode.DataGen && e.Off < check.Lost):
 			unreported[m.Ino] = append(unreported[m.Ino], e)
-		case check.DataGen != f.st.DataGen && found.writerEnded:
+		case check.DataGen != f.inode.DataGen && found.writerEnded:
 			holes = append(holes, e)
 		}
 	}

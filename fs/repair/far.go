@@ -53,23 +53,23 @@ func (f *farLinks) linkTo(p *cluster.Peer) *farLink {
 }
 
 // sendToFar copies a whole extent to a far peer, at its rate.
-func (rp *Repairer) sendToFar(ctx context.Context, o pool.CopyRequest, to cluster.PeerID) error {
+func (rp *Repairer) sendToFar(ctx context.Context, request pool.CopyRequest, to cluster.PeerID) error {
 	members := rp.opts.Members()
 	p := members.Find(to)
-	if !placement.CanTake(p, o.Span.Count) {
+	if !placement.CanTake(p, request.Span.Count) {
 		return awayOrFullError(to)
 	}
 
-	l := rp.farLinks.linkTo(p)
-	weight := min(o.Span.Bytes(), l.window)
-	if err := l.sending.Acquire(ctx, weight); err != nil {
+	link := rp.farLinks.linkTo(p)
+	weight := min(request.Span.Bytes(), link.window)
+	if err := link.sending.Acquire(ctx, weight); err != nil {
 		return err
 	}
-	defer l.sending.Release(weight)
-	if err := l.rate.Wait(ctx, o.Span.Bytes()); err != nil {
+	defer link.sending.Release(weight)
+	if err := link.rate.Wait(ctx, request.Span.Bytes()); err != nil {
 		return err
 	}
-	return rp.opts.Pool.Copy(ctx, o.Span, o.Note, o.From, to)
+	return rp.opts.Pool.Copy(ctx, request.Span, request.Note, request.From, to)
 }
 
 func awayOrFullError(id cluster.PeerID) error {
@@ -107,12 +107,12 @@ func (rp *Repairer) CopyFar(
 	since := rp.opts.Pool.RestartMark()
 	errs := make([]error, len(pieces))
 	ForEachSized(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
-		x := &pieces[i]
-		o := pool.CopyRequest{Span: x.Span, Note: note, From: x.Location}
-		o.Note.Off += x.Off
-		for _, id := range Without(far, x.Location.Peers) {
-			errs[i] = errors.Join(errs[i], rp.sendToFar(ctx, o, id))
-			x.Location.Peers = append(slices.Clip(x.Location.Peers), id)
+		piece := &pieces[i]
+		request := pool.CopyRequest{Span: piece.Span, Note: note, From: piece.Location}
+		request.Note.Off += piece.Off
+		for _, id := range Without(far, piece.Location.Peers) {
+			errs[i] = errors.Join(errs[i], rp.sendToFar(ctx, request, id))
+			piece.Location.Peers = append(slices.Clip(piece.Location.Peers), id)
 		}
 	})
 

@@ -16,7 +16,7 @@ func (j *Jobs) farOnlyJob() job.Job {
 	return job.Job{Name: "old bytes of far states", Failure: "old bytes of far states stay on the near peers",
 		Level: level.Programs, Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
 		Begin: j.Late.shadows.MarkAll, Step: func(ctx context.Context) (job.StepResult, error) {
-			err := j.rp.keepFarOnly(ctx, &j.Late.shadows)
+			err := j.repairer.keepFarOnly(ctx, &j.Late.shadows)
 			if err != nil {
 				j.Late.shadows.MarkAll()
 			}
@@ -26,19 +26,19 @@ func (j *Jobs) farOnlyJob() job.Job {
 
 func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.WalkPosition]) error {
 	places, everything := changed.Take(comparePlaces)
-	for some := range slices.Chunk(places, meta.FarOnlyMax) {
+	for chunk := range slices.Chunk(places, meta.FarOnlyMax) {
 		if err := rp.proposeFarOnly(ctx, func(*meta.FullView) ([]meta.WalkPosition, error) {
-			return some, nil
+			return chunk, nil
 		}); err != nil {
 			return err
 		}
 	}
-	for at := (meta.WalkPosition{}); everything; {
+	for pos := (meta.WalkPosition{}); everything; {
 		everything = false
 		if err := rp.proposeFarOnly(ctx, func(v *meta.FullView) ([]meta.WalkPosition, error) {
-			some, err := v.ShadowPlaces(at)
+			some, err := v.ShadowPlaces(pos)
 			if len(some) > 0 {
-				at = some[len(some)-1]
+				pos = some[len(some)-1]
 				everything = true
 			}
 			return some, err

@@ -34,8 +34,8 @@ func stepResult(err error) (job.StepResult, error) {
 }
 
 func (j *Jobs) renewFarStates(ctx context.Context) error {
-	members := j.c.Roster()
-	f, offers, err := j.farStates(members)
+	members := j.hooks.Roster()
+	states, offers, err := j.farStates(members)
 	if err != nil {
 		return err
 	}
@@ -46,16 +46,16 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 		}
 	}
 
-	if s := obsoleteFarState(f, members); s != nil {
+	if s := obsoleteFarState(states, members); s != nil {
 		return j.settleFarState(ctx, s, meta.FarObsolete)
 	}
 
-	if f.Current || (!f.Wanted && time.Since(time.Unix(0, int64(f.Last))).Abs() < farStateInterval) {
+	if states.Current || (!states.Wanted && time.Since(time.Unix(0, int64(states.Last))).Abs() < farStateInterval) {
 		return nil
 	}
 	far := AvailablePeers(members, placement.JudgeOf(members).FarMembers())
-	switch s := f.Unfinished(); {
-	case len(far) == 0 || (s == nil && len(f.List) > 1):
+	switch s := states.Unfinished(); {
+	case len(far) == 0 || (s == nil && len(states.List) > 1):
 		return nil
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
@@ -67,8 +67,8 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 		return j.settleFarState(ctx, s, meta.FarYields)
 	}
 
-	_, err = j.c.Hold(ctx, func() error {
-		_, err := j.rp.opts.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
+	_, err = j.hooks.Hold(ctx, func() error {
+		_, err := j.repairer.opts.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
 		return err
 	})
 	return err
@@ -76,7 +76,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 
 // farStates returns the states, and those of them that people need now.
 func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.FarState, err error) {
-	v, err := j.rp.opts.View()
+	v, err := j.repairer.opts.View()
 	if err != nil {
 		return f, nil, err
 	}
@@ -85,13 +85,13 @@ func (j *Jobs) farStates(members cluster.View) (f meta.FarStates, offers []meta.
 		return f, nil, err
 	}
 
-	var left []cluster.PeerID
+	var remaining []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.State != cluster.Dead && p.State != cluster.Lost {
-			left = append(left, p.ID)
+			remaining = append(remaining, p.ID)
 		}
 	}
-	offers, err = v.FarOffers(left)
+	offers, err = v.FarOffers(remaining)
 	return f, offers, err
 }
 
@@ -111,15 +111,16 @@ func obsoleteFarState(f meta.FarStates, members cluster.View) *meta.FarState {
 }
 
 func (j *Jobs) settleFarState(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
-	_, err := j.rp.opts.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
+	_, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
 	return err
 }
 
 func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarState) error {
 	err := j.settleFarState(ctx, s, meta.FarPublished)
 	if err == nil {
-		j.c.Event("far state offered", fmt.Sprintf("the newest files may lack bytes; the far copy's earlier state of "+
-			"the whole drive stays in /%s/%s until you delete that snapshot", meta.SnapshotsName, s.PublicName()))
+		j.hooks.Event("far state offered",
+			fmt.Sprintf("the newest files may lack bytes; the far copy's earlier state of "+
+				"the whole drive stays in /%s/%s until you delete that snapshot", meta.SnapshotsName, s.PublicName()))
 	}
 	return err
 }
@@ -157,22 +158,22 @@ func (rp *Repairer) storedState(id cluster.PeerID) (number, index uint64, err er
 
 // noteArrival records that a peer has the newest far state, if it has all its bytes, and the log that names them.
 func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
-	number, index, err := j.rp.storedState(id)
+	number, index, err := j.repairer.storedState(id)
 	if number == 0 {
 		return err
 	}
 	// Each step waits until the peer's log has the one before.
 	for _, step := range []meta.FarStateStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
-		has, err := j.c.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
+		has, err := j.hooks.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
 		if !has || err != nil {
 			return err
 		}
 		if step == meta.FarArrived { // the log notes a lost copy only from FarStored on
-			if still, _, err := j.rp.storedState(id); still != number {
+			if still, _, err := j.repairer.storedState(id); still != number {
 				return err
 			}
 		}
-		r, err := j.rp.opts.Propose(ctx, meta.AdvanceFarState{Number: number, Step: step, Peer: id})
+		r, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarState{Number: number, Step: step, Peer: id})
 		if err != nil {
 			return err
 		}

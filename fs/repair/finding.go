@@ -42,24 +42,24 @@ type HealStats struct {
 }
 
 // noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
-func (s *suspectExtent) noteRot(c blockstore.ExtentHealth) {
-	s.rotten = len(c.Bad) > 0 || s.found == Rotten
+func (s *suspectExtent) noteRot(health blockstore.ExtentHealth) {
+	s.rotten = len(health.Bad) > 0 || s.found == Rotten
 	if s.rotten && s.found == Missing {
 		s.found = Rotten
 	}
 }
 
 // report reports a bad replica once.
-func (h *Healer) report(s *suspectExtent, pieces []meta.MapEntry, bad blockset.Set, c blockstore.ExtentHealth) {
+func (h *Healer) report(s *suspectExtent, pieces []meta.MapEntry, bad blockset.Set, health blockstore.ExtentHealth) {
 	h.mu.Lock()
-	s.noteRot(c)
+	s.noteRot(health)
 	h.mu.Unlock()
 	if s.found != "" {
 		return
 	}
 
 	state := Missing
-	if len(bad.Intersect(c.Bad)) > 0 {
+	if len(bad.Intersect(health.Bad)) > 0 {
 		state = Rotten
 	}
 	h.mu.Lock()

@@ -241,9 +241,9 @@ func (h *Healer) Stats() HealStats {
 func (h *Healer) Pending() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	o := &h.overflow
-	n = o.count.waiting - o.count.damaged
-	if (o.marked != nil && o.changed) || (o.walk != nil && o.walk.changed) {
+	overflow := &h.overflow
+	n = overflow.count.waiting - overflow.count.damaged
+	if (overflow.marked != nil && overflow.changed) || (overflow.walk != nil && overflow.walk.changed) {
 		n = max(n, 1) // unchecked reports are not counted
 	}
 	for _, s := range h.suspects {
@@ -312,9 +312,9 @@ func (h *Healer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
 func (h *Healer) healSuspects(
 	ctx context.Context, list []*suspectExtent, settle func(*suspectExtent, healOutcome, error),
 ) error {
-	conds := make([]blockstore.ExtentHealth, len(list))
+	healths := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
-	ForEach(len(list), func(i int) { conds[i], errs[i] = h.examine(ctx, list[i]) })
+	ForEach(len(list), func(i int) { healths[i], errs[i] = h.examine(ctx, list[i]) })
 
 	v, err := h.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
@@ -324,23 +324,23 @@ func (h *Healer) healSuspects(
 
 	for i, s := range list {
 		if errs[i] == nil {
-			h.noteCondition(s, conds[i])
+			h.noteCondition(s, healths[i])
 		}
 	}
 
-	h.findFiles(v, list, conds)
-	if err := h.locate(v, list, conds); err != nil {
+	h.findFiles(v, list, healths)
+	if err := h.locate(v, list, healths); err != nil {
 		return err
 	}
 
 	ForEach(len(list), func(i int) {
-		o := retryLater
+		outcome := retryLater
 		err := errs[i]
 		if err == nil {
-			o, err = h.healSuspect(ctx, v, list[i], conds[i])
+			outcome, err = h.healSuspect(ctx, v, list[i], healths[i])
 		}
 		if ctx.Err() == nil {
-			settle(list[i], o, err)
+			settle(list[i], outcome, err)
 		}
 	})
 	return nil
@@ -362,14 +362,14 @@ func (h *Healer) examine(ctx context.Context, s *suspectExtent) (blockstore.Exte
 
 // noteCondition records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
 // all of these again.
-func (h *Healer) noteCondition(s *suspectExtent, c blockstore.ExtentHealth) {
+func (h *Healer) noteCondition(s *suspectExtent, health blockstore.ExtentHealth) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.noteRot(c)
+	s.noteRot(health)
 	if s.recounted || s.found != "" {
 		return
 	}
-	if marked := h.overflow.marked; len(c.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
+	if marked := h.overflow.marked; len(health.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
 		s.missing = true
 		s.ino = noFile
 		h.spillLocked(s)
@@ -380,11 +380,11 @@ func (h *Healer) noteCondition(s *suspectExtent, c blockstore.ExtentHealth) {
 
 // findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
 // all maps.
-func (h *Healer) findFiles(v *meta.FullView, list []*suspectExtent, conds []blockstore.ExtentHealth) {
+func (h *Healer) findFiles(v *meta.FullView, list []*suspectExtent, healths []blockstore.ExtentHealth) {
 	unplaced := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {
-		if s.ino == 0 && conds[i].Noted {
-			s.ino = meta.Ino(conds[i].Note.Ino)
+		if s.ino == 0 && healths[i].Noted {
+			s.ino = meta.Ino(healths[i].Note.Ino)
 		}
 		if s.ino == 0 {
 			unplaced[s.id] = s
@@ -436,17 +436,17 @@ func (h *Healer) findFiles(v *meta.FullView, list []*suspectExtent, conds []bloc
 const noFile = meta.Ino(1<<64 - 1)
 
 // recordOutcome records the result of a check.
-func (h *Healer) recordOutcome(s *suspectExtent, o healOutcome, err error) {
+func (h *Healer) recordOutcome(s *suspectExtent, outcome healOutcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.countOutcomeLocked(o) {
+	if h.countOutcomeLocked(outcome) {
 		h.overflow.changed = h.overflow.changed || (s.ino != noFile && h.overflow.marked.isCounted(s.id))
 		delete(h.suspects, s.id)
 		return
 	}
 
 	wait := backOff(s.tries)
-	if o == fileUnknown {
+	if outcome == fileUnknown {
 		wait = walkInterval
 	}
 	s.tries++

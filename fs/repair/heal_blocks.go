@@ -15,9 +15,9 @@ import (
 	"dfs/net/fault"
 )
 
-// healSuspect heals one suspect as far as possible. c is its condition from before v.
+// healSuspect heals one suspect as far as possible. health is its condition from before v.
 func (h *Healer) healSuspect(
-	ctx context.Context, v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth,
+	ctx context.Context, v *meta.FullView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (healOutcome, error) {
 	switch s.ino {
 	case 0:
@@ -28,24 +28,24 @@ func (h *Healer) healSuspect(
 
 	if waits, err := h.awaitsLogged(v, s); err != nil {
 		return retryLater, err
-	} else if waits && len(c.Bad) == 0 {
+	} else if waits && len(health.Bad) == 0 {
 		return dismissed, nil // the LoggedExtentStorer will put it
 	}
 
-	pieces, own, err := h.expectedPieces(v, s, c)
+	pieces, own, err := h.expectedPieces(v, s, health)
 	if err != nil {
 		return retryLater, err
 	}
-	if len(pieces) > 0 && own == 0 && !c.Noted {
+	if len(pieces) > 0 && own == 0 && !health.Noted {
 		s.ino = 0 // only the map of another file tells whether the extent is encrypted
 		return fileUnknown, nil
 	}
 
-	if len(lackingBlocks(pieces, c)) == 0 {
+	if len(lackingBlocks(pieces, health)) == 0 {
 		return h.dismiss(s), nil
 	}
 
-	if partial, err := h.mayBePartial(v, s, c, pieces[0]); err != nil {
+	if partial, err := h.mayBePartial(v, s, health, pieces[0]); err != nil {
 		return retryLater, err
 	} else if partial {
 		s.ino = 0
@@ -53,16 +53,16 @@ func (h *Healer) healSuspect(
 	}
 
 	// Examine the replica again, because a copy may have arrived between the first check and the view.
-	if c, err = h.Store.Examine(ctx, s.id); err != nil {
+	if health, err = h.Store.Examine(ctx, s.id); err != nil {
 		return retryLater, err
 	}
-	bad := lackingBlocks(pieces, c)
+	bad := lackingBlocks(pieces, health)
 	if len(bad) == 0 {
 		return h.dismiss(s), nil
 	}
 
-	h.report(s, pieces, bad, c)
-	if len(c.Live) == 0 && h.isRebuildUseless(ctx, pieces[0].Extent) {
+	h.report(s, pieces, bad, health)
+	if len(health.Live) == 0 && h.isRebuildUseless(ctx, pieces[0].Extent) {
 		h.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
 		return h.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
 	}
@@ -74,18 +74,18 @@ func (h *Healer) healSuspect(
 	}
 
 	if len(got.set) > 0 {
-		merr := h.Store.Mend(ctx, got.patch(s, pieces, c))
+		mendErr := h.Store.Mend(ctx, got.patch(s, pieces, health))
 
 		// This store takes no more bytes. Its replica is given up only if the others have every block.
-		switch fault.KindOf(merr) {
+		switch fault.KindOf(mendErr) {
 		case fault.NoSpace, fault.ReadOnly:
-			if merr != nil && len(gone) == 0 && err == nil {
+			if mendErr != nil && len(gone) == 0 && err == nil {
 				h.noteRefusal()
 				return h.retireReplica(ctx, v, s, pieces)
 			}
 		}
-		if merr != nil {
-			return retryLater, merr
+		if mendErr != nil {
+			return retryLater, mendErr
 		}
 		if err := h.deleteFreedBlocks(ctx, s, got.set); err != nil {
 			return retryLater, err
@@ -112,9 +112,9 @@ func (h *Healer) awaitsLogged(v *meta.FullView, s *suspectExtent) (bool, error) 
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
 func (h *Healer) mayBePartial(
-	v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth, piece meta.MapEntry,
+	v *meta.FullView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.MapEntry,
 ) (bool, error) {
-	if l := piece.Extent.Location; c.Noted || s.searched || l.IsSealed() || l.IsStriped() {
+	if l := piece.Extent.Location; health.Noted || s.searched || l.IsSealed() || l.IsStriped() {
 		return false, nil
 	}
 	h.reading.Lock()
@@ -142,7 +142,7 @@ func (h *Healer) dismiss(s *suspectExtent) healOutcome {
 // expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
 // share it. The second result is the number of parts for the suspect's file.
 func (h *Healer) expectedPieces(
-	v *meta.FullView, s *suspectExtent, c blockstore.ExtentHealth,
+	v *meta.FullView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (all []meta.MapEntry, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
@@ -151,14 +151,14 @@ func (h *Healer) expectedPieces(
 		return nil, 0, err
 	}
 	shared, err := v.Shared(s.id)
-	return append(list, h.sharedPieces(s, c, shared, list)...), len(list), err
+	return append(list, h.sharedPieces(s, health, shared, list)...), len(list), err
 }
 
 // sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
 func (h *Healer) sharedPieces(
-	s *suspectExtent, c blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.MapEntry,
+	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.MapEntry,
 ) (
 	more []meta.MapEntry,
 ) {
@@ -174,24 +174,24 @@ func (h *Healer) sharedPieces(
 
 	location := placement.Location{Data: 1}
 	switch {
-	case c.Noted && c.Key != 0:
-		location.Key = c.Key
-		location.Blocks = c.Blocks
+	case health.Noted && health.Key != 0:
+		location.Key = health.Key
+		location.Blocks = health.Blocks
 	case len(list) > 0:
 		location.Key = list[0].Extent.Location.Key
 		location.Blocks = list[0].Extent.Location.Blocks
 	}
 
 	ino := s.ino
-	if c.Noted && meta.Ino(c.Note.Ino) == meta.InPack {
+	if health.Noted && meta.Ino(health.Note.Ino) == meta.InPack {
 		ino = meta.InPack
 	}
 
 	for _, r := range splitByHolders(wanted, shared) {
 		span := blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First}
 		e := extent.Extent{Off: int64(r.First) * blockstore.Size, Span: span, Location: location}
-		if c.Noted {
-			e.Off += c.Note.Off &^ blockstore.Gathered
+		if health.Noted {
+			e.Off += health.Note.Off &^ blockstore.Gathered
 		}
 		for _, x := range shared {
 			if x.Blocks.Overlaps(r) {
@@ -244,9 +244,9 @@ func coveredBlocks(list []meta.MapEntry) uint32 {
 	return all.Len()
 }
 
-// lackingBlocks returns the blocks of pieces that a store in condition c does not have.
-func lackingBlocks(pieces []meta.MapEntry, c blockstore.ExtentHealth) (bad blockset.Set) {
-	good := c.Live.Minus(c.Bad)
+// lackingBlocks returns the blocks of pieces that a store in condition health does not have.
+func lackingBlocks(pieces []meta.MapEntry, health blockstore.ExtentHealth) (bad blockset.Set) {
+	good := health.Live.Minus(health.Bad)
 	for _, k := range pieces {
 		bad = bad.Union(blocksOf(k.Extent).Minus(good))
 	}
@@ -279,16 +279,16 @@ func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
 }
 
 func (g *fetchedBlocks) patch(
-	s *suspectExtent, pieces []meta.MapEntry, c blockstore.ExtentHealth,
+	s *suspectExtent, pieces []meta.MapEntry, health blockstore.ExtentHealth,
 ) blockstore.RepairPatch {
 	l := pieces[0].Extent.Location
-	p := blockstore.RepairPatch{ID: s.id, Blocks: c.Blocks, Set: g.set, Key: l.Key}
+	p := blockstore.RepairPatch{ID: s.id, Blocks: health.Blocks, Set: g.set, Key: l.Key}
 	p.Note = blockstore.ExtentOwner{
 		Ino: uint64(s.ino), Off: pieces[0].Extent.Off - int64(pieces[0].Extent.Span.First)*blockstore.Size,
 	}
 
 	for _, k := range pieces {
-		if c.Blocks == 0 {
+		if health.Blocks == 0 {
 			p.Blocks = max(p.Blocks, l.Blocks, k.Extent.Span.First+k.Extent.Span.Count)
 		}
 	}
@@ -304,22 +304,22 @@ func (g *fetchedBlocks) patch(
 // says why further blocks could not be read now.
 func (h *Healer) fetchBlocks(
 	ctx context.Context, pieces []meta.MapEntry, bad blockset.Set,
-) (g fetchedBlocks, gone blockset.Set, err error) {
+) (fetched fetchedBlocks, gone blockset.Set, err error) {
 	for _, k := range pieces {
 		l := h.withoutSelf(k.Extent.Location)
-		for _, r := range blocksToMend(bad, k.Extent).Minus(g.set).Minus(gone) {
+		for _, r := range blocksToMend(bad, k.Extent).Minus(fetched.set).Minus(gone) {
 			if len(l.Peers) == 0 {
 				gone = gone.Add(r)
 				continue
 			}
-			g2, e := h.fetchRemains(ctx, k.Extent, l, r, &g)
-			gone = gone.Union(g2)
-			if e != nil {
-				err = e
+			lost, fetchErr := h.fetchRemains(ctx, k.Extent, l, r, &fetched)
+			gone = gone.Union(lost)
+			if fetchErr != nil {
+				err = fetchErr
 			}
 		}
 	}
-	return g, gone, err
+	return fetched, gone, err
 }
 
 // withoutSelf returns l without this peer: the other replicas, or the shards from which this peer's shard can be
@@ -344,28 +344,28 @@ func withoutPeers(l placement.Location, exclude func(cluster.PeerID) bool) place
 	return l
 }
 
-// fetchRun reads a run of blocks from l, as the stores have them. If that fails because some blocks are lost, it reads
-// each half of the run separately. A sealed extent cannot be divided below blockstore.RunBlocks blocks. If the other
-// replicas together lack some block of such a unit, the unit is read from all replicas including this peer's, whose
-// copy of that block may be good.
+// fetchRun reads a run of blocks from source, as the stores have them. If that fails because some blocks are lost, it
+// reads each half of the run separately. A sealed extent cannot be divided below blockstore.RunBlocks blocks. If the
+// other replicas together lack some block of such a unit, the unit is read from all replicas including this peer's,
+// whose copy of that block may be good.
 func fetchRun(
 	ctx context.Context, read func(context.Context, blockstore.Span, placement.Location, []byte) error,
-	id blockstore.ID, l, all placement.Location, r blockset.Run, g *fetchedBlocks,
+	id blockstore.ID, source, allReplicas placement.Location, r blockset.Run, fetched *fetchedBlocks,
 ) (gone blockset.Set, err error) {
 	s := blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First}
-	b := make([]byte, blockstore.BytesOf(s.Count, l.IsSealed()))
-	err = read(ctx, s, l, b)
+	b := make([]byte, blockstore.BytesOf(s.Count, source.IsSealed()))
+	err = read(ctx, s, source, b)
 	unit := uint32(1)
-	if l.IsSealed() {
+	if source.IsSealed() {
 		unit = blockstore.RunBlocks
 		if s.Count <= unit && errors.Is(err, fault.Corrupt) {
-			err = read(ctx, s, all, b)
+			err = read(ctx, s, allReplicas, b)
 		}
 	}
 
 	switch {
 	case err == nil:
-		g.add(r, b)
+		fetched.add(r, b)
 		return nil, nil
 	case fault.KindOf(err) != fault.Damaged:
 		return nil, err
@@ -374,10 +374,10 @@ func fetchRun(
 	}
 
 	middle := r.First + (s.Count/2+unit-1)/unit*unit
-	left, err := fetchRun(ctx, read, id, l, all, blockset.Run{First: r.First, End: middle}, g)
-	right, rerr := fetchRun(ctx, read, id, l, all, blockset.Run{First: middle, End: r.End}, g)
+	left, err := fetchRun(ctx, read, id, source, allReplicas, blockset.Run{First: r.First, End: middle}, fetched)
+	right, rightErr := fetchRun(ctx, read, id, source, allReplicas, blockset.Run{First: middle, End: r.End}, fetched)
 	if err == nil {
-		err = rerr
+		err = rightErr
 	}
 	return left.Union(right), err
 }
@@ -432,12 +432,12 @@ func (h *Healer) retireReplica(
 		return retired, nil
 	}
 
-	all, err := h.allPieces(v, s.id, pieces)
+	allPieces, err := h.allPieces(v, s.id, pieces)
 	if err != nil {
 		return retryLater, err
 	}
 
-	for _, k := range all {
+	for _, k := range allPieces {
 		l := h.withoutSelf(k.Extent.Location)
 		span := l.StoredSpan(k.Extent.Span)
 		if err := h.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {

@@ -29,11 +29,11 @@ func isWhole(k meta.MapEntry) bool {
 //
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
-func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, conds []blockstore.ExtentHealth) error {
+func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, healths []blockstore.ExtentHealth) error {
 	wanted := map[meta.Ino]map[blockstore.ID][]meta.MapEntry{}
 	live := map[*suspectExtent]meta.Ino{}
 	for i, s := range list {
-		if found, err := s.locateQuickly(v, conds[i]); err != nil {
+		if found, err := s.locateQuickly(v, healths[i]); err != nil {
 			return err
 		} else if found {
 			continue
@@ -75,7 +75,7 @@ func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, conds []blockst
 func (h *Healer) holds(k meta.MapEntry) bool { return slices.Contains(k.Extent.Location.Peers, h.Self) }
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
-func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealth) (found bool, err error) {
+func (s *suspectExtent) locateQuickly(v *meta.FullView, health blockstore.ExtentHealth) (found bool, err error) {
 	if s.ino == 0 || s.ino == noFile || s.ino == meta.Striped {
 		return true, nil
 	}
@@ -88,9 +88,9 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealt
 		list, err = refreshPieces(v, s.filePieces)
 		found = coveredBlocks(list) == coveredBlocks(s.filePieces)
 	}
-	if !found && err == nil && c.Noted {
-		list, err = v.Pieces(s.id, s.ino, c.Note.Off, int64(c.Blocks)*blockstore.Size)
-		found = coveredBlocks(list) >= c.Blocks
+	if !found && err == nil && health.Noted {
+		list, err = v.Pieces(s.id, s.ino, health.Note.Off, int64(health.Blocks)*blockstore.Size)
+		found = coveredBlocks(list) >= health.Blocks
 	}
 
 	if found && err == nil {
@@ -103,25 +103,25 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, c blockstore.ExtentHealt
 // refreshPieces returns the parts of pieces that v still has in the same places.
 func refreshPieces(v *meta.FullView, pieces []meta.MapEntry) (list []meta.MapEntry, err error) {
 	for _, k := range pieces {
-		now, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
+		current, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, now...)
+		list = append(list, current...)
 	}
 	return list, nil
 }
 
 // collectPieces appends the records of a file to the lists of their extents. It ignores extents without a list.
 func collectPieces(v *meta.FullView, ino meta.Ino, pieces map[blockstore.ID][]meta.MapEntry) error {
-	for at, step := (meta.WalkPosition{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
-		found, next, done, err := v.Replicas(cluster.PeerID{}, at, step)
+	for pos, step := (meta.WalkPosition{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
+		found, next, done, err := v.Replicas(cluster.PeerID{}, pos, step)
 		for _, k := range found {
 			if list, asked := pieces[k.Extent.Span.Extent]; asked && k.Ino == ino {
 				pieces[k.Extent.Span.Extent] = append(list, k)
 			}
 		}
-		if at = next; err != nil || done || at.Ino != ino {
+		if pos = next; err != nil || done || pos.Ino != ino {
 			return err
 		}
 	}

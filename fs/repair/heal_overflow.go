@@ -79,25 +79,25 @@ func (s *suspectExtent) mark() suspectMark {
 
 // spillLocked leaves a suspect to the recounts.
 func (h *Healer) spillLocked(s *suspectExtent) {
-	o := &h.overflow
-	if o.walk != nil {
-		o.walk.late.add(s.id, s.mark())
+	overflow := &h.overflow
+	if overflow.walk != nil {
+		overflow.walk.late.add(s.id, s.mark())
 	}
-	if o.marked.has(s.id, s.mark()) {
+	if overflow.marked.has(s.id, s.mark()) {
 		return
 	}
 
-	if !o.marked.isCounted(s.id) {
+	if !overflow.marked.isCounted(s.id) {
 		if s.missing && s.found == "" { // its first try may be an hour away
 			h.counts.Missing++
 			s.unreadable = s.share
 		}
-		o.count.add(s)
+		overflow.count.add(s)
 	}
 
-	o.marked.add(s.id, s.mark())
-	if !o.changed {
-		o.changed = true
+	overflow.marked.add(s.id, s.mark())
+	if !overflow.changed {
+		overflow.changed = true
 		clock.Wake(h.kick)
 	}
 }
@@ -107,28 +107,28 @@ func (h *Healer) recountDue() (*recountWalk, time.Duration) {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	o := &h.overflow
-	if o.marked == nil {
+	overflow := &h.overflow
+	if overflow.marked == nil {
 		return nil, healRetryMax
 	}
 
-	if o.walk == nil {
-		pause := max(backOff(o.tries), min(recountPauseRatio*o.took, recountPauseMax))
-		if o.changed {
-			o.tries = 0
-			pause = min(healRetryFirst+o.took, walkInterval)
+	if overflow.walk == nil {
+		pause := max(backOff(overflow.tries), min(recountPauseRatio*overflow.took, recountPauseMax))
+		if overflow.changed {
+			overflow.tries = 0
+			pause = min(healRetryFirst+overflow.took, walkInterval)
 		}
-		if left := o.ended.Add(pause).Sub(now); left > 0 {
+		if left := overflow.ended.Add(pause).Sub(now); left > 0 {
 			return nil, left
 		}
-		o.walk = &recountWalk{began: now, changed: o.changed}
-		o.changed = false
+		overflow.walk = &recountWalk{began: now, changed: overflow.changed}
+		overflow.changed = false
 	}
 
-	if left := o.walk.resume.Sub(now); left > 0 {
+	if left := overflow.walk.resume.Sub(now); left > 0 {
 		return nil, left
 	}
-	return o.walk, 0
+	return overflow.walk, 0
 }
 
 // advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
@@ -275,16 +275,16 @@ func (h *Healer) endRecount(w *recountWalk) {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	o := &h.overflow
+	overflow := &h.overflow
 	if w.bad.merge(w.late) {
-		o.changed = true // the walk has missed some, so the old counts stay
+		overflow.changed = true // the walk has missed some, so the old counts stay
 	} else {
-		o.count = w.count
+		overflow.count = w.count
 	}
 
-	o.marked = w.bad
-	o.walk = nil
-	o.ended = now
-	o.took = now.Sub(w.began)
-	o.tries++
+	overflow.marked = w.bad
+	overflow.walk = nil
+	overflow.ended = now
+	overflow.took = now.Sub(w.began)
+	overflow.tries++
 }

@@ -42,18 +42,18 @@ type Jobs struct {
 	Trash    trash.ChangedFiles // must be subscribed to the state
 	Late     FarBacklogs        // likewise
 
-	rp      *Repairer
-	c       ClusterHooks
-	copying atomic.Bool
-	stuck   atomic.Bool
-	noRoom  noRoomBackoff // used only by copiesJob
+	repairer *Repairer
+	hooks    ClusterHooks
+	copying  atomic.Bool
+	stuck    atomic.Bool
+	noRoom   noRoomBackoff // used only by copiesJob
 
 	mu      sync.Mutex
 	episode repairEpisode
 }
 
 // NewJobs returns the jobs of rp.
-func NewJobs(rp *Repairer, c ClusterHooks) *Jobs { return &Jobs{rp: rp, c: c} }
+func NewJobs(rp *Repairer, hooks ClusterHooks) *Jobs { return &Jobs{repairer: rp, hooks: hooks} }
 
 // Jobs lists the jobs for the runner.
 func (j *Jobs) Jobs() []job.Job {
@@ -75,7 +75,7 @@ func (j *Jobs) Jobs() []job.Job {
 }
 
 func (j *Jobs) measureProgress(ctx context.Context) (job.StepResult, error) {
-	left := j.c.Safety().Below.Bytes()
+	left := j.hooks.Safety().Below.Bytes()
 	j.Progress.Observe(time.Now(), left)
 	if left == 0 {
 		return job.Done, nil

@@ -61,8 +61,8 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, k := range e.Keys {
-		at, is := meta.PlaceOfKey(k)
-		if !is {
+		pos, ok := meta.PlaceOfKey(k)
+		if !ok {
 			if meta.IsSnapshotKey(k) || state.IsMemberKey(k) {
 				f.shadows.MarkAll()
 			}
@@ -75,11 +75,11 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 			continue
 		}
 
-		if at.Ino.IsShadow() {
-			f.shadows.Add(at)
+		if pos.Ino.IsShadow() {
+			f.shadows.Add(pos)
 		}
 		for _, b := range f.byPeer {
-			b.records.Add(at)
+			b.records.Add(pos)
 		}
 	}
 }
@@ -131,10 +131,10 @@ func (j *Jobs) copyLate(ctx context.Context) (job.StepResult, error) {
 // dropLostVersions drops the versions that had no far copy, once all their peers are removed. Otherwise a drive that
 // has lost only its home would stay damaged until they expire.
 func (j *Jobs) dropLostVersions(ctx context.Context) error {
-	if j.c.Safety().Below.Extents == 0 {
+	if j.hooks.Safety().Below.Extents == 0 {
 		return nil
 	}
-	v, err := j.rp.opts.View()
+	v, err := j.repairer.opts.View()
 	if err != nil {
 		return err
 	}
@@ -143,13 +143,13 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 	if err != nil || len(lost) == 0 {
 		return err
 	}
-	j.c.Event("trash", "earlier versions of files are dropped, because only removed peers had them")
-	return trash.ProposeFunc(j.rp.opts.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
+	j.hooks.Event("trash", "earlier versions of files are dropped, because only removed peers had them")
+	return trash.ProposeFunc(j.repairer.opts.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
 }
 
 // lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
 func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
-	members := j.c.Roster()
+	members := j.hooks.Roster()
 	far := placement.JudgeOf(members).FarMembers()
 	awaited := 0
 	for _, p := range members.Peers {
@@ -160,54 +160,54 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 
 	j.Late.keepOnly(far)
 	for _, id := range far {
-		b := j.Late.forPeer(id)
+		backlog := j.Late.forPeer(id)
 
 		// The number of members decides which data needs a far copy, so all records are checked again.
-		if b.awaited != awaited {
-			b.awaited = awaited
-			b.records.MarkAll()
-			b.near = trash.NearVersionMarker{}
+		if backlog.awaited != awaited {
+			backlog.awaited = awaited
+			backlog.records.MarkAll()
+			backlog.near = trash.NearVersionMarker{}
 		}
 
-		err = cmp.Or(err, b.near.Mark(ctx, j.rp.opts.View, j.rp.opts.Propose))
-		if b.pass != nil || time.Since(b.ended) >= latePause {
-			continues, failed := j.stepPeer(ctx, b, members.Find(id))
+		err = cmp.Or(err, backlog.near.Mark(ctx, j.repairer.opts.View, j.repairer.opts.Propose))
+		if backlog.pass != nil || time.Since(backlog.ended) >= latePause {
+			continues, failed := j.stepPeer(ctx, backlog, members.Find(id))
 			more = more || continues
 			err = cmp.Or(err, failed)
-			b.ended = time.Now()
+			backlog.ended = time.Now()
 		}
 	}
 	return more, err
 }
 
 // stepPeer takes one step for a far peer, and reports whether its pass goes on.
-func (j *Jobs) stepPeer(ctx context.Context, b *farBacklog, to *cluster.Peer) (more bool, err error) {
-	awaited, err := j.rp.awaitedState(to.ID)
-	if awaited != b.state || !to.Available() {
-		b.state = awaited
-		b.noteProgress()
+func (j *Jobs) stepPeer(ctx context.Context, backlog *farBacklog, to *cluster.Peer) (more bool, err error) {
+	awaited, err := j.repairer.awaitedState(to.ID)
+	if awaited != backlog.state || !to.Available() {
+		backlog.state = awaited
+		backlog.noteProgress()
 	}
 	if err != nil || !to.Available() {
 		return false, err
 	}
 
-	if j.rp.checkFarRoom([]cluster.PeerID{to.ID}, 1) == nil {
-		err = b.advance(ctx, j, to)
-		if b.pass != nil {
+	if j.repairer.checkFarRoom([]cluster.PeerID{to.ID}, 1) == nil {
+		err = backlog.advance(ctx, j, to)
+		if backlog.pass != nil {
 			return true, err
 		}
 	}
 
-	if b.state == 0 {
+	if backlog.state == 0 {
 		return false, err
 	}
-	if time.Since(b.moved) >= stallAfter {
-		b.stalled.Store(b.state)
+	if time.Since(backlog.moved) >= stallAfter {
+		backlog.stalled.Store(backlog.state)
 	}
 	// A check may walk over all maps. So the checks become rarer while nothing moves.
-	if time.Since(b.checked) >= min(time.Since(b.moved)/4, stallAfter) {
+	if time.Since(backlog.checked) >= min(time.Since(backlog.moved)/4, stallAfter) {
 		err = cmp.Or(j.noteArrival(ctx, to.ID), err)
-		b.checked = time.Now()
+		backlog.checked = time.Now()
 	}
 	return false, err
 }
@@ -224,28 +224,28 @@ func comparePlaces(x, y meta.WalkPosition) int {
 // advance takes one step of the pass, which it begins if there is none.
 func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &lateCopyPass{Repairer: j.rp, farBacklog: b, shadows: &j.Late.shadows, began: time.Now()}
+		b.pass = &lateCopyPass{Repairer: j.repairer, farBacklog: b, shadows: &j.Late.shadows, began: time.Now()}
 		b.pass.places, b.pass.everything = b.records.Take(comparePlaces)
 	}
 
-	l := b.pass
-	l.to = to
+	pass := b.pass
+	pass.to = to
 
 	// The pass has taken the changed records, so after an error the next one must check all.
-	if err := cmp.Or(l.step(ctx), ctx.Err()); err != nil {
+	if err := cmp.Or(pass.step(ctx), ctx.Err()); err != nil {
 		b.pass = nil
 		b.records.MarkAll()
 		return err
 	}
 
-	if !l.done() {
+	if !pass.done() {
 		return nil
 	}
 	b.pass = nil
-	if l.failed == nil && !l.deferred {
-		b.cleared.Store(l.began.UnixNano())
+	if pass.failed == nil && !pass.deferred {
+		b.cleared.Store(pass.began.UnixNano())
 	}
-	return l.failed
+	return pass.failed
 }
 
 // lateCopyPass copies the data that waits for one far peer.
@@ -396,9 +396,9 @@ func (j *Jobs) behindJob() job.Job {
 	noticed := map[cluster.PeerID]int64{} // since when some data has always been waiting
 	step := func(ctx context.Context) (_ job.StepResult, err error) {
 		now := time.Now().UnixNano()
-		for _, p := range j.c.Roster().Peers {
+		for _, p := range j.hooks.Roster().Peers {
 			var since int64
-			if p.CopyLater == 0 || j.c.Safety().Late[p.ID].Extents == 0 {
+			if p.CopyLater == 0 || j.hooks.Safety().Late[p.ID].Extents == 0 {
 				delete(noticed, p.ID)
 			} else {
 				noticed[p.ID] = cmp.Or(noticed[p.ID], p.BehindSince, now)
@@ -409,7 +409,7 @@ func (j *Jobs) behindJob() job.Job {
 				since = 0
 			}
 			if since != p.BehindSince && err == nil {
-				_, err = j.c.Record(ctx, state.SetMember{ID: p.ID, Mask: state.SetBehindSince, BehindSince: since})
+				_, err = j.hooks.Record(ctx, state.SetMember{ID: p.ID, Mask: state.SetBehindSince, BehindSince: since})
 				err = job.Count(ctx, err)
 			}
 		}

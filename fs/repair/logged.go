@@ -58,8 +58,8 @@ func (s *LoggedExtentStorer) StorePending(ctx context.Context) (deletable uint64
 	}
 
 	s.refused.Store(err != nil && ctx.Err() == nil)
-	if unconfirmed := confirmStored(ctx, s.Propose, s.Self, ids); unconfirmed != nil {
-		return s.done, unconfirmed
+	if confirmErr := confirmStored(ctx, s.Propose, s.Self, ids); confirmErr != nil {
+		return s.done, confirmErr
 	}
 	if err == nil {
 		s.done = index
@@ -73,14 +73,14 @@ func (s *LoggedExtentStorer) putAwaited(ctx context.Context, v *meta.FullView) (
 	if err != nil {
 		return nil, err
 	}
-	for _, w := range list {
-		if !slices.Contains(w.Waiting, s.Self) {
+	for _, logged := range list {
+		if !slices.Contains(logged.Waiting, s.Self) {
 			continue
 		}
 
-		x, err := v.Logged(w.Span.Extent)
+		x, err := v.Logged(logged.Span.Extent)
 		if err == nil && x == nil {
-			err = fault.New("store logged extent", fault.Corrupt, "the state lacks the bytes of %v", w.Span.Extent)
+			err = fault.New("store logged extent", fault.Corrupt, "the state lacks the bytes of %v", logged.Span.Extent)
 		}
 		if err == nil {
 			err = s.Store.Put(ctx, *x)
@@ -133,7 +133,9 @@ func confirmStored(
 func (j *Jobs) loggedJob() job.Job {
 	return job.Job{Name: "logged extents", Level: level.Safety, Every: 10 * time.Second,
 		Failure: "logged extents still wait for former members",
-		Step:    func(ctx context.Context) (job.StepResult, error) { return job.Done, j.rp.ExcuseFormerPeers(ctx) }}
+		Step: func(ctx context.Context) (job.StepResult, error) {
+			return job.Done, j.repairer.ExcuseFormerPeers(ctx)
+		}}
 }
 
 // ExcuseFormerPeers stops waiting for removed and lost peers to store logged extents. But if no peer has stored an

@@ -50,8 +50,8 @@ func (rp *Repairer) ReapOrphans(
 	mayBeOpen := func(ino meta.Ino) bool {
 		return slices.ContainsFunc(silent, func(a AbsentSession) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
-			w, _ := reportOf(reports, a.Session)
-			return !rp.creations.isUnknownTo(a, ino) && (since == 0 || w.Acked <= since)
+			report, _ := reportOf(reports, a.Session)
+			return !rp.creations.isUnknownTo(a, ino) && (since == 0 || report.Acked <= since)
 		})
 	}
 
@@ -70,9 +70,9 @@ func (rp *Repairer) ReapOrphans(
 	}
 
 	var listed []meta.Ino
-	all := true
+	everything := true
 	if len(rp.orphans) == 0 && rp.lastOrphan == 0 {
-		listed, all = rp.unjudged.Take(cmp.Compare[meta.Ino])
+		listed, everything = rp.unjudged.Take(cmp.Compare[meta.Ino])
 		rp.creations.prune(seen, len(absent) > 0) // of the files that were created during this pass
 	}
 
@@ -86,7 +86,7 @@ func (rp *Repairer) ReapOrphans(
 	v = newer
 
 	if len(rp.orphans) == 0 {
-		rp.orphans, err = rp.nextOrphans(v, listed, all, mayBeOpen)
+		rp.orphans, err = rp.nextOrphans(v, listed, everything, mayBeOpen)
 		if err != nil {
 			rp.unjudged.MarkAll()
 			return err
@@ -114,8 +114,8 @@ type silentMount struct {
 func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerReport) {
 	var silent []silentMount
 	for _, a := range absent {
-		w, _ := reportOf(reports, a.Session)
-		silent = append(silent, silentMount{a, w.Acked})
+		report, _ := reportOf(reports, a.Session)
+		silent = append(silent, silentMount{a, report.Acked})
 	}
 	if len(silent) == 0 || !slices.Equal(silent, rp.silent) {
 		rp.unjudged.MarkAll()
@@ -174,11 +174,11 @@ func listedOrphans(v *meta.FullView, inos []meta.Ino) (list []meta.Ino, err erro
 }
 
 // reportOf returns the report of a session, or the zero report.
-func reportOf(reports []PeerReport, session uint64) (w PeerReport, ok bool) {
+func reportOf(reports []PeerReport, session uint64) (report PeerReport, ok bool) {
 	if i := slices.IndexFunc(reports, func(w PeerReport) bool { return w.Session == session }); i >= 0 {
 		return reports[i], true
 	}
-	return w, false
+	return report, false
 }
 
 // hasMount reports whether a session may have a mount.
@@ -193,7 +193,7 @@ func silentSessions(
 ) (silent []AbsentSession, ready bool) {
 	ready = true
 	for _, s := range sessions {
-		if w, ok := reportOf(reports, s); ok && w.Acked >= index {
+		if report, ok := reportOf(reports, s); ok && report.Acked >= index {
 			continue
 		}
 		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
@@ -209,8 +209,8 @@ func silentSessions(
 func openOrphans(reports []PeerReport, sessions []uint64) map[meta.Ino]bool {
 	held := map[meta.Ino]bool{}
 	for _, s := range sessions {
-		w, _ := reportOf(reports, s)
-		for _, ino := range w.Held {
+		report, _ := reportOf(reports, s)
+		for _, ino := range report.Held {
 			held[ino] = true
 		}
 	}
@@ -221,11 +221,11 @@ func openOrphans(reports []PeerReport, sessions []uint64) map[meta.Ino]bool {
 func seenByAll(reports []PeerReport, sessions []uint64, absent []AbsentSession) uint64 {
 	least := uint64(math.MaxUint64)
 	for _, s := range sessions {
-		w, _ := reportOf(reports, s)
+		report, _ := reportOf(reports, s)
 		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
-			w.Acked = absent[i].Unseen - 1
+			report.Acked = absent[i].Unseen - 1
 		}
-		least = min(least, w.Acked)
+		least = min(least, report.Acked)
 	}
 	return least
 }
@@ -249,14 +249,14 @@ func (rp *Repairer) Applied(c *meta.Change) {
 	if len(c.Delegated) == 0 || c.Session == 0 { // a mount has each of its new files delegated to it
 		return
 	}
-	b := &rp.creations
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	creations := &rp.creations
+	creations.mu.Lock()
+	defer creations.mu.Unlock()
 	for _, ino := range c.Delegated {
-		if creationsMax.Full(len(b.recent)) {
+		if creationsMax.Full(len(creations.recent)) {
 			break
 		}
-		b.recent = append(b.recent, inodeCreation{ino, c.Index, c.Session})
+		creations.recent = append(creations.recent, inodeCreation{ino, c.Index, c.Session})
 	}
 }
 

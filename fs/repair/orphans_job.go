@@ -22,13 +22,13 @@ func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, reapTimeout)
 	defer cancel()
 
-	reports := j.c.Reports()
-	sessions, err := j.c.Sessions()
+	reports := j.hooks.Reports()
+	sessions, err := j.hooks.Sessions()
 	if err != nil {
 		return job.More, err
 	}
 
-	unseen := j.c.Unseen()
+	unseen := j.hooks.Unseen()
 	var ids []uint64
 	var absent []AbsentSession
 	for _, s := range sessions {
@@ -38,12 +38,12 @@ func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {
 		}
 	}
 
-	err = j.rp.ReapOrphans(ctx, reports, ids, absent...)
+	err = j.repairer.ReapOrphans(ctx, reports, ids, absent...)
 	held := openOrphans(reports, ids)
-	if slices.ContainsFunc(j.rp.orphans, func(ino meta.Ino) bool { return !held[ino] }) {
-		j.c.AskForReports(j.rp.orphansAt) // their room must not wait for peers on standby
+	if slices.ContainsFunc(j.repairer.orphans, func(ino meta.Ino) bool { return !held[ino] }) {
+		j.hooks.AskForReports(j.repairer.orphansAt) // their room must not wait for peers on standby
 	} else {
-		j.rp.skipOpenOrphans()
+		j.repairer.skipOpenOrphans()
 	}
 	return job.More, err
 }

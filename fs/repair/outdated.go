@@ -41,7 +41,7 @@ func (o *OutdatedCopyPruner) Prune(
 	outdatedStep.Full(len(spans))
 	done = true
 	for part := range slices.Chunk(spans, outdatedStep.Max()) {
-		all, err := o.pruneBatch(ctx, part, needed, func(list []blockstore.Span) error {
+		batchDone, err := o.pruneBatch(ctx, part, needed, func(list []blockstore.Span) error {
 			for _, s := range list {
 				needed -= s.Bytes()
 			}
@@ -50,7 +50,7 @@ func (o *OutdatedCopyPruner) Prune(
 		if err != nil {
 			return false, err
 		}
-		done = done && all
+		done = done && batchDone
 	}
 	return done, nil
 }
@@ -132,14 +132,14 @@ func (o *OutdatedCopyPruner) pruneBatch(
 			plans = plans[n:]
 		}
 
-		free, all := o.findDeletable(ctx, batch)
+		free, batchDone := o.findDeletable(ctx, batch)
 		if err := drop(free); err != nil {
 			return false, err
 		}
 		for _, s := range free {
 			needed -= s.Bytes()
 		}
-		done = done && all
+		done = done && batchDone
 	}
 	return done && ctx.Err() == nil, ctx.Err()
 }
@@ -167,7 +167,9 @@ func (o *OutdatedCopyPruner) judgePieces(v *meta.FullView, named []meta.MapEntry
 
 // findDeletable returns the blocks of plans that this peer may delete, and whether the maps place all others on it. If
 // another holder has a bad copy, this peer becomes a holder again, so that the other one can heal it.
-func (o *OutdatedCopyPruner) findDeletable(ctx context.Context, plans []*CopyPlan) (free []blockstore.Span, all bool) {
+func (o *OutdatedCopyPruner) findDeletable(
+	ctx context.Context, plans []*CopyPlan,
+) (free []blockstore.Span, allPlaced bool) {
 	members := o.Gate.Members()
 	kept := blocksByExtent{}
 	var asked []*CopyPlan
@@ -185,14 +187,14 @@ func (o *OutdatedCopyPruner) findDeletable(ctx context.Context, plans []*CopyPla
 
 	o.Gate.Check(ctx, list...)
 	passed := blocksByExtent{}
-	all = true
+	allPlaced = true
 	for i, p := range asked {
 		if list[i].Err == nil {
 			passed.add(p.Extent.Span)
 			continue
 		}
 		kept.add(p.Extent.Span)
-		all = false
+		allPlaced = false
 		if errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
 			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
 			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
@@ -200,7 +202,7 @@ func (o *OutdatedCopyPruner) findDeletable(ctx context.Context, plans []*CopyPla
 			}
 		}
 	}
-	return passed.without(kept), all
+	return passed.without(kept), allPlaced
 }
 
 // blocksByExtent is a set of blocks of many extents.

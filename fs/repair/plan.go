@@ -166,7 +166,7 @@ func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, since uint64) ma
 // CheckDrops takes n plans through the Gate, except those that have failed. nth returns a plan and its drop requests.
 // Extents that were written for a plan are verified, too. A plan that is refused gets its Err, and is discarded.
 func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyPlan, []*DropRequest)) {
-	var all []*DropRequest
+	var requests []*DropRequest
 	var owners []*CopyPlan
 	for i := range n {
 		p, list := nth(i)
@@ -179,18 +179,18 @@ func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyP
 			}
 		}
 		for _, r := range list {
-			all = append(all, r)
+			requests = append(requests, r)
 			owners = append(owners, p)
 		}
 	}
 
-	if len(all) == 0 {
+	if len(requests) == 0 {
 		return
 	}
-	rp.opts.Gate.Check(ctx, all...)
+	rp.opts.Gate.Check(ctx, requests...)
 	for i, p := range owners {
-		if p.Err == nil && all[i].Err != nil {
-			p.Err = all[i].Err
+		if p.Err == nil && requests[i].Err != nil {
+			p.Err = requests[i].Err
 			rp.Discard(p)
 		}
 	}

@@ -19,29 +19,30 @@ const (
 
 // historyPruner is the leader's work on the history of snapshots.
 type historyPruner struct {
-	rp      *Repairer
-	judged  uint64 // count of the history's changes before the last pass
-	index   uint64 // of the state when the pruner was new
-	layouts uint64 // count of changed layouts at that time
-	pruner  meta.HistoryPruner
-	since   time.Time // when the pruner was new
-	next    time.Time // end of the pause
+	repairer *Repairer
+	judged   uint64 // count of the history's changes before the last pass
+	index    uint64 // of the state when the pruner was new
+	layouts  uint64 // count of changed layouts at that time
+	pruner   meta.HistoryPruner
+	since    time.Time // when the pruner was new
+	next     time.Time // end of the pause
 }
 
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
 func (j *Jobs) pruneJob() job.Job {
-	p := &historyPruner{rp: j.rp}
+	p := &historyPruner{repairer: j.repairer}
 	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.reset,
 		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
 }
 
 func (p *historyPruner) reset() {
-	*p = historyPruner{rp: p.rp, since: time.Now(), index: p.newestIndex(), layouts: p.rp.opts.History.Layouts()}
+	*p = historyPruner{repairer: p.repairer, since: time.Now(), index: p.newestIndex(),
+		layouts: p.repairer.opts.History.Layouts()}
 }
 
 // newestIndex returns the index of the newest state, or 0.
 func (p *historyPruner) newestIndex() uint64 {
-	v, err := p.rp.opts.View()
+	v, err := p.repairer.opts.View()
 	if err != nil {
 		return 0
 	}
@@ -51,7 +52,7 @@ func (p *historyPruner) newestIndex() uint64 {
 
 func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
-	history := p.rp.opts.History
+	history := p.repairer.opts.History
 	if age := began.Sub(p.since); (age > rejudgeInterval && history.Layouts() != p.layouts) ||
 		(age > job.FullWalkAfter && p.newestIndex() != p.index) {
 		p.reset()
@@ -66,7 +67,7 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	}
 
 	p.pruner.Follow(history)
-	if err := p.rp.Prune(ctx, &p.pruner); err != nil {
+	if err := p.repairer.Prune(ctx, &p.pruner); err != nil {
 		p.reset()
 		return job.Retry, err
 	}
@@ -76,7 +77,7 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 }
 
 func (p *historyPruner) isOutdated() bool {
-	v, err := p.rp.opts.View()
+	v, err := p.repairer.opts.View()
 	if err != nil {
 		return true // the pass reports the error
 	}

@@ -20,7 +20,7 @@ func (j *Jobs) quotasJob() job.Job {
 // countTrees goes round the listed directories until none is left. One of them may have to wait for the others.
 func (j *Jobs) countTrees(ctx context.Context) (job.StepResult, error) {
 	for after := meta.Ino(0); ; {
-		v, err := j.rp.opts.View()
+		v, err := j.repairer.opts.View()
 		if err != nil {
 			return job.Retry, err
 		}
@@ -37,7 +37,7 @@ func (j *Jobs) countTrees(ctx context.Context) (job.StepResult, error) {
 			continue
 		}
 
-		if _, err := j.rp.opts.Propose(ctx, meta.CountQuotaTrees{Dirs: list}); err != nil {
+		if _, err := j.repairer.opts.Propose(ctx, meta.CountQuotaTrees{Dirs: list}); err != nil {
 			return job.Retry, err
 		}
 		after = list[len(list)-1]

@@ -130,9 +130,9 @@ func (r *ReplicaReclaimer) nextReclaimable(
 func (r *ReplicaReclaimer) improvesPlacement(
 	j *placement.SafetyJudge, g placement.RedundancyGoal, holders []cluster.PeerID,
 ) bool {
-	now := j.Verdict(g, holders)
-	then := j.Verdict(g, append(slices.Clip(holders), r.Self))
-	return now.Have < min(now.Want, then.Have) || then.Crowded < now.Crowded || then.Late < now.Late
+	without := j.Verdict(g, holders)
+	with := j.Verdict(g, append(slices.Clip(holders), r.Self))
+	return without.Have < min(without.Want, with.Have) || with.Crowded < without.Crowded || with.Late < without.Late
 }
 
 // reclaim adds this peer to the locations of pieces, which are in the order of the maps. It sets Err of each.

@@ -87,17 +87,17 @@ func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
 func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	pieces := []meta.MapEntry{k}
-	c, err := h.Store.Examine(ctx, s.id)
+	health, err := h.Store.Examine(ctx, s.id)
 	if err != nil {
 		return err
 	}
-	if l := k.Extent.Location; c.Blocks == 0 && !l.IsSealed() && !l.IsStriped() {
-		c.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
+	if l := k.Extent.Location; health.Blocks == 0 && !l.IsSealed() && !l.IsStriped() {
+		health.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 
-	got, _, err := h.fetchBlocks(ctx, pieces, lackingBlocks(pieces, c))
+	got, _, err := h.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
 	if err == nil && len(got.set) > 0 {
-		err = h.Store.Mend(ctx, got.patch(s, pieces, c))
+		err = h.Store.Mend(ctx, got.patch(s, pieces, health))
 	}
 	if err != nil {
 		return err

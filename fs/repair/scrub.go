@@ -291,38 +291,38 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 
 	var readers sync.WaitGroup
 	defer readers.Wait()
-	reading, stop := context.WithCancel(ctx)
+	readCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	reads := s.beginReads(reading, &readers, list)
+	reads := s.beginReads(readCtx, &readers, list)
 
-	for i, k := range list { // in order, so that the position never passes an extent that was not read
-		id := k.Extent.Span.Extent
+	for i, entry := range list { // in order, so that the position never passes an extent that was not read
+		id := entry.Extent.Span.Extent
 		bad := false
 		if r := reads[id]; r != nil {
 			<-r.ended
 			if !r.done {
 				return false, r.err
 			}
-			bad = len(lackingBlocks([]meta.MapEntry{k}, r.found)) > 0
+			bad = len(lackingBlocks([]meta.MapEntry{entry}, r.found)) > 0
 			if shared[id] {
 				s.cacheCondition(id, r.found)
 			}
 		}
 
 		if bad {
-			bad = !s.wasFreed(k, reads[id].found)
-			s.Suspect(id, k.Ino) // even if it has left its file: a snapshot may have it now
+			bad = !s.wasFreed(entry, reads[id].found)
+			s.Suspect(id, entry.Ino) // even if it has left its file: a snapshot may have it now
 		}
 
 		s.mu.Lock()
 		s.state.Extents++
-		s.state.Looked += k.Extent.Span.Bytes()
+		s.state.Looked += entry.Extent.Span.Bytes()
 		if bad {
 			s.state.Found++
 			s.state.Ever++
 		}
-		if i+1 == len(list) || list[i+1].Place() != k.Place() { // the shards of a far copy have one place
-			s.state.At = k.Place()
+		if i+1 == len(list) || list[i+1].Place() != entry.Place() { // the shards of a far copy have one place
+			s.state.At = entry.Place()
 		}
 		s.mu.Unlock()
 	}
@@ -345,9 +345,9 @@ func (s *Scrubber) wasFreed(k meta.MapEntry, found blockstore.ExtentHealth) bool
 		return false
 	}
 	defer v.Close()
-	now, err := refreshPieces(v, []meta.MapEntry{k})
+	current, err := refreshPieces(v, []meta.MapEntry{k})
 	elsewhere := func(k meta.MapEntry) bool { return !slices.Contains(k.Extent.Location.Peers, s.Self) }
-	return err == nil && len(lackingBlocks(slices.DeleteFunc(now, elsewhere), found)) == 0
+	return err == nil && len(lackingBlocks(slices.DeleteFunc(current, elsewhere), found)) == 0
 }
 
 // sharedExtents returns the extents of list that several files may name: those of packs, clones and snapshots. After an

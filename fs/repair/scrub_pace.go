@@ -62,10 +62,10 @@ func (s *Scrubber) GiveWay() {
 // others.
 func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Duration) {
 	inUse := s.Disks.InUse(disk)
-	open := s.Burst.IsOpen()
+	inBurst := s.Burst.IsOpen()
 	s.mu.Lock()
 	st := &s.state
-	asked := s.requested
+	requested := s.requested
 	if !st.Fast {
 		n = max(n, scrubSeekBytes)
 	}
@@ -78,13 +78,13 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 
 	if inUse || time.Since(s.checked) < time.Second {
 		pause := st.pauseAfter(s.Now(), n, took)
-		if open && pause >= wait {
+		if inBurst && pause >= wait {
 			st.owed += max(0, int64((took+pause).Seconds()*float64(s.rate.Limit))-n)
 		}
 		wait = max(wait, pause)
 	}
 
-	if !open {
+	if !inBurst {
 		st.owed -= n
 	}
 	st.owed = max(0, min(st.owed, st.bytesBehind(s.Now()))) // other disks may have read more meanwhile
@@ -93,7 +93,7 @@ func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Durati
 	if wait > 0 {
 		select {
 		case <-ctx.Done():
-		case <-asked:
+		case <-requested:
 		case <-s.After(wait):
 		}
 	}

@@ -30,8 +30,8 @@ func (rp *Repairer) Settle(ctx context.Context, reports []PeerReport, absent []c
 	defer v.Close()
 
 	op := meta.MarkStable{Absent: absent}
-	for _, w := range reports {
-		op.Marks = append(op.Marks, meta.SyncMark{Peer: w.Peer, Index: w.Synced})
+	for _, report := range reports {
+		op.Marks = append(op.Marks, meta.SyncMark{Peer: report.Peer, Index: report.Synced})
 	}
 
 	// An op that settles nothing is still a log entry. After it every peer would have something to sync and to report
@@ -43,13 +43,13 @@ func (rp *Repairer) Settle(ctx context.Context, reports []PeerReport, absent []c
 		ops = append(ops, op)
 	}
 
-	for _, w := range reports {
-		freed, err := v.FreedFor(w.Peer, 0, 1)
+	for _, report := range reports {
+		freed, err := v.FreedFor(report.Peer, 0, 1)
 		if err != nil {
 			return err
 		}
-		if len(freed) > 0 && freed[0].Index <= w.Dropped {
-			ops = append(ops, meta.ConfirmFreed{Peer: w.Peer, Index: w.Dropped})
+		if len(freed) > 0 && freed[0].Index <= report.Dropped {
+			ops = append(ops, meta.ConfirmFreed{Peer: report.Peer, Index: report.Dropped})
 		}
 	}
 

@@ -14,14 +14,15 @@ import (
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
 	purger := &trash.Purger{Running: func() time.Duration { return time.Since(began) },
-		View: j.rp.opts.View, Members: j.c.Roster, Cramped: j.c.Cramped, Open: j.openFiles, Recall: j.rp.Recall,
+		View: j.repairer.opts.View, Members: j.hooks.Roster, Cramped: j.hooks.Cramped, Open: j.openFiles,
+		Recall: j.repairer.Recall,
 		Propose: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			ctx, cancel := context.WithTimeout(ctx, reapTimeout)
 			defer cancel()
-			return j.rp.opts.Propose(ctx, op)
+			return j.repairer.opts.Propose(ctx, op)
 		},
-		Stuck: func() bool { return j.stuck.Load() && j.c.Safety().Repairable.Extents > 0 },
-		Event: j.c.Event, Now: time.Now, Changes: &j.Trash, Size: j.c.TrashSize, Gain: j.c.Gain}
+		Stuck: func() bool { return j.stuck.Load() && j.hooks.Safety().Repairable.Extents > 0 },
+		Event: j.hooks.Event, Now: time.Now, Changes: &j.Trash, Size: j.hooks.TrashSize, Gain: j.hooks.Gain}
 
 	return job.Job{Name: "trash", Level: level.Safety, Begin: purger.Begin, Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.StepResult, error) {
@@ -32,10 +33,10 @@ func (j *Jobs) trashJob() job.Job {
 
 // openFiles returns the files without a name that mounts have reported as open.
 func (j *Jobs) openFiles() map[meta.Ino]bool {
-	sessions, _ := j.c.Sessions() // after an error all files count as closed, so less of the trash goes
+	sessions, _ := j.hooks.Sessions() // after an error all files count as closed, so less of the trash goes
 	var ids []uint64
 	for _, s := range sessions {
 		ids = append(ids, s.ID)
 	}
-	return openOrphans(j.c.Reports(), ids)
+	return openOrphans(j.hooks.Reports(), ids)
 }

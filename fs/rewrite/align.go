@@ -42,7 +42,7 @@ func (rw *Rewriter) alignBatch(
 ) (
 	aligned, left int, err error,
 ) {
-	members := rw.o.Members()
+	members := rw.repairOpts.Members()
 	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.FullView, list []meta.MapEntry) error {
 		return findTargets(v, members, list, targets)
 	}); err != nil || len(targets) == 0 {
@@ -80,7 +80,7 @@ func (rw *Rewriter) forEachShared(
 		}
 
 		began := time.Now()
-		v, err := rw.o.View()
+		v, err := rw.repairOpts.View()
 		if err != nil {
 			return err
 		}
@@ -108,16 +108,16 @@ type targetReplicas struct {
 	fill   float64 // sum of the peers' fills
 }
 
-// isBetter reports whether m suits more files than o. If both suit as many, the emptier peers are better, because a
+// isBetter reports whether m suits more files than other. If both suit as many, the emptier peers are better, because a
 // move that was interrupted went there.
-func (r targetReplicas) isBetter(o targetReplicas) bool {
+func (r targetReplicas) isBetter(other targetReplicas) bool {
 	switch {
-	case r.blocks != o.blocks:
-		return r.blocks > o.blocks
-	case len(r.peers) != len(o.peers):
-		return len(r.peers) > len(o.peers)
+	case r.blocks != other.blocks:
+		return r.blocks > other.blocks
+	case len(r.peers) != len(other.peers):
+		return len(r.peers) > len(other.peers)
 	}
-	return r.fill < o.fill
+	return r.fill < other.fill
 }
 
 // findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
@@ -126,18 +126,18 @@ func findTargets(
 ) error {
 	for _, record := range list {
 		e := record.Extent
-		m := targetReplicas{blocks: e.Span.Count, peers: e.Location.Peers}
+		candidate := targetReplicas{blocks: e.Span.Count, peers: e.Location.Peers}
 		reliable := true
-		for _, id := range m.peers {
+		for _, id := range candidate.peers {
 			p := members.Find(id)
 			if reliable = p != nil && p.Counts() && p.Available(); !reliable {
 				break
 			}
-			m.fill += float64(p.Stored) / float64(max(1, p.Capacity))
+			candidate.fill += float64(p.Stored) / float64(max(1, p.Capacity))
 		}
 
 		old, known := targets[e.Span.Extent]
-		if !reliable || (known && !m.isBetter(old)) || (!known && sharedMax.Full(len(targets))) {
+		if !reliable || (known && !candidate.isBetter(old)) || (!known && sharedMax.Full(len(targets))) {
 			continue
 		}
 
@@ -145,8 +145,8 @@ func findTargets(
 		if err != nil {
 			return err
 		}
-		if len(holdersOf(shared, e.Span)) > len(m.peers) {
-			targets[e.Span.Extent] = m
+		if len(holdersOf(shared, e.Span)) > len(candidate.peers) {
+			targets[e.Span.Extent] = candidate
 		}
 	}
 	return nil
@@ -169,9 +169,9 @@ func (rw *Rewriter) planAlignments(
 	judge := placement.JudgeOf(members)
 	for _, record := range list {
 		e := record.Extent
-		m, found := targets[e.Span.Extent]
+		target, found := targets[e.Span.Extent]
 		have := e.Location.Peers
-		next := m.peers
+		next := target.peers
 		if !found || len(have) > len(next) || len(repair.Without(have, next)) == 0 {
 			continue
 		}
@@ -181,7 +181,8 @@ func (rw *Rewriter) planAlignments(
 			return nil, err
 		}
 		if len(have) < len(next) { // its layout asks for fewer
-			if next, err = placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), members, next, len(have)); err != nil {
+			if next, err = placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), members, next,
+				len(have)); err != nil {
 				continue
 			}
 		}

@@ -14,7 +14,7 @@ import (
 // replicas: a run of balancing, or the deletion of surplus copies.
 type replicaAligner struct {
 	log        *slog.Logger
-	align      func(ctx context.Context, may func() error) (aligned, left int, err error)
+	align      func(ctx context.Context, mayContinue func() error) (aligned, left int, err error)
 	balancing  func() (state.BalanceStatus, error)
 	healthy    func() bool // this peer leads, all named copies are reliable, and no peer is being emptied
 	retryPause time.Duration

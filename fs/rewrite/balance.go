@@ -106,25 +106,25 @@ func (m *replicaMove) peers() []cluster.PeerID {
 	return peers
 }
 
-// Balance walks over all extents once and moves what o.Plan says. A replica or shard is copied, and then passes
+// Balance walks over all extents once and moves what opts.Plan says. A replica or shard is copied, and then passes
 // the drop check. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
 // So the number of copies never drops during a move.
-func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
+func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 	var pos meta.WalkPosition
-	o.Shared.more = false
-	o.Shared.emptied = false
+	opts.Shared.more = false
+	opts.Shared.emptied = false
 	for done := false; !done; {
 		began := time.Now()
-		moves, next, last, err := rw.chooseMoves(o, pos)
+		moves, next, last, err := rw.chooseMoves(opts, pos)
 		if err != nil {
 			return err
 		}
 		pos = next
 		done = last
 
-		if o.Look {
+		if opts.Look {
 			for _, m := range moves {
-				o.Moved(m.from, m.to, m.item.Bytes)
+				opts.Moved(m.from, m.to, m.item.Bytes)
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -136,25 +136,25 @@ func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 			return err
 		}
 		for len(moves) > 0 {
-			if err := o.Go(ctx); err != nil {
+			if err := opts.Go(ctx); err != nil {
 				return err
 			}
 
 			n := 0
 			limit := int64(moveBytes)
-			if rw.o.Rate > 0 {
-				limit = min(limit, rw.o.Rate)
+			if rw.repairOpts.Rate > 0 {
+				limit = min(limit, rw.repairOpts.Rate)
 			}
 			for bytes := int64(0); n < len(moves) && bytes < limit; n++ {
 				bytes += moves[n].item.Bytes
 			}
 
-			rw.moveBatch(ctx, o, moves[:n])
+			rw.moveBatch(ctx, opts, moves[:n])
 			moves = moves[n:]
 		}
 	}
 
-	if s := o.Shared; !s.more && sharedMax.Full(len(s.moved)) { // all names have followed
+	if s := opts.Shared; !s.more && sharedMax.Full(len(s.moved)) { // all names have followed
 		*s = SharedMoves{emptied: true}
 	}
 	return ctx.Err()
@@ -162,10 +162,10 @@ func (rw *Rewriter) Balance(ctx context.Context, o BalanceOptions) error {
 
 // chooseMoves shows the next extents to a plan and returns what moves.
 func (rw *Rewriter) chooseMoves(
-	o BalanceOptions, pos meta.WalkPosition,
+	opts BalanceOptions, pos meta.WalkPosition,
 ) (moves []*replicaMove, next meta.WalkPosition, done bool, err error) {
-	p := o.Plan
-	v, err := rw.o.View()
+	plan := opts.Plan
+	v, err := rw.repairOpts.View()
 	if err != nil {
 		return nil, pos, false, err
 	}
@@ -181,13 +181,13 @@ func (rw *Rewriter) chooseMoves(
 	for _, record := range list {
 		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: record.Ino,
 			Extent: record.Extent}}}
-		m.from, m.to, m.follows = o.Shared.priorMove(record)
+		m.from, m.to, m.follows = opts.Shared.priorMove(record)
 		if m.follows {
 			moves = append(moves, m)
 			continue
 		}
 
-		if p == nil {
+		if plan == nil {
 			continue
 		}
 		m.item, err = balanceExtentOf(v, record)
@@ -204,16 +204,16 @@ func (rw *Rewriter) chooseMoves(
 		}
 
 		var ok bool
-		m.from, m.to, ok = p.Move(m.item)
+		m.from, m.to, ok = plan.Move(m.item)
 		if !ok {
 			continue
 		}
 
-		if ok, err = rw.canMove(v, &counts, o, m); err != nil {
+		if ok, err = rw.canMove(v, &counts, opts, m); err != nil {
 			return nil, pos, false, err
 		}
 		if !ok {
-			p.Undo(m.item, m.from, m.to)
+			plan.Undo(m.item, m.from, m.to)
 			continue
 		}
 		moves = append(moves, m)
@@ -228,8 +228,8 @@ func (rw *Rewriter) chooseMoves(
 	moves = slices.DeleteFunc(moves, func(m *replicaMove) bool {
 		cancelled := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
 		if cancelled {
-			p.Undo(m.item, m.from, m.to)
-			delete(o.Shared.moved, m.Extent.Span.Extent)
+			plan.Undo(m.item, m.from, m.to)
+			delete(opts.Shared.moved, m.Extent.Span.Extent)
 		}
 		return cancelled
 	})
@@ -256,7 +256,7 @@ func balanceExtentOf(v *meta.FullView, record meta.MapEntry) (balance.Extent, er
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
 // records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
 func (rw *Rewriter) canMove(
-	v *meta.FullView, counts *repair.PieceCounts, o BalanceOptions, m *replicaMove,
+	v *meta.FullView, counts *repair.PieceCounts, opts BalanceOptions, m *replicaMove,
 ) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
@@ -280,7 +280,7 @@ func (rw *Rewriter) canMove(
 	if err != nil || !m.CopyPlan.CoversExtent(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
 		return false, err
 	}
-	return !m.shared || o.Shared.begin(m.Extent.Span.Extent), nil
+	return !m.shared || opts.Shared.begin(m.Extent.Span.Extent), nil
 }
 
 // noteDropping notes which of the peers that are to get an extent must still delete parts of it.
@@ -302,7 +302,7 @@ func (rw *Rewriter) noteDropping(v *meta.FullView, moves []*replicaMove) error {
 }
 
 // moveBatch carries out moves. An extent whose move fails stays where it is.
-func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*replicaMove) {
+func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []*replicaMove) {
 	size := func(i int) int64 { return moves[i].item.Bytes }
 	repair.ForEachSized(len(moves), size, func(i int) {
 		if !moves[i].follows {
@@ -311,7 +311,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 	})
 
 	// The old copy may go only when the remaining ones, including the new one, have been verified.
-	members := rw.o.Members()
+	members := rw.repairOpts.Members()
 	rw.repairer.CheckDrops(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]
 		if m.packed {
@@ -330,18 +330,19 @@ func (rw *Rewriter) moveBatch(ctx context.Context, o BalanceOptions, moves []*re
 
 	for _, m := range moves {
 		if m.shared {
-			o.Shared.end(m)
+			opts.Shared.end(m)
 		}
 		if m.Err == nil && !m.follows {
-			o.Moved(m.from, m.to, m.item.Bytes)
+			opts.Moved(m.from, m.to, m.item.Bytes)
 		}
 		if m.Err == nil || m.follows {
 			continue
 		}
 
-		o.Plan.Undo(m.item, m.from, m.to)
+		opts.Plan.Undo(m.item, m.from, m.to)
 		if !errors.Is(m.Err, fault.Conflict) && ctx.Err() == nil {
-			rw.o.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(), "to",
+			rw.repairOpts.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(),
+				"to",
 				m.to.Short(), "err", m.Err)
 		}
 	}
@@ -352,7 +353,7 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 	if err := rw.moveRate.Wait(ctx, m.item.Bytes); err != nil {
 		return err
 	}
-	members := rw.o.Members()
+	members := rw.repairOpts.Members()
 	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || !p.Available() || p.InMaintenance {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
@@ -360,7 +361,7 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 		return rw.unpack(ctx, m)
 	}
 	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
-	return rw.o.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
+	return rw.repairOpts.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
 // commitMove names the new peer instead of the old one.
@@ -371,11 +372,12 @@ func (rw *Rewriter) commitMove(ctx context.Context, m *replicaMove) error {
 			meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
 	}
 	if m.Ino == meta.Striped {
-		_, err := rw.o.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
+		_, err := rw.repairOpts.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
 		return err
 	}
 	next := e
 	next.Location.Peers = m.peers()
-	_, err := rw.o.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+	_, err := rw.repairOpts.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e},
+		New: []extent.Extent{next}})
 	return err
 }

@@ -31,7 +31,7 @@ const (
 type balancer struct {
 	*Jobs
 	startAfter time.Duration
-	watch      balance.Trigger
+	trigger    balance.Trigger
 	walks      int       // of this run, under this leader
 	moved      bool      // the last walk has moved data
 	walkEnded  time.Time // end of the last walk
@@ -47,21 +47,21 @@ func (j *Jobs) balanceJob() job.Job {
 		Name: "balancing", Every: min(balancePoll, b.startAfter/4), Level: level.Balance, Failure: "data is not moved",
 		Step: b.step,
 		Begin: func() {
-			b.watch.Reset()
+			b.trigger.Reset()
 			b.walks = 0
 		},
 	}
 }
 
 func (b *balancer) step(ctx context.Context) (job.StepResult, error) {
-	known, err := b.Balancing()
+	status, err := b.Balancing()
 	switch {
 	case err != nil:
-	case known.IsRunning():
-		err = b.continueRun(ctx, known)
-	case known.Held:
-		b.watch.Reset()
-	case known.Wanted || b.isDue(known):
+	case status.IsRunning():
+		err = b.continueRun(ctx, status)
+	case status.Held:
+		b.trigger.Reset()
+	case status.Wanted || b.isDue(status):
 		err = b.beginRun(ctx)
 	}
 	return job.More, err
@@ -72,8 +72,8 @@ func (j *Jobs) Balancing() (state.BalanceStatus, error) { return readFact(j, sta
 
 // StartBalancing asks the leader for a run, unless one goes on.
 func (j *Jobs) StartBalancing(ctx context.Context) error {
-	known, err := j.Balancing()
-	if err != nil || (known.IsRunning() && !known.Held) {
+	status, err := j.Balancing()
+	if err != nil || (status.IsRunning() && !status.Held) {
 		return err
 	}
 	return j.record(ctx, state.SetBalancing{Mask: state.SetWanted, BalanceStatus: state.BalanceStatus{Wanted: true}})
@@ -91,7 +91,7 @@ func (b *balancer) recordRun(ctx context.Context, run state.BalanceStatus) error
 
 // BalancePlan creates a plan for the present state of the peers.
 func (j *Jobs) BalancePlan() (*balance.Plan, error) {
-	v, err := j.rw.o.View()
+	v, err := j.rewriter.repairOpts.View()
 	if err != nil {
 		return nil, err
 	}
@@ -105,13 +105,13 @@ func (j *Jobs) BalancePlan() (*balance.Plan, error) {
 
 // Preview calls fn for each move that a walk would make, and moves nothing. The plan follows the moves.
 func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to cluster.PeerID, bytes int64)) error {
-	return j.rw.Balance(ctx, BalanceOptions{Plan: plan, Shared: &SharedMoves{}, Look: true, Moved: fn})
+	return j.rewriter.Balance(ctx, BalanceOptions{Plan: plan, Shared: &SharedMoves{}, Look: true, Moved: fn})
 }
 
 // Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
 // be counted twice for up to ten seconds after its arrival.
 func (j *Jobs) Peers() cluster.View {
-	v := j.rw.o.Members()
+	v := j.rewriter.repairOpts.Members()
 	for i := range v.Peers {
 		v.Peers[i].InFlight = 0
 	}
@@ -120,13 +120,13 @@ func (j *Jobs) Peers() cluster.View {
 
 // isDue reports whether balancing must begin automatically. It does not begin while members join or leave, because
 // their data may move anyway.
-func (b *balancer) isDue(known state.BalanceStatus) bool {
-	rest := float64(known.Rest) / 1000
-	if !b.watch.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.startAfter) {
+func (b *balancer) isDue(status state.BalanceStatus) bool {
+	rest := float64(status.Rest) / 1000
+	if !b.trigger.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.startAfter) {
 		return false
 	}
 
-	b.watch.Reset() // the checks below count in the state, so they are not made every second
+	b.trigger.Reset() // the checks below count in the state, so they are not made every second
 	if b.opts.Repair.RepairDue() || !b.isSettled() {
 		return false
 	}
@@ -136,7 +136,7 @@ func (b *balancer) isDue(known state.BalanceStatus) bool {
 
 // isSettled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
 func (b *balancer) isSettled() bool {
-	members := b.rw.o.Members()
+	members := b.rewriter.repairOpts.Members()
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead && p.State != cluster.Dead && !p.NoStore && !members.Far(p.ID) {
 			return false
@@ -152,7 +152,7 @@ func (b *balancer) beginRun(ctx context.Context) error {
 		return err
 	}
 
-	b.watch.Reset()
+	b.trigger.Reset()
 	b.walks = 0
 	run := state.BalanceStatus{Began: time.Now().UnixNano(), Left: plan.BytesLeft()}
 	if plan.Spread() > balance.StopSpread {
@@ -213,7 +213,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 		report()
 	}
 
-	err = b.rw.Balance(ctx, walk)
+	err = b.rewriter.Balance(ctx, walk)
 	b.walks = b.walks + 1
 	b.walkEnded = time.Now()
 	if b.shared.emptied { // the table has limited these walks, so they do not count
@@ -246,11 +246,11 @@ func (b *balancer) amountsAreCurrent() bool {
 // awaitRepair returns when nothing needs repair. It returns an error if a user has stopped balancing.
 func (b *balancer) awaitRepair(ctx context.Context) error {
 	for {
-		known, err := b.Balancing()
+		status, err := b.Balancing()
 		switch {
 		case err != nil:
 			return err
-		case known.Held:
+		case status.Held:
 			return fault.New("balance", fault.Canceled, "it was stopped")
 		case !b.opts.Repair.RepairDue():
 			return ctx.Err()
@@ -291,7 +291,7 @@ const steadyRun = 2 * balanceSettle
 // SecondsToMove returns how long it takes to move the given bytes. It uses the rate of this run or the last one, or
 // else the highest allowed rate. It returns nil if the time is unknown.
 func (j *Jobs) SecondsToMove(bytes int64) *float64 {
-	rate := float64(j.rw.o.Rate)
+	rate := float64(j.rewriter.repairOpts.Rate)
 	if known, err := j.Balancing(); err == nil && known.Moved > 0 {
 		ended := cmp.Or(known.Ended, time.Now().UnixNano())
 		if took := time.Duration(ended - known.Began); took >= steadyRun || (known.IsRunning() && took > 0) {

@@ -73,10 +73,10 @@ type ConvertResult struct {
 func (c ConvertResult) Partial() bool { return c.Next != blockstore.Span{} }
 
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask.
-func (rw *Rewriter) Convert(ctx context.Context, o ConvertOptions) (done ConvertResult, err error) {
-	c := conversionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]meta.ConvertiblePiece{}}
-	c.rate.Limit = o.Rate
-	if o.Files != nil {
+func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result ConvertResult, err error) {
+	c := conversionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]meta.ConvertiblePiece{}}
+	c.rate.Limit = opts.Rate
+	if opts.Files != nil {
 		err = c.convertFiles(ctx)
 	} else {
 		err = c.convertAll(ctx)
@@ -91,7 +91,7 @@ func (rw *Rewriter) Convert(ctx context.Context, o ConvertOptions) (done Convert
 // conversionRun is one run of Convert.
 type conversionRun struct {
 	*Rewriter
-	o             ConvertOptions
+	opts          ConvertOptions
 	collector     striping.Collector[meta.ConvertiblePiece]
 	shared        map[blockstore.Span][]meta.ConvertiblePiece // pieces with shared blocks, until all were seen
 	packs         map[string]*pendingPack                     // by their peers
@@ -102,8 +102,8 @@ type conversionRun struct {
 }
 
 func (c *conversionRun) convertAll(ctx context.Context) error {
-	changes := cmp.Or(c.o.Changes, new(ChangedPlaces))
-	v, err := c.Rewriter.o.View()
+	changes := cmp.Or(c.opts.Changes, new(ChangedPlaces))
+	v, err := c.Rewriter.repairOpts.View()
 	if err != nil {
 		return err
 	}
@@ -117,9 +117,9 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 	err = walkExtents(ctx, c.Rewriter,
 		func(v *meta.FullView, at meta.WalkPosition) (meta.ConversionWork, meta.WalkPosition, bool, error) {
 			if everything {
-				return v.ToConvert(at, convertViewExtents, c.o.Before)
+				return v.ToConvert(at, convertViewExtents, c.opts.Before)
 			}
-			return v.ToConvertIn(todo, at, convertViewExtents, c.o.Before)
+			return v.ToConvertIn(todo, at, convertViewExtents, c.opts.Before)
 		}, func(found meta.ConversionWork) error {
 			for _, ino := range found.Files {
 				changes.files.Add(ino) // until a walk finds nothing left in it
@@ -139,12 +139,12 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 }
 
 func (c *conversionRun) convertFiles(ctx context.Context) error {
-	for _, ino := range c.o.Files {
-		v, err := c.Rewriter.o.View()
+	for _, ino := range c.opts.Files {
+		v, err := c.Rewriter.repairOpts.View()
 		if err != nil {
 			return err
 		}
-		found, err := v.ToConvertOf(ino, c.o.Before)
+		found, err := v.ToConvertOf(ino, c.opts.Before)
 		v.Close()
 		if errors.Is(err, fault.NotExist) {
 			continue
@@ -164,19 +164,19 @@ func (c *conversionRun) convertFiles(ctx context.Context) error {
 
 // thinFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
 func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
-	v, err := c.Rewriter.o.View()
+	v, err := c.Rewriter.repairOpts.View()
 	if err != nil {
 		return err
 	}
 	surplus, lacking, err := v.CountsOf(ino)
-	file, serr := v.Stat(ino)
+	file, statErr := v.Stat(ino)
 	v.Close()
-	if err = errors.Join(err, serr); errors.Is(err, fault.NotExist) {
+	if err = errors.Join(err, statErr); errors.Is(err, fault.NotExist) {
 		return nil
 	}
 
 	c.result.Lacking += lacking
-	members := c.Rewriter.o.Members()
+	members := c.Rewriter.repairOpts.Members()
 	var plans []repair.CopyPlan
 	for _, s := range surplus {
 		plans = append(plans, c.planThinning(members, s, file))
@@ -191,7 +191,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 	c.result.Plain = c.result.Plain || found.Plain
 
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
-		_, err := c.Rewriter.o.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
+		_, err := c.Rewriter.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
 		switch {
 		case err == nil:
 			c.result.Recount += len(spots)
@@ -202,16 +202,16 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 	}
 
 	var replicate []meta.ConvertiblePiece
-	for _, u := range found.Pieces {
-		if !u.Layout.IsStriped() {
-			if u.Names == 1 {
-				replicate = append(replicate, u)
+	for _, piece := range found.Pieces {
+		if !piece.Layout.IsStriped() {
+			if piece.Names == 1 {
+				replicate = append(replicate, piece)
 			}
 			continue
 		}
-		list := []meta.ConvertiblePiece{u}
-		if u.Names > 1 {
-			if list = c.collectSharers(u); list == nil {
+		list := []meta.ConvertiblePiece{piece}
+		if piece.Names > 1 {
+			if list = c.collectSharers(piece); list == nil {
 				continue
 			}
 		}
@@ -220,17 +220,17 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 		}
 	}
 
-	if err := c.replicate(ctx, replicate); err != nil || !c.o.Pack {
+	if err := c.replicate(ctx, replicate); err != nil || !c.opts.Pack {
 		return err
 	}
 	return c.addSmall(ctx, found)
 }
 
-// collectSharers returns u and all other pieces that name the same blocks, once all of them were seen. Then they can
-// name the same blocks of a stripe. If they have different layouts, they are not converted.
-func (c *conversionRun) collectSharers(u meta.ConvertiblePiece) []meta.ConvertiblePiece {
+// collectSharers returns piece and all other pieces that name the same blocks, once all of them were seen. Then they
+// can name the same blocks of a stripe. If they have different layouts, they are not converted.
+func (c *conversionRun) collectSharers(piece meta.ConvertiblePiece) []meta.ConvertiblePiece {
 	// The table is full. The last quarter of its spans is left to the next walk.
-	if c.shared[u.Extent.Span] == nil && c.covers(u.Extent.Span) && sharedPiecesMax.Full(len(c.shared)) {
+	if c.shared[piece.Extent.Span] == nil && c.covers(piece.Extent.Span) && sharedPiecesMax.Full(len(c.shared)) {
 		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
 		for _, s := range later {
 			delete(c.shared, s)
@@ -238,17 +238,17 @@ func (c *conversionRun) collectSharers(u meta.ConvertiblePiece) []meta.Convertib
 		c.result.Next = later[0]
 	}
 
-	if !c.covers(u.Extent.Span) {
+	if !c.covers(piece.Extent.Span) {
 		return nil
 	}
-	list := append(c.shared[u.Extent.Span], u)
-	if len(list) < int(u.Names) {
-		c.shared[u.Extent.Span] = list
+	list := append(c.shared[piece.Extent.Span], piece)
+	if len(list) < int(piece.Names) {
+		c.shared[piece.Extent.Span] = list
 		return nil
 	}
 
-	delete(c.shared, u.Extent.Span)
-	shape := striping.Shape(u.Layout)
+	delete(c.shared, piece.Extent.Span)
+	shape := striping.Shape(piece.Layout)
 	if len(list) > striping.MaxPieces ||
 		slices.ContainsFunc(list, func(o meta.ConvertiblePiece) bool { return striping.Shape(o.Layout) != shape }) {
 		return nil
@@ -259,7 +259,7 @@ func (c *conversionRun) collectSharers(u meta.ConvertiblePiece) []meta.Convertib
 // covers reports whether this walk collects the names of a shared span. Walks take the spans in turns, because those
 // that can never be converted would fill the table each time.
 func (c *conversionRun) covers(s blockstore.Span) bool {
-	return compareSpans(s, c.o.From) >= 0 && (!c.result.Partial() || compareSpans(s, c.result.Next) < 0)
+	return compareSpans(s, c.opts.From) >= 0 && (!c.result.Partial() || compareSpans(s, c.result.Next) < 0)
 }
 
 func compareSpans(a, b blockstore.Span) int {
@@ -278,7 +278,7 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.Convertible
 // replicate turns pieces of stripes into replicas.
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePiece) error {
 	plans := make([]repair.CopyPlan, len(list))
-	view := c.Rewriter.o.Members()
+	view := c.Rewriter.repairOpts.Members()
 	members := countNearMembers(&view)
 	for i, u := range list {
 		want := placement.TargetCopies(u.Layout, members)
@@ -310,8 +310,8 @@ func (c *conversionRun) flushRemainder(ctx context.Context) error {
 	if err := c.packRemainder(ctx); err != nil {
 		return err
 	}
-	for _, load := range c.collector.Remaining(c.o.Files != nil) {
-		if err := c.beginStripe(ctx, load); err != nil {
+	for _, pending := range c.collector.Remaining(c.opts.Files != nil) {
+		if err := c.beginStripe(ctx, pending); err != nil {
 			return err
 		}
 	}
@@ -320,11 +320,11 @@ func (c *conversionRun) flushRemainder(ctx context.Context) error {
 
 // makeStripe makes one stripe and returns the number of bytes in it. relieved is the result of findRoom.
 func (rw *Rewriter) makeStripe(
-	ctx context.Context, load striping.PendingStripe[meta.ConvertiblePiece], relieved []cluster.PeerID,
+	ctx context.Context, pending striping.PendingStripe[meta.ConvertiblePiece], relieved []cluster.PeerID,
 ) (int64, error) {
-	w := load.Layout
-	pieces := load.Pieces
-	far, err := rw.repairer.StripeHolders(w, pieces)
+	layout := pending.Layout
+	pieces := pending.Pieces
+	far, err := rw.repairer.StripeHolders(layout, pieces)
 	if err != nil {
 		return 0, err
 	}
@@ -332,8 +332,8 @@ func (rw *Rewriter) makeStripe(
 		return 0, err
 	}
 
-	shardBlocks := striping.ShardBlocks(load.Blocks, w)
-	data := make([]byte, int64(w.Data)*int64(shardBlocks)*blockstore.Size)
+	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
+	data := make([]byte, int64(layout.Data)*int64(shardBlocks)*blockstore.Size)
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
 
 	// Reading took time, so another conversion may have taken the pieces. That is cheaper to find before the write.
@@ -346,12 +346,13 @@ func (rw *Rewriter) makeStripe(
 
 	session := rw.repairer.Session()
 	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
-	s, err := rw.o.Pool.WriteStripe(ctx, data, note, w, relieved...)
+	s, err := rw.repairOpts.Pool.WriteStripe(ctx, data, note, layout, relieved...)
 	if err != nil {
 		return 0, err
 	}
 
-	op.Stripe = meta.Stripe{ID: s.ID, Data: w.Data, Parity: w.Parity, Blocks: s.Blocks, Peers: s.Peers, Key: s.Key}
+	op.Stripe = meta.Stripe{ID: s.ID, Data: layout.Data, Parity: layout.Parity, Blocks: s.Blocks, Peers: s.Peers,
+		Key: s.Key}
 	err = rw.repairer.SendStripe(ctx, &op.Stripe, note, far...)
 	op.Stripe.Far = far
 	if err != nil {
@@ -408,7 +409,7 @@ func (rw *Rewriter) readPieces(
 		u := pieces[distinct[i]]
 		from := int64(places[i]) * blockstore.Size
 		dst := data[from : from+size(i)]
-		errs[i] = rw.o.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
+		errs[i] = rw.repairOpts.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
 		if errs[i] != nil {
 			clear(dst)
 		} else if u.Extent.Tail != 0 && u.Names == 1 {
@@ -431,6 +432,6 @@ func (rw *Rewriter) readPieces(
 
 func (rw *Rewriter) forgetStripe(s *meta.Stripe) {
 	for i, p := range s.Peers {
-		rw.o.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
+		rw.repairOpts.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
 	}
 }

@@ -26,39 +26,40 @@ type stripeInFlight struct {
 }
 
 // beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
-func (c *conversionRun) beginStripe(ctx context.Context, load striping.PendingStripe[meta.ConvertiblePiece]) error {
-	w := load.Layout
-	shard := striping.ShardBlocks(load.Blocks, w)
-	f := &stripeInFlight{pieces: len(load.Pieces), done: make(chan error, 1),
-		bytes: (int64(w.Data) + int64(w.Parity)) * int64(shard) * blockstore.Size}
+func (c *conversionRun) beginStripe(ctx context.Context, pending striping.PendingStripe[meta.ConvertiblePiece]) error {
+	layout := pending.Layout
+	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
+	flight := &stripeInFlight{pieces: len(pending.Pieces), done: make(chan error, 1),
+		bytes: (int64(layout.Data) + int64(layout.Parity)) * int64(shardBlocks) * blockstore.Size}
 
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
-	_, tight := striping.PickPeers(c.Rewriter.o.Pick(w, nil), c.Rewriter.o.Members(), w, flightStripes*shard)
-	serial := tight != nil || (c.o.Files == nil && c.courtesy.IsBusy())
-	beside := flightBytes - f.bytes
+	_, pickErr := striping.PickPeers(c.Rewriter.repairOpts.Pick(layout, nil), c.Rewriter.repairOpts.Members(), layout,
+		flightStripes*shardBlocks)
+	serial := pickErr != nil || (c.opts.Files == nil && c.courtesy.IsBusy())
+	othersBytesMax := flightBytes - flight.bytes
 	if serial {
-		beside = 0
+		othersBytesMax = 0
 	}
 
-	if err := c.awaitStripes(ctx, beside); err != nil {
+	if err := c.awaitStripes(ctx, othersBytesMax); err != nil {
 		return err
 	}
 
-	relieved, err := c.findRoom(load)
+	relieved, err := c.findRoom(pending)
 	if err != nil {
-		return c.recordStripe(f, err)
+		return c.recordStripe(flight, err)
 	}
-	if err := c.rate.Wait(ctx, int64(load.Blocks)*blockstore.Size); err != nil {
+	if err := c.rate.Wait(ctx, int64(pending.Blocks)*blockstore.Size); err != nil {
 		return err
 	}
 
 	began := time.Now()
-	c.flights = append(c.flights, f)
-	c.bytesInFlight = c.bytesInFlight + f.bytes
+	c.flights = append(c.flights, flight)
+	c.bytesInFlight = c.bytesInFlight + flight.bytes
 	go func() {
 		var err error
-		f.packed, err = c.makeStripe(ctx, load, relieved)
-		f.done <- err
+		flight.packed, err = c.makeStripe(ctx, pending, relieved)
+		flight.done <- err
 	}()
 
 	if !serial {
@@ -101,7 +102,7 @@ func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
 // yield lets a walk pause for programs, after work that began at the given time. Listed files are awaited by somebody,
 // or lack parity.
 func (c *conversionRun) yield(ctx context.Context, began time.Time) error {
-	if c.o.Files != nil {
+	if c.opts.Files != nil {
 		return ctx.Err()
 	}
 	return c.courtesy.Yield(ctx, began)

@@ -45,41 +45,41 @@ func (j *Jobs) convertAll(
 	ctx context.Context, quietPeriod time.Duration, from *blockstore.Span,
 ) (job.StepResult, error) {
 	began := time.Now()
-	if dirs, err := j.rw.Relayout(ctx); dirs > 0 || (err != nil && ctx.Err() == nil) {
+	if dirs, err := j.rewriter.Relayout(ctx); dirs > 0 || (err != nil && ctx.Err() == nil) {
 		j.log.Info("files and directories got the new layouts of the directories above them", "directories", dirs,
 			"err", err)
 	}
 
-	var done ConvertResult
+	var result ConvertResult
 	var err error
 	for room, again := (roomBackoff{}), true; again; {
-		sum := done
-		done, err = j.rw.Convert(ctx,
+		earlier := result
+		result, err = j.rewriter.Convert(ctx,
 			ConvertOptions{Before: began.Add(-quietPeriod), Rate: convertRate, Pack: j.canPack(), Changes: &j.Changes,
 				From: *from})
-		again = room.awaitRetry(ctx, done, errors.Join(err, done.Err))
-		done.Bytes = done.Bytes + sum.Bytes
-		done.Stripes = done.Stripes + sum.Stripes
-		done.Packed = done.Packed + sum.Packed
+		again = room.awaitRetry(ctx, result, errors.Join(err, result.Err))
+		result.Bytes = result.Bytes + earlier.Bytes
+		result.Stripes = result.Stripes + earlier.Stripes
+		result.Packed = result.Packed + earlier.Packed
 	}
 
-	*from = done.Next
-	if done.Plain {
+	*from = result.Next
+	if result.Plain {
 		j.FoundPlain(ctx)
 	}
-	if done.Bytes > 0 {
+	if result.Bytes > 0 {
 		took := time.Since(began).Round(time.Millisecond)
-		j.log.Info("converted files to their layouts", "stripes", done.Stripes, "bytes", done.Bytes, "took", took)
+		j.log.Info("converted files to their layouts", "stripes", result.Stripes, "bytes", result.Bytes, "took", took)
 	}
-	if done.Packed > 0 {
-		j.log.Info("packed small files", "pieces", done.Packed)
+	if result.Packed > 0 {
+		j.log.Info("packed small files", "pieces", result.Packed)
 	}
 
-	err = errors.Join(err, done.Err)
+	err = errors.Join(err, result.Err)
 	switch {
 	case err != nil:
-		return job.More, fmt.Errorf("%d pieces: %w", done.Left, err)
-	case done.Young || done.Unripe || done.Partial() || done.Left+done.Recount > 0:
+		return job.More, fmt.Errorf("%d pieces: %w", result.Left, err)
+	case result.Young || result.Unripe || result.Partial() || result.Left+result.Recount > 0:
 		return job.More, nil
 	}
 	return job.Done, nil
@@ -155,42 +155,42 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 	lacking := 0
 	var room roomBackoff
 	var from blockstore.Span
-	for idle := 0; ; idle++ {
-		done, err := j.rw.Convert(ctx,
+	for idleTries := 0; ; idleTries++ {
+		result, err := j.rewriter.Convert(ctx,
 			ConvertOptions{Before: before, Rate: requestRate, Files: r.files, Pack: j.canPack(), From: from})
-		err = errors.Join(err, done.Err)
+		err = errors.Join(err, result.Err)
 
-		more := done.Young || done.Left+done.Recount+done.Lacking > 0
-		if !more && err == nil && done.Partial() {
-			from = done.Next
+		more := result.Young || result.Left+result.Recount+result.Lacking > 0
+		if !more && err == nil && result.Partial() {
+			from = result.Next
 			more = true
-			idle = 0
+			idleTries = 0
 		}
-		if done.Bytes > 0 || done.Recount > 0 || done.Lacking < lacking {
-			idle = 0
+		if result.Bytes > 0 || result.Recount > 0 || result.Lacking < lacking {
+			idleTries = 0
 		}
 
-		lacking = done.Lacking
-		full := !room.awaitRetry(ctx, done, err) && errors.Is(err, fault.NoSpace)
-		hopeless := full || errors.Is(err, fault.Unsupported) || idle >= convertTries
+		lacking = result.Lacking
+		full := !room.awaitRetry(ctx, result, err) && errors.Is(err, fault.NoSpace)
+		hopeless := full || errors.Is(err, fault.Unsupported) || idleTries >= convertTries
 
 		j.mu.Lock()
-		r.Bytes += done.Bytes
-		r.Stripes += done.Stripes
-		r.Packed += done.Packed
-		r.Left = done.Left + done.Lacking
+		r.Bytes += result.Bytes
+		r.Stripes += result.Stripes
+		r.Packed += result.Packed
+		r.Left = result.Left + result.Lacking
 		r.Note = ""
 		switch {
 		case err != nil:
 			r.Note = fault.Text(err)
-		case done.Lacking > 0:
+		case result.Lacking > 0:
 			r.Note = "more copies are still being made"
 		case more && hopeless:
 			r.Note = "some files are being written; they follow once they are left alone"
-		case done.Unripe && idle >= packTries:
+		case result.Unripe && idleTries >= packTries:
 			r.Note = "some small files are not packed yet; the leader packs them later"
 		}
-		r.Running = (more || (done.Unripe && idle < packTries)) && !hopeless && ctx.Err() == nil
+		r.Running = (more || (result.Unripe && idleTries < packTries)) && !hopeless && ctx.Err() == nil
 		running := r.Running
 		j.mu.Unlock()
 

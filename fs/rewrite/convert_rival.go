@@ -15,17 +15,17 @@ var errOvertaken = fault.New("convert", fault.Conflict, "another conversion has 
 
 // checkRivals fails if one of the pieces has gone into another stripe since it was found.
 func (rw *Rewriter) checkRivals(pieces []meta.ConvertiblePiece) error {
-	v, err := rw.o.View()
+	v, err := rw.repairOpts.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
 	for _, u := range pieces {
-		now, err := v.Extents(u.Ino, u.Extent.Off, 1)
+		current, err := v.Extents(u.Ino, u.Extent.Off, 1)
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return err
 		}
-		if len(now) > 0 && now[0].Location.IsStriped() && now[0].Span.Extent != u.Extent.Span.Extent {
+		if len(current) > 0 && current[0].Location.IsStriped() && current[0].Span.Extent != u.Extent.Span.Extent {
 			return errOvertaken
 		}
 	}
@@ -43,7 +43,7 @@ func (rw *Rewriter) commitStripe(
 		rw.forgetStripe(&op.Stripe)
 		return err
 	}
-	_, err := rw.o.ProposeUnder(ctx, session, op)
+	_, err := rw.repairOpts.ProposeUnder(ctx, session, op)
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
 		rw.forgetStripe(&op.Stripe)
 	}

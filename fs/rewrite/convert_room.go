@@ -25,14 +25,14 @@ func FreesRoom(n blockstore.ExtentOwner) bool {
 // findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
 // full, because they then lose replicas of at least that size.
 func (rw *Rewriter) findRoom(
-	load striping.PendingStripe[meta.ConvertiblePiece],
+	pending striping.PendingStripe[meta.ConvertiblePiece],
 ) (relieved []cluster.PeerID, err error) {
-	w := load.Layout
-	members := rw.o.Members()
-	shard := striping.ShardBlocks(load.Blocks, w)
+	layout := pending.Layout
+	members := rw.repairOpts.Members()
+	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
 	freed := map[cluster.PeerID]uint32{}
-	for i, u := range load.Pieces {
-		if e := u.Extent; !e.Location.IsStriped() && (i == 0 || e.Span != load.Pieces[i-1].Extent.Span) {
+	for i, u := range pending.Pieces {
+		if e := u.Extent; !e.Location.IsStriped() && (i == 0 || e.Span != pending.Pieces[i-1].Extent.Span) {
 			for _, id := range e.Location.Peers {
 				freed[id] += e.Span.Count
 			}
@@ -42,13 +42,14 @@ func (rw *Rewriter) findRoom(
 	var all []cluster.PeerID
 	for _, p := range members.Peers {
 		all = append(all, p.ID)
-		if freed[p.ID] >= shard {
+		if freed[p.ID] >= shardBlocks {
 			relieved = append(relieved, p.ID)
 		}
 	}
 
 	fits := func(peers []cluster.PeerID) error {
-		_, err := striping.PickPeers(rw.o.Pick(w, nil), placement.AssumeRoomOn(members, peers), w, shard)
+		_, err := striping.PickPeers(rw.repairOpts.Pick(layout, nil), placement.AssumeRoomOn(members, peers), layout,
+			shardBlocks)
 		return err
 	}
 

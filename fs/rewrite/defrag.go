@@ -57,22 +57,22 @@ func (rw *Rewriter) Defragment(
 	}
 
 	err = walkExtents(ctx, rw, find, func(list []meta.FragmentedWindow) error {
-		for _, c := range list {
-			if rw.setAside(changes, c.Ino) {
+		for _, window := range list {
+			if rw.setAside(changes, window.Ino) {
 				continue
 			}
-			if c.Pieces <= fragmentsMax && time.Since(c.Newest) < quietPeriod {
-				changes.windows.Add(fileWindow{c.Ino, c.Off})
+			if window.Pieces <= fragmentsMax && time.Since(window.Newest) < quietPeriod {
+				changes.windows.Add(fileWindow{window.Ino, window.Off})
 				young = true
 				continue
 			}
 
-			n, tried, err := rw.defragWindow(ctx, c.Ino, c.Off)
-			if err != nil || tried > 0 || rw.mayGain(c.Ino, c.Off) {
-				changes.windows.Add(fileWindow{c.Ino, c.Off})
+			n, tried, err := rw.defragWindow(ctx, window.Ino, window.Off)
+			if err != nil || tried > 0 || rw.mayGain(window.Ino, window.Off) {
+				changes.windows.Add(fileWindow{window.Ino, window.Off})
 			}
 			if err != nil && ctx.Err() == nil {
-				rw.o.Log.Debug("window not defragmented", "ino", c.Ino, "off", c.Off, "err", err)
+				rw.repairOpts.Log.Debug("window not defragmented", "ino", window.Ino, "off", window.Off, "err", err)
 			}
 			bytes += n
 			if !clock.Sleep(ctx, time.Duration(float64(tried)/float64(rate)*float64(time.Second))) {
@@ -114,7 +114,7 @@ func (rw *Rewriter) noteRestored(changes *ChangedPlaces) {
 }
 
 func (rw *Rewriter) stat(ino meta.Ino) (meta.Inode, error) {
-	v, err := rw.o.View()
+	v, err := rw.repairOpts.View()
 	if err != nil {
 		return meta.Inode{}, err
 	}
@@ -141,10 +141,10 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 	}
 
 	began := time.Now()
-	w, todo, err := rw.findStretches(ino, off)
-	if err == nil && len(todo) > 0 && w.file.DelegatedTo != 0 {
-		if err = rw.repairer.Recall(ctx, w.file); err == nil {
-			w, todo, err = rw.findStretches(ino, off) // including the flushed bytes
+	window, todo, err := rw.findStretches(ino, off)
+	if err == nil && len(todo) > 0 && window.file.DelegatedTo != 0 {
+		if err = rw.repairer.Recall(ctx, window.file); err == nil {
+			window, todo, err = rw.findStretches(ino, off) // including the flushed bytes
 		}
 	}
 	if err != nil {
@@ -155,19 +155,19 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 		s := todo[0]
 		todo = todo[1:]
 		tried += s.old.Bytes()
-		e := rw.rewriteStretch(ctx, w.file, s)
+		stretchErr := rw.rewriteStretch(ctx, window.file, s)
 		switch {
-		case e == nil:
+		case stretchErr == nil:
 			bytes += s.old.Bytes()
-		case errors.Is(e, fault.Conflict) && len(s.old) >= fragmentsMin*retryParts:
+		case errors.Is(stretchErr, fault.Conflict) && len(s.old) >= fragmentsMin*retryParts:
 			// Another writer is active here, but perhaps not in the whole stretch.
 			for part := range slices.Chunk(s.old, (len(s.old)+retryParts-1)/retryParts) {
-				for _, run := range w.stretches(part) {
+				for _, run := range window.stretches(part) {
 					todo = append(todo, defragStretch{run, s.cost})
 				}
 			}
 		default:
-			err = e
+			err = stretchErr
 		}
 	}
 
@@ -177,7 +177,7 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 // findStretches returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
 // which there are too few peers, or too little room.
 func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo []defragStretch, err error) {
-	v, err := rw.o.View()
+	v, err := rw.repairOpts.View()
 	if err != nil {
 		return w, nil, err
 	}
@@ -192,8 +192,8 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 	}
 
 	layout := w.file.Layout
-	policy := rw.o.Pick(layout, nil)
-	members := placement.SpareMaintenance(rw.o.Members())
+	policy := rw.repairOpts.Pick(layout, nil)
+	members := placement.SpareMaintenance(rw.repairOpts.Members())
 	for _, run := range w.stretchesBetween(cuts) {
 		s := defragStretch{old: run}
 		s.cost, err = w.costOf(v, run)
@@ -202,9 +202,9 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 		}
 		picked, _, err := policy.Pick(members, placement.TargetCopies(layout, countNearMembers(&members)),
 			layout.Unit(), nil)
-		far, away := rw.repairer.FarHolders(layout, run)
+		far, farErr := rw.repairer.FarHolders(layout, run)
 		peers := append(picked, far...)
-		if err == nil && away == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
+		if err == nil && farErr == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
 			todo = append(todo, s)
 		}
 	}
@@ -214,7 +214,7 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 // mayGain reports whether a window would be rewritten if no removal, far state, absent peer or lack of room prevented
 // that. A layout with a small unit keeps its windows fragmented for ever.
 func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
-	v, err := rw.o.View()
+	v, err := rw.repairOpts.View()
 	if err != nil {
 		return true
 	}
@@ -226,7 +226,7 @@ func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
 // rewriteStretch rewrites one stretch.
 func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defragStretch) error {
 	old := s.old
-	before := rw.o.Members()
+	before := rw.repairOpts.Members()
 	data := make([]byte, old.Bytes())
 	if err := rw.readAdjacent(ctx, old, data); err != nil {
 		return err
@@ -234,45 +234,45 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 
 	note := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
-	since := rw.o.Pool.RestartMark()
+	since := rw.repairOpts.Pool.RestartMark()
 	pieces, err := rw.writeReplacement(ctx, old, data, note, file.Layout)
 	if err != nil {
 		return err
 	}
 
-	var p repair.CopyPlan
-	p.AddWritten(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
-	members := rw.o.Members()
+	var plan repair.CopyPlan
+	plan.AddWritten(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
+	members := rw.repairOpts.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
-			rw.repairer.Discard(&p)
+			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
 		if !s.fits(before, x.Location.Peers) { // the pool may pick other peers than findStretches has
-			rw.repairer.Discard(&p)
+			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
 		}
 	}
 
 	// The new extents must be on disk before the op frees the old ones.
-	for id, synced := range rw.repairer.Sync(ctx, []repair.CopyPlan{p}, since) {
+	for id, synced := range rw.repairer.Sync(ctx, []repair.CopyPlan{plan}, since) {
 		if !synced {
-			rw.repairer.Discard(&p)
+			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	return rw.repairer.Replace(ctx, &p, meta.ReplaceExtents{Ino: file.Ino, Old: old, New: p.Next})
+	return rw.repairer.Replace(ctx, &plan, meta.ReplaceExtents{Ino: file.Ino, Old: old, New: plan.Next})
 }
 
 // writeReplacement writes the extents that are to replace old, also to the far peers that have any of it.
 func (rw *Rewriter) writeReplacement(
-	ctx context.Context, old extent.Map, data []byte, note blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, old extent.Map, data []byte, note blockstore.ExtentOwner, layout placement.Layout,
 ) ([]pool.WrittenExtent, error) {
-	far, err := rw.repairer.FarHolders(w, old)
+	far, err := rw.repairer.FarHolders(layout, old)
 	if err != nil {
 		return nil, err
 	}
-	pieces, err := rw.o.Pool.Write(ctx, data, note, w)
+	pieces, err := rw.repairOpts.Pool.Write(ctx, data, note, layout)
 	if err != nil {
 		return nil, err
 	}
@@ -301,7 +301,7 @@ func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte)
 		}
 		e := m[i]
 		from := e.Off - m[0].Off
-		errs[i] = rw.o.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
+		errs[i] = rw.repairOpts.Pool.Read(ctx, e.Span, e.Location, data[from:from+e.Span.Bytes()])
 		if errs[i] != nil {
 			failed.Store(true)
 		}
@@ -315,13 +315,13 @@ func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte)
 	return nil
 }
 
-// mayReplace reports whether new replicas on the given peers are as safe as each piece of old, as far as w asks.
-func mayReplace(members cluster.View, w placement.Layout, old extent.Map, peers []cluster.PeerID) bool {
+// mayReplace reports whether new replicas on the given peers are as safe as each piece of old, as far as layout asks.
+func mayReplace(members cluster.View, layout placement.Layout, old extent.Map, peers []cluster.PeerID) bool {
 	judge := placement.JudgeOf(members)
-	want := placement.TargetCopies(w, judge.MemberCount())
+	want := placement.TargetCopies(layout, judge.MemberCount())
 	return !slices.ContainsFunc(old, func(e extent.Extent) bool {
-		was := e.Location.Peers
-		return len(peers) < min(len(was), want) || judge.NeedsDrained(w, e.Location) ||
-			(!e.Location.IsStriped() && judge.Weakens(w.Goal(), was, peers))
+		oldPeers := e.Location.Peers
+		return len(peers) < min(len(oldPeers), want) || judge.NeedsDrained(layout, e.Location) ||
+			(!e.Location.IsStriped() && judge.Weakens(layout.Goal(), oldPeers, peers))
 	})
 }

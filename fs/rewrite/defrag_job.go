@@ -20,7 +20,7 @@ func (j *Jobs) defragJob() job.Job {
 	quietPeriod := cmp.Or(j.opts.DefragAfter, defragAfter)
 	step := func(ctx context.Context) (job.StepResult, error) {
 		began := time.Now()
-		bytes, young, err := j.rw.Defragment(ctx, &j.Changes, quietPeriod, defragRate)
+		bytes, young, err := j.rewriter.Defragment(ctx, &j.Changes, quietPeriod, defragRate)
 		j.defragmented.Add(bytes)
 		if bytes > 0 {
 			j.log.Info("defragmented", "bytes", bytes, "took", time.Since(began).Round(time.Millisecond))
@@ -52,7 +52,7 @@ func (j *Jobs) fragmentedJob() job.Job {
 			select {
 			case <-ctx.Done():
 			case w := <-j.fragmented:
-				bytes, err := j.rw.DefragmentWindow(ctx, w.ino, w.off)
+				bytes, err := j.rewriter.DefragmentWindow(ctx, w.ino, w.off)
 				j.defragmented.Add(bytes)
 				if err != nil && ctx.Err() == nil {
 					j.log.Debug("a window with many pieces was not defragmented", "ino", w.ino, "off", w.off, "err",

@@ -54,10 +54,10 @@ func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ConvertiblePie
 }
 
 // Encrypt walks over all extents once and encrypts those that are plain. Two calls must not run at the same time.
-func (rw *Rewriter) Encrypt(ctx context.Context, o EncryptOptions) (done EncryptResult, err error) {
-	e := encryptionRun{Rewriter: rw, o: o, shared: map[blockstore.Span][]extent.Extent{}}
-	e.stripes = conversionRun{Rewriter: rw, o: ConvertOptions{Files: []meta.Ino{}}}
-	e.stripes.rate.Limit = rw.o.Rate
+func (rw *Rewriter) Encrypt(ctx context.Context, opts EncryptOptions) (result EncryptResult, err error) {
+	e := encryptionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]extent.Extent{}}
+	e.stripes = conversionRun{Rewriter: rw, opts: ConvertOptions{Files: []meta.Ino{}}}
+	e.stripes.rate.Limit = rw.repairOpts.Rate
 	if err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
 		return e.encryptPieces(ctx, list)
 	}); err == nil {
@@ -74,7 +74,7 @@ func (rw *Rewriter) Encrypt(ctx context.Context, o EncryptOptions) (done Encrypt
 // encryptionRun is one run of Encrypt.
 type encryptionRun struct {
 	*Rewriter
-	o       EncryptOptions
+	opts    EncryptOptions
 	stripes conversionRun
 	shared  map[blockstore.Span][]extent.Extent // new extents for shared ones, at offset 0 of a file
 	result  EncryptResult
@@ -99,11 +99,11 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.Convertib
 			n++
 		}
 
-		for some := single[:n]; len(some) > 0; {
-			if err := e.o.May(); err != nil {
+		for pending := single[:n]; len(pending) > 0; {
+			if err := e.opts.May(); err != nil {
 				return err
 			}
-			some = e.encryptBatch(ctx, some)
+			pending = e.encryptBatch(ctx, pending)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -116,7 +116,7 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.Convertib
 
 // packStripes makes stripes of pieces; nil: of those that wait for others.
 func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ConvertiblePiece) error {
-	if err := e.o.May(); err != nil {
+	if err := e.opts.May(); err != nil {
 		return err
 	}
 	before := e.stripes.result.Bytes
@@ -127,7 +127,7 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.Convertible
 		err = e.stripes.convertFound(ctx, meta.ConversionWork{Pieces: list})
 	}
 	err = cmp.Or(err, e.stripes.awaitStripes(ctx, 0))
-	e.o.Done(e.stripes.result.Bytes - before)
+	e.opts.Done(e.stripes.result.Bytes - before)
 	return err
 }
 
@@ -143,44 +143,44 @@ type pieceEncryption struct {
 func (e *encryptionRun) encryptBatch(
 	ctx context.Context, list []meta.ConvertiblePiece,
 ) (later []meta.ConvertiblePiece) {
-	var all []*pieceEncryption
+	var batch []*pieceEncryption
 	begun := map[blockstore.Span]bool{}
 	for _, u := range list {
-		r := &pieceEncryption{shared: u.Names != 1}
+		piece := &pieceEncryption{shared: u.Names != 1}
 		span := u.Extent.Span
-		r.Ino = u.Ino
-		r.Extent = u.Extent
+		piece.Ino = u.Ino
+		piece.Extent = u.Extent
 		if next, known := e.shared[span]; known {
-			r.reused = true
-			r.Next = placeAt(next, u.Extent)
-		} else if r.shared && begun[span] {
+			piece.reused = true
+			piece.Next = placeAt(next, u.Extent)
+		} else if piece.shared && begun[span] {
 			later = append(later, u)
 			continue
-		} else if r.shared && sharedPiecesMax.Full(len(e.shared)) {
+		} else if piece.shared && sharedPiecesMax.Full(len(e.shared)) {
 			e.result.Left++ // the next walk sees it again
 			continue
 		}
 		begun[span] = true
-		all = append(all, r)
+		batch = append(batch, piece)
 	}
 
-	since := e.Rewriter.o.Pool.RestartMark()
-	size := func(i int) int64 { return all[i].Extent.Span.Bytes() }
-	repair.ForEachSized(len(all), size, func(i int) { all[i].Err = e.write(ctx, all[i]) })
+	since := e.Rewriter.repairOpts.Pool.RestartMark()
+	size := func(i int) int64 { return batch[i].Extent.Span.Bytes() }
+	repair.ForEachSized(len(batch), size, func(i int) { batch[i].Err = e.write(ctx, batch[i]) })
 	var plans []repair.CopyPlan
-	for _, r := range all {
+	for _, r := range batch {
 		plans = append(plans, r.CopyPlan)
 	}
 
 	synced := e.repairer.Sync(ctx, plans, since)
-	repair.ForEachSized(len(all), func(int) int64 { return 0 }, func(i int) {
-		if r := all[i]; r.Err == nil {
+	repair.ForEachSized(len(batch), func(int) int64 { return 0 }, func(i int) {
+		if r := batch[i]; r.Err == nil {
 			r.Err = e.commit(ctx, r, synced)
 		}
 	})
 
 	bytes := int64(0)
-	for _, r := range all {
+	for _, r := range batch {
 		span := r.Extent.Span
 		if r.Err == nil {
 			bytes += span.Bytes()
@@ -199,7 +199,7 @@ func (e *encryptionRun) encryptBatch(
 		}
 	}
 
-	e.o.Done(bytes)
+	e.opts.Done(bytes)
 	return later
 }
 
@@ -216,7 +216,7 @@ func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 
 // write writes the new extents of a piece, unless another record has them already.
 func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
-	v, err := e.Rewriter.o.View()
+	v, err := e.Rewriter.repairOpts.View()
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 		return err
 	}
 	data := make([]byte, old.Span.Bytes())
-	if err := e.Rewriter.o.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
+	if err := e.Rewriter.repairOpts.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
 		return err
 	}
 
@@ -246,7 +246,7 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 	}
 
 	r.AddWritten(note.Session, pieces, old.Off, old.Tail)
-	members := e.Rewriter.o.Members()
+	members := e.Rewriter.repairOpts.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.IsSealed() {
 			e.repairer.Discard(&r.CopyPlan)

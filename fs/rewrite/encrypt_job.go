@@ -59,7 +59,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 		return job.Done, err
 	}
 	record := func() error { return j.record(ctx, state.SetEncryption{EncryptionProgress: run}) }
-	run.Left, err = j.rw.PlainBytes(ctx)
+	run.Left, err = j.rewriter.PlainBytes(ctx)
 	if err != nil {
 		return job.Retry, err
 	}
@@ -81,14 +81,14 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	}
 
 	report := job.Reporter(encryptReportInterval, record)
-	done, err := j.rw.Encrypt(ctx, EncryptOptions{May: ctx.Err, Done: func(bytes int64) {
+	result, err := j.rewriter.Encrypt(ctx, EncryptOptions{May: ctx.Err, Done: func(bytes int64) {
 		run.Done = run.Done + bytes
 		run.Left = max(0, run.Left-bytes)
 		report()
 	}})
 
 	run.Note = ""
-	err = errors.Join(err, done.Err)
+	err = errors.Join(err, result.Err)
 	if err != nil {
 		run.Note = fault.Text(err)
 	}

@@ -32,9 +32,9 @@ type Options struct {
 type Jobs struct {
 	Changes ChangedPlaces // must be subscribed to the state
 
-	rw   *Rewriter
-	opts Options
-	log  *slog.Logger
+	rewriter *Rewriter
+	opts     Options
+	log      *slog.Logger
 
 	fragmented   chan fileWindow
 	defragmented atomic.Int64 // bytes
@@ -47,7 +47,7 @@ type Jobs struct {
 // NewJobs returns the jobs of rw.
 func NewJobs(rw *Rewriter, opts Options) *Jobs {
 	rw.courtesy.Requests = opts.Requests
-	return &Jobs{rw: rw, opts: opts, log: rw.o.Log, fragmented: make(chan fileWindow, fragmentedQueue),
+	return &Jobs{rewriter: rw, opts: opts, log: rw.repairOpts.Log, fragmented: make(chan fileWindow, fragmentedQueue),
 		requested: make(chan *convertRequest, requestQueue)}
 }
 

@@ -61,7 +61,7 @@ func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error)
 }
 
 func (rw *Rewriter) listMoved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error) {
-	v, err := rw.o.View()
+	v, err := rw.repairOpts.View()
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (rw *Rewriter) relayoutAll(ctx context.Context, list []meta.Ino) error {
 	group.SetLimit(movedOpsMax)
 	for _, ino := range list {
 		group.Go(func() error {
-			_, err := rw.o.Propose(ctx, meta.PropagateLayout{Dir: ino})
+			_, err := rw.repairOpts.Propose(ctx, meta.PropagateLayout{Dir: ino})
 			return err
 		})
 	}

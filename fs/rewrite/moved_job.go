@@ -9,13 +9,13 @@ import (
 
 // movedFilesJob makes the data of moved files want the copies of their new directories.
 func (j *Jobs) movedFilesJob() job.Job {
-	return movedJob("moved files", job.ShortInterval, j.rw.FollowMoves)
+	return movedJob("moved files", job.ShortInterval, j.rewriter.FollowMoves)
 }
 
 // movedStripesJob does the same for stripes with too little parity. That may take long, so it is a job of its own.
 func (j *Jobs) movedStripesJob() job.Job {
 	return movedJob("moved stripes", convertRetryPause,
-		func(ctx context.Context) error { return j.rw.ConvertMoved(ctx, convertRate) })
+		func(ctx context.Context) error { return j.rewriter.ConvertMoved(ctx, convertRate) })
 }
 
 func movedJob(name string, interval time.Duration, follow func(context.Context) error) job.Job {

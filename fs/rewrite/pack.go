@@ -47,7 +47,7 @@ func peersKey(peers []cluster.PeerID) string {
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork) error {
 	c.result.Unripe = c.result.Unripe || found.Unripe
-	judge := placement.JudgeOf(c.Rewriter.o.Members())
+	judge := placement.JudgeOf(c.Rewriter.repairOpts.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
 		if len(peers) != judge.Target(s.Layout)+len(judge.FarFor(s.Layout.Goal())) {
@@ -99,9 +99,9 @@ func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces i
 
 // packRemainder makes the packs that are not full.
 func (c *conversionRun) packRemainder(ctx context.Context) error {
-	for key, l := range c.packs {
+	for key, pack := range c.packs {
 		delete(c.packs, key)
-		if err := c.packSmall(ctx, l); err != nil {
+		if err := c.packSmall(ctx, pack); err != nil {
 			return err
 		}
 	}
@@ -111,7 +111,7 @@ func (c *conversionRun) packRemainder(ctx context.Context) error {
 // packSmall makes a pack if it is worth it. After a failure the files stay as they are, which is as their layouts ask.
 // So it returns an error only if ctx has ended.
 func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error {
-	if !pack.sparse && (pack.places < 2 || (pack.places < packPiecesMin && c.o.Files == nil)) {
+	if !pack.sparse && (pack.places < 2 || (pack.places < packPiecesMin && c.opts.Files == nil)) {
 		return nil
 	}
 	if err := c.rate.Wait(ctx, int64(pack.blocks)*blockstore.Size); err != nil {
@@ -123,7 +123,7 @@ func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error 
 	c.result.Packed += packed
 	c.result.Unripe = c.result.Unripe || packed < len(pack.pieces)
 	if err != nil && ctx.Err() == nil {
-		c.Rewriter.o.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
+		c.Rewriter.repairOpts.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
 	}
 	return c.yield(ctx, began)
 }
@@ -145,28 +145,29 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 
 	note := blockstore.ExtentOwner{Ino: uint64(meta.InPack), Session: rw.repairer.Session(),
 		Time: time.Now().UnixNano()}
-	x, err := rw.writeAndVerify(ctx, data, note, pack.peers)
+	written, err := rw.writeAndVerify(ctx, data, note, pack.peers)
 	if err != nil {
 		return 0, err
 	}
 
-	r, err := rw.o.ProposeUnder(ctx, note.Session,
-		meta.PackSmallFiles{Span: x.Span, Location: x.Location, Pieces: pieces})
+	r, err := rw.repairOpts.ProposeUnder(ctx, note.Session,
+		meta.PackSmallFiles{Span: written.Span, Location: written.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-		rw.o.Pool.DeleteLater(x.Span, pack.peers...) // after other errors the outcome is unknown, and the sweep decides
+		// After other errors the outcome is unknown, and the sweep decides.
+		rw.repairOpts.Pool.DeleteLater(written.Span, pack.peers...)
 	}
 	switch {
 	case err != nil:
 		return 0, err
 	case r.More:
-		return rw.countPacked(x.Span.Extent, pieces)
+		return rw.countPacked(written.Span.Extent, pieces)
 	}
 	return len(pieces), nil
 }
 
 // countPacked returns how many of the pieces are in a pack.
 func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (n int, err error) {
-	v, err := rw.o.View()
+	v, err := rw.repairOpts.View()
 	if err != nil {
 		return 0, err
 	}
@@ -184,7 +185,7 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 // checkRoom returns an error unless each peer answers and may take the given number of blocks without using its
 // reserve.
 func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.o.Members())))
+	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.repairOpts.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
@@ -192,7 +193,7 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 				others = append(others, p.ID)
 			}
 		}
-		if _, _, err := rw.o.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
+		if _, _, err := rw.repairOpts.Pick(placement.Layout{}, nil).Pick(view, 1, blocks, others); err != nil {
 			return fault.Wrap("pack on "+id.Short(), err)
 		}
 	}
@@ -203,16 +204,16 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 func (rw *Rewriter) writeAndVerify(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (pool.WrittenExtent, error) {
-	far := placement.JudgeOf(rw.o.Members()).FarAmong(placement.RedundancyGoal{}, peers)
+	far := placement.JudgeOf(rw.repairOpts.Members()).FarAmong(placement.RedundancyGoal{}, peers)
 	peers = repair.Without(peers, far)
-	x, err := rw.o.Pool.WriteTo(ctx, data, note, peers)
+	x, err := rw.repairOpts.Pool.WriteTo(ctx, data, note, peers)
 	if err != nil {
 		return x, err
 	}
 
 	for _, id := range peers {
-		if err := rw.o.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
-			rw.o.Pool.DeleteLater(x.Span, peers...)
+		if err := rw.repairOpts.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
+			rw.repairOpts.Pool.DeleteLater(x.Span, peers...)
 			return x, err
 		}
 	}
@@ -230,7 +231,7 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 		return err
 	}
 	data := make([]byte, e.Span.Bytes())
-	if err := rw.o.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
+	if err := rw.repairOpts.Pool.Read(ctx, e.Span, e.Location, data); err != nil {
 		return err
 	}
 

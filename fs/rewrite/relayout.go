@@ -10,7 +10,7 @@ import (
 // then finds their data. It returns the number of finished directories.
 func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 	for ctx.Err() == nil {
-		v, err := rw.o.View()
+		v, err := rw.repairOpts.View()
 		if err != nil {
 			return dirs, err
 		}
@@ -19,7 +19,7 @@ func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 		if err != nil || len(list) == 0 {
 			return dirs, err
 		}
-		res, err := rw.o.Propose(ctx, meta.PropagateLayout{Dir: list[0]})
+		res, err := rw.repairOpts.Propose(ctx, meta.PropagateLayout{Dir: list[0]})
 		if err != nil {
 			return dirs, err
 		}
@@ -32,6 +32,6 @@ func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 
 // SpreadLayouts does at once the relayouts that wait for the leader's next conversion. It works on every admin.
 func (j *Jobs) SpreadLayouts(ctx context.Context) error {
-	_, err := j.rw.Relayout(ctx)
+	_, err := j.rewriter.Relayout(ctx)
 	return err
 }

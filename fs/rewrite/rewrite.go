@@ -29,7 +29,7 @@ import (
 // Rewriter does the walks. Two walks of one kind must not run at the same time, except for conversions.
 type Rewriter struct {
 	repairer    *repair.Repairer
-	o           repair.Options
+	repairOpts  repair.Options
 	moveRate    job.RateLimiter // of Balance, AlignReplicas and DropSurplus
 	encryptRate job.RateLimiter // of Encrypt
 	courtesy    job.Yielder     // of Defragment and Convert
@@ -40,7 +40,7 @@ type Rewriter struct {
 // New returns a Rewriter with the options and the session of rp.
 func New(rp *repair.Repairer) *Rewriter {
 	opts := rp.Options()
-	return &Rewriter{repairer: rp, o: opts, moveRate: job.RateLimiter{Limit: opts.Rate},
+	return &Rewriter{repairer: rp, repairOpts: opts, moveRate: job.RateLimiter{Limit: opts.Rate},
 		encryptRate: job.RateLimiter{Limit: opts.Rate},
 		defragSlot:  make(chan struct{}, 1)}
 }
@@ -54,7 +54,7 @@ func walkExtents[T any](
 	var pos meta.WalkPosition
 	for done := false; !done; {
 		began := time.Now()
-		v, err := rw.o.View()
+		v, err := rw.repairOpts.View()
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ import (
 // remain as the layout asks for, all on members that are present, and have just verified them. It returns how many
 // extents it thinned.
 func (rw *Rewriter) DropSurplus(ctx context.Context) (thinned int, err error) {
-	return rw.dropSurplusWhere(ctx, rw.o.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool {
+	return rw.dropSurplusWhere(ctx, rw.repairOpts.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool {
 		return true
 	})
 }
@@ -28,7 +28,7 @@ func (rw *Rewriter) DropSurplus(ctx context.Context) (thinned int, err error) {
 // member, and only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
 func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 	reliable := func() cluster.View {
-		v := rw.o.Members()
+		v := rw.repairOpts.Members()
 		v.Peers = slices.Clone(v.Peers)
 		for i := range v.Peers {
 			if hasTrouble(&v.Peers[i]) {
@@ -48,11 +48,11 @@ func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 
 // dropSurplusWhere thins the extents for which the given function returns true.
 func (rw *Rewriter) dropSurplusWhere(
-	ctx context.Context, view func() cluster.View, may func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
+	ctx context.Context, view func() cluster.View, mayThin func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
 ) (thinned int, err error) {
 	var pos meta.WalkPosition
 	for done := false; !done; {
-		v, err := rw.o.View()
+		v, err := rw.repairOpts.View()
 		if err != nil {
 			return thinned, err
 		}
@@ -62,8 +62,8 @@ func (rw *Rewriter) dropSurplusWhere(
 		list, pos, done, err = v.SurplusIn(repair.DrainedPeers(members), pos, repair.WalkStep)
 		var files []meta.Inode
 		for _, s := range list {
-			file, serr := v.Stat(s.Ino)
-			err = errors.Join(err, serr)
+			file, statErr := v.Stat(s.Ino)
+			err = errors.Join(err, statErr)
 			files = append(files, file)
 		}
 		v.Close()
@@ -73,7 +73,7 @@ func (rw *Rewriter) dropSurplusWhere(
 
 		var plans []repair.CopyPlan
 		for i, s := range list {
-			if may(&members, s, files[i]) {
+			if mayThin(&members, s, files[i]) {
 				plans = append(plans, rw.planThinning(members, s, files[i]))
 			}
 		}
@@ -89,7 +89,7 @@ func (rw *Rewriter) dropSurplusWhere(
 // planThinning returns the plan that drops the surplus replicas of s.
 func (rw *Rewriter) planThinning(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
 	next := s.Extent
-	keep, err := placement.ChooseKeepers(rw.o.Pick(file.Layout, nil), placement.WithoutFar(members),
+	keep, err := placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), placement.WithoutFar(members),
 		next.Location.Peers, s.Want)
 	if err == nil {
 		next.Location.Peers, err = keptHolders(members, s.Goal, next.Location.Peers, keep)
@@ -104,7 +104,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 		batch := plans[:repair.BatchSize(plans)]
 		plans = plans[len(batch):]
 
-		judge := placement.JudgeOf(rw.o.Members())
+		judge := placement.JudgeOf(rw.repairOpts.Members())
 		rw.repairer.CheckDrops(ctx, len(batch), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 			p := &batch[i]
 			if p.Err == nil {
@@ -128,7 +128,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 			case p.Err == nil:
 				switched++
 			case !errors.Is(p.Err, fault.Conflict) && ctx.Err() == nil:
-				rw.o.Log.Debug(failure, "extent", p.Extent.Span.Extent, "err", p.Err)
+				rw.repairOpts.Log.Debug(failure, "extent", p.Extent.Span.Extent, "err", p.Err)
 			}
 		}
 	}

@@ -23,11 +23,11 @@ const (
 // surplusRemover is the memory of surplusJob.
 type surplusRemover struct {
 	*Jobs
-	startAfter time.Duration
-	since      time.Time // since when everything has been well; zero: it is not
-	aligner    replicaAligner
-	interval   time.Duration // of the steps
-	idleWalks  int           // walks in a row that have thinned nothing
+	startAfter   time.Duration
+	healthySince time.Time // since when everything has been well; zero: it is not
+	aligner      replicaAligner
+	interval     time.Duration // of the steps
+	idleWalks    int           // walks in a row that have thinned nothing
 }
 
 // surplusJob deletes surplus copies, and aligns shared extents when there are none.
@@ -35,7 +35,7 @@ func (j *Jobs) surplusJob() job.Job {
 	s := &surplusRemover{Jobs: j, startAfter: cmp.Or(j.opts.SurplusAfter, surplusAfter)}
 	s.interval = min(max(s.startAfter/4, job.ShortInterval), surplusInterval)
 	s.aligner = replicaAligner{
-		log: j.log, align: j.rw.AlignReplicas, retryPause: s.startAfter,
+		log: j.log, align: j.rewriter.AlignReplicas, retryPause: s.startAfter,
 		balancing: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
 		healthy: func() bool { // a drained peer must not wait for a long walk
 			view := j.opts.Roster()
@@ -46,7 +46,7 @@ func (j *Jobs) surplusJob() job.Job {
 		Name: "surplus copies", Every: s.interval, Level: level.Absences, Early: true,
 		Step: func(ctx context.Context) (job.StepResult, error) { return s.step(ctx), nil },
 		Begin: func() {
-			s.since = time.Time{}
+			s.healthySince = time.Time{}
 			s.aligner.reset()
 		},
 	}
@@ -56,14 +56,14 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	view := s.opts.Roster()
 	drained := s.drainingPeers(view)
 	if !s.isHealthy(view) {
-		s.since = time.Time{}
+		s.healthySince = time.Time{}
 		return s.emptyDrained(ctx, drained)
 	}
 
-	if s.since.IsZero() {
-		s.since = time.Now()
+	if s.healthySince.IsZero() {
+		s.healthySince = time.Now()
 	}
-	calm := time.Since(s.since) >= s.startAfter
+	calm := time.Since(s.healthySince) >= s.startAfter
 	if !calm && len(drained) == 0 {
 		return job.More
 	}
@@ -72,7 +72,7 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	case err != nil:
 	case found:
 		s.aligner.reset() // the files of a shared extent may keep different copies
-		n, err := s.rw.DropSurplus(ctx)
+		n, err := s.rewriter.DropSurplus(ctx)
 		if n > 0 || (err != nil && ctx.Err() == nil) {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
@@ -94,7 +94,7 @@ func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
 		return slices.DeleteFunc(ids, func(id cluster.PeerID) bool { return members.Find(id).NoStore })
 	}
 
-	v, err := s.rw.o.View()
+	v, err := s.rewriter.repairOpts.View()
 	if err != nil {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
 }
 
 func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
-	v, err := j.rw.o.View()
+	v, err := j.rewriter.repairOpts.View()
 	if err != nil {
 		return false, err
 	}
@@ -128,7 +128,7 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 		return job.More
 	}
 
-	v, err := s.rw.o.View()
+	v, err := s.rewriter.repairOpts.View()
 	if err != nil {
 		return job.More
 	}
@@ -138,7 +138,7 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 		return job.More
 	}
 
-	n, err := s.rw.EmptyDrained(ctx)
+	n, err := s.rewriter.EmptyDrained(ctx)
 	if n > 0 || (err != nil && ctx.Err() == nil) {
 		s.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
 	}

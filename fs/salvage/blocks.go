@@ -32,7 +32,7 @@ type extentReader struct {
 // self is the peer that the pool believes to be. Every peer has the same store.
 var self = cluster.PeerID{0xff}
 
-func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveView) (*extentReader, error) {
+func (r *salvageRun) openBlocks(ctx context.Context, metadata *scratchState, drive *driveView) (*extentReader, error) {
 	index, err := r.target.openStore(r.target.scratchPath(), r.target.storeOptions())
 	if err != nil {
 		return nil, err
@@ -53,8 +53,8 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 	r.opts.Progress(progress)
 	for _, dir := range stores {
 		remains.OnExtent = nil
-		if m.unsure && !m.isForeignStore(dir) {
-			remains.OnExtent = d.noteStoredExtent
+		if metadata.unsure && !metadata.isForeignStore(dir) {
+			remains.OnExtent = drive.noteStoredExtent
 		}
 		err := remains.Add(ctx, disk.ReadOnlyDir(dir), func(name string, skipped error) {
 			if skipped != nil && !errors.Is(skipped, fs.ErrNotExist) {
@@ -68,7 +68,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 		}
 	}
 
-	keys := r.dataKeys(m)
+	keys := r.dataKeys(metadata)
 	return &extentReader{index: index, stored: remains.Bytes(),
 		buffer: make([]byte, blockstore.MaxBlocks*blockstore.Size),
 		pool: pool.New(pool.Options{
@@ -76,7 +76,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, m *scratchState, d *driveVi
 			View:       func() cluster.View { return cluster.View{} },
 			Store:      func(cluster.PeerID) blockstore.Store { return remains },
 			Keys:       crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil }),
-			Logged:     d.view,
+			Logged:     drive.view,
 			GetTimeout: 24 * time.Hour, // a failing disk is slow, and there is no other
 		})}, nil
 }

@@ -16,10 +16,10 @@ import (
 
 // findCheckpoints finds, for each peer, the newest whole checkpoint on its further disks.
 func (r *salvageRun) findCheckpoints() {
-	var all []*sourceDir
+	var found []*sourceDir
 	for _, dir := range r.furtherDirs {
 		if s, err := r.checkpointIn(dir); err == nil {
-			all = append(all, s)
+			found = append(found, s)
 		} else if !errors.Is(err, fault.NotExist) {
 			r.report.addNote("the checkpoint in %s is not used: %s", dir, fault.Text(err))
 		}
@@ -28,11 +28,11 @@ func (r *salvageRun) findCheckpoints() {
 		}
 	}
 
-	slices.SortStableFunc(all, func(a, b *sourceDir) int {
+	slices.SortStableFunc(found, func(a, b *sourceDir) int {
 		return cmp.Or(cmp.Compare(b.checkpoint.Index, a.checkpoint.Index),
 			cmp.Compare(b.checkpoint.Taken, a.checkpoint.Taken))
 	})
-	for _, s := range all {
+	for _, s := range found {
 		// A checkpoint that was taken later and has fewer entries may be of another history.
 		if slices.ContainsFunc(r.checkpoints, func(o *sourceDir) bool {
 			return o.checkpoint.Owner == s.checkpoint.Owner && o.checkpoint.Taken >= s.checkpoint.Taken

@@ -47,11 +47,11 @@ func (c *treeCopier) copyDirectory(ctx context.Context, dir meta.Ino, from, to s
 	return err
 }
 
-func (c *treeCopier) copyEntry(ctx context.Context, st meta.Inode, from string, at targetEntry) error {
+func (c *treeCopier) copyEntry(ctx context.Context, st meta.Inode, from string, entry targetEntry) error {
 	if changed := time.Unix(0, int64(st.Ctime)).UTC(); changed.After(c.report.Changed) {
 		c.report.Changed = changed
 	}
-	a, err := c.drive.attributes(st)
+	attrs, err := c.drive.attributes(st)
 	switch {
 	case err != nil:
 		return err
@@ -60,9 +60,9 @@ func (c *treeCopier) copyEntry(ctx context.Context, st meta.Inode, from string, 
 			LostFile{Path: c.displayPath(from), Cause: "its inode cannot be read"})
 		return nil
 	case st.Type == meta.Dir:
-		return c.copySubdirectory(ctx, a, from, at)
+		return c.copySubdirectory(ctx, attrs, from, entry)
 	}
-	return c.copyFile(ctx, a, from, at)
+	return c.copyFile(ctx, attrs, from, entry)
 }
 
 // displayPath returns a path below Options.Only as a path of the drive, for people.
@@ -70,27 +70,27 @@ func (c *treeCopier) displayPath(from string) string {
 	return printable(path.Join("/", c.opts.Only, from))
 }
 
-func (c *treeCopier) copySubdirectory(ctx context.Context, a fileAttributes, from string, at targetEntry) error {
-	to, err := c.target.createEntry(at, c.target.mkdir)
+func (c *treeCopier) copySubdirectory(ctx context.Context, attrs fileAttributes, from string, entry targetEntry) error {
+	to, err := c.target.createEntry(entry, c.target.mkdir)
 	if err != nil {
 		return c.recordFailure(LostFile{Path: c.displayPath(from)}, err)
 	}
 
-	c.noteName(from, at, to)
+	c.noteName(from, entry, to)
 	c.report.Directories++
-	if cause := c.drive.doubtful[a.Ino]; cause != "" {
+	if cause := c.drive.doubtful[attrs.Ino]; cause != "" {
 		c.report.Missing = append(c.report.Missing,
 			LostFile{Path: c.displayPath(from),
 				Cause: "the owner and rights of this directory may be wrong, because " + cause})
 	}
-	if err := c.copyDirectory(ctx, a.Ino, from, to); err != nil {
+	if err := c.copyDirectory(ctx, attrs.Ino, from, to); err != nil {
 		return err
 	}
-	return c.target.setDirectory(to, a)
+	return c.target.setDirectory(to, attrs)
 }
 
-func (c *treeCopier) noteName(from string, at targetEntry, to string) {
-	if filepath.Base(to) != at.name {
+func (c *treeCopier) noteName(from string, entry targetEntry, to string) {
+	if filepath.Base(to) != entry.name {
 		c.report.addNote("%s is saved as %s, because its name is not possible there", c.displayPath(from),
 			printable(to))
 	}
@@ -112,78 +112,78 @@ func (c *treeCopier) recordFailure(l LostFile, err error) error {
 }
 
 // copyFile copies one name of anything but a directory.
-func (c *treeCopier) copyFile(ctx context.Context, a fileAttributes, from string, at targetEntry) (err error) {
-	s := c.links[a.Ino]
-	if s == nil {
-		if s, err = c.stage(ctx, a); err != nil {
-			return errors.Join(c.recordFailure(LostFile{Path: c.displayPath(from), Size: a.Size}, err), ctx.Err())
+func (c *treeCopier) copyFile(ctx context.Context, attrs fileAttributes, from string, entry targetEntry) (err error) {
+	staged := c.links[attrs.Ino]
+	if staged == nil {
+		if staged, err = c.stage(ctx, attrs); err != nil {
+			return errors.Join(c.recordFailure(LostFile{Path: c.displayPath(from), Size: attrs.Size}, err), ctx.Err())
 		}
 	}
 
-	loss := s.loss
+	loss := staged.loss
 	to := ""
 	loss.Path = c.displayPath(from)
-	loss.Size = a.Size
-	delete(c.links, a.Ino)
-	at.partial = loss.Cause != ""
+	loss.Size = attrs.Size
+	delete(c.links, attrs.Ino)
+	entry.partial = loss.Cause != ""
 
-	if s.path != "" {
-		to, err = c.target.createEntry(at, func(to string) error {
-			if s.names > 1 && c.target.link(s.path, to) == nil {
-				s.names--
-				c.links[a.Ino] = s
+	if staged.path != "" {
+		to, err = c.target.createEntry(entry, func(to string) error {
+			if staged.names > 1 && c.target.link(staged.path, to) == nil {
+				staged.names--
+				c.links[attrs.Ino] = staged
 				return nil
 			}
-			return c.target.move(s.path, to) // without hard links, the next name gets a copy
+			return c.target.move(staged.path, to) // without hard links, the next name gets a copy
 		})
 	}
 
 	switch {
 	case err != nil:
 		return c.recordFailure(loss, err)
-	case at.partial:
+	case entry.partial:
 		loss.Partial = printable(to)
 		c.report.Missing = append(c.report.Missing, loss)
 	default:
-		c.noteName(from, at, to)
+		c.noteName(from, entry, to)
 		c.report.Files++
 	}
 	return nil
 }
 
 // stage makes a file in the scratch directory.
-func (c *treeCopier) stage(ctx context.Context, a fileAttributes) (s *stagedFile, err error) {
-	s = &stagedFile{path: c.target.scratchPath(), names: a.Nlink}
+func (c *treeCopier) stage(ctx context.Context, attrs fileAttributes) (staged *stagedFile, err error) {
+	staged = &stagedFile{path: c.target.scratchPath(), names: attrs.Nlink}
 	before := c.report.Bytes
-	switch a.Type {
+	switch attrs.Type {
 	case meta.File:
-		err = c.writeFile(ctx, a.Inode, s)
+		err = c.writeFile(ctx, attrs.Inode, staged)
 	case meta.Symlink:
-		err = os.Symlink(a.Target, s.path)
+		err = os.Symlink(attrs.Target, staged.path)
 	default:
-		err = makeNode(s.path, a.Inode)
+		err = makeNode(staged.path, attrs.Inode)
 	}
 
-	if s.loss.Cause == "" {
-		s.loss.Cause = c.drive.doubtful[a.Ino]
+	if staged.loss.Cause == "" {
+		staged.loss.Cause = c.drive.doubtful[attrs.Ino]
 	}
 
 	// A file of which every byte is lost gets no partial copy.
-	if err == nil && (len(s.loss.Ranges) == 0 || c.report.Bytes > before) {
-		return s, c.target.setAttributes(attrTarget{path: s.path}, a)
+	if err == nil && (len(staged.loss.Ranges) == 0 || c.report.Bytes > before) {
+		return staged, c.target.setAttributes(attrTarget{path: staged.path}, attrs)
 	}
 
-	if removeErr := os.Remove(s.path); err == nil && !errors.Is(removeErr, fs.ErrNotExist) {
+	if removeErr := os.Remove(staged.path); err == nil && !errors.Is(removeErr, fs.ErrNotExist) {
 		err = removeErr
 	}
-	s.path = ""
+	staged.path = ""
 	c.report.Bytes = before
-	return s, err
+	return staged, err
 }
 
 // writeFile writes the bytes of st. Holes stay holes, and so do lost ranges.
-func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile) (err error) {
-	f, err := os.OpenFile(s.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stagedFile) (err error) {
+	f, err := os.OpenFile(staged.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 
 	lost := func(off, n int64, cause string) {
 		if n = advance(off, n); n > 0 {
-			s.loss.addRange(off, n, cause)
+			staged.loss.addRange(off, n, cause)
 		}
 	}
 
@@ -228,7 +228,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 			c.drive.doubtful[st.Ino] = inGap
 		}
 		if err != nil {
-			s.loss.addRange(off, st.Size-off, oneLine("its map cannot be read: %v", []any{err}))
+			staged.loss.addRange(off, st.Size-off, oneLine("its map cannot be read: %v", []any{err}))
 			err = nil
 			break
 		}
@@ -257,8 +257,8 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, s *stagedFile
 		})
 	}
 
-	if s.loss.Cause == "" {
-		s.loss.Cause = c.drive.doubtReason(st)
+	if staged.loss.Cause == "" {
+		staged.loss.Cause = c.drive.doubtReason(st)
 	}
 	if err != nil {
 		return err

@@ -25,8 +25,8 @@ type driveView struct {
 	unsure bool                       // the cluster may have had later changes
 	later  map[meta.Ino]writtenExtent // if so: the newest extent of each file that was written after its ctime
 
-	taken   int64             // Report.Checkpoint, or 0
-	unnamed map[meta.Ino]bool // unknown files with extents from after that time
+	checkpointTime int64             // Report.Checkpoint, or 0
+	unnamed        map[meta.Ino]bool // unknown files with extents from after that time
 
 	gaps *gappedStore      // nil: the state is whole
 	seen map[meta.Ino]bool // with gaps: the inodes that the present walk has reached
@@ -141,7 +141,7 @@ func (d *driveView) noteStoredExtent(id blockstore.ID, n blockstore.ExtentOwner)
 	ino := meta.Ino(n.Ino)
 	if st, err := d.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), d.later[ino].time) {
 		d.later[ino] = writtenExtent{id, n.Time}
-	} else if errors.Is(err, fault.NotExist) && ino != 0 && d.taken != 0 && n.Time > d.taken {
+	} else if errors.Is(err, fault.NotExist) && ino != 0 && d.checkpointTime != 0 && n.Time > d.checkpointTime {
 		d.unnamed[ino] = true
 	}
 }

@@ -20,24 +20,24 @@ import (
 
 // applyJournals returns the drive in m, with the changes that only the peers' journals have. It replays them as their
 // next daemons would. They stay in memory, which the size of a journal limits.
-func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*driveView, error) {
-	reader, index := m.machine.At(0)
+func (r *salvageRun) applyJournals(ctx context.Context, metadata *scratchState) (*driveView, error) {
+	reader, index := metadata.machine.At(0)
 	layer := meta.NewWriteLayer(reader, meta.WriteSet{})
-	d := &driveView{unflushed: map[meta.Ino][]writeback.RecordedChanges{}, doubtful: map[meta.Ino]string{},
-		unread: map[uint64]bool{}, gaps: m.gaps, unsure: m.unsure, later: map[meta.Ino]writtenExtent{}}
+	drive := &driveView{unflushed: map[meta.Ino][]writeback.RecordedChanges{}, doubtful: map[meta.Ino]string{},
+		unread: map[uint64]bool{}, gaps: metadata.gaps, unsure: metadata.unsure, later: map[meta.Ino]writtenExtent{}}
 	if !r.report.Checkpoint.IsZero() {
-		d.taken = r.report.Checkpoint.UnixNano()
-		d.unnamed = map[meta.Ino]bool{}
+		drive.checkpointTime = r.report.Checkpoint.UnixNano()
+		drive.unnamed = map[meta.Ino]bool{}
 	}
 
-	all, err := meta.NewView(layer, index).Journals() // the replay deletes these records
+	journals, err := meta.NewView(layer, index).Journals() // the replay deletes these records
 	if err != nil {
 		layer.Close()
 		return nil, err
 	}
 
 	read := map[cluster.PeerID]bool{}
-	for _, s := range m.sources {
+	for _, s := range metadata.sources {
 		if s.checkpoint != nil {
 			continue
 		}
@@ -48,8 +48,8 @@ func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*drive
 
 		waits := journal.AwaitsRescue(s.join("journal"))
 		read[s.peer] = read[s.peer] || (err == nil && !damaged && !waits)
-		p := &journalReplay{drive: d, layer: layer, index: &index}
-		if err := p.run(ctx, leftovers); err != nil {
+		replay := &journalReplay{drive: drive, layer: layer, index: &index}
+		if err := replay.run(ctx, leftovers); err != nil {
 			layer.Close()
 			return nil, fault.Wrap("replay of "+s.join("journal"), err)
 		}
@@ -63,17 +63,17 @@ func (r *salvageRun) applyJournals(ctx context.Context, m *scratchState) (*drive
 				"%s has files that were closed just before a power cut; here they may be empty or missing",
 				s.join("journal"))
 		}
-		if p.refused > 0 {
-			r.report.addDoubt("%d changes in %s do not fit the metadata, and are left out", p.refused,
+		if replay.refused > 0 {
+			r.report.addDoubt("%d changes in %s do not fit the metadata, and are left out", replay.refused,
 				s.join("journal"))
 		}
 	}
 
-	d.view = meta.NewView(layer, index)
-	for _, j := range all {
-		d.unread[j.Session] = !read[j.Peer]
+	drive.view = meta.NewView(layer, index)
+	for _, j := range journals {
+		drive.unread[j.Session] = !read[j.Peer]
 	}
-	return d, nil
+	return drive, nil
 }
 
 // journalReplay stands in for the log and for the file system while a delegate.Manager replays one peer's journals.

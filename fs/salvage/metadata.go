@@ -46,12 +46,12 @@ func (ss *scratchState) close() {
 	os.RemoveAll(ss.dir) // targetDir.removeScratch reports a failure
 }
 
-// isBetter reports whether m is newer than o, or as new and less damaged.
-func (ss *scratchState) isBetter(o *scratchState) bool {
-	if a, b := ss.machine.Applied(), o.machine.Applied(); a != b {
+// isBetter reports whether m is newer than other, or as new and less damaged.
+func (ss *scratchState) isBetter(other *scratchState) bool {
+	if a, b := ss.machine.Applied(), other.machine.Applied(); a != b {
 		return a > b
 	}
-	return o.gaps != nil && (ss.gaps == nil || len(ss.gaps.gaps) < len(o.gaps.gaps))
+	return other.gaps != nil && (ss.gaps == nil || len(ss.gaps.gaps) < len(other.gaps.gaps))
 }
 
 // replayBase is a place from which the log can be replayed.
@@ -154,9 +154,9 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	sound = sound && copied <= history.Last()
 
 	for _, b := range r.replayBases(sources) {
-		m, err := r.loadAndReplay(ctx, b, history.Last(), history.Replay)
+		candidate, err := r.loadAndReplay(ctx, b, history.Last(), history.Replay)
 		if ctx.Err() != nil || isFull(err) {
-			m.close()
+			candidate.close()
 			best.close()
 			return nil, errors.Join(err, ctx.Err())
 		}
@@ -165,10 +165,10 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 				strings.ReplaceAll(err.Error(), r.target.lastScratchPath(), b.name))
 		}
 
-		if m != nil && (best == nil || m.isBetter(best)) {
-			best, m = m, best
+		if candidate != nil && (best == nil || candidate.isBetter(best)) {
+			best, candidate = candidate, best
 		}
-		m.close()
+		candidate.close()
 
 		// A whole state that has reached the end of sound logs cannot be beaten.
 		if best != nil && best.gaps == nil && sound && best.machine.Applied() == history.Last() {

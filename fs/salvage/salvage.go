@@ -124,66 +124,66 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 	}
 
 	r.furtherDirs = r.furtherStores()
-	m, err := r.newestMetadata(ctx)
+	metadata, err := r.newestMetadata(ctx)
 	if err != nil {
 		return root, err
 	}
-	defer m.close()
+	defer metadata.close()
 
-	d, err := r.applyJournals(ctx, m)
+	drive, err := r.applyJournals(ctx, metadata)
 	if err != nil {
 		return root, err
 	}
-	defer d.view.Close()
+	defer drive.view.Close()
 
-	top, err := d.findDirectory(r.opts.Only)
+	top, err := drive.findDirectory(r.opts.Only)
 	if err != nil {
 		return root, err
 	}
 	if top.Ino == meta.Root {
-		r.noteSnapshots(d)
+		r.noteSnapshots(drive)
 	}
-	r.offerFarStates(d)
+	r.offerFarStates(drive)
 
-	c := &treeCopier{salvageRun: r, drive: d, links: map[meta.Ino]*stagedFile{}}
-	d.beginWalk(top.Ino)
-	c.total, err = d.measure(ctx, top.Ino, map[meta.Ino]bool{})
+	copier := &treeCopier{salvageRun: r, drive: drive, links: map[meta.Ino]*stagedFile{}}
+	drive.beginWalk(top.Ino)
+	copier.total, err = drive.measure(ctx, top.Ino, map[meta.Ino]bool{})
 	if err != nil {
 		return root, err
 	}
-	if err := c.measureTrash(ctx); err != nil {
+	if err := copier.measureTrash(ctx); err != nil {
 		return root, err
 	}
 
-	c.blocks, err = r.openBlocks(ctx, m, d)
+	copier.blocks, err = r.openBlocks(ctx, metadata, drive)
 	if err != nil {
 		return root, err
 	}
-	defer c.blocks.close()
-	if len(d.unnamed) > 0 {
+	defer copier.blocks.close()
+	if len(drive.unnamed) > 0 {
 		r.report.addDoubt("the disks have bytes of files that were created after the checkpoint (at least %d); they "+
-			"cannot be copied without their names and maps", len(d.unnamed))
+			"cannot be copied without their names and maps", len(drive.unnamed))
 	}
 
 	// The drive's size alone would be too much if most of its blocks are lost.
-	if err := r.target.checkSpace(min(c.total, c.blocks.stored), "the files"); err != nil {
+	if err := r.target.checkSpace(min(copier.total, copier.blocks.stored), "the files"); err != nil {
 		return root, err
 	}
 
 	r.target.begun = true
-	d.beginWalk(top.Ino)
-	if err = c.copyDirectory(ctx, top.Ino, "", "."); err == nil && d.gaps != nil && top.Ino == meta.Root {
-		err = c.copyNameless(ctx)
+	drive.beginWalk(top.Ino)
+	if err = copier.copyDirectory(ctx, top.Ino, "", "."); err == nil && drive.gaps != nil && top.Ino == meta.Root {
+		err = copier.copyNameless(ctx)
 	}
 	if err == nil && r.opts.Trash {
-		err = c.copyTrash(ctx)
+		err = copier.copyTrash(ctx)
 	}
 	if err != nil {
 		return root, err
 	}
 
-	r.opts.Progress(Progress{Files, c.total, c.total})
-	return d.attributes(top)
+	r.opts.Progress(Progress{Files, copier.total, copier.total})
+	return drive.attributes(top)
 }
 
 // finish completes the target. Its files are on the disk before the mark of an unfinished run goes.

@@ -187,7 +187,7 @@ func (s *sourceDir) lockShared() error {
 
 // loadKeys reads the identities. A source whose log belongs to the identity in another source gets that one.
 func (r *salvageRun) loadKeys() error {
-	var all []*identity.Identity
+	var identities []*identity.Identity
 	failures := map[*sourceDir]error{}
 	for _, s := range r.peers {
 		var fatal error
@@ -206,13 +206,13 @@ func (r *salvageRun) loadKeys() error {
 			return fatal
 		}
 		if s.keys != nil {
-			all = append(all, s.keys)
+			identities = append(identities, s.keys)
 		}
 	}
 
 	for _, s := range r.peers {
-		if i := slices.IndexFunc(all, func(id *identity.Identity) bool { return id.ID() == s.peer }); i >= 0 {
-			s.keys = all[i]
+		if i := slices.IndexFunc(identities, func(id *identity.Identity) bool { return id.ID() == s.peer }); i >= 0 {
+			s.keys = identities[i]
 			s.locked = false
 		}
 		switch {
@@ -237,15 +237,15 @@ func (r *salvageRun) epochs() ([][]*sourceDir, error) {
 	}
 
 	r.findCheckpoints()
-	all := slices.Concat(r.peers, r.checkpoints)
+	sources := slices.Concat(r.peers, r.checkpoints)
 	var known []cluster.Epoch
-	for _, s := range all {
+	for _, s := range sources {
 		if s.knowsEpoch && !slices.ContainsFunc(known, s.epoch.Same) {
 			known = append(known, s.epoch)
 		}
 	}
 	if len(known) == 0 {
-		return [][]*sourceDir{all}, nil
+		return [][]*sourceDir{sources}, nil
 	}
 
 	slices.SortFunc(known, func(a, b cluster.Epoch) int {
@@ -257,7 +257,7 @@ func (r *salvageRun) epochs() ([][]*sourceDir, error) {
 
 	var groups [][]*sourceDir
 	for _, e := range known {
-		groups = append(groups, slices.DeleteFunc(slices.Clone(all), func(s *sourceDir) bool {
+		groups = append(groups, slices.DeleteFunc(slices.Clone(sources), func(s *sourceDir) bool {
 			return s.knowsEpoch && !s.epoch.Same(e)
 		}))
 	}

@@ -163,11 +163,11 @@ func (e targetEntry) candidateNames() []string {
 	return slices.DeleteFunc(names, e.taken)
 }
 
-// createEntry calls create with the first possible path for p, and returns that path. It replaces nothing, not even on
-// a file system that ignores case.
-func (t *targetDir) createEntry(p targetEntry, create func(to string) error) (to string, err error) {
+// createEntry calls create with the first possible path for entry, and returns that path. It replaces nothing, not even
+// on a file system that ignores case.
+func (t *targetDir) createEntry(entry targetEntry, create func(to string) error) (to string, err error) {
 	try := func(name string) error {
-		to = filepath.Join(p.dir, name)
+		to = filepath.Join(entry.dir, name)
 		if !filepath.IsLocal(name) || filepath.Base(name) != name { // only on Windows
 			return fs.ErrInvalid
 		}
@@ -177,11 +177,11 @@ func (t *targetDir) createEntry(p targetEntry, create func(to string) error) (to
 		return create(to)
 	}
 
-	if !p.partial && try(p.name) == nil { // the usual case needs no look-ups
+	if !entry.partial && try(entry.name) == nil { // the usual case needs no look-ups
 		return to, nil
 	}
 	err = fs.ErrExist
-	for _, name := range p.candidateNames() {
+	for _, name := range entry.candidateNames() {
 		if err = try(name); err == nil || isFatal(err) {
 			break
 		}
@@ -232,9 +232,9 @@ func (t *targetDir) syncDir(dir *os.File) error {
 	return t.sync(dir)
 }
 
-// setAttributes gives o the attributes as far as this user and the file system allow, and counts the failures.
-func (t *targetDir) setAttributes(o attrTarget, a fileAttributes) (fatal error) {
-	ok := func(what string, err error) bool {
+// setAttributes gives target the attributes as far as this user and the file system allow, and counts the failures.
+func (t *targetDir) setAttributes(target attrTarget, attrs fileAttributes) (fatal error) {
+	try := func(what string, err error) bool {
 		if isFatal(err) && !isFull(err) { // a file system is "full" for an attribute that exceeds its limit
 			fatal = err
 		} else if err != nil {
@@ -244,15 +244,15 @@ func (t *targetDir) setAttributes(o attrTarget, a fileAttributes) (fatal error) 
 	}
 
 	const setIDs = 0o6000
-	if !ok("owners", o.chown(a.UID, a.GID)) && a.Type != meta.Dir {
-		a.Mode &^= setIDs // the program would run with the rights of this user
+	if !try("owners", target.chown(attrs.UID, attrs.GID)) && attrs.Type != meta.Dir {
+		attrs.Mode &^= setIDs // the program would run with the rights of this user
 	}
-	ok("times", o.setTimes(a))
-	for _, x := range a.xattrs {
-		ok("extended attributes", o.setXattr(x))
+	try("times", target.setTimes(attrs))
+	for _, x := range attrs.xattrs {
+		try("extended attributes", target.setXattr(x))
 	}
-	if a.Type != meta.Symlink {
-		ok("modes", o.chmod(a.Mode))
+	if attrs.Type != meta.Symlink {
+		try("modes", target.chmod(attrs.Mode))
 	}
 	return fatal
 }

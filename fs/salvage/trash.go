@@ -17,22 +17,22 @@ const trashName = "dfs-salvage.trash"
 // eachInTrash calls fn for everything but directories that was removed below Options.Only, and is not in the tree under
 // another name. The path is relative to that directory.
 func (c *treeCopier) eachInTrash(
-	ctx context.Context, fn func(it trash.PathEntry, path string, st meta.Inode) error,
+	ctx context.Context, fn func(entry trash.PathEntry, path string, st meta.Inode) error,
 ) error {
 	v := c.drive.view
 	top := path.Join("/", c.opts.Only)
 	var err error
 	if c.drive.gaps.touchedDuring(func() {
-		var b *trash.UserView
-		if b, err = trash.Open(ctx, v, acl.Subject{}); err != nil {
+		var view *trash.UserView
+		if view, err = trash.Open(ctx, v, acl.Subject{}); err != nil {
 			return
 		}
-		err = b.Each(ctx, top, func(it trash.PathEntry) error {
-			st := c.drive.stat(it.Ino, 0)
-			if it.Type == meta.Dir || it.Path == top || st.Nlink > 0 {
+		err = view.Each(ctx, top, func(entry trash.PathEntry) error {
+			st := c.drive.stat(entry.Ino, 0)
+			if entry.Type == meta.Dir || entry.Path == top || st.Nlink > 0 {
 				return nil
 			}
-			return fn(it, strings.TrimPrefix(it.Path[len(top):], "/"), st)
+			return fn(entry, strings.TrimPrefix(entry.Path[len(top):], "/"), st)
 		})
 	}) && c.opts.Trash && c.target.begun {
 		c.report.addDoubt("files of the trash may be missing, because %s", inGap)
@@ -68,27 +68,27 @@ func (c *treeCopier) copyTrash(ctx context.Context) error {
 		if to = created[rel]; to != "" {
 			return to, nil
 		}
-		at := targetEntry{dir: ".", name: trashName, ino: ino}
+		dirEntry := targetEntry{dir: ".", name: trashName, ino: ino}
 		if rel != "." {
-			at.dir, err = directory(path.Dir(rel), ino)
+			dirEntry.dir, err = directory(path.Dir(rel), ino)
 			if err != nil {
 				return "", err
 			}
-			at.name = path.Base(rel)
+			dirEntry.name = path.Base(rel)
 		}
-		created[rel], err = c.target.createEntry(at, c.target.mkdir)
+		created[rel], err = c.target.createEntry(dirEntry, c.target.mkdir)
 		return created[rel], err
 	}
 
-	return c.eachInTrash(ctx, func(it trash.PathEntry, rel string, st meta.Inode) error {
-		dir, err := directory(path.Dir(rel), it.Dir)
+	return c.eachInTrash(ctx, func(entry trash.PathEntry, rel string, st meta.Inode) error {
+		dir, err := directory(path.Dir(rel), entry.Dir)
 		if err != nil {
-			return c.recordFailure(LostFile{Path: printable(it.Path) + " (in the trash)"}, err)
+			return c.recordFailure(LostFile{Path: printable(entry.Path) + " (in the trash)"}, err)
 		}
 
-		name := it.Name[:min(len(it.Name), meta.NameMax-32)] + "@" + trash.ID(it.Key)
+		name := entry.Name[:min(len(entry.Name), meta.NameMax-32)] + "@" + trash.ID(entry.Key)
 		changed := c.report.Changed // a removal is no change of the files that the report speaks of
 		defer func() { c.report.Changed = changed }()
-		return c.copyEntry(ctx, st, "/"+rel+" (in the trash)", targetEntry{dir: dir, name: name, ino: it.Ino})
+		return c.copyEntry(ctx, st, "/"+rel+" (in the trash)", targetEntry{dir: dir, name: name, ino: entry.Ino})
 	})
 }

@@ -77,7 +77,9 @@ func (c *FolderConversion) eachUnconverted(
 }
 
 // Survey counts the inodes that Run would change or skip. Each PathSample gets at most maxPaths paths.
-func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, maxPaths int) (f SurveyResult, err error) {
+func (c *FolderConversion) Survey(
+	ctx context.Context, v *meta.FullView, maxPaths int,
+) (result SurveyResult, err error) {
 	c.listed = map[meta.Ino]bool{}
 	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
 		addTo := func(sample *PathSample) {
@@ -89,20 +91,20 @@ func (c *FolderConversion) Survey(ctx context.Context, v *meta.FullView, maxPath
 
 		if e.Inode.Ino != c.Top.Ino && !e.Inode.CanShareLike(&c.Top) {
 			if e.Inode.Type == meta.File {
-				addTo(&f.Linked)
+				addTo(&result.Linked)
 			}
 			return nil
 		}
 
-		f.Changed++
+		result.Changed++
 		private, err := c.isPrivate(v, e.Inode)
 		if private {
 			c.listed[e.Inode.Ino] = true
-			addTo(&f.Private)
+			addTo(&result.Private)
 		}
 		return err
 	})
-	return f, err
+	return result, err
 }
 
 // isPrivate reports whether the group cannot read n yet. An empty directory hides nothing.

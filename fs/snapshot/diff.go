@@ -124,7 +124,7 @@ type entryPair struct {
 }
 
 // pairEntries returns the sorted names of two directories.
-func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (all []entryPair, err error) {
+func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (pairs []entryPair, err error) {
 	const page = 4096
 	indexOf := map[string]int{}
 	for side, dir := range dirs {
@@ -136,18 +136,18 @@ func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (all []entryPair, err err
 			for _, e := range list {
 				i, known := indexOf[e.Name]
 				if !known {
-					i = len(all)
-					indexOf[e.Name] = len(all)
-					all = append(all, entryPair{name: e.Name})
+					i = len(pairs)
+					indexOf[e.Name] = len(pairs)
+					pairs = append(pairs, entryPair{name: e.Name})
 				}
-				all[i].inos[side] = e.Inode.Ino
+				pairs[i].inos[side] = e.Inode.Ino
 				after = e.Cursor
 			}
 			more = len(list) == page
 		}
 	}
-	slices.SortFunc(all, func(x, y entryPair) int { return strings.Compare(x.name, y.name) })
-	return all, nil
+	slices.SortFunc(pairs, func(x, y entryPair) int { return strings.Compare(x.name, y.name) })
+	return pairs, nil
 }
 
 // differenceKind returns how two inodes differ, or "". The time and the number of a directory do not count.

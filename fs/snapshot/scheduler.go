@@ -44,9 +44,9 @@ func (s *Scheduler) Job() job.Job {
 func (s *Scheduler) begin() { s.failed = map[meta.Ino]lastFailure{} }
 
 func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
-	var plans []scheduleState
-	err := s.Taker.withView(func(v *meta.FullView) (err error) { plans, err = loadSchedules(v); return err })
-	for _, p := range plans {
+	var schedules []scheduleState
+	err := s.Taker.withView(func(v *meta.FullView) (err error) { schedules, err = loadSchedules(v); return err })
+	for _, p := range schedules {
 		if !p.gone {
 			err = errors.Join(err, s.applySchedule(ctx, p))
 		}
@@ -140,30 +140,30 @@ func (s *scheduleState) isOverdue(now time.Time) bool {
 
 // applySchedule drops the snapshots that a schedule no longer keeps, and takes the one that is due. The next step drops
 // the one that it replaces.
-func (s *Scheduler) applySchedule(ctx context.Context, p scheduleState) error {
-	if err := s.drop(ctx, expired(p.Keep, p.taken)); err != nil {
+func (s *Scheduler) applySchedule(ctx context.Context, schedule scheduleState) error {
+	if err := s.drop(ctx, expired(schedule.Keep, schedule.taken)); err != nil {
 		return err
 	}
 
 	now := s.Now()
-	f := s.failed[p.Dir]
-	if !p.isDue(now) || now.Sub(f.at).Abs() < failurePause {
+	failure := s.failed[schedule.Dir]
+	if !schedule.isDue(now) || now.Sub(failure.at).Abs() < failurePause {
 		return nil
 	}
 
-	limited, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeTimeout))
+	takeCtx, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeTimeout))
 	defer cancel()
-	path := p.Path
-	taken, err := s.Taker.take(limited, s.Now, func(v *meta.FullView) (meta.TakeSnapshot, error) {
-		present, err := v.Path(p.Dir)
+	path := schedule.Path
+	taken, err := s.Taker.take(takeCtx, s.Now, func(v *meta.FullView) (meta.TakeSnapshot, error) {
+		present, err := v.Path(schedule.Dir)
 		if present != "" {
 			path = present
 		}
-		return meta.TakeSnapshot{Dir: p.Dir, Path: path, Scheduled: true}, err
+		return meta.TakeSnapshot{Dir: schedule.Dir, Path: path, Scheduled: true}, err
 	})
 
 	if job.Count(ctx, err) == nil || ctx.Err() != nil {
-		delete(s.failed, p.Dir)
+		delete(s.failed, schedule.Dir)
 		if missed := ExpectedPeers(s.Members(), taken.Missed); err == nil && len(missed) > 0 {
 			s.Event("snapshot incomplete", fmt.Sprintf("the scheduled snapshot %s may lack the newest changes of %s",
 				ID(taken.Snapshot), strings.Join(missed, ", ")))
@@ -171,12 +171,12 @@ func (s *Scheduler) applySchedule(ctx context.Context, p scheduleState) error {
 		return nil
 	}
 
-	f.at = now
-	if now.Sub(f.reported).Abs() >= failureEventInterval {
-		f.reported = now
+	failure.at = now
+	if now.Sub(failure.reported).Abs() >= failureEventInterval {
+		failure.reported = now
 		s.Event("snapshot failed", fmt.Sprintf("a scheduled snapshot was not taken: %v", fault.KindOf(err)))
 	}
-	s.failed[p.Dir] = f
+	s.failed[schedule.Dir] = failure
 	return fault.Wrap(fmt.Sprintf("snapshot of %q", path), err)
 }
 

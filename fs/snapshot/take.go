@@ -64,9 +64,9 @@ func (t *Taker) take(
 		var op meta.TakeSnapshot
 		unnamed := false
 		s.Missed, err = t.Mounts.Hold(ctx, func() error {
-			soon, cancel := context.WithTimeout(ctx, t.Stretch(stableTimeout))
+			syncCtx, cancel := context.WithTimeout(ctx, t.Stretch(stableTimeout))
 			defer cancel()
-			t.syncPeers(soon) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
+			t.syncPeers(syncCtx) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
 			if err := t.withView(func(v *meta.FullView) (err error) { op, err = decide(v); return err }); err != nil {
 				return err
 			}

@@ -123,8 +123,8 @@ func (c *SizeCounter) Totals(now time.Time) (t Totals, err error) {
 		t.Held = new(int64)
 	}
 
-	plans, err := loadSchedules(v)
-	for _, p := range plans {
+	schedules, err := loadSchedules(v)
+	for _, p := range schedules {
 		t.Schedules++
 		if p.gone {
 			t.Resting++

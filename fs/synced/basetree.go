@@ -32,16 +32,16 @@ type baseNode struct {
 var absentNode = &baseNode{}
 
 func (n *baseNode) child(name string) *baseNode {
-	if kid := n.children[name]; kid != nil {
-		return kid
+	if child := n.children[name]; child != nil {
+		return child
 	}
 	return absentNode
 }
 
 func (n *baseNode) walk(path string, visit func(string, *baseNode)) {
 	visit(path, n)
-	for name, kid := range n.children {
-		kid.walk(join(path, name), visit)
+	for name, child := range n.children {
+		child.walk(join(path, name), visit)
 	}
 }
 

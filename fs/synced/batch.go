@@ -14,9 +14,9 @@ const (
 	batchBytesMin = 1 << 20
 )
 
-func (r *syncRound) execute(p *syncPlan) error {
+func (r *syncRound) execute(plan *syncPlan) error {
 	var total FileCount
-	for _, steps := range p {
+	for _, steps := range plan {
 		for _, s := range steps {
 			total.add(s.amount())
 		}
@@ -24,13 +24,13 @@ func (r *syncRound) execute(p *syncPlan) error {
 	r.count(&r.counts.Total, total)
 
 	// Documents do not wait for the videos of the same round.
-	slices.SortStableFunc(p[copying], func(a, b planStep) int {
+	slices.SortStableFunc(plan[copying], func(a, b planStep) int {
 		return cmp.Compare(a.amount().Bytes/(16*largeBytes), b.amount().Bytes/(16*largeBytes))
 	})
 
-	for st, steps := range p {
+	for stage, steps := range plan {
 		for len(steps) > 0 {
-			b := r.newBatch(planStage(st), steps)
+			b := r.newBatch(planStage(stage), steps)
 			clear(steps[:len(b.jobs)])
 			steps = steps[len(b.jobs):]
 			if err := b.finish(b.run()); err != nil {
@@ -52,8 +52,8 @@ type stepBatch struct {
 }
 
 // newBatch takes as many of the first steps as fit, and at least one.
-func (r *syncRound) newBatch(st planStage, steps []planStep) *stepBatch {
-	b := &stepBatch{syncRound: r, stage: st}
+func (r *syncRound) newBatch(stage planStage, steps []planStep) *stepBatch {
+	b := &stepBatch{syncRound: r, stage: stage}
 	for _, s := range steps[:min(len(steps), batchFiles)] {
 		if len(b.jobs) > 0 && b.bytes+s.amount().Bytes > r.batchBytes {
 			break
@@ -61,7 +61,7 @@ func (r *syncRound) newBatch(st planStage, steps []planStep) *stepBatch {
 		b.jobs = append(b.jobs, newJob(r, s))
 		b.bytes = b.bytes + s.amount().Bytes
 	}
-	if !st.isOrdered() {
+	if !stage.isOrdered() {
 		b.interleave()
 	}
 	return b

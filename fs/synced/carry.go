@@ -20,19 +20,19 @@ var (
 
 // ignores reports whether a path is left alone. The report lists those that the user's patterns do not explain.
 func (s *diffScanner) ignores(path string) bool {
-	if s.r.ignore.match(path) {
+	if s.round.ignore.match(path) {
 		return true
 	}
-	for _, u := range s.r.notes.Carried {
-		if !u.match(path) {
+	for _, rule := range s.round.notes.Carried {
+		if !rule.match(path) {
 			continue
 		}
 		why := errCarried
-		if u.Unsure {
+		if rule.Unsure {
 			why = errMaybeCarried
 		}
-		if s.r.mayExist(path) {
-			s.r.stuck[path] = fmt.Errorf("%w (--ignore %s)", why, u.Given)
+		if s.round.mayExist(path) {
+			s.round.stuck[path] = fmt.Errorf("%w (--ignore %s)", why, rule.Given)
 		}
 		return true
 	}
@@ -48,36 +48,37 @@ func (r *syncRound) mayExist(path string) bool {
 }
 
 // rulesIn returns the rules that a directory owes to its path, as counted from that directory.
-func (r *syncRound) rulesIn(dir string) (in ignoreRules) {
-	for _, u := range slices.Concat(r.ignore[len(editorFiles):], r.notes.Carried) {
-		if u.matchesAnywhere() {
+func (r *syncRound) rulesIn(dir string) (rules ignoreRules) {
+	for _, rule := range slices.Concat(r.ignore[len(editorFiles):], r.notes.Carried) {
+		if rule.matchesAnywhere() {
 			continue
 		}
-		if between, is := strings.CutPrefix(string(u.Dir), dir+"/"); is && between != "" {
-			in = append(in, ignoreRule{Given: u.Given, Dir: []byte(between), Parts: u.Parts, Unsure: u.Unsure})
+		if between, is := strings.CutPrefix(string(rule.Dir), dir+"/"); is && between != "" {
+			rules = append(rules, ignoreRule{Given: rule.Given, Dir: []byte(between), Parts: rule.Parts,
+				Unsure: rule.Unsure})
 		}
-		for _, used := range u.progress(dir) {
-			if used < len(u.Parts) {
-				in = append(in, ignoreRule{Given: u.Given, Parts: u.Parts[used:], Unsure: u.Unsure})
+		for _, used := range rule.progress(dir) {
+			if used < len(rule.Parts) {
+				rules = append(rules, ignoreRule{Given: rule.Given, Parts: rule.Parts[used:], Unsure: rule.Unsure})
 			}
 		}
 	}
-	return in
+	return rules
 }
 
 // carryRules gives a directory the rules of its earlier path.
 func (r *syncRound) carryRules(from, to string, sure bool) {
 	has := r.rulesIn(to)
-	for _, u := range r.rulesIn(from) {
-		if slices.ContainsFunc(has, u.same) {
+	for _, rule := range r.rulesIn(from) {
+		if slices.ContainsFunc(has, rule.same) {
 			continue
 		}
-		has = append(has, u)
-		if len(u.Dir) == 0 {
-			u.Unsure = u.Unsure || (!sure && strings.ContainsAny(u.Parts[0], "*?["))
+		has = append(has, rule)
+		if len(rule.Dir) == 0 {
+			rule.Unsure = rule.Unsure || (!sure && strings.ContainsAny(rule.Parts[0], "*?["))
 		}
-		u.Dir = append([]byte(to+"/"), u.Dir...)
-		r.notes.Carried = append(r.notes.Carried, u)
+		rule.Dir = append([]byte(to+"/"), rule.Dir...)
+		r.notes.Carried = append(r.notes.Carried, rule)
 	}
 }
 
@@ -96,13 +97,13 @@ type dirSighting struct {
 // noteMovedDir recognises a directory that has come from another path, and notes those that have come or gone. It notes
 // both sides, because a change on one side may take the path out of the base.
 func (s *diffScanner) noteMovedDir(it *diffItem, dir string) {
-	if it.now[local].same(it.base.info[local]) && it.now[drive].same(it.base.info[drive]) {
+	if it.current[local].same(it.base.info[local]) && it.current[drive].same(it.base.info[drive]) {
 		return
 	}
 	for _, side := range sides {
-		now := it.now[side]
-		was := it.base.info[side]
-		if (now.Kind != Dir && was.Kind != Dir) || !s.r.roots[side].same(s.base.top.info[side]) {
+		now := it.current[side]
+		base := it.base.info[side]
+		if (now.Kind != Dir && base.Kind != Dir) || !s.round.roots[side].same(s.base.top.info[side]) {
 			continue
 		}
 		if s.origins[side] == nil {
@@ -111,14 +112,14 @@ func (s *diffScanner) noteMovedDir(it *diffItem, dir string) {
 
 		path := join(dir, it.name)
 		for _, from := range s.origins[side][now.Ino] {
-			if now.Kind == Dir && !now.same(was) && from != path {
-				s.r.carryRules(from, path, s.r.hasNameOf(side, path, s.base.find(from)))
+			if now.Kind == Dir && !now.same(base) && from != path {
+				s.round.carryRules(from, path, s.round.hasNameOf(side, path, s.base.find(from)))
 			}
 		}
-		for _, info := range []FileInfo{was, now} {
-			if info.Kind == Dir && len(s.r.rulesIn(path)) > 0 && !slices.ContainsFunc(s.r.notes.Seen,
+		for _, info := range []FileInfo{base, now} {
+			if info.Kind == Dir && len(s.round.rulesIn(path)) > 0 && !slices.ContainsFunc(s.round.notes.Seen,
 				func(o dirSighting) bool { return o.Ino == info.Ino && o.Side == side && string(o.Path) == path }) {
-				s.r.notes.Seen = append(s.r.notes.Seen, dirSighting{side, info.Ino, []byte(path)})
+				s.round.notes.Seen = append(s.round.notes.Seen, dirSighting{side, info.Ino, []byte(path)})
 			}
 		}
 	}
@@ -140,15 +141,15 @@ func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 	origins := map[uint64][]string{}
 	var visit func(string, *baseNode)
 	visit = func(dir string, n *baseNode) {
-		if n.kind() == Dir && (dir == "." || len(s.r.rulesIn(dir)) > 0) {
+		if n.kind() == Dir && (dir == "." || len(s.round.rulesIn(dir)) > 0) {
 			origins[n.info[side].Ino] = append(origins[n.info[side].Ino], dir)
-			for name, kid := range n.children {
-				visit(join(dir, name), kid)
+			for name, child := range n.children {
+				visit(join(dir, name), child)
 			}
 		}
 	}
 	visit(".", s.base.top)
-	for _, seen := range s.r.notes.Seen {
+	for _, seen := range s.round.notes.Seen {
 		if seen.Side == side {
 			origins[seen.Ino] = append(origins[seen.Ino], string(seen.Path))
 		}
@@ -157,21 +158,21 @@ func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 }
 
 // carryToConflictCopy comes before a side of the item gets the name of a conflict copy.
-func (j *stepJob) carryToConflictCopy(s pairSide, of, name string) error {
-	if j.item.now[s].Kind != Dir {
+func (j *stepJob) carryToConflictCopy(s pairSide, original, name string) error {
+	if j.item.current[s].Kind != Dir {
 		return nil
 	}
-	j.r.notesMu.Lock()
-	defer j.r.notesMu.Unlock()
-	j.r.carryRules(of, name, true)
-	j.r.notes.Seen = append(j.r.notes.Seen, dirSighting{s, j.item.now[s].Ino, []byte(name)})
-	return j.r.saveNotes(j.r.trees[local])
+	j.round.notesMu.Lock()
+	defer j.round.notesMu.Unlock()
+	j.round.carryRules(original, name, true)
+	j.round.notes.Seen = append(j.round.notes.Seen, dirSighting{s, j.item.current[s].Ino, []byte(name)})
+	return j.round.saveNotes(j.round.trees[local])
 }
 
 // pruneCarried drops the rules of directories that are gone, unless a problem may hide their new names.
 func (r *syncRound) pruneCarried() {
-	for _, pr := range r.problems {
-		if mayHideChanges(pr.err) && !isSkipped(pr.err) && !errors.Is(pr.err, errMaybeCarried) {
+	for _, problem := range r.problems {
+		if mayHideChanges(problem.err) && !isSkipped(problem.err) && !errors.Is(problem.err, errMaybeCarried) {
 			return
 		}
 	}

@@ -86,9 +86,9 @@ func (r *syncRound) checkJournals(s pairSide, name string) error {
 		if err != nil {
 			return err
 		}
-		if is, err := r.classifySidecar(s, journal, info); err != nil {
+		if state, err := r.classifySidecar(s, journal, info); err != nil {
 			return err
-		} else if is == hotSidecar {
+		} else if state == hotSidecar {
 			return onSide(s, errJournal)
 		}
 	}

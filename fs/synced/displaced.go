@@ -31,25 +31,25 @@ func (f *tempFile) needsName() bool {
 func (r *syncRound) examineStaged(list []*tempFile) {
 	var q pathQueries
 	var staged []*tempFile
-	for _, l := range list {
-		l.err = context.Cause(r.ctx)
-		if _, tags := parseStaged(l.path); tags == nil || l.err != nil {
+	for _, temp := range list {
+		temp.err = context.Cause(r.ctx)
+		if _, tags := parseStaged(temp.path); tags == nil || temp.err != nil {
 			continue
 		}
-		staged = append(staged, l)
-		if info, err := r.trees[l.side].Stat(l.path); err != nil {
-			l.err = r.stopIfOffline(onSide(l.side, err))
+		staged = append(staged, temp)
+		if info, err := r.trees[temp.side].Stat(temp.path); err != nil {
+			temp.err = r.stopIfOffline(onSide(temp.side, err))
 		} else if info.Kind == File {
-			q.add(l.side, l.path, &l.err)
+			q.add(temp.side, temp.path, &temp.err)
 		}
 	}
 
 	q.run(r, Tree.Writers)
 	InParallel(r.opts.Workers, len(staged), func(i int) {
-		if l := staged[i]; l.err == nil {
-			l.err = onSide(l.side, r.checkUnchanged(l))
-			if l.err == nil || l.needsName() {
-				l.err = cmp.Or(onSide(l.side, absentAsWait(r.findStrayJournal(l))), l.err)
+		if temp := staged[i]; temp.err == nil {
+			temp.err = onSide(temp.side, r.checkUnchanged(temp))
+			if temp.err == nil || temp.needsName() {
+				temp.err = cmp.Or(onSide(temp.side, absentAsWait(r.findStrayJournal(temp))), temp.err)
 			}
 		}
 	})
@@ -63,25 +63,25 @@ func absentAsWait(err error) error {
 	return err
 }
 
-func (r *syncRound) checkUnchanged(l *tempFile) error {
-	now, err := r.trees[l.side].Stat(l.path)
-	if err != nil || now.sameButRenamed(l.known) {
+func (r *syncRound) checkUnchanged(temp *tempFile) error {
+	now, err := r.trees[temp.side].Stat(temp.path)
+	if err != nil || now.sameButRenamed(temp.known) {
 		return err
 	}
 	if !now.hasBytes() {
 		return errChanged
 	}
 
-	of, tags := parseStaged(l.path)
-	hash, err := r.hashFile(l.side, l.path, of)
+	original, tags := parseStaged(temp.path)
+	hash, err := r.hashFile(temp.side, temp.path, original)
 	if err != nil {
 		return err
 	}
 	if !slices.Contains(tags, hash.tag()) {
 		return errChanged
 	}
-	l.known = now
-	l.tag = hash.tag()
+	temp.known = now
+	temp.tag = hash.tag()
 	return nil
 }
 
@@ -90,49 +90,49 @@ func (r *syncRound) checkUnchanged(l *tempFile) error {
 func (r *syncRound) clearTempFiles(list []*tempFile) {
 	for list := range slices.Chunk(list, batchFiles) {
 		r.examineStaged(list)
-		for _, l := range list {
-			if err := r.putBackLate(l); err != nil {
-				l.err = absentAsWait(err)
+		for _, temp := range list {
+			if err := r.putBackLate(temp); err != nil {
+				temp.err = absentAsWait(err)
 			}
 		}
 		InParallel(r.opts.Workers, len(list), func(i int) {
 			list[i].err = r.stopIfOffline(ignoreAbsent(r.dispose(list[i])))
 		})
-		for _, l := range list {
-			if l.err != nil {
-				r.stuck[l.path] = onSide(l.side, l.err)
+		for _, temp := range list {
+			if temp.err != nil {
+				r.stuck[temp.path] = onSide(temp.side, temp.err)
 			}
 		}
 	}
 }
 
-func (r *syncRound) dispose(l *tempFile) error {
-	switch of, tags := parseStaged(l.path); {
+func (r *syncRound) dispose(temp *tempFile) error {
+	switch original, tags := parseStaged(temp.path); {
 	case r.ctx.Err() != nil:
 		return context.Cause(r.ctx)
-	case errors.Is(l.err, errStrayJournal):
-		return r.makeConflictCopyAfter(l.side, l.path, of, r.copyJournals)
-	case l.needsName():
-		return r.makeConflictCopy(l.side, l.path, of)
-	case l.err != nil:
-		return l.err
-	case l.side == local && tags != nil:
-		return r.keepOld(l, of, cmp.Or(l.tag, tags[0]))
+	case errors.Is(temp.err, errStrayJournal):
+		return r.makeConflictCopyAfter(temp.side, temp.path, original, r.copyJournals)
+	case temp.needsName():
+		return r.makeConflictCopy(temp.side, temp.path, original)
+	case temp.err != nil:
+		return temp.err
+	case temp.side == local && tags != nil:
+		return r.keepOld(temp, original, cmp.Or(temp.tag, tags[0]))
 	}
-	return r.trees[l.side].Unlink(l.path) // the drive has its trash
+	return r.trees[temp.side].Unlink(temp.path) // the drive has its trash
 }
 
-// makeConflictCopy renames a file to the first name for a conflict copy of "of" that is free on both sides.
-func (r *syncRound) makeConflictCopy(s pairSide, file, of string) error {
-	return r.makeConflictCopyAfter(s, file, of, func(pairSide, string, string) error { return nil })
+// makeConflictCopy renames a file to the first name for a conflict copy of "original" that is free on both sides.
+func (r *syncRound) makeConflictCopy(s pairSide, file, original string) error {
+	return r.makeConflictCopyAfter(s, file, original, func(pairSide, string, string) error { return nil })
 }
 
 // makeConflictCopyAfter calls prepare for each name that it tries.
 func (r *syncRound) makeConflictCopyAfter(
-	s pairSide, file, of string, prepare func(s pairSide, of, name string) error,
+	s pairSide, file, original string, prepare func(s pairSide, of, name string) error,
 ) error {
-	_, _, err := meta.CreateConflictCopy(meta.Create{Name: path.Base(of)}, func(op meta.Op) (meta.Result, error) {
-		name := join(path.Dir(of), op.(meta.Create).Name)
+	_, _, err := meta.CreateConflictCopy(meta.Create{Name: path.Base(original)}, func(op meta.Op) (meta.Result, error) {
+		name := join(path.Dir(original), op.(meta.Create).Name)
 		other, err := r.stat(s.other(), name)
 
 		// The name must be free on the other side and in the base too, or the copy would meet a conflict of its own.
@@ -141,7 +141,7 @@ func (r *syncRound) makeConflictCopyAfter(
 		}
 
 		if err == nil {
-			err = absentAsWait(prepare(s, of, name))
+			err = absentAsWait(prepare(s, original, name))
 		}
 		if err == nil {
 			err = r.trees[s].Rename(file, name, NoReplace)

@@ -21,13 +21,13 @@ const unpackedMax = 2 << 30
 func (r *syncRound) admitDocuments(top *diffItem) {
 	var q pathQueries
 	for it := range top.subtree() {
-		where, is := errors.AsType[*sideError](it.held)
-		if !is || !errors.Is(where, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
+		sideErr, ok := errors.AsType[*sideError](it.held)
+		if !ok || !errors.Is(sideErr, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
 			continue
 		}
 		it.held = nil
-		it.open[where.side] = true
-		if other := where.side.other(); it.now[other].Kind == File {
+		it.open[sideErr.side] = true
+		if other := sideErr.side.other(); it.current[other].Kind == File {
 			q.add(other, it.path(), &it.held)
 		}
 	}
@@ -39,7 +39,7 @@ func (r *syncRound) holdDocuments(top *diffItem) {
 	for it := range top.subtree() {
 		for _, s := range sides {
 			if it.open[s] && it.held == nil && !it.sidesEqual() &&
-				(it.changed(s.other()) || !r.isArchive(s, it.path(), it.now[s].Size)) {
+				(it.changed(s.other()) || !r.isArchive(s, it.path(), it.current[s].Size)) {
 				it.held = onSide(s, ErrWriter)
 			}
 		}
@@ -56,7 +56,8 @@ func (j *stepJob) toleratesWriter(s pairSide) bool {
 
 // checkDocument fails unless the draft of an open document is complete.
 func (j *stepJob) checkDocument() error {
-	if s := j.source(); j.draft != "" && j.item.open[s] && !j.r.isArchive(j.target, j.draft, j.item.now[s].Size) {
+	if s := j.source(); j.draft != "" && j.item.open[s] &&
+		!j.round.isArchive(j.target, j.draft, j.item.current[s].Size) {
 		return onSide(s, ErrWriter)
 	}
 	return nil

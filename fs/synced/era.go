@@ -23,10 +23,10 @@ func Era(cluster, epoch string, losses uint64) string {
 
 // checkEra returns a *Pause unless the drive is in the era of the base.
 func (r *syncRound) checkEra(t Tree) error {
-	now, _, _ := strings.Cut(t.Era(), lossesMark)
-	was, _, _ := strings.Cut(r.base.era, lossesMark)
+	driveEra, _, _ := strings.Cut(t.Era(), lossesMark)
+	baseEra, _, _ := strings.Cut(r.base.era, lossesMark)
 	switch {
-	case now != was:
+	case driveEra != baseEra:
 		return &PauseError{WentBack, "the drive was recovered or replaced, and may lack the latest changes", cureKeep}
 	case t.Era() != r.base.era:
 		return &PauseError{WentBack, "the drive has given up lost data, and this folder may have the last copies",
@@ -38,7 +38,7 @@ func (r *syncRound) checkEra(t Tree) error {
 // recheckEra follows a scan. A peer that was behind when the round began may have learned of a loss since, and of the
 // removal of the lost files.
 func (r *syncRound) recheckEra(top *diffItem) error {
-	if !top.anyBelow(func(it *diffItem) bool { return it.now[local].hasBytes() && !it.untouchedOn(drive) }) {
+	if !top.anyBelow(func(it *diffItem) bool { return it.current[local].hasBytes() && !it.untouchedOn(drive) }) {
 		return nil
 	}
 	t, err := r.opts.Drive(r.ctx)

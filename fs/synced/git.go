@@ -72,11 +72,11 @@ type gitRepo struct {
 // hasPacks reports whether a side has packs. Then the removal of most other files is the work of "git gc".
 func (r *gitRepo) hasPacks(s pairSide) bool {
 	objects := r.dir.child("objects")
-	if objects == nil || objects.now[s].Kind != Dir {
+	if objects == nil || objects.current[s].Kind != Dir {
 		return false
 	}
 	if packs := objects.child("pack"); packs != nil {
-		return packs.anyBelow(func(it *diffItem) bool { return it.now[s].Kind == File })
+		return packs.anyBelow(func(it *diffItem) bool { return it.current[s].Kind == File })
 	}
 	return len(objects.base.child("pack").children) > 0
 }
@@ -113,7 +113,7 @@ func (p *planner) judgeRepositories(top *diffItem) error {
 		if git == nil || it.held != nil || !git.hasOwnFiles(local) || !git.hasOwnFiles(drive) {
 			continue
 		}
-		lacks := func(it *diffItem) bool { return it.now[local].Kind == Absent || it.now[drive].Kind == Absent }
+		lacks := func(it *diffItem) bool { return it.current[local].Kind == Absent || it.current[drive].Kind == Absent }
 		switch {
 		case lacks(it): // the changed repository stays, and all of it
 			p.decided[it] = planStep{op: forget}
@@ -164,18 +164,18 @@ func gitStage(op stepOp, path string) planStage {
 // checkRepository fails if git has worked on either side since the scan.
 func (r *syncRound) checkRepository(repo *gitRepo) (err error) {
 	path := repo.dir.path()
-	again := &diffItem{name: repo.dir.name, base: r.base.find(path)}
+	rescanned := &diffItem{name: repo.dir.name, base: r.base.find(path)}
 	for _, s := range sides {
-		again.now[s], err = r.stat(s, path)
+		rescanned.current[s], err = r.stat(s, path)
 		if err != nil {
 			return err
 		}
 	}
 
-	if err := r.newScanner(r.base).scanDir(again, path, nil); err != nil {
+	if err := r.newScanner(r.base).scanDir(rescanned, path, nil); err != nil {
 		return err
 	}
-	return checkNoNewFiles(again, repo.dir)
+	return checkNoNewFiles(rescanned, repo.dir)
 }
 
 // checkUnlocked fails if git is about to replace a file. Git may have read the file before it was synced. Then the base
@@ -196,11 +196,12 @@ func checkNoNewFiles(later, earlier *diffItem) error {
 	if later.isBlocked() {
 		return later.held
 	}
-	if later.hasBytes() && !(later.now[local].same(earlier.now[local]) && later.now[drive].same(earlier.now[drive])) {
+	if later.hasBytes() &&
+		!(later.current[local].same(earlier.current[local]) && later.current[drive].same(earlier.current[drive])) {
 		return errChanged
 	}
-	for _, kid := range later.children {
-		if err := checkNoNewFiles(kid, earlier.child(kid.name)); err != nil && kid.inGit {
+	for _, child := range later.children {
+		if err := checkNoNewFiles(child, earlier.child(child.name)); err != nil && child.inGit {
 			return err
 		}
 	}

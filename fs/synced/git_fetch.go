@@ -28,21 +28,21 @@ func (it *diffItem) pathInGit() string {
 func (it *diffItem) recordsRemote() bool {
 	path := it.pathInGit()
 	return remoteRecord.MatchString(path) && !strings.Contains(path, "refs/heads/") &&
-		it.now[local].Kind != Dir && it.now[drive].Kind != Dir
+		it.current[local].Kind != Dir && it.current[drive].Kind != Dir
 }
 
 // hasOnlyFetched reports whether a fetch explains all changes of a side in a git directory, and these fit to the
 // changes of the other side.
 func (it *diffItem) hasOnlyFetched(s pairSide) bool {
 	pruned := it.anyGitPart(func(it *diffItem) bool {
-		return it.isOwnFile(s.other()) && it.now[s.other()].Kind == Absent && gitObject.MatchString(it.pathInGit())
+		return it.isOwnFile(s.other()) && it.current[s.other()].Kind == Absent && gitObject.MatchString(it.pathInGit())
 	})
 	return !it.anyGitPart(func(it *diffItem) bool {
 		if !it.isOwnFile(s) {
 			return false
 		}
 		path := it.pathInGit()
-		added := it.base == absentNode && it.now[s.other()].Kind == Absent
+		added := it.base == absentNode && it.current[s.other()].Kind == Absent
 		fetched := it.recordsRemote() || (added && (gitObject.MatchString(path) || gitTag.MatchString(path)))
 		return !fetched || (pruned && it.name != fetchHead) // the fetched commits may need the removed objects
 	})

@@ -61,22 +61,22 @@ func (h *hashingReader) digest() fileHash {
 }
 
 // hashFile returns the digest that a file has under the name as.
-func (r *syncRound) hashFile(s pairSide, name, as string) (d fileHash, err error) {
+func (r *syncRound) hashFile(s pairSide, name, as string) (digest fileHash, err error) {
 	err = r.trees[s].Read(name, func(in io.Reader) error {
 		h := newHashingReader(r.ctx, as, in)
 		_, err := io.Copy(io.Discard, h)
-		d = h.digest()
+		digest = h.digest()
 		return err
 	})
-	return d, onSide(s, err)
+	return digest, onSide(s, err)
 }
 
 // hashIndex hashes git's index without the parts that a mere "git status" rewrites: the cached results of stat, and the
 // optional extensions. See gitformat-index(5).
-func hashIndex(b []byte) (d fileHash, ok bool) {
+func hashIndex(b []byte) (digest fileHash, ok bool) {
 	const headBytes, statBytes, modeAt = 12, 40, 24
 	if len(b) < headBytes+sha1.Size || string(b[:4]) != "DIRC" {
-		return d, false
+		return digest, false
 	}
 
 	// The index does not name its hash function. A repository with SHA-256 is known by the checksum at the end.
@@ -88,7 +88,7 @@ func hashIndex(b []byte) (d fileHash, ok bool) {
 	version := binary.BigEndian.Uint32(b[4:])
 	entries := binary.BigEndian.Uint32(b[8:])
 	if version < 2 || version > 4 {
-		return d, false
+		return digest, false
 	}
 
 	sum := sha256.New()
@@ -97,7 +97,7 @@ func hashIndex(b []byte) (d fileHash, ok bool) {
 	for range entries {
 		n := indexEntryBytes(b, statBytes+idBytes, version)
 		if n == 0 || n > len(b) {
-			return d, false
+			return digest, false
 		}
 		sum.Write(b[modeAt : modeAt+4])
 		sum.Write(b[statBytes:n])

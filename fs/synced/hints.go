@@ -48,8 +48,8 @@ func (h *pathHints) merge(o *pathHints) {
 	if o.all {
 		h.widen()
 	}
-	for name, kid := range o.children {
-		h.child(name).merge(kid)
+	for name, child := range o.children {
+		h.child(name).merge(child)
 	}
 }
 

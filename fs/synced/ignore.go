@@ -44,8 +44,8 @@ func (r *syncRound) spareUnignored(top *diffItem) []baseChange {
 // endSparing forgets the dropped rules once a scan has seen all of their files.
 func (r *syncRound) endSparing() {
 	unseen := false
-	for path, pr := range r.problems {
-		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != absentNode && mayHideChanges(pr.err) {
+	for path, problem := range r.problems {
+		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != absentNode && mayHideChanges(problem.err) {
 			n.walk(path, func(path string, _ *baseNode) { unseen = unseen || r.notes.Dropped.covers(path) })
 		}
 	}
@@ -61,10 +61,10 @@ type PatternMatches struct {
 }
 
 // PreviewChange returns the work of the next round, if the pair has had another list so far. It changes nothing.
-func (p *FolderPair) PreviewChange(ctx context.Context, earlier []string) (v SyncPreview, err error) {
+func (p *FolderPair) PreviewChange(ctx context.Context, earlier []string) (preview SyncPreview, err error) {
 	before, err := parsePatterns(earlier, p.opts.Paths...)
 	if err != nil {
-		return v, err
+		return preview, err
 	}
 	err = p.withTrees(ctx, func(r *syncRound) error {
 		if err := r.loadNotes(r.trees[local]); err != nil {
@@ -78,14 +78,14 @@ func (p *FolderPair) PreviewChange(ctx context.Context, earlier []string) (v Syn
 		for _, c := range r.spareUnignored(r.newScanner(b).scan(nil)) {
 			b.apply(c)
 		}
-		v, err = r.preview(b)
+		preview, err = r.preview(b)
 		return err
 	})
-	return v, err
+	return preview, err
 }
 
 // countMatches walks through the paths that a scan has ignored. Unreadable directories count as empty.
-func (r *syncRound) countMatches(ignored []string) (all []PatternMatches) {
+func (r *syncRound) countMatches(ignored []string) (counts []PatternMatches) {
 	files := map[string]bool{}
 	var visit func(pairSide, string, FileInfo)
 	visit = func(s pairSide, path string, info FileInfo) {
@@ -114,7 +114,7 @@ func (r *syncRound) countMatches(ignored []string) (all []PatternMatches) {
 				m.Files++
 			}
 		}
-		all = append(all, m)
+		counts = append(counts, m)
 	}
-	return all
+	return counts
 }

@@ -12,7 +12,7 @@ type diffItem struct {
 	parent   *diffItem
 	children []*diffItem // by name
 	base     *baseNode
-	now      [2]FileInfo
+	current  [2]FileInfo
 	hashes   *[2]fileHash // of the sides that were read
 	version  uint64       // of the drive's bytes, if they needed a hash
 	held     error        // the reason to leave it alone, with all below it
@@ -64,8 +64,10 @@ func (it *diffItem) isHeld() bool { return it.held != nil }
 // isBlocked reports whether the item is held although it should travel.
 func (it *diffItem) isBlocked() bool { return it.held != nil && !isSkipped(it.held) }
 
-func (it *diffItem) untouchedOn(s pairSide) bool { return it.now[s].same(it.base.info[s]) }
-func (it *diffItem) hasBytes() bool              { return it.now[local].hasBytes() || it.now[drive].hasBytes() }
+func (it *diffItem) untouchedOn(s pairSide) bool { return it.current[s].same(it.base.info[s]) }
+func (it *diffItem) hasBytes() bool {
+	return it.current[local].hasBytes() || it.current[drive].hasBytes()
+}
 
 func (it *diffItem) isUntouched() bool {
 	return it.untouchedOn(local) && it.untouchedOn(drive) && !it.modeChanged(local) && !it.modeChanged(drive)
@@ -83,27 +85,27 @@ func (it *diffItem) hash(s pairSide) fileHash {
 
 // needsHash reports whether only the bytes can tell if a side is equal to the base or to the other side.
 func (it *diffItem) needsHash(s pairSide) bool {
-	now := it.now[s]
+	now := it.current[s]
 	alike := func(o FileInfo) bool {
 		return o.Kind == now.Kind && (o.Size == now.Size || (it.inGit && it.name == gitIndex))
 	}
-	return now.hasBytes() && !it.untouchedOn(s) && (alike(it.base.info[s]) || alike(it.now[s.other()]))
+	return now.hasBytes() && !it.untouchedOn(s) && (alike(it.base.info[s]) || alike(it.current[s.other()]))
 }
 
 // changed reports whether a side has another kind or other bytes than the base.
 func (it *diffItem) changed(s pairSide) bool {
-	return it.now[s].Kind != it.base.kind() || (it.now[s].hasBytes() && !it.hash(s).equals(it.base.hash))
+	return it.current[s].Kind != it.base.kind() || (it.current[s].hasBytes() && !it.hash(s).equals(it.base.hash))
 }
 
 // sidesEqual reports whether both sides have the same kind and the same bytes.
 func (it *diffItem) sidesEqual() bool {
-	return it.now[local].Kind == it.now[drive].Kind && (!it.hasBytes() || it.hash(local).equals(it.hash(drive)))
+	return it.current[local].Kind == it.current[drive].Kind && (!it.hasBytes() || it.hash(local).equals(it.hash(drive)))
 }
 
 // dirOn returns the nearest directory above the item that a side has.
 func (it *diffItem) dirOn(s pairSide) string {
 	dir := it.parent
-	for dir.now[s].Kind != Dir {
+	for dir.current[s].Kind != Dir {
 		dir = dir.parent
 	}
 	return dir.path()

@@ -17,7 +17,7 @@ const (
 // stepJob is a step that is being run. Its methods follow in the order in which stepBatch.run calls them.
 type stepJob struct {
 	planStep
-	r        *syncRound
+	round    *syncRound
 	path     string
 	change   baseChange // of the base, if the job succeeds
 	draft    string     // while that name may exist
@@ -27,15 +27,15 @@ type stepJob struct {
 }
 
 func newJob(r *syncRound, s planStep) *stepJob {
-	j := &stepJob{planStep: s, r: r, path: s.item.path()}
+	j := &stepJob{planStep: s, round: r, path: s.item.path()}
 	c := baseChange{path: j.path, target: s.target}
 	switch s.op {
 	case agree:
 		c.baseEntry = s.item.entry(s.source())
 	case copyFile:
-		c.baseEntry = baseEntry{info: s.item.now, hash: s.item.hash(s.source())}
+		c.baseEntry = baseEntry{info: s.item.current, hash: s.item.hash(s.source())}
 	case makeDir:
-		c.info[s.source()] = s.item.now[s.source()]
+		c.info[s.source()] = s.item.current[s.source()]
 		c.info[s.target] = FileInfo{Kind: Dir}
 	case setAttrs:
 		c.baseEntry = s.item.entry(s.source())
@@ -53,7 +53,7 @@ func newJob(r *syncRound, s planStep) *stepJob {
 	return j
 }
 
-func (j *stepJob) tree() Tree { return j.r.trees[j.target] }
+func (j *stepJob) tree() Tree { return j.round.trees[j.target] }
 
 // checkDependencies fails if a step on which this one depends has failed.
 func (j *stepJob) checkDependencies() error {
@@ -75,7 +75,7 @@ func (j *stepJob) noteFailure() {
 
 // prepare writes the draft of a copy.
 func (j *stepJob) prepare() error {
-	source := j.item.now[j.source()]
+	source := j.item.current[j.source()]
 	if j.op == setAside || j.conflict {
 		if err := j.closeConflict(); err != nil {
 			return err
@@ -91,11 +91,11 @@ func (j *stepJob) prepare() error {
 
 	// Only largeAtOnce large files are copied at a time.
 	if source.Size >= largeBytes {
-		j.r.large <- struct{}{}
-		defer func() { <-j.r.large }()
+		j.round.large <- struct{}{}
+		defer func() { <-j.round.large }()
 	}
 
-	if err := j.r.expectUnchanged(j.source(), j.path, source); err != nil {
+	if err := j.round.expectUnchanged(j.source(), j.path, source); err != nil {
 		return err
 	}
 	as, replaces, err := j.createArgs()
@@ -104,10 +104,10 @@ func (j *stepJob) prepare() error {
 	}
 
 	var writeErr error
-	readErr := j.r.trees[j.source()].Read(j.path, func(in io.Reader) error {
-		h := newHashingReader(j.r.ctx, j.path, io.LimitReader(in, source.Size+1))
-		h.progress = func(n int) { j.r.count(&j.r.counts.Done, FileCount{Bytes: int64(n)}) }
-		j.draft = j.r.draftPath(j.path)
+	readErr := j.round.trees[j.source()].Read(j.path, func(in io.Reader) error {
+		h := newHashingReader(j.round.ctx, j.path, io.LimitReader(in, source.Size+1))
+		h.progress = func(n int) { j.round.count(&j.round.counts.Done, FileCount{Bytes: int64(n)}) }
+		j.draft = j.round.draftPath(j.path)
 		writeErr = j.tree().Create(j.draft, as, replaces, h)
 		j.change.hash = h.digest()
 		j.database = strings.HasPrefix(string(h.head), sqliteMagic)
@@ -124,19 +124,19 @@ func (j *stepJob) prepare() error {
 	}
 	draft.Ctime = 0
 	j.change.info[j.target] = draft
-	j.r.count(&j.r.counts.Done, FileCount{Files: 1})
+	j.round.count(&j.round.counts.Done, FileCount{Files: 1})
 	return onSide(j.target, err)
 }
 
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
 // travel after it.
 func (j *stepJob) syncBefore(q *pathQueries) {
-	modeOfDir := j.op == agree && j.item.now[local].Kind == Dir
-	j.syncOn(j.source(), q, j.item.now[j.source()].Kind == File || modeOfDir)
-	if j.op == copyFile && j.item.now[j.source()].Kind == File {
+	modeOfDir := j.op == agree && j.item.current[local].Kind == Dir
+	j.syncOn(j.source(), q, j.item.current[j.source()].Kind == File || modeOfDir)
+	if j.op == copyFile && j.item.current[j.source()].Kind == File {
 		q.add(j.target, j.draft, &j.err)
 	} else if j.op == agree {
-		j.syncOn(j.target, q, j.item.now[j.target].Kind == File || modeOfDir)
+		j.syncOn(j.target, q, j.item.current[j.target].Kind == File || modeOfDir)
 	}
 }
 
@@ -164,10 +164,10 @@ func (j *stepJob) intent() (c *baseChange, newSerial bool) {
 
 func (j *stepJob) findWriters(q *pathQueries) {
 	for _, s := range sides {
-		if j.item.now[s].Kind == File && !j.toleratesWriter(s) {
+		if j.item.current[s].Kind == File && !j.toleratesWriter(s) {
 			q.add(s, j.path, &j.err)
 		}
-		if j.op == move && j.from.now[s].Kind == File {
+		if j.op == move && j.from.current[s].Kind == File {
 			q.add(s, j.change.from, &j.err)
 		}
 	}
@@ -181,15 +181,15 @@ func (j *stepJob) checkUnchanged() error {
 				continue
 			}
 			path := it.path()
-			if j.database || (it.now[j.target].Kind == File && !it.inGit) {
-				if err := j.r.checkJournals(s, path); err != nil {
+			if j.database || (it.current[j.target].Kind == File && !it.inGit) {
+				if err := j.round.checkJournals(s, path); err != nil {
 					return err
 				}
 			}
-			if j.op == copyFile && it.now[s].Kind == Absent {
+			if j.op == copyFile && it.current[s].Kind == Absent {
 				continue // the rename checks that
 			}
-			if err := j.r.expectUnchanged(s, path, it.now[s]); err != nil {
+			if err := j.round.expectUnchanged(s, path, it.current[s]); err != nil {
 				return err
 			}
 		}
@@ -209,11 +209,11 @@ func (j *stepJob) apply() (err error) {
 	case agree, forget:
 		return nil
 	case setAside:
-		return j.r.makeConflictCopyAfter(j.target, j.path, j.path, j.carryToConflictCopy)
+		return j.round.makeConflictCopyAfter(j.target, j.path, j.path, j.carryToConflictCopy)
 	case makeDir:
-		as, _, unknown := j.createArgs()
-		if unknown != nil {
-			return unknown
+		as, _, argsErr := j.createArgs()
+		if argsErr != nil {
+			return argsErr
 		}
 		err = t.Create(j.path, as, "", nil)
 	case move:
@@ -229,7 +229,7 @@ func (j *stepJob) apply() (err error) {
 	}
 
 	if err == nil && j.item.inGit && j.stage() == copying {
-		err = j.r.checkUnlocked(j.target, j.path)
+		err = j.round.checkUnlocked(j.target, j.path)
 	}
 	if err == nil {
 		err = j.noteTarget(want)
@@ -257,7 +257,7 @@ func (j *stepJob) noteTarget(want *FileInfo) (err error) {
 	default:
 		return nil // a program has changed the file already, which the next scan finds
 	}
-	j.item.now[j.target] = now
+	j.item.current[j.target] = now
 	return nil
 }
 
@@ -266,9 +266,9 @@ func (j *stepJob) stageName() string {
 	var old fileHash
 	if !j.conflict { // or else the displaced file counts as unknown, and so gets a name
 		old = j.item.hash(j.target)
-		j.staged.known = j.item.now[j.target]
+		j.staged.known = j.item.current[j.target]
 	}
-	j.staged.path = j.r.stagedPath(j.path, old, j.change.hash)
+	j.staged.path = j.round.stagedPath(j.path, old, j.change.hash)
 	return j.staged.path
 }
 
@@ -280,7 +280,7 @@ func (j *stepJob) publish() error {
 	}
 
 	name := j.path
-	if j.item.now[j.target].Kind != Absent {
+	if j.item.current[j.target].Kind != Absent {
 		name = j.stageName()
 	}
 	if err := j.tree().Rename(j.draft, name, NoReplace); err != nil {
@@ -291,11 +291,12 @@ func (j *stepJob) publish() error {
 	if j.staged == nil {
 		return nil
 	}
-	if err := j.r.expectUnchanged(j.target, j.path, j.item.now[j.target]); err != nil { // the rename took a round trip
+	// The rename took a round trip.
+	if err := j.round.expectUnchanged(j.target, j.path, j.item.current[j.target]); err != nil {
 		return err
 	}
 
-	if j.database && j.item.now[j.target].Kind == File { // the answer to the batch may be seconds old
+	if j.database && j.item.current[j.target].Kind == File { // the answer to the batch may be seconds old
 		if err := cmp.Or(j.tree().Writers([]string{j.path})[0], j.checkUnchanged()); err != nil {
 			return err
 		}
@@ -308,7 +309,7 @@ func (j *stepJob) removeDir() error {
 	switch {
 	case !errors.Is(err, fs.ErrExist):
 		return err
-	case j.item.now[j.source()].Kind == Absent:
+	case j.item.current[j.source()].Kind == Absent:
 		return errRemains
 	}
 	return errNotEmpty
@@ -330,9 +331,9 @@ func (j *stepJob) result() (c *baseChange, newSerial bool) {
 // followUp hints the work that the step has left to the next pass.
 func (j *stepJob) followUp() {
 	if j.op == move {
-		j.r.revisit(j.change.from)
+		j.round.revisit(j.change.from)
 	}
-	if j.op == move || j.change.info != j.item.now {
-		j.r.revisit(j.path)
+	if j.op == move || j.change.info != j.item.current {
+		j.round.revisit(j.path)
 	}
 }

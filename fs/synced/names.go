@@ -47,13 +47,13 @@ func NewID() string {
 func (p *FolderPair) marker() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.opts.ID) }
 
 // draftPath returns a new name beside a file.
-func (p *FolderPair) draftPath(of string) string {
-	return join(path.Dir(of), fmt.Sprintf("%s%08x", p.marker(), p.nonce.Add(1)))
+func (p *FolderPair) draftPath(original string) string {
+	return join(path.Dir(original), fmt.Sprintf("%s%08x", p.marker(), p.nonce.Add(1)))
 }
 
 // stagedPath returns a new name beside a file, which tells the two contents that need no conflict copy.
-func (p *FolderPair) stagedPath(of string, old, next fileHash) string {
-	return appendShortened(p.draftPath(of)+old.tag()+next.tag()+".", path.Base(of))
+func (p *FolderPair) stagedPath(original string, old, next fileHash) string {
+	return appendShortened(p.draftPath(original)+old.tag()+next.tag()+".", path.Base(original))
 }
 
 // owns reports whether a name is a draft or a staged file of this pair.
@@ -62,7 +62,7 @@ func (p *FolderPair) owns(name string) bool {
 }
 
 // parseStaged undoes stagedPath. A draft has no tags.
-func parseStaged(staged string) (of string, tags []string) {
+func parseStaged(staged string) (original string, tags []string) {
 	m := leftoverName.FindStringSubmatch(path.Base(staged))
 	if m == nil || m[3] == "" {
 		return "", nil

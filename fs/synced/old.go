@@ -22,14 +22,14 @@ func stampOf(i FileInfo) string {
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, i.Size, i.Mtime)))
 }
 
-func (r *syncRound) keepOld(l *tempFile, of, tag string) error {
-	dir := path.Join(oldDir, r.today(), path.Dir(of))
+func (r *syncRound) keepOld(temp *tempFile, original, tag string) error {
+	dir := path.Join(oldDir, r.today(), path.Dir(original))
 	if err := r.makeOldDir(dir); err != nil {
 		return err
 	}
-	prefix := fmt.Sprintf("%s/%08x-%s-%x-%s.", dir, r.nonce.Add(1), stampOf(l.known), l.known.Ino, tag)
-	r.oldBytes.Add(l.known.Size)
-	return r.trees[local].Rename(l.path, appendShortened(prefix, path.Base(of)), NoReplace)
+	prefix := fmt.Sprintf("%s/%08x-%s-%x-%s.", dir, r.nonce.Add(1), stampOf(temp.known), temp.known.Ino, tag)
+	r.oldBytes.Add(temp.known.Size)
+	return r.trees[local].Rename(temp.path, appendShortened(prefix, path.Base(original)), NoReplace)
 }
 
 func (r *syncRound) makeOldDir(dir string) error {
@@ -42,9 +42,9 @@ func (r *syncRound) makeOldDir(dir string) error {
 
 // oldVersion is a file in oldDir.
 type oldVersion struct {
-	file, of, day   string
-	stamp, ino, tag string // from its name
-	info            FileInfo
+	file, original, day string
+	stamp, ino, tag     string // from its name
+	info                FileInfo
 }
 
 // oldVersionSweep is one look at all old versions.
@@ -60,7 +60,7 @@ func (r *syncRound) sweepOld() {
 	r.oldBytes.Store(0)
 	days, err := r.trees[local].List(oldDir)
 	for _, name := range sortedKeys(days) {
-		if day, bad := time.Parse(time.DateOnly, name); bad == nil {
+		if day, parseErr := time.Parse(time.DateOnly, name); parseErr == nil {
 			err = cmp.Or(err, s.sweepDir(name, ".", r.opts.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor))
 		}
 	}
@@ -73,21 +73,21 @@ func (r *syncRound) sweepOld() {
 	r.counts.Old = s.OldVersionsReport
 }
 
-// sweepDir sweeps a day's versions of the directory "of".
-func (s *oldVersionSweep) sweepDir(day, of string, expired bool) error {
+// sweepDir sweeps a day's versions of the directory "originalDir".
+func (s *oldVersionSweep) sweepDir(day, originalDir string, expired bool) error {
 	t := s.trees[local]
-	dir := path.Join(oldDir, day, of)
+	dir := path.Join(oldDir, day, originalDir)
 	entries, err := t.List(dir)
 	for _, name := range sortedKeys(entries) {
 		switch info, m := entries[name], oldName.FindStringSubmatch(name); {
 		case info.Kind == Dir:
-			err = cmp.Or(err, s.sweepDir(day, join(of, name), expired))
+			err = cmp.Or(err, s.sweepDir(day, join(originalDir, name), expired))
 		case name == trimmedName && expired:
 			err = cmp.Or(err, t.Unlink(join(dir, name)))
 		case name == trimmedName:
 			s.TrimmedOn = day
 		case m != nil && info.hasBytes():
-			v := oldVersion{join(dir, name), join(of, m[4]), day, m[1], m[2], m[3], info}
+			v := oldVersion{join(dir, name), join(originalDir, m[4]), day, m[1], m[2], m[3], info}
 			err = cmp.Or(err, s.sweepFile(v, expired))
 		}
 	}
@@ -104,7 +104,7 @@ func (s *oldVersionSweep) sweepFile(v oldVersion, expired bool) (err error) {
 	// A touch changes the stamp too, so the hash decides whether the bytes have changed.
 	changed := stampOf(v.info) != v.stamp
 	if changed && v.tag != "" {
-		hash, err := s.hashFile(local, v.file, v.of)
+		hash, err := s.hashFile(local, v.file, v.original)
 		if err != nil {
 			return err
 		}
@@ -150,9 +150,9 @@ func (s *oldVersionSweep) rescue(v oldVersion) error {
 	if err := s.trees[local].SetAttrs(v.file, v.info.Perm&0o700, v.info.Mtime); err != nil {
 		return err
 	}
-	err := s.makeConflictCopy(local, v.file, v.of)
+	err := s.makeConflictCopy(local, v.file, v.original)
 	if isAbsent(err) {
-		err = s.makeConflictCopy(local, v.file, path.Base(v.of))
+		err = s.makeConflictCopy(local, v.file, path.Base(v.original))
 	}
 	return err
 }

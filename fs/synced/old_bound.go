@@ -44,9 +44,9 @@ func (s *oldVersionSweep) trim() (err error) {
 		if s.oldBytes.Load() <= limit/4*3 {
 			break
 		}
-		gone, failed := s.drop(v)
+		gone, dropErr := s.drop(v)
 		dropped = dropped || gone
-		err = cmp.Or(err, failed)
+		err = cmp.Or(err, dropErr)
 		s.oldBytes.Add(-v.info.Size) // one that must stay costs no other version its place
 	}
 	if !dropped {
@@ -63,25 +63,25 @@ func (r *syncRound) today() string { return r.opts.Now().UTC().Format(time.DateO
 
 // byExpendability puts the versions between a file's first and last one first, by age. The others follow by size, so
 // that one video does not push out all documents.
-func byExpendability(all []oldVersion) []oldVersion {
-	slices.SortStableFunc(all, func(a, b oldVersion) int {
+func byExpendability(versions []oldVersion) []oldVersion {
+	slices.SortStableFunc(versions, func(a, b oldVersion) int {
 		return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.info.Ctime, b.info.Ctime))
 	})
 
 	last := map[string]int{}
 	seen := map[string]bool{}
-	for i, v := range all {
-		last[v.of] = i
+	for i, v := range versions {
+		last[v.original] = i
 	}
 
 	var between, ends []oldVersion
-	for i, v := range all {
-		if seen[v.of] && i < last[v.of] {
+	for i, v := range versions {
+		if seen[v.original] && i < last[v.original] {
 			between = append(between, v)
 		} else {
 			ends = append(ends, v)
 		}
-		seen[v.of] = true
+		seen[v.original] = true
 	}
 	slices.SortStableFunc(ends, func(a, b oldVersion) int { return cmp.Compare(b.info.Size, a.info.Size) })
 	return append(between, ends...)

@@ -11,19 +11,20 @@ const outlineItemsMin = 20_000
 // abridge drops the files of a scanned directory that cannot stop its rename, except for one by which to know it.
 func (s *diffScanner) abridge(dir *diffItem) {
 	present := local
-	if dir.now[local].Kind == Absent {
+	if dir.current[local].Kind == Absent {
 		present = drive
 	}
 
 	s.items += len(dir.children)
-	if !s.mayAbridge || s.items < s.r.outlineFrom || dir.now[present.other()].Kind != Absent || dir.git || dir.inGit {
+	if !s.mayAbridge || s.items < s.round.outlineFrom || dir.current[present.other()].Kind != Absent || dir.git ||
+		dir.inGit {
 		return
 	}
 
 	matters := func(it *diffItem) bool {
 		return it.held != nil || !it.hasBytes() || (dir.base != absentNode && !it.untouchedOn(present))
 	}
-	s.r.holdOpenFiles(&diffItem{children: slices.DeleteFunc(slices.Clone(dir.children), matters)})
+	s.round.holdOpenFiles(&diffItem{children: slices.DeleteFunc(slices.Clone(dir.children), matters)})
 
 	var kept []*diffItem
 	sampled := false

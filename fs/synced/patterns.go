@@ -32,7 +32,7 @@ var editorFiles = []string{
 var escapeLiteral = strings.NewReplacer(`[`, `\[`, `\`, `\\`)
 
 // parsePatterns also reads a pattern that begins with one of tops as the rest of that path.
-func parsePatterns(list []string, tops ...string) (ps ignoreRules, _ error) {
+func parsePatterns(list []string, tops ...string) (rules ignoreRules, _ error) {
 	for _, given := range slices.Concat(editorFiles, list) {
 		pattern := strings.TrimPrefix(path.Clean(given), "/")
 		_, err := path.Match(pattern, "")
@@ -48,17 +48,17 @@ func parsePatterns(list []string, tops ...string) (ps ignoreRules, _ error) {
 			pattern = anyDirs + "/" + pattern
 		}
 
-		ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(pattern, "/")})
+		rules = append(rules, ignoreRule{Given: given, Parts: strings.Split(pattern, "/")})
 		for _, top := range tops {
 			if rest, inside := strings.CutPrefix(path.Clean(given), top+"/"); inside {
-				ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(rest, "/")})
+				rules = append(rules, ignoreRule{Given: given, Parts: strings.Split(rest, "/")})
 				if plain := escapeLiteral.Replace(rest); plain != rest { // the shell completes a name like "tax [2020]"
-					ps = append(ps, ignoreRule{Given: given, Parts: strings.Split(plain, "/")})
+					rules = append(rules, ignoreRule{Given: given, Parts: strings.Split(plain, "/")})
 				}
 			}
 		}
 	}
-	return ps, nil
+	return rules, nil
 }
 
 // matchesAnywhere reports whether the rule looks only at the last name.
@@ -121,11 +121,11 @@ func (r ignoreRules) covers(p string) bool {
 
 // split returns the rules that stem from a pattern of the list, and the others.
 func (r ignoreRules) split(list []string) (listed, others ignoreRules) {
-	for _, u := range r {
-		if slices.Contains(list, u.Given) {
-			listed = append(listed, u)
+	for _, rule := range r {
+		if slices.Contains(list, rule.Given) {
+			listed = append(listed, rule)
 		} else {
-			others = append(others, u)
+			others = append(others, rule)
 		}
 	}
 	return listed, others

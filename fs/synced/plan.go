@@ -65,7 +65,7 @@ func (s planStep) amount() FileCount {
 	if s.op != copyFile {
 		return FileCount{}
 	}
-	return FileCount{1, s.item.now[s.source()].Size}
+	return FileCount{1, s.item.current[s.source()].Size}
 }
 
 // syncPlan has the steps of one pass. A rename, a conflict or a change of kind leaves the rest of its work to the next.
@@ -114,7 +114,7 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 	}
 	s := planStep{item: it, repo: repo}
 	s.op, s.target = p.choose(it)
-	if s.op == setAside && it.now[local].hasBytes() && it.now[drive].hasBytes() {
+	if s.op == setAside && it.current[local].hasBytes() && it.current[drive].hasBytes() {
 		// so the name is never missing
 		s.op = copyFile
 		s.conflict = !it.recordsRemote()
@@ -125,8 +125,8 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 	}
 
 	if s.op == agree || s.op == setAttrs || s.op == makeDir || s.op == removeDir {
-		for _, kid := range it.children {
-			p.decide(kid, repo)
+		for _, child := range it.children {
+			p.decide(child, repo)
 		}
 	}
 
@@ -150,12 +150,12 @@ func (p *planner) choose(it *diffItem) (stepOp, pairSide) {
 
 	// A change wins over a removal. If both sides have changed and still have the item, it is a conflict.
 	switch changedHere, changedThere := p.hasChanges(it, local), p.hasChanges(it, drive); {
-	case !changedThere, changedHere && it.now[drive].Kind == Absent:
+	case !changedThere, changedHere && it.current[drive].Kind == Absent:
 		target = drive
-	case changedHere && it.now[local].Kind != Absent:
+	case changedHere && it.current[local].Kind != Absent:
 		return setAside, local
 	}
-	switch has, gets := it.now[target], it.now[target.other()]; {
+	switch has, gets := it.current[target], it.current[target.other()]; {
 	case has.Kind == Dir:
 		return removeDir, target
 	case gets.hasBytes():
@@ -169,14 +169,14 @@ func (p *planner) choose(it *diffItem) (stepOp, pairSide) {
 // hasChanges reports whether a side has changed the item, or has anything below it that must stay.
 func (p *planner) hasChanges(it *diffItem, s pairSide) bool {
 	return it.changed(s) || it.anyBelow(func(it *diffItem) bool {
-		return it.now[s].Kind != Absent && (p.isDecided(it) || (!it.isBlocked() && it.changed(s)))
+		return it.current[s].Kind != Absent && (p.isDecided(it) || (!it.isBlocked() && it.changed(s)))
 	})
 }
 
 // chooseAttrs is choose for equal bytes.
 func chooseAttrs(it *diffItem) (stepOp, pairSide) {
 	weight := func(s pairSide) int { // without a base, the executable bit counts for more than the mtime
-		switch now, was := it.now[s], it.base.info[s]; {
+		switch now, was := it.current[s], it.base.info[s]; {
 		case was.Kind != File && now.executable():
 			return 2
 		case now.Mtime != was.Mtime:
@@ -189,7 +189,7 @@ func chooseAttrs(it *diffItem) (stepOp, pairSide) {
 	if weight(local) > weight(drive) {
 		target = drive
 	}
-	now := it.now[target]
+	now := it.current[target]
 	if now.Kind != File || now.Foreign || weight(target.other()) == 0 || it.wantedAttrs(target) == now {
 		return agree, target
 	}
@@ -198,8 +198,8 @@ func chooseAttrs(it *diffItem) (stepOp, pairSide) {
 
 // wantedAttrs returns the target's file with the attributes of the other side.
 func (it *diffItem) wantedAttrs(target pairSide) FileInfo {
-	want := it.now[target]
-	source := it.now[target.other()]
+	want := it.current[target]
+	source := it.current[target.other()]
 	if it.base.kind() != File && want.executable() != source.executable() {
 		want.Perm = WithExecutable(want.Perm, source)
 	}

@@ -22,18 +22,18 @@ func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 	var dirs, files []planStep
 	p.visitOneSided(top, func(it *diffItem, target pairSide) {
 		source := target.other()
-		from := gone[sideIno{source, it.now[source].Ino}]
+		from := gone[sideIno{source, it.current[source].Ino}]
 		if from == nil || it.base != absentNode {
 			return
 		}
 		if !resembles(it, from.base, source) { // it may have been renamed and edited
-			was := from.now
+			was := from.current
 			was[source] = from.base.info[source]
 			it.withheld = closedOnlyOn(target, was)
 			return
 		}
 
-		it.withheld = 0o077 &^ from.now[target].Perm
+		it.withheld = 0o077 &^ from.current[target].Perm
 		if unmovable[from.path()] {
 			return
 		}
@@ -57,13 +57,13 @@ func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking p
 		return
 	}
 	for _, s := range sides {
-		if it.now[s].Kind == Absent && it.now[s.other()].Kind != Absent {
+		if it.current[s].Kind == Absent && it.current[s.other()].Kind != Absent {
 			visit(it, s)
 		}
 	}
 	if it.held == nil && !it.git && !it.hasBytes() {
-		for _, kid := range it.children {
-			p.visitOneSided(kid, visit)
+		for _, child := range it.children {
+			p.visitOneSided(child, visit)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking p
 // resembles reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they alone
 // prove nothing: a directory must still have one of its files.
 func resembles(it *diffItem, n *baseNode, s pairSide) bool {
-	return n != absentNode && it.now[s].sameButMode(n.info[s]) &&
+	return n != absentNode && it.current[s].sameButMode(n.info[s]) &&
 		(n.kind() != Dir || slices.ContainsFunc(it.children, func(k *diffItem) bool {
 			return resembles(k, n.child(k.name), s)
 		}))

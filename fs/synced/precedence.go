@@ -37,7 +37,7 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*conflictPrece
 	r.base.top.walk(".", func(_ string, n *baseNode) { rollback.synced = max(rollback.synced, n.info[drive].Ctime) })
 	var files []*diffItem
 	for it := range top.subtree() {
-		if it.now[drive].hasBytes() {
+		if it.current[drive].hasBytes() {
 			files = append(files, it)
 		}
 	}
@@ -47,9 +47,9 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*conflictPrece
 
 	p := &conflictPrecedence{Until: rollback.synced}
 	for _, it := range files {
-		p.Until = max(p.Until, it.now[drive].Ctime)
-		if rollback.isNew(it.now[drive], it.base.info[drive]) {
-			p.Except = append(p.Except, it.now[drive].Ino)
+		p.Until = max(p.Until, it.current[drive].Ctime)
+		if rollback.isNew(it.current[drive], it.base.info[drive]) {
+			p.Except = append(p.Except, it.current[drive].Ino)
 		}
 	}
 	slices.Sort(p.Except)
@@ -61,9 +61,11 @@ func (b *driveRollback) noteRestore(marker FileInfo, files []*diffItem) {
 	b.began = marker.Ctime
 	b.end = marker.Ctime
 	b.keptMtimes = marker.Mtime <= b.synced
-	slices.SortFunc(files, func(x, y *diffItem) int { return cmp.Compare(x.now[drive].Ctime, y.now[drive].Ctime) })
+	slices.SortFunc(files, func(x, y *diffItem) int {
+		return cmp.Compare(x.current[drive].Ctime, y.current[drive].Ctime)
+	})
 	for _, it := range files {
-		if ctime := it.now[drive].Ctime; ctime <= b.end+restoreGap {
+		if ctime := it.current[drive].Ctime; ctime <= b.end+restoreGap {
 			b.end = max(b.end, ctime)
 		}
 	}
@@ -85,7 +87,7 @@ func (b *driveRollback) isNew(now, was FileInfo) bool {
 
 // keepsName reports whether the drive's side of an item keeps its name.
 func (p *conflictPrecedence) keepsName(it *diffItem) bool {
-	onDrive := it.now[drive]
+	onDrive := it.current[drive]
 	_, excepted := slices.BinarySearch(p.Except, onDrive.Ino)
 	return onDrive.Foreign || (onDrive.hasBytes() && (excepted || onDrive.Ctime > p.Until))
 }
@@ -95,11 +97,13 @@ func (p *conflictPrecedence) apply(plan *syncPlan) {
 	for i, s := range plan[copying] {
 		if s.conflict && s.item.base == absentNode && !p.keepsName(s.item) {
 			plan[copying][i].target = drive
-			s.item.withheld |= 0o077 &^ s.item.now[drive].Perm
+			s.item.withheld |= 0o077 &^ s.item.current[drive].Perm
 		}
 	}
-	stays := func(it *diffItem) bool { return p.keepsName(it) || it.isBlocked() || closedOnlyOn(drive, it.now) != 0 }
-	exposed := func(it *diffItem) bool { return closedOnlyOn(local, it.now) != 0 }
+	stays := func(it *diffItem) bool {
+		return p.keepsName(it) || it.isBlocked() || closedOnlyOn(drive, it.current) != 0
+	}
+	exposed := func(it *diffItem) bool { return closedOnlyOn(local, it.current) != 0 }
 	for i, s := range plan[moving] {
 		if s.op == setAside && s.item.base == absentNode && !s.item.anyBelow(stays) {
 			plan[moving][i].target = drive

@@ -74,8 +74,8 @@ func onSide(s pairSide, err error) error {
 
 // cureOf returns "" for an error of unknown cause.
 func cureOf(err error) string {
-	where, _ := errors.AsType[*sideError](err)
-	onDrive := where != nil && where.side == drive
+	sideErr, _ := errors.AsType[*sideError](err)
+	onDrive := sideErr != nil && sideErr.side == drive
 	switch {
 	case fault.NextStep(err) != "":
 		return fault.NextStep(err)

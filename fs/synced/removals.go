@@ -28,73 +28,73 @@ type removalStreak struct {
 // losesFile reports whether a step removes or empties a file.
 func (s planStep) losesFile() bool {
 	return s.op == remove ||
-		(s.op == copyFile && !s.conflict && s.item.now[s.source()].Size == 0 && s.item.now[s.target].Size > 0)
+		(s.op == copyFile && !s.conflict && s.item.current[s.source()].Size == 0 && s.item.current[s.target].Size > 0)
 }
 
 // guardRemovals takes the removals out of a plan while more keep coming, and during a pause.
-func (r *syncRound) guardRemovals(p *syncPlan) {
-	k := &r.streak
+func (r *syncRound) guardRemovals(plan *syncPlan) {
+	streak := &r.streak
 	now := r.opts.Now()
 	if r.mayRemove {
-		*k = removalStreak{}
+		*streak = removalStreak{}
 		r.notes.Paused = false
 		return
 	}
 
-	if !k.growing && now.Sub(k.last) > streakGap {
-		*k = removalStreak{files: r.base.files, gone: map[string]bool{}}
+	if !streak.growing && now.Sub(streak.last) > streakGap {
+		*streak = removalStreak{files: r.base.files, gone: map[string]bool{}}
 	}
 
 	lost := 0
-	before := len(k.gone) - k.added
-	for _, steps := range p {
+	before := len(streak.gone) - streak.added
+	for _, steps := range plan {
 		for _, s := range steps {
 			if s.op == copyFile && s.item.base == absentNode {
-				k.added++
+				streak.added++
 			} else if s.losesFile() {
 				if !(s.op == remove && s.item.inGit && s.repo.hasPacks(s.source())) {
 					lost++
-					if !k.gone[s.item.path()] {
-						k.lost++
+					if !streak.gone[s.item.path()] {
+						streak.lost++
 					}
 				}
-				k.gone[s.item.path()] = true
-				k.last = now
+				streak.gone[s.item.path()] = true
+				streak.last = now
 			}
 		}
 	}
 	isMajority := func(lost, files int) bool { return files >= guardedFilesMin && 2*lost > files }
 	r.notes.Paused = r.notes.Paused || isMajority(lost, r.base.files) ||
-		(lost > 0 && isMajority(k.lost-k.added, k.files))
+		(lost > 0 && isMajority(streak.lost-streak.added, streak.files))
 
 		// While removals keep coming, they are put off, because together they may still turn out to be a majority.
-	more := len(k.gone) - k.added - before
-	k.growing = !r.notes.Paused && k.files >= guardedFilesMin && more > 0 &&
-		(k.growing || more >= guardedFilesMin || r.hasNewHints())
+	more := len(streak.gone) - streak.added - before
+	streak.growing = !r.notes.Paused && streak.files >= guardedFilesMin && more > 0 &&
+		(streak.growing || more >= guardedFilesMin || r.hasNewHints())
 
-	if k.growing || r.notes.Paused {
-		r.withhold(p)
+	if streak.growing || r.notes.Paused {
+		r.withhold(plan)
 	}
 }
 
 // withhold drops the steps that take files, and the removals of directories. A git directory waits as a whole or not at
 // all, because a reference that stayed would hide its packed successor.
-func (r *syncRound) withhold(p *syncPlan) {
+func (r *syncRound) withhold(plan *syncPlan) {
 	waits := map[*gitRepo]bool{}
-	some := false
-	for _, steps := range p {
+	anyWithheld := false
+	for _, steps := range plan {
 		for _, s := range steps {
 			if _, known := waits[s.repo]; s.losesFile() && s.item.inGit && !known {
 				waits[s.repo] = r.streak.growing || s.repo.isGutted()
 			}
-			some = some || (s.losesFile() && (!s.item.inGit || waits[s.repo]))
+			anyWithheld = anyWithheld || (s.losesFile() && (!s.item.inGit || waits[s.repo]))
 		}
 	}
 
-	for stage := range p {
-		p[stage] = slices.DeleteFunc(p[stage], func(s planStep) bool {
+	for stage := range plan {
+		plan[stage] = slices.DeleteFunc(plan[stage], func(s planStep) bool {
 			switch {
-			case s.item.inGit && !waits[s.repo], !s.item.inGit && !s.losesFile() && !(s.op == removeDir && some):
+			case s.item.inGit && !waits[s.repo], !s.item.inGit && !s.losesFile() && !(s.op == removeDir && anyWithheld):
 				return false
 			case r.streak.growing:
 				r.revisit(s.item.path())
@@ -111,9 +111,9 @@ func (r *gitRepo) isGutted() bool {
 	return slices.ContainsFunc(sides[:], func(s pairSide) bool {
 		packed := r.hasPacks(s)
 		return r.dir.anyBelow(func(it *diffItem) bool {
-			return it.base.info[s].Size > 0 && it.base.kind() == File && it.now[s].Size == 0 &&
+			return it.base.info[s].Size > 0 && it.base.kind() == File && it.current[s].Size == 0 &&
 				(it == r.dir.child(gitHead) ||
-					((!packed || it.now[s].Kind == File) && gitObject.MatchString(it.path())))
+					((!packed || it.current[s].Kind == File) && gitObject.MatchString(it.path())))
 		})
 	})
 }
@@ -121,8 +121,8 @@ func (r *gitRepo) isGutted() bool {
 // pauseForRemovals returns nil unless files are withheld.
 func (p *FolderPair) pauseForRemovals() error {
 	withheld := 0
-	for _, pr := range p.problems {
-		if errors.Is(pr.err, errWithheld) {
+	for _, problem := range p.problems {
+		if errors.Is(problem.err, errWithheld) {
 			withheld++
 		}
 	}
@@ -140,8 +140,9 @@ func (r *syncRound) endPause() {
 	if !r.notes.Paused {
 		return
 	}
-	for path, pr := range r.problems {
-		if errors.Is(pr.err, errWithheld) || (!r.kept && !isSkipped(pr.err) && r.base.find(path) != absentNode) {
+	for path, problem := range r.problems {
+		if errors.Is(problem.err, errWithheld) ||
+			(!r.kept && !isSkipped(problem.err) && r.base.find(path) != absentNode) {
 			r.kept = false
 			return
 		}

@@ -82,8 +82,8 @@ func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (cha
 		return nil
 	}
 	for _, s := range sides {
-		now := it.now[s]
-		other := it.now[s.other()]
+		now := it.current[s]
+		other := it.current[s.other()]
 		switch {
 		case !chosen(it.path()):
 		case refill && now.Kind == Absent && it.needsModesOn(s):
@@ -105,8 +105,8 @@ func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (cha
 	if it.git && !(&gitRepo{dir: it}).isGutted() {
 		return nil
 	}
-	for _, kid := range it.children {
-		changes = append(changes, spareRemoved(kid, chosen, refill)...)
+	for _, child := range it.children {
+		changes = append(changes, spareRemoved(child, chosen, refill)...)
 	}
 	return changes
 }
@@ -114,11 +114,11 @@ func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (cha
 // needsModesOn reports whether a removed item must stay in the base, because it would return to a side more open than
 // it was. A directory returns with its entries.
 func (it *diffItem) needsModesOn(s pairSide) bool {
-	kind := it.now[s.other()].Kind
+	kind := it.current[s.other()].Kind
 	if kind != it.base.kind() || mayHideChanges(it.held) || it.git || it.inGit || kind == Symlink {
 		return false
 	}
-	returns := func(kid *diffItem) bool { return kid.held == nil && kid.now[s.other()].Kind != Absent }
+	returns := func(kid *diffItem) bool { return kid.held == nil && kid.current[s.other()].Kind != Absent }
 	return (closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.children, returns))) ||
 		slices.ContainsFunc(it.children, func(kid *diffItem) bool { return kid.needsModesOn(s) })
 }

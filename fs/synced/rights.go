@@ -9,15 +9,15 @@ import (
 
 // modeChanged reports whether a side has another mode than in the base. The top folders keep their own rights.
 func (it *diffItem) modeChanged(s pairSide) bool {
-	now := it.now[s]
+	now := it.current[s]
 	was := it.base.info[s]
 	return it.parent != nil && now.Kind == was.Kind && now.Kind != Symlink && now.Perm != was.Perm
 }
 
 // removedRights returns the bits that a side has lost since the base, except those that the pair needs for its work.
 func (it *diffItem) removedRights(s pairSide) uint16 {
-	removed := it.base.info[s].Perm &^ it.now[s].Perm
-	if it.now[s].Kind == Dir {
+	removed := it.base.info[s].Perm &^ it.current[s].Perm
+	if it.current[s].Kind == Dir {
 		return removed & 0o077
 	}
 	return removed & 0o277
@@ -25,19 +25,19 @@ func (it *diffItem) removedRights(s pairSide) uint16 {
 
 // madeWritable reports whether a side has given a file's owner the right to write since the base.
 func (it *diffItem) madeWritable(s pairSide) bool {
-	now := it.now[s]
+	now := it.current[s]
 	was := it.base.info[s]
 	return now.Kind == File && now.Perm&^was.Perm&0o200 != 0
 }
 
 // followingExecutable returns the target's mode after it has followed a change of the other side's executable bit.
 func (it *diffItem) followingExecutable(target pairSide) uint16 {
-	now := it.now[target.other()]
+	now := it.current[target.other()]
 	was := it.base.info[target.other()]
 	if now.Kind == File && now.executable() != was.executable() {
-		return WithExecutable(it.now[target].Perm, now)
+		return WithExecutable(it.current[target].Perm, now)
 	}
-	return it.now[target].Perm
+	return it.current[target].Perm
 }
 
 // passOnModes lets each side follow the other's chmod. It comes before the plan, so that no new bytes arrive under the
@@ -45,7 +45,7 @@ func (it *diffItem) followingExecutable(target pairSide) uint16 {
 func (r *syncRound) passOnModes(top *diffItem) {
 	var items []*diffItem
 	for it := range top.subtree() {
-		if it.held == nil && it.now[local].Kind == it.now[drive].Kind &&
+		if it.held == nil && it.current[local].Kind == it.current[drive].Kind &&
 			(it.modeChanged(local) || it.modeChanged(drive)) {
 			items = append(items, it)
 		}
@@ -53,7 +53,7 @@ func (r *syncRound) passOnModes(top *diffItem) {
 
 	InParallel(r.opts.Workers, len(items), func(i int) {
 		for _, target := range sides {
-			if it := items[i]; it.held == nil && !it.now[target].Foreign {
+			if it := items[i]; it.held == nil && !it.current[target].Foreign {
 				it.held = r.stopIfOffline(r.passOnMode(it, target))
 			}
 		}
@@ -67,12 +67,12 @@ func (r *syncRound) passOnModes(top *diffItem) {
 
 func (r *syncRound) passOnMode(it *diffItem, target pairSide) error {
 	name := it.path()
-	want := it.now[target]
+	want := it.current[target]
 	want.Perm = it.followingExecutable(target)
 	if it.madeWritable(target.other()) {
 		want.Perm |= 0o200
 	}
-	if removed := it.removedRights(target.other()) & want.Perm; removed != 0 && !it.now[target.other()].Foreign {
+	if removed := it.removedRights(target.other()) & want.Perm; removed != 0 && !it.current[target.other()].Foreign {
 		if shared, err := r.inSharedFolder(name); err != nil {
 			return err
 		} else if !shared {
@@ -80,7 +80,7 @@ func (r *syncRound) passOnMode(it *diffItem, target pairSide) error {
 		}
 	}
 
-	if want == it.now[target] {
+	if want == it.current[target] {
 		return nil
 	}
 	return r.setMode(it, target, want)
@@ -91,7 +91,8 @@ func (r *syncRound) setMode(it *diffItem, target pairSide, want FileInfo) error 
 	for _, s := range [...]pairSide{target.other(), target} {
 		if now, err := r.stat(s, name); err != nil {
 			return err
-		} else if !now.same(it.now[s]) || now.Perm != it.now[s].Perm { // programs close a directory while they fill it
+		} else if !now.same(it.current[s]) || now.Perm != it.current[s].Perm {
+			// programs close a directory while they fill it
 			return onSide(s, errChanged)
 		}
 	}
@@ -107,7 +108,7 @@ func (r *syncRound) setMode(it *diffItem, target pairSide, want FileInfo) error 
 	if !now.sameButRenamed(want) || now.Perm != want.Perm {
 		return onSide(target, errChanged)
 	}
-	it.now[target] = now
+	it.current[target] = now
 	return nil
 }
 
@@ -122,7 +123,7 @@ func (r *syncRound) inSharedFolder(name string) (bool, error) {
 // blockedBits returns the bits of the users whom a directory between the top folder and the item keeps out on a side.
 func (it *diffItem) blockedBits(s pairSide) (bits uint16) {
 	for dir := it.parent; dir.parent != nil; dir = dir.parent {
-		switch now := dir.now[s]; {
+		switch now := dir.current[s]; {
 		case now.Kind != Dir:
 		case now.Perm&0o055 == 0:
 			bits = 0o077
@@ -137,12 +138,12 @@ func (it *diffItem) blockedBits(s pairSide) (bits uint16) {
 // new name does not let in users whom only the source's directories or its ACL keep out.
 func (j *stepJob) createArgs() (as FileInfo, replaces string, err error) {
 	it := j.item
-	if as = it.now[j.source()]; as.Kind == File && it.now[j.target].Kind == File && it.base.kind() == File {
+	if as = it.current[j.source()]; as.Kind == File && it.current[j.target].Kind == File && it.base.kind() == File {
 		as.Perm = it.followingExecutable(j.target)
 		return as, j.path, nil
 	}
-	if it.now[j.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
-		as.Perm &= it.now[j.target].Perm | 0o700
+	if it.current[j.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
+		as.Perm &= it.current[j.target].Perm | 0o700
 	}
 
 	as.Perm &^= it.blockedBits(j.source())&^it.blockedBits(j.target) | it.withheld | closedOnlyOn(j.target,
@@ -150,7 +151,7 @@ func (j *stepJob) createArgs() (as FileInfo, replaces string, err error) {
 	if as.Kind == Symlink || as.private() {
 		return as, "", nil
 	}
-	denied, err := j.r.trees[j.source()].Denied(j.path)
+	denied, err := j.round.trees[j.source()].Denied(j.path)
 	as.Perm &^= denied
 	return as, "", onSide(j.source(), err)
 }
@@ -171,50 +172,51 @@ func (j *stepJob) closeConflict() error {
 		return j.closeOldVersion()
 	}
 	it := j.item
-	bits := closedOnlyOn(drive, it.now)
-	if bits == 0 || it.base == absentNode || it.now[local].Foreign || it.now[drive].Foreign {
+	bits := closedOnlyOn(drive, it.current)
+	if bits == 0 || it.base == absentNode || it.current[local].Foreign || it.current[drive].Foreign {
 		return nil
 	}
 
-	if shared, err := j.r.inSharedFolder(j.path); err != nil || shared {
+	if shared, err := j.round.inSharedFolder(j.path); err != nil || shared {
 		return err
 	}
-	want := it.now[local]
+	want := it.current[local]
 	want.Perm &^= bits
-	return j.r.setMode(it, local, want)
+	return j.round.setMode(it, local, want)
 }
 
 // closeOldVersion comes before the drive's side of an item becomes a conflict copy. The drive went back, and may have
 // lost a chmod. So that copy keeps no more readers than the local version has.
 func (j *stepJob) closeOldVersion() error {
 	it := j.item
-	want := it.now[drive]
-	if want.Kind != it.now[local].Kind || want.Kind == Symlink {
+	want := it.current[drive]
+	if want.Kind != it.current[local].Kind || want.Kind == Symlink {
 		return nil
 	}
 
-	denied, err := j.r.trees[local].Denied(j.path)
+	denied, err := j.round.trees[local].Denied(j.path)
 	if err != nil {
 		return onSide(local, err)
 	}
-	want.Perm &^= closedOnlyOn(local, it.now) | (it.blockedBits(local) &^ it.blockedBits(drive)) | it.withheld | denied
-	if want == it.now[drive] {
+	want.Perm &^= closedOnlyOn(local, it.current) | (it.blockedBits(local) &^ it.blockedBits(drive)) | it.withheld |
+		denied
+	if want == it.current[drive] {
 		return nil
 	}
-	if shared, err := j.r.inSharedFolder(j.path); err != nil || shared {
+	if shared, err := j.round.inSharedFolder(j.path); err != nil || shared {
 		return err
 	}
-	return j.r.setMode(it, drive, want)
+	return j.round.setMode(it, drive, want)
 }
 
 // closedOnlyHere reports whether a file, or a directory of the user, is private on this machine but not on the drive.
 func closedOnlyHere(info [2]FileInfo) bool {
-	here := info[local]
-	there := info[drive]
-	if here.Kind == File {
-		return here.private() && there.Perm&0o044 != 0
+	onLocal := info[local]
+	onDrive := info[drive]
+	if onLocal.Kind == File {
+		return onLocal.private() && onDrive.Perm&0o044 != 0
 	}
-	return here.Kind == Dir && there.Kind == Dir && here.private() && !there.private() && !there.Foreign
+	return onLocal.Kind == Dir && onDrive.Kind == Dir && onLocal.private() && !onDrive.private() && !onDrive.Foreign
 }
 
 // listClosed returns the paths for PairReport.ClosedHere and PairReport.PrivateFiles.

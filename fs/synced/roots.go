@@ -127,7 +127,7 @@ func (r *syncRound) readMarker() (serial uint64, err error) {
 	if isAbsent(err) {
 		return 0, rootReplacedError(drive)
 	}
-	if n, bad := strconv.ParseUint(head, 10, 63); bad == nil {
+	if n, parseErr := strconv.ParseUint(head, 10, 63); parseErr == nil {
 		serial = n
 	}
 	return serial, err

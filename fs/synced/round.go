@@ -57,9 +57,9 @@ func (r *syncRound) run() error {
 		}
 
 		r.again.Store(false)
-		h := r.takeHints()
-		err = r.pass(h, unsettled)
-		r.endPass(h, err)
+		hints := r.takeHints()
+		err = r.pass(hints, unsettled)
+		r.endPass(hints, err)
 		if err != nil {
 			return err
 		}
@@ -88,15 +88,15 @@ func (r *syncRound) revisit(path string) {
 }
 
 // pass scans the hinted paths, plans, and runs the steps.
-func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
-	if h.all {
+func (r *syncRound) pass(hints *pathHints, unsettled map[string]error) error {
+	if hints.all {
 		r.sweepOld()
 	}
 
-	s := r.newScanner(r.base)
-	s.unsettled = unsettled
-	s.mayAbridge = !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
-	top := s.scan(h)
+	scanner := r.newScanner(r.base)
+	scanner.unsettled = unsettled
+	scanner.mayAbridge = !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
+	top := scanner.scan(hints)
 	if err := r.saveNotes(r.trees[local]); err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 	}
 
 	scanned := r.opts.Now()
-	r.outlineOnly = s.abridged
-	r.clearTempFiles(s.leftovers)
+	r.outlineOnly = scanner.abridged
+	r.clearTempFiles(scanner.leftovers)
 	r.holdOpenFiles(top)
 	r.admitDocuments(top)
 	holdRepositories(top)
@@ -127,8 +127,8 @@ func (r *syncRound) pass(h *pathHints, unsettled map[string]error) error {
 
 	r.passOnModes(top)
 	plan, err := r.hashAndPlan(top)
-	if err == nil && s.abridged {
-		return r.passOverOutline(plan, h)
+	if err == nil && scanner.abridged {
+		return r.passOverOutline(plan, hints)
 	}
 	if err == nil {
 		if r.notes.Precedence != nil {
@@ -158,18 +158,19 @@ func (r *syncRound) awaitQuiet() {
 // time, unless a file system counts whole seconds, and so could hide a further write.
 func (r *syncRound) mayDraftEarly(top *diffItem) bool {
 	return r.base.files == 0 && !top.anyBelow(func(it *diffItem) bool {
-		return it != top && (it.base != absentNode || (it.now[local].Kind != Absent && it.now[drive].Kind != Absent) ||
-			(it.now[local].Ctime+it.now[drive].Ctime)%int64(time.Second) == 0)
+		return it != top &&
+			(it.base != absentNode || (it.current[local].Kind != Absent && it.current[drive].Kind != Absent) ||
+				(it.current[local].Ctime+it.current[drive].Ctime)%int64(time.Second) == 0)
 	})
 }
 
 // endPass replaces the problems of the scanned paths. A pass that has failed gives its hints back instead.
-func (r *syncRound) endPass(h *pathHints, err error) {
+func (r *syncRound) endPass(hints *pathHints, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer clear(r.stuck)
 	if err != nil {
-		r.hints.merge(h)
+		r.hints.merge(hints)
 		for path := range r.stuck {
 			r.hints.add(path)
 		}
@@ -177,7 +178,7 @@ func (r *syncRound) endPass(h *pathHints, err error) {
 	}
 
 	for path := range r.problems {
-		if r.stuck[path] == nil && h.covers(path) && !r.outlineOnly {
+		if r.stuck[path] == nil && hints.covers(path) && !r.outlineOnly {
 			delete(r.problems, path)
 		}
 	}
@@ -191,7 +192,7 @@ func (r *syncRound) holdOpenFiles(top *diffItem) {
 	for _, s := range sides {
 		var files []*diffItem
 		for it := range top.subtree() {
-			if it.held == nil && it.now[s].Kind == File {
+			if it.held == nil && it.current[s].Kind == File {
 				files = append(files, it)
 			}
 		}
@@ -241,7 +242,7 @@ func (r *syncRound) hashItem(it *diffItem) error {
 				it.hashes[s], err = r.hashFile(s, path, path)
 			}
 			if err == nil {
-				err = r.expectUnchanged(s, path, it.now[s])
+				err = r.expectUnchanged(s, path, it.current[s])
 			}
 		}
 	}
@@ -251,43 +252,43 @@ func (r *syncRound) hashItem(it *diffItem) error {
 // releaseItems lets the memory of each item go with its step. Git directories stay for checkRepository.
 func releaseItems(it *diffItem) {
 	if !it.git {
-		for _, kid := range it.children {
-			releaseItems(kid)
+		for _, child := range it.children {
+			releaseItems(child)
 		}
 		it.children = nil
 	}
 }
 
-func (r *syncRound) preview(b *baseState) (v SyncPreview, err error) {
+func (r *syncRound) preview(b *baseState) (result SyncPreview, err error) {
 	scanner := r.newScanner(b)
 	plan, err := r.hashAndPlan(scanner.scan(nil))
 	if err != nil {
-		return v, err
+		return result, err
 	}
 
-	v.Ignored = r.countMatches(scanner.ignored)
+	result.Ignored = r.countMatches(scanner.ignored)
 	for _, s := range slices.Concat(plan[:]...) {
 		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.covers(s.item.path()) {
-			v.Unignored = append(v.Unignored, s.item.path())
+			result.Unignored = append(result.Unignored, s.item.path())
 		}
 		switch {
 		case s.op == setAside, s.conflict:
-			v.Conflicts = append(v.Conflicts, s.item.path())
+			result.Conflicts = append(result.Conflicts, s.item.path())
 		case s.op == copyFile && s.target == drive:
-			v.Upload.add(s.amount())
+			result.Upload.add(s.amount())
 		case s.op == copyFile:
-			v.Download.add(s.amount())
+			result.Download.add(s.amount())
 		case s.item.hasBytes():
-			v.Equal++
-		case closedOnlyHere(s.item.now):
-			v.ClosedHere = append(v.ClosedHere, s.item.path())
+			result.Equal++
+		case closedOnlyHere(s.item.current):
+			result.ClosedHere = append(result.ClosedHere, s.item.path())
 		}
 	}
 
 	for _, path := range sortedKeys(r.stuck) {
-		v.Stuck = append(v.Stuck, syncProblem{err: r.stuck[path], since: r.opts.Now()}.describe(path))
+		result.Stuck = append(result.Stuck, syncProblem{err: r.stuck[path], since: r.opts.Now()}.describe(path))
 	}
-	return v, nil
+	return result, nil
 }
 
 // stat is Tree.Stat, for which an absent name is no error.

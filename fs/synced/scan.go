@@ -10,7 +10,7 @@ import (
 
 // diffScanner compares both sides with a base. It keeps only the differences in memory, and changes nothing.
 type diffScanner struct {
-	r         *syncRound
+	round     *syncRound
 	base      *baseState
 	unsettled map[string]error // paths with an intent whose outcome could not be found out
 	leftovers []*tempFile
@@ -21,12 +21,12 @@ type diffScanner struct {
 	mayAbridge, abridged bool
 }
 
-func (r *syncRound) newScanner(b *baseState) *diffScanner { return &diffScanner{r: r, base: b} }
+func (r *syncRound) newScanner(b *baseState) *diffScanner { return &diffScanner{round: r, base: b} }
 
 // scan returns the item of the top folder. It widens the hints to all that it has looked at.
-func (s *diffScanner) scan(h *pathHints) *diffItem {
-	top := &diffItem{name: ".", base: s.base.top, now: s.r.roots}
-	top.held = s.scanDir(top, ".", h)
+func (s *diffScanner) scan(hints *pathHints) *diffItem {
+	top := &diffItem{name: ".", base: s.base.top, current: s.round.roots}
+	top.held = s.scanDir(top, ".", hints)
 	return top
 }
 
@@ -34,14 +34,14 @@ func (s *diffScanner) scan(h *pathHints) *diffItem {
 type dirListing [2]map[string]FileInfo
 
 // scanDir finds the kids of an item that is a directory on at least one side.
-func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
-	if err := context.Cause(s.r.ctx); err != nil {
+func (s *diffScanner) scanDir(dir *diffItem, path string, hints *pathHints) error {
+	if err := context.Cause(s.round.ctx); err != nil {
 		return err
 	}
-	s.widen(dir, path, h)
-	list, names, err := s.list(dir, path, h)
+	s.widen(dir, path, hints)
+	list, names, err := s.list(dir, path, hints)
 	if err != nil {
-		return s.r.stopIfOffline(err)
+		return s.round.stopIfOffline(err)
 	}
 
 	dir.inGit = dir.inGit && !dir.isWorkTree(list)
@@ -53,13 +53,13 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 
 	for _, name := range slices.Compact(names) {
 		it := &diffItem{name: name, parent: dir, base: dir.base.child(name), held: held[name],
-			inGit: dir.git || dir.inGit,
-			now:   [2]FileInfo{list[local][name], list[drive][name]}}
+			inGit:   dir.git || dir.inGit,
+			current: [2]FileInfo{list[local][name], list[drive][name]}}
 		s.noteMovedDir(it, path)
-		if it.held == nil && (it.now[local].Kind == Dir || it.now[drive].Kind == Dir) {
-			it.held = s.scanDir(it, join(path, name), h.child(name))
+		if it.held == nil && (it.current[local].Kind == Dir || it.current[drive].Kind == Dir) {
+			it.held = s.scanDir(it, join(path, name), hints.child(name))
 		} else {
-			h.child(name).widen()
+			hints.child(name).widen()
 		}
 
 		// Only differences stay in memory, with the directories above them.
@@ -72,38 +72,38 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, h *pathHints) error {
 }
 
 // widen adds the paths without which the hinted ones cannot be judged.
-func (s *diffScanner) widen(dir *diffItem, path string, h *pathHints) {
+func (s *diffScanner) widen(dir *diffItem, path string, hints *pathHints) {
 	dir.git = !dir.inGit && (dir.name == gitDir || dir.base.isGitDir())
-	if h.coversAll() {
+	if hints.coversAll() {
 		return
 	}
-	if _, stuck := s.r.problems[path]; stuck || dir.git || !dir.isUntouched() || h.children[gitHead] != nil {
-		h.widen()
+	if _, stuck := s.round.problems[path]; stuck || dir.git || !dir.isUntouched() || hints.children[gitHead] != nil {
+		hints.widen()
 		return
 	}
-	for _, name := range sortedKeys(h.children) {
+	for _, name := range sortedKeys(hints.children) {
 		if database, suffix := cutSidecar(name); suffix != "" {
-			h.child(database)
+			hints.child(database)
 		}
 	}
 	if dir.base.child(gitDir) != absentNode {
-		h.child(gitDir).widen()
+		hints.child(gitDir).widen()
 	}
 }
 
 // list returns the entries of a directory, and the names to look at. Entries that are merely hinted are Unknown.
-func (s *diffScanner) list(dir *diffItem, path string, h *pathHints) (list dirListing, names []string, err error) {
-	if h.coversAll() {
+func (s *diffScanner) list(dir *diffItem, path string, hints *pathHints) (list dirListing, names []string, err error) {
+	if hints.coversAll() {
 		names = slices.Collect(maps.Keys(dir.base.children))
 		for _, side := range sides {
-			if dir.now[side].Kind == Dir && err == nil {
-				list[side], err = s.r.trees[side].List(path)
+			if dir.current[side].Kind == Dir && err == nil {
+				list[side], err = s.round.trees[side].List(path)
 				err = onSide(side, err)
 			}
 		}
 	} else {
 		list[local] = map[string]FileInfo{}
-		for name := range h.children {
+		for name := range hints.children {
 			list[local][name] = FileInfo{Kind: Unknown}
 			if dir.base.child(name).kind() != Dir {
 				for _, journal := range journalsOf(name) {
@@ -126,7 +126,7 @@ func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListi
 	inGit := dir.git || dir.inGit
 	if strings.HasPrefix(name, StateDir) {
 		for _, side := range sides {
-			if list[side][name].Kind != Absent && s.r.owns(name) {
+			if list[side][name].Kind != Absent && s.round.owns(name) {
 				s.leftovers = append(s.leftovers, &tempFile{side: side, path: path, inGit: inGit})
 			}
 		}
@@ -150,13 +150,13 @@ func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListi
 		info := list[side][name]
 		err := error(nil)
 		if info.Kind == Unknown {
-			info, err = s.r.stat(side, path)
+			info, err = s.round.stat(side, path)
 			list[side][name] = info
 		}
 		if suffix != "" && !inGit {
 			var state sidecarState
 			if err == nil {
-				state, err = s.r.classifySidecar(side, path, info)
+				state, err = s.round.classifySidecar(side, path, info)
 			}
 			travels = travels && state == noSidecar
 			if (err != nil || state == hotSidecar) && !s.ignores(join(dirPath, database)) {
@@ -166,7 +166,7 @@ func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListi
 
 		switch {
 		case err != nil:
-			held[name] = s.r.stopIfOffline(err)
+			held[name] = s.round.stopIfOffline(err)
 		case info.Kind == Special:
 			held[name] = onSide(side, errSpecial)
 		case info.Kind == Mount:

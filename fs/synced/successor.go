@@ -15,7 +15,7 @@ func (awaitedNameError) Unwrap() error { return errWaitsForOther }
 // used again merely delays a removal.
 func findSuccessors(it *diffItem, gone map[sideIno]*diffItem) {
 	for _, s := range sides {
-		if from := gone[sideIno{s, it.now[s].Ino}]; from != nil && from.base.kind() == it.now[s].Kind {
+		if from := gone[sideIno{s, it.current[s].Ino}]; from != nil && from.base.kind() == it.current[s].Kind {
 			from.linkSuccessor(it)
 		}
 	}

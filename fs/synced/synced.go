@@ -137,9 +137,9 @@ func (p *FolderPair) Due() time.Time {
 	}
 
 	due := p.nextScan
-	for _, pr := range p.problems {
-		if pr.isDue(due) {
-			due = pr.retry
+	for _, problem := range p.problems {
+		if problem.isDue(due) {
+			due = problem.retry
 		}
 	}
 	return due
@@ -165,8 +165,8 @@ func (p *FolderPair) beginRound() bool {
 		p.hints.add(".")
 		p.nextScan = now.Add(fullScanInterval)
 	}
-	for name, pr := range p.problems {
-		if pr.isDue(now) {
+	for name, problem := range p.problems {
+		if problem.isDue(now) {
 			p.hints.add(name)
 		}
 	}
@@ -207,9 +207,9 @@ func (p *FolderPair) resume() {
 		return
 	}
 	p.failure = syncProblem{}
-	for name, pr := range p.problems {
-		pr.since = p.opts.Now()
-		p.problems[name] = pr
+	for name, problem := range p.problems {
+		problem.since = p.opts.Now()
+		p.problems[name] = problem
 	}
 	p.listStuck()
 }

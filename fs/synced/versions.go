@@ -19,7 +19,7 @@ func (r *syncRound) fetchVersions(places map[string]*uint64) {
 func (r *syncRound) findVersions(items []*diffItem) {
 	places := map[string]*uint64{}
 	for _, it := range items {
-		if it.now[drive].Kind == File && it.needsHash(drive) {
+		if it.current[drive].Kind == File && it.needsHash(drive) {
 			places[it.path()] = &it.version
 		}
 	}
@@ -28,14 +28,14 @@ func (r *syncRound) findVersions(items []*diffItem) {
 
 // hasBaseVersion reports whether the drive's file still has the bytes of the base.
 func (it *diffItem) hasBaseVersion() bool {
-	now := it.now[drive]
+	now := it.current[drive]
 	was := it.base.info[drive]
 	return it.version != 0 && it.version == it.base.version && now.Ino == was.Ino && now.Size == was.Size
 }
 
 // entry returns the item's entry for the case that both sides have the bytes of the source.
 func (it *diffItem) entry(source pairSide) baseEntry {
-	e := baseEntry{info: it.now, hash: it.hash(source), version: it.version}
+	e := baseEntry{info: it.current, hash: it.hash(source), version: it.version}
 	if it.untouchedOn(drive) {
 		e.version = it.base.version
 	}
@@ -46,7 +46,7 @@ func (it *diffItem) entry(source pairSide) baseEntry {
 func (b *stepBatch) versionCopies(target pairSide) {
 	places := map[string]*uint64{}
 	for j := range b.liveJobs {
-		if j.op == copyFile && j.target == target && j.item.now[j.source()].Kind == File {
+		if j.op == copyFile && j.target == target && j.item.current[j.source()].Kind == File {
 			places[[...]string{local: j.path, drive: j.draft}[target]] = &j.change.version
 		}
 	}

@@ -143,8 +143,8 @@ func (s *SizeEstimator) shortages(v *meta.FullView, members cluster.View, crampe
 	low := func(p *cluster.Peer) int64 { return max((p.Capacity-p.Reserve)/lowShare, extentBytes) }
 	members = s.AsFree(members, v)
 	schedules, _ := v.Schedules() // their directories may need more copies than the root
-	for _, plan := range append(schedules, meta.SnapshotSchedule{Dir: meta.Root}) {
-		if dir, err := v.Stat(plan.Dir); err == nil && isFull(members, dir.Layout, low) {
+	for _, schedule := range append(schedules, meta.SnapshotSchedule{Dir: meta.Root}) {
+		if dir, err := v.Stat(schedule.Dir); err == nil && isFull(members, dir.Layout, low) {
 			return append(found, nearlyFull)
 		}
 	}

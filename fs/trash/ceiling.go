@@ -46,36 +46,36 @@ func limitOfVersions(s placement.DriveSpace) int64 { return max(s.Free/2, shareO
 
 // enforceCeiling drops the versions that two checks in a row find beyond their limit, and reports whether there were
 // any.
-func (pg *Purger) enforceCeiling(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
-	c := &pg.ceiling
-	if t.Blocks == 0 || pg.running < c.next {
+func (pg *Purger) enforceCeiling(ctx context.Context, trash meta.TrashState, now time.Time) (dropped bool, err error) {
+	ceiling := &pg.ceiling
+	if trash.Blocks == 0 || pg.running < ceiling.next {
 		return false, nil
 	}
 
 	began := pg.Running()
-	earlier := c.exceeded
-	due, limit, err := pg.versionsOverCeiling(ctx, t, now)
-	c.next = began + max(ceilingAfter, pauseRatio*(pg.Running()-began))
-	c.exceeded = 0
+	earlier := ceiling.exceeded
+	due, limit, err := pg.versionsOverCeiling(ctx, trash, now)
+	ceiling.next = began + max(ceilingAfter, pauseRatio*(pg.Running()-began))
+	ceiling.exceeded = 0
 	switch {
 	case err != nil || len(due) == 0:
 		return false, err
 	case earlier == 0:
-		c.next = pg.Running() + ceilingAfter
-		c.exceeded = limit
+		ceiling.next = pg.Running() + ceilingAfter
+		ceiling.exceeded = limit
 		return false, nil
 	}
 
-	pg.reportShortage(t, now, "versions take over half of the free space, so older ones go early")
+	pg.reportShortage(trash, now, "versions take over half of the free space, so older ones go early")
 	return true, pg.drop(ctx, due, meta.GaveWay, now)
 }
 
 // versionsOverCeiling returns the versions that exceed the limit, and that limit. No favourite is among them.
 func (pg *Purger) versionsOverCeiling(
-	ctx context.Context, t meta.TrashState, now time.Time,
+	ctx context.Context, trash meta.TrashState, now time.Time,
 ) (due []meta.TrashEntry, limit int64, err error) {
 	members := pg.Members()
-	c := &pg.ceiling
+	ceiling := &pg.ceiling
 	if !isSettled(members) {
 		return nil, 0, nil
 	}
@@ -88,19 +88,21 @@ func (pg *Purger) versionsOverCeiling(
 
 	space, err := pg.Size.space(v, members, nil)
 	limit = limitOfVersions(space)
-	unchanged := t.Blocks == c.quietBlocks && max(c.quietLimit-limit, limit-c.quietLimit) <= limit/driftShare
-	if err != nil || limit == 0 || t.Bytes() <= limit || unchanged {
+	unchanged := trash.Blocks == ceiling.quietBlocks &&
+		max(ceiling.quietLimit-limit, limit-ceiling.quietLimit) <= limit/driftShare
+	if err != nil || limit == 0 || trash.Bytes() <= limit || unchanged {
 		return nil, 0, err
 	}
 
-	picker := &evictionChooser{v: v, members: members, order: &evictionOrder{v: v}, open: pg.filesInUse()}
-	coming, err := picker.countComingRoom(nil)
+	chooser := &evictionChooser{view: v, members: members, order: &evictionOrder{view: v}, open: pg.filesInUse()}
+	coming, err := chooser.countComingRoom(nil)
 	if err == nil {
-		err = picker.order.findFallbacks(now, t.WantedAt)
+		err = chooser.order.findFallbacks(now, trash.WantedAt)
 	}
 
 	size := pg.Size
-	if err == nil && c.exceeded > 0 { // versions go after this check, so its limit must not come from an old count
+	// versions go after this check, so its limit must not come from an old count
+	if err == nil && ceiling.exceeded > 0 {
 		size, err = size.recounted(ctx, v)
 	}
 	if err == nil {
@@ -110,11 +112,11 @@ func (pg *Purger) versionsOverCeiling(
 		return nil, 0, err
 	}
 
-	limit = max(limitOfVersions(space), c.exceeded)
-	due, err = picker.versionsOverLimit(ctx, limit, shareOfVersions(space))
+	limit = max(limitOfVersions(space), ceiling.exceeded)
+	due, err = chooser.versionsOverLimit(ctx, limit, shareOfVersions(space))
 	if err == nil && len(due) == 0 {
-		c.quietBlocks = t.Blocks
-		c.quietLimit = limit
+		ceiling.quietBlocks = trash.Blocks
+		ceiling.quietLimit = limit
 	}
 	return due, limit, err
 }
@@ -123,7 +125,7 @@ func (pg *Purger) versionsOverCeiling(
 // share even if the favourites alone exceed the limit, or one overwritten film would cost all letters their history.
 func (c *evictionChooser) versionsOverLimit(ctx context.Context, limit, share int64) ([]meta.TrashEntry, error) {
 	// The limit excludes the room that deleted snapshots and files still keep, so the weights must exclude it too.
-	versions, err := c.order.rankedByBytes(ctx, limit, c.v.NewFreeingForecast)
+	versions, err := c.order.rankedByBytes(ctx, limit, c.view.NewFreeingForecast)
 	surplus := weightOf(versions) - limit
 	older := slices.DeleteFunc(versions, func(v rankedVersion) bool { return v.rank != ordinary })
 	c.order.excess = excessVersions(older, max(weightOf(older)-surplus, share))

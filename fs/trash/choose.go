@@ -33,7 +33,7 @@ type trialScope struct{ snapshots, depth int }
 
 // evictionChooser finds the entries and snapshots that must go for a need, in one view of the state.
 type evictionChooser struct {
-	v       *meta.FullView
+	view    *meta.FullView
 	members cluster.View
 	order   *evictionOrder
 	open    map[meta.Ino]bool       // files whose deletion would wait for a program
@@ -60,7 +60,7 @@ type evictionChoice struct {
 // countFreed counts all deletions that a peer has not confirmed. With fewer, entries would go for room that is coming.
 func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 	for after := uint64(0); ; {
-		freed, err := c.v.FreedFor(p, after, freedStep.Max())
+		freed, err := c.view.FreedFor(p, after, freedStep.Max())
 		spans := 0
 		for _, f := range freed {
 			after = f.Index
@@ -107,7 +107,7 @@ func (c *evictionChooser) countComingRoom(
 
 // predictWithout predicts the deletion of snapshots, and of all that is being freed anyway.
 func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.FreeingForecast, error) {
-	f, err := c.v.NewFreeingForecast(snapshots)
+	f, err := c.view.NewFreeingForecast(snapshots)
 	if err == nil {
 		maps.Copy(f.Bytes, c.unmapped)
 		f.Spans = map[cluster.PeerID][]blockstore.Span{}
@@ -117,48 +117,48 @@ func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.Freei
 		err = f.DeleteShadows()
 	}
 	if err == nil {
-		err = eachUnreaped(c.v, c.open, f.DeleteFile)
+		err = eachUnreaped(c.view, c.open, f.DeleteFile)
 	}
 	return f, err
 }
 
 // choose returns what must go for a need. The trash goes before all snapshots but the surplus. ok is false if nothing
 // would be enough.
-func (c *evictionChooser) choose(ctx context.Context, n roomNeed) (_ evictionChoice, ok bool, err error) {
-	if n.goal(c.baseline) {
+func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ evictionChoice, ok bool, err error) {
+	if need.goal(c.baseline) {
 		return evictionChoice{}, true, nil
 	}
 
-	goals := append(n.ample, n.goal)
-	t, err := c.firstReachable(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
-	if t != nil && n.metadata {
+	goals := append(need.ample, need.goal)
+	trial, err := c.firstReachable(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
+	if trial != nil && need.metadata {
 		generous := func(o deletionOutcome) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
-		t, err = c.runTrial(ctx, generous, nil, onlyExcess)
+		trial, err = c.runTrial(ctx, generous, nil, onlyExcess)
 	}
 
-	if err == nil && t == nil {
-		t, err = c.firstReachable(ctx, goals, c.surplus, wholeTrash)
+	if err == nil && trial == nil {
+		trial, err = c.firstReachable(ctx, goals, c.surplus, wholeTrash)
 	}
 
 	var snapshots []meta.Snapshot
-	if err == nil && t == nil {
-		if snapshots, err = expendableSnapshots(c.v); err == nil && len(snapshots) > 0 {
-			t, err = c.firstReachable(ctx, []roomGoal{n.goal}, snapshots, wholeTrash)
+	if err == nil && trial == nil {
+		if snapshots, err = expendableSnapshots(c.view); err == nil && len(snapshots) > 0 {
+			trial, err = c.firstReachable(ctx, []roomGoal{need.goal}, snapshots, wholeTrash)
 		}
 	}
-	if err == nil && t == nil && n.copies && len(c.order.held) > 0 {
-		t, err = c.chooseWithHeld(ctx, n, snapshots)
+	if err == nil && trial == nil && need.copies && len(c.order.held) > 0 {
+		trial, err = c.chooseWithHeld(ctx, need, snapshots)
 	}
 
-	if t != nil {
-		t, err = c.spareSnapshots(ctx, t)
+	if trial != nil {
+		trial, err = c.spareSnapshots(ctx, trial)
 	}
-	if err != nil || t == nil {
+	if err != nil || trial == nil {
 		return evictionChoice{}, false, err
 	}
 
-	entries, err := c.helpfulEntries(t)
-	return evictionChoice{entries: entries, snapshots: t.snapshots, freed: t.Bytes}, true, err
+	entries, err := c.helpfulEntries(trial)
+	return evictionChoice{entries: entries, snapshots: trial.snapshots, freed: trial.Bytes}, true, err
 }
 
 // expendableSnapshots returns the snapshots of ordinary users, and those of schedules that yield, except the newest of
@@ -215,30 +215,30 @@ func (c *evictionChooser) firstReachable(
 }
 
 func (c *evictionChooser) runTrial(
-	ctx context.Context, g roomGoal, snapshots []meta.Snapshot, depth int,
+	ctx context.Context, goal roomGoal, snapshots []meta.Snapshot, depth int,
 ) (*evictionTrial, error) {
-	f, err := c.predictWithout(snapshots)
-	t := &evictionTrial{FreeingForecast: f, goal: g, snapshots: snapshots}
-	asked := int64(0) // f.Size when the peers last said that it is too little
+	forecast, err := c.predictWithout(snapshots)
+	trial := &evictionTrial{FreeingForecast: forecast, goal: goal, snapshots: snapshots}
+	asked := int64(0) // forecast.Size when the peers last said that it is too little
 
 	check := func() bool {
-		t.outcome = deletionOutcome{f.Bytes, f.Missing}
-		if g(t.outcome) {
-			t.outcome = c.afterCompaction(ctx, f)
-			t.reached = g(t.outcome)
-			asked = f.Size
+		trial.outcome = deletionOutcome{forecast.Bytes, forecast.Missing}
+		if goal(trial.outcome) {
+			trial.outcome = c.afterCompaction(ctx, forecast)
+			trial.reached = goal(trial.outcome)
+			asked = forecast.Size
 		}
-		return t.reached
+		return trial.reached
 	}
 
 	if err != nil || check() {
-		return t, err
+		return trial, err
 	}
 
 	partial := map[meta.Ino][]entryRef{} // a file goes with the last of its entries
 	unchecked := 0
-	t.depth, err = c.order.forEach(ctx, depth, func(e entryRef) (bool, error) {
-		st, kept, err := statKept(c.v, e.ino)
+	trial.depth, err = c.order.forEach(ctx, depth, func(e entryRef) (bool, error) {
+		st, kept, err := statKept(c.view, e.ino)
 		if err != nil || !kept || c.open[e.ino] {
 			return true, err
 		}
@@ -248,27 +248,27 @@ func (c *evictionChooser) runTrial(
 			return true, nil
 		}
 
-		t.entries = append(t.entries, partial[e.ino]...)
+		trial.entries = append(trial.entries, partial[e.ino]...)
 		delete(partial, e.ino)
-		if err := f.DeleteFile(st); err != nil {
+		if err := forecast.DeleteFile(st); err != nil {
 			return false, err
 		}
 
 		unchecked += int(min(st.Blocks, 1<<20))
-		if unchecked < len(f.Missing) { // a check takes that long
+		if unchecked < len(forecast.Missing) { // a check takes that long
 			return true, nil
 		}
-		if f.Size < asked+asked/gainQueryShare {
+		if forecast.Size < asked+asked/gainQueryShare {
 			return true, nil
 		}
 		unchecked = 0
 		return !check(), nil
 	})
 
-	if !t.reached {
+	if !trial.reached {
 		check()
 	}
-	return t, err
+	return trial, err
 }
 
 // spareSnapshots returns a trial with only those snapshots of t that its goal needs. It prefers to keep scheduled ones.
@@ -324,19 +324,19 @@ func (c *evictionChooser) spareAmong(
 
 // helpfulEntries returns the entries of t without the files that free nothing, or only on peers that need no room.
 func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntry, err error) {
-	o := deletionOutcome{maps.Clone(t.Bytes), c.baseline.missing}
-	forMissing := !t.goal(o)
+	outcome := deletionOutcome{maps.Clone(t.Bytes), c.baseline.missing}
+	forMissing := !t.goal(outcome)
 	if forMissing {
-		o.missing = t.Missing
+		outcome.missing = t.Missing
 	}
 
 	var needy []cluster.PeerID
 
 	// A peer needs room if the goal is missed without the bytes that are freed on it.
 	for _, p := range c.members.Peers {
-		o.freed[p.ID] = c.baseline.freed[p.ID]
-		if !t.goal(o) {
-			o.freed[p.ID] = t.Bytes[p.ID]
+		outcome.freed[p.ID] = c.baseline.freed[p.ID]
+		if !t.goal(outcome) {
+			outcome.freed[p.ID] = t.Bytes[p.ID]
 			needy = append(needy, p.ID)
 		}
 	}
@@ -344,7 +344,7 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 	helps := false
 	for i, e := range t.entries {
 		if i == 0 || e.ino != t.entries[i-1].ino {
-			st, err := c.v.Stat(e.ino)
+			st, err := c.view.Stat(e.ino)
 			if err == nil {
 				helps, err = t.Helps(st, needy, forMissing)
 			}

@@ -24,12 +24,12 @@ const (
 )
 
 // evictEarly drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
-func (pg *Purger) evictEarly(ctx context.Context, t meta.TrashState, now time.Time) (dropped bool, err error) {
+func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now time.Time) (dropped bool, err error) {
 	entriesMax := cmp.Or(pg.entriesMax, EntriesMax)
 	members := pg.Members()
 	needs := pg.pendingNeeds(members)
 	barren := pg.checkYields(members)
-	if len(needs) == 0 && t.Entries <= entriesMax {
+	if len(needs) == 0 && trash.Entries <= entriesMax {
 		pg.coming = nil
 		return false, nil
 	}
@@ -38,60 +38,61 @@ func (pg *Purger) evictEarly(ctx context.Context, t meta.TrashState, now time.Ti
 		return false, nil
 	}
 
-	o, err := pg.openOrder(ctx, t.Entries)
+	order, err := pg.openOrder(ctx, trash.Entries)
 	if err != nil {
 		return false, err
 	}
 
-	c := evictionChoice{}
+	choice := evictionChoice{}
 	cause := meta.GaveWay
 	fruitless := false
-	if t, err = o.v.Trash(); err == nil {
-		err = o.findFallbacks(now, t.WantedAt)
+	if trash, err = order.view.Trash(); err == nil {
+		err = order.findFallbacks(now, trash.WantedAt)
 	}
-	if err == nil && t.Entries > entriesMax {
+	if err == nil && trash.Entries > entriesMax {
 		cause = meta.OverLimit
-		excess := min(t.Entries-entriesMax+entriesMax/entriesSlack, 8*uint64(stepMax.Max()))
-		c.entries, err = o.takeFirst(ctx, int(t.Entries-entriesMax), int(excess), pg.late.protectedFiles())
+		excess := min(trash.Entries-entriesMax+entriesMax/entriesSlack, 8*uint64(stepMax.Max()))
+		choice.entries, err = order.takeFirst(ctx, int(trash.Entries-entriesMax), int(excess), pg.late.protectedFiles())
 	} else if err == nil {
-		picker := &evictionChooser{v: o.v, members: members, order: o, open: pg.filesInUse(), barren: barren,
-			gain: pg.Gain}
-		c, fruitless, err = pg.chooseEviction(ctx, picker, needs, t)
+		chooser := &evictionChooser{view: order.view, members: members, order: order, open: pg.filesInUse(),
+			barren: barren,
+			gain:   pg.Gain}
+		choice, fruitless, err = pg.chooseEviction(ctx, chooser, needs, trash)
 	}
 
 	var held int64
 	if err == nil {
-		held, err = o.v.BytesHeldBy(c.snapshots)
+		held, err = order.view.BytesHeldBy(choice.snapshots)
 	}
-	o.v.Close()
+	order.view.Close()
 
 	took := pg.Running() - pg.running
 	pg.nextCheck = pg.running + took + reportedAfter
 	if fruitless || err != nil {
 		pg.pausedUntil = pg.running + pauseRatio*took
 	}
-	if pg.pausedUntil > pg.nextCheck && len(pg.wanted) == 0 && len(c.entries)+len(c.snapshots) == 0 {
+	if pg.pausedUntil > pg.nextCheck && len(pg.wanted) == 0 && len(choice.entries)+len(choice.snapshots) == 0 {
 		pg.coming = nil // it will be outdated
 	}
 
 	if err != nil {
 		return false, err
 	}
-	if len(c.denial.Wants) > 0 {
-		_, err := pg.Propose(ctx, c.denial)
+	if len(choice.denial.Wants) > 0 {
+		_, err := pg.Propose(ctx, choice.denial)
 		return false, err
 	}
-	if c.farState != 0 {
-		return true, pg.dropFarState(ctx, c.farState)
+	if choice.farState != 0 {
+		return true, pg.dropFarState(ctx, choice.farState)
 	}
 
-	if len(c.entries) > 0 && cause == meta.GaveWay {
-		pg.reportShortage(t, now, "space is short, so entries of the trash go early")
+	if len(choice.entries) > 0 && cause == meta.GaveWay {
+		pg.reportShortage(trash, now, "space is short, so entries of the trash go early")
 	}
-	if err = pg.drop(ctx, c.entries, cause, now); err == nil {
-		err = pg.dropSnapshots(ctx, c.snapshots, held)
+	if err = pg.drop(ctx, choice.entries, cause, now); err == nil {
+		err = pg.dropSnapshots(ctx, choice.snapshots, held)
 	}
-	return len(c.entries)+len(c.snapshots) > 0, err
+	return len(choice.entries)+len(choice.snapshots) > 0, err
 }
 
 // reportShortage reports that entries go early, unless some have done so within an hour.
@@ -105,53 +106,53 @@ func (pg *Purger) reportShortage(t meta.TrashState, now time.Time, text string) 
 // because the reports of the peers may be outdated. fruitless says that another check will probably choose nothing
 // either.
 func (pg *Purger) chooseEviction(
-	ctx context.Context, c *evictionChooser, needs []roomNeed, t meta.TrashState,
+	ctx context.Context, chooser *evictionChooser, needs []roomNeed, trash meta.TrashState,
 ) (_ evictionChoice, fruitless bool, err error) {
 	earlier := pg.coming
-	farState, err := costlyFarState(c.v)
+	farState, err := costlyFarState(chooser.view)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
 
-	snapshots, err := expendableSnapshots(c.v)
-	nothingToDrop := t.Entries == 0 && len(snapshots) == 0 && farState == 0
+	snapshots, err := expendableSnapshots(chooser.view)
+	nothingToDrop := trash.Entries == 0 && len(snapshots) == 0 && farState == 0
 	if err != nil || (nothingToDrop && len(pg.wanted) == 0) { // a write still needs its denial
 		pg.coming = nil
 		return evictionChoice{}, false, err
 	}
 
-	pg.coming, err = c.countComingRoom(earlier)
+	pg.coming, err = chooser.countComingRoom(earlier)
 	if err != nil || earlier == nil {
 		return evictionChoice{}, false, err
 	}
 
-	c.surplus, err = c.order.surplusSnapshots(ctx)
+	chooser.surplus, err = chooser.order.surplusSnapshots(ctx)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
 
-	space, err := pg.Size.space(c.v, c.members, nil)
+	space, err := pg.Size.space(chooser.view, chooser.members, nil)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
-	versions, err := c.order.rankedByBytes(ctx, shareOfVersions(space), c.predictWithout)
+	versions, err := chooser.order.rankedByBytes(ctx, shareOfVersions(space), chooser.predictWithout)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
-	c.order.excess = excessVersions(versions, shareOfVersions(space))
+	chooser.order.excess = excessVersions(versions, shareOfVersions(space))
 
-	denial := meta.DenyRoom{Seen: c.v.Index()}
-	for _, n := range needs {
-		chosen, ok, err := c.choose(ctx, n)
-		if !ok && n.write != nil && len(denial.Wants) < meta.DeniedMax {
-			denial.Wants = append(denial.Wants, *n.write)
+	denial := meta.DenyRoom{Seen: chooser.view.Index()}
+	for _, need := range needs {
+		chosen, ok, err := chooser.choose(ctx, need)
+		if !ok && need.write != nil && len(denial.Wants) < meta.DeniedMax {
+			denial.Wants = append(denial.Wants, *need.write)
 		}
 		if ok && farState != 0 {
 			return evictionChoice{farState: farState}, false, err
 		}
 
-		if err == nil && n.metadata && len(c.barren) == 0 {
-			chosen, err = pg.chooseForMetadata(ctx, c, chosen, ok, t)
+		if err == nil && need.metadata && len(chooser.barren) == 0 {
+			chosen, err = pg.chooseForMetadata(ctx, chooser, chosen, ok, trash)
 		}
 		if err != nil {
 			return evictionChoice{}, false, err
@@ -161,8 +162,8 @@ func (pg *Purger) chooseEviction(
 			continue
 		}
 
-		for _, p := range c.members.Peers {
-			if bytes := chosen.freed[p.ID] - c.baseline.freed[p.ID]; bytes > 0 {
+		for _, p := range chooser.members.Peers {
+			if bytes := chosen.freed[p.ID] - chooser.baseline.freed[p.ID]; bytes > 0 {
 				pg.coming[p.ID] += bytes
 				pg.expectYield(&p, bytes)
 			}
@@ -172,17 +173,17 @@ func (pg *Purger) chooseEviction(
 			pg.batchAt = pg.running
 		}
 
-		if n.metadata {
-			all, err := c.v.Snapshots()
+		if need.metadata {
+			all, err := chooser.view.Snapshots()
 			if err != nil {
 				return evictionChoice{}, false, err
 			}
-			pg.metadataPause = metadataPause{pg.running + crampedPause, len(all) - len(chosen.snapshots), t.Blocks}
+			pg.metadataPause = metadataPause{pg.running + crampedPause, len(all) - len(chosen.snapshots), trash.Blocks}
 		}
 		return chosen, false, nil
 	}
 
-	if can, err := c.v.DeniesRoom(); err != nil || !can || c.order.passing {
+	if can, err := chooser.view.DeniesRoom(); err != nil || !can || chooser.order.passing {
 		return evictionChoice{}, true, err
 	}
 	return evictionChoice{denial: denial}, true, nil

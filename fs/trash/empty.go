@@ -22,31 +22,31 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 	if err != nil {
 		return plan, err
 	}
-	held, err := heldTexts(v.v)
+	held, err := heldTexts(v.view)
 	if err != nil {
 		return plan, err
 	}
 
 	seen := 0
 	needed := map[meta.Ino]bool{}
-	err = v.forEachAll(ctx, path, files, func(it PathEntry, visible bool) (err error) {
+	err = v.forEachAll(ctx, path, files, func(entry PathEntry, visible bool) (err error) {
 		owned := false
 		if visible {
 			seen++
-			owned, err = v.owns(it)
+			owned, err = v.owns(entry)
 		}
-		_, isHeld := held[it.Key]
-		named := it.Path == path || slices.ContainsFunc(files, it.VersionOf)
+		_, isHeld := held[entry.Key]
+		named := entry.Path == path || slices.ContainsFunc(files, entry.VersionOf)
 		if owned && (named || !isHeld) {
-			plan.Drop = append(plan.Drop, it.TrashEntry)
+			plan.Drop = append(plan.Drop, entry.TrashEntry)
 			return nil
 		}
 		if owned {
-			plan.Held = append(plan.Held, it)
+			plan.Held = append(plan.Held, entry)
 		}
 
 		// An entry that stays needs all removed directories above it.
-		for dir := it.Dir; dir != 0 && !needed[dir]; dir = v.removed[dir].Dir {
+		for dir := entry.Dir; dir != 0 && !needed[dir]; dir = v.removed[dir].Dir {
 			needed[dir] = true
 		}
 		return err

@@ -11,26 +11,26 @@ import (
 // Find returns the entry with an ID, or a zero PathEntry if there is none that the user may see. Unless its directory
 // was removed, Find reads no other entries. So the UserView serves only questions about this one.
 func Find(ctx context.Context, v *meta.FullView, who acl.Subject, id string) (*UserView, PathEntry, error) {
-	b := &UserView{v: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
+	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
 	e, err := entryWithID(v, id)
 	if err != nil || e.Ino == 0 {
-		return b, PathEntry{}, err
+		return view, PathEntry{}, err
 	}
 
 	if dir, err := v.Stat(e.Dir); err != nil || dir.Nlink == 0 {
-		if b, err = Open(ctx, v, who); err != nil {
-			return b, PathEntry{}, err
+		if view, err = Open(ctx, v, who); err != nil {
+			return view, PathEntry{}, err
 		}
 	}
 
-	it, err := b.newEntry(e)
+	entry, err := view.newEntry(e)
 	if err != nil {
-		return b, PathEntry{}, err
+		return view, PathEntry{}, err
 	}
-	if visible, err := b.maySee(it); !visible {
-		return b, PathEntry{}, err
+	if visible, err := view.maySee(entry); !visible {
+		return view, PathEntry{}, err
 	}
-	return b, it, nil
+	return view, entry, nil
 }
 
 func entryWithID(v *meta.FullView, id string) (none meta.TrashEntry, _ error) {
@@ -59,7 +59,7 @@ func entryWithID(v *meta.FullView, id string) (none meta.TrashEntry, _ error) {
 }
 
 // DirAccess returns the rights to the entry's directory at the time of the removal.
-func (e PathEntry) DirAccess() acl.FilePerms { return accessAtRemoval(e.TrashEntry, e.in) }
+func (e PathEntry) DirAccess() acl.FilePerms { return accessAtRemoval(e.TrashEntry, e.parentDir) }
 
 // LastName returns the name that was removed. It differs from Name if an editor had moved the file aside.
 func (e PathEntry) LastName() string { return e.asRemoved().Name }

@@ -107,7 +107,7 @@ func (f *UsageForecast) turnPeriod(now time.Time) {
 // Members returns the members as they will report once they have carried out all writes and deletions of v. freeing
 // says that some deletions may not be reported yet. If v cannot be read, the members stay as they are.
 func (f *UsageForecast) Members(members cluster.View, v *meta.FullView) (_ cluster.View, freeing bool) {
-	h, err := f.holdings(members, v)
+	holdings, err := f.holdings(members, v)
 	if err != nil || v.Index() == 0 {
 		return members, false
 	}
@@ -121,10 +121,10 @@ func (f *UsageForecast) Members(members cluster.View, v *meta.FullView) (_ clust
 		if p.DiskAway {
 			continue
 		}
-		freed := max(h.dropping[p.ID], f.freed[0][p.ID]+f.freed[1][p.ID])
-		p.Stored = max(0, f.estimateStored(p, inBytes(h.mapped[p.ID]), freed)-h.deleted[p.ID])
+		freed := max(holdings.dropping[p.ID], f.freed[0][p.ID]+f.freed[1][p.ID])
+		p.Stored = max(0, f.estimateStored(p, inBytes(holdings.mapped[p.ID]), freed)-holdings.deleted[p.ID])
 		p.InFlight = 0
-		freeing = freeing || freed > 0 || h.deleted[p.ID] > 0
+		freeing = freeing || freed > 0 || holdings.deleted[p.ID] > 0
 	}
 	return members, freeing
 }
@@ -132,9 +132,9 @@ func (f *UsageForecast) Members(members cluster.View, v *meta.FullView) (_ clust
 // estimateStored estimates the bytes on p. Its report may or may not show the freed bytes and those in flight, so it
 // gives only bounds. Between them, the estimate follows the maps. The caller holds mu.
 func (f *UsageForecast) estimateStored(p *cluster.Peer, mapped, freed int64) int64 {
-	o := f.offsets[p.ID]
-	stored := min(max(mapped+o.bytes, p.Stored-freed), p.Stored+p.InFlight)
-	if stored == mapped+o.bytes || time.Since(o.agreed) > reportedAfter {
+	offset := f.offsets[p.ID]
+	stored := min(max(mapped+offset.bytes, p.Stored-freed), p.Stored+p.InFlight)
+	if stored == mapped+offset.bytes || time.Since(offset.agreed) > reportedAfter {
 		if f.offsets == nil {
 			f.offsets = map[cluster.PeerID]usageOffset{}
 		}

@@ -44,15 +44,15 @@ func SpareTrash(v *meta.FullView) (meta.TrashState, error) {
 func HeldTextPath(
 	ctx context.Context, v *meta.FullView, who acl.Subject, text meta.HeldVersion,
 ) (path string, ok bool) {
-	b := &UserView{v: v, who: who, dirs: map[meta.Ino]*dirInfo{}}
-	it, err := b.newEntry(text.TrashEntry)
+	view := &UserView{view: v, who: who, dirs: map[meta.Ino]*dirInfo{}}
+	entry, err := view.newEntry(text.TrashEntry)
 	if err != nil {
 		return "", false
 	}
-	if ok, err := b.MayRead(ctx, it); err != nil || !ok {
+	if ok, err := view.MayRead(ctx, entry); err != nil || !ok {
 		return "", false
 	}
-	return it.Path, true
+	return entry.Path, true
 }
 
 // chooseWithHeld is the last choice for a repair. It makes room only for the missing copies of present files, and takes
@@ -60,7 +60,7 @@ func HeldTextPath(
 func (c *evictionChooser) chooseWithHeld(
 	ctx context.Context, n roomNeed, snapshots []meta.Snapshot,
 ) (*evictionTrial, error) {
-	all, err := c.v.Snapshots()
+	all, err := c.view.Snapshots()
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (c *evictionChooser) chooseWithHeld(
 	if err != nil {
 		return nil, err
 	}
-	if err := eachKept(ctx, c.v, 0, nil, present.DeleteFile); err != nil {
+	if err := eachKept(ctx, c.view, 0, nil, present.DeleteFile); err != nil {
 		return nil, err
 	}
 

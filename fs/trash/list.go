@@ -47,7 +47,7 @@ func (v *UserView) isDisposable(it PathEntry) (bool, error) {
 	if !it.Origin.Temporary() {
 		return false, nil
 	}
-	if st, err := v.v.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= tempFileAgeMax) {
+	if st, err := v.view.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= tempFileAgeMax) {
 		return false, err
 	}
 	doubtful, err := v.isDoubtful(it)
@@ -56,21 +56,21 @@ func (v *UserView) isDisposable(it PathEntry) (bool, error) {
 
 // List returns the newest entries that the user may see. For a brief list, its memory grows with the number of files
 // that have versions.
-func (v *UserView) List(ctx context.Context, q ListQuery) (l Listing, err error) {
+func (v *UserView) List(ctx context.Context, q ListQuery) (listing Listing, err error) {
 	versions := map[meta.NameInDir]ListRow{}
 	err = v.Each(ctx, q.Path, func(it PathEntry) error {
 		if q.Shallow && path.Dir(it.Path) != q.Path {
 			return nil
 		}
 		if !q.Brief || it.Path == q.Path {
-			l.add(ListRow{PathEntry: it}, q)
+			listing.add(ListRow{PathEntry: it}, q)
 			return nil
 		}
 
 		disposable, err := v.isDisposable(it)
 		switch {
 		case disposable:
-			l.Temporary++
+			listing.Temporary++
 		case it.Replaced():
 			row, seen := versions[it.NameInDir]
 			if seen {
@@ -79,19 +79,19 @@ func (v *UserView) List(ctx context.Context, q ListQuery) (l Listing, err error)
 			row.PathEntry = it
 			versions[it.NameInDir] = row
 		default:
-			l.add(ListRow{PathEntry: it}, q)
+			listing.add(ListRow{PathEntry: it}, q)
 		}
 		return err
 	})
 
 	for _, row := range versions {
-		l.Older += row.Older
-		l.add(row, q)
+		listing.Older += row.Older
+		listing.add(row, q)
 	}
 
-	l.keepNewest(q.Limit)
-	slices.Reverse(l.Rows)
-	return l, err
+	listing.keepNewest(q.Limit)
+	slices.Reverse(listing.Rows)
+	return listing, err
 }
 
 // add takes rows in any order.

@@ -122,8 +122,8 @@ func isFull(members cluster.View, w placement.Layout, room func(*cluster.Peer) i
 // roomFor is the goal that the drive is not full. Room that repair would take at once does not count.
 func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) roomGoal {
 	return func(o deletionOutcome) bool {
-		then, _ := o.repaired(members)
-		return !isFull(then, w, room)
+		after, _ := o.repaired(members)
+		return !isFull(after, w, room)
 	}
 }
 
@@ -172,8 +172,8 @@ type metadataPause struct {
 
 // checkMetadataPause ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
 func (pg *Purger) checkMetadataPause(v *meta.FullView, t meta.TrashState) error {
-	r := &pg.metadataPause
-	if pg.running >= r.until {
+	pause := &pg.metadataPause
+	if pg.running >= pause.until {
 		return nil
 	}
 	snapshots, err := v.Snapshots()
@@ -181,10 +181,10 @@ func (pg *Purger) checkMetadataPause(v *meta.FullView, t meta.TrashState) error 
 		return err
 	}
 
-	r.snapshots = max(r.snapshots, len(snapshots))
-	r.blocks = min(r.blocks, t.Blocks)
-	if !pg.Cramped() || len(snapshots) < r.snapshots || inBytes(t.Blocks-r.blocks) >= crampedSlack {
-		r.until = 0
+	pause.snapshots = max(pause.snapshots, len(snapshots))
+	pause.blocks = min(pause.blocks, t.Blocks)
+	if !pg.Cramped() || len(snapshots) < pause.snapshots || inBytes(t.Blocks-pause.blocks) >= crampedSlack {
+		pause.until = 0
 		pg.pausedUntil = 0
 	}
 	return nil

@@ -23,7 +23,7 @@ type entryRef struct {
 // other versions of its file. A fallback counts as a removed file. It is left out while its save runs, or if it is
 // held.
 type evictionOrder struct {
-	v      *meta.FullView
+	view   *meta.FullView
 	excess []entryRef // the versions beyond their share of the bytes
 	first  []entryRef
 	early  map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
@@ -42,14 +42,14 @@ const killedFor = wantedFor + wantInterval
 
 // findFallbacks fills o.fallbacks and o.held. wantedAt is the time at which a write last asked for room.
 func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
-	o.held, err = heldTexts(o.v)
+	o.held, err = heldTexts(o.view)
 	if err != nil {
 		return err
 	}
 
 	o.fallbacks = map[meta.TrashKey]bool{}
 	var statErr error
-	err = o.v.EachFallback(func(f *meta.SaveFallback) {
+	err = o.view.EachFallback(func(f *meta.SaveFallback) {
 		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedFor
 		passing := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
 		o.passing = o.passing || passing
@@ -76,12 +76,12 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 
 // holdUnmarked adds to o.held the text of a save that has failed below level.WayBack, and reports whether it did.
 func (o *evictionOrder) holdUnmarked(f *meta.SaveFallback) (bool, error) {
-	file, err := ignoreMissing(o.v.Stat(f.File))
+	file, err := ignoreMissing(o.view.Stat(f.File))
 	if err != nil || file.Nlink == 0 {
 		return false, err
 	}
 
-	text, found, err := o.v.HeldText(f.Key)
+	text, found, err := o.view.HeldText(f.Key)
 	if found {
 		o.held[f.Key] = text
 	}
@@ -159,7 +159,7 @@ func (o *evictionOrder) forEachAfter(
 		}
 		return fn(e)
 	}
-	return oldestFirst(ctx, o.v, 0, func(e meta.TrashEntry) (bool, error) {
+	return oldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
 		if o.deferred[e.Key] {
 			return true, nil
 		}
@@ -201,8 +201,8 @@ func fitsQuota(q meta.Quota, bytes, files int64) bool {
 // addBeyondQuotas adds the files for which their quota would have no room, if all were restored, the newest first. It
 // reads all entries, unless each quota has room for the whole trash.
 func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
-	t, err := o.v.Trash()
-	all, quotasErr := o.v.Quotas()
+	t, err := o.view.Trash()
+	all, quotasErr := o.view.Quotas()
 	if err = errors.Join(err, quotasErr); err != nil || !slices.ContainsFunc(all, func(q meta.Quota) bool {
 		return !fitsQuota(q, t.Bytes(), int64(t.Entries))
 	}) {
@@ -216,16 +216,16 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 	}
 	var files []file
 	above := map[meta.Ino][]meta.Quota{}
-	err = oldestFirst(ctx, o.v, 0, func(e meta.TrashEntry) (bool, error) {
+	err = oldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir || o.early[e.Key] { // a directory must outlive its entries
 			return true, nil
 		}
-		st, err := o.v.Stat(e.Ino)
+		st, err := o.view.Stat(e.Ino)
 		if err != nil || st.Tree == 0 || !st.InTrash() {
 			return true, err
 		}
 		if _, known := above[st.Tree]; !known {
-			above[st.Tree], err = o.v.QuotasOf(st)
+			above[st.Tree], err = o.view.QuotasOf(st)
 		}
 		files = append(files, file{entryRef{e.Key, e.Ino}, st.Tree, bytesOf(st) / int64(st.TrashEntries())})
 		return true, err

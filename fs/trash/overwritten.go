@@ -22,7 +22,7 @@ func (v *UserView) IsBackup(it PathEntry) (bool, error) {
 	if !strings.HasSuffix(it.Name, BackupSuffix) || strings.Trim(it.Name, "."+BackupSuffix) == "" {
 		return false, nil
 	}
-	file, err := v.v.Stat(it.Ino)
+	file, err := v.view.Stat(it.Ino)
 	return file.WasMoved(), err
 }
 
@@ -39,14 +39,14 @@ func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error)
 	if it.Successor == 0 {
 		return meta.Inode{}, nil
 	}
-	st, err := ignoreMissing(v.v.Stat(it.Successor))
+	st, err := ignoreMissing(v.view.Stat(it.Successor))
 	if err != nil || st.Document() == it.Document {
 		return st, err
 	}
 
 	if v.latest == nil {
 		latest := map[meta.Ino]meta.Ino{}
-		err := oldestFirst(ctx, v.v, 0, func(e meta.TrashEntry) (bool, error) {
+		err := oldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
 			latest[e.Document] = e.Successor
 			return true, nil
 		})
@@ -55,7 +55,7 @@ func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error)
 		}
 		v.latest = latest
 	}
-	return ignoreMissing(v.v.Stat(v.latest[it.Document]))
+	return ignoreMissing(v.view.Stat(v.latest[it.Document]))
 }
 
 // MayRead reports whether the user may have the contents of an entry. The user must see it, own it or be able to take
@@ -72,7 +72,7 @@ func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
 		return false, err
 	}
 
-	version, err := v.v.Stat(it.Ino)
+	version, err := v.view.Stat(it.Ino)
 	if err != nil {
 		return false, err
 	}
@@ -88,7 +88,7 @@ func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
 		return v.mayReadAll(version, file)
 	}
 
-	namesake, err := ignoreMissing(v.v.Lookup(it.Dir, it.Name))
+	namesake, err := ignoreMissing(v.view.Lookup(it.Dir, it.Name))
 	if err != nil {
 		return false, err
 	}
@@ -109,7 +109,7 @@ func (v *UserView) mayReadAll(inodes ...meta.Inode) (bool, error) {
 		if st.Type != meta.File {
 			continue
 		}
-		if f, err := v.v.Access(st); err != nil || !v.allowed(f, acl.MayRead) {
+		if f, err := v.view.Access(st); err != nil || !v.allowed(f, acl.MayRead) {
 			return false, err
 		}
 	}
@@ -118,7 +118,7 @@ func (v *UserView) mayReadAll(inodes ...meta.Inode) (bool, error) {
 
 // canReach reports whether the user may search all directories above one of a file's names.
 func (v *UserView) canReach(file meta.Inode) (bool, error) {
-	names, _, err := v.v.Names(file.Ino)
+	names, _, err := v.view.Names(file.Ino)
 	for _, name := range names {
 		d, err := v.lookupDir(name.Dir)
 		if err != nil || (d.reached && v.allowed(d.access, acl.MaySearch)) {
@@ -132,7 +132,7 @@ func (v *UserView) canReach(file meta.Inode) (bool, error) {
 func (v *UserView) filesAt(ctx context.Context, path string) (files []meta.Inode, err error) {
 	st := meta.Inode{Ino: meta.Root, Type: meta.Dir}
 	for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
-		if st, err = ignoreMissing(v.v.Lookup(st.Ino, name)); err != nil {
+		if st, err = ignoreMissing(v.view.Lookup(st.Ino, name)); err != nil {
 			return nil, err
 		}
 	}
@@ -154,7 +154,7 @@ func (v *UserView) filesAt(ctx context.Context, path string) (files []meta.Inode
 		if it.Path != path || it.Type != meta.File || it.Successor != 0 {
 			return nil
 		}
-		st, err := v.v.Stat(it.Ino)
+		st, err := v.view.Stat(it.Ino)
 		if st.InTrash() {
 			files = append(files, st)
 		}

@@ -68,9 +68,9 @@ func (pg *Purger) Begin() { pg.purgerState = purgerState{running: pg.Running()} 
 
 // Step drops the entries that are due, and reports whether it has dropped any.
 func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
-	unrescued := pg.rescueLateWrites(ctx) // which may need the room that the purge makes
+	rescueErr := pg.rescueLateWrites(ctx) // which may need the room that the purge makes
 	dropped, err = pg.purge(ctx)
-	return dropped, cmp.Or(err, unrescued)
+	return dropped, cmp.Or(err, rescueErr)
 }
 
 func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
@@ -80,22 +80,22 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 		return false, err
 	}
 
-	t, err := v.Trash()
+	trash, err := v.Trash()
 	if err == nil && !pg.knowsSeen {
 		pg.knowsSeen, err = v.AllowsDropSeen()
 	}
 	if err == nil {
-		err = pg.checkMetadataPause(v, t)
+		err = pg.checkMetadataPause(v, trash)
 	}
 	if err != nil {
 		v.Close()
 		return false, err
 	}
 
-	pg.countUptime(t)
-	pg.noteWants(t, now)
+	pg.countUptime(trash)
+	pg.noteWants(trash, now)
 	var due []meta.TrashEntry
-	if t.Entries > 0 && now.Sub(pg.expired).Abs() >= expireInterval {
+	if trash.Entries > 0 && now.Sub(pg.expired).Abs() >= expireInterval {
 		if due, err = expiredEntries(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {
 			pg.expired = now
 		}
@@ -103,10 +103,10 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	}
 	v.Close()
 
-	if err == nil && t.Entries > 0 {
+	if err == nil && trash.Entries > 0 {
 		err = pg.prolongEntries(ctx, due)
 	}
-	if err == nil && pg.uptime-t.Uptime >= uptimeInterval {
+	if err == nil && pg.uptime-trash.Uptime >= uptimeInterval {
 		_, err = pg.Propose(ctx, meta.DropTrash{Cause: meta.Expired, Uptime: pg.uptime})
 	}
 
@@ -117,10 +117,10 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 		return true, pg.drop(ctx, due, meta.Expired, now)
 	}
 
-	if dropped, err = pg.evictEarly(ctx, t, now); dropped || err != nil {
+	if dropped, err = pg.evictEarly(ctx, trash, now); dropped || err != nil {
 		return dropped, err
 	}
-	return pg.enforceCeiling(ctx, t, now)
+	return pg.enforceCeiling(ctx, trash, now)
 }
 
 // drop drops entries, except for displaced files that were written since the last rescue.
@@ -145,9 +145,9 @@ func (pg *Purger) countUptime(t meta.TrashState) {
 // expiredEntries returns entries whose time is over both by the wall clocks and by the uptime. It skips those that a
 // clock has put into the future.
 func expiredEntries(v *meta.FullView, now time.Time, uptime time.Duration) (due []meta.TrashEntry, err error) {
-	keeps, err := v.TrashRetentions()
-	for _, keep := range keeps {
-		after := meta.TrashKey{Keep: keep}
+	retentions, err := v.TrashRetentions()
+	for _, retention := range retentions {
+		after := meta.TrashKey{Keep: retention}
 		more := true
 		for n := 1; more && err == nil; n = pageSize { // usually the first entry decides
 			var list []meta.TrashEntry
@@ -155,7 +155,7 @@ func expiredEntries(v *meta.FullView, now time.Time, uptime time.Duration) (due 
 			more = len(list) == n
 			for _, e := range list {
 				after = e.Key
-				if uptime-e.Uptime < keep.Duration() {
+				if uptime-e.Uptime < retention.Duration() {
 					more = false
 					break
 				}

@@ -228,7 +228,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 		search := func(pg *Purger) any {
 			o, err := pg.openOrder(t.Context(), 100)
 			r.must(err)
-			o.v.Close()
+			o.view.Close()
 			return o.first
 		}
 		got, want := search(r.pg), search(&Purger{View: r.pg.View, Changes: &ChangedFiles{}})

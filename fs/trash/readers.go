@@ -12,21 +12,21 @@ func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
 	if it.Type == meta.Symlink {
 		return nil
 	}
-	st, err := p.v.Stat(it.Ino)
+	st, err := p.view.Stat(it.Ino)
 	if err != nil {
 		return err
 	}
-	file, err := p.v.Access(st)
+	file, err := p.view.Access(st)
 	if err != nil {
 		return err
 	}
-	dir, err := p.v.Stat(into)
+	dir, err := p.view.Stat(into)
 	if err != nil {
 		return err
 	}
 
-	was := acl.AccessPath{File: file, Way: append(p.accessOnWay(it.in), it.DirAccess())}
-	now := acl.AccessPath{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
+	before := acl.AccessPath{File: file, Way: append(p.accessOnWay(it.parentDir), it.DirAccess())}
+	after := acl.AccessPath{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
 	withdrawals := acl.Withdrawals[:]
 	if st.Nlink > 0 || (p.who.UID != 0 && p.who.UID != st.UID) { // the mode is also that of its other names
 		withdrawals = withdrawals[:1]
@@ -34,8 +34,8 @@ func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
 	for _, bits := range withdrawals {
 		closed := file
 		closed.Mode &^= bits
-		now.File = dir.AccessInside(st.AccessInside(closed, st.Type), st.Type) // it is still shared when it is closed
-		if now.WiderThan(was, p.who.UID) {
+		after.File = dir.AccessInside(st.AccessInside(closed, st.Type), st.Type) // it is still shared when it is closed
+		if after.WiderThan(before, p.who.UID) {
 			continue
 		}
 		if bits != 0 {
@@ -52,15 +52,15 @@ func (p *restorePlanner) checkNotShared(it PathEntry) error {
 	if folder == 0 || it.Type == meta.Symlink {
 		return nil
 	}
-	st, err := p.v.Stat(it.Ino)
+	st, err := p.view.Stat(it.Ino)
 	if err != nil || st.Shared == folder {
 		return err
 	}
-	file, err := p.v.Access(st)
+	file, err := p.view.Access(st)
 	if err != nil {
 		return err
 	}
-	top, err := p.v.Stat(folder)
+	top, err := p.view.Stat(folder)
 	if err != nil {
 		return err
 	}

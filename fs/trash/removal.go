@@ -21,8 +21,8 @@ const sequelWithin = meta.Time(time.Minute)
 // oldest first. Entries without an origin form the removal 0.
 type removalHistory struct {
 	*UserView
-	items  []PathEntry
-	losses []meta.DroppedNames
+	entries []PathEntry
+	losses  []meta.DroppedNames
 
 	chosen map[uint32]bool // the removals to undo
 	first  meta.TrashEntry // their oldest entry
@@ -51,20 +51,20 @@ func (v *UserView) historyOf(top PathEntry, req RestoreRequest, items []PathEntr
 		known[dir] = is
 		return is
 	}
-	h.items = slices.DeleteFunc(items, func(it PathEntry) bool { return !inside(it.Dir) })
+	h.entries = slices.DeleteFunc(items, func(it PathEntry) bool { return !inside(it.Dir) })
 	if top.Ino != 0 && top.Type != meta.Dir {
 		return h, err
 	}
 
 	left := map[uint32]bool{top.Origin.Removal: true}
-	for _, it := range h.items {
+	for _, it := range h.entries {
 		left[it.Origin.Removal] = true
 	}
 
 	byDir := map[meta.Ino][]meta.DroppedNames{}
-	err = cmp.Or(err, v.v.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
+	err = cmp.Or(err, v.view.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
 		_, removed := v.removed[dir]
-		later := len(h.items) > 0 && l.Last.Compare(h.items[0].Key) > 0
+		later := len(h.entries) > 0 && l.Last.Compare(h.entries[0].Key) > 0
 		if l.Time >= req.Since && (removed || later || left[l.Removal] || req.Since != 0) {
 			byDir[dir] = append(byDir[dir], l)
 		}
@@ -93,16 +93,16 @@ func (v *UserView) isDoubtful(it PathEntry) (bool, error) {
 	if it.Origin.Kind != meta.OwnFile {
 		return false, nil
 	}
-	st, err := v.v.Stat(it.Ino)
+	st, err := v.view.Stat(it.Ino)
 	return st.Size > 0 && st.Nlink == 0, err
 }
 
 // isNameTaken reports whether the name of an entry is in use.
 func (v *UserView) isNameTaken(it PathEntry) (bool, error) {
-	if !it.in.live {
+	if !it.parentDir.live {
 		return false, nil
 	}
-	_, err := v.v.Lookup(it.Dir, it.Name)
+	_, err := v.view.Lookup(it.Dir, it.Name)
 	if errors.Is(err, fault.NotExist) {
 		return false, nil
 	}
@@ -114,9 +114,9 @@ func (h *removalHistory) chooseFrom(e meta.TrashEntry) {
 	h.chosen[e.Origin.Removal] = true
 	h.first = e
 	began := map[uint32]*meta.TrashEntry{}
-	for i, it := range slices.Backward(h.items) {
+	for i, it := range slices.Backward(h.entries) {
 		if isDeliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {
-			began[it.Origin.Removal] = &h.items[i].TrashEntry
+			began[it.Origin.Removal] = &h.entries[i].TrashEntry
 		}
 	}
 
@@ -128,7 +128,7 @@ func (h *removalHistory) chooseFrom(e meta.TrashEntry) {
 	}
 
 	include(e.Origin.Removal)
-	for _, it := range slices.Backward(h.items) {
+	for _, it := range slices.Backward(h.entries) {
 		if isDeliberate(it) && it.Key.Compare(h.first.Key) >= 0 {
 			include(it.Origin.Removal)
 		}
@@ -138,7 +138,7 @@ func (h *removalHistory) chooseFrom(e meta.TrashEntry) {
 // newest returns the newest entry that meets a condition and whose name is free, or an empty one. It prefers deliberate
 // removals to doubtful ones.
 func (h *removalHistory) newest(meets func(PathEntry) bool) (found meta.TrashEntry, err error) {
-	for _, it := range slices.Backward(h.items) {
+	for _, it := range slices.Backward(h.entries) {
 		if !meets(it) {
 			continue
 		}
@@ -164,7 +164,7 @@ func (h *removalHistory) newest(meets func(PathEntry) bool) (found meta.TrashEnt
 func (h *removalHistory) chooseLast(top PathEntry) (err error) {
 	last := top.TrashEntry
 	if last.Ino == 0 {
-		last, err = h.newest(func(it PathEntry) bool { return it.in.live })
+		last, err = h.newest(func(it PathEntry) bool { return it.parentDir.live })
 	}
 	if err != nil || last.Ino == 0 {
 		return err
@@ -172,7 +172,7 @@ func (h *removalHistory) chooseLast(top PathEntry) (err error) {
 
 	h.chooseFrom(last)
 	emptied := map[meta.Ino]bool{top.Ino: true}
-	for _, it := range h.items {
+	for _, it := range h.entries {
 		if isDeliberate(it) && h.chosen[it.Origin.Removal] && it.Type != meta.Dir {
 			return nil
 		}
@@ -233,7 +233,7 @@ func (h *removalHistory) isWanted(it PathEntry, req RestoreRequest) (bool, error
 	switch {
 	case req.All:
 		return true, nil
-	case len(h.chosen) == 0 && it.in.live && !it.Origin.Temporary(): // the answer says that the names are taken
+	case len(h.chosen) == 0 && it.parentDir.live && !it.Origin.Temporary(): // the answer says that the names are taken
 		return h.isNameTaken(it)
 	case req.Since == 0 && (!h.chosen[it.Origin.Removal] || it.Key.Compare(h.first.Key) < 0):
 		return false, nil
@@ -254,7 +254,7 @@ func (p *restorePlanner) chooseEntries(top PathEntry, req RestoreRequest, items 
 	}
 
 	others := map[meta.NameInDir]PathEntry{}
-	for _, it := range h.items {
+	for _, it := range h.entries {
 		switch wanted, err := h.isWanted(it, req); {
 		case err != nil:
 			return err

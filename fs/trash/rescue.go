@@ -82,46 +82,46 @@ func (l *lateWriteFinder) readWritten(
 
 // rescueLateWrites gives names to the displaced files that were written. After an error the next call tries again.
 func (pg *Purger) rescueLateWrites(ctx context.Context) error {
-	l := &pg.late
-	l.seen = pg.Changes.applied.Load()
+	finder := &pg.late
+	finder.seen = pg.Changes.applied.Load()
 	written, everything := pg.Changes.written.Take(cmp.Compare[meta.Ino])
-	if everything = everything || l.files == nil; !everything && len(written)+len(l.files) == 0 {
+	if everything = everything || finder.files == nil; !everything && len(written)+len(finder.files) == 0 {
 		return nil
 	}
 
 	v, err := pg.View()
 	if err != nil {
-		l.files = nil
+		finder.files = nil
 		return err
 	}
 	defer v.Close()
 
 	if everything {
-		err = l.readAll(ctx, v, &pg.Changes.staged)
+		err = finder.readAll(ctx, v, &pg.Changes.staged)
 	} else {
-		err = l.readWritten(ctx, v, &pg.Changes.staged, written)
+		err = finder.readWritten(ctx, v, &pg.Changes.staged, written)
 	}
-	l.index = v.Index()
+	finder.index = v.Index()
 	if err != nil {
-		l.files = nil
+		finder.files = nil
 	}
 
-	maps.DeleteFunc(l.files, func(_ meta.Ino, e meta.TrashEntry) bool {
-		at, refused := l.refused[e.Ino]
+	maps.DeleteFunc(finder.files, func(_ meta.Ino, e meta.TrashEntry) bool {
+		at, refused := finder.refused[e.Ino]
 		if refused && pg.Running()-at < quotaRetry {
 			return false
 		}
 
 		failure := pg.rescueFile(ctx, v, e)
 		if errors.Is(failure, fault.Quota) {
-			l.refused[e.Ino] = pg.Running()
+			finder.refused[e.Ino] = pg.Running()
 			if !refused {
 				pg.Event("trash", "a conflict copy of a synced folder waits in the trash, because its quota is full")
 			}
 			return false
 		}
 
-		delete(l.refused, e.Ino)
+		delete(finder.refused, e.Ino)
 		err = cmp.Or(err, failure)
 		return failure == nil
 	})
@@ -174,21 +174,21 @@ func lostFoundParent(v *meta.FullView, file meta.Inode) (meta.Ino, error) {
 
 // restoringStore is a store that restores an entry when it is asked to create a file.
 type restoringStore struct {
-	pg    *Purger
-	entry meta.TrashEntry
+	purger *Purger
+	entry  meta.TrashEntry
 }
 
 var _ meta.Store = restoringStore{}
 
-func (r restoringStore) At(uint64) (meta.View, error) { return r.pg.View() }
+func (r restoringStore) At(uint64) (meta.View, error) { return r.purger.View() }
 
 func (r restoringStore) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ error) {
 	file, _ := op.(meta.Create)
 	if file.Type != meta.File {
-		return r.pg.Propose(ctx, op)
+		return r.purger.Propose(ctx, op)
 	}
 
-	v, err := r.pg.View()
+	v, err := r.purger.View()
 	if err != nil {
 		return none, err
 	}
@@ -200,17 +200,17 @@ func (r restoringStore) Apply(ctx context.Context, op meta.Op) (none meta.Result
 	for _, ino := range []meta.Ino{file.Dir, r.entry.Ino} {
 		st, err := v.Stat(ino)
 		if err == nil && st.DelegatedTo != 0 {
-			err = r.pg.Recall(ctx, st)
+			err = r.purger.Recall(ctx, st)
 		}
 		if err != nil {
 			return none, err
 		}
 	}
 
-	done, err := r.pg.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
+	done, err := r.purger.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
 		Names: []meta.RestoreTarget{{Key: r.entry.Key, To: meta.NameInDir{Dir: file.Dir, Name: file.Name}}}})
 	if names, _ := done.RestoreCounts(); err == nil && names == 0 {
-		r.pg.Changes.written.MarkAll() // the file may have another entry now
+		r.purger.Changes.written.MarkAll() // the file may have another entry now
 		err = fault.New("rescue", fault.Busy, "inode %d or its new name has just changed", r.entry.Ino)
 	}
 	return done, err

@@ -71,7 +71,7 @@ func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (Restore
 		case it.Path != req.Path && (IsInternalName(it.asRemoved().Name) || isOverwritten(it)):
 		case it.Path != req.Path:
 			items = append(items, it.asRemoved())
-			fromLive = fromLive || it.in.live
+			fromLive = fromLive || it.parentDir.live
 		case req.ID == "" && isOverwritten(it) && top.Ino != 0 && !top.Origin.Replaced(): // a removed file comes first
 		case req.ID == "" || req.ID == ID(it.Key):
 			top = it
@@ -132,7 +132,7 @@ func (v *UserView) checkReadable(ctx context.Context, it PathEntry) error {
 	if it.Successor == 0 {
 		return nil
 	}
-	if st, err := v.v.Stat(it.Ino); err != nil || (st.UID == v.who.UID && !isOverwritten(it)) {
+	if st, err := v.view.Stat(it.Ino); err != nil || (st.UID == v.who.UID && !isOverwritten(it)) {
 		return err
 	}
 	if ok, err := v.MayRead(ctx, it); err != nil || ok {
@@ -203,11 +203,11 @@ func (p *restorePlanner) planPathTo(dir meta.Ino) (meta.Ino, error) {
 		return dir, nil
 	}
 
-	up, err := p.planPathTo(e.Dir)
+	parent, err := p.planPathTo(e.Dir)
 	if err != nil {
 		return 0, err
 	}
-	if st, err := p.v.Lookup(up, e.Name); err == nil && st.Type == meta.Dir {
+	if st, err := p.view.Lookup(parent, e.Name); err == nil && st.Type == meta.Dir {
 		if ok, err := p.mayStandIn(st.Ino, dir); err != nil || ok {
 			return st.Ino, err
 		}
@@ -217,7 +217,7 @@ func (p *restorePlanner) planPathTo(dir meta.Ino) (meta.Ino, error) {
 	if err != nil {
 		return 0, err
 	}
-	return dir, p.addStep(it, meta.NameInDir{Dir: up, Name: e.Name}, it.Path)
+	return dir, p.addStep(it, meta.NameInDir{Dir: parent, Name: e.Name}, it.Path)
 }
 
 // mayStandIn reports whether a new directory has the owner of a removed one, and gives nobody else more rights.
@@ -230,11 +230,12 @@ func (p *restorePlanner) mayStandIn(created, removed meta.Ino) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	now := a.access
-	was := b.access
-	wider := now.Mode&^was.Mode&0o077 != 0 || (was.Mode&^now.Mode&acl.Sticky != 0 && now.Mode&0o022 != 0)
-	sameGroups := now.GID == was.GID && slices.Equal(now.List, was.List)
-	return now.UID == was.UID && !wider && (sameGroups || now.Mode&0o077 == 0), nil
+	newPerms := a.access
+	oldPerms := b.access
+	wider := newPerms.Mode&^oldPerms.Mode&0o077 != 0 ||
+		(oldPerms.Mode&^newPerms.Mode&acl.Sticky != 0 && newPerms.Mode&0o022 != 0)
+	sameGroups := newPerms.GID == oldPerms.GID && slices.Equal(newPerms.List, oldPerms.List)
+	return newPerms.UID == oldPerms.UID && !wider && (sameGroups || newPerms.Mode&0o077 == 0), nil
 }
 
 // resolveTarget returns the new name for an entry that shall have the path "to", or go into that directory.
@@ -249,7 +250,7 @@ func (p *restorePlanner) resolveTarget(it PathEntry, to string) (meta.NameInDir,
 		} else if !p.allowed(d.access, acl.MaySearch) {
 			return place, fault.Advise(fault.New("restore", fault.Permission, "%q", to), "--to with your own path")
 		}
-		st, err := p.v.Lookup(place.Dir, name)
+		st, err := p.view.Lookup(place.Dir, name)
 		switch {
 		case err == nil && st.Type == meta.Dir:
 			place.Dir = st.Ino
@@ -268,7 +269,7 @@ func (p *restorePlanner) resolveTarget(it PathEntry, to string) (meta.NameInDir,
 
 // addStep plans one entry. at is the path of its new name.
 func (p *restorePlanner) addStep(it PathEntry, to meta.NameInDir, at string) error {
-	in, err := p.lookupDir(to.Dir)
+	targetDir, err := p.lookupDir(to.Dir)
 	if err != nil {
 		return err
 	}
@@ -283,13 +284,13 @@ func (p *restorePlanner) addStep(it PathEntry, to meta.NameInDir, at string) err
 		return err
 	}
 
-	if !ok || p.unreadable[it.Key] || !in.reached || !p.allowed(in.access, acl.MayWrite|acl.MaySearch) {
+	if !ok || p.unreadable[it.Key] || !targetDir.reached || !p.allowed(targetDir.access, acl.MayWrite|acl.MaySearch) {
 		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", at),
 			"ask its owner, or an admin")
 	}
 
-	if in.live {
-		if _, err := p.v.Lookup(to.Dir, to.Name); err == nil {
+	if targetDir.live {
+		if _, err := p.view.Lookup(to.Dir, to.Name); err == nil {
 			return fault.Advise(fault.New("restore", fault.Exist, "never overwrites, and %q is taken", at),
 				"the same command with --to and a new path")
 		} else if fault.KindOf(err) != fault.NotExist {
@@ -310,11 +311,11 @@ func (p *restorePlanner) checkBorder(it PathEntry, dir meta.Ino, at string) erro
 	if !planned {
 		folder = p.dirs[dir].shared
 	}
-	if folder == 0 && it.in.shared == 0 && it.Type != meta.Dir {
+	if folder == 0 && it.parentDir.shared == 0 && it.Type != meta.Dir {
 		return nil
 	}
 
-	st, err := p.v.Stat(it.Ino)
+	st, err := p.view.Stat(it.Ino)
 	if err != nil {
 		return err
 	}
@@ -332,7 +333,7 @@ func (p *restorePlanner) checkBorder(it PathEntry, dir meta.Ino, at string) erro
 		}
 	}
 
-	f, err := p.v.Access(st)
+	f, err := p.view.Access(st)
 	if err == nil && folder != 0 && !p.allowed(f, want) {
 		err = fault.Advise(fault.New("restore", fault.Permission, "you may not read %q, so you cannot share it", at),
 			"ask its owner, or an admin")

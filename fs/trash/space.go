@@ -88,21 +88,21 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below met
 		return err
 	}
 
-	now := trashTotals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
+	totals := trashTotals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
 	last := s.last.Load()
 	if n := len(snapshots); n > 0 {
-		now.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
+		totals.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
 	}
 
 	var c *trashCount
-	if last != nil && last.totals.snapshots == now.snapshots && time.Since(last.fullReadAt) < recountAfter {
-		if last.totals == now {
+	if last != nil && last.totals.snapshots == totals.snapshots && time.Since(last.fullReadAt) < recountAfter {
+		if last.totals == totals {
 			return nil
 		}
-		c, err = last.extended(ctx, v, now)
+		c, err = last.extended(ctx, v, totals)
 	}
 	if err == nil && (c == nil || c.drift > t.Bytes()/driftShare) {
-		c, _, err = countFrom(ctx, v, now, 0)
+		c, _, err = countFrom(ctx, v, totals, 0)
 	}
 
 	if job.Count(ctx, err) == nil {
@@ -113,10 +113,10 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below met
 
 // recounted returns a Size with the count that the job would make of v.
 func (s *SizeEstimator) recounted(ctx context.Context, v *meta.FullView) (*SizeEstimator, error) {
-	now := &SizeEstimator{}
+	fresh := &SizeEstimator{}
 	last := s.last.Load()
-	now.last.Store(last)
-	return now, now.recount(ctx, v, cmp.Or(last, &trashCount{}).totals.below)
+	fresh.last.Store(last)
+	return fresh, fresh.recount(ctx, v, cmp.Or(last, &trashCount{}).totals.below)
 }
 
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
@@ -178,18 +178,18 @@ func (c *trashCount) extended(ctx context.Context, v *meta.FullView, sums trashT
 		return nil, err
 	}
 
-	was := inBytes(c.totals.trash)
+	oldBytes := inBytes(c.totals.trash)
 	left := inBytes(sums.trash) - added
-	part := min(1, float64(left)/float64(was))
+	part := min(1, float64(left)/float64(oldBytes))
 	var room int64
 	for id, bytes := range c.freed {
 		next.freed[id] += int64(part * float64(bytes))
 		room += bytes
 	}
 
-	unknown := max(was-left, left-was)
-	if 0 < room && room < was { // snapshots or clones keep the rest, so a few files may have had all that room
-		unknown = min(unknown, room) * (was / room)
+	unknown := max(oldBytes-left, left-oldBytes)
+	if 0 < room && room < oldBytes { // snapshots or clones keep the rest, so a few files may have had all that room
+		unknown = min(unknown, room) * (oldBytes / room)
 	}
 
 	next.duplicated += int64(part * float64(c.duplicated))
@@ -245,9 +245,9 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.FullView) *SizeEst
 		s.prompt.Store(&promptCount{base, c})
 	}
 
-	now := &SizeEstimator{}
-	now.last.Store(c)
-	return now
+	fresh := &SizeEstimator{}
+	fresh.last.Store(c)
+	return fresh
 }
 
 // Bytes returns the size of the files in the trash. Blocks that they share count once.
@@ -269,12 +269,12 @@ func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
 // spread like all data.
 func (s *SizeEstimator) AsFree(members cluster.View, v *meta.FullView) cluster.View {
 	t, err := SpareTrash(v)
-	u, uerr := v.Usage()
-	if err != nil || uerr != nil || t.Blocks == 0 {
+	usage, usageErr := v.Usage()
+	if err != nil || usageErr != nil || t.Blocks == 0 {
 		return members
 	}
 	c, part := s.counted(t)
-	uncounted := float64(t.Blocks-min(t.Blocks, c.totals.trash)) / float64(u.Blocks)
+	uncounted := float64(t.Blocks-min(t.Blocks, c.totals.trash)) / float64(usage.Blocks)
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		if p := &members.Peers[i]; !p.DiskAway {

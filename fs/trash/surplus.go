@@ -14,14 +14,14 @@ import (
 // surplusSnapshots returns the snapshots of ordinary users whose bytes would not fit into their quota, beside its
 // present files and its newer such snapshots. The oldest comes first.
 func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, error) {
-	all, err := o.v.Snapshots()
+	all, err := o.view.Snapshots()
 	if err != nil {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(s meta.Snapshot) bool { return s.Owner == 0 })
 	within := map[meta.Quota][]meta.Snapshot{}
 	for _, s := range all {
-		quotas, err := quotasOf(o.v, s)
+		quotas, err := quotasOf(o.view, s)
 		if err != nil {
 			return nil, err
 		}
@@ -80,5 +80,5 @@ func (o *evictionOrder) freedBy(ctx context.Context, snapshots []meta.Snapshot) 
 	for _, e := range o.first {
 		files[e.ino] = true
 	}
-	return o.v.HeldWith(snapshots, files)
+	return o.view.HeldWith(snapshots, files)
 }

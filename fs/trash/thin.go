@@ -37,19 +37,19 @@ type favouriteVersions struct{ newest, longest *rankedVersion }
 
 // findFavourites returns them by document. They point into list.
 func findFavourites(list []rankedVersion) map[meta.Ino]favouriteVersions {
-	all := map[meta.Ino]favouriteVersions{}
+	favourites := map[meta.Ino]favouriteVersions{}
 	for i := range list {
 		v := &list[i]
-		f, known := all[v.document]
+		f, known := favourites[v.document]
 		if !known || v.key.Compare(f.newest.key) > 0 {
 			f.newest = v
 		}
 		if !known || cmp.Or(cmp.Compare(v.lasted, f.longest.lasted), v.key.Compare(f.longest.key)) > 0 {
 			f.longest = v
 		}
-		all[v.document] = f
+		favourites[v.document] = f
 	}
-	return all
+	return favourites
 }
 
 // findLongest fills o.longest and o.deferred.
@@ -68,7 +68,7 @@ func (o *evictionOrder) findLongest(ctx context.Context) error {
 
 // readVersions returns the versions in the order of their index, and without the fallbacks.
 func (o *evictionOrder) readVersions(ctx context.Context) (list []rankedVersion, err error) {
-	err = o.v.EachVersion(func(v meta.TrashVersion) (bool, error) {
+	err = o.view.EachVersion(func(v meta.TrashVersion) (bool, error) {
 		if _, fallback := o.fallbacks[v.Key]; !fallback {
 			list = append(list,
 				rankedVersion{entryRef: entryRef{v.Key, v.Ino}, document: v.Document, lasted: v.Lasted,
@@ -107,7 +107,7 @@ func (o *evictionOrder) measure(list []rankedVersion, base baselineFunc) error {
 
 	for _, v := range largest[:min(len(largest), measuredMax)] {
 		before := f.Size
-		st, kept, err := statKept(o.v, v.ino)
+		st, kept, err := statKept(o.view, v.ino)
 		if kept {
 			err = f.DeleteFile(st)
 		}
@@ -127,15 +127,15 @@ func rankVersions(list []rankedVersion) {
 		f.longest.rank = longest
 	}
 
-	rests := map[meta.Ino]int64{}
+	remaining := map[meta.Ino]int64{}
 	for _, v := range list {
-		rests[v.document] += v.weight
+		remaining[v.document] += v.weight
 	}
 	for _, turn := range []versionRank{ordinary, newest, longest} {
 		for i := range list {
 			if v := &list[i]; v.rank == turn {
-				v.remaining = rests[v.document]
-				rests[v.document] -= v.weight
+				v.remaining = remaining[v.document]
+				remaining[v.document] -= v.weight
 			}
 		}
 	}
@@ -171,7 +171,7 @@ func (o *evictionOrder) rankedByBytes(ctx context.Context, limit int64, base bas
 
 // beyondEntries returns the versions that exceed their share of the trash's entries.
 func (o *evictionOrder) beyondEntries(ctx context.Context) ([]entryRef, error) {
-	t, trashErr := o.v.Trash()
+	t, trashErr := o.view.Trash()
 	list, err := o.readVersions(ctx)
 	for i := range list {
 		list[i].weight = 1

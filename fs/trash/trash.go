@@ -29,7 +29,7 @@ const pageSize = 256
 // UserView is the trash in one view of the state, for one user. Its memory grows with the directories of the entries.
 // It is not safe for concurrent use.
 type UserView struct {
-	v       *meta.FullView
+	view    *meta.FullView
 	who     acl.Subject
 	removed map[meta.Ino]meta.TrashEntry // the directories in the trash
 	dirs    map[meta.Ino]*dirInfo
@@ -53,8 +53,8 @@ type PathEntry struct {
 	meta.TrashEntry
 	Path string
 
-	in      *dirInfo
-	removed *PathEntry // if an editor had moved the file aside: the entry under the name that it had then
+	parentDir *dirInfo
+	removed   *PathEntry // if an editor had moved the file aside: the entry under the name that it had then
 }
 
 // asRemoved returns the entry under its last name. Only a guess tells an editor's save from the removal of a copy.
@@ -89,10 +89,10 @@ func ParseID(id string) (meta.TrashKey, error) {
 
 // Open reads the trash of v. The user with the UID 0 has all rights.
 func Open(ctx context.Context, v *meta.FullView, who acl.Subject) (*UserView, error) {
-	b := &UserView{v: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
-	return b, oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
+	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
+	return view, oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
-			b.removed[e.Ino] = e
+			view.removed[e.Ino] = e
 		}
 		return true, nil
 	})
@@ -103,7 +103,7 @@ func Open(ctx context.Context, v *meta.FullView, who acl.Subject) (*UserView, er
 func oldestFirst(
 	ctx context.Context, v *meta.FullView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
 ) error {
-	keeps, err := v.TrashRetentions()
+	retentions, err := v.TrashRetentions()
 	var queues [][]meta.TrashEntry // for each Keep its next entries
 
 	read := func(after meta.TrashKey) {
@@ -116,8 +116,8 @@ func oldestFirst(
 		}
 	}
 
-	for i := 0; i < len(keeps) && err == nil; i++ {
-		read(meta.TrashKey{Keep: keeps[i], Index: max(from, 1) - 1, Op: math.MaxUint32})
+	for i := 0; i < len(retentions) && err == nil; i++ {
+		read(meta.TrashKey{Keep: retentions[i], Index: max(from, 1) - 1, Op: math.MaxUint32})
 	}
 
 	// Each retention has a list of its own, so the lists are merged by their keys.
@@ -159,7 +159,7 @@ func (v *UserView) forEachAll(
 	ctx context.Context, path string, files []meta.Inode, fn func(it PathEntry, visible bool) error,
 ) error {
 	path = strings.TrimSuffix(path, "/")
-	return oldestFirst(ctx, v.v, 0, func(e meta.TrashEntry) (bool, error) {
+	return oldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
 		it, err := v.newEntry(e)
 		if !it.isWithin(path) {
 			it = it.asRemoved()
@@ -182,9 +182,9 @@ func (v *UserView) forEachAll(
 func (v *UserView) newEntry(e meta.TrashEntry) (PathEntry, error) {
 	known := asKnown(e)
 	in, err := v.lookupDir(e.Dir)
-	it := PathEntry{TrashEntry: known, Path: in.path + "/" + known.Name, in: in}
+	it := PathEntry{TrashEntry: known, Path: in.path + "/" + known.Name, parentDir: in}
 	if e.SavedAs != "" && !isDisplaced(e) {
-		it.removed = &PathEntry{TrashEntry: e, Path: in.path + "/" + e.Name, in: in}
+		it.removed = &PathEntry{TrashEntry: e, Path: in.path + "/" + e.Name, parentDir: in}
 	}
 	return it, err
 }
@@ -234,12 +234,12 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *dirInfo, err error) {
 // readDirInfo fills in the facts of a directory that do not depend on those above it. It returns its name, if it has
 // one.
 func (v *UserView) readDirInfo(ino meta.Ino, d *dirInfo) (name meta.NameInDir, err error) {
-	st, err := v.v.Stat(ino)
+	st, err := v.view.Stat(ino)
 	if fault.KindOf(err) == fault.NotExist {
 		return name, nil
 	}
 	if err == nil {
-		d.access, err = v.v.Access(st)
+		d.access, err = v.view.Access(st)
 		d.shared = st.Shared
 	}
 
@@ -265,12 +265,12 @@ func (v *UserView) PathOf(dir meta.Ino) (string, error) {
 
 // nameOf returns the name of a directory in the tree.
 func (v *UserView) nameOf(dir meta.Inode) (meta.NameInDir, error) {
-	names, _, err := v.v.Names(dir.Ino)
+	names, _, err := v.view.Names(dir.Ino)
 	if err != nil || len(names) > 0 {
 		return append(names, meta.NameInDir{})[0], err
 	}
 	for after := meta.DirCursor(0); ; { // it has no backlink yet
-		list, err := v.v.Entries(dir.Parent, after, pageSize)
+		list, err := v.view.Entries(dir.Parent, after, pageSize)
 		for _, e := range list {
 			after = e.Cursor
 			if e.Inode.Ino == dir.Ino {
@@ -300,15 +300,16 @@ func accessAtRemoval(e meta.TrashEntry, in *dirInfo) acl.FilePerms {
 // allowedSinceRemoval reports whether the user had rights to an entry's directory at the removal, and still has them.
 func (v *UserView) allowedSinceRemoval(it PathEntry, want uint32) bool {
 	return v.who.UID == 0 ||
-		(it.in.reached && v.allowed(it.in.access, want) && v.allowed(accessAtRemoval(it.TrashEntry, it.in), want))
+		(it.parentDir.reached && v.allowed(it.parentDir.access, want) &&
+			v.allowed(accessAtRemoval(it.TrashEntry, it.parentDir), want))
 }
 
 // owns reports whether the entry's file or its directory belongs to the user.
 func (v *UserView) owns(it PathEntry) (bool, error) {
-	if v.who.UID == 0 || (v.who.UID == it.DirUID && v.who.UID == it.in.access.UID) {
+	if v.who.UID == 0 || (v.who.UID == it.DirUID && v.who.UID == it.parentDir.access.UID) {
 		return true, nil
 	}
-	st, err := v.v.Stat(it.Ino)
+	st, err := v.view.Stat(it.Ino)
 	return err == nil && st.UID == v.who.UID, err
 }
 
@@ -324,7 +325,7 @@ func (v *UserView) maySee(it PathEntry) (bool, error) {
 // mayTake reports whether the user could have renamed the file.
 func (v *UserView) mayTake(it PathEntry) (bool, error) {
 	ok := v.allowedSinceRemoval(it, acl.MayWrite|acl.MaySearch)
-	if !ok || (it.DirMode|it.in.access.Mode)&acl.Sticky == 0 {
+	if !ok || (it.DirMode|it.parentDir.access.Mode)&acl.Sticky == 0 {
 		return ok, nil
 	}
 	return v.owns(it)

@@ -63,9 +63,10 @@ type evictableSupply struct {
 type RefusalCache struct{ last atomic.Pointer[RoomWaiter] }
 
 func (r *RefusalCache) covers(w *RoomWaiter, s evictableSupply, now time.Time) bool {
-	o := r.last.Load()
-	return o != nil && o.last == s && o.Layout == w.Layout && o.Bytes <= w.Bytes && o.Loan >= w.Loan &&
-		now.Before(o.until)
+	refused := r.last.Load()
+	return refused != nil && refused.last == s && refused.Layout == w.Layout && refused.Bytes <= w.Bytes &&
+		refused.Loan >= w.Loan &&
+		now.Before(refused.until)
 }
 
 func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err error) {
@@ -106,15 +107,15 @@ func (w *RoomWaiter) Await(ctx context.Context) bool {
 
 // awaitSupply is Await for the trash and for snapshots.
 func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
-	t, s, err := w.readSupply()
+	trash, supply, err := w.readSupply()
 	now := time.Now()
-	hasSupply := s.blocks > 0 || s.snapshots > 0
+	hasSupply := supply.blocks > 0 || supply.snapshots > 0
 	at := meta.Time(now.UnixNano())
-	switch age := time.Duration(at - s.droppedAt); {
-	case err != nil || w.Refusal.covers(w, s, now):
+	switch age := time.Duration(at - supply.droppedAt); {
+	case err != nil || w.Refusal.covers(w, supply, now):
 		return false
 	case !w.began.IsZero():
-		if s.droppedAt != w.last.droppedAt || s.snapshots < w.last.snapshots {
+		if supply.droppedAt != w.last.droppedAt || supply.snapshots < w.last.snapshots {
 			w.moved = now
 			w.idleTimeout = awaitFreed
 		}
@@ -128,8 +129,8 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 		return false
 	}
 
-	if s != w.last || w.changed.IsZero() {
-		w.last = s
+	if supply != w.last || w.changed.IsZero() {
+		w.last = supply
 		w.changed = now
 		w.settled = 0
 	}
@@ -147,8 +148,8 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 	if now.Sub(w.asked) >= wantInterval { // also if nothing is left, for the denial
 		w.asked = now
 		want := w.want().Layout
-		asked := t.Wanted == want && t.WantedLoan == w.Loan // perhaps by another write
-		if !asked || time.Duration(at-t.WantedAt).Abs() >= wantInterval {
+		asked := trash.Wanted == want && trash.WantedLoan == w.Loan // perhaps by another write
+		if !asked || time.Duration(at-trash.WantedAt).Abs() >= wantInterval {
 			if _, err := w.Propose(ctx, meta.RequestRoom{Layout: want, Time: at, Loan: w.Loan}); err != nil {
 				return false
 			}

@@ -66,28 +66,28 @@ type writtenFile struct {
 
 // openOrder returns the order of a trash with about the given number of entries. The caller must close its view.
 func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder, error) {
-	s := &pg.written
+	written := &pg.written
 	changed, everything := pg.Changes.files.Take(cmp.Compare[meta.Ino])
 	v, err := pg.View() // the view of the step may be older than these changes
 	if err != nil {
-		s.files = nil
+		written.files = nil
 		return nil, err
 	}
 
-	if everything || s.files == nil || uint64(len(changed)) > entries {
-		s.files = map[meta.Ino]writtenFile{}
-		err = s.readAll(ctx, v)
+	if everything || written.files == nil || uint64(len(changed)) > entries {
+		written.files = map[meta.Ino]writtenFile{}
+		err = written.readAll(ctx, v)
 	} else {
-		err = s.readChanged(ctx, v, changed)
+		err = written.readChanged(ctx, v, changed)
 	}
 
-	s.index = v.Index()
+	written.index = v.Index()
 	if err != nil {
-		s.files = nil
+		written.files = nil
 		v.Close()
 		return nil, err
 	}
-	return &evictionOrder{v: v, first: s.largestFirst()}, nil
+	return &evictionOrder{view: v, first: written.largestFirst()}, nil
 }
 
 // judge notes whether a file was written after its removal. entries are its newest ones, the oldest first.

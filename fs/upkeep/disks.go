@@ -39,8 +39,8 @@ func (sm *StoreMaintainer) pruneOutdated(
 		return false, nil
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()
-	o := repair.OutdatedCopyPruner{ReplicaReclaimer: sm.newReclaimer(), Gate: sm.Gate, Latest: sm.settledView}
-	return o.Prune(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
+	pruner := repair.OutdatedCopyPruner{ReplicaReclaimer: sm.newReclaimer(), Gate: sm.Gate, Latest: sm.settledView}
+	return pruner.Prune(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
 }
 
 // settledView returns a view that is at least as new as the call, once nobody reads an older one.
@@ -107,22 +107,22 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 		}
 
 		members := sm.Roster.View()
-		now := situation{changes: sm.changes.Load()}
+		current := situation{changes: sm.changes.Load()}
 		v, err := sm.Store.NewestFullView()
 		if err != nil {
 			continue // the state is being fetched
 		}
 		if living := repair.LivingPeers(members); len(living) < len(members.Peers) ||
 			sm.Store.Safety().Below.Extents > 0 {
-			now.unreadable, err = v.Unreadable(living)
+			current.unreadable, err = v.Unreadable(living)
 		}
 		v.Close()
-		if err != nil || now == last {
+		if err != nil || current == last {
 			continue
 		}
 
 		var reclaimed, later int
-		if now.unreadable.Blocks > 0 {
+		if current.unreadable.Blocks > 0 {
 			reclaimed, later, err = sm.reclaimUnread(ctx)
 		}
 		if reclaimed > 0 || (err != nil && ctx.Err() == nil) {
@@ -130,7 +130,7 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 		}
 
 		if err == nil && later == 0 {
-			last = now
+			last = current
 		}
 	}
 	return nil
@@ -277,13 +277,13 @@ func (sm *StoreMaintainer) DiskTrouble() string {
 // disk may still return them.
 type rescuingStore struct {
 	*disks.Store
-	u *StoreMaintainer
+	maintainer *StoreMaintainer
 }
 
 // Examine implements blockstore.Mender.
 func (r rescuingStore) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
 	if err := r.Rescue(ctx, id); err != nil && ctx.Err() == nil {
-		r.u.Log.Debug("cannot copy an extent from a failed disk", "extent", id, "err", err)
+		r.maintainer.Log.Debug("cannot copy an extent from a failed disk", "extent", id, "err", err)
 	}
 	return r.Store.Examine(ctx, id)
 }

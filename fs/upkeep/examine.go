@@ -66,62 +66,66 @@ func (sm *StoreMaintainer) ServeExamine(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
 ) (wire.Message,
 	error) {
-	var m ExamineRequest
-	if err := body.DecodeInto(&m); err != nil {
+	var request ExamineRequest
+	if err := body.DecodeInto(&request); err != nil {
 		return nil, err
 	}
-	return sm.examineHere(ctx, m)
+	return sm.examineHere(ctx, request)
 }
 
-func (sm *StoreMaintainer) examineHere(ctx context.Context, m ExamineRequest) (*ExamineReply, error) {
-	if sm.Started.Load() && sm.Pool.Awaits(m.Extent, sm.ID.ID()) {
+func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExamineRequest) (*ExamineReply, error) {
+	if sm.Started.Load() && sm.Pool.Awaits(request.Extent, sm.ID.ID()) {
 		sm.storing.inARow.Store(0) // see Hurry
 	}
 
 	changes := sm.changes.Load()
-	believed := m.Quick || (m.Once && sm.verified.has(m.Extent, changes))
-	if believed && !sm.Healer.IsSuspect(m.Extent) {
-		live, err := sm.Blocks.Live(ctx, m.Extent)
+	believed := request.Quick || (request.Once && sm.verified.has(request.Extent, changes))
+	if believed && !sm.Healer.IsSuspect(request.Extent) {
+		live, err := sm.Blocks.Live(ctx, request.Extent)
 		return &ExamineReply{Live: live}, err
 	}
 
-	if bad := sm.Healer.RottenBlocks(m.Extent); m.Once && len(bad) > 0 {
-		live, err := sm.Blocks.Live(ctx, m.Extent)
+	if bad := sm.Healer.RottenBlocks(request.Extent); request.Once && len(bad) > 0 {
+		live, err := sm.Blocks.Live(ctx, request.Extent)
 		return &ExamineReply{live, bad}, err
 	}
 
 	sm.Scrubber.GiveWay()
-	c, err := sm.Blocks.Examine(ctx, m.Extent)
-	if c.Bad.Len() > 0 {
-		sm.Healer.Suspect(m.Extent, 0) // that read may have used checksums in memory and missed the damage
-	} else if m.Once && err == nil && len(c.Live) > 0 {
-		sm.verified.add(m.Extent, changes)
+	health, err := sm.Blocks.Examine(ctx, request.Extent)
+	if health.Bad.Len() > 0 {
+		sm.Healer.Suspect(request.Extent, 0) // that read may have used checksums in memory and missed the damage
+	} else if request.Once && err == nil && len(health.Live) > 0 {
+		sm.verified.add(request.Extent, changes)
 	}
-	return &ExamineReply{c.Live, c.Bad}, err
+	return &ExamineReply{health.Live, health.Bad}, err
 }
 
 // ExamineAt asks a member which blocks of an extent it has. It returns fault.Unreachable if the member does not answer.
 // A logged extent that waits for the member counts as whole.
-func (sm *StoreMaintainer) ExamineAt(ctx context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
-	waits := sm.Pool.Awaits(m.Extent, p)
-	has, err := sm.askStore(ctx, p, m)
-	if _, member := sm.Roster.Member(p); err == nil && waits && member && len(has.Live) == 0 {
-		has.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
+func (sm *StoreMaintainer) ExamineAt(
+	ctx context.Context, p cluster.PeerID, request ExamineRequest,
+) (*ExamineReply, error) {
+	waits := sm.Pool.Awaits(request.Extent, p)
+	reply, err := sm.askStore(ctx, p, request)
+	if _, member := sm.Roster.Member(p); err == nil && waits && member && len(reply.Live) == 0 {
+		reply.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
 	}
-	return has, err
+	return reply, err
 }
 
-func (sm *StoreMaintainer) askStore(ctx context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
+func (sm *StoreMaintainer) askStore(
+	ctx context.Context, p cluster.PeerID, request ExamineRequest,
+) (*ExamineReply, error) {
 	if p == sm.ID.ID() {
-		return sm.examineHere(ctx, m)
+		return sm.examineHere(ctx, request)
 	}
 	if _, ok := sm.Roster.Member(p); !ok {
 		return &ExamineReply{}, nil // the replicas of a former member are gone
 	}
 
-	m.Once = m.Once && sm.Store.Machine.Level() >= level.NoSurprises
+	request.Once = request.Once && sm.Store.Machine.Level() >= level.NoSurprises
 	var reply ExamineReply
-	if err := sm.callWhileAlive(ctx, p, &m, &reply); err != nil {
+	if err := sm.callWhileAlive(ctx, p, &request, &reply); err != nil {
 		return nil, fault.WrapKind("examine", fault.Unreachable, err)
 	}
 	return &reply, nil

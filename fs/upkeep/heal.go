@@ -178,8 +178,8 @@ func (sm *StoreMaintainer) sendBadReplicaReports(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case r := <-sm.badReports.queue:
-			call, cancel := context.WithTimeout(ctx, time.Second)
-			if err := sm.Net.Call(call, r.peer, &suspectRequest{r.extent}, &suspectReply{}); err != nil {
+			callCtx, cancel := context.WithTimeout(ctx, time.Second)
+			if err := sm.Net.Call(callCtx, r.peer, &suspectRequest{r.extent}, &suspectReply{}); err != nil {
 				sm.Log.Debug("cannot report a bad replica to its peer", "peer", r.peer.Short(), "err", err)
 			}
 			cancel()

@@ -29,9 +29,9 @@ const (
 // sweep would spare them while their writer runs, because it cannot tell them from blocks that are about to be
 // committed.
 type MissedDeletions struct {
-	u     *StoreMaintainer
-	mu    sync.Mutex
-	spans []blockstore.Span
+	maintainer *StoreMaintainer
+	mu         sync.Mutex
+	spans      []blockstore.Span
 }
 
 var _ state.Subscriber = (*MissedDeletions)(nil)
@@ -44,13 +44,13 @@ func (d *MissedDeletions) add(spans ...blockstore.Span) {
 
 // Applied implements state.Subscriber. It notes the blocks that were freed before this peer has caught up.
 func (d *MissedDeletions) Applied(e state.AppliedEntry) {
-	if d.u.Started.Load() {
+	if d.maintainer.Started.Load() {
 		return
 	}
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			for _, f := range ch.Freed {
-				if slices.Contains(f.Peers, d.u.ID.ID()) {
+				if slices.Contains(f.Peers, d.maintainer.ID.ID()) {
 					d.add(f.Span)
 				}
 			}
@@ -64,21 +64,21 @@ func (*MissedDeletions) Reset(uint64) {}
 // BeforeSnapshot notes all blocks that the state places on this peer, before a snapshot replaces it during a start.
 // After an error the rest is left to the sweep.
 func (d *MissedDeletions) BeforeSnapshot() {
-	if d.u.Started.Load() {
+	if d.maintainer.Started.Load() {
 		return
 	}
-	v, err := d.u.Store.NewestFullView()
+	v, err := d.maintainer.Store.NewestFullView()
 	if err != nil {
 		return
 	}
 	defer v.Close()
-	freed, err := v.FreedFor(d.u.ID.ID(), 0, leftoversMax)
+	freed, err := v.FreedFor(d.maintainer.ID.ID(), 0, leftoversMax)
 	for _, f := range freed {
 		d.add(f.Spans...)
 	}
 	for at, done := (meta.WalkPosition{}), false; !done && err == nil; {
 		var held []meta.MapEntry
-		held, at, done, err = v.Replicas(d.u.ID.ID(), at, repair.WalkStep)
+		held, at, done, err = v.Replicas(d.maintainer.ID.ID(), at, repair.WalkStep)
 		for _, k := range held {
 			d.add(k.Extent.Span)
 		}
@@ -87,14 +87,14 @@ func (d *MissedDeletions) BeforeSnapshot() {
 
 // run deletes the leftovers once this peer has started.
 func (d *MissedDeletions) run(ctx context.Context) error {
-	for !d.u.Started.Load() {
+	for !d.maintainer.Started.Load() {
 		if !clock.Sleep(ctx, stage.CheckInterval) {
 			return nil
 		}
 	}
 
 	// The ordinary deletes come first. They usually leave nothing.
-	for at := d.u.Store.Applied.Index(); d.u.Dropped.Load() < at; {
+	for at := d.maintainer.Store.Applied.Index(); d.maintainer.Dropped.Load() < at; {
 		if !clock.Sleep(ctx, leftoversInterval) {
 			return nil
 		}
@@ -105,7 +105,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 	d.spans = nil
 	d.mu.Unlock()
 
-	if len(recovery.AsideDirs(d.u.Data.Path)) > 0 { // another history may name them
+	if len(recovery.AsideDirs(d.maintainer.Data.Path)) > 0 { // another history may name them
 		return nil
 	}
 
@@ -115,7 +115,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 			err = d.deleteUnreferenced(ctx, part)
 		}
 		if err != nil {
-			d.u.Log.Debug("freed blocks are left to the sweep", "err", err)
+			d.maintainer.Log.Debug("freed blocks are left to the sweep", "err", err)
 			break
 		}
 	}
@@ -124,16 +124,16 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 
 // deleteUnreferenced deletes those blocks of the spans that no map names.
 func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blockstore.Span) error {
-	u := d.u
+	sm := d.maintainer
 	spans = slices.DeleteFunc(slices.Clone(spans), func(s blockstore.Span) bool {
-		live, _ := u.Blocks.Live(ctx, s.Extent)
+		live, _ := sm.Blocks.Live(ctx, s.Extent)
 		return !live.Overlaps(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
 	if len(spans) == 0 {
 		return nil
 	}
 
-	v, err := u.settledView(ctx)
+	v, err := sm.settledView(ctx)
 	if err != nil {
 		return err
 	}
@@ -144,19 +144,19 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 		return err
 	}
 
-	for !u.isStable(index) { // replaced blocks stay until the new ones are on disk
+	for !sm.isStable(index) { // replaced blocks stay until the new ones are on disk
 		if !clock.Sleep(ctx, leftoversInterval) {
 			return ctx.Err()
 		}
 	}
 
-	if err := u.VerifyMaps(ctx); err != nil {
+	if err := sm.VerifyMaps(ctx); err != nil {
 		return err
 	}
 
-	u.Log.Info("deleting blocks that were freed while this peer was behind", "pieces", len(unnamed))
+	sm.Log.Info("deleting blocks that were freed while this peer was behind", "pieces", len(unnamed))
 	for part := range slices.Chunk(unnamed, repair.WalkStep) {
-		if err := u.Blocks.Delete(ctx, part...); err != nil {
+		if err := sm.Blocks.Delete(ctx, part...); err != nil {
 			return err
 		}
 	}

@@ -97,10 +97,10 @@ func (p *plaintextPurger) localDataEncrypted() bool {
 			return false
 		}
 	}
-	_, noTasks := os.Stat(p.Data.PartPath("tasks"))
-	_, noMark := os.Stat(filepath.Join(p.Data.PartPath("tasks"), p.TasksMark))
+	_, tasksErr := os.Stat(p.Data.PartPath("tasks"))
+	_, markErr := os.Stat(filepath.Join(p.Data.PartPath("tasks"), p.TasksMark))
 	return p.KV.Encrypted() && p.Checkpoints.Encrypted() && p.Store.Group.Encrypted() &&
-		(noMark == nil || errors.Is(noTasks, fs.ErrNotExist))
+		(markErr == nil || errors.Is(tasksErr, fs.ErrNotExist))
 }
 
 func (p *plaintextPurger) encryption() (run state.EncryptionProgress, err error) {
@@ -116,11 +116,11 @@ func (p *plaintextPurger) load() (began int64, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
-	var d purgeRecord
-	if err == nil && json.Unmarshal(text, &d) != nil {
+	var record purgeRecord
+	if err == nil && json.Unmarshal(text, &record) != nil {
 		return 0, nil // it looks again
 	}
-	return d.Began, fault.WrapKind("data directory", fault.Permission, err)
+	return record.Began, fault.WrapKind("data directory", fault.Permission, err)
 }
 
 func (p *plaintextPurger) save(began int64) error {

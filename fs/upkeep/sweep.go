@@ -39,7 +39,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 	interval := cmp.Or(sm.SweepEvery, sweepInterval)
 	next := time.NewTimer(min(sweepFirstDelay, interval))
 	defer next.Stop()
-	var due sweepSchedule
+	var schedule sweepSchedule
 	notBefore := sm.resumeSweep(interval)
 
 	for clock.Await(ctx, next.C) {
@@ -55,7 +55,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		}
 
 		if !sm.maySweep() {
-			due.idle++
+			schedule.idle++
 			if !sm.awaitSweep(ctx, interval) {
 				next.Reset(0)
 				continue
@@ -74,7 +74,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		if sessions, v, err := sm.latestView(ctx); err == nil {
 			index := v.Index()
 			v.Close()
-			if !due.checkDue(sessions, index) {
+			if !schedule.checkDue(sessions, index) {
 				next.Reset(interval)
 				continue
 			}
@@ -85,12 +85,12 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		swept, err := sm.sweeper.Pass(ctx)
 		sm.saveSweep()
 		if err == nil && whole {
-			due.notePass()
+			schedule.notePass()
 		}
 
 		for session := range sm.sweeper.State.Over {
 			if !known[session] { // the next pass can delete its extents
-				due.owed = max(due.owed, 1)
+				schedule.owed = max(schedule.owed, 1)
 			}
 		}
 
@@ -185,7 +185,7 @@ func (sm *StoreMaintainer) latestView(ctx context.Context) (sessions []uint64, v
 }
 
 // Named implements pool.Options.Named.
-func (sm *StoreMaintainer) Named(ctx context.Context, strays []pool.OrphanReplica) ([]bool, error) {
+func (sm *StoreMaintainer) Named(ctx context.Context, orphans []pool.OrphanReplica) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, namedTimeout)
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
@@ -193,7 +193,7 @@ func (sm *StoreMaintainer) Named(ctx context.Context, strays []pool.OrphanReplic
 		return nil, err
 	}
 	defer v.Close()
-	return repair.AreReferenced(v, strays)
+	return repair.AreReferenced(v, orphans)
 }
 
 // pauseSweep implements repair.OrphanSweeper.Rest.

@@ -81,17 +81,17 @@ func (p *scrubPace) measure(st repair.ScrubState) {
 }
 
 // loadUnverified returns zeros for the numbers that it cannot read, and whether the file may exist.
-func (sm *StoreMaintainer) loadUnverified() (n unverifiedRecord, exists bool) {
+func (sm *StoreMaintainer) loadUnverified() (record unverifiedRecord, exists bool) {
 	b, err := os.ReadFile(sm.Data.PartPath(unverifiedFile))
-	_, _ = fmt.Sscan(string(b), &n.passes, &n.settled)
-	return n, !errors.Is(err, fs.ErrNotExist)
+	_, _ = fmt.Sscan(string(b), &record.passes, &record.settled)
+	return record, !errors.Is(err, fs.ErrNotExist)
 }
 
-func (sm *StoreMaintainer) saveUnverified(n unverifiedRecord) error {
-	if old, _ := sm.loadUnverified(); old == n {
+func (sm *StoreMaintainer) saveUnverified(record unverifiedRecord) error {
+	if old, _ := sm.loadUnverified(); old == record {
 		return nil
 	}
-	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, n.passes, n.settled))
+	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, record.passes, record.settled))
 }
 
 // noteUnverified records that only a scrub which begins from now on reads all copies.
@@ -117,13 +117,13 @@ func (sm *StoreMaintainer) verifyReturned() error {
 		return err
 	}
 
-	n, _ := sm.loadUnverified()
+	record, _ := sm.loadUnverified()
 	exists := sm.scrubOwed.Load()
 	st := sm.Scrubber.State()                                          // these three in this order
 	settled := sm.Healer.Pending() == 0 && !sm.Blocks.IsAwaitingDisk() // an awaited disk returns without a new order
 	changes := sm.changes.Load() + 1
-	damaged := n.passes == 0 || n.passes > st.Passes+2 // this or scrubFile
-	if exists && (damaged || (changes != sm.steadyAt && st.Ever != n.settled)) {
+	damaged := record.passes == 0 || record.passes > st.Passes+2 // this or scrubFile
+	if exists && (damaged || (changes != sm.steadyAt && st.Ever != record.settled)) {
 		return sm.noteUnverified()
 	}
 
@@ -132,17 +132,17 @@ func (sm *StoreMaintainer) verifyReturned() error {
 		return nil
 	}
 
-	sm.scrubPace.passes.Store(n.passes)
+	sm.scrubPace.passes.Store(record.passes)
 	sm.scrubPace.measure(st)
-	if st.Passes < n.passes && !st.Paused && !(st.Running && st.Fast) {
+	if st.Passes < record.passes && !st.Paused && !(st.Running && st.Fast) {
 		sm.StartScrub()
 	}
 
 	switch {
 	case !settled:
 		return nil
-	case st.Passes < n.passes:
-		return sm.saveUnverified(unverifiedRecord{n.passes, st.Ever})
+	case st.Passes < record.passes:
+		return sm.saveUnverified(unverifiedRecord{record.passes, st.Ever})
 	}
 
 	err := disk.Remove(sm.Data.PartPath(unverifiedFile))
@@ -153,12 +153,12 @@ func (sm *StoreMaintainer) verifyReturned() error {
 // unreadStore is the store for a Reclaimer that enters copies in the maps without reading them.
 type unreadStore struct {
 	*disks.Store
-	u *StoreMaintainer
+	maintainer *StoreMaintainer
 }
 
 // CancelDeletes implements repair.ReclaimableStore.
 func (s unreadStore) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
-	return errors.Join(s.u.noteUnverified(), s.Store.CancelDeletes(ctx, ids...))
+	return errors.Join(s.maintainer.noteUnverified(), s.Store.CancelDeletes(ctx, ids...))
 }
 
 // reclaimUnread runs one pass of the Reclaimer. It must not overlap with verifyReturned.

@@ -108,44 +108,44 @@ type StoreMaintainer struct {
 
 // Open opens the block store with opts, to which it adds its own callbacks. The caller runs and closes Blocks, and
 // passes every log entry to Claims and Leftovers.
-func Open(p Dependencies, opts disks.Options) (_ *StoreMaintainer, err error) {
-	u := &StoreMaintainer{Dependencies: p, badReports: newBadReplicaReports()}
-	u.Leftovers.u = u
-	owed, unverified := u.loadUnverified()
-	u.scrubPace.passes.Store(owed.passes)
-	u.scrubOwed.Store(unverified)
+func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error) {
+	sm := &StoreMaintainer{Dependencies: deps, badReports: newBadReplicaReports()}
+	sm.Leftovers.maintainer = sm
+	owed, unverified := sm.loadUnverified()
+	sm.scrubPace.passes.Store(owed.passes)
+	sm.scrubOwed.Store(unverified)
 
-	u.Burst = u.newBurst()
-	u.Claims = u.newClaims() // first, because the store reports its disks while it opens
-	u.Claims.Survey()
+	sm.Burst = sm.newBurst()
+	sm.Claims = sm.newClaims() // first, because the store reports its disks while it opens
+	sm.Claims.Survey()
 
-	opts.Outdated = u.pruneOutdated
-	opts.Lost = u.lostBlocks
-	opts.Expendable = u.expendableRoom
-	opts.OnChange = u.disksChanged
+	opts.Outdated = sm.pruneOutdated
+	opts.Lost = sm.lostBlocks
+	opts.Expendable = sm.expendableRoom
+	opts.OnChange = sm.disksChanged
 	opts.Reclaims = true
-	opts.First.OnBad = func(id blockstore.ID) { u.Healer.Suspect(id, 0) } // only while the store runs
-	opts.First.OnIndex = func(err error) { u.quitIfCorrupt("the block index", err) }
-	u.Blocks, err = disks.Open(opts)
+	opts.First.OnBad = func(id blockstore.ID) { sm.Healer.Suspect(id, 0) } // only while the store runs
+	opts.First.OnIndex = func(err error) { sm.quitIfCorrupt("the block index", err) }
+	sm.Blocks, err = disks.Open(opts)
 	if err != nil {
 		return nil, err
 	}
 
-	u.held.holding = !u.Blocks.AllDisksInUse()
-	u.Pool.RecordStart(u.ID.ID(), u.Blocks.Losses())
-	u.Gate = &repair.DropCheck{Holders: u, Pool: u.Pool, Members: u.Roster.View, Indexed: u.indexedBlocks,
+	sm.held.holding = !sm.Blocks.AllDisksInUse()
+	sm.Pool.RecordStart(sm.ID.ID(), sm.Blocks.Losses())
+	sm.Gate = &repair.DropCheck{Holders: sm, Pool: sm.Pool, Members: sm.Roster.View, Indexed: sm.indexedBlocks,
 		Confirm: confirmLossAfter}
-	u.Healer = u.newHealer()
-	u.Scrubber = u.newScrubber() // uses the healer
+	sm.Healer = sm.newHealer()
+	sm.Scrubber = sm.newScrubber() // uses the healer
 
-	u.storer.Self = u.ID.ID()
-	u.storer.View = u.Store.NewestFullView
-	u.storer.Store = u.Blocks
-	u.storer.Propose = u.confirmLogged
-	u.dropper = repair.FreedBlockDeleter{Self: u.ID.ID(), View: u.Store.NewestFullView, Store: u.Blocks}
-	u.sweeper = repair.OrphanSweeper{Store: u.Blocks, Latest: u.sparingOtherHistories(u.latestView),
-		Released: u.Store.AwaitReleasedUpTo, Rest: u.pauseSweep}
-	return u, nil
+	sm.storer.Self = sm.ID.ID()
+	sm.storer.View = sm.Store.NewestFullView
+	sm.storer.Store = sm.Blocks
+	sm.storer.Propose = sm.confirmLogged
+	sm.dropper = repair.FreedBlockDeleter{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks}
+	sm.sweeper = repair.OrphanSweeper{Store: sm.Blocks, Latest: sm.sparingOtherHistories(sm.latestView),
+		Released: sm.Store.AwaitReleasedUpTo, Rest: sm.pauseSweep}
+	return sm, nil
 }
 
 func (sm *StoreMaintainer) newClaims() *repair.HoldingChecker {
@@ -184,9 +184,9 @@ func (sm *StoreMaintainer) Start(s *stage.Stage, mounted *drive.Mount) {
 
 // run syncs, checks and drops until ctx ends.
 func (sm *StoreMaintainer) run(ctx context.Context) error {
-	verified := false     // the store was checked for extents that were unsynced when this peer last stopped
-	var syncing time.Time // time of the next attempt
-	present := 0          // number of peers that answered at the last tick
+	verified := false      // the store was checked for extents that were unsynced when this peer last stopped
+	var nextSync time.Time // time of the next attempt
+	present := 0           // number of peers that answered at the last tick
 
 	if sm.Blocks.UnreadPages() > 0 { // the lost records may name any extent
 		sm.Claims.Reset()
@@ -212,11 +212,11 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 		deletable := sm.storeLogged(ctx)
 
 		// The index is taken before the check, so that the sync reports only commits whose extents were checked.
-		at := sm.Store.Applied.Index()
+		index := sm.Store.Applied.Index()
 		if verified && sm.checkHoldings(ctx) {
 			sm.Checked(ctx)
-			if time.Now().After(syncing) && !sm.syncOwn(ctx, at) {
-				syncing = time.Now().Add(disownRetryPause)
+			if time.Now().After(nextSync) && !sm.syncOwn(ctx, index) {
+				nextSync = time.Now().Add(disownRetryPause)
 			}
 		}
 

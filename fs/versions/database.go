@@ -120,11 +120,11 @@ func (h *FileHistory) partnerOf(ctx context.Context, dir, p pathHistory, v Versi
 		}
 
 		files := append(partners, p.now, v)
-		is, err := h.beginsWith(ctx, journalMagic, files...)
-		if err == nil && !is {
-			is, err = h.isDatabase(ctx, strings.TrimSuffix(name, suffix), files...)
+		found, err := h.beginsWith(ctx, journalMagic, files...)
+		if err == nil && !found {
+			found, err = h.isDatabase(ctx, strings.TrimSuffix(name, suffix), files...)
 		}
-		if err != nil || is || suffix == "-wal" { // an encrypted database has no magic
+		if err != nil || found || suffix == "-wal" { // an encrypted database has no magic
 			return other, err
 		}
 	}
@@ -137,12 +137,12 @@ func (h *FileHistory) checkNoDatabase(ctx context.Context, dir, p pathHistory, v
 	for _, suffix := range journalSuffixes {
 		name = strings.TrimSuffix(name, suffix)
 	}
-	is, err := h.isDatabase(ctx, name, p.now, v)
+	isDB, err := h.isDatabase(ctx, name, p.now, v)
 	if err != nil {
 		return err
 	}
 	partner, err := h.partnerOf(ctx, dir, p, v)
-	if is || partner != "" {
+	if isDB || partner != "" {
 		return Database
 	}
 	return err

@@ -90,7 +90,7 @@ func (h *FileHistory) pathFor(p *pathHistory, it trash.PathEntry, aside meta.Mov
 
 	document := strings.TrimSuffix(it.Path, trash.BackupSuffix)
 	if !aside.HasSuccessor() && isWithin(p.path, document) {
-		if isBackup, err := h.bin.IsBackup(it); err != nil || isBackup {
+		if isBackup, err := h.trashView.IsBackup(it); err != nil || isBackup {
 			return document, err
 		}
 	}

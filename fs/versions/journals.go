@@ -18,12 +18,12 @@ func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list 
 	if v.Type != meta.File || v.Entry == nil || v.Entry.Origin.Kind != meta.Deliberate {
 		return nil, nil
 	}
-	h.bin, err = trash.Open(ctx, h.View, h.Who)
+	h.trashView, err = trash.Open(ctx, h.View, h.Who)
 	if err != nil { // after trash.Find it knows only v
 		return nil, err
 	}
 
-	err = h.bin.Each(ctx, path.Dir(v.Entry.Path), func(it trash.PathEntry) error {
+	err = h.trashView.Each(ctx, path.Dir(v.Entry.Path), func(it trash.PathEntry) error {
 		suffix, related := strings.CutPrefix(it.Path, v.Entry.Path)
 		if !related || !slices.Contains(journalSuffixes, suffix) || it.Dir != v.dir || it.Origin != v.Entry.Origin {
 			return nil

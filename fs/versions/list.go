@@ -30,14 +30,14 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 		return now, nil, err
 	}
 
-	all := p.all()
+	versions := p.all()
 	newestFirst := func(a, b Version) int { return cmp.Compare(b.lastSeen(), a.lastSeen()) }
-	slices.SortStableFunc(all, newestFirst)
+	slices.SortStableFunc(versions, newestFirst)
 
 	var list []Version
 	bySave := map[saveID]int{}
 	byBlocks := map[mapHash]int{}
-	for _, v := range all {
+	for _, v := range versions {
 		readable, err := h.mayRead(ctx, p, v)
 		if err != nil {
 			return now, nil, err
@@ -127,7 +127,7 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 	id = strings.ToLower(strings.TrimSpace(id))
 	if !strings.HasPrefix(id, "@") {
 		var it trash.PathEntry
-		h.bin, it, err = trash.Find(ctx, h.View, h.Who, id)
+		h.trashView, it, err = trash.Find(ctx, h.View, h.Who, id)
 		if err != nil {
 			return p, v, fault.Advise(err, next)
 		}
@@ -145,7 +145,7 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 		return p, v, err
 	}
 	inSnapshot := func(v Version) bool { return v.Ino != 0 && v.ID() == id }
-	if h.bin == nil && p.now.Ino == 0 && !slices.ContainsFunc(p.snapshots, inSnapshot) {
+	if h.trashView == nil && p.now.Ino == 0 && !slices.ContainsFunc(p.snapshots, inSnapshot) {
 		if p, err = h.loadTrash(ctx, at, math.MaxInt64); err != nil { // the way may lead through removed directories
 			return p, v, err
 		}

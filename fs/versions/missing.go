@@ -33,7 +33,7 @@ func (pl *restorePlanner) planFromNewest(ctx context.Context) error {
 	if v.Type == meta.Dir {
 		pl.Snapshots = nil
 		p.snapshots = []Version{v}
-		p.seconds = nil
+		p.alternates = nil
 		return pl.planTopFolder(ctx, p)
 	}
 	if err := pl.checkInNoUnit(p); err != nil {
@@ -174,9 +174,9 @@ func (h *FileHistory) omittedFrom(dir Version) (names []string, _ error) {
 
 // droppedFrom returns how many of the names that a directory may have had at a time have left the trash.
 func (pl *restorePlanner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
-	for _, l := range pl.losses[dir] {
-		if l.Born <= at && at < l.Time {
-			names += int(l.Names)
+	for _, dropped := range pl.losses[dir] {
+		if dropped.Born <= at && at < dropped.Time {
+			names += int(dropped.Names)
 		}
 	}
 	return names

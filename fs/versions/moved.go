@@ -64,7 +64,7 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 			if p.snapshots[i].Type != meta.Dir || other.Nlink > 0 {
 				p.snapshots[i], v = v, p.snapshots[i]
 			}
-			p.seconds = append(p.seconds, v)
+			p.alternates = append(p.alternates, v)
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func (h *FileHistory) lookupThen(dir pathHistory, then Version, name string) (Ve
 	if err != nil || v.Ino != 0 {
 		return v, err
 	}
-	for _, second := range dir.seconds {
+	for _, second := range dir.alternates {
 		if second.Snapshot.Number == then.Snapshot.Number && meta.LiveIno(second.Ino) == dir.lastDirectory() {
 			return h.lookup(second, name)
 		}
@@ -114,7 +114,7 @@ func (h *FileHistory) liveInode(v Version) (none meta.Inode, _ error) {
 
 // movedDirectory returns a directory that a snapshot has at p, and that has another path in the tree or in the trash.
 func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, _ error) {
-	for _, v := range slices.Backward(slices.Concat(p.seconds, p.snapshots)) {
+	for _, v := range slices.Backward(slices.Concat(p.alternates, p.snapshots)) {
 		if v.Type != meta.Dir || meta.LiveIno(v.Ino) == p.lastDirectory() {
 			continue
 		}
@@ -125,7 +125,7 @@ func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, _ error) {
 		if n.Ino == 0 {
 			continue
 		}
-		if at, err := h.bin.PathOf(n.Ino); err != nil || at != p.path {
+		if at, err := h.trashView.PathOf(n.Ino); err != nil || at != p.path {
 			return n, err
 		}
 	}
@@ -154,7 +154,7 @@ func (m *MovedError) Error() string {
 func (h *FileHistory) moveOf(ctx context.Context, n meta.Inode) (*MovedError, error) {
 	m := &MovedError{Removed: n.Nlink == 0}
 	if m.Removed {
-		return m, h.bin.Each(ctx, h.Within, func(it trash.PathEntry) error {
+		return m, h.trashView.Each(ctx, h.Within, func(it trash.PathEntry) error {
 			if it.Ino == n.Ino {
 				m.To = it.Path
 			}

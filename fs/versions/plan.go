@@ -335,7 +335,7 @@ func (pl *restorePlanner) planPresentFolder(
 // namesIn returns the sorted names that a directory has or had.
 func (pl *restorePlanner) namesIn(dir pathHistory) ([]string, error) {
 	names := slices.Collect(maps.Keys(pl.entries[dir.path]))
-	for _, v := range append(dir.all(), dir.seconds...) {
+	for _, v := range append(dir.all(), dir.alternates...) {
 		if v.Type != meta.Dir || v.Entry != nil {
 			continue
 		}
@@ -473,11 +473,11 @@ func (pl *restorePlanner) checkNotTaken(ctx context.Context, p pathHistory) erro
 
 // addStep plans to restore a version of p, or returns the cause against it.
 func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version) error {
-	s := &RestoreStep{Path: p.path, From: v, Over: p.now.Inode}
+	step := &RestoreStep{Path: p.path, From: v, Over: p.now.Inode}
 	isCopy := pl.To != ""
 	if isCopy {
-		s.Path = pl.copyOf(p.path)
-		s.Over = meta.Inode{}
+		step.Path = pl.copyOf(p.path)
+		step.Over = meta.Inode{}
 	}
 
 	readable, err := pl.mayRead(ctx, p, v)
@@ -486,12 +486,12 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 		return err
 	case !readable:
 		return deniedError(p.path)
-	case s.Over.Ino == 0 && v.Type == meta.Dir && pl.plan.Folder:
-		return pl.planDirectory(p, s)
-	case s.Over.Ino == 0 && v.Type == meta.Symlink:
-	case v.Type != meta.File || (s.Over.Ino != 0 && s.Over.Type != meta.File):
+	case step.Over.Ino == 0 && v.Type == meta.Dir && pl.plan.Folder:
+		return pl.planDirectory(p, step)
+	case step.Over.Ino == 0 && v.Type == meta.Symlink:
+	case v.Type != meta.File || (step.Over.Ino != 0 && step.Over.Type != meta.File):
 		return OtherType
-	case s.Over.Nlink > 1:
+	case step.Over.Nlink > 1:
 		return HardLinks
 	}
 
@@ -499,37 +499,37 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 	if err != nil {
 		return err
 	}
-	s.dir, err = pl.targetDirAt(path.Dir(s.Path), way)
+	step.dir, err = pl.targetDirAt(path.Dir(step.Path), way)
 	if err != nil {
 		return err
 	}
 
-	if !isCopy && !pl.Newest && s.Over.Ino == 0 && s.dir.parent == nil && v.hasOtherNames() {
+	if !isCopy && !pl.Newest && step.Over.Ino == 0 && step.dir.parent == nil && v.hasOtherNames() {
 		return HardLinks
 	}
 
-	if s.Over.Ino != 0 {
-		s.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
-		s.attributes, err = pl.replacementAttrs(p.now, v, s.dir.existing)
+	if step.Over.Ino != 0 {
+		step.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
+		step.attributes, err = pl.replacementAttrs(p.now, v, step.dir.existing)
 	} else {
-		s.attributes, err = pl.newInodeAttrs(v.Inode, s.dir.existing, isCopy)
+		step.attributes, err = pl.newInodeAttrs(v.Inode, step.dir.existing, isCopy)
 	}
 	if err != nil {
 		return err
 	}
-	if s.dir.parent != nil {
-		s.attributes.layout = s.dir.attributes.layout
+	if step.dir.parent != nil {
+		step.attributes.layout = step.dir.attributes.layout
 	}
 
-	if err := pl.narrowRights(ctx, p, s); err != nil {
+	if err := pl.narrowRights(ctx, p, step); err != nil {
 		return err
 	}
-	s.doubtful, err = pl.mayDiffer(p, v)
+	step.doubtful, err = pl.mayDiffer(p, v)
 	if err != nil {
 		return err
 	}
 
-	pl.plan.Steps = append(pl.plan.Steps, s)
+	pl.plan.Steps = append(pl.plan.Steps, step)
 	return nil
 }
 

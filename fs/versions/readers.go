@@ -56,7 +56,7 @@ func (h *FileHistory) guardsOf(ctx context.Context, p pathHistory, v Version) ([
 		guards = append(guards, p.trashed[len(p.trashed)-1])
 	}
 	if v.Entry != nil {
-		file, err := h.bin.FileOf(ctx, *v.Entry)
+		file, err := h.trashView.FileOf(ctx, *v.Entry)
 		if err != nil {
 			return nil, err
 		}

@@ -228,28 +228,30 @@ func (r *Restorer) ensureDir(ctx context.Context, d *targetDir) error {
 }
 
 // setAttributes replaces the attributes that a new inode has inherited.
-func (r *Restorer) setAttributes(ctx context.Context, n meta.Inode, a inodeAttributes) error {
+func (r *Restorer) setAttributes(ctx context.Context, inode meta.Inode, attrs inodeAttributes) error {
 	var ops []meta.Op
-	if n.Special&meta.HasAccessACL != 0 {
-		ops = append(ops, meta.RemoveXattr{Ino: n.Ino, Name: meta.AccessACL, Time: r.Now()})
+	if inode.Special&meta.HasAccessACL != 0 {
+		ops = append(ops, meta.RemoveXattr{Ino: inode.Ino, Name: meta.AccessACL, Time: r.Now()})
 	}
 
-	set := meta.SetAttr{Ino: n.Ino, Mask: meta.SetMode | meta.SetGID | meta.SetFlags, Mode: a.Mode, GID: a.GID,
-		Flags: a.flags, Time: r.Now()}
-	if n.Layout != a.layout {
+	set := meta.SetAttr{Ino: inode.Ino, Mask: meta.SetMode | meta.SetGID | meta.SetFlags, Mode: attrs.Mode,
+		GID:   attrs.GID,
+		Flags: attrs.flags, Time: r.Now()}
+	if inode.Layout != attrs.layout {
 		set.Mask = set.Mask | meta.SetLayout
-		set.Layout = a.layout
+		set.Layout = attrs.layout
 	}
-	if n.Mode != a.Mode || n.GID != a.GID || n.Flags != a.flags || n.Layout != a.layout {
+	if inode.Mode != attrs.Mode || inode.GID != attrs.GID || inode.Flags != attrs.flags ||
+		inode.Layout != attrs.layout {
 		ops = append(ops, set)
 	}
 
-	if a.List != nil {
-		list := a.List.Chmod(a.Mode)
-		ops = append(ops, meta.SetXattr{Ino: n.Ino, Name: meta.AccessACL, Value: list.Append(nil), Time: r.Now()})
+	if attrs.List != nil {
+		list := attrs.List.Chmod(attrs.Mode)
+		ops = append(ops, meta.SetXattr{Ino: inode.Ino, Name: meta.AccessACL, Value: list.Append(nil), Time: r.Now()})
 	}
-	for _, x := range a.xattrs {
-		x.Ino = n.Ino
+	for _, x := range attrs.xattrs {
+		x.Ino = inode.Ino
 		x.Time = r.Now()
 		ops = append(ops, x)
 	}
@@ -335,20 +337,20 @@ func (r *Restorer) linkDraft(ctx context.Context, s *RestoreStep, draft meta.Ino
 func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) error {
 	dir := s.dir.ino
 	name := path.Base(s.Path)
-	via := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
+	tempName := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
 	if s.Aside == "" && r.Level.Level() >= level.WayBack {
 		return r.displace(ctx, s, func(now meta.Time) meta.Op {
-			return meta.LinkAndReplace{Ino: draft, Dir: dir, Name: name, Via: via, Over: s.Over.Ino, Time: now}
+			return meta.LinkAndReplace{Ino: draft, Dir: dir, Name: name, Via: tempName, Over: s.Over.Ino, Time: now}
 		})
 	}
 
 	// The draft first gets a second name in the directory, so that one rename can put it in place.
-	if _, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: via, Time: r.Now()}, dir); err != nil {
+	if _, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: tempName, Time: r.Now()}, dir); err != nil {
 		return err
 	}
 
 	err := r.displace(ctx, s, func(now meta.Time) meta.Op {
-		op := meta.Rename{OldDir: dir, OldName: via, NewDir: dir, NewName: name, Ino: draft, Over: s.Over.Ino}
+		op := meta.Rename{OldDir: dir, OldName: tempName, NewDir: dir, NewName: name, Ino: draft, Over: s.Over.Ino}
 		op.Time = now
 		if s.Aside != "" {
 			op.Flags = meta.RenameExchange
@@ -356,7 +358,7 @@ func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) 
 		return op
 	})
 	if err != nil { // if this fails too, only a copy is left
-		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: via, Ino: draft, Time: r.Now()}, dir)
+		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: tempName, Ino: draft, Time: r.Now()}, dir)
 	}
 	return err
 }
@@ -392,7 +394,7 @@ func (r *Restorer) checkUnchanged(s *RestoreStep) error {
 		return err
 	}
 	defer v.Close()
-	now, err := v.Stat(s.Over.Ino)
+	current, err := v.Stat(s.Over.Ino)
 	if err != nil {
 		return err
 	}
@@ -401,7 +403,7 @@ func (r *Restorer) checkUnchanged(s *RestoreStep) error {
 		return err
 	}
 	keep, _, err := v.TrashRule(dir)
-	if now.DataGen != s.Over.DataGen || now.Ctime != s.Over.Ctime || (keep == 0 && s.Aside == "") {
+	if current.DataGen != s.Over.DataGen || current.Ctime != s.Over.Ctime || (keep == 0 && s.Aside == "") {
 		return Changed
 	}
 	return err

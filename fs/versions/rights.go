@@ -44,7 +44,7 @@ func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bo
 	if v.Entry == nil {
 		return h.hasRights(v.Inode, acl.MayRead)
 	}
-	ok, err := h.bin.MayRead(ctx, *v.Entry)
+	ok, err := h.trashView.MayRead(ctx, *v.Entry)
 	if !ok || p.now.Ino == 0 {
 		return ok, err
 	}
@@ -104,15 +104,15 @@ func (h *FileHistory) attributesOf(n meta.Inode, present bool) (a inodeAttribute
 
 // replacementAttrs returns the attributes of the file that replaces a present one. It keeps its owner also if that is
 // another user, provided that this user could both write to it and rename it.
-func (h *FileHistory) replacementAttrs(now, v Version, dir meta.Inode) (a inodeAttributes, err error) {
-	if !h.owns(now.UID) {
-		ok, err := h.hasRights(now.Inode, acl.MayRead|acl.MayWrite)
+func (h *FileHistory) replacementAttrs(present, v Version, dir meta.Inode) (a inodeAttributes, err error) {
+	if !h.owns(present.UID) {
+		ok, err := h.hasRights(present.Inode, acl.MayRead|acl.MayWrite)
 		if !ok || (dir.Mode&acl.Sticky != 0 && !h.owns(dir.UID)) {
 			return a, cmp.Or[error](err, Owner)
 		}
 	}
-	a, err = h.attributesOf(now.Inode, true)
-	if h.Who.UID != 0 || v.UID != now.UID || v.GID != now.GID || v.Mode&setIDs != now.Mode&setIDs {
+	a, err = h.attributesOf(present.Inode, true)
+	if h.Who.UID != 0 || v.UID != present.UID || v.GID != present.GID || v.Mode&setIDs != present.Mode&setIDs {
 		a.Mode &^= setIDs // as after a write
 	}
 	return a, err
@@ -120,27 +120,27 @@ func (h *FileHistory) replacementAttrs(now, v Version, dir meta.Inode) (a inodeA
 
 // newInodeAttrs returns the attributes of a new file or directory below dir that is modelled on an earlier one. An
 // ordinary user's copy at another path belongs to that user.
-func (h *FileHistory) newInodeAttrs(was, dir meta.Inode, isCopy bool) (inodeAttributes, error) {
-	a, err := h.attributesOf(was, false)
-	if isCopy || was.Type != meta.Dir {
+func (h *FileHistory) newInodeAttrs(model, dir meta.Inode, isCopy bool) (inodeAttributes, error) {
+	a, err := h.attributesOf(model, false)
+	if isCopy || model.Type != meta.Dir {
 		a.layout = dir.Layout
 	}
-	if was.Type != meta.Dir {
+	if model.Type != meta.Dir {
 		a.Mode &^= setIDs
 	}
 
 	switch {
-	case h.owns(was.UID):
+	case h.owns(model.UID):
 	case isCopy:
 		a.UID = h.Who.UID
-	case dir.Shared == 0 || dir.Shared != was.Shared:
+	case dir.Shared == 0 || dir.Shared != model.Shared:
 		return a, Owner
 	}
 	switch {
 	case dir.Shared != 0:
-		was.Mode = a.Mode
+		model.Mode = a.Mode
 		a.GID = dir.GID
-		a.Mode = was.SharedMode()
+		a.Mode = model.SharedMode()
 	case isCopy && h.Who.UID != 0 && !h.Who.In(a.GID):
 		a.GID = h.GID
 	}

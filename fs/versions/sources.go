@@ -71,7 +71,7 @@ func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources,
 		}
 	}
 	if s.InTrash.Type == meta.Dir {
-		s.RemovalBegan, err = h.bin.RemovalBegan(ctx, *s.InTrash.Entry)
+		s.RemovalBegan, err = h.trashView.RemovalBegan(ctx, *s.InTrash.Entry)
 		if err != nil {
 			return s, err
 		}
@@ -116,7 +116,7 @@ func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ 
 	var n meta.Inode
 	switch {
 	case last.Entry != nil:
-		n, err = h.bin.FileOf(ctx, *last.Entry)
+		n, err = h.trashView.FileOf(ctx, *last.Entry)
 		if n.Nlink > 0 && !n.WasMoved() { // that is a further hard link
 			return nil, err
 		}
@@ -140,7 +140,7 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSer
 		return nil, err
 	}
 
-	var all []ChangeSeries
+	var series []ChangeSeries
 	latest := map[bool]int{} // the index of the last removal, and of the last save
 	err = bin.Each(ctx, dir, func(it trash.PathEntry) error {
 		if it.Origin.Temporary() || trash.IsInternalName(it.Name) {
@@ -156,13 +156,13 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSer
 		began := h.changeBegan(it)
 		removal := !it.Origin.Replaced()
 		i, known := latest[removal]
-		if !known || began-all[i].ended > changePause {
-			i = len(all)
+		if !known || began-series[i].ended > changePause {
+			i = len(series)
 			latest[removal] = i
-			all = append(all, ChangeSeries{Began: began, Removal: removal})
+			series = append(series, ChangeSeries{Began: began, Removal: removal})
 		}
 
-		c := &all[i]
+		c := &series[i]
 		c.Began = min(c.Began, began)
 		c.ended = it.Time
 		c.Example = it.Path
@@ -173,14 +173,14 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSer
 		return nil, err
 	}
 
-	slices.Reverse(all)
-	if len(all) <= singleChanges {
-		return all, nil
+	slices.Reverse(series)
+	if len(series) <= singleChanges {
+		return series, nil
 	}
-	older := all[singleChanges:]
+	older := series[singleChanges:]
 	runs := slices.Concat(joinRuns(older, false), joinRuns(older, true))
 	slices.SortStableFunc(runs, func(a, b ChangeSeries) int { return cmp.Compare(b.Began, a.Began) })
-	return slices.Concat(all[:singleChanges], runs), nil
+	return slices.Concat(series[:singleChanges], runs), nil
 }
 
 // joinRuns shortens the saves or the removals in a list that has the newest first. No fixed pause tells where a run

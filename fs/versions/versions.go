@@ -33,9 +33,9 @@ type FileHistory struct {
 	// Read returns bytes of a file. Only plans need it.
 	Read func(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error)
 
-	bin     *trash.UserView
-	entries map[string]map[string][]pathTenure // by the path of their directory and by name, the oldest first
-	reached logPosition                        // at the time that loadTrash was given
+	trashView *trash.UserView
+	entries   map[string]map[string][]pathTenure // by the path of their directory and by name, the oldest first
+	reached   logPosition                        // at the time that loadTrash was given
 }
 
 // Snapshot is a snapshot under one of the paths of its directory.
@@ -88,11 +88,11 @@ func (v Version) Saved() meta.Time {
 
 // pathHistory is all that is known of one path. An inode with the number 0 is absent.
 type pathHistory struct {
-	path      string
-	now       Version
-	trashed   []Version // by the trash, the oldest first
-	snapshots []Version // one for each snapshot that covers the path, the oldest first
-	seconds   []Version // the other one, where a snapshot has two; see followMovedDir
+	path       string
+	now        Version
+	trashed    []Version // by the trash, the oldest first
+	snapshots  []Version // one for each snapshot that covers the path, the oldest first
+	alternates []Version // the other one, where a snapshot has two; see followMovedDir
 }
 
 // all returns the inodes of p, the present one first.
@@ -109,7 +109,7 @@ func (p pathHistory) had(t meta.InodeType) bool {
 // loadTrash reads the entries of the trash at a path, below it and on the way to it, and returns its history. Of the
 // entries up to the given time, it keeps only the last of each name.
 func (h *FileHistory) loadTrash(ctx context.Context, at string, since meta.Time) (_ pathHistory, err error) {
-	h.bin, err = trash.Open(ctx, h.View, h.Who)
+	h.trashView, err = trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return pathHistory{}, err
 	}
@@ -119,7 +119,7 @@ func (h *FileHistory) loadTrash(ctx context.Context, at string, since meta.Time)
 	}
 
 	h.reached = logPosition{at: since}
-	err = h.bin.Each(ctx, h.Within, func(it trash.PathEntry) error {
+	err = h.trashView.Each(ctx, h.Within, func(it trash.PathEntry) error {
 		h.reached.advance(it)
 		return h.addEntry(&p, it, since)
 	})

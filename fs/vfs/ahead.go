@@ -132,13 +132,13 @@ func (s *readSequence) isSteady() (steady, narrow bool) {
 // requestAhead reads ahead the part of e that is due, unless this handle has requested it before. It returns false if
 // the extents after e must not be requested, because a part is left. local limits the distance to localAheadMax.
 func (s *readSequence) requestAhead(
-	cache *readAheadCache, ino meta.Ino, e extent.Extent, local bool, then afterFetchFunc,
+	cache *readAheadCache, ino meta.Ino, e extent.Extent, local bool, afterFetch afterFetchFunc,
 ) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if from := max(e.Off, s.next, s.requestedLocal); local {
 		if until := min(s.until, s.next+localAheadMax); from < min(e.End(), until) {
-			s.requestedLocal = cache.fetchRange(ino, e, from, until, then)
+			s.requestedLocal = cache.fetchRange(ino, e, from, until, afterFetch)
 		}
 		return true
 	}
@@ -148,7 +148,7 @@ func (s *readSequence) requestAhead(
 	}
 
 	if from := max(e.Off, s.next, s.requested); from < e.End() {
-		s.requested = max(s.requested, cache.fetchRange(ino, e, from, s.until, then))
+		s.requested = max(s.requested, cache.fetchRange(ino, e, from, s.until, afterFetch))
 		return s.requested >= e.End()
 	}
 	return true
@@ -176,7 +176,7 @@ type readAheadCache struct {
 type stepKey struct {
 	ino    meta.Ino // small files share extents
 	extent blockstore.ID
-	n      uint32 // number of the step in its extent
+	index  uint32 // number of the step in its extent
 }
 
 // fetchedStep is the part of a step that one extent of a file's map covers.
@@ -193,20 +193,21 @@ type fetchedStep struct {
 // afterFetchFunc is called when a step of e has been read. It may use x.data until it returns.
 type afterFetchFunc func(e extent.Extent, x *fetchedStep)
 
-func newReadAheadCache(b BlockPool, limit int64, t *taskGroup) *readAheadCache {
-	return &readAheadCache{blocks: b, limit: limit, tasks: t, steps: map[stepKey]*list.Element{}, order: list.New()}
+func newReadAheadCache(blocks BlockPool, limit int64, tasks *taskGroup) *readAheadCache {
+	return &readAheadCache{blocks: blocks, limit: limit, tasks: tasks, steps: map[stepKey]*list.Element{},
+		order: list.New()}
 }
 
 // fetchRange starts to read the steps of e that begin between two file offsets. It returns how far it got, which is
 // less if there are too many reads already.
-func (a *readAheadCache) fetchRange(ino meta.Ino, e extent.Extent, from, until int64, then afterFetchFunc) int64 {
+func (a *readAheadCache) fetchRange(ino meta.Ino, e extent.Extent, from, until int64, afterFetch afterFetchFunc) int64 {
 	end := e.Span.First + e.Span.Count
 	for first := e.Span.First + uint32(max(0, from-e.Off)/blockstore.Size); first < end; {
-		k := first / stepBlocks
-		next := min((k+1)*stepBlocks, end)
+		stepIndex := first / stepBlocks
+		next := min((stepIndex+1)*stepBlocks, end)
 		span := blockstore.Span{Extent: e.Span.Extent, First: first, Count: next - first}
 		off := e.Off + int64(first-e.Span.First)*blockstore.Size
-		if off >= until || !a.fetchStep(e, stepKey{ino, e.Span.Extent, k}, span, then) {
+		if off >= until || !a.fetchStep(e, stepKey{ino, e.Span.Extent, stepIndex}, span, afterFetch) {
 			return off
 		}
 		first = next
@@ -214,12 +215,12 @@ func (a *readAheadCache) fetchRange(ino meta.Ino, e extent.Extent, from, until i
 	return e.End()
 }
 
-// fetchStep starts to read one step unless it is cached. It returns false if there are too many reads already. then may
-// be nil.
-func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.Span, then afterFetchFunc) bool {
+// fetchStep starts to read one step unless it is cached. It returns false if there are too many reads already.
+// afterFetch may be nil.
+func (a *readAheadCache) fetchStep(e extent.Extent, key stepKey, span blockstore.Span, afterFetch afterFetchFunc) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.steps[s] != nil {
+	if a.steps[key] != nil {
 		return true
 	}
 	if a.jobs >= aheadJobsMax {
@@ -227,32 +228,32 @@ func (a *readAheadCache) fetchStep(e extent.Extent, s stepKey, span blockstore.S
 	}
 
 	// The step starts with two users: the cache, and the goroutine that fetches it.
-	x := &fetchedStep{stepKey: s, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
+	step := &fetchedStep{stepKey: key, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
 	started := a.tasks.start(func() {
 		ctx, cancel := progress.WithIdleTimeout(context.Background(), aheadTimeout)
 		defer cancel()
 		data := bufpool.Get(int(span.Bytes()))
-		x.err = a.blocks.Read(ctx, span, e.Location, data)
-		x.data = data
-		close(x.done)
-		if x.err == nil && then != nil {
-			then(e, x)
+		step.err = a.blocks.Read(ctx, span, e.Location, data)
+		step.data = data
+		close(step.done)
+		if step.err == nil && afterFetch != nil {
+			afterFetch(e, step)
 		}
 
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.jobs--
 		a.bytesInFlight -= span.Bytes()
-		if x.err != nil {
-			a.dropLocked(x)
+		if step.err != nil {
+			a.dropLocked(step)
 		}
-		x.unrefLocked()
+		step.unrefLocked()
 	})
 	if !started {
 		return false
 	}
 
-	a.steps[s] = a.order.PushFront(x)
+	a.steps[key] = a.order.PushFront(step)
 	a.bytes += span.Bytes()
 	a.jobs++
 	a.bytesInFlight += span.Bytes()
@@ -293,17 +294,17 @@ func (a *readAheadCache) shrinkLocked(limit int64) {
 	}
 }
 
-func (a *readAheadCache) dropLocked(x *fetchedStep) {
+func (a *readAheadCache) dropLocked(step *fetchedStep) {
 	// The step may have been dropped already, and another one fetched under its key.
-	el := a.steps[x.stepKey]
-	if el == nil || el.Value != x {
+	el := a.steps[step.stepKey]
+	if el == nil || el.Value != step {
 		return
 	}
 	a.order.Remove(el)
-	delete(a.steps, x.stepKey)
+	delete(a.steps, step.stepKey)
 	a.nonEmpty.Store(len(a.steps) > 0)
-	a.bytes -= x.span.Bytes()
-	x.unrefLocked()
+	a.bytes -= step.span.Bytes()
+	step.unrefLocked()
 }
 
 // unrefLocked ends one use of x. The last one gives its memory back.
@@ -333,42 +334,42 @@ func (a *readAheadCache) read(
 		if el == nil {
 			break
 		}
-		x := el.Value.(*fetchedStep)
-		from := int64(x.span.First) * blockstore.Size
-		if at < from || at >= from+x.span.Bytes() {
+		step := el.Value.(*fetchedStep)
+		from := int64(step.span.First) * blockstore.Size
+		if at < from || at >= from+step.span.Bytes() {
 			break
 		}
 		a.order.MoveToFront(el)
-		x.users++
-		steps = append(steps, x)
-		at = from + x.span.Bytes()
+		step.users++
+		steps = append(steps, step)
+		at = from + step.span.Bytes()
 	}
 	a.mu.Unlock()
 	defer a.unrefSteps(steps)
 
 	// The references keep the steps' memory valid, so the wait and the copy need no lock.
-	for _, x := range steps {
+	for _, step := range steps {
 		select {
-		case <-x.done:
+		case <-step.done:
 		case <-ctx.Done():
 			return got, fault.WrapKind("vfs read", fault.Timeout, ctx.Err())
 		}
-		if x.err != nil {
+		if step.err != nil {
 			break // the caller reads the extent itself, and gets the error
 		}
 
-		data := x.data[pos+int64(got)-int64(x.span.First)*blockstore.Size:]
+		data := step.data[pos+int64(got)-int64(step.span.First)*blockstore.Size:]
 		data = data[:min(len(data), len(p)-got)]
 
 		// Only bytes before the extent's valid end are lent, because the caller clears the rest in p.
 		if at := off + int64(got); loan != nil && len(data) >= lendMin && at+int64(len(data)) <= e.ValidEnd() {
-			loan.add(a, x, at, data)
+			loan.add(a, step, at, data)
 		} else {
 			copy(p[got:], data)
 		}
 
 		got += len(data)
-		a.noteConsumed(x, len(data))
+		a.noteConsumed(step, len(data))
 	}
 	return got, nil
 }
@@ -385,15 +386,15 @@ func (a *readAheadCache) unrefSteps(steps []*fetchedStep) {
 	}
 }
 
-// noteConsumed records that n bytes of x were read.
-func (a *readAheadCache) noteConsumed(x *fetchedStep, n int) {
+// noteConsumed records that n bytes of step were read.
+func (a *readAheadCache) noteConsumed(step *fetchedStep, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	x.left -= int64(n)
+	step.left -= int64(n)
 
 	// A step that was read in full is unlikely to be needed again.
-	if x.left <= 0 {
-		a.dropLocked(x)
+	if step.left <= 0 {
+		a.dropLocked(step)
 	}
 }
 

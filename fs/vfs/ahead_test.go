@@ -51,7 +51,7 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l.f.siblings.cache = newReadAheadCache(&l.peers, siblingsBytes, &l.f.tasks)
 	l.f.files = newOpenFileTable(l.f)
 	l.f.pusher.fs = l.f
-	l.h = &openHandle{n: l.f.files.pin(7)}
+	l.h = &openHandle{node: l.f.files.pin(7)}
 	for i := range extents {
 		l.m = append(l.m, extent.Extent{Off: int64(i) * labExtent,
 			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: labExtent / blockstore.Size},
@@ -181,7 +181,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 	if l.f.ahead.bytes == 0 {
 		t.Error("nothing was read ahead")
 	}
-	l.f.files.unpin(l.h.n)
+	l.f.files.unpin(l.h.node)
 	if l.f.ahead.bytes != 0 || len(l.f.ahead.steps) != 0 {
 		t.Errorf("%d bytes of a closed file are kept", l.f.ahead.bytes)
 	}

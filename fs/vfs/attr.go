@@ -49,17 +49,17 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 		//  2. If the read would have to wait, remove the inode from refs, wait, and go back to 1.
 		//  3. After two tries, change the order, so that the loop ends: wait and read first, and add the inode to refs
 		//     afterwards. The kernel must not cache that reply.
-		reading := ctx
+		readCtx := ctx
 		addAfterRead := waits > 1
 		if refs != nil && !addAfterRead {
-			reading = noWait
+			readCtx = noWait
 			addRef(refs, ino)
 		}
 
 		var st meta.Inode
 		var viewIndex uint64
 		mergeCount := f.merged.count(ino)
-		until, err := f.readWithDeadline(reading, obj, func(v meta.View) (err error) {
+		until, err := f.readWithDeadline(readCtx, obj, func(v meta.View) (err error) {
 			viewIndex = v.Index()
 			if st, err = v.Stat(ino); err == nil {
 				if onView != nil {
@@ -155,13 +155,13 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 	switch {
 	case err != nil:
 		return Attr{}, err
-	case h.n == nil:
+	case h.node == nil:
 		return f.setattr(ctx, h.dir, nil, s)
 	case h.loss.Failed():
-		return Attr{}, locking.RevokedError(h.n.ino)
+		return Attr{}, locking.RevokedError(h.node.ino)
 	}
 	f.coh.Wake(ctx)
-	return f.setattr(ctx, h.n.ino, h, s)
+	return f.setattr(ctx, h.node.ino, h, s)
 }
 
 // setattr implements Setattr and Fsetattr. h is the open file through which the change is made, or nil.
@@ -251,9 +251,9 @@ func (f *FS) pendingWithoutWriter(n *node) bool {
 // setLocally keeps the attributes in s in memory, so that the file's next commit sets them. That requires that the file
 // is delegated to this mount. If the result is false, the caller must send s through the log.
 func (f *FS) setLocally(n *node, s meta.SetAttr) bool {
-	at := f.lockNode(n)
+	event := f.lockNode(n)
 	defer f.unlockNode(n)
-	return n.file.SetAttrs(at, s)
+	return n.file.SetAttrs(event, s)
 }
 
 // resize changes the file's size to s.Size, in one of two ways. If the file is delegated to this mount and no committed
@@ -290,10 +290,10 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *me
 	}
 
 	for {
-		at := f.lockNode(n)
-		fl := n.file.BeforeTruncate(s.Size)
-		if fl == nil {
-			if n.file.Truncate(at, s.Size) {
+		event := f.lockNode(n)
+		flush := n.file.BeforeTruncate(s.Size)
+		if flush == nil {
+			if n.file.Truncate(event, s.Size) {
 				f.unlockNode(n)
 				s.Mask &^= meta.SetSize | meta.KeepOld | meta.Saving | meta.SavingAgain
 				return 0, nil
@@ -304,17 +304,17 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *me
 			// The flush is skipped for a file in a new delegated directory whose changes fit into one record. For such
 			// a file, f.truncate replaces the record by one without the removed bytes.
 			if n.file.Recorded() && !(f.inNewDir(n) && n.file.Recordable()) {
-				fl = n.file.TakeFlush(writeback.FlushOptions{})
+				flush = n.file.TakeFlush(writeback.FlushOptions{})
 			}
 		}
 
 		cutTail := n.file.TailCutBy(s.Size)
 		f.unlockNode(n)
-		if fl == nil {
+		if flush == nil {
 			return f.truncate(ctx, n, h, s, cutTail)
 		}
 
-		if err := f.runFlush(ctx, n, fl); err != nil {
+		if err := f.runFlush(ctx, n, flush); err != nil {
 			return f.truncateUnflushed(ctx, n, h, s, err)
 		}
 	}
@@ -355,7 +355,7 @@ func (f *FS) truncate(
 		err = asStale(err)
 	}
 
-	at := f.lockNode(n)
+	event := f.lockNode(n)
 	defer f.unlockNode(n)
 	if err != nil {
 		n.file.TruncateFailed()
@@ -363,7 +363,7 @@ func (f *FS) truncate(
 	}
 
 	n.file.Observe(res.Inode, writeback.WriterInfo{})
-	n.file.Truncated(at, *s, cutTail)
+	n.file.Truncated(event, *s, cutTail)
 	s.Mask = 0
 	return res.Index, nil
 }

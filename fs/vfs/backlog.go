@@ -52,13 +52,13 @@ func (b *flushBacklog) add(n *node, bytes int64, now time.Time) *backlogEntry {
 		b.limit = backlogFloor
 	}
 
-	d := &backlogEntry{bytes: bytes, closed: now, stored: b.stored}
-	b.entries = append(b.entries, d)
-	b.newest[n] = d
-	d.oldestClosed = b.entries[0].closed
-	d.oldestStored = b.entries[0].stored
+	entry := &backlogEntry{bytes: bytes, closed: now, stored: b.stored}
+	b.entries = append(b.entries, entry)
+	b.newest[n] = entry
+	entry.oldestClosed = b.entries[0].closed
+	entry.oldestStored = b.entries[0].stored
 	b.bytes += bytes
-	return d
+	return entry
 }
 
 // resize changes the bytes that the delayed flush of n has to store, if there is such a flush.
@@ -88,12 +88,13 @@ func (b *flushBacklog) noteFlushed(files []closedFile, now time.Time) {
 
 	first := files[0].backlogEntry
 	took := now.Sub(first.closed)
-	fits := bytesInTargetTime(b.stored-first.stored, took)
-	if fits >= b.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
-		fits = max(b.limit, min(fits, bytesInTargetTime(b.stored-first.oldestStored, now.Sub(first.oldestClosed))))
+	newLimit := bytesInTargetTime(b.stored-first.stored, took)
+	if newLimit >= b.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
+		newLimit = max(b.limit, min(newLimit,
+			bytesInTargetTime(b.stored-first.oldestStored, now.Sub(first.oldestClosed))))
 	}
-	if fits >= b.limit || took > backlogLate {
-		b.limit = min(max(fits, backlogFloor), backlogMax)
+	if newLimit >= b.limit || took > backlogLate {
+		b.limit = min(max(newLimit, backlogFloor), backlogMax)
 	}
 
 	b.measured = now

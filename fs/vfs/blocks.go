@@ -28,23 +28,23 @@ func (f *FS) countBlocks(v meta.View, st meta.Inode) (uint64, error) {
 	blocks := int64(committed)
 	for len(written) > 0 {
 		// Written ranges within one window's length share a read of the map.
-		k := 1
-		for k < len(written) && written[k].End-written[0].Off <= writeback.WindowBytes {
-			k++
+		count := 1
+		for count < len(written) && written[count].End-written[0].Off <= writeback.WindowBytes {
+			count++
 		}
 
 		var m extent.Map
 		if committed > 0 {
-			if m, err = v.Extents(st.Ino, written[0].Off, written[k-1].End-written[0].Off); err != nil {
+			if m, err = v.Extents(st.Ino, written[0].Off, written[count-1].End-written[0].Off); err != nil {
 				return 0, err
 			}
 		}
 
 		// Only the written blocks that the map does not have yet add to the count.
-		for _, s := range written[:k] {
+		for _, s := range written[:count] {
 			blocks += (s.End - s.Off - m.Slice(s.Off, s.End-s.Off).Bytes()) / 512
 		}
-		written = written[k:]
+		written = written[count:]
 	}
 	return uint64(blocks), nil
 }

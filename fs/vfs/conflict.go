@@ -63,19 +63,19 @@ func (f *FS) removedByOthers(ino meta.Ino) bool {
 func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writeback.ActionResult) writeback.ActionResult {
 	stopped, _ := answer.(writeback.ActionStopped)
 	proposed, isProposed := answer.(writeback.ProposeResult)
-	asked, _ := answer.(writeback.OutcomeResult)
+	outcome, _ := answer.(writeback.OutcomeResult)
 	gone := stopped.Gone || proposed.Gone
-	committed := (isProposed && proposed.Err == nil) || asked.Happened
+	committed := (isProposed && proposed.Err == nil) || outcome.Happened
 	if !gone && !committed {
 		return answer
 	}
 
-	if gone && run.n.private { // the rescue must not count these bytes as stored
-		return writeback.ActionStopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", run.n.ino)}
+	if gone && run.node.private { // the rescue must not count these bytes as stored
+		return writeback.ActionStopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", run.node.ino)}
 	}
 
 	c, err := f.copyIfRemoved(ctx, run)
-	deleted := gone || f.awaitsDeletion(run.n, proposed.Result.Inode)
+	deleted := gone || f.awaitsDeletion(run.node, proposed.Result.Inode)
 	if err == nil && (deleted || f.isLateForNameless(run)) {
 		c, err = f.copyUnclosed(ctx, run, deleted)
 	}
@@ -115,22 +115,22 @@ func (f *FS) wasRemovedUnnoticed(n *node) bool {
 // copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
 // unfinished copy.
 func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, error) {
-	if run.rescued || !(f.removedByOthers(run.n.ino) || f.wasRemovedUnnoticed(run.n)) {
+	if run.rescued || !(f.removedByOthers(run.node.ino) || f.wasRemovedUnnoticed(run.node)) {
 		return nil, nil
 	}
 
-	size := f.lastKnownFile(run.n.ino).Size
+	size := f.lastKnownFile(run.node.ino).Size
 	if size == meta.SizeMax {
 		size = 0
 	}
 
-	run.n.mu.Lock()
-	r := run.n.file.Changes(run.flush, size)
+	run.node.mu.Lock()
+	r := run.node.file.Changes(run.flush, size)
 	promised := run.flush.Promised() && !run.flush.Lost()
-	run.n.mu.Unlock()
+	run.node.mu.Unlock()
 	if promised {
 		c := f.newConflictCopy(r)
-		if known := run.n.lastName.Load(); known != nil && c.original.Name == "" {
+		if known := run.node.lastName.Load(); known != nil && c.original.Name == "" {
 			c.original = known.LastKnownFile
 		}
 		if err := f.makeConflictCopy(ctx, c); err != nil {
@@ -283,21 +283,21 @@ func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 	}
 
 	// The original has no name, or the copy may not lie beside it. So the copy goes into lost+found.
-	l := c.original
-	if l.Name == "" && len(names) > 0 {
-		l.Name = names[0].Name
-		l.UID = st.UID
-		l.GID = st.GID
+	original := c.original
+	if original.Name == "" && len(names) > 0 {
+		original.Name = names[0].Name
+		original.UID = st.UID
+		original.GID = st.GID
 	}
-	l.Set(c.attrs)
-	if len(c.pieces) == 0 || l.Name == "" {
+	original.Set(c.attrs)
+	if len(c.pieces) == 0 || original.Name == "" {
 		return nil
 	}
-	return f.rescueInLostFound(ctx, &c.rescueCopy, l)
+	return f.rescueInLostFound(ctx, &c.rescueCopy, original)
 }
 
 // beginCopyBeside is beginCopy for an original st that still has a name in dir.
-func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.Inode, e meta.NameInDir) error {
+func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.Inode, name meta.NameInDir) error {
 	rights := c.attrs
 	rights.Ino = c.ino
 	rights.Mask = rights.Mask & meta.SetRights
@@ -327,6 +327,6 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.
 	}
 
 	rights.ApplyTo(&st)
-	return f.rescueBeside(ctx, &c.rescueCopy, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.File,
+	return f.rescueBeside(ctx, &c.rescueCopy, meta.Create{Dir: name.Dir, Name: name.Name, Type: meta.File,
 		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()})
 }

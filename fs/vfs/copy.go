@@ -40,11 +40,11 @@ func (f *FS) CopyRange(
 		return 0, fault.New("vfs copy", fault.Invalid, "%d bytes from %d to %d", size, fromOff, toOff)
 	case toOff > meta.SizeMax-size:
 		return 0, fault.New("vfs copy", fault.TooBig, "%d bytes to %d", size, toOff)
-	case src.n == dst.n && max(fromOff-toOff, toOff-fromOff) < size:
+	case src.node == dst.node && max(fromOff-toOff, toOff-fromOff) < size:
 		return 0, fault.New("vfs copy", fault.Invalid, "the ranges overlap")
 	}
 
-	a, err := f.Getattr(ctx, src.n.ino)
+	a, err := f.Getattr(ctx, src.node.ino)
 	if err != nil {
 		return 0, err
 	}
@@ -52,7 +52,7 @@ func (f *FS) CopyRange(
 		return 0, nil
 	}
 
-	c := rangeCopy{f: f, from: from, to: to, src: src.n, dst: dst.n, killPriv: killPriv,
+	c := rangeCopy{fs: f, from: from, to: to, src: src.node, dst: dst.node, killPriv: killPriv,
 		lockFiles: []*locking.OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	f.noteWrite(ctx, dst, err)
@@ -60,7 +60,7 @@ func (f *FS) CopyRange(
 		return 0, err
 	}
 	if err != nil { // the caller gets it when it copies the rest
-		f.opts.Log.Debug("a copy ended early", "ino", dst.n.ino, "bytes", n, "err", err)
+		f.opts.Log.Debug("a copy ended early", "ino", dst.node.ino, "bytes", n, "err", err)
 	}
 
 	if dst.mode.Sync {
@@ -79,12 +79,12 @@ func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 	if dst, err = f.files.handle(to); err != nil {
 		return nil, nil, err
 	}
-	if src.n == nil || dst.n == nil || !src.mode.Read || !dst.mode.Write || dst.mode.Append {
+	if src.node == nil || dst.node == nil || !src.mode.Read || !dst.mode.Write || dst.mode.Append {
 		return nil, nil, fault.New("vfs copy", fault.Invalid, "handles %d and %d do not read and write", from, to)
 	}
 	for _, h := range []*openHandle{src, dst} {
 		if h.loss.Failed() {
-			return nil, nil, locking.RevokedError(h.n.ino)
+			return nil, nil, locking.RevokedError(h.node.ino)
 		}
 	}
 	return src, dst, nil
@@ -92,7 +92,7 @@ func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 
 // rangeCopy is one CopyRange.
 type rangeCopy struct {
-	f         *FS
+	fs        *FS
 	from, to  Handle
 	lockFiles []*locking.OpenFile // of from and to
 	src, dst  *node
@@ -101,10 +101,10 @@ type rangeCopy struct {
 
 // copy copies as much as possible of a range inside src.
 func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64, error) {
-	if err := c.f.Writable(); err != nil {
+	if err := c.fs.Writable(); err != nil {
 		return 0, err
 	}
-	if err := c.f.locks.CheckWrite(ctx, c.lockFiles[1]); err != nil {
+	if err := c.fs.locks.CheckWrite(ctx, c.lockFiles[1]); err != nil {
 		return 0, err
 	}
 
@@ -115,7 +115,7 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 		return 0, err
 	}
 
-	if !sameLayout || size < c.f.opts.CloneMin+blockstore.Size || (fromOff-toOff)%blockstore.Size != 0 {
+	if !sameLayout || size < c.fs.opts.CloneMin+blockstore.Size || (fromOff-toOff)%blockstore.Size != 0 {
 		return c.copyThroughMemory(ctx, fromOff, toOff, min(size, memoryCopyMax))
 	}
 
@@ -140,7 +140,7 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 
 // haveSameLayout reports whether both files have the same layout.
 func (c *rangeCopy) haveSameLayout(ctx context.Context) (same bool, err error) {
-	err = c.f.awaitNewest(ctx, func(v meta.View) error {
+	err = c.fs.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(c.src.ino)
 		if err != nil {
 			return err
@@ -156,9 +156,9 @@ func (c *rangeCopy) haveSameLayout(ctx context.Context) (same bool, err error) {
 func (c *rangeCopy) copyThroughMemory(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
 	buf := make([]byte, min(size, 1<<20))
 	for done < size {
-		n, err := c.f.Read(ctx, c.from, fromOff+done, buf[:min(size-done, int64(len(buf)))])
+		n, err := c.fs.Read(ctx, c.from, fromOff+done, buf[:min(size-done, int64(len(buf)))])
 		if err == nil && n > 0 {
-			n, err = c.f.Write(ctx, c.to, toOff+done, buf[:n], c.killPriv)
+			n, err = c.fs.Write(ctx, c.to, toOff+done, buf[:n], c.killPriv)
 		}
 		if err != nil || n == 0 {
 			return done, err
@@ -171,7 +171,7 @@ func (c *rangeCopy) copyThroughMemory(ctx context.Context, fromOff, toOff, size 
 // cloneBlocks makes dst share src's blocks from fromOff on, which is at the start of a block. It returns how many bytes
 // are shared now. Without an error, these are at least all whole blocks.
 func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
-	if err := c.f.killPriv(ctx, c.dst, c.killPriv); err != nil {
+	if err := c.fs.killPriv(ctx, c.dst, c.killPriv); err != nil {
 		return 0, err
 	}
 	if err := c.flushBoth(ctx); err != nil {
@@ -184,10 +184,10 @@ func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64)
 			return done, err
 		}
 
-		res, err := c.f.locks.ApplyLocked(ctx, op, c.lockFiles...)
+		res, err := c.fs.locks.ApplyLocked(ctx, op, c.lockFiles...)
 		switch {
 		case err == nil:
-			c.f.files.withNode(c.dst.ino, func(n *node) { n.file.Cloned(res.Inode.Size) })
+			c.fs.files.withNode(c.dst.ino, func(n *node) { n.file.Cloned(res.Inode.Size) })
 			done += op.N
 			try = 0
 			continue
@@ -208,10 +208,10 @@ func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64)
 // bytes of dst before them.
 func (c *rangeCopy) flushBoth(ctx context.Context) error {
 	for _, n := range []*node{c.src, c.dst} {
-		if err := c.f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
+		if err := c.fs.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return err
 		}
-		if err := c.f.syncCommitted(ctx, n.ino); err != nil {
+		if err := c.fs.syncCommitted(ctx, n.ino); err != nil {
 			return err
 		}
 	}
@@ -220,10 +220,10 @@ func (c *rangeCopy) flushBoth(ctx context.Context) error {
 
 // nextCloneOp returns the next op. Its N is 0 if less than a block is left, which must be copied through memory.
 func (c *rangeCopy) nextCloneOp(ctx context.Context, fromOff, toOff, size int64) (op meta.CloneRange, err error) {
-	now := c.f.now()
+	now := c.fs.now()
 	op = meta.CloneRange{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}
 
-	err = c.f.awaitNewest(ctx, func(v meta.View) error {
+	err = c.fs.awaitNewest(ctx, func(v meta.View) error {
 		src, err := v.Stat(op.Src)
 		if err != nil {
 			return err

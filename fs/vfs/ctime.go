@@ -2,10 +2,10 @@ package vfs
 
 import "dfs/fs/meta"
 
-// timeAfterCtime returns the time for a change of n's mtime that is made at the time "at". It differs from n's ctime
+// timeAfterCtime returns the time for a change of n's mtime that is made at the time "now". It differs from n's ctime
 // even if this machine's clock is behind, because only the ctime reveals a write whose mtime was set back. The op
 // carries the result, so a later commit does not move the ctime again.
-func (f *FS) timeAfterCtime(n *node, at meta.Time) meta.Time {
+func (f *FS) timeAfterCtime(n *node, now meta.Time) meta.Time {
 	for {
 		var st meta.Inode
 		var index uint64
@@ -15,12 +15,12 @@ func (f *FS) timeAfterCtime(n *node, at meta.Time) meta.Time {
 			st, err = v.Stat(n.ino)
 			return err
 		}) != nil {
-			return at // the change itself reports the error
+			return now // the change itself reports the error
 		}
 
 		n.mu.Lock()
 		n.file.Stat(index, &st)
-		ctime := meta.MonotonicTime(max(st.Ctime, n.lastCtime)+1, at)
+		ctime := meta.MonotonicTime(max(st.Ctime, n.lastCtime)+1, now)
 		n.lastCtime = ctime
 		n.mu.Unlock()
 		if mergeCount == f.merged.count(n.ino) {

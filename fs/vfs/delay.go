@@ -21,7 +21,7 @@ type delayedFlushes struct {
 	backlog flushBacklog
 
 	mu          sync.Mutex
-	nodes       []closedFile
+	queue       []closedFile
 	workers     int
 	flushBefore time.Time // files that were closed before this time are flushed now
 	// stuck is set if a file that was restored from the journal after a crash could not be flushed. The replay of the
@@ -33,7 +33,7 @@ type delayedFlushes struct {
 func (d *delayedFlushes) hasQueued() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.nodes) > 0
+	return len(d.queue) > 0
 }
 
 // closedFile is an entry of delayedFlushes.
@@ -57,14 +57,14 @@ func (d *delayedFlushes) add(n *node) bool {
 		return false
 	}
 
-	at := d.fs.lockNode(n)
+	event := d.fs.lockNode(n)
 	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost()) // its close would have to wait anyway
-	delayed := d.disabled.Load() == 0 && !overtakes && n.file.DelayFlush(at) && d.fs.writeJournalRecords(n)
+	delayed := d.disabled.Load() == 0 && !overtakes && n.file.DelayFlush(event) && d.fs.writeJournalRecords(n)
 	enqueue := delayed && n.file.QueueDelayed()
-	c := closedFile{node: n, closedAt: d.fs.opts.Now()}
+	closed := closedFile{node: n, closedAt: d.fs.opts.Now()}
 	if enqueue {
-		c.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
-		c.backlogEntry = d.backlog.add(n, n.file.Cost(), c.closedAt)
+		closed.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
+		closed.backlogEntry = d.backlog.add(n, n.file.Cost(), closed.closedAt)
 	} else if delayed {
 		d.backlog.resize(n, n.file.Cost())
 	}
@@ -85,7 +85,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	d.fs.files.mu.Unlock()
 
 	d.mu.Lock()
-	d.nodes = append(d.nodes, c)
+	d.queue = append(d.queue, closed)
 	d.mu.Unlock()
 	if d.isUnderPressure() {
 		d.flushDue()
@@ -123,7 +123,7 @@ func (d *delayedFlushes) flushDue() {
 // startWorker starts a worker if a flush is due, and the queue has more than filesPerWorker files for each running one.
 func (d *delayedFlushes) startWorker(filesPerWorker int) bool {
 	d.mu.Lock()
-	start := d.workers < delayWorkersMax && len(d.nodes) > d.workers*filesPerWorker && d.isDue(d.nodes[0], flushDelay)
+	start := d.workers < delayWorkersMax && len(d.queue) > d.workers*filesPerWorker && d.isDue(d.queue[0], flushDelay)
 	if start {
 		d.workers++
 	}
@@ -182,9 +182,9 @@ func (d *delayedFlushes) takeBatch() (files []closedFile) {
 	defer d.mu.Unlock()
 
 	bytes := int64(0)
-	more := len(d.nodes) > 0 && d.isDue(d.nodes[0], flushDelay)
+	more := len(d.queue) > 0 && d.isDue(d.queue[0], flushDelay)
 	for more && len(files) < batchFilesMax {
-		c := d.nodes[0]
+		c := d.queue[0]
 		n := c.node
 
 		n.mu.Lock()
@@ -201,9 +201,9 @@ func (d *delayedFlushes) takeBatch() (files []closedFile) {
 		}
 		bytes += cost
 		files = append(files, c)
-		d.nodes = d.nodes[1:]
+		d.queue = d.queue[1:]
 		// Also take files that have waited for half of the delay, to make the batch larger.
-		more = !alone && len(d.nodes) > 0 && d.isDue(d.nodes[0], flushDelay/2)
+		more = !alone && len(d.queue) > 0 && d.isDue(d.queue[0], flushDelay/2)
 	}
 
 	if len(files) == 0 {

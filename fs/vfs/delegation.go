@@ -193,8 +193,8 @@ func (f *FS) endIfStuck(ctx context.Context, n *node, err error) error {
 		return err
 	}
 
-	if serr := f.commitPendingAttrs(ctx, n); serr != nil {
-		return serr
+	if attrErr := f.commitPendingAttrs(ctx, n); attrErr != nil {
+		return attrErr
 	}
 
 	f.lockNode(n)

@@ -49,10 +49,10 @@ func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
 // isLateForNameless reports whether a flush has late bytes of a file that others have removed or replaced. The log
 // takes them while the file is open or in the trash, but nobody would look for them there.
 func (f *FS) isLateForNameless(run *flushRun) bool {
-	run.n.mu.Lock()
+	run.node.mu.Lock()
 	late := run.flush.Late() && !run.flush.Promised() && !run.flush.Lost()
-	run.n.mu.Unlock()
-	return late && run.n.lastName.Load() != nil && f.lostLastName(run.n.ino)
+	run.node.mu.Unlock()
+	return late && run.node.lastName.Load() != nil && f.lostLastName(run.node.ino)
 }
 
 // lostLastName reports whether a file is gone, or has no name.
@@ -85,21 +85,21 @@ func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
 // gone, or soon will be.
 func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*conflictCopy, error) {
 	var r writeback.RecordedChanges
-	run.n.mu.Lock()
+	run.node.mu.Lock()
 	if !run.flush.Promised() {
-		r = run.n.file.Changes(run.flush, 0)
+		r = run.node.file.Changes(run.flush, 0)
 	}
-	run.n.mu.Unlock()
+	run.node.mu.Unlock()
 	if !r.HasBytes() || run.copied {
 		return nil, nil
 	}
 
 	if deleted {
-		f.breakHandles(run.n.ino)
+		f.breakHandles(run.node.ino)
 	}
 
 	c := f.newConflictCopy(r)
-	if known := run.n.lastName.Load(); known != nil {
+	if known := run.node.lastName.Load(); known != nil {
 		c.original = known.LastKnownFile
 	}
 	err := f.makeConflictCopy(ctx, c)

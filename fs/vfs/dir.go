@@ -170,13 +170,13 @@ func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Du
 
 // statListed calls fn with the inode of each entry whose name still has this inode in v.
 func statListed(v meta.View, dir *meta.Inode, entries []ListedEntry, fn func(*ListedEntry, meta.Inode) error) error {
-	now, err := v.Stat(dir.Ino)
+	current, err := v.Stat(dir.Ino)
 	if err != nil {
 		return err
 	}
 
 	// If the directory is unchanged, every name still has its inode, and the look-ups can be skipped.
-	if now.Changed == dir.Changed && !dir.Ino.InSnapshot() {
+	if current.Changed == dir.Changed && !dir.Ino.InSnapshot() {
 		return statAll(v, entries, fn)
 	}
 

@@ -97,8 +97,8 @@ func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error 
 // partly deleted, which would look like holes.
 func (f *FS) checkUnchanged(ctx context.Context, before meta.Inode) error {
 	return f.awaitNewest(ctx, func(v meta.View) error {
-		now, err := v.Stat(before.Ino)
-		if err == nil && (now.IsOrphan() || now.DataGen != before.DataGen || now.Size != before.Size) {
+		current, err := v.Stat(before.Ino)
+		if err == nil && (current.IsOrphan() || current.DataGen != before.DataGen || current.Size != before.Size) {
 			err = fault.New("vfs", fault.Conflict, "inode %d has just been changed or dropped", before.Ino)
 		}
 		return err

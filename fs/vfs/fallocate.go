@@ -36,7 +36,7 @@ func (f *FS) Fallocate(
 		return err
 	}
 
-	n := h.n
+	n := h.node
 	switch {
 	case n == nil || !h.mode.Write:
 		return fault.New("vfs fallocate", fault.Invalid, "handle %d is not open for writing", id)
@@ -98,11 +98,11 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 // holeBytes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most "enough".
 func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, enough int64) (int64, error) {
 	need := end - off
-	for at := off; need > enough && at < end; {
+	for pos := off; need > enough && pos < end; {
 		err := f.awaitNewest(ctx, func(v meta.View) error {
-			m, next, err := mapFrom(v, ino, at, end)
-			need -= m.Slice(at, next-at).Bytes()
-			at = next
+			m, next, err := mapFrom(v, ino, pos, end)
+			need -= m.Slice(pos, next-pos).Bytes()
+			pos = next
 			return err
 		})
 		if err != nil {
@@ -115,9 +115,9 @@ func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, enough int64
 // growFile extends the file to at least end, unless keepSize is set, and updates its times. For a delegated file the
 // change waits for the next commit.
 func (f *FS) growFile(ctx context.Context, h *openHandle, end int64, keepSize bool) error {
-	n := h.n
-	if err := f.modifyFile(ctx, h, func(at writeback.EventContext) bool {
-		return n.file.Grow(at, end, keepSize)
+	n := h.node
+	if err := f.modifyFile(ctx, h, func(event writeback.EventContext) bool {
+		return n.file.Grow(event, end, keepSize)
 	}); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (f *FS) growFile(ctx context.Context, h *openHandle, end int64, keepSize bo
 
 // zeroRange makes [off, end) read as zeros. It removes whole blocks, and overwrites the parts of blocks at both ends.
 func (f *FS) zeroRange(ctx context.Context, h *openHandle, off, end int64) error {
-	n := h.n
+	n := h.node
 	if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil { // then the map has all bytes
 		return err
 	}
@@ -144,7 +144,7 @@ func (f *FS) zeroRange(ctx context.Context, h *openHandle, off, end int64) error
 	}
 	for _, e := range edges {
 		zeros := make([]byte, e.End-e.Off)
-		write := func(at writeback.EventContext) bool { return n.file.Write(at, e.Off, zeros) }
+		write := func(event writeback.EventContext) bool { return n.file.Write(event, e.Off, zeros) }
 		if err := f.modifyFile(ctx, h, write); err != nil {
 			return err
 		}

@@ -62,19 +62,19 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 			return err
 		}
 		f.lockNode(n)
-		fl := n.file.TakeFlush(writeback.FlushOptions{Sync: opts.sync, EndDelegation: opts.endDelegation})
-		last := n.hurryLocked()
-		more = fl != nil && n.file.Pending()
+		flush := n.file.TakeFlush(writeback.FlushOptions{Sync: opts.sync, EndDelegation: opts.endDelegation})
+		newestFlush := n.hurryLocked()
+		more = flush != nil && n.file.Pending()
 		f.unlockNode(n)
 		n.endTurn()
 
 		var err error
 
 		// Even with nothing left to take, the flush of another caller may still be storing this file's bytes.
-		if fl != nil {
-			err = f.runFlush(ctx, n, fl)
-		} else if last != nil {
-			err = n.waitEnded(ctx, last)
+		if flush != nil {
+			err = f.runFlush(ctx, n, flush)
+		} else if newestFlush != nil {
+			err = n.waitEnded(ctx, newestFlush)
 		}
 		if err != nil {
 			return err
@@ -234,22 +234,22 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 		}
 	}()
 
-	left := slices.Clone(nodes)
+	candidates := slices.Clone(nodes)
 	for {
-		i := indexOfLargest(left)
+		i := indexOfLargest(candidates)
 		if i < 0 {
 			return found, err
 		}
 
 		found = true
-		err = f.flushNode(ctx, left[i], flushOptions{skipRelease: true})
-		if left[i].waitsForRoom() { // its bytes have left the count of the buffers
+		err = f.flushNode(ctx, candidates[i], flushOptions{skipRelease: true})
+		if candidates[i].waitsForRoom() { // its bytes have left the count of the buffers
 			return found, nil
 		}
 		if err == nil || ctx.Err() != nil {
 			return found, err
 		}
-		left = slices.Delete(left, i, i+1)
+		candidates = slices.Delete(candidates, i, i+1)
 	}
 }
 

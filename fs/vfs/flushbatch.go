@@ -14,14 +14,14 @@ import (
 // files share one sync.
 func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 	var runs []*flushRun
-	var slow []func() error
+	var slowFlushes []func() error
 	for _, c := range files {
 		n := c.node
 		if f.discardIfRemoved(n) {
 			continue
 		}
 		if !n.tryTurn() { // another caller has just begun to flush or truncate the file
-			slow = append(slow, func() error {
+			slowFlushes = append(slowFlushes, func() error {
 				_ = f.flushNode(ctx, n, flushOptions{skipRelease: true})
 				return nil
 			})
@@ -38,7 +38,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 
 		// Each flush stops before its first request to a peer, so that the files can share their requests.
 		run := f.startFlush(n, fl)
-		if _, isLook := run.next.(writeback.ReadFileState); isLook {
+		if _, readsState := run.next.(writeback.ReadFileState); readsState {
 			f.stepFlush(&run, f.doAction(ctx, &run))
 		}
 		if a, isPlace := run.next.(writeback.PlacePayloads); isPlace {
@@ -57,14 +57,14 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
 			_ = f.finishFlush(ctx, run) // if it fails, the file's next close or fsync reports the error
 			return nil
 		}
-		if _, isPropose := run.next.(writeback.ProposeCommit); isPropose && f.inNewDir(run.n) {
+		if _, isPropose := run.next.(writeback.ProposeCommit); isPropose && f.inNewDir(run.node) {
 			_ = finish() // the op only enters the local queue, which is too fast to be worth a goroutine
 		} else {
-			slow = append(slow, finish)
+			slowFlushes = append(slowFlushes, finish)
 		}
 	}
 
-	_ = inParallel(slow)
+	_ = inParallel(slowFlushes)
 }
 
 // batchRequestMax limits the bytes of the files that share one request.
@@ -77,7 +77,7 @@ func (f *FS) placeTogether(ctx context.Context, runs []*flushRun) {
 		bytes   int64
 	}
 
-	var puts []func() error
+	var writes []func() error
 	openRequests := map[placement.Layout]*request{}
 	for _, run := range runs {
 		p, ok := run.next.(writeback.PlacePayloads)
@@ -93,13 +93,13 @@ func (f *FS) placeTogether(ctx context.Context, runs []*flushRun) {
 		if r == nil || r.bytes+bytes > batchRequestMax {
 			r = &request{}
 			openRequests[p.Layout] = r
-			puts = append(puts, func() error { f.placeInOneRequest(ctx, r.flushes, p.Layout); return nil })
+			writes = append(writes, func() error { f.placeInOneRequest(ctx, r.flushes, p.Layout); return nil })
 		}
 		r.flushes = append(r.flushes, run)
 		r.bytes = r.bytes + bytes
 	}
 
-	_ = inParallel(puts)
+	_ = inParallel(writes)
 }
 
 // placeInOneRequest stores the bytes of one flush, or those of several with one payload each. If their shared request
@@ -112,20 +112,20 @@ func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout pla
 
 	since := f.blocks.RestartMark()
 	data := make([][]byte, len(runs))
-	notes := make([]blockstore.ExtentOwner, len(runs))
+	owners := make([]blockstore.ExtentOwner, len(runs))
 	for i, run := range runs {
 		p := run.next.(writeback.PlacePayloads)
 		data[i] = p.Payloads[0].Bytes()
-		notes[i] = f.extentOwner(run.n.ino, p.Payloads[0], p.Session)
+		owners[i] = f.extentOwner(run.node.ino, p.Payloads[0], p.Session)
 	}
 
-	placed, err := f.blocks.WriteAll(ctx, data, notes, layout)
+	placed, err := f.blocks.WriteAll(ctx, data, owners, layout)
 	if err != nil {
 		return
 	}
 
 	for i, run := range runs {
-		f.stepFlush(run, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: notes[i : i+1],
+		f.stepFlush(run, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: owners[i : i+1],
 			Since: since})
 	}
 }

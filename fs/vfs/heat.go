@@ -67,18 +67,18 @@ func (f *FS) noteCacheMiss(ino meta.Ino, e extent.Extent, off int64, n int) {
 		return
 	}
 
-	at := e.Span.First + uint32((off-e.Off)/blockstore.Size)
-	k := at / stepBlocks
-	first, end := max(e.Span.First, k*stepBlocks), min(e.Span.First+e.Span.Count, (k+1)*stepBlocks)
+	block := e.Span.First + uint32((off-e.Off)/blockstore.Size)
+	stepIndex := block / stepBlocks
+	first, end := max(e.Span.First, stepIndex*stepBlocks), min(e.Span.First+e.Span.Count, (stepIndex+1)*stepBlocks)
 	if int64(end-first)*blockstore.Size < smallReadBytes {
 		return
 	}
 
-	s := stepKey{ino, e.Span.Extent, k}
+	key := stepKey{ino, e.Span.Extent, stepIndex}
 	f.ahead.mu.Lock()
-	hot := f.ahead.readCounts.countRead(s, hotReads)
+	hot := f.ahead.readCounts.countRead(key, hotReads)
 	f.ahead.mu.Unlock()
 	if hot {
-		f.ahead.fetchStep(e, s, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
+		f.ahead.fetchStep(e, key, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
 	}
 }

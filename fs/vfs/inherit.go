@@ -45,11 +45,11 @@ type inheritedState struct {
 func (h *openHandle) ledgerEntry(id Handle) ledger.Entry {
 	m := h.mode
 	e := ledger.Entry{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
-	e.Flags = flagDir.If(h.n == nil) | flagRead.If(m.Read) | flagWrite.If(m.Write) | flagAppend.If(m.Append) |
+	e.Flags = flagDir.If(h.node == nil) | flagRead.If(m.Read) | flagWrite.If(m.Write) | flagAppend.If(m.Append) |
 		flagSync.If(m.Sync) |
 		flagNoAtime.If(m.NoAtime) | flagUncached.If(m.Uncached)
-	if h.n != nil {
-		e.Ino = uint64(h.n.ino)
+	if h.node != nil {
+		e.Ino = uint64(h.node.ino)
 	}
 	return e
 }
@@ -83,7 +83,7 @@ func (f *FS) restoreFromLedger() {
 	f.inherited.lost, f.inherited.late = lostFiles(l)
 	if l.Inherited() {
 		// The kernel still uses the handles of the last daemon, so new ones must get other numbers.
-		f.files.last = Handle(l.FirstNumber())
+		f.files.lastHandle = Handle(l.FirstNumber())
 		f.inherited.openPagesDropped = make(chan struct{})
 		f.inherited.allPagesDropped = make(chan struct{})
 	}
@@ -100,7 +100,7 @@ func (f *FS) restoreFromLedger() {
 	for r, e := range l.All(ledger.Orphan) {
 		h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{PID: uint32(e.Count)})
 		h.record = r
-		h.n.opens.Add(1)
+		h.node.opens.Add(1)
 		f.files.handles[Handle(e.ID)] = h
 		f.losses.Open(&h.loss, r, ledger.Entry{Ino: e.Ino})
 	}
@@ -123,7 +123,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 		PID: e.PID})
 	f.files.handles[Handle(e.ID)] = h
 	h.record = r
-	h.n.addHandle(h.mode)
+	h.node.addHandle(h.mode)
 	f.losses.Open(&h.loss, r, e)
 	h.locks.Overwrites.Store(h.mode.Write)
 }

@@ -21,16 +21,16 @@ func (f *FS) fitsInline(size int64, layout placement.Layout) bool {
 
 // placeInline carries out the action Place for a file that is small enough to be stored in its inode. It contacts no
 // peer, and returns an extent that contains the bytes themselves. For other files it does nothing and returns false.
-func (f *FS) placeInline(ino meta.Ino, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
-	if len(a.Payloads) != 1 || !f.fitsInline(a.Size, a.Layout) {
-		return p, false
+func (f *FS) placeInline(ino meta.Ino, action writeback.PlacePayloads) (result writeback.PlaceResult, ok bool) {
+	if len(action.Payloads) != 1 || !f.fitsInline(action.Size, action.Layout) {
+		return result, false
 	}
 
-	e := extent.NewInline(rand.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
-	p.Payloads = [][]extent.Extent{{e}}
-	p.Notes = []blockstore.ExtentOwner{f.extentOwner(ino, a.Payloads[0], a.Session)}
-	p.Since = f.blocks.RestartMark()
-	return p, true
+	e := extent.NewInline(rand.Uint32(), string(action.Payloads[0].Bytes()[:action.Size]))
+	result.Payloads = [][]extent.Extent{{e}}
+	result.Notes = []blockstore.ExtentOwner{f.extentOwner(ino, action.Payloads[0], action.Session)}
+	result.Since = f.blocks.RestartMark()
+	return result, true
 }
 
 // flushesInline reports whether the next flush of n will store the bytes in the inode. Such a flush sends no extents to

@@ -18,9 +18,9 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 	ok = true
 	for _, r := range n.file.TakeJournal() {
 		err := error(fault.Unsupported)
-		var t journal.Ticket
+		var ticket journal.Ticket
 		if f.opts.Journal != nil {
-			t, err = f.opts.Journal.Append(r.Kind, r.Parts...)
+			ticket, err = f.opts.Journal.Append(r.Kind, r.Parts...)
 		}
 
 		switch {
@@ -34,15 +34,16 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 			n.file.JournalFailed()
 			n.tickets = nil
 		case r.Kind == writeback.KindChanges:
-			n.tickets = append(n.tickets, journalTicket{r.Number, t})
+			n.tickets = append(n.tickets, journalTicket{r.Number, ticket})
 		case r.Kind == writeback.KindRevoke:
 			for len(n.tickets) > 0 && n.tickets[0].number <= r.Number {
 				f.opts.Journal.Done(n.tickets[0].Ticket)
 				n.tickets = n.tickets[1:]
 			}
-			f.opts.Journal.Done(t)
+			f.opts.Journal.Done(ticket)
 		default:
-			f.opts.Journal.Done(t) // a KindIntent record is needed only while the records that it refers to are live
+			// A KindIntent record is needed only while the records that it refers to are live.
+			f.opts.Journal.Done(ticket)
 		}
 	}
 	return ok

@@ -21,9 +21,9 @@ type observedLogRange struct {
 
 // Applied tells the FS of the changes of a log entry. Call it in log order, after the state and the Coherence have got
 // these changes. It does not block.
-func (f *FS) Applied(cs ...meta.Change) {
-	f.noteForeignWrites(cs)
-	f.locks.Applied(cs...)
+func (f *FS) Applied(changes ...meta.Change) {
+	f.noteForeignWrites(changes)
+	f.locks.Applied(changes...)
 }
 
 // Reset reports that a snapshot has replaced the state.
@@ -33,9 +33,9 @@ func (f *FS) Reset() {
 }
 
 // noteForeignWrites passes the writes of one log entry to the nodes.
-func (f *FS) noteForeignWrites(cs []meta.Change) {
+func (f *FS) noteForeignWrites(changes []meta.Change) {
 	var index uint64
-	for _, c := range cs {
+	for _, c := range changes {
 		index = c.Index
 		if len(c.Writes) == 0 || !f.isForeignSession(c.Session) {
 			continue
@@ -117,38 +117,38 @@ func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 	// The file's late changes wait until the copy has been made, because they go into the same copy.
 	copied := make(chan struct{})
 	done := c.done
-	to := &writeback.ConflictCopy{After: copied}
+	target := &writeback.ConflictCopy{After: copied}
 	c.done = func() {
-		to.Ino = c.copy
+		target.Ino = c.copy
 		close(copied)
 		done()
 	}
 
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	c.grows = n.file.FollowRefused(to, end)
+	c.grows = n.file.FollowRefused(target, end)
 }
 
 // divertToCopy carries out the action Divert.
-func (f *FS) divertToCopy(ctx context.Context, n *node, a writeback.DivertChanges) writeback.ActionResult {
-	if a.To.After != nil {
-		if err := await(ctx, a.To.After); err != nil {
+func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertChanges) writeback.ActionResult {
+	if action.To.After != nil {
+		if err := await(ctx, action.To.After); err != nil {
 			return writeback.ActionStopped{Err: err}
 		}
 	}
 
-	c := f.newConflictCopy(a.Changes)
+	c := f.newConflictCopy(action.Changes)
 	if known := n.lastName.Load(); known != nil && c.original.Name == "" {
 		c.original = known.LastKnownFile
 	}
-	c.copy = a.To.Ino
-	c.more = a.More
-	c.grows = a.More
+	c.copy = action.To.Ino
+	c.more = action.More
+	c.grows = action.More
 
 	err := f.makeConflictCopy(ctx, c)
 
 	// The copy may exist even after an error, and a retry must add to it.
-	a.To.Ino = c.copy
+	action.To.Ino = c.copy
 	if err != nil {
 		return writeback.ActionStopped{Err: err}
 	}

@@ -21,16 +21,16 @@ type lentPart struct {
 	step *fetchedStep
 }
 
-// add keeps data, which belongs to x, until Return. The caller is a user of x.
-func (l *ReadLoan) add(a *readAheadCache, x *fetchedStep, off int64, data []byte) {
-	a.mu.Lock()
-	x.users++
-	a.mu.Unlock()
+// add keeps data, which belongs to step, until Return. The caller is a user of step.
+func (l *ReadLoan) add(cache *readAheadCache, step *fetchedStep, off int64, data []byte) {
+	cache.mu.Lock()
+	step.users++
+	cache.mu.Unlock()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cache = a
-	l.parts = append(l.parts, lentPart{off, data, x})
+	l.cache = cache
+	l.parts = append(l.parts, lentPart{off, data, step})
 }
 
 // Empty reports whether the read has put all bytes into its buffer.
@@ -39,13 +39,13 @@ func (l *ReadLoan) Empty() bool { return len(l.parts) == 0 }
 // Parts returns the bytes of the read at off whose buffer is p, in order. They must not be changed.
 func (l *ReadLoan) Parts(off int64, p []byte) (parts [][]byte) {
 	slices.SortFunc(l.parts, func(a, b lentPart) int { return cmp.Compare(a.off, b.off) })
-	at := 0
+	pos := 0
 	for _, part := range l.parts {
 		begin := int(part.off - off)
-		parts = append(parts, p[at:begin], part.data)
-		at = begin + len(part.data)
+		parts = append(parts, p[pos:begin], part.data)
+		pos = begin + len(part.data)
 	}
-	return append(parts, p[at:])
+	return append(parts, p[pos:])
 }
 
 // Return ends the use of the parts, and empties l.

@@ -22,21 +22,21 @@ type LogCarrier interface {
 }
 
 // placeInLog carries out the action Place without a request to a peer, if the commit can carry the bytes.
-func (f *FS) placeInLog(n *node, a writeback.PlacePayloads) (p writeback.PlaceResult, ok bool) {
-	if !a.MayLog {
-		return p, false
+func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeback.PlaceResult, ok bool) {
+	if !action.MayLog {
+		return result, false
 	}
 
-	note := f.extentOwner(n.ino, a.Payloads[0], a.Session)
-	x, e := f.opts.Carrier.Seal(a.Payloads[0].Bytes(), note, a.Layout)
-	if x == nil {
-		return p, false
+	owner := f.extentOwner(n.ino, action.Payloads[0], action.Session)
+	sealed, piece := f.opts.Carrier.Seal(action.Payloads[0].Bytes(), owner, action.Layout)
+	if sealed == nil {
+		return result, false
 	}
 
-	n.logged.Store(&a.Layout)
+	n.logged.Store(&action.Layout)
 	return writeback.PlaceResult{
-		Payloads: [][]extent.Extent{{e}}, Notes: []blockstore.ExtentOwner{note}, Since: f.blocks.RestartMark(),
-		Logged: x,
+		Payloads: [][]extent.Extent{{piece}}, Notes: []blockstore.ExtentOwner{owner}, Since: f.blocks.RestartMark(),
+		Logged: sealed,
 	}, true
 }
 

@@ -88,8 +88,8 @@ func (f *FS) entryForNewName(dir meta.Ino, name string, st meta.Inode) Entry {
 	}
 	// The caller has added the inode to its KernelRefs, so waiting for a release could deadlock (see FS.stat).
 	until, err := f.readWithDeadline(noWait, obj, func(v meta.View) error {
-		now, err := v.Lookup(dir, name)
-		if err == nil && now.Ino != st.Ino {
+		current, err := v.Lookup(dir, name)
+		if err == nil && current.Ino != st.Ino {
 			return fault.Conflict
 		}
 		return err
@@ -100,42 +100,42 @@ func (f *FS) entryForNewName(dir meta.Ino, name string, st meta.Inode) Entry {
 	return e
 }
 
-// Create creates a regular file and opens it. If the name exists and m.Excl is set, Create returns fault.Exist.
+// Create creates a regular file and opens it. If the name exists and mode.Excl is set, Create returns fault.Exist.
 //
-// If the name exists and m.Excl is not set, the kernel has not checked the caller's permissions for that file. So
+// If the name exists and mode.Excl is not set, the kernel has not checked the caller's permissions for that file. So
 // Create opens the file only if it is a regular file, the caller owns it, and the mode bits allow the open. Otherwise
 // Create returns fault.Stale, which makes the kernel look up the name again and do its own check.
 func (f *FS) Create(
-	ctx context.Context, c Caller, dir meta.Ino, name string, perm uint32, m OpenMode, refs KernelRefs,
+	ctx context.Context, caller Caller, dir meta.Ino, name string, perm uint32, mode OpenMode, refs KernelRefs,
 ) (Entry, OpenResult, error) {
 	if name == meta.Nameless {
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.Invalid, "%q", name)
 	}
 
 	defer f.coh.Hold(true, dir)()
-	if err := f.beginOpen(ctx, m); err != nil {
+	if err := f.beginOpen(ctx, mode); err != nil {
 		return Entry{}, OpenResult{}, err
 	}
-	defer f.endOpen(m)
+	defer f.endOpen(mode)
 
 	for try := 0; ; try++ {
 		// Another mount may recall the new file before the op returns its inode number.
 		f.delegationEnds.beginCreate()
-		res, err := f.locks.ApplyCreate(ctx, m.Excl, meta.Create{
-			Dir: dir, Name: name, Type: meta.File, Mode: perm, UID: c.UID, GID: c.GID, Umask: c.Umask,
+		res, err := f.locks.ApplyCreate(ctx, mode.Excl, meta.Create{
+			Dir: dir, Name: name, Type: meta.File, Mode: perm, UID: caller.UID, GID: caller.GID, Umask: caller.Umask,
 			Time: f.now(), Delegate: true,
 		})
 		if err == nil {
-			o := f.openNew(res.Inode, name, m, refs)
-			f.origins.NoteWriteOpen(threadOf(ctx), uint64(o.Handle), res.Inode.Ino, dir, true)
-			return f.entryForNewInode(dir, name, res.Inode), o, nil
+			opened := f.openNew(res.Inode, name, mode, refs)
+			f.origins.NoteWriteOpen(threadOf(ctx), uint64(opened.Handle), res.Inode.Ino, dir, true)
+			return f.entryForNewInode(dir, name, res.Inode), opened, nil
 		}
 
 		f.delegationEnds.endCreate(0)
-		if m.Excl || !errors.Is(err, fault.Exist) {
+		if mode.Excl || !errors.Is(err, fault.Exist) {
 			return Entry{}, OpenResult{}, err
 		}
-		e, o, err := f.openExisting(ctx, c, dir, name, m, refs)
+		e, o, err := f.openExisting(ctx, caller, dir, name, mode, refs)
 		// fault.NotExist means that the name was removed meanwhile: try to create it again.
 		if !errors.Is(err, fault.NotExist) || try == triesMax {
 			return e, o, err
@@ -190,7 +190,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 // openExisting handles a Create whose name exists: it opens the existing file. It adds the inode to refs only after the
 // open, which may wait for a release, as every truncation does (see FS.stat).
 func (f *FS) openExisting(
-	ctx context.Context, c Caller, dir meta.Ino, name string, m OpenMode, refs KernelRefs,
+	ctx context.Context, caller Caller, dir meta.Ino, name string, mode OpenMode, refs KernelRefs,
 ) (Entry, OpenResult, error) {
 	lease := f.coh.LeaseNumber()
 	e, err := f.lookup(ctx, dir, name, nil)
@@ -203,18 +203,18 @@ func (f *FS) openExisting(
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.NotExist, "%q", name)
 	case e.Inode.Type == meta.Dir:
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.IsDir, "%q", name)
-	case e.Inode.Type != meta.File || !ownerMayOpen(c, e.Inode, m):
+	case e.Inode.Type != meta.File || !ownerMayOpen(caller, e.Inode, mode):
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.Stale, "%q has been made by somebody else", name)
 	}
 
-	o, err := f.Open(ctx, e.Inode.Ino, m)
+	opened, err := f.Open(ctx, e.Inode.Ino, mode)
 	if err != nil {
 		return Entry{}, OpenResult{}, err
 	}
 
 	a, err := f.stat(ctx, e.Inode.Ino, refs, nil)
 	if err != nil {
-		f.Release(o.Handle)
+		f.Release(opened.Handle)
 		return Entry{}, OpenResult{}, err
 	}
 
@@ -222,7 +222,7 @@ func (f *FS) openExisting(
 	if f.coh.LeaseNumber() != lease {
 		e.EntryUntil = 0
 	}
-	return Entry{Inode: a.Inode, EntryUntil: e.EntryUntil}, o, nil
+	return Entry{Inode: a.Inode, EntryUntil: e.EntryUntil}, opened, nil
 }
 
 // ownerMayOpen reports whether c is the owner of st and may open it in the mode m. The rights of other users depend on
@@ -322,8 +322,10 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
 	defer f.charges.unlogged.Add(1)
 	defer f.coh.Hold(true, dir)()
-	o, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino { return f.inoOf(dir, name) }})
-	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: o}
+	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino {
+		return f.inoOf(dir, name)
+	}})
+	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: removal}
 	f.removals.Add(1)
 	defer f.removals.Add(-1)
 	res, err := f.locks.ApplyUnlink(ctx, op)
@@ -346,8 +348,10 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	})
 
 	defer f.coh.Hold(true, appendIfDir([]meta.Ino{dir}, st)...)()
-	o, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino { return st.Ino }})
-	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: o})
+	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino {
+		return st.Ino
+	}})
+	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: removal})
 	done(err)
 	if errors.Is(err, fault.NotEmpty) {
 		f.origins.NoteNotEmpty(threadOf(ctx), st.Ino)

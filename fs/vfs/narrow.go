@@ -62,27 +62,27 @@ func (s *readSequence) notePushed(n int64) {
 }
 
 // pushStep pushes a step of e that was read ahead for h. The pushed bytes then count as read.
-func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, x *fetchedStep) {
+func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, step *fetchedStep) {
 	page := int64(pp.fs.opts.PageBytes)
-	off := e.Off + int64(x.span.First-e.Span.First)*blockstore.Size
+	off := e.Off + int64(step.span.First-e.Span.First)*blockstore.Size
 
 	// The range has whole pages only, and leaves out the step's first page.
-	from, to := (off/page+1)*page, min(off+x.span.Bytes(), e.ValidEnd())/page*page
+	from, to := (off/page+1)*page, min(off+step.span.Bytes(), e.ValidEnd())/page*page
 	if to-from < smallReadBytes {
 		return
 	}
 
 	var pushedBytes int64
-	pp.pushWith(x.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+	pp.pushWith(step.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		if same, err := pp.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
 		pushedBytes = to - from
 		h.seq.notePushed(pushedBytes)
-		return from, x.data[from-off : to-off], nil
+		return from, step.data[from-off : to-off], nil
 	})
 
-	pp.fs.ahead.noteConsumed(x, int(pushedBytes))
+	pp.fs.ahead.noteConsumed(step, int(pushedBytes))
 }
 
 // stillMapsTo reports whether a read of [from, to) would now return the bytes of e.
@@ -108,6 +108,6 @@ func (pp *pagePusher) stillMapsTo(ctx context.Context, n *node, e extent.Extent,
 	}
 
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
-	over, err := pp.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
-	return len(over.Committed) == 0 && mergeCount == pp.fs.merged.count(n.ino), err
+	overlay, err := pp.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
+	return len(overlay.Committed) == 0 && mergeCount == pp.fs.merged.count(n.ino), err
 }

@@ -112,12 +112,12 @@ type journalTicket struct {
 func (f *FS) lockNode(n *node) writeback.EventContext {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	at := writeback.EventContext{Now: f.opts.Now(), Session: f.session.Load(), Record: f.records.Add(1),
+	event := writeback.EventContext{Now: f.opts.Now(), Session: f.session.Load(), Record: f.records.Add(1),
 		Applied: applied}
 	if n.file.Recorded() {
-		at.Numbered = f.store.Level() >= level.Homes
+		event.Numbered = f.store.Level() >= level.Homes
 	}
-	return at
+	return event
 }
 
 // unlockNode passes on the error and journal records of n.file, updates the count of dirty bytes, and unlocks n.
@@ -134,14 +134,14 @@ func (f *FS) unlockNode(n *node) {
 	f.writeJournalRecords(n)
 	f.updateLedgerRecord(n)
 
-	now := usageOf(&n.file)
-	f.dirty.Add(now.dirty - n.counted.dirty)
-	f.locks.BufferResized(n.ino, n.counted.dirty, now.dirty)
-	if now.stuck > 0 || n.counted.stuck > 0 {
-		f.stuck.Add(now.stuck - n.counted.stuck)
-		f.roomless.Add(now.roomless - n.counted.roomless)
+	usage := usageOf(&n.file)
+	f.dirty.Add(usage.dirty - n.counted.dirty)
+	f.locks.BufferResized(n.ino, n.counted.dirty, usage.dirty)
+	if usage.stuck > 0 || n.counted.stuck > 0 {
+		f.stuck.Add(usage.stuck - n.counted.stuck)
+		f.roomless.Add(usage.roomless - n.counted.roomless)
 	}
-	n.counted = now
+	n.counted = usage
 	n.mu.Unlock()
 }
 

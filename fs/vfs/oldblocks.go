@@ -106,17 +106,17 @@ func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.Partial
 			return leaseErr
 		}
 
-		var now extent.Extent
+		var current extent.Extent
 		if err := f.awaitNewest(ctx, func(v meta.View) error {
 			m, err := v.Extents(ino, b.Off, blockstore.Size)
-			now, _ = blockAt(m, b.Off)
+			current, _ = blockAt(m, b.Off)
 			return err
 		}); err != nil && !errors.Is(err, fault.NotExist) {
 			return err
 		}
 
 		// If the map still names the missing block, one more read decides whether it is lost.
-		if now.Span != b.Span || !slices.Equal(now.Location.Peers, b.Location.Peers) {
+		if current.Span != b.Span || !slices.Equal(current.Location.Peers, b.Location.Peers) {
 			return fault.WrapKind("vfs read", fault.Conflict, err)
 		}
 	}

@@ -48,7 +48,7 @@ type OpenResult struct {
 }
 
 type openHandle struct {
-	n           *node // nil for a directory
+	node        *node // nil for a directory
 	dir         meta.Ino
 	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
 	mode        OpenMode
@@ -63,7 +63,7 @@ type openHandle struct {
 }
 
 func newFileHandle(n *node, m OpenMode) *openHandle {
-	h := &openHandle{n: n, mode: m}
+	h := &openHandle{node: n, mode: m}
 	h.locks = locking.OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.loss}
 	return h
 }
@@ -78,37 +78,37 @@ func (h *openHandle) lockFile() *locking.OpenFile {
 
 // Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. It may fail with
 // fault.Stale or IsDir.
-func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, error) {
-	if m.Write || m.Trunc {
+func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult, error) {
+	if mode.Write || mode.Trunc {
 		if err := f.checkChangeable(ino); err != nil {
 			return OpenResult{}, err
 		}
 	}
 
-	if err := f.beginOpen(ctx, m); err != nil {
+	if err := f.beginOpen(ctx, mode); err != nil {
 		return OpenResult{}, err
 	}
-	defer f.endOpen(m)
+	defer f.endOpen(mode)
 
 	// Pin before reading the attributes. If the file loses its last name meanwhile, the pin protects it from deletion
 	// (see OpenOrphans).
 	n := f.files.pin(ino)
 	var viewIndex uint64
-	a, err := f.stat(ctx, ino, nil, func(v meta.View) {
+	attr, err := f.stat(ctx, ino, nil, func(v meta.View) {
 		viewIndex = v.Index()
-		if m.Write {
+		if mode.Write {
 			f.refreshName(v, n)
 		}
 	})
 
-	if err == nil && m.Write {
+	if err == nil && mode.Write {
 		err = f.locks.CheckOpen(ctx, ino)
 	}
 
 	// Late changes that another mount has overtaken must leave for their conflict copy before the file is used.
-	if err == nil && (m.Write || n.hasUnflushed()) && f.observeInode(n, a.Inode) {
+	if err == nil && (mode.Write || n.hasUnflushed()) && f.observeInode(n, attr.Inode) {
 		err = f.flushNode(ctx, n, flushOptions{skipRelease: true})
-		if m.Write && n.isStuck() { // the program may be about to empty the file
+		if mode.Write && n.isStuck() { // the program may be about to empty the file
 			err = nil
 		}
 	}
@@ -117,11 +117,11 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 		return OpenResult{}, err
 	}
 
-	if m.Trunc && !f.locks.SkipsTruncation(ctx, a.Inode) {
+	if mode.Trunc && !f.locks.SkipsTruncation(ctx, attr.Inode) {
 		n.emptying.Add(1)
 		defer n.emptying.Add(-1)
 		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
-		if m.KillPriv {
+		if mode.KillPriv {
 			s.Mask |= meta.KillPriv
 		}
 		if _, err := f.Setattr(ctx, ino, s); err != nil {
@@ -131,7 +131,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 	}
 
 	// A push could replace pages that the new writer changes, so none may run until its handle is counted.
-	if m.Write {
+	if mode.Write {
 		end, err := n.blockPushes(ctx)
 		if err != nil {
 			f.files.unpin(n)
@@ -144,31 +144,31 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, m OpenMode) (OpenResult, er
 	// file that was ever truncated. The kernel may have an old size of such a file, because it ignores the attributes
 	// in a reply if an invalidation arrives first. If that size is too large, cached reads would end in zeros. If it is
 	// too small, they would miss appended bytes.
-	bypass := !m.Write && (m.Changing || (m.RecentlyChanged && a.Inode.TruncGen > 0))
-	m.Uncached = m.Uncached || bypass
+	bypass := !mode.Write && (mode.Changing || (mode.RecentlyChanged && attr.Inode.TruncGen > 0))
+	mode.Uncached = mode.Uncached || bypass
 
-	o := f.createHandle(n, m)
-	if m.Write {
-		f.origins.NoteWriteOpen(threadOf(ctx), uint64(o.Handle), ino, a.Inode.FirstDir(), false)
+	result := f.createHandle(n, mode)
+	if mode.Write {
+		f.origins.NoteWriteOpen(threadOf(ctx), uint64(result.Handle), ino, attr.Inode.FirstDir(), false)
 	}
-	o.Direct = o.Direct || bypass
-	o.Distant = m.Read && f.isDistant(&a.Inode)
+	result.Direct = result.Direct || bypass
+	result.Distant = mode.Read && f.isDistant(&attr.Inode)
 
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
 	// on, every open drops the file's pages.
-	o.KeepCache = !o.Direct && !m.Trunc && f.coh.IsClean(coherence.Bytes(ino)) &&
-		(f.Remaining(a.Until) > 0 || f.onlyAttrsChange(a.Inode, viewIndex)) &&
+	result.KeepCache = !result.Direct && !mode.Trunc && f.coh.IsClean(coherence.Bytes(ino)) &&
+		(f.Remaining(attr.Until) > 0 || f.onlyAttrsChange(attr.Inode, viewIndex)) &&
 		!f.losses.StalePages() && !isPending(f.inherited.allPagesDropped)
 
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
-	o.KeepCache = o.KeepCache && (a.Inode.Atime >= a.Inode.Btime || ino.InSnapshot())
-	if m.allowsWritableMap() && !m.Trunc && !n.adoptPages(a.Inode) {
-		o.KeepCache = false
+	result.KeepCache = result.KeepCache && (attr.Inode.Atime >= attr.Inode.Btime || ino.InSnapshot())
+	if mode.allowsWritableMap() && !mode.Trunc && !n.adoptPages(attr.Inode) {
+		result.KeepCache = false
 	}
-	return o, nil
+	return result, nil
 }
 
 // onlyAttrsChange reports whether the pages of a file are current although its attributes may not be cached, as while a
@@ -192,19 +192,19 @@ func (f *FS) checkChangeable(ino meta.Ino) error {
 
 // createHandle returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
 // handle ends.
-func (f *FS) createHandle(n *node, m OpenMode) OpenResult {
-	if m.Write && m.PID != 0 { // the thread may end long before the handle
-		m.PID = cmp.Or(f.origins.ProcessOf(m.PID), m.PID)
+func (f *FS) createHandle(n *node, mode OpenMode) OpenResult {
+	if mode.Write && mode.PID != 0 { // the thread may end long before the handle
+		mode.PID = cmp.Or(f.origins.ProcessOf(mode.PID), mode.PID)
 	}
-	h := newFileHandle(n, m)
+	h := newFileHandle(n, mode)
 	n.mu.Lock()
-	n.addHandle(m)
+	n.addHandle(mode)
 	n.mu.Unlock()
-	if m.Trunc && m.Write {
+	if mode.Trunc && mode.Write {
 		h.joinSave(f.saves.get(n.ino))
 	}
-	return OpenResult{Handle: f.files.newHandle(h), Direct: m.Append,
-		NoFlush: !m.Write && f.locks.NeverRangeLocked(n.ino)}
+	return OpenResult{Handle: f.files.newHandle(h), Direct: mode.Append,
+		NoFlush: !mode.Write && f.locks.NeverRangeLocked(n.ino)}
 }
 
 // Flush implements close(2). It can be called several times for one handle, because dup and fork make descriptors that
@@ -214,11 +214,11 @@ func (f *FS) createHandle(n *node, m OpenMode) OpenResult {
 // next Flush or Fsync of each handle returns that error.
 func (f *FS) Flush(ctx context.Context, id Handle) error {
 	h, err := f.files.handle(id)
-	if err != nil || h.n == nil {
+	if err != nil || h.node == nil {
 		return err
 	}
 
-	n := h.n
+	n := h.node
 	report := func(err error) error { return f.losses.Report(loss.Close, n.ino, &h.loss, err) }
 	if h.loss.Broken() {
 		return loss.LostBytesError(n.ino)
@@ -269,7 +269,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 
 // flushToLog flushes a file of a new directory, and waits until the log has its commit.
 func (f *FS) flushToLog(ctx context.Context, h *openHandle) error {
-	if err := f.flushNode(ctx, h.n, flushOptions{skipRelease: true}); err != nil {
+	if err := f.flushNode(ctx, h.node, flushOptions{skipRelease: true}); err != nil {
 		return err
 	}
 	return f.awaitLogged(ctx, h)
@@ -287,7 +287,7 @@ func (f *FS) awaitLogged(ctx context.Context, h *openHandle) error {
 // fails if the caller has lost a lock that protected the file.
 func (f *FS) Fsync(ctx context.Context, id Handle) error {
 	h, err := f.files.handle(id)
-	if err != nil || h.n == nil {
+	if err != nil || h.node == nil {
 		return err
 	}
 
@@ -296,21 +296,21 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 		defer f.delegations.BeginFsync()()
 	}
 
-	err = f.syncNode(ctx, h.n)
+	err = f.syncNode(ctx, h.node)
 	if err == nil && f.delegations != nil {
 		err = f.delegations.WaitLogged(ctx)
 	}
 	if err == nil {
-		err = f.secureLogged(ctx, h.n)
+		err = f.secureLogged(ctx, h.node)
 	}
 	if err == nil {
-		err = f.secureNames(ctx, h.n.ino)
+		err = f.secureNames(ctx, h.node.ino)
 	}
 	if err == nil {
 		err = f.locks.CheckAck(ctx, &h.locks)
 	}
 
-	return f.losses.Report(loss.Sync, h.n.ino, &h.loss, err)
+	return f.losses.Report(loss.Sync, h.node.ino, &h.loss, err)
 }
 
 // Release ends a handle, as FUSE's RELEASE does. (It has nothing to do with the release of a change.) A program may
@@ -328,7 +328,7 @@ func (f *FS) Release(id Handle) {
 	f.locks.Unfence(id)
 	f.losses.Release(&h.loss)
 	f.opts.Ledger.Remove(h.record)
-	n := h.n
+	n := h.node
 	if n == nil {
 		return
 	}
@@ -373,8 +373,8 @@ func (f *FS) OpenInodes() []meta.Ino {
 	defer f.files.mu.Unlock()
 	open := make(map[meta.Ino]bool, len(f.files.handles))
 	for _, h := range f.files.handles {
-		if h.n != nil {
-			open[h.n.ino] = true
+		if h.node != nil {
+			open[h.node.ino] = true
 		} else {
 			open[h.dir] = true
 		}

@@ -14,24 +14,24 @@ type OpenerInfo struct {
 }
 
 // Openers lists the opens of ino in this mount, in any order.
-func (f *FS) Openers(ino meta.Ino) (all []OpenerInfo) {
+func (f *FS) Openers(ino meta.Ino) (openers []OpenerInfo) {
 	f.files.mu.Lock()
 	for _, h := range f.files.handles {
 		switch {
-		case h.n != nil && h.n.ino == ino:
-			all = append(all, OpenerInfo{h.mode.PID, h.mode.Read, h.mode.Write})
-		case h.n == nil && h.dir == ino:
-			all = append(all, OpenerInfo{Read: true})
+		case h.node != nil && h.node.ino == ino:
+			openers = append(openers, OpenerInfo{h.mode.PID, h.mode.Read, h.mode.Write})
+		case h.node == nil && h.dir == ino:
+			openers = append(openers, OpenerInfo{Read: true})
 		}
 	}
 	f.files.mu.Unlock()
 
-	for i := range all {
-		if all[i].PID != 0 {
-			all[i].PID = cmp.Or(origin.Describe(all[i].PID).ID, all[i].PID)
+	for i := range openers {
+		if openers[i].PID != 0 {
+			openers[i].PID = cmp.Or(origin.Describe(openers[i].PID).ID, openers[i].PID)
 		}
 	}
-	return all
+	return openers
 }
 
 // IsOpen reports whether ino is a file that is open in this mount.

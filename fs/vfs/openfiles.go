@@ -12,10 +12,10 @@ import (
 type openFileTable struct {
 	fs *FS
 
-	mu      sync.Mutex
-	nodes   map[meta.Ino]*node
-	handles map[Handle]*openHandle
-	last    Handle
+	mu         sync.Mutex
+	nodes      map[meta.Ino]*node
+	handles    map[Handle]*openHandle
+	lastHandle Handle
 }
 
 func newOpenFileTable(f *FS) openFileTable {
@@ -109,14 +109,14 @@ func (t *openFileTable) newHandle(h *openHandle) Handle {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	t.last++
-	e := h.ledgerEntry(t.last)
-	t.handles[t.last] = h
+	t.lastHandle++
+	e := h.ledgerEntry(t.lastHandle)
+	t.handles[t.lastHandle] = h
 	h.record = t.fs.opts.Ledger.Add(e)
-	if h.n != nil {
+	if h.node != nil {
 		t.fs.losses.Open(&h.loss, h.record, e)
 	}
-	return t.last
+	return t.lastHandle
 }
 
 func (t *openFileTable) handle(id Handle) (*openHandle, error) {
@@ -134,7 +134,7 @@ func (t *openFileTable) handlesOf(ino meta.Ino) map[Handle]*openHandle {
 	defer t.mu.Unlock()
 	found := map[Handle]*openHandle{}
 	for id, h := range t.handles {
-		if h.n != nil && h.n.ino == ino {
+		if h.node != nil && h.node.ino == ino {
 			found[id] = h
 		}
 	}
@@ -154,7 +154,7 @@ func (t *openFileTable) failHandles(ids []Handle) {
 
 func (t *openFileTable) openForWriting() (inos []meta.Ino) {
 	for _, h := range t.writers() {
-		inos = append(inos, h.n.ino)
+		inos = append(inos, h.node.ino)
 	}
 	return inos
 }
@@ -163,7 +163,7 @@ func (t *openFileTable) openForWriting() (inos []meta.Ino) {
 func (t *openFileTable) writers() map[Handle]*openHandle {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := maps.Clone(t.handles)
-	maps.DeleteFunc(all, func(_ Handle, h *openHandle) bool { return !h.mode.Write || h.loss.Failed() })
-	return all
+	writers := maps.Clone(t.handles)
+	maps.DeleteFunc(writers, func(_ Handle, h *openHandle) bool { return !h.mode.Write || h.loss.Failed() })
+	return writers
 }

@@ -19,12 +19,12 @@ func threadOf(ctx context.Context) uint32 {
 }
 
 // beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.
-func (f *FS) beginRemoval(ctx context.Context, n origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
+func (f *FS) beginRemoval(ctx context.Context, name origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
 	if !f.opts.Origins() {
 		return o, func(error) {}
 	}
-	n.Way = func() []meta.Ino { return f.ancestorsOf(n.Dir) }
-	return f.origins.NoteRemoval(threadOf(ctx), n)
+	name.Way = func() []meta.Ino { return f.ancestorsOf(name.Dir) }
+	return f.origins.NoteRemoval(threadOf(ctx), name)
 }
 
 // inoOf returns the inode of a name in the newest state, or 0.
@@ -55,11 +55,11 @@ func (f *FS) ancestorsOf(dir meta.Ino) []meta.Ino {
 }
 
 // callerOf returns the process that has made a request. If the kernel names no thread, as for mapped pages, it returns
-// the process "likely".
-func (f *FS) callerOf(ctx context.Context, likely uint32) uint32 {
+// the process "fallback".
+func (f *FS) callerOf(ctx context.Context, fallback uint32) uint32 {
 	thread := threadOf(ctx)
-	if thread == 0 || thread == likely {
-		return likely
+	if thread == 0 || thread == fallback {
+		return fallback
 	}
 	return cmp.Or(f.origins.ProcessOf(thread), thread)
 }

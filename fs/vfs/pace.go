@@ -21,9 +21,9 @@ type readPace struct {
 // add records that the reader has advanced by n bytes.
 func (p *readPace) add(now time.Time, n int64) {
 	if !p.last.IsZero() {
-		kept := math.Exp(-now.Sub(p.last).Seconds() / paceMemory.Seconds())
-		p.bytes = p.bytes*kept + float64(n)
-		p.seconds = p.seconds*kept + paceMemory.Seconds()*(1-kept)
+		decay := math.Exp(-now.Sub(p.last).Seconds() / paceMemory.Seconds())
+		p.bytes = p.bytes*decay + float64(n)
+		p.seconds = p.seconds*decay + paceMemory.Seconds()*(1-decay)
 	}
 	p.last = now
 }

@@ -29,8 +29,8 @@ const (
 
 // fileStretch identifies the bytes from n*pushBytes to (n+1)*pushBytes of a file.
 type fileStretch struct {
-	ino meta.Ino
-	n   int64
+	ino   meta.Ino
+	index int64
 }
 
 // pagePusher has the state of all pushes.
@@ -76,7 +76,7 @@ func (pp *pagePusher) noteScattered(h *openHandle, off int64, size int) {
 		return
 	}
 
-	s := fileStretch{h.n.ino, off / pushBytes}
+	s := fileStretch{h.node.ino, off / pushBytes}
 	pp.mu.Lock()
 	hot := pp.readCounts.countRead(s, pushReads)
 	pp.mu.Unlock()
@@ -98,8 +98,8 @@ func (pp *pagePusher) push(s fileStretch) {
 
 		// No offset is near this one, so the read does not count as sequential and starts no read-ahead.
 		h.seq.next = math.MinInt64 / 2
-		got, err := pp.fs.readMapped(ctx, h, s.n*pushBytes, buf, nil)
-		return s.n * pushBytes, buf[:got-got%pp.fs.opts.PageBytes], err
+		got, err := pp.fs.readMapped(ctx, h, s.index*pushBytes, buf, nil)
+		return s.index * pushBytes, buf[:got-got%pp.fs.opts.PageBytes], err
 	})
 }
 

@@ -140,7 +140,7 @@ func (a *quotaAccount) checkQuotas(
 
 	exact := off == AtEnd // need cannot be lowered
 	for fullTries, crowdedTries := 0, 0; ; {
-		seen := a.settled.Load()
+		settledBefore := a.settled.Load()
 		quotas, err := a.byteQuotas(ctx, n)
 		if err != nil || len(quotas) == 0 {
 			return 0, err
@@ -148,10 +148,10 @@ func (a *quotaAccount) checkQuotas(
 
 		// A write is refused only after settling, because the charges overestimate the usage.
 		a.mu.Lock()
-		stale := seen != a.settled.Load() // the usage may lack bytes that are no longer charged
-		over := a.exceededQuota(quotas, need)
-		final := over != nil && (fullTries >= settleTries || (fullTries > 0 && a.dirs[over.Dir] == 0))
-		ok := !stale && over == nil && (!write || a.total+need <= chargedMax)
+		stale := settledBefore != a.settled.Load() // the usage may lack bytes that are no longer charged
+		exceeded := a.exceededQuota(quotas, need)
+		refuse := exceeded != nil && (fullTries >= settleTries || (fullTries > 0 && a.dirs[exceeded.Dir] == 0))
+		ok := !stale && exceeded == nil && (!write || a.total+need <= chargedMax)
 		if ok && write {
 			a.addCharge(n.ino, quotas, need)
 			charged = need
@@ -162,7 +162,7 @@ func (a *quotaAccount) checkQuotas(
 		case ok:
 			return charged, nil
 		case stale:
-		case over == nil:
+		case exceeded == nil:
 			if err := a.settleAtChargedMax(ctx, crowdedTries); err != nil {
 				return 0, err
 			}
@@ -173,11 +173,12 @@ func (a *quotaAccount) checkQuotas(
 				return 0, err // an overwrite needs no room
 			}
 			exact = true
-		case final:
-			return 0, fault.New("vfs write", fault.Quota, "directory %d may hold %d bytes", over.Dir, over.MaxBytes)
+		case refuse:
+			return 0, fault.New("vfs write", fault.Quota, "directory %d may hold %d bytes", exceeded.Dir,
+				exceeded.MaxBytes)
 		default:
 			err := a.settle(ctx, func(file *fileCharge) bool {
-				return slices.ContainsFunc(file.quotas, func(q meta.Quota) bool { return q.Dir == over.Dir })
+				return slices.ContainsFunc(file.quotas, func(q meta.Quota) bool { return q.Dir == exceeded.Dir })
 			})
 			if err != nil && (ctx.Err() != nil || a.fs.opts.CutOff() != nil) { // else a flush failed, and stays charged
 				return 0, err
@@ -360,8 +361,8 @@ func (a *quotaAccount) flushBeforeCrossing(ctx context.Context, ino, dir meta.In
 	if n.hasUnflushed() {
 		_ = a.fs.withNewest(func(v meta.View) error { // the op reports errors
 			file, _ := v.Stat(ino)
-			to, err := v.Stat(dir)
-			crosses = to.Tree != 0 && (file.Tree != to.Tree || file.Nlink == 0)
+			targetDir, err := v.Stat(dir)
+			crosses = targetDir.Tree != 0 && (file.Tree != targetDir.Tree || file.Nlink == 0)
 			return err
 		})
 	}

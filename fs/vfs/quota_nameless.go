@@ -29,9 +29,9 @@ func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err err
 	for again := st.Parent == 0; again && err == nil; { // it had a name
 		merges := a.fs.merged.count(st.Ino)
 		err = a.fs.withNewest(func(v meta.View) error {
-			now, err := v.Stat(st.Ino)
+			current, err := v.Stat(st.Ino)
 			if err == nil {
-				file.exempt, err = a.fs.countBlocks(v, now)
+				file.exempt, err = a.fs.countBlocks(v, current)
 			}
 			return err
 		})
@@ -104,8 +104,8 @@ func (a *quotaAccount) countNameless(ctx context.Context, update meta.CountNamel
 		}
 
 		a.mu.Lock()
-		for _, g := range op.Open {
-			if file := a.nameless[g.Ino]; file != nil {
+		for _, opened := range op.Open {
+			if file := a.nameless[opened.Ino]; file != nil {
 				file.counted = true
 				file.session = session
 				file.refused = refused

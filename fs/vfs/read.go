@@ -34,7 +34,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 		return 0, err
 	}
 
-	n := h.n
+	n := h.node
 	if n == nil || !h.mode.Read {
 		return 0, fault.New("vfs read", fault.Invalid, "handle %d is not open for reading", id)
 	}
@@ -76,7 +76,7 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 // missing, a newer change may have replaced it, so readMapped reads the map again. If its peers do not answer, a change
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
 func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
-	n := h.n
+	n := h.node
 	aheadBytes := h.seq.noteRead(off, len(p))
 	var lastMap extent.Map
 	var unreachable error // why last could not be read, if this mount has caught up since
@@ -134,8 +134,8 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 		}
 
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
-		old := overlay.Trim(meta.ByteRange{Off: off, End: off + int64(got)})
-		if err = f.fillWithPriority(ctx, h, &st, m, old.Off, p[old.Off-off:old.End-off], loan); err == nil {
+		needed := overlay.Trim(meta.ByteRange{Off: off, End: off + int64(got)})
+		if err = f.fillWithPriority(ctx, h, &st, m, needed.Off, p[needed.Off-off:needed.End-off], loan); err == nil {
 			if st.Size < off+int64(got) {
 				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
 			}
@@ -212,19 +212,19 @@ func (f *FS) fillWithPriority(
 func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off int64, p []byte, loan *ReadLoan) error {
 	end := off + int64(len(p))
 	var reads []func() error
-	at := off
+	filledTo := off
 	aheadFull := false
 
 	steady, narrow := h.seq.isSteady()
-	var then afterFetchFunc
+	var afterFetch afterFetchFunc
 	if narrow && f.opts.Pusher != nil && !h.mode.Uncached {
-		then = func(e extent.Extent, x *fetchedStep) { f.pusher.pushStep(h, e, x) }
+		afterFetch = func(e extent.Extent, x *fetchedStep) { f.pusher.pushStep(h, e, x) }
 	}
 
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {
 		if local := slices.Contains(e.Holders(), f.opts.Self); e.Inline == "" && (steady || !local) {
-			aheadFull = !h.seq.requestAhead(f.ahead, h.n.ino, e, local && !narrow, then)
+			aheadFull = !h.seq.requestAhead(f.ahead, h.node.ino, e, local && !narrow, afterFetch)
 		}
 	}
 
@@ -242,18 +242,18 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 		if from >= to {
 			continue
 		}
-		if from > at {
-			clear(p[at-off : from-off])
+		if from > filledTo {
+			clear(p[filledTo-off : from-off])
 		}
-		at = to
+		filledTo = to
 		dst := p[from-off : to-off]
-		reads = append(reads, func() error { return f.lendExtent(ctx, h.n.ino, e, from, dst, loan) })
+		reads = append(reads, func() error { return f.lendExtent(ctx, h.node.ino, e, from, dst, loan) })
 		if to < e.End() {
 			readAhead(e)
 		}
 	}
 
-	clear(p[at-off:])
+	clear(p[filledTo-off:])
 	if len(reads) == 1 {
 		return reads[0]()
 	}
@@ -283,8 +283,8 @@ func inParallel(fns []func() error) error {
 
 // clearBeyondTail clears the bytes of p, which begins at off, after the last valid byte of e.
 func clearBeyondTail(e extent.Extent, off int64, p []byte) {
-	if shown := e.ValidEnd(); off+int64(len(p)) > shown {
-		clear(p[max(0, shown-off):])
+	if validEnd := e.ValidEnd(); off+int64(len(p)) > validEnd {
+		clear(p[max(0, validEnd-off):])
 	}
 }
 
@@ -315,7 +315,7 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 
 	// Stores read only whole blocks.
 	from, to := extent.Floor(off), extent.Ceil(off+int64(len(p)))
-	s := blockstore.Span{
+	span := blockstore.Span{
 		Extent: e.Span.Extent,
 		First:  e.Span.First + uint32((from-e.Off)/blockstore.Size),
 		Count:  uint32((to - from) / blockstore.Size),
@@ -326,7 +326,7 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 		buf = make([]byte, to-from)
 	}
 
-	if err := f.blocks.Read(ctx, s, e.Location, buf); err != nil {
+	if err := f.blocks.Read(ctx, span, e.Location, buf); err != nil {
 		return err
 	}
 	copy(p, buf[off-from:])

@@ -29,8 +29,9 @@ func (f *FS) rescueBeside(ctx context.Context, r *rescueCopy, file meta.Create) 
 }
 
 // rescueInLostFound makes the copy in the lost+found directory of the label's owner.
-func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, l meta.LastKnownFile) error {
-	file := meta.Create{Name: l.Name, Type: meta.File, Mode: 0o600, UID: l.UID, GID: l.GID, Time: f.now()}
+func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, original meta.LastKnownFile) error {
+	file := meta.Create{Name: original.Name, Type: meta.File, Mode: 0o600, UID: original.UID, GID: original.GID,
+		Time: f.now()}
 	_, _, err := meta.CreateInLostFound(file, f.store, f.rescueApplier(ctx, r))
 	return err
 }
@@ -100,20 +101,20 @@ func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) 
 	return err
 }
 
-// storeRescuedBytes commits the bytes of v to a file, and syncs them. It uses a node of its own, so that a failure
-// leaves nothing to retry.
-func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, v *rescuedBytes) error {
+// storeRescuedBytes commits the bytes of rescued to a file, and syncs them. It uses a node of its own, so that a
+// failure leaves nothing to retry.
+func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, rescued *rescuedBytes) error {
 	n := newNode(ino)
 	n.private = true
-	for i := range v.pieces {
-		p := &v.pieces[i]
-		data, err := f.readPiece(ctx, v.ino, p)
+	for i := range rescued.pieces {
+		p := &rescued.pieces[i]
+		data, err := f.readPiece(ctx, rescued.ino, p)
 		if err != nil {
 			return err
 		}
 
-		at := f.lockNode(n)
-		n.file.Adopt(at, writeback.ChangesOfWrite(p.off, data, v.mtime))
+		event := f.lockNode(n)
+		n.file.Adopt(event, writeback.ChangesOfWrite(p.off, data, rescued.mtime))
 		full := n.file.Cost() >= writeback.WindowBytes
 		f.unlockNode(n)
 		if full {
@@ -124,9 +125,9 @@ func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, v *rescuedByte
 	}
 
 	// The copy keeps its full length even if its last bytes are missing.
-	if v.completeUpTo() < v.end() {
-		at := f.lockNode(n)
-		n.file.Grow(at, v.end(), false)
+	if rescued.completeUpTo() < rescued.end() {
+		event := f.lockNode(n)
+		n.file.Grow(event, rescued.end(), false)
 		f.unlockNode(n)
 	}
 

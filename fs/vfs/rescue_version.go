@@ -95,12 +95,12 @@ func isGoneForGood(err error) bool {
 	return kind == fault.NotExist || kind == fault.Damaged
 }
 
-// containsBytes reports whether the committed bytes of a file certainly include all of v that can still be read. An
-// error says that v cannot be read now.
-func (f *FS) containsBytes(ctx context.Context, ino meta.Ino, v *rescuedBytes) (bool, error) {
-	for i := len(v.pieces) - 1; i >= 0; i-- {
-		p := &v.pieces[i]
-		want, err := f.readPiece(ctx, v.ino, p)
+// containsBytes reports whether the committed bytes of a file certainly include all of rescued that can still be read.
+// An error says that rescued cannot be read now.
+func (f *FS) containsBytes(ctx context.Context, ino meta.Ino, rescued *rescuedBytes) (bool, error) {
+	for i := len(rescued.pieces) - 1; i >= 0; i-- {
+		p := &rescued.pieces[i]
+		want, err := f.readPiece(ctx, rescued.ino, p)
 		if err != nil {
 			return false, err
 		}
@@ -113,7 +113,7 @@ func (f *FS) containsBytes(ctx context.Context, ino meta.Ino, v *rescuedBytes) (
 			return false, nil // a second copy is better than none
 		}
 
-		for _, later := range v.pieces[i+1:] { // these bytes have been compared
+		for _, later := range rescued.pieces[i+1:] { // these bytes have been compared
 			if from, to := max(later.off, p.off)-p.off, min(later.end, p.end)-p.off; from < to && !later.lost {
 				copy(got[from:to], want[from:to])
 			}

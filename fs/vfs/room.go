@@ -50,7 +50,7 @@ func (f *FS) acceptedBytes() int64 { return f.claims.granted.Load() + f.dirty.Lo
 // claimRoom returns fault.NoSpace if the drive has no room for a write through h. off may be AtEnd. The caller must
 // take the result off roomClaims.granted once the bytes are in the buffer.
 func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
-	n := h.n
+	n := h.node
 
 	// The check is skipped unless some peer is nearly full, or the drive has refused this file before.
 	refused := n.waitsForRoom()
@@ -80,11 +80,11 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 	}
 
 	loanCtx := ctx
-	s := h.save.Load()
-	if s != nil {
+	save := h.save.Load()
+	if save != nil {
 		// Stores lend only after their other room, on which accepted bytes may count.
 		f.flushOthers(ctx, func(o *node) bool { return f.saves.get(o.ino) == nil })
-		loanCtx = blockstore.WithLoan(ctx, s.loan(end))
+		loanCtx = blockstore.WithLoan(ctx, save.loan(end))
 	}
 	fits := func() bool { return hasRoom(loanCtx) || f.trashMakesRoom(loanCtx, layout, f.claimedBytes()) }
 	if refused || !f.claims.grantIf(need, fits) {
@@ -93,8 +93,8 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 		}
 	}
 
-	if s != nil {
-		s.admitted.Store(max(end, s.admitted.Load()))
+	if save != nil {
+		save.admitted.Store(max(end, save.admitted.Load()))
 	}
 	return need, nil
 }
@@ -115,14 +115,14 @@ func (c *roomClaims) grantIf(need int64, fits func() bool) bool {
 // awaitRoom stores the accepted bytes of all files, and then claims the room for a write to n if some is left. It
 // begins again only if another write has got room meanwhile.
 func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, need int64) error {
-	c := &f.claims
-	c.waiting.Add(need)
-	defer c.waiting.Add(-need)
+	claims := &f.claims
+	claims.waiting.Add(need)
+	defer claims.waiting.Add(-need)
 	flushCtx := blockstore.WithLoan(ctx, 0) // each flush finds its own loan
 
 	for {
-		turn := c.turns.Load()
-		unbuffered := c.granted.Load()
+		turn := claims.turns.Load()
+		unbuffered := claims.granted.Load()
 
 		// Once the accepted bytes are stored, the peers' reports show the true room.
 		if n.hasUnflushed() {
@@ -140,13 +140,13 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 		fits := func() bool {
 			// While room is scarce, only one of the waiting writes may pass in each turn.
 			if f.opts.Room.IsScarce(ctx, layout, f.acceptedBytes()) {
-				return unbuffered == 0 && c.turns.CompareAndSwap(turn, turn+1)
+				return unbuffered == 0 && claims.turns.CompareAndSwap(turn, turn+1)
 			}
-			c.turns.Add(1)
+			claims.turns.Add(1)
 			return true
 		}
 
-		if c.grantIf(need, fits) {
+		if claims.grantIf(need, fits) {
 			return nil
 		}
 		if !clock.Sleep(ctx, statePoll) {

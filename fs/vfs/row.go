@@ -101,7 +101,7 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 
 // predictNext records that ino was read after the file before, which is 0 for the first one. It returns the files that
 // will probably follow.
-func (r *dirReadPredictor) predictNext(before, ino meta.Ino) []int32 {
+func (r *dirReadPredictor) predictNext(previous, ino meta.Ino) []int32 {
 	to, listed := slices.BinarySearch(r.inos, ino)
 	if !listed { // the directory has changed
 		r.inos = nil
@@ -113,7 +113,7 @@ func (r *dirReadPredictor) predictNext(before, ino meta.Ino) []int32 {
 		clear(r.marks)
 	}
 	r.marks[to] = consumed
-	if from, listed := slices.BinarySearch(r.inos, before); listed {
+	if from, listed := slices.BinarySearch(r.inos, previous); listed {
 		r.marks[from] = consumed
 		if !r.chooseOrder(from, to) {
 			return nil

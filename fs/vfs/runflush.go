@@ -21,7 +21,7 @@ const (
 
 // flushRun is a flush that is being carried out.
 type flushRun struct {
-	n     *node
+	node  *node
 	flush *writeback.Flush
 	next  writeback.FlushAction // the action to carry out next
 	// progress is set when the next action is writeback.AwaitFlush or Gather. It is closed when another flush of the
@@ -32,17 +32,17 @@ type flushRun struct {
 }
 
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
-func (f *FS) runFlush(ctx context.Context, n *node, fl *writeback.Flush) error {
+func (f *FS) runFlush(ctx context.Context, n *node, flush *writeback.Flush) error {
 	if f.stillLacksRoom(n) {
 		ctx = asProbe(ctx)
 	}
-	run := f.startFlush(n, fl)
+	run := f.startFlush(n, flush)
 	return f.finishFlush(ctx, &run)
 }
 
-// startFlush returns a flushRun with the first action of fl. It does not carry out that action.
-func (f *FS) startFlush(n *node, fl *writeback.Flush) flushRun {
-	run := flushRun{n: n, flush: fl}
+// startFlush returns a flushRun with the first action of flush. It does not carry out that action.
+func (f *FS) startFlush(n *node, flush *writeback.Flush) flushRun {
+	run := flushRun{node: n, flush: flush}
 	f.stepFlush(&run, nil)
 	return run
 }
@@ -51,7 +51,7 @@ func (f *FS) startFlush(n *node, fl *writeback.Flush) flushRun {
 func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 	for {
 		if e, ended := run.next.(writeback.EndFlush); ended {
-			return f.afterFlush(run.n, e)
+			return f.afterFlush(run.node, e)
 		}
 		f.stepFlush(run, f.doAction(ctx, run))
 	}
@@ -74,7 +74,7 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 			return writeback.GatherExpired{}
 		}
 	case writeback.PlacePayloads:
-		return f.placePayloads(ctx, run.n, a)
+		return f.placePayloads(ctx, run.node, a)
 	}
 
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))
@@ -84,14 +84,14 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 		happened, index, err := a.Commit.Outcome(ctx)
 		return f.rescueIfRemoved(ctx, run, writeback.OutcomeResult{Happened: happened, Index: index, Err: err})
 	case writeback.ReadFileState:
-		return f.rescueIfRemoved(ctx, run, f.readFlushState(ctx, run.n.ino, a))
+		return f.rescueIfRemoved(ctx, run, f.readFlushState(ctx, run.node.ino, a))
 	case writeback.FenceHandles:
-		f.failLostWrites(run.n.ino)
+		f.failLostWrites(run.node.ino)
 		return writeback.FenceResult{}
 	case writeback.DivertChanges:
-		return f.divertToCopy(ctx, run.n, a)
+		return f.divertToCopy(ctx, run.node, a)
 	case writeback.FetchBlocks:
-		return f.fetchOldBlocks(ctx, run.n.ino, a.Blocks)
+		return f.fetchOldBlocks(ctx, run.node.ino, a.Blocks)
 	case writeback.SyncExtents:
 		o, err := f.syncExtents(ctx, a.At, a.Since)
 		if err != nil {
@@ -105,7 +105,7 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 		if _, err := f.copyIfRemoved(ctx, run); err != nil { // first, because the commit ends the record in the journal
 			return rescueFailedAnswer(err)
 		}
-		return f.rescueIfRemoved(ctx, run, f.proposeCommit(ctx, run.n.ino, a))
+		return f.rescueIfRemoved(ctx, run, f.proposeCommit(ctx, run.node.ino, a))
 	}
 	return nil
 }
@@ -113,12 +113,12 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 // checkMayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and
 // the next try ends the flush.
 func (f *FS) checkMayCommit(ctx context.Context, run *flushRun) error {
-	if err := f.locks.AwaitReclaim(ctx, run.n.ino); err != nil {
+	if err := f.locks.AwaitReclaim(ctx, run.node.ino); err != nil {
 		return err
 	}
-	run.n.mu.Lock()
-	defer run.n.mu.Unlock()
-	if !run.n.file.MayCommit(run.flush) {
+	run.node.mu.Lock()
+	defer run.node.mu.Unlock()
+	if !run.node.file.MayCommit(run.flush) {
 		return fault.Conflict
 	}
 	return nil
@@ -126,7 +126,7 @@ func (f *FS) checkMayCommit(ctx context.Context, run *flushRun) error {
 
 // stepFlush passes the result of the last action to package writeback, and stores the flush's next action in run.next.
 func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
-	n := run.n
+	n := run.node
 	var fragmented []int64
 	defer func() {
 		for _, off := range fragmented {
@@ -135,11 +135,11 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 	}()
 
 	// The deferred call above runs after the unlock, so Options.Fragmented is not called under the node's lock.
-	at := f.lockNode(n)
+	event := f.lockNode(n)
 	defer f.unlockNode(n)
 
-	proposed, ok := answer.(writeback.ProposeResult)
-	if ok && proposed.Err == nil {
+	proposed, isProposeResult := answer.(writeback.ProposeResult)
+	if isProposeResult && proposed.Err == nil {
 		if proposed.Visible {
 			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them.
 			// Readers check f.merged after their read, and read again if it has changed.
@@ -151,11 +151,11 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 	}
 
 	_, waited := run.next.(writeback.AwaitFlush)
-	run.next = n.file.Step(at, run.flush, answer)
+	run.next = n.file.Step(event, run.flush, answer)
 	_, ended := run.next.(writeback.EndFlush)
 
 	// The spool must lose the writes that are committed now, and learn the offsets that appends have got.
-	if p, _ := run.next.(writeback.ProposeCommit); ok || ended || (p.Op.Append && n.file.Appending()) {
+	if p, _ := run.next.(writeback.ProposeCommit); isProposeResult || ended || (p.Op.Append && n.file.Appending()) {
 		f.renewSpool(n)
 	}
 
@@ -173,7 +173,7 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 		}
 		n.progress.Send()
 	default:
-		if ok { // an op was answered; readers may be waiting to learn whether their view contains it
+		if isProposeResult { // an op was answered; readers may be waiting to learn whether their view contains it
 			n.progress.Send()
 		}
 	}
@@ -199,32 +199,32 @@ func (f *FS) afterFlush(n *node, e writeback.EndFlush) error {
 // readFlushState carries out the action Look. It reads the file's attributes from the newest state. If the flush
 // overwrites only some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds
 // each such block.
-func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, a writeback.ReadFileState) writeback.ActionResult {
-	var looked writeback.FileStateResult
+func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, action writeback.ReadFileState) writeback.ActionResult {
+	var state writeback.FileStateResult
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
-		looked = writeback.FileStateResult{Index: v.Index()}
-		looked.Inode, err = v.Stat(ino)
+		state = writeback.FileStateResult{Index: v.Index()}
+		state.Inode, err = v.Stat(ino)
 		if err != nil {
 			return err
 		}
 
-		looked.Level = f.store.Level()
-		looked.Writers, err = f.writersOf(looked.Inode)
+		state.Level = f.store.Level()
+		state.Writers, err = f.writersOf(state.Inode)
 		if err != nil {
 			return err
 		}
-		looked.Under, err = a.ReplacedBlocks(v, looked.Inode)
+		state.Under, err = action.ReplacedBlocks(v, state.Inode)
 		if err != nil {
 			return err
 		}
 
-		for _, off := range a.PartialBlocks(looked.Inode.Size) {
+		for _, off := range action.PartialBlocks(state.Inode.Size) {
 			m, err := v.Extents(ino, off, blockstore.Size)
 			if err != nil {
 				return err
 			}
 			e, _ := blockAt(m, off)
-			looked.Blocks = append(looked.Blocks, e)
+			state.Blocks = append(state.Blocks, e)
 		}
 		return nil
 	})
@@ -235,39 +235,40 @@ func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, a writeback.ReadF
 	case err != nil:
 		return writeback.ActionStopped{Err: err}
 	}
-	return looked
+	return state
 }
 
 // placePayloads carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
 // (writeback.Payload), which are written in parallel. Each portion becomes one or more extents.
-func (f *FS) placePayloads(ctx context.Context, n *node, a writeback.PlacePayloads) writeback.ActionResult {
-	if p, ok := f.placeInline(n.ino, a); ok {
+func (f *FS) placePayloads(ctx context.Context, n *node, action writeback.PlacePayloads) writeback.ActionResult {
+	if p, ok := f.placeInline(n.ino, action); ok {
 		return p
 	}
-	if p, ok := f.placeInLog(n, a); ok {
+	if p, ok := f.placeInLog(n, action); ok {
 		return p
 	}
 
-	p := writeback.PlaceResult{
-		Payloads: make([][]extent.Extent, len(a.Payloads)), Notes: make([]blockstore.ExtentOwner, len(a.Payloads)),
-		Since: f.blocks.RestartMark(),
+	result := writeback.PlaceResult{
+		Payloads: make([][]extent.Extent, len(action.Payloads)),
+		Notes:    make([]blockstore.ExtentOwner, len(action.Payloads)),
+		Since:    f.blocks.RestartMark(),
 	}
 
-	puts := make([]func() error, len(a.Payloads))
-	for i, payload := range a.Payloads {
-		p.Notes[i] = f.extentOwner(n.ino, payload, a.Session)
-		puts[i] = func() (err error) {
-			p.Payloads[i], err = f.storePayload(ctx, n, a, payload.Bytes(), p.Notes[i])
+	writes := make([]func() error, len(action.Payloads))
+	for i, payload := range action.Payloads {
+		result.Notes[i] = f.extentOwner(n.ino, payload, action.Session)
+		writes[i] = func() (err error) {
+			result.Payloads[i], err = f.storePayload(ctx, n, action, payload.Bytes(), result.Notes[i])
 			return err
 		}
 	}
 
-	if len(puts) == 1 {
-		p.Err = puts[0]()
+	if len(writes) == 1 {
+		result.Err = writes[0]()
 	} else {
-		p.Err = inParallel(puts)
+		result.Err = inParallel(writes)
 	}
-	return p
+	return result
 }
 
 // extentOwner returns the note that is stored with the extents of a payload. It says for which file, offset and session
@@ -279,17 +280,17 @@ func (f *FS) extentOwner(ino meta.Ino, payload writeback.Payload, session uint64
 // proposeCommit carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long,
 // the cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the
 // session that stored the extents.
-func (f *FS) proposeCommit(ctx context.Context, ino meta.Ino, a writeback.ProposeCommit) writeback.ActionResult {
+func (f *FS) proposeCommit(ctx context.Context, ino meta.Ino, action writeback.ProposeCommit) writeback.ActionResult {
 	if f.opts.Committing != nil {
-		f.opts.Committing(a.Op)
+		f.opts.Committing(action.Op)
 	}
-	var r writeback.ProposeResult
-	r.Result, r.Err = f.proposer.ApplyUnder(ctx, a.Session, a.Op)
+	var result writeback.ProposeResult
+	result.Result, result.Err = f.proposer.ApplyUnder(ctx, action.Session, action.Op)
 
 	// An op without a log index was applied locally, in a delegated directory, so new views have it at once.
-	r.Visible = r.Result.Index == 0
-	r.Gone = errors.Is(r.Err, fault.Stale) && f.isGone(ino)
-	return r
+	result.Visible = result.Result.Index == 0
+	result.Gone = errors.Is(result.Err, fault.Stale) && f.isGone(ino)
+	return result
 }
 
 // isGone reports whether a file no longer exists.

@@ -50,7 +50,7 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	_ = f.reportRefusal(ctx, h.n.ino, s) // endSaves repeats it
+	_ = f.reportRefusal(ctx, h.node.ino, s) // endSaves repeats it
 }
 
 // reportRefusal makes the trash hold the old text of a save (meta.FailedSave).
@@ -195,8 +195,8 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		return mask, nil
 	}
 
-	last := f.saves.get(n.ino)
-	if mask != 0 && (last == nil || !last.failed.Load()) {
+	previous := f.saves.get(n.ino)
+	if mask != 0 && (previous == nil || !previous.failed.Load()) {
 		if err := f.storeStuckText(ctx, n); err != nil {
 			return 0, err
 		}
@@ -206,9 +206,9 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 	oldSize := min(st.Size, int64(st.Blocks)*blockstore.Size)
 	switch {
 	// The current contents are no good text to go back to, so the new save continues the previous one.
-	case last != nil && (st.Size == 0 || last.failed.Load() || n.isStuck()):
-		oldSize = last.oldSize.Load()
-		if last.logged {
+	case previous != nil && (st.Size == 0 || previous.failed.Load() || n.isStuck()):
+		oldSize = previous.oldSize.Load()
+		if previous.logged {
 			mask |= meta.Saving | meta.SavingAgain
 		}
 	case fallback != nil && fallback.ServesNextSave(&st):
@@ -233,11 +233,11 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		n.mu.Unlock()
 	}
 
-	s := &fileSave{logged: mask&meta.Saving != 0 || (last != nil && last.logged)}
-	s.oldSize.Store(oldSize)
-	f.saves.set(n.ino, s)
+	save := &fileSave{logged: mask&meta.Saving != 0 || (previous != nil && previous.logged)}
+	save.oldSize.Store(oldSize)
+	f.saves.set(n.ino, save)
 	if h != nil {
-		h.joinSave(s)
+		h.joinSave(save)
 	}
 	return mask, nil
 }
@@ -250,27 +250,27 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
 		return asStale(err)
 	}
 
-	s := f.saves.get(n.ino)
-	if s == nil && (st.Size == 0 || st.Size > meta.FallbackMax) {
+	save := f.saves.get(n.ino)
+	if save == nil && (st.Size == 0 || st.Size > meta.FallbackMax) {
 		return nil
 	}
 
 	switch {
-	case s == nil:
-		s = &fileSave{}
-	case s.handles.Load() == 0: // endSaves may be about to forget it
-		s = s.successor()
-	case s == h.save.Load() && s.refused.Load(): // the next write decides: the program may only be cleaning up
-		s.failed.Store(true)
-		s.doubtful.Store(false)
+	case save == nil:
+		save = &fileSave{}
+	case save.handles.Load() == 0: // endSaves may be about to forget it
+		save = save.successor()
+	case save == h.save.Load() && save.refused.Load(): // the next write decides: the program may only be cleaning up
+		save.failed.Store(true)
+		save.doubtful.Store(false)
 	}
 
 	if st.Size <= meta.FallbackMax {
-		s.oldSize.Store(max(st.Size, s.oldSize.Load()))
+		save.oldSize.Store(max(st.Size, save.oldSize.Load()))
 	}
 
-	f.saves.set(n.ino, s)
-	h.joinSave(s)
+	f.saves.set(n.ino, save)
+	h.joinSave(save)
 	return nil
 }
 
@@ -345,8 +345,8 @@ func (f *FS) endSaves() {
 	}
 
 	var ended []meta.EndedSave
-	all := f.saves.snapshot()
-	for ino, s := range all {
+	saves := f.saves.snapshot()
+	for ino, s := range saves {
 		finished, stuck := f.saveProgress(ino, s)
 		if stuck || s.refused.Load() || (finished && s.failed.Load()) {
 			if err := f.reportRefusal(f.chores, ino, s); err != nil {
@@ -371,7 +371,7 @@ func (f *FS) endSaves() {
 
 	seen := f.opts.Applied() // first, so that a save which the next line misses has a later index
 	// A file whose next save has begun meanwhile must keep its fallback.
-	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.get(e.File) != all[e.File] })
+	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.get(e.File) != saves[e.File] })
 	for part := range slices.Chunk(ended, meta.EndSavesMax) {
 		op := meta.EndSaves{Saves: part, Seen: seen, Time: f.now()}
 		if _, err := f.proposer.ApplyUnreleased(f.chores, op); err != nil {
@@ -379,7 +379,7 @@ func (f *FS) endSaves() {
 			return
 		}
 		for _, e := range part {
-			f.saves.replace(e.File, all[e.File], nil)
+			f.saves.replace(e.File, saves[e.File], nil)
 		}
 	}
 }
@@ -412,7 +412,7 @@ func (f *FS) inheritSave(old *meta.SaveFallback) {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
 	for _, h := range f.files.handles {
-		if h.mode.Write && h.n != nil && h.n.ino == old.File && h.save.Load() == nil {
+		if h.mode.Write && h.node != nil && h.node.ino == old.File && h.save.Load() == nil {
 			h.joinSave(s)
 		}
 	}

@@ -21,56 +21,56 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 	if err != nil {
 		return 0, err
 	}
-	if h.n == nil {
+	if h.node == nil {
 		return 0, fault.New("vfs seek", fault.Invalid, "handle %d is a directory", id)
 	}
 	if off < 0 {
 		return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 	}
 
-	h.n.mu.Lock()
-	dirty := f.maybeDirtyPages(h.n) // before the flush, which then has the pages that have left this set
-	h.n.mu.Unlock()
+	h.node.mu.Lock()
+	dirty := f.maybeDirtyPages(h.node) // before the flush, which then has the pages that have left this set
+	h.node.mu.Unlock()
 
-	stuck := h.n.isStuck()
+	stuck := h.node.isStuck()
 	if !stuck {
-		err = f.flushNode(ctx, h.n, flushOptions{})
+		err = f.flushNode(ctx, h.node, flushOptions{})
 	}
 
 	// The map lacks stuck bytes, so it cannot tell where the holes are.
-	if stuck || (err != nil && h.n.isStuck()) {
-		return f.seekWithoutHoles(ctx, h.n.ino, off, hole)
+	if stuck || (err != nil && h.node.isStuck()) {
+		return f.seekWithoutHoles(ctx, h.node.ino, off, hole)
 	}
 	if err != nil {
 		return 0, err
 	}
 
-	for at := off; ; {
+	for pos := off; ; {
 		var st meta.Inode
 		var m extent.Map
 		var end int64
-		_, err := f.coh.Read(ctx, coherence.Bytes(h.n.ino), func(v meta.View) (err error) {
-			if st, err = v.Stat(h.n.ino); err != nil || at >= st.Size {
+		_, err := f.coh.Read(ctx, coherence.Bytes(h.node.ino), func(v meta.View) (err error) {
+			if st, err = v.Stat(h.node.ino); err != nil || pos >= st.Size {
 				return err
 			}
-			m, end, err = mapFrom(v, h.n.ino, at, st.Size)
+			m, end, err = mapFrom(v, h.node.ino, pos, st.Size)
 			return err
 		})
 		if err != nil {
 			return 0, asStale(err)
 		}
 
-		if at >= st.Size {
+		if pos >= st.Size {
 			if hole && off < st.Size {
 				return st.Size, nil
 			}
 			return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 		}
 
-		if found, ok := findDataOrHole(dataRanges(m, dirty, at, end), at, end, hole); ok {
+		if found, ok := findDataOrHole(dataRanges(m, dirty, pos, end), pos, end, hole); ok {
 			return found, nil
 		}
-		at = end
+		pos = end
 	}
 }
 

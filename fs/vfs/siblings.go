@@ -73,48 +73,48 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 		dir = names[0].Dir
 	}
 
-	r, proven := s.takePredictor(dir)
+	predictor, proven := s.takePredictor(dir)
 	if fetched {
 		s.addCredit(3 * (fetchCost + st.Size))
 	}
-	if r == nil {
+	if predictor == nil {
 		return nil
 	}
-	defer s.returnPredictor(r)
+	defer s.returnPredictor(predictor)
 
-	before := r.last
-	if before == st.Ino {
+	previous := predictor.last
+	if previous == st.Ino {
 		return nil
 	}
-	r.last = st.Ino
-	r.reads++
+	predictor.last = st.Ino
+	predictor.reads++
 
 	// One read is no row yet, unless recent fetches have paid off.
-	if before == 0 && !proven {
+	if previous == 0 && !proven {
 		return nil
 	}
 
-	if r.inos == nil {
+	if predictor.inos == nil {
 		d, err := v.Stat(dir)
-		if err != nil || d.Size > min(entriesMax, int64(r.reads)*entriesPerRead) {
+		if err != nil || d.Size > min(entriesMax, int64(predictor.reads)*entriesPerRead) {
 			return err
 		}
-		if err := r.listDir(v); err != nil {
+		if err := predictor.listDir(v); err != nil {
 			return err
 		}
 	}
 
-	next := r.predictNext(before, st.Ino)
+	next := predictor.predictNext(previous, st.Ino)
 	if len(next) > 0 && !fetched {
 		s.addCredit((fetchCost + st.Size) / 8)
 	}
 
 	for _, file := range next {
-		if r.marks[file] == untouched {
-			if !s.prefetchFile(v, r.inos[file]) {
+		if predictor.marks[file] == untouched {
+			if !s.prefetchFile(v, predictor.inos[file]) {
 				break
 			}
-			r.marks[file] = considered
+			predictor.marks[file] = considered
 		}
 	}
 	return nil

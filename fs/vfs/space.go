@@ -114,11 +114,11 @@ func (f *FS) isNearlyFull(ino meta.Ino) bool {
 		return false
 	}
 
-	w := f.layoutOf(ino)
-	short, known := f.shortage.layouts.Load(w)
+	layout := f.layoutOf(ino)
+	short, known := f.shortage.layouts.Load(layout)
 	if !known {
-		short = f.isShortOfSpace(w)
-		f.shortage.layouts.Store(w, short)
+		short = f.isShortOfSpace(layout)
+		f.shortage.layouts.Store(layout, short)
 	}
 	return short.(bool)
 }
@@ -127,23 +127,23 @@ func (f *FS) isNearlyFull(ino meta.Ino) bool {
 // success for the bytes, it stores as many copies as fit; fs/repair adds the others later. Programs that have the file
 // open for writing still get the error.
 func (f *FS) storePayload(
-	ctx context.Context, n *node, a writeback.PlacePayloads, data []byte, note blockstore.ExtentOwner,
+	ctx context.Context, n *node, action writeback.PlacePayloads, data []byte, owner blockstore.ExtentOwner,
 ) ([]extent.Extent, error) {
-	layout := a.Layout
-	if f.saves.get(n.ino).mayBorrow(extent.Floor(note.Off) + int64(len(data))) {
+	layout := action.Layout
+	if f.saves.get(n.ino).mayBorrow(extent.Floor(owner.Off) + int64(len(data))) {
 		ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
 	}
 
-	stored, firstErr := f.blocks.Write(ctx, data, note, layout, a.Hard)
+	stored, firstErr := f.blocks.Write(ctx, data, owner, layout, action.Hard)
 	err := firstErr
-	for a.Promised && errors.Is(err, fault.NoSpace) && layout.Replicas() != 1 {
+	for action.Promised && errors.Is(err, fault.NoSpace) && layout.Replicas() != 1 {
 		// The spread over zones is given up first, and then one copy at a time.
 		if layout.Zones > 1 {
 			layout.Zones = 0
 		} else {
 			layout = layout.As(placement.Redundancy{Copies: max(layout.Replicas(), 2) - 1})
 		}
-		stored, err = f.blocks.Write(ctx, data, note, layout, a.Hard)
+		stored, err = f.blocks.Write(ctx, data, owner, layout, action.Hard)
 	}
 
 	if firstErr != nil && err == nil {

@@ -28,28 +28,28 @@ type fsyncGroup struct {
 
 // syncNode flushes n, and syncs all its bytes.
 func (f *FS) syncNode(ctx context.Context, n *node) error {
-	s := &n.fsyncs
-	before := s.begun.Load()
+	group := &n.fsyncs
+	begunBefore := group.begun.Load()
 
 	select {
-	case s.turn <- struct{}{}:
+	case group.turn <- struct{}{}:
 	case <-ctx.Done():
 		return fault.WrapKind("wait for an fsync", fault.KindOfContext(ctx), ctx.Err())
 	}
-	defer func() { <-s.turn }()
+	defer func() { <-group.turn }()
 
 	// A run that began after this call has already covered its bytes.
-	if s.done > before {
+	if group.done > begunBefore {
 		return nil
 	}
 
-	run := s.begun.Add(1)
+	run := group.begun.Add(1)
 	err := f.flushNode(ctx, n, flushOptions{sync: true})
 	if err == nil {
 		err = f.syncCommitted(ctx, n.ino)
 	}
 	if err == nil {
-		s.done = run
+		group.done = run
 	}
 	return err
 }
@@ -188,11 +188,11 @@ func (f *FS) verifyExtentExists(ctx context.Context, ino meta.Ino, e extent.Exte
 	// The extent is missing. That is damage only if the file still needs it from these peers.
 	return f.awaitNewest(ctx, func(v meta.View) error {
 		m, err := v.Extents(ino, e.Off, blockstore.Size)
-		now, _ := blockAt(m, e.Off)
-		if now.Span.Extent != e.Span.Extent { // the file no longer uses the extent
+		current, _ := blockAt(m, e.Off)
+		if current.Span.Extent != e.Span.Extent { // the file no longer uses the extent
 			return err
 		}
-		for _, p := range now.Location.Peers {
+		for _, p := range current.Location.Peers {
 			if !slices.Contains(e.Location.Peers, p) { // repair has moved it, and has synced the new copy
 				return nil
 			}

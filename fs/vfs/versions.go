@@ -55,9 +55,9 @@ const (
 
 // saveBurst counts the saves of a file that have followed each other within flushDelay.
 type saveBurst struct {
-	ino        meta.Ino
-	count      int
-	last, kept time.Time
+	ino               meta.Ino
+	count             int
+	last, lastVersion time.Time
 }
 
 // saveBursts has the latest bursts. They outlast the nodes, which may be forgotten between two saves. Files that share
@@ -78,10 +78,10 @@ func (s *saveBursts) admit(ino meta.Ino, now time.Time) bool {
 
 	b.count++
 	b.last = now
-	if b.count > burstMax && now.Sub(b.kept) < burstSample {
+	if b.count > burstMax && now.Sub(b.lastVersion) < burstSample {
 		return false
 	}
-	b.kept = now
+	b.lastVersion = now
 	return true
 }
 

@@ -58,9 +58,9 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 
 	// The kernel drops the unwritten pages, so the loss must be reported here.
 	h, _ := f.files.handle(id)
-	if h != nil && h.n != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.n.ino)) {
-		f.reportDropped(h.n.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
-		f.failLostWrites(h.n.ino)
+	if h != nil && h.node != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.node.ino)) {
+		f.reportDropped(h.node.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
+		f.failLostWrites(h.node.ino)
 	}
 	return n, err
 }
@@ -87,7 +87,7 @@ func (f *FS) writeAndNoteResult(
 func (f *FS) checkAndWrite(
 	ctx context.Context, id Handle, h *openHandle, off int64, p []byte, killPriv, mapped bool,
 ) (int, error) {
-	n := h.n
+	n := h.node
 	if n == nil || !h.mode.Write {
 		return 0, fault.New("vfs write", fault.Invalid, "handle %d is not open for writing", id)
 	}
@@ -164,7 +164,7 @@ func (f *FS) checkAndWrite(
 
 // writePart makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
 func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
-	n := h.n
+	n := h.node
 	joinsStuck := func() bool { return mapped && f.mayJoinStuck(n) } // the kernel would drop refused pages
 	if !joinsStuck() {
 		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !joinsStuck() {
@@ -191,15 +191,15 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 
 // copyToBuffer is writePart without the checks for room.
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
-	n := h.n
+	n := h.node
 	applied := f.opts.Applied()
-	return f.modifyFile(ctx, h, func(at writeback.EventContext) (done bool) {
+	return f.modifyFile(ctx, h, func(event writeback.EventContext) (done bool) {
 		writtenOff := off
 		if off == AtEnd {
 			writtenOff = n.file.AppendOffset()
-			done = n.file.Append(at, p)
+			done = n.file.Append(event, p)
 		} else {
-			done = n.file.Write(at, off, p)
+			done = n.file.Write(event, off, p)
 		}
 		if done {
 			f.spoolWrite(n, applied, writtenOff, p)
@@ -212,15 +212,15 @@ func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byt
 // flushed first. In that case the file is flushed, and fn is called again.
 func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.EventContext) bool) error {
 	author := f.callerOf(ctx, h.mode.PID)
-	for n := h.n; ; {
-		at := f.lockNode(n)
+	for n := h.node; ; {
+		event := f.lockNode(n)
 		if h.loss.Failed() { // the call may have waited for the very flush that failed the handle
 			f.unlockNode(n)
 			return locking.RevokedError(n.ino)
 		}
 
 		f.locks.Stamp(&n.stamp, author, n.file.Idle())
-		done := fn(at)
+		done := fn(event)
 		f.unlockNode(n)
 		if done {
 			return nil
@@ -253,9 +253,9 @@ func (f *FS) killPriv(ctx context.Context, n *node, clearSetID bool) error {
 		return nil
 	}
 	if meta.ClearSetID(st.Mode) != st.Mode {
-		at := f.lockNode(n)
+		event := f.lockNode(n)
 		defer f.unlockNode(n)
-		n.file.KillPriv(at)
+		n.file.KillPriv(event)
 	}
 	return nil
 }

@@ -173,12 +173,12 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 		return false
 	}
 
-	a, err := f.localAttrs(ctx, n)
-	if err != nil || a.Special&meta.HasAccessACL != 0 {
+	st, err := f.localAttrs(ctx, n)
+	if err != nil || st.Special&meta.HasAccessACL != 0 {
 		return false
 	}
 
-	mode := a.Mode&^0o777 | list.Mode()
+	mode := st.Mode&^0o777 | list.Mode()
 	if op.KillSetgid {
 		mode &^= 0o2000
 	}
@@ -193,9 +193,9 @@ func (f *FS) commitPendingAttrs(ctx context.Context, n *node) error {
 
 	n.mu.Lock()
 	s := n.file.Attrs()
-	stuck := s.Mask != 0 && n.file.Recorded() && !n.file.Recordable()
+	needsFlush := s.Mask != 0 && n.file.Recorded() && !n.file.Recordable()
 	n.mu.Unlock()
-	if stuck { // the journal record has these attributes and cannot be rewritten, so only a flush can revoke it
+	if needsFlush { // the journal record has these attributes and cannot be rewritten, so only a flush can revoke it
 		n.endTurn()
 		return f.flushNode(ctx, n, flushOptions{skipRelease: true})
 	}

@@ -42,12 +42,12 @@ const (
 func (f Filter) Page(
 	ctx context.Context, v *meta.FullView, events []LoggedEvent,
 ) (page []Event, next uint64, err error) {
-	s := pageBuilder{Filter: f, past: newPastTree(v, events)}
-	s.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
+	builder := pageBuilder{Filter: f, past: newPastTree(v, events)}
+	builder.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
 
 	for i, e := range events {
-		if s.bytes >= pageBytes && e.Index != events[i-1].Index {
-			return s.page, e.Index, nil
+		if builder.bytes >= pageBytes && e.Index != events[i-1].Index {
+			return builder.page, e.Index, nil
 		}
 		if ctx.Err() != nil {
 			return nil, 0, fault.WrapKind("watch", fault.Canceled, ctx.Err())
@@ -56,17 +56,17 @@ func (f Filter) Page(
 		switch e.Kind {
 		case meta.EventReplace:
 		case meta.EventChange:
-			err = s.addChange(e)
+			err = builder.addChange(e)
 		default:
-			err = s.addNameEvent(e)
+			err = builder.addNameEvent(e)
 		}
 		if err != nil {
 			return nil, 0, err
 		}
 
-		s.past.advance(i)
+		builder.past.advance(i)
 	}
-	return s.page, v.Index() + 1, nil
+	return builder.page, v.Index() + 1, nil
 }
 
 // pageBuilder is a Page under way.
@@ -111,13 +111,13 @@ func (p *pageBuilder) addChange(e LoggedEvent) error {
 		p.add(e, e.Kind, "/", "")
 	}
 
-	n, err := p.past.inode(e.Ino)
+	inode, err := p.past.inode(e.Ino)
 	if err != nil {
 		return err
 	}
 
 	var paths []string
-	for _, name := range n.names {
+	for _, name := range inode.names {
 		path, depth, err := p.visiblePath(name)
 		if err != nil {
 			return err

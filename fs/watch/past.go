@@ -64,13 +64,13 @@ func (p *pastTree) inode(ino meta.Ino) (*pastInode, error) {
 		return n, nil
 	}
 
-	n := &pastInode{access: []acl.FilePerms{{}}}
+	past := &pastInode{access: []acl.FilePerms{{}}}
 	st, err := p.view.Stat(ino)
 	if err == nil && st.Type == meta.Dir {
-		n.access[0], err = p.view.Access(st)
+		past.access[0], err = p.view.Access(st)
 	}
 	if err == nil {
-		n.names, _, err = p.view.Names(ino)
+		past.names, _, err = p.view.Names(ino)
 	}
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return nil, err
@@ -79,15 +79,15 @@ func (p *pastTree) inode(ino meta.Ino) (*pastInode, error) {
 	// Undo the later events, newest first.
 	for _, i := range slices.Backward(p.upcoming[ino]) {
 		e := p.events[i]
-		n.rename(e.To, e.From)
+		past.rename(e.To, e.From)
 		if e.Was != nil {
-			n.access = append(n.access, *e.Was)
+			past.access = append(past.access, *e.Was)
 		}
 	}
-	slices.Reverse(n.access)
+	slices.Reverse(past.access)
 
-	p.inodes[ino] = n
-	return n, nil
+	p.inodes[ino] = past
+	return past, nil
 }
 
 // pathElem is a name in a path, with the rights to the directory that has the name.

@@ -17,8 +17,8 @@ func (c *changeSet) markAppended(off, end int64) {
 }
 
 // clipRanges returns the parts of list in [from, to).
-func clipRanges(list []Range, from, to int64) (out []Range) {
-	for _, r := range list {
+func clipRanges(ranges []Range, from, to int64) (out []Range) {
+	for _, r := range ranges {
 		r.Off, r.End = max(r.Off, from), min(r.End, to)
 		if r.Off < r.End {
 			out = append(out, r)
@@ -29,23 +29,23 @@ func clipRanges(list []Range, from, to int64) (out []Range) {
 
 // splitByRanges splits the bytes of b in two. Bytes outside the given ranges keep their offsets, and are returned as a
 // buffer. Bytes inside the ranges are returned as one slice, without offsets.
-func (b *writeBuffer) splitByRanges(list []Range) (outside writeBuffer, inside []byte) {
+func (b *writeBuffer) splitByRanges(ranges []Range) (outside writeBuffer, inside []byte) {
 	for _, r := range b.allRuns() {
 		handled := r.off // the bytes of r before this offset have been handled
-		for len(list) > 0 && list[0].End <= handled {
-			list = list[1:]
+		for len(ranges) > 0 && ranges[0].End <= handled {
+			ranges = ranges[1:]
 		}
 
-		for _, a := range list {
-			if a.Off >= r.end() {
+		for _, appended := range ranges {
+			if appended.Off >= r.end() {
 				break
 			}
-			x, _ := r.clip(max(a.Off, handled), a.End)
-			if before, ok := r.clip(handled, x.off); ok {
+			part, _ := r.clip(max(appended.Off, handled), appended.End)
+			if before, ok := r.clip(handled, part.off); ok {
 				outside.write(before.off, before.data)
 			}
-			inside = append(inside, x.data...)
-			handled = x.end()
+			inside = append(inside, part.data...)
+			handled = part.end()
 		}
 
 		if rest, ok := r.clip(handled, r.end()); ok {

@@ -45,19 +45,19 @@ func (b *writeBuffer) empty() bool { return len(b.windows) == 0 }
 // write copies p to off, over the bytes that are there.
 func (b *writeBuffer) write(off int64, p []byte) {
 	for len(p) > 0 {
-		w := off / WindowBytes
-		n := min(int64(len(p)), (w+1)*WindowBytes-off)
-		b.writeWindow(w, off, p[:n])
+		window := off / WindowBytes
+		n := min(int64(len(p)), (window+1)*WindowBytes-off)
+		b.writeWindow(window, off, p[:n])
 		p, off = p[n:], off+n
 	}
 }
 
-func (b *writeBuffer) writeWindow(w, off int64, p []byte) {
+func (b *writeBuffer) writeWindow(window, off int64, p []byte) {
 	if b.windows == nil {
 		b.windows = map[int64][]byteRun{}
 	}
 
-	runs := b.windows[w]
+	runs := b.windows[window]
 	// Find the first run that p overlaps or continues. Extending it keeps sequential writes in one run.
 	i := sort.Search(len(runs), func(i int) bool { return runs[i].end() >= off })
 	if i < len(runs) && runs[i].off <= off {
@@ -66,7 +66,7 @@ func (b *writeBuffer) writeWindow(w, off int64, p []byte) {
 		if len(rest) == 0 {
 			return
 		}
-		r.data = append(growSlice(r.data, len(rest), (w+1)*WindowBytes-r.off), rest...)
+		r.data = append(growSlice(r.data, len(rest), (window+1)*WindowBytes-r.off), rest...)
 		b.cost += int64(len(rest))
 	} else {
 		data := growSlice(nil, len(p), max(int64(len(p)), 1))
@@ -88,7 +88,7 @@ func (b *writeBuffer) writeWindow(w, off int64, p []byte) {
 		r.off = end
 	}
 
-	b.windows[w] = slices.Delete(runs, i+1, next)
+	b.windows[window] = slices.Delete(runs, i+1, next)
 }
 
 // forEachIn calls fn with the parts of runs in [off, end), in order. They share the buffer's memory.

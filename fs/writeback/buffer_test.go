@@ -89,10 +89,10 @@ func checkPieces(t *testing.T, runs []byteRun, model []byte, is []bool) {
 	t.Helper()
 	var last int64
 	for _, p := range cutIntoPieces(runs) {
-		if p.off%512 != 0 || p.n%512 != 0 || p.off < last || p.n > WindowBytes {
-			t.Fatalf("piece [%d, +%d) after %d", p.off, p.n, last)
+		if p.off%512 != 0 || p.size%512 != 0 || p.off < last || p.size > WindowBytes {
+			t.Fatalf("piece [%d, +%d) after %d", p.off, p.size, last)
 		}
-		last = p.off + p.n
+		last = p.off + p.size
 		old := map[int64][]byte{}
 		for _, off := range p.partialOffsets() {
 			old[off] = bytes.Repeat([]byte{0xee}, 512)
@@ -101,7 +101,7 @@ func checkPieces(t *testing.T, runs []byteRun, model []byte, is []bool) {
 			at := p.off + int64(i)
 			dirty := at < int64(len(is)) && is[at]
 			if (dirty && c != model[at]) || (!dirty && c != 0xee) {
-				t.Fatalf("byte %d of piece [%d, +%d): %d, dirty %v", at, p.off, p.n, c, dirty)
+				t.Fatalf("byte %d of piece [%d, +%d): %d, dirty %v", at, p.off, p.size, c, dirty)
 			}
 		}
 	}

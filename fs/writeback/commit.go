@@ -13,37 +13,37 @@ import (
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
 func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
-	t := &fl.try
-	if t.extentLimit == 0 {
-		t.extentLimit = extentsMax
-		t.chunks = pendingChunks(fl.parts, t.extentLimit)
+	try := &fl.try
+	if try.extentLimit == 0 {
+		try.extentLimit = extentsMax
+		try.chunks = pendingChunks(fl.parts, try.extentLimit)
 	}
 
-	p := &pendingCommit{baseIndex: t.base.index}
+	proposal := &pendingCommit{baseIndex: try.base.index}
 	extents := 0
-	for p.chunks < len(t.chunks) {
-		next := len(t.chunks[p.chunks].extents)
+	for proposal.chunks < len(try.chunks) {
+		next := len(try.chunks[proposal.chunks].extents)
 
 		// An op takes at least one chunk. An appended tail is never divided, because its bytes must stay together.
-		if p.chunks > 0 && len(fl.tail) == 0 && extents+next > t.extentLimit {
+		if proposal.chunks > 0 && len(fl.tail) == 0 && extents+next > try.extentLimit {
 			break
 		}
 		extents += next
-		p.chunks++
+		proposal.chunks++
 	}
 
-	allChunks := p.chunks == len(t.chunks)
-	p.last = allChunks && len(fl.moved) == 0
-	p.op, p.committedTo = f.buildCommit(ev, fl, t.chunks[:p.chunks], allChunks, p.last)
-	if k := len(p.op.Extents); p.last && fl.record > 0 && k > 0 && !ev.Numbered {
-		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, p.op.Extents[k-1]))
+	allChunks := proposal.chunks == len(try.chunks)
+	proposal.last = allChunks && len(fl.moved) == 0
+	proposal.op, proposal.committedTo = f.buildCommit(ev, fl, try.chunks[:proposal.chunks], allChunks, proposal.last)
+	if k := len(proposal.op.Extents); proposal.last && fl.record > 0 && k > 0 && !ev.Numbered {
+		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, proposal.op.Extents[k-1]))
 	}
 
-	t.proposal = p
+	try.proposal = proposal
 
 	// The op may be applied even if its answer is lost, so its size counts from now on.
-	f.maxLogSize = max(f.maxLogSize, p.op.End)
-	return ProposeCommit{*p.op, t.base.session}
+	f.maxLogSize = max(f.maxLogSize, proposal.op.End)
+	return ProposeCommit{*proposal.op, try.base.session}
 }
 
 // buildCommit builds the Commit op for the given chunks. It also returns the offset up to which the flush is committed
@@ -53,9 +53,9 @@ func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 func (f *File) buildCommit(
 	ev EventContext, fl *Flush, chunks []commitChunk, all, last bool,
 ) (op *meta.Commit, from int64) {
-	t := &fl.try
+	try := &fl.try
 	ino := f.Ino
-	op = &meta.Commit{Ino: ino, TruncGen: t.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
+	op = &meta.Commit{Ino: ino, TruncGen: try.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
 		op.Time = fl.attrs.Time
 		if op.Time == 0 {
@@ -67,9 +67,9 @@ func (f *File) buildCommit(
 		op.Extents = append(op.Extents, c.extents...)
 		op.Edges = append(op.Edges, c.edges...)
 	}
-	if x := fl.logged; x != nil &&
-		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == x.ID }) {
-		op.Logged = x
+	if logged := fl.logged; logged != nil &&
+		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == logged.ID }) {
+		op.Logged = logged
 	}
 	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncRequested {
 		// The op carries the bytes itself. In a delegated directory, an op with SyncResult set would wait for the log.
@@ -85,7 +85,7 @@ func (f *File) buildCommit(
 
 	switch {
 	case len(fl.tail) > 0:
-		size := t.base.inode.Size
+		size := try.base.inode.Size
 		op.Append = true
 		op.AppendAt = size
 		op.End = size + int64(len(fl.tail))
@@ -126,46 +126,48 @@ func (f *File) buildCommit(
 
 // handleProposed handles the answer to the action ProposeCommit, and returns the next action.
 func (f *File) handleProposed(ev EventContext, fl *Flush, answer ProposeResult) FlushAction {
-	t := &fl.try
-	p := t.proposal
+	try := &fl.try
+	proposal := try.proposal
 	err := answer.Err
-	t.proposal = nil
-	t.maybeApplied = p.op
+	try.proposal = nil
+	try.maybeApplied = proposal.op
 
 	var unknown *meta.UnknownOutcome
 	switch {
 	case err == nil:
-		f.recordCommit(fl, p, answer)
-		if p.last {
+		f.recordCommit(fl, proposal, answer)
+		if proposal.last {
 			return f.endFlush(fl, nil, false)
 		}
 
-		fl.markCommitted(p.op.Extents)
-		for _, c := range t.chunks[:p.chunks] {
+		fl.markCommitted(proposal.op.Extents)
+		for _, c := range try.chunks[:proposal.chunks] {
 			c.part.committed = c.part.committed || c.last
 		}
-		t.chunks = t.chunks[p.chunks:]
-		if len(t.chunks) == 0 {
+		try.chunks = try.chunks[proposal.chunks:]
+		if len(try.chunks) == 0 {
 			fl.continueWithMoved()
 		}
 		return f.nextAction(ev, fl)
 	case errors.As(err, &unknown):
-		fl.unknown = &unknownCommit{p.op, p.baseIndex, t.base.session, p.committedTo, p.last, len(fl.tail) > 0,
+		fl.unknown = &unknownCommit{proposal.op, proposal.baseIndex, try.base.session, proposal.committedTo,
+			proposal.last, len(fl.tail) > 0,
 			*unknown}
-		if p.op.Appends() {
+		if proposal.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So the end of the file is uncertain.
 			// Treat the file as not delegated, so that later appends get their offset only at their commit.
 			f.delegated = false
 			f.endQueued = false
 		}
-	case errors.Is(err, fault.TooBig) && len(p.op.Extents) > 1 && len(fl.tail) == 0:
-		t.extentLimit = len(p.op.Extents) / 2
-		t.chunks = splitChunks(t.chunks, t.extentLimit)
+	case errors.Is(err, fault.TooBig) && len(proposal.op.Extents) > 1 && len(fl.tail) == 0:
+		try.extentLimit = len(proposal.op.Extents) / 2
+		try.chunks = splitChunks(try.chunks, try.extentLimit)
 		return f.nextAction(ev, fl)
-	case errors.Is(err, fault.TooBig) && len(p.op.Extents) == 1 && p.op.Extents[0].Span.Count > 1 && len(fl.tail) == 0:
+	case errors.Is(err, fault.TooBig) && len(proposal.op.Extents) == 1 && proposal.op.Extents[0].Span.Count > 1 &&
+		len(fl.tail) == 0:
 		// The extent replaces thousands of pieces, and each of them may have to be kept for a snapshot.
-		t.extentLimit = 1
-		t.chunks = splitChunks(halveFirstExtent(t.chunks), 1)
+		try.extentLimit = 1
+		try.chunks = splitChunks(halveFirstExtent(try.chunks), 1)
 		return f.nextAction(ev, fl)
 	case errors.Is(err, fault.Stale) && !answer.Gone: // all peers that stored an extent have left the cluster
 		unplaceAll(fl.parts)
@@ -198,8 +200,8 @@ func (fl *Flush) unusedExtents(err error) (unused []StoredExtent) {
 	}
 
 	if err == nil {
-		for _, x := range fl.parts {
-			use(x.extents)
+		for _, part := range fl.parts {
+			use(part.extents)
 		}
 	} else if op := fl.try.maybeApplied; op != nil && !errors.Is(err, fault.Stale) {
 		use(op.Extents)

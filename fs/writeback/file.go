@@ -219,14 +219,14 @@ func (f *File) Grow(ev EventContext, end int64, keepSize bool) bool {
 
 // SetAttrs stores attributes for the next commit. That is allowed only while the file is delegated. Otherwise SetAttrs
 // does nothing and returns false, and the caller must propose an op that sets the attributes.
-func (f *File) SetAttrs(ev EventContext, s meta.SetAttr) bool {
+func (f *File) SetAttrs(ev EventContext, attrs meta.SetAttr) bool {
 	if !f.delegated || f.isEndingDelegation() {
 		return false
 	}
-	if s.Mask&meta.SetMtime != 0 {
+	if attrs.Mask&meta.SetMtime != 0 {
 		f.buffered.mtime = 0
 	}
-	f.buffered.attrs = f.buffered.attrs.Merge(s)
+	f.buffered.attrs = f.buffered.attrs.Merge(attrs)
 	f.noteChange(ev)
 	return true
 }

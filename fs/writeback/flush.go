@@ -157,28 +157,29 @@ func (f *File) EndIfQueued() bool {
 // separately, such as those left over from failed flushes (File.retries). In that case it takes only the oldest change,
 // and the caller must call it again while Pending returns true.
 func (f *File) TakeFlush(opts FlushOptions) *Flush {
-	c := &f.buffered
+	oldest := &f.buffered
 	if len(f.retries) > 0 {
-		c = &f.retries[0]
+		oldest = &f.retries[0]
 	}
-	if c.empty() {
+	if oldest.empty() {
 		return nil
 	}
 
 	fl := &Flush{syncRequested: opts.Sync, sharesSync: opts.Together}
 
 	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
-	if len(c.tail) > 0 && (!c.bytes.empty() || c.extend > 0) {
+	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extend > 0) {
 		fl.changeSet = changeSet{
-			tail: c.tail, unknown: c.unknown, mtime: c.mtime, changeAge: c.changeAge, closeAcked: c.closeAcked,
+			tail: oldest.tail, unknown: oldest.unknown, mtime: oldest.mtime, changeAge: oldest.changeAge,
+			closeAcked: oldest.closeAcked,
 		}
-		fl.takeLeadingAttrs(c)
-		c.tail = nil
-		c.unknown = nil
+		fl.takeLeadingAttrs(oldest)
+		oldest.tail = nil
+		oldest.unknown = nil
 		return f.startFlush(fl)
 	}
 
-	fl.changeSet = *c
+	fl.changeSet = *oldest
 	if len(f.retries) > 0 {
 		fl.record = f.recordUpTo(fl.coversRecord)
 		f.retries = f.retries[1:]
@@ -348,7 +349,7 @@ func (f *File) endFlush(fl *Flush, err error, gone bool) EndFlush {
 }
 
 func (f *File) removeFlush(fl *Flush) {
-	f.flushes = slices.DeleteFunc(f.flushes, func(x *Flush) bool { return x == fl })
+	f.flushes = slices.DeleteFunc(f.flushes, func(other *Flush) bool { return other == fl })
 }
 
 // requeueFailed returns the changes of failed flushes to the File, for another try. It does nothing while a flush is
@@ -453,16 +454,16 @@ func (f *File) handleOutcome(fl *Flush, answer OutcomeResult) error {
 		return answer.Err
 	}
 
-	u := fl.unknown
+	unknown := fl.unknown
 	fl.unknown = nil
 	switch {
 	case !answer.Happened:
-	case u.tail:
-		fl.tail = fl.tail[u.op.End-u.op.AppendAt:]
-		f.addOverlay(u.op, answer.Index, nil)
-		f.growCommittedSize(u.op)
+	case unknown.tail:
+		fl.tail = fl.tail[unknown.op.End-unknown.op.AppendAt:]
+		f.addOverlay(unknown.op, answer.Index, nil)
+		f.growCommittedSize(unknown.op)
 	default:
-		f.recordApplied(fl, u, answer.Index)
+		f.recordApplied(fl, unknown, answer.Index)
 	}
 	return answer.Err
 }

@@ -76,8 +76,8 @@ func (fl *Flush) continues(earlier *Flush) bool {
 	if len(fl.parts) > 0 && fl.parts[0].off < earlier.end {
 		return false
 	}
-	a, b := &earlier.try.base, &fl.try.base
-	return !fl.try.hasBase || (a.session == b.session && a.inode.TruncGen == b.inode.TruncGen)
+	earlierBase, base := &earlier.try.base, &fl.try.base
+	return !fl.try.hasBase || (earlierBase.session == base.session && earlierBase.inode.TruncGen == base.inode.TruncGen)
 }
 
 // joinFlushes moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end

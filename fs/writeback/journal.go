@@ -45,9 +45,9 @@ type JournalRecord struct {
 // TakeJournal returns the records to be written, in order. If the caller fails to write a KindChanges record, it must
 // call RecordFailed. If it fails to write another kind of record, it must call JournalFailed.
 func (f *File) TakeJournal() []JournalRecord {
-	rs := f.journal
+	records := f.journal
 	f.journal = nil
-	return rs
+	return records
 }
 
 // DelayFlush prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed.
@@ -133,18 +133,18 @@ func (f *File) renewRecord(ev EventContext) {
 
 // revokeRecords prepares a KindRevoke record, which cancels the file's journal records up to the given number.
 func (f *File) revokeRecords(number uint64) {
-	k := 0
-	for k < len(f.records) && f.records[k] <= number {
-		k++
+	count := 0
+	for count < len(f.records) && f.records[count] <= number {
+		count++
 	}
-	if k == 0 {
+	if count == 0 {
 		return
 	}
 
-	last := f.records[k-1]
+	last := f.records[count-1]
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), last)
 	f.journal = append(f.journal, JournalRecord{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
-	f.records = f.records[k:]
+	f.records = f.records[count:]
 }
 
 // intentRecord returns the KindIntent record for a commit that ends with the given extent. The commit covers the
@@ -197,14 +197,14 @@ type RecordedChanges struct {
 
 // ReadChanges reads a KindChanges record.
 func ReadChanges(body []byte) (r RecordedChanges, err error) {
-	d := wire.NewReader(body)
-	r.Ino = meta.Ino(d.Uint())
-	r.number = d.Uint()
-	r.Writer = d.Uint()
-	r.change.extend = d.Int()
-	r.change.mtime = meta.Time(d.Int())
+	reader := wire.NewReader(body)
+	r.Ino = meta.Ino(reader.Uint())
+	r.number = reader.Uint()
+	r.Writer = reader.Uint()
+	r.change.extend = reader.Int()
+	r.change.mtime = meta.Time(reader.Int())
 
-	op, err := meta.Decode(d.Bytes(1 << 16))
+	op, err := meta.Decode(reader.Bytes(1 << 16))
 	if err != nil {
 		return r, err
 	}
@@ -216,16 +216,16 @@ func ReadChanges(body []byte) (r RecordedChanges, err error) {
 
 	var runs []byteRun
 	var sizes []int
-	for range d.Count(recordRunsMax) {
-		runs = append(runs, byteRun{off: d.Int()})
-		sizes = append(sizes, int(d.Uint32()))
+	for range reader.Count(recordRunsMax) {
+		runs = append(runs, byteRun{off: reader.Int()})
+		sizes = append(sizes, int(reader.Uint32()))
 	}
 	for i, size := range sizes {
-		if data := d.Fixed(size); runs[i].off >= 0 && runs[i].off <= meta.SizeMax-int64(size) {
+		if data := reader.Fixed(size); runs[i].off >= 0 && runs[i].off <= meta.SizeMax-int64(size) {
 			r.change.bytes.write(runs[i].off, data)
 		}
 	}
-	return r, d.Done()
+	return r, reader.Done()
 }
 
 // WithoutAttrs returns r without its attributes.
@@ -287,15 +287,15 @@ type CommitIntent struct {
 }
 
 // ReadIntent reads a KindIntent record.
-func ReadIntent(body []byte) (p CommitIntent, err error) {
+func ReadIntent(body []byte) (intent CommitIntent, err error) {
 	d := wire.NewReader(body)
-	p.Ino = meta.Ino(d.Uint())
+	intent.Ino = meta.Ino(d.Uint())
 	_ = d.Uint()
-	p.Off = d.Int()
-	p.Span.First = d.Uint32()
-	p.Span.Count = 1
-	copy(p.Span.Extent[:], d.Fixed(len(p.Span.Extent)))
-	return p, d.Done()
+	intent.Off = d.Int()
+	intent.Span.First = d.Uint32()
+	intent.Span.Count = 1
+	copy(intent.Span.Extent[:], d.Fixed(len(intent.Span.Extent)))
+	return intent, d.Done()
 }
 
 // JournalEntry is a change of a file in a journal: the body of a KindChanges record, or else a commit or a truncation.

@@ -212,9 +212,9 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.
 		return nil, nil
 	}
 
-	read := func(off, n int64) {
-		m, readErr := v.Extents(st.Ino, off, n)
-		under = append(under, m.Slice(off, n)...)
+	read := func(off, size int64) {
+		m, readErr := v.Extents(st.Ino, off, size)
+		under = append(under, m.Slice(off, size)...)
 		err = cmp.Or(err, readErr)
 	}
 	if len(s.flush.tail) > 0 {
@@ -222,9 +222,9 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.
 		return under, err
 	}
 
-	for _, x := range s.flush.parts {
-		if !x.committed {
-			read(x.off, x.n)
+	for _, part := range s.flush.parts {
+		if !part.committed {
+			read(part.off, part.size)
 		}
 	}
 	return under, err
@@ -234,29 +234,29 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.
 // But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit passes over
 // the writes that race with it. An older log can only count them in entries, which double with each try.
 func (f *File) setYield(fl *Flush, op *meta.Commit) {
-	t := &fl.try
+	try := &fl.try
 	if len(op.Extents) == 0 {
 		return
 	}
-	if t.base.level < level.Programs {
+	if try.base.level < level.Programs {
 		f.setYieldAtOldLevel(fl, op)
 		return
 	}
 
-	op.YieldsFrom = t.base.inode.DataGen + 1
-	if t.base.inode.DataGen > t.base.index { // a queued op has no index yet
+	op.YieldsFrom = try.base.inode.DataGen + 1
+	if try.base.inode.DataGen > try.base.index { // a queued op has no index yet
 		op.YieldsFrom = fl.index + 1
 	}
 
 	switch {
-	case t.retries < yieldTries || fl.isLate():
-	case t.base.level >= level.OnlyCopy:
-		op.Races = t.base.inode.Ctime
+	case try.retries < yieldTries || fl.isLate():
+	case try.base.level >= level.OnlyCopy:
+		op.Races = try.base.inode.Ctime
 	default:
-		op.YieldsFrom = t.base.index + 1<<min(t.retries, 32)
+		op.YieldsFrom = try.base.index + 1<<min(try.retries, 32)
 	}
-	if t.contended && t.base.level >= level.OnlyCopy {
-		op.Over = meta.Fingerprint(t.base.replaced, op.Extents)
+	if try.contended && try.base.level >= level.OnlyCopy {
+		op.Over = meta.Fingerprint(try.base.replaced, op.Extents)
 	}
 }
 

@@ -32,14 +32,14 @@ func (o *commitOverlay) appliesToSize(size int64) bool { return o.appendAt <= si
 // Range is the bytes [Off, End) of a file.
 type Range = meta.ByteRange
 
-// recordCommit records that this peer has applied the op in p, which belongs to the flush fl.
-func (f *File) recordCommit(fl *Flush, p *pendingCommit, answer ProposeResult) {
+// recordCommit records that this peer has applied the op in proposal, which belongs to the flush fl.
+func (f *File) recordCommit(fl *Flush, proposal *pendingCommit, answer ProposeResult) {
 	if !answer.Visible {
-		f.addOverlay(p.op, answer.Result.Index, fl.writtenRanges(p.committedTo))
+		f.addOverlay(proposal.op, answer.Result.Index, fl.writtenRanges(proposal.committedTo))
 	}
-	fl.committedTo = p.committedTo
-	fl.expectedSize = max(fl.expectedSize, p.op.End)
-	f.growCommittedSize(p.op)
+	fl.committedTo = proposal.committedTo
+	fl.expectedSize = max(fl.expectedSize, proposal.op.End)
+	f.growCommittedSize(proposal.op)
 	if f.delegated {
 		f.maxLogSize = max(f.committedSize, answer.Result.Inode.Size) // earlier unanswered ops can no longer apply
 	}
@@ -54,13 +54,13 @@ func (f *File) growCommittedSize(op *meta.Commit) {
 
 // writtenRanges returns the byte ranges that the flush's next op commits: those that are not committed yet, and lie
 // before the given offset.
-func (fl *Flush) writtenRanges(end int64) (list []Range) {
+func (fl *Flush) writtenRanges(end int64) (ranges []Range) {
 	for _, r := range fl.bytes.runsAfter(fl.committedTo) {
 		if c, ok := r.clip(0, end); ok {
-			list = append(list, Range{Off: c.off, End: c.end()})
+			ranges = append(ranges, Range{Off: c.off, End: c.end()})
 		}
 	}
-	return list
+	return ranges
 }
 
 // addOverlay adds an overlay for op, which was applied at index. The last argument has the byte ranges that op has
@@ -292,9 +292,9 @@ func (f *File) Unambiguous(lastChange uint64) bool { return !f.isAmbiguous(lastC
 
 // applyAttrs changes st in the same way as fs/meta will when it applies the commit. It sets the attributes a, and the
 // time of the last write if that is not 0.
-func applyAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
-	if a.Mask != 0 {
-		a.ApplyTo(st)
+func applyAttrs(st *meta.Inode, attrs meta.SetAttr, written meta.Time) {
+	if attrs.Mask != 0 {
+		attrs.ApplyTo(st)
 	}
 	if written != 0 {
 		st.Mtime = meta.MonotonicTime(st.Mtime, written)
@@ -305,9 +305,9 @@ func applyAttrs(st *meta.Inode, a meta.SetAttr, written meta.Time) {
 // WrittenBlocks returns the ranges that this mount has written and that the view with the index viewIndex lacks,
 // rounded to whole blocks. st is the file in that view. The ranges are sorted and disjoint.
 func (f *File) WrittenBlocks(viewIndex uint64, st meta.Inode) []Range {
-	var list []Range
+	var ranges []Range
 	size := st.Size
-	add := func(off, end int64) { list = append(list, Range{Off: extent.Floor(off), End: extent.Ceil(end)}) }
+	add := func(off, end int64) { ranges = append(ranges, Range{Off: extent.Floor(off), End: extent.Ceil(end)}) }
 
 	for _, o := range f.overlays {
 		if o.index <= viewIndex {
@@ -330,18 +330,18 @@ func (f *File) WrittenBlocks(viewIndex uint64, st meta.Inode) []Range {
 		}
 	}
 	f.placeTails(st, size, func(tail byteRun) { add(tail.off, tail.end()) })
-	return mergeRanges(list)
+	return mergeRanges(ranges)
 }
 
 // mergeRanges sorts the ranges, and joins those that overlap or touch.
-func mergeRanges(list []Range) (out []Range) {
-	slices.SortFunc(list, func(a, b Range) int { return cmp.Compare(a.Off, b.Off) })
-	for _, r := range list {
-		if k := len(out) - 1; k >= 0 && r.Off <= out[k].End {
-			out[k].End = max(out[k].End, r.End)
+func mergeRanges(ranges []Range) (merged []Range) {
+	slices.SortFunc(ranges, func(a, b Range) int { return cmp.Compare(a.Off, b.Off) })
+	for _, r := range ranges {
+		if k := len(merged) - 1; k >= 0 && r.Off <= merged[k].End {
+			merged[k].End = max(merged[k].End, r.End)
 			continue
 		}
-		out = append(out, r)
+		merged = append(merged, r)
 	}
-	return out
+	return merged
 }

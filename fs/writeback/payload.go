@@ -33,13 +33,13 @@ type flushPart struct {
 }
 
 func newParts(pieces []blockRange) []*flushPart {
-	all := make([]flushPart, len(pieces))
-	out := make([]*flushPart, len(pieces))
+	backing := make([]flushPart, len(pieces))
+	parts := make([]*flushPart, len(pieces))
 	for i, p := range pieces {
-		all[i] = flushPart{blockRange: p, partialBlocks: p.partialOffsets()}
-		out[i] = &all[i]
+		backing[i] = flushPart{blockRange: p, partialBlocks: p.partialOffsets()}
+		parts[i] = &backing[i]
 	}
-	return out
+	return parts
 }
 
 // Payload is a portion of a flush's bytes that is stored with one write to the peers. It is one large range of the
@@ -52,25 +52,25 @@ type Payload struct {
 
 // groupPayloads groups the parts that are not stored at peers yet into payloads.
 func groupPayloads(parts []*flushPart) []Payload {
-	var out []Payload
+	var payloads []Payload
 	open := -1 // index of the payload that collects small parts; -1: none yet
-	for _, x := range parts {
-		if x.extents != nil {
+	for _, part := range parts {
+		if part.extents != nil {
 			continue
 		}
 
-		small := x.n < sharedExtentBelow
-		if small && open >= 0 && out[open].size+x.n <= WindowBytes {
-			out[open].parts = append(out[open].parts, x)
-			out[open].size += x.n
+		small := part.size < sharedExtentBelow
+		if small && open >= 0 && payloads[open].size+part.size <= WindowBytes {
+			payloads[open].parts = append(payloads[open].parts, part)
+			payloads[open].size += part.size
 			continue
 		}
-		out = append(out, Payload{parts: []*flushPart{x}, size: x.n})
+		payloads = append(payloads, Payload{parts: []*flushPart{part}, size: part.size})
 		if small {
-			open = len(out) - 1
+			open = len(payloads) - 1
 		}
 	}
-	return out
+	return payloads
 }
 
 // Bytes returns the contents of the payload. The result may share memory with the flush, so the caller must not change
@@ -81,10 +81,10 @@ func (l Payload) Bytes() []byte {
 	}
 
 	data := make([]byte, l.size)
-	at := int64(0)
-	for _, x := range l.parts {
-		x.fillInto(data[at:at+x.n], x.oldBytes)
-		at += x.n
+	off := int64(0)
+	for _, part := range l.parts {
+		part.fillInto(data[off:off+part.size], part.oldBytes)
+		off += part.size
 	}
 	return data
 }
@@ -98,33 +98,33 @@ func (l Payload) Off() int64 {
 	return l.parts[0].off
 }
 
-// assignExtents gives each part its share of es, the extents of the payload. es covers the payload in order, with
-// offsets relative to the payload's start.
-func (l Payload) assignExtents(es []extent.Extent, session, since uint64) {
+// assignExtents gives each part its share of extents, the extents of the payload. extents covers the payload in order,
+// with offsets relative to the payload's start.
+func (l Payload) assignExtents(extents []extent.Extent, session, since uint64) {
 	from := int64(0)
-	for _, x := range l.parts {
-		x.samePayload = l.parts
-		x.session = session
-		x.placedSince = since
-		x.extents = make([]extent.Extent, 0, 1)
+	for _, part := range l.parts {
+		part.samePayload = l.parts
+		part.session = session
+		part.placedSince = since
+		part.extents = make([]extent.Extent, 0, 1)
 
-		end := from + x.n
-		for len(es) > 0 {
-			if c, ok := es[0].Clip(from, end); ok {
-				c.Off += x.off - from
-				x.extents = append(x.extents, c)
+		end := from + part.size
+		for len(extents) > 0 {
+			if c, ok := extents[0].Clip(from, end); ok {
+				c.Off += part.off - from
+				part.extents = append(part.extents, c)
 			}
-			if es[0].End() > end {
+			if extents[0].End() > end {
 				break
 			}
-			es = es[1:]
+			extents = extents[1:]
 		}
 		from = end
 	}
 }
 
-func isCommitted(x *flushPart) bool { return x.committed }
-func isPending(x *flushPart) bool   { return !x.committed }
+func isCommitted(part *flushPart) bool { return part.committed }
+func isPending(part *flushPart) bool   { return !part.committed }
 
 // oldBlockState is an existing block that a flush overwrites in part.
 type oldBlockState struct {
@@ -198,9 +198,10 @@ func (x *flushPart) preparePartials(size int64) (toFetch []PartialBlock) {
 // as a whole. Otherwise its unused blocks would never be freed. But if one of the sharing parts is already committed,
 // the old extent must stay anyway, and the other parts keep using it.
 func unplacePayloads(parts []*flushPart, redo func(*flushPart) bool) {
-	for _, x := range parts {
-		if redo(x) || (slices.ContainsFunc(x.samePayload, redo) && !slices.ContainsFunc(x.samePayload, isCommitted)) {
-			x.extents = nil
+	for _, part := range parts {
+		if redo(part) ||
+			(slices.ContainsFunc(part.samePayload, redo) && !slices.ContainsFunc(part.samePayload, isCommitted)) {
+			part.extents = nil
 		}
 	}
 }
@@ -210,26 +211,26 @@ func unplacePayloads(parts []*flushPart, redo func(*flushPart) bool) {
 //   - A part that earlier ops have committed only up to the given offset. Defragmentation or erasure coding may have
 //     freed its extents since.
 func unplaceExpired(parts []*flushPart, session uint64, from int64) {
-	for _, x := range parts {
-		if !x.committed && (x.session != session || x.off < from) {
-			x.extents = nil
+	for _, part := range parts {
+		if !part.committed && (part.session != session || part.off < from) {
+			part.extents = nil
 		}
 	}
 }
 
 // unplaceAll forgets the extents of all uncommitted parts, so that these parts are stored again.
 func unplaceAll(parts []*flushPart) {
-	for _, x := range parts {
-		if !x.committed {
-			x.extents = nil
+	for _, part := range parts {
+		if !part.committed {
+			part.extents = nil
 		}
 	}
 }
 
-// AppendLocations adds the locations of es to the given list, without duplicates. It leaves out erasure-coded extents
-// and bytes that are stored in the inode, because both are on disk once they are committed.
-func AppendLocations(list []placement.Location, es ...extent.Extent) []placement.Location {
-	for _, e := range es {
+// AppendLocations adds the locations of extents to the given list, without duplicates. It leaves out erasure-coded
+// extents and bytes that are stored in the inode, because both are on disk once they are committed.
+func AppendLocations(list []placement.Location, extents ...extent.Extent) []placement.Location {
+	for _, e := range extents {
 		if !e.Location.IsStriped() && e.Inline == "" {
 			list = appendLocation(list, e.Location)
 		}
@@ -255,45 +256,45 @@ type commitChunk struct {
 
 // pendingChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
 func pendingChunks(parts []*flushPart, maxExtents int) []commitChunk {
-	out := make([]commitChunk, 0, len(parts))
-	for _, x := range parts {
-		if !x.committed {
-			out = append(out, commitChunk{part: x, extents: x.extents, edges: x.edges, last: true})
+	chunks := make([]commitChunk, 0, len(parts))
+	for _, part := range parts {
+		if !part.committed {
+			chunks = append(chunks, commitChunk{part: part, extents: part.extents, edges: part.edges, last: true})
 		}
 	}
-	return splitChunks(out, maxExtents)
+	return splitChunks(chunks, maxExtents)
 }
 
 // splitChunks divides the chunks that have more than maxExtents extents.
-func splitChunks(cs []commitChunk, maxExtents int) []commitChunk {
-	if !slices.ContainsFunc(cs, func(c commitChunk) bool { return len(c.extents) > maxExtents }) {
-		return cs
+func splitChunks(chunks []commitChunk, maxExtents int) []commitChunk {
+	if !slices.ContainsFunc(chunks, func(c commitChunk) bool { return len(c.extents) > maxExtents }) {
+		return chunks
 	}
 	var out []commitChunk
-	for _, c := range cs {
+	for _, c := range chunks {
 		for len(c.extents) > maxExtents {
-			at := c.extents[maxExtents].Off
+			cut := c.extents[maxExtents].Off
 			out = append(out, commitChunk{part: c.part, extents: c.extents[:maxExtents],
-				edges: edgesWithin(c.edges, 0, at)})
+				edges: edgesWithin(c.edges, 0, cut)})
 			c.extents = c.extents[maxExtents:]
-			c.edges = edgesWithin(c.edges, at, infinity)
+			c.edges = edgesWithin(c.edges, cut, infinity)
 		}
 		out = append(out, c)
 	}
 	return out
 }
 
-// halveFirstExtent returns cs with two pieces in place of the first extent.
-func halveFirstExtent(cs []commitChunk) []commitChunk {
-	cs = slices.Clone(cs)
-	c := &cs[slices.IndexFunc(cs, func(c commitChunk) bool { return len(c.extents) > 0 })]
+// halveFirstExtent returns chunks with two pieces in place of the first extent.
+func halveFirstExtent(chunks []commitChunk) []commitChunk {
+	chunks = slices.Clone(chunks)
+	c := &chunks[slices.IndexFunc(chunks, func(c commitChunk) bool { return len(c.extents) > 0 })]
 
 	e := c.extents[0]
 	middle := extent.Floor(e.Off + e.Span.Bytes()/2)
 	front, _ := e.Clip(e.Off, middle)
 	back, _ := e.Clip(middle, e.End())
 	c.extents = append([]extent.Extent{front, back}, c.extents[1:]...)
-	return cs
+	return chunks
 }
 
 func edgesWithin(edges []meta.PartialBlock, from, to int64) []meta.PartialBlock {

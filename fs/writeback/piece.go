@@ -8,24 +8,25 @@ import (
 // blockRange is a range of whole blocks that is stored together: neighbouring runs of written bytes, extended to the
 // borders of their blocks. Invariants: off and n are multiples of blockstore.Size; n <= WindowBytes.
 type blockRange struct {
-	off, n int64
-	runs   []byteRun // inside [off, off+n), in order
+	off, size int64
+	runs      []byteRun // inside [off, off+n), in order
 }
 
 // cutIntoPieces turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch
 // within one window.
 func cutIntoPieces(runs []byteRun) []blockRange {
-	var out []blockRange
+	var pieces []blockRange
 	for i := range runs {
 		off, end := extent.Floor(runs[i].off), extent.Ceil(runs[i].end())
-		if k := len(out) - 1; k >= 0 && out[k].off+out[k].n >= off && out[k].off/WindowBytes == off/WindowBytes {
-			out[k].n = end - out[k].off
-			out[k].runs = append(out[k].runs, runs[i])
+		if k := len(pieces) - 1; k >= 0 && pieces[k].off+pieces[k].size >= off &&
+			pieces[k].off/WindowBytes == off/WindowBytes {
+			pieces[k].size = end - pieces[k].off
+			pieces[k].runs = append(pieces[k].runs, runs[i])
 			continue
 		}
-		out = append(out, blockRange{off: off, n: end - off, runs: runs[i : i+1 : i+1]})
+		pieces = append(pieces, blockRange{off: off, size: end - off, runs: runs[i : i+1 : i+1]})
 	}
-	return out
+	return pieces
 }
 
 // cutDataAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
@@ -41,10 +42,10 @@ func cutDataAt(off int64, data []byte) []blockRange {
 
 // partialOffsets returns the offsets of the blocks that br's runs cover only in part.
 func (br blockRange) partialOffsets() []int64 {
-	var out []int64
+	var offsets []int64
 	add := func(block int64) {
-		if len(out) == 0 || out[len(out)-1] != block {
-			out = append(out, block)
+		if len(offsets) == 0 || offsets[len(offsets)-1] != block {
+			offsets = append(offsets, block)
 		}
 	}
 
@@ -59,10 +60,10 @@ func (br blockRange) partialOffsets() []int64 {
 		}
 		checked = r.end()
 	}
-	if end := br.off + br.n; checked < end {
+	if end := br.off + br.size; checked < end {
 		add(extent.Floor(checked))
 	}
-	return out
+	return offsets
 }
 
 // covers reports whether br's runs contain all of [from, to).
@@ -79,18 +80,18 @@ func (br blockRange) covers(from, to int64) bool {
 // file's existing blocks by offset. A block that is not in the map counts as zeros. The result may be the memory of
 // br's only run.
 func (br blockRange) fill(old map[int64][]byte) []byte {
-	if len(br.runs) == 1 && int64(len(br.runs[0].data)) == br.n {
+	if len(br.runs) == 1 && int64(len(br.runs[0].data)) == br.size {
 		return br.runs[0].data
 	}
-	data := make([]byte, br.n)
+	data := make([]byte, br.size)
 	br.fillInto(data, old)
 	return data
 }
 
-// fillInto is like blockRange.fill, but writes the result into data, which must be br.n zero bytes.
+// fillInto is like blockRange.fill, but writes the result into data, which must be br.size zero bytes.
 func (br blockRange) fillInto(data []byte, old map[int64][]byte) {
 	for off, b := range old {
-		if off >= br.off && off < br.off+br.n {
+		if off >= br.off && off < br.off+br.size {
 			copy(data[off-br.off:], b)
 		}
 	}

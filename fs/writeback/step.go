@@ -221,7 +221,7 @@ func (f *File) Step(ev EventContext, fl *Flush, answer ActionResult) FlushAction
 // state, read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
 func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
-	t := &fl.try
+	try := &fl.try
 	previous := f.previousFlush(fl)
 
 	if fl.lostErr != nil {
@@ -248,35 +248,36 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	}
 
 	// A tail, a retry, or a copy of old bytes needs the state after the earlier flushes, so it waits for them.
-	if !t.hasBase {
+	if !try.hasBase {
 		switch {
-		case previous != nil && (len(fl.tail) > 0 || t.retries > 0 || slices.Contains(f.flushes, fl.after)):
+		case previous != nil && (len(fl.tail) > 0 || try.retries > 0 || slices.Contains(f.flushes, fl.after)):
 			return AwaitFlush{}
 		case fl.unknown != nil:
 			return QueryOutcome{fl.unknown.UnknownOutcome}
 		}
-		t.first = previous == nil
-		t.contended = f.otherWriteIndex != 0
+		try.first = previous == nil
+		try.contended = f.otherWriteIndex != 0
 		return ReadFileState{fl}
 	}
 
-	if len(t.toFetch) > 0 {
-		return FetchBlocks{t.toFetch}
+	if len(try.toFetch) > 0 {
+		return FetchBlocks{try.toFetch}
 	}
 
 	// flushes that share a commit also share its sync
 	sharesCommit := fl.gathers || (previous != nil && previous.gathers)
 	if toPlace := groupPayloads(fl.parts); len(toPlace) > 0 {
-		size := max(t.base.inode.Size+int64(len(fl.tail)), fl.end)
-		t.withSync = len(toPlace) == 1 && !sharesCommit && !fl.sharesSync
+		size := max(try.base.inode.Size+int64(len(fl.tail)), fl.end)
+		try.withSync = len(toPlace) == 1 && !sharesCommit && !fl.sharesSync
 		small := len(toPlace[0].parts) == len(fl.parts) && toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
 		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
-		mayLog := t.withSync && small && (fl.syncRequested || t.base.inode.DelegatedTo == 0)
-		return PlacePayloads{toPlace, t.base.inode.Layout, t.withSync, t.base.session, size, fl.closeAcked, mayLog}
+		mayLog := try.withSync && small && (fl.syncRequested || try.base.inode.DelegatedTo == 0)
+		return PlacePayloads{toPlace, try.base.inode.Layout, try.withSync, try.base.session, size, fl.closeAcked,
+			mayLog}
 	}
 
 	if sharesCommit {
-		t.ready = true
+		try.ready = true
 		if previous != nil {
 			return AwaitFlush{}
 		}
@@ -287,11 +288,11 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	}
 
 	// The commit may name only extents that at least one peer has synced.
-	if !t.syncDone {
+	if !try.syncDone {
 		if locations := fl.locations(); len(locations) > 0 {
 			return SyncExtents{locations, fl.earliestPlaced()}
 		}
-		t.syncDone = true
+		try.syncDone = true
 		fl.synced = fl.syncRequested
 	}
 
@@ -306,8 +307,8 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 // ranges of the later flush. Where such a range covers only some bytes of a block, the later flush copies the block's
 // other bytes from the file. It must wait if fl may change that block.
 func (fl *Flush) changesBaseOf(parts []*flushPart) (overlaps bool) {
-	for _, x := range parts {
-		for _, off := range x.partialBlocks {
+	for _, part := range parts {
+		for _, off := range part.partialBlocks {
 			fl.bytes.forEachIn(off, off+blockstore.Size, func(byteRun) { overlaps = true })
 			if overlaps || len(fl.tail) > 0 { // appended bytes have no offset yet, so they may land in any block
 				return true
@@ -332,9 +333,9 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 		return blocks
 	}
 
-	for _, x := range fl.parts {
-		if !x.committed {
-			blocks = append(blocks, x.partialBlocks...)
+	for _, part := range fl.parts {
+		if !part.committed {
+			blocks = append(blocks, part.partialBlocks...)
 		}
 	}
 	return blocks
@@ -344,32 +345,32 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 // bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
 // this state, it marks them to be stored again.
 func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
-	t := &fl.try
+	try := &fl.try
 	size := result.Inode.Size
 	if fl.mustMoveAppends(size) {
 		fl.moveAppends() // fl.try.hasBase stays false, so the next action is another ReadFileState
 		return
 	}
 
-	t.hasBase = true
-	t.base = commitBase{result.Index, result.Inode, ev.Session, result.Level, result.Under}
+	try.hasBase = true
+	try.base = commitBase{result.Index, result.Inode, ev.Session, result.Level, result.Under}
 	unplaceExpired(fl.parts, ev.Session, fl.committedTo)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutDataAt(size, fl.tail))...)
 	}
 
-	for _, x := range fl.parts {
-		if x.committed {
+	for _, part := range fl.parts {
+		if part.committed {
 			continue
 		}
-		x.current, result.Blocks = result.Blocks[:len(x.partialBlocks)], result.Blocks[len(x.partialBlocks):]
+		part.current, result.Blocks = result.Blocks[:len(part.partialBlocks)], result.Blocks[len(part.partialBlocks):]
 	}
-	unplacePayloads(fl.parts, func(x *flushPart) bool { return !x.committed && x.baseChanged(size) })
-	for _, x := range fl.parts {
-		if !x.committed && x.extents == nil {
-			t.toFetch = append(t.toFetch, x.preparePartials(size)...)
+	unplacePayloads(fl.parts, func(part *flushPart) bool { return !part.committed && part.baseChanged(size) })
+	for _, part := range fl.parts {
+		if !part.committed && part.extents == nil {
+			try.toFetch = append(try.toFetch, part.preparePartials(size)...)
 		}
-		x.current = nil
+		part.current = nil
 	}
 }
 
@@ -382,9 +383,9 @@ func (fl *Flush) handleFetched(result FetchResult) error {
 		missed[off] = true
 	}
 
-	for _, x := range fl.parts {
-		for i := range x.oldBlocks {
-			x.oldBlocks[i].read = x.oldBlocks[i].read || !missed[x.partialBlocks[i]]
+	for _, part := range fl.parts {
+		for i := range part.oldBlocks {
+			part.oldBlocks[i].read = part.oldBlocks[i].read || !missed[part.partialBlocks[i]]
 		}
 	}
 
@@ -397,10 +398,10 @@ func (fl *Flush) handleFetched(result FetchResult) error {
 // handlePlaced handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were
 // stored.
 func (fl *Flush) handlePlaced(result PlaceResult) error {
-	t := &fl.try
+	try := &fl.try
 	placedEarlier := false
-	for _, x := range fl.parts {
-		placedEarlier = placedEarlier || x.extents != nil
+	for _, part := range fl.parts {
+		placedEarlier = placedEarlier || part.extents != nil
 	}
 
 	if result.Logged != nil {
@@ -408,11 +409,11 @@ func (fl *Flush) handlePlaced(result PlaceResult) error {
 	}
 
 	toPlace := groupPayloads(fl.parts)
-	for i, es := range result.Payloads {
-		if es == nil {
+	for i, extents := range result.Payloads {
+		if extents == nil {
 			continue
 		}
-		for _, e := range es {
+		for _, e := range extents {
 			if e.Inline != "" || result.Logged != nil {
 				continue
 			}
@@ -420,12 +421,12 @@ func (fl *Flush) handlePlaced(result PlaceResult) error {
 			note.Off += e.Off
 			fl.stored = append(fl.stored, StoredExtent{e, note})
 		}
-		toPlace[i].assignExtents(es, t.base.session, result.Since)
+		toPlace[i].assignExtents(extents, try.base.session, result.Since)
 	}
 
 	// PlacePayloads.Hard syncs the new extents, but not those that an earlier try has stored.
-	fl.synced = result.Err == nil && t.withSync && (fl.synced || !placedEarlier)
-	t.syncDone = fl.synced
+	fl.synced = result.Err == nil && try.withSync && (fl.synced || !placedEarlier)
+	try.syncDone = fl.synced
 	return result.Err
 }
 
@@ -435,9 +436,9 @@ func (fl *Flush) handlePlaced(result PlaceResult) error {
 func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 	fl.try.syncDone = true
 	fl.synced = outcome.AllSynced()
-	for _, x := range fl.parts {
-		for _, e := range x.extents {
-			if !x.committed && e.Inline == "" && !outcome.covers(e.Location) {
+	for _, part := range fl.parts {
+		for _, e := range part.extents {
+			if !part.committed && e.Inline == "" && !outcome.covers(e.Location) {
 				unplaceAll(fl.parts)
 				return fault.New("vfs flush", fault.Conflict, "a peer has restarted before it synced")
 			}
@@ -458,17 +459,17 @@ func (f *File) retryOrEnd(ev EventContext, fl *Flush, err error, gone bool) Flus
 
 // locations returns the locations of the flush's extents, without duplicates.
 func (fl *Flush) locations() (list []placement.Location) {
-	for _, x := range fl.parts {
-		list = AppendLocations(list, x.extents...)
+	for _, part := range fl.parts {
+		list = AppendLocations(list, part.extents...)
 	}
 	return list
 }
 
 // earliestPlaced returns the earliest timestamp (vfs.Syncer.RestartMark) at which a part of the flush was stored.
 func (fl *Flush) earliestPlaced() (since uint64) {
-	for _, x := range fl.parts {
-		if len(x.extents) > 0 {
-			since = earlierMoment(since, x.placedSince)
+	for _, part := range fl.parts {
+		if len(part.extents) > 0 {
+			since = earlierMoment(since, part.placedSince)
 		}
 	}
 	return since

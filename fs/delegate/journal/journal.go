@@ -109,10 +109,10 @@ type Journal struct {
 }
 
 type journalFile struct {
-	f    disk.File
-	path string
-	size int64
-	live int // number of live records
+	handle disk.File
+	path   string
+	size   int64
+	live   int // number of live records
 
 	hasPlaintext bool // some of its records are not encrypted
 }
@@ -136,13 +136,13 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 
 	j := &Journal{dir: dir, opts: opts, boot: opts.Boot(dir), session: session, unsealed: map[string]uint64{},
 		sessions: map[string]uint64{}}
-	names, err := j.fileNumbers()
+	numbers, err := j.fileNumbers()
 	if err != nil {
 		return nil, nil, err
 	}
 
 	var leftovers []Leftover
-	for _, n := range names {
+	for _, n := range numbers {
 		path := j.path(n)
 		j.nextFileNum = n + 1
 		b, err := os.ReadFile(path)
@@ -151,17 +151,17 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 			return nil, nil, fault.WrapKind("journal", fault.KindOf(err), err)
 		}
 
-		fileSession, boot, records, ok := parseFile(b)
-		valid := ok && (boot == sealedBoot || (j.boot != disk.UnknownMount && boot == bootSum(j.boot)))
+		fileSession, boot, records, hasHeader := parseFile(b)
+		valid := hasHeader && (boot == sealedBoot || (j.boot != disk.UnknownMount && boot == bootSum(j.boot)))
 
 		// A kill leaves at most a part of a header or of one record. Anything longer that cannot be read is damage.
-		if (!ok && len(bytes.TrimRight(b, "\x00")) > fileHeaderLen) || (valid && endsInDamage(b, records)) {
+		if (!hasHeader && len(bytes.TrimRight(b, "\x00")) > fileHeaderLen) || (valid && endsInDamage(b, records)) {
 			j.damaged = append(j.damaged, filepath.Base(path))
 		} else {
 			j.oldPaths = append(j.oldPaths, path)
 			j.sessions[path] = fileSession
 		}
-		if !ok {
+		if !hasHeader {
 			continue
 		}
 
@@ -340,8 +340,8 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 	}
 
 	b := j.encodeRecord(kind, parts)
-	if err := cmp.Or(f.f.WriteAll(f.size, b), j.syncIfSealed(f.f)); err != nil {
-		_ = f.f.Truncate(f.size) // if this fails, the next record overwrites it
+	if err := cmp.Or(f.handle.WriteAll(f.size, b), j.syncIfSealed(f.handle)); err != nil {
+		_ = f.handle.Truncate(f.size) // if this fails, the next record overwrites it
 		return Ticket{}, fault.WrapKind("journal", kindOf(err), err)
 	}
 
@@ -421,15 +421,15 @@ func (j *Journal) currentFile() (*journalFile, error) {
 
 	j.nextFileNum++
 	j.size += fileHeaderLen
-	n := &journalFile{f: f, path: path, size: fileHeaderLen}
-	j.files = append(j.files, n)
+	created := &journalFile{handle: f, path: path, size: fileHeaderLen}
+	j.files = append(j.files, created)
 	j.deleteDoneFiles()
-	return n, nil
+	return created, nil
 }
 
 // clearFile removes all records of the only file. None of them may be live. The caller holds mu.
 func (j *Journal) clearFile(f *journalFile) error {
-	if err := f.f.Truncate(fileHeaderLen); err != nil {
+	if err := f.handle.Truncate(fileHeaderLen); err != nil {
 		return fault.WrapKind("journal", kindOf(err), err)
 	}
 	j.size -= f.size - fileHeaderLen
@@ -473,7 +473,7 @@ func (j *Journal) deleteDoneFiles() {
 		f := j.files[0]
 		j.files = j.files[1:]
 		j.size -= f.size
-		f.f.Close()
+		f.handle.Close()
 		disk.Remove(f.path) // a file that cannot be deleted is found at the next start, and is harmless
 	}
 }
@@ -488,9 +488,9 @@ func (j *Journal) Disable() {
 	defer j.mu.Unlock()
 	j.disabled = true
 	for _, f := range j.files {
-		_ = f.f.Truncate(0)
-		_ = j.syncIfSealed(f.f)
-		f.f.Close()
+		_ = f.handle.Truncate(0)
+		_ = j.syncIfSealed(f.handle)
+		f.handle.Close()
 		disk.Remove(f.path)
 	}
 	j.files = nil
@@ -521,7 +521,7 @@ func (j *Journal) Close() error {
 	defer j.mu.Unlock()
 	var errs []error
 	for _, f := range j.files {
-		errs = append(errs, f.f.Close())
+		errs = append(errs, f.handle.Close())
 	}
 	for ; len(j.files) > 0 && j.files[0].live == 0; j.files = j.files[1:] {
 		errs = append(errs, disk.Remove(j.files[0].path), j.syncIfSealed(disk.Dir(j.dir)))

@@ -27,9 +27,9 @@ func (r PeerReport) Encode() []byte {
 }
 
 // DecodePeerReport reads the bytes of Encode, also those of other versions.
-func DecodePeerReport(b []byte) (n PeerReport, err error) {
-	err = wire.ReadKnownFields(b, n.fields)
-	return n, err
+func DecodePeerReport(b []byte) (report PeerReport, err error) {
+	err = wire.ReadKnownFields(b, report.fields)
+	return report, err
 }
 
 func (r *PeerReport) fields(f *wire.FieldCodec) {

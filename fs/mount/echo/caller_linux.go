@@ -84,28 +84,28 @@ func (r *HelperRunner) Repeat(ctx context.Context, s Step) error {
 		return fault.Wrap("start "+processName, err)
 	}
 
-	t := &ActiveStep{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: r.process.thread}
-	defer close(t.Ended)
-	r.active.Store(t)
-	errno, err := r.process.exchange(ctx, &stepRequest{s, r.Point, t.Token})
+	active := &ActiveStep{Step: s, Token: rand.Uint64() | 1<<62, Ended: make(chan struct{}), thread: r.process.thread}
+	defer close(active.Ended)
+	r.active.Store(active)
+	errno, err := r.process.exchange(ctx, &stepRequest{s, r.Point, active.Token})
 	r.active.Store(nil)
 	if err != nil {
 		r.stop()
 		return fault.Wrap(processName, err)
 	}
 
-	t.Lock()
-	defer t.Unlock()
-	switch no := unix.Errno(errno); no {
+	active.Lock()
+	defer active.Unlock()
+	switch errNum := unix.Errno(errno); errNum {
 	case 0:
 		return nil
 	case unix.EACCES, unix.EPERM, unix.EROFS, unix.EXDEV, unix.ENAMETOOLONG, unix.ETXTBSY:
-		return fmt.Errorf("%w: %w", errForbidden, no)
+		return fmt.Errorf("%w: %w", errForbidden, errNum)
 	default:
-		if t.Refusal != nil {
-			return t.Refusal
+		if active.Refusal != nil {
+			return active.Refusal
 		}
-		return no
+		return errNum
 	}
 }
 
@@ -184,11 +184,11 @@ func (r *HelperRunner) stop() {
 }
 
 // exchange sends an order, unless that is nil, and returns the next answer.
-func (p *helperProcess) exchange(ctx context.Context, o *stepRequest) (answer uint32, err error) {
+func (p *helperProcess) exchange(ctx context.Context, request *stepRequest) (answer uint32, err error) {
 	err = p.conn.SetDeadline(time.Now().Add(stepTimeout))
 	defer context.AfterFunc(ctx, func() { p.conn.Close() })()
-	if err == nil && o != nil {
-		err = p.orders.Encode(o)
+	if err == nil && request != nil {
+		err = p.orders.Encode(request)
 	}
 	if err == nil {
 		err = p.answers.Decode(&answer)

@@ -20,31 +20,31 @@ type inodeChange struct {
 }
 
 // replayChanges repeats changes of bytes and attributes.
-func (r *Replayer) replayChanges(ctx context.Context, items []eventSnapshot) {
+func (r *Replayer) replayChanges(ctx context.Context, events []eventSnapshot) {
 	written := map[Writer][]inodeChange{}
-	for _, it := range items {
+	for _, event := range events {
 		// The watcher must hear of the file's name before it hears of its bytes.
-		if r.Queue.awaitsName(it.ino) {
+		if r.Queue.awaitsName(event.ino) {
 			r.schedulePass(2 * passIntervalMin)
 			continue
 		}
 
-		n, names, err := r.statWithNames(it.ino)
+		n, names, err := r.statWithNames(event.ino)
 		if err != nil {
-			r.finishOrRetry(it, err)
+			r.finishOrRetry(event, err)
 			continue
 		}
 
-		names, v := r.watchedNames(it, names)
-		switch c := (inodeChange{it, n.DataGen, CanReplayClose(&n), names}); {
-		case !r.isReady(ctx, it, v):
-		case it.writer == Writer{} || n.Type != meta.File:
-			r.finishOrRetry(it, r.touch(ctx, c))
-		case n.Size == 0 && time.Since(it.at) < lateAfter: // no gap yet, because its bytes may follow
-			_ = r.touch(ctx, c) // the next try repeats it
-			r.postpone(it)
+		names, status := r.watchedNames(event, names)
+		switch change := (inodeChange{event, n.DataGen, CanReplayClose(&n), names}); {
+		case !r.isReady(ctx, event, status):
+		case event.writer == Writer{} || n.Type != meta.File:
+			r.finishOrRetry(event, r.touch(ctx, change))
+		case n.Size == 0 && time.Since(event.at) < lateAfter: // no gap yet, because its bytes may follow
+			_ = r.touch(ctx, change) // the next try repeats it
+			r.postpone(event)
 		default:
-			written[it.writer] = append(written[it.writer], c)
+			written[event.writer] = append(written[event.writer], change)
 		}
 	}
 
@@ -73,44 +73,47 @@ func (r *Replayer) statWithNames(ino meta.Ino) (n meta.Inode, names []meta.NameI
 }
 
 // watchedNames selects the names of an inode that are in watched directories. Any name serves the inode's own watchers.
-func (r *Replayer) watchedNames(it eventSnapshot, names []meta.NameInDir) (selected []meta.NameInDir, v watchStatus) {
+func (r *Replayer) watchedNames(
+	event eventSnapshot, names []meta.NameInDir,
+) (selected []meta.NameInDir, status watchStatus) {
 	for _, name := range names {
-		parentStatus := r.judgeParent(name.Dir, it)
-		v = max(v, parentStatus)
+		parentStatus := r.judgeParent(name.Dir, event)
+		status = max(status, parentStatus)
 		if parentStatus == watched {
 			selected = append(selected, name)
 		}
 	}
-	if v == watched {
-		return selected, v
+	if status == watched {
+		return selected, status
 	}
-	return names[:1], max(v, r.watches.statusOf(it.ino, it.at))
+	return names[:1], max(status, r.watches.statusOf(event.ino, event.at))
 }
 
-// replayCloses gives CLOSE_WRITE to the files that w has closed. The others get ATTRIB, and wait.
-func (r *Replayer) replayCloses(ctx context.Context, w Writer, files []inodeChange) {
+// replayCloses gives CLOSE_WRITE to the files that writer has closed. The others get ATTRIB, and wait.
+func (r *Replayer) replayCloses(ctx context.Context, writer Writer, files []inodeChange) {
 	inos := make([]meta.Ino, len(files))
 	for i, c := range files {
 		inos[i] = c.ino
 	}
 
-	closed, redone, closedErr := r.Writers.Closed(ctx, w, inos)
-	for _, c := range files {
+	closed, redone, closedErr := r.Writers.Closed(ctx, writer, inos)
+	for _, change := range files {
 		switch {
-		case errors.Is(closedErr, fault.Ended), c.wrote && c.dataGen <= redone:
-			r.finishOrRetry(c.eventSnapshot, cmp.Or[error](r.touch(ctx, c), InUse))
-		case closedErr == nil && slices.Contains(closed, c.ino) && r.Queue.stateOf(c.queuedEvent) == c.eventState:
+		case errors.Is(closedErr, fault.Ended), change.wrote && change.dataGen <= redone:
+			r.finishOrRetry(change.eventSnapshot, cmp.Or[error](r.touch(ctx, change), InUse))
+		case closedErr == nil && slices.Contains(closed, change.ino) &&
+			r.Queue.stateOf(change.queuedEvent) == change.eventState:
 			err := error(InUse)
-			if c.closable {
-				err = r.repeatAll(ctx, Close, c)
+			if change.closable {
+				err = r.repeatAll(ctx, Close, change)
 			}
 			if needsTouch(err) {
-				err = cmp.Or(r.touch(ctx, c), err)
+				err = cmp.Or(r.touch(ctx, change), err)
 			}
-			r.finishOrRetry(c.eventSnapshot, err)
+			r.finishOrRetry(change.eventSnapshot, err)
 		default:
-			_ = r.touch(ctx, c) // the next try repeats it
-			r.postpone(c.eventSnapshot)
+			_ = r.touch(ctx, change) // the next try repeats it
+			r.postpone(change.eventSnapshot)
 		}
 	}
 }

@@ -14,53 +14,53 @@ const (
 )
 
 // replayNames repeats creates, removals and renames.
-func (r *Replayer) replayNames(ctx context.Context, items []eventSnapshot) {
-	for _, it := range items {
-		from, to := r.judgeParent(it.from.Dir, it), r.judgeParent(it.to.Dir, it)
-		if it.typ == meta.Dir && to == unknown {
-			r.undecided[it.ino] = true
+func (r *Replayer) replayNames(ctx context.Context, events []eventSnapshot) {
+	for _, event := range events {
+		from, to := r.judgeParent(event.from.Dir, event), r.judgeParent(event.to.Dir, event)
+		if event.typ == meta.Dir && to == unknown {
+			r.undecided[event.ino] = true
 		}
 
-		if !r.isReady(ctx, it, max(from, to)) {
+		if !r.isReady(ctx, event, max(from, to)) {
 			continue
 		}
 
-		err := r.replayName(ctx, it)
+		err := r.replayName(ctx, event)
 		if err == Busy {
-			r.postponeBusy(ctx, it)
+			r.postponeBusy(ctx, event)
 			continue
 		}
-		if it.typ == meta.Dir && to == watched {
-			r.watches.announced[it.ino] = time.Now()
+		if event.typ == meta.Dir && to == watched {
+			r.watches.announced[event.ino] = time.Now()
 		}
-		r.finishOrRetry(it, err)
+		r.finishOrRetry(event, err)
 	}
 }
 
 // postponeBusy leaves the event of a busy directory for another try.
-func (r *Replayer) postponeBusy(ctx context.Context, it eventSnapshot) {
-	if it.busySince.IsZero() {
-		it.busySince = time.Now()
+func (r *Replayer) postponeBusy(ctx context.Context, event eventSnapshot) {
+	if event.busySince.IsZero() {
+		event.busySince = time.Now()
 	}
-	if time.Since(it.busySince) >= lateAfter && !it.countedAsGap {
-		it.countedAsGap = true
-		_ = r.replaceWithAttrib(ctx, it) // the gap is counted
+	if time.Since(event.busySince) >= lateAfter && !event.countedAsGap {
+		event.countedAsGap = true
+		_ = r.replaceWithAttrib(ctx, event) // the gap is counted
 	}
-	if time.Since(it.busySince) < busyTimeout {
-		r.postpone(it)
+	if time.Since(event.busySince) < busyTimeout {
+		r.postpone(event)
 	} else {
-		r.finishOrRetry(it, nil)
+		r.finishOrRetry(event, nil)
 	}
 }
 
 // replaceWithAttrib counts an event as a gap, and gives ATTRIB to its old directory and its new name.
-func (r *Replayer) replaceWithAttrib(ctx context.Context, it eventSnapshot) (err error) {
+func (r *Replayer) replaceWithAttrib(ctx context.Context, event eventSnapshot) (err error) {
 	r.Counts.addGap()
-	if it.from.Dir != 0 {
-		err = r.touchDir(ctx, it.from.Dir)
+	if event.from.Dir != 0 {
+		err = r.touchDir(ctx, event.from.Dir)
 	}
-	if it.to.Dir != 0 {
-		err = r.repeat(ctx, Touch, it.queuedEvent, meta.NameInDir{}, it.to, 0)
+	if event.to.Dir != 0 {
+		err = r.repeat(ctx, Touch, event.queuedEvent, meta.NameInDir{}, event.to, 0)
 	}
 	if !isTransient(err) {
 		return nil
@@ -69,8 +69,8 @@ func (r *Replayer) replaceWithAttrib(ctx context.Context, it eventSnapshot) (err
 }
 
 // judgeParent lets an event wait for the earlier event of its directory, after which that may be watched.
-func (r *Replayer) judgeParent(dir meta.Ino, it eventSnapshot) watchStatus {
-	v := r.watches.statusOf(dir, it.at)
+func (r *Replayer) judgeParent(dir meta.Ino, event eventSnapshot) watchStatus {
+	v := r.watches.statusOf(dir, event.at)
 	if v == unwatched && r.undecided[dir] {
 		return unknown
 	}
@@ -78,47 +78,47 @@ func (r *Replayer) judgeParent(dir meta.Ino, it eventSnapshot) watchStatus {
 }
 
 // replayName repeats as much of an event as is still true, and safe.
-func (r *Replayer) replayName(ctx context.Context, it eventSnapshot) (err error) {
-	if it.from.Dir != 0 && it.to.Dir != 0 {
-		if err = r.replayMove(ctx, it); needsTouch(err) { // a mirror would obey a DELETE
-			return r.replaceWithAttrib(ctx, it)
+func (r *Replayer) replayName(ctx context.Context, event eventSnapshot) (err error) {
+	if event.from.Dir != 0 && event.to.Dir != 0 {
+		if err = r.replayMove(ctx, event); needsTouch(err) { // a mirror would obey a DELETE
+			return r.replaceWithAttrib(ctx, event)
 		} else if err != Outdated {
 			return err
 		}
 	}
 
 	// A rename that is no longer true is repeated as a removal and a creation, as far as each of them still is.
-	if it.from.Dir != 0 {
-		if err = r.repeat(ctx, Remove, it.queuedEvent, it.from, meta.NameInDir{}, 0); needsTouch(err) {
-			return r.replaceWithAttrib(ctx, it)
+	if event.from.Dir != 0 {
+		if err = r.repeat(ctx, Remove, event.queuedEvent, event.from, meta.NameInDir{}, 0); needsTouch(err) {
+			return r.replaceWithAttrib(ctx, event)
 		}
 	}
-	if it.to.Dir == 0 || isTransient(err) {
+	if event.to.Dir == 0 || isTransient(err) {
 		return err
 	}
 
-	if err = r.repeat(ctx, Create, it.queuedEvent, meta.NameInDir{}, it.to, 0); needsTouch(err) {
-		err = r.replaceWithAttrib(ctx, it)
+	if err = r.repeat(ctx, Create, event.queuedEvent, meta.NameInDir{}, event.to, 0); needsTouch(err) {
+		err = r.replaceWithAttrib(ctx, event)
 	}
-	if err == nil && it.typ == meta.File {
-		r.Queue.noteCreated(it.ino, it.eventState)
+	if err == nil && event.typ == meta.File {
+		r.Queue.noteCreated(event.ino, event.eventState)
 	}
 	return err
 }
 
 // replayMove repeats a rename. If a further one has followed, it leads to the present name.
-func (r *Replayer) replayMove(ctx context.Context, it eventSnapshot) error {
-	if err := r.repeat(ctx, Move, it.queuedEvent, it.from, it.to, 0); err != Outdated {
+func (r *Replayer) replayMove(ctx context.Context, event eventSnapshot) error {
+	if err := r.repeat(ctx, Move, event.queuedEvent, event.from, event.to, 0); err != Outdated {
 		return err
 	}
-	_, names, err := r.statWithNames(it.ino)
+	_, names, err := r.statWithNames(event.ino)
 	if err != nil {
 		return err
 	}
-	if waits, _ := r.Queue.Has(names[0]); !waits || len(names) > 1 || names[0] == it.from || names[0] == it.to {
+	if waits, _ := r.Queue.Has(names[0]); !waits || len(names) > 1 || names[0] == event.from || names[0] == event.to {
 		return Outdated
 	}
-	return r.repeat(ctx, Move, it.queuedEvent, it.from, names[0], 0)
+	return r.repeat(ctx, Move, event.queuedEvent, event.from, names[0], 0)
 }
 
 // needsTouch reports whether a failed step must be replaced by ATTRIB.

@@ -32,9 +32,9 @@ func Main() error {
 
 	orders, answers := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
 	for err := answers.Encode(uint32(unix.Gettid())); err == nil; {
-		var o stepRequest
-		if err = orders.Decode(&o); err == nil {
-			errno, _ := errors.AsType[unix.Errno](o.run())
+		var request stepRequest
+		if err = orders.Decode(&request); err == nil {
+			errno, _ := errors.AsType[unix.Errno](request.run())
 			err = answers.Encode(uint32(errno))
 		}
 	}

@@ -140,19 +140,19 @@ func (r *Replayer) yield(ctx context.Context, began time.Time) {
 }
 
 // dueEvents returns the events of names, or the others, without those that wait for their next try.
-func (r *Replayer) dueEvents(events []*queuedEvent, nameEvents bool) (items []eventSnapshot) {
+func (r *Replayer) dueEvents(events []*queuedEvent, nameEvents bool) (due []eventSnapshot) {
 	for _, e := range events {
 		if e.isNameEvent() != nameEvents {
 			continue
 		}
-		it := eventSnapshot{e, r.Queue.stateOf(e)}
-		if wait := time.Until(it.lastTry.Add(it.retryPause())); wait > 0 {
+		event := eventSnapshot{e, r.Queue.stateOf(e)}
+		if wait := time.Until(event.lastTry.Add(event.retryPause())); wait > 0 {
 			r.schedulePass(wait)
 		} else {
-			items = append(items, it)
+			due = append(due, event)
 		}
 	}
-	return items
+	return due
 }
 
 // retryPause is the time between two tries. It grows for a file that stays open without changes, such as an idle
@@ -168,20 +168,20 @@ func (r *Replayer) schedulePass(wait time.Duration) {
 }
 
 // postpone leaves an event for another try.
-func (r *Replayer) postpone(it eventSnapshot) {
-	it.lastTry = time.Now()
-	r.schedulePass(it.retryPause())
+func (r *Replayer) postpone(event eventSnapshot) {
+	event.lastTry = time.Now()
+	r.schedulePass(event.retryPause())
 }
 
 // isReady reports whether an event may be repeated now. It discards an unwatched one.
-func (r *Replayer) isReady(ctx context.Context, it eventSnapshot, v watchStatus) bool {
+func (r *Replayer) isReady(ctx context.Context, event eventSnapshot, status watchStatus) bool {
 	switch {
-	case v == unwatched:
-		r.Queue.finish(it.queuedEvent, it.eventState)
-	case v == unknown:
+	case status == unwatched:
+		r.Queue.finish(event.queuedEvent, event.eventState)
+	case status == unknown:
 		r.schedulePass(2 * passIntervalMin)
-	case r.State.Released(ctx, it.index) != nil: // until then, the watcher would read the old state
-		r.postpone(it)
+	case r.State.Released(ctx, event.index) != nil: // until then, the watcher would read the old state
+		r.postpone(event)
 	default:
 		return true
 	}
@@ -189,24 +189,24 @@ func (r *Replayer) isReady(ctx context.Context, it eventSnapshot, v watchStatus)
 }
 
 // finishOrRetry ends an event after its steps, or leaves it for another try. A true event that is refused is a gap.
-func (r *Replayer) finishOrRetry(it eventSnapshot, err error) {
+func (r *Replayer) finishOrRetry(event eventSnapshot, err error) {
 	if isTransient(err) {
-		it.tries++
-		if it.tries < triesMax {
-			r.postpone(it)
+		event.tries++
+		if event.tries < triesMax {
+			r.postpone(event)
 			return
 		}
 		r.gapSince = time.Now()
 		if !r.warned {
-			r.Log.Warn("cannot tell inotify of a change; status counts further gaps", "inode", it.ino, "err", err)
+			r.Log.Warn("cannot tell inotify of a change; status counts further gaps", "inode", event.ino, "err", err)
 		}
 		r.warned = true
 	} else if needsTouch(err) {
 		r.Counts.addGap()
 	}
 
-	it.tries = 0
-	r.Queue.finish(it.queuedEvent, it.eventState)
+	event.tries = 0
+	r.Queue.finish(event.queuedEvent, event.eventState)
 }
 
 // isTransient reports whether a step has failed, and may succeed later.

@@ -25,8 +25,8 @@ type HelperThreads struct {
 	ledger    *ledger.Ledger
 	inherited []helperThread
 
-	mu  sync.Mutex // for changes
-	all atomic.Pointer[[]helperThread]
+	mu      sync.Mutex // for changes
+	current atomic.Pointer[[]helperThread]
 }
 
 type helperThread struct {
@@ -41,7 +41,7 @@ func (h *HelperThreads) Use(l *ledger.Ledger) {
 	for record, e := range l.All(ledger.Echo) {
 		h.inherited = append(h.inherited, helperThread{e.PID, e.Count, record})
 	}
-	h.all.Store(&h.inherited)
+	h.current.Store(&h.inherited)
 	l.RequireEchoes(len(h.inherited) > 0)
 }
 
@@ -63,7 +63,7 @@ func (h *HelperThreads) Has(id uint32) bool {
 }
 
 func (h *HelperThreads) list() []helperThread {
-	if all := h.all.Load(); all != nil {
+	if all := h.current.Load(); all != nil {
 		return *all
 	}
 	return nil
@@ -78,9 +78,10 @@ func (h *HelperThreads) add(id uint32) (helperThread, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ledger.RequireEchoes(true)
-	t := helperThread{id, stat.StartTicks, h.ledger.Add(ledger.Entry{Kind: ledger.Echo, PID: id, Count: stat.StartTicks})}
+	t := helperThread{id, stat.StartTicks,
+		h.ledger.Add(ledger.Entry{Kind: ledger.Echo, PID: id, Count: stat.StartTicks})}
 	all := append(slices.Clone(h.list()), t)
-	h.all.Store(&all)
+	h.current.Store(&all)
 	return t, nil
 }
 
@@ -93,7 +94,7 @@ func (h *HelperThreads) remove(t helperThread) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := slices.DeleteFunc(slices.Clone(h.list()), func(other helperThread) bool { return other == t })
-	h.all.Store(&all)
+	h.current.Store(&all)
 	h.ledger.Remove(t.record)
 	h.ledger.RequireEchoes(len(all) > 0)
 }

@@ -18,12 +18,12 @@ import (
 var replyFiles sync.Pool
 
 // noteAppend records a request that appends, and returns nil for others.
-func noteAppend(l *ledger.Ledger, x *requestBuffer) *ledger.Record {
-	if requestAs[fuse.InHeader](x).Opcode != opWrite || isMappedWrite(x.request) ||
-		requestAs[fuse.WriteIn](x).Flags&unix.O_APPEND == 0 {
+func noteAppend(l *ledger.Ledger, req *requestBuffer) *ledger.Record {
+	if requestAs[fuse.InHeader](req).Opcode != opWrite || isMappedWrite(req.request) ||
+		requestAs[fuse.WriteIn](req).Flags&unix.O_APPEND == 0 {
 		return nil
 	}
-	return l.Add(ledger.Entry{Kind: ledger.Append, ID: requestAs[fuse.WriteIn](x).Fh})
+	return l.Add(ledger.Entry{Kind: ledger.Append, ID: requestAs[fuse.WriteIn](req).Fh})
 }
 
 // sendCounted sends a reply, and reports whether it did. The kernel then has set the count of r to its length.

@@ -48,8 +48,8 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 	defer ctx.end()
 	dot := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
 	return r.listCached(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.ListedEntry) bool {
-		x := out.AddDirLookupEntry(e)
-		if x == nil {
+		entryOut := out.AddDirLookupEntry(e)
+		if entryOut == nil {
 			return false
 		}
 		// A listing must not count as a look-up of a name that waits for an event. It would also shorten a long name.
@@ -57,7 +57,7 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino) || r.longLeft(l.Inode.Ino) > 0) {
 			r.refs.Drop(l.Inode.Ino)
 		} else if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
-			r.fillEntry(ctx.requestStamp, x, &l.Entry)
+			r.fillEntry(ctx.requestStamp, entryOut, &l.Entry)
 		}
 		return true
 	})
@@ -68,30 +68,30 @@ func (r *rawFS) listCached(
 	ctx *requestCtx, in *fuse.ReadIn, entrySize int, plus bool, dot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
-	l := r.listingOf(in)
-	if l == nil {
+	listing := r.listingOf(in)
+	if listing == nil {
 		return r.fillListing(ctx, in, entrySize, plus, dot, add)
 	}
 
 	sent := func(e fuse.DirEntry, fits bool) bool {
 		if fits {
-			l.noteSent(e)
+			listing.noteSent(e)
 			if e.Mode != typeBits[meta.Dir] {
-				l.noteSentFile(r.longUntil(meta.Ino(e.Ino)))
+				listing.noteSentFile(r.longUntil(meta.Ino(e.Ino)))
 			}
 		}
 		return fits
 	}
 
-	st := r.fillListing(ctx, in, entrySize, plus,
+	status := r.fillListing(ctx, in, entrySize, plus,
 		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
 		func(e fuse.DirEntry, x *vfs.ListedEntry) bool { return sent(e, add(e, x)) })
 
 	// A reply without entries is the end of the listing.
-	if st.Ok() && l.next == in.Offset {
-		return r.status(r.endListing(l, meta.Ino(in.NodeId)))
+	if status.Ok() && listing.next == in.Offset {
+		return r.status(r.endListing(listing, meta.Ino(in.NodeId)))
 	}
-	return st
+	return status
 }
 
 // fillListing adds entries from in.Offset on until one does not fit. entrySize is the approximate size of an entry.
@@ -126,24 +126,24 @@ func (r *rawFS) fillListing(
 	room := min(int(in.Size), listReplyMax)
 	for room > 0 {
 		want := room/entrySize + 1
-		ls, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.DirCursor(cursor), want, plus, &r.refs)
+		entries, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.DirCursor(cursor), want, plus, &r.refs)
 		if err != nil {
 			return r.status(err)
 		}
 
-		for i := range ls {
-			l := &ls[i]
+		for i := range entries {
+			l := &entries[i]
 			e := fuse.DirEntry{
 				Name: l.Name, Ino: l.Inode.ShownIno(), Mode: typeBits[l.Inode.Type], Off: uint64(l.Cursor),
 			}
 			if !add(e, l) {
-				r.dropEntryRefs(ls[i:])
+				r.dropEntryRefs(entries[i:])
 				return fuse.OK
 			}
 			cursor = uint64(l.Cursor)
 			room -= entrySize
 		}
-		if len(ls) < want {
+		if len(entries) < want {
 			return fuse.OK
 		}
 	}
@@ -151,10 +151,10 @@ func (r *rawFS) fillListing(
 }
 
 // dropEntryRefs drops the references of entries that do not fit into the reply.
-func (r *rawFS) dropEntryRefs(ls []vfs.ListedEntry) {
-	for i := range ls {
-		if ls[i].Full {
-			r.refs.Drop(ls[i].Inode.Ino)
+func (r *rawFS) dropEntryRefs(entries []vfs.ListedEntry) {
+	for i := range entries {
+		if entries[i].Full {
+			r.refs.Drop(entries[i].Inode.Ino)
 		}
 	}
 }

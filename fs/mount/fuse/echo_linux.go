@@ -32,24 +32,26 @@ func (s *Server) UseEvents(q *echo.Queue) { s.raw.events = q }
 func (s *Server) Watches() (map[meta.Ino]bool, time.Duration) { return echo.FindWatches(s.device) }
 
 // Repeat implements echo.WatchedMount.
-func (s *Server) Repeat(ctx context.Context, step echo.Step) error { return s.caller.Repeat(ctx, step) }
+func (s *Server) Repeat(ctx context.Context, step echo.Step) error {
+	return s.echoRunner.Repeat(ctx, step)
+}
 
 // intercept answers a request of dfs-echo. It returns nil if the request must be answered as usual.
-func (s *Server) intercept(x *requestBuffer) (reply []byte) {
-	h := requestAs[fuse.InHeader](x)
-	if !s.caller.Threads.Has(h.Pid) || isHarmless(x) {
+func (s *Server) intercept(req *requestBuffer) (reply []byte) {
+	h := requestAs[fuse.InHeader](req)
+	if !s.echoRunner.Threads.Has(h.Pid) || isHarmless(req) {
 		return nil
 	}
 
 	body := []byte(nil)
 	err := error(unix.EAGAIN)
-	if t := s.caller.ActiveStepOf(h.Pid); t != nil {
+	if step := s.echoRunner.ActiveStepOf(h.Pid); step != nil {
 		ctx := &requestCtx{raw: s.raw, requestStamp: requestStamp{h.Pid, time.Now()}}
 		defer ctx.release()
-		t.Lock()
-		defer t.Unlock()
-		if body, err = (stepResponder{s, t, ctx}).answer(x); err != nil {
-			t.Refusal = err
+		step.Lock()
+		defer step.Unlock()
+		if body, err = (stepResponder{s, step, ctx}).answer(req); err != nil {
+			step.Refusal = err
 		}
 	}
 
@@ -65,7 +67,7 @@ func (s *Server) intercept(x *requestBuffer) (reply []byte) {
 // failReplays fails the requests of dfs-echo that wait for the drive.
 func (s *Server) failReplays() {
 	for _, c := range s.raw.calls.all() {
-		if s.caller.Threads.Has(c.thread) && c.opcode != opWrite { // those are the pages of other programs
+		if s.echoRunner.Threads.Has(c.thread) && c.opcode != opWrite { // those are the pages of other programs
 			c.stop()
 		}
 	}
@@ -81,12 +83,12 @@ func errnoKeepingNames(opcode uint32) unix.Errno {
 }
 
 // isHarmless reports whether a request only reads, or is one that the kernel sends for other programs.
-func isHarmless(x *requestBuffer) bool {
-	switch requestAs[fuse.InHeader](x).Opcode {
+func isHarmless(req *requestBuffer) bool {
+	switch requestAs[fuse.InHeader](req).Opcode {
 	case opGetattr, opGetxattr, opForget, opBatchForget, opInterrupt, opRelease, opReleaseDir:
 		return true
 	}
-	return isMappedWrite(x.request)
+	return isMappedWrite(req.request)
 }
 
 // stepResponder answers one request of a step.
@@ -97,28 +99,28 @@ type stepResponder struct {
 }
 
 // answer returns the body of the reply. It fails for each request that is not the next one of the step.
-func (r stepResponder) answer(x *requestBuffer) ([]byte, error) {
-	h := requestAs[fuse.InHeader](x)
+func (r stepResponder) answer(req *requestBuffer) ([]byte, error) {
+	h := requestAs[fuse.InHeader](req)
 	node := meta.Ino(h.NodeId)
 	op := h.Opcode
 
 	switch {
 	case op == opLookup && !r.Agreed:
-		return r.answerPathLookup(h, entryOf(x))
+		return r.answerPathLookup(h, entryOf(req))
 	case op == opStatfs && !r.Agreed:
 		return r.answerStatfs(node)
-	case op == opLookup && r.Made && r.Dropped && entryOf(x) == r.To.NameInDir: // gives the kernel its entry back
+	case op == opLookup && r.Made && r.Dropped && entryOf(req) == r.To.NameInDir: // gives the kernel its entry back
 		return r.answerPathLookup(h, r.To.NameInDir)
 	case !r.Agreed, r.Made:
 	case op == opLookup:
-		return r.answerEventLookup(entryOf(x))
+		return r.answerEventLookup(entryOf(req))
 	case r.Call == echo.Create && (op == opMknod || op == opMkdir) && r.Absent:
 		return r.succeed(r.newGhostEntry())
 	case r.Call == echo.Remove && (op == opUnlink || op == opRmdir) && r.Ghost,
 		r.Call == echo.Move && op == opRename2 && r.Ghost && r.Absent:
 		return r.succeed(nil)
 	case node != r.Ino:
-	case op == opRemovexattr && entryOf(x).Name == echo.Attribute,
+	case op == opRemovexattr && entryOf(req).Name == echo.Attribute,
 		r.Call == echo.Close && (op == opFallocate || op == opFlush):
 		return nil, nil
 	case r.Call == echo.Close && op == opOpen:
@@ -129,9 +131,9 @@ func (r stepResponder) answer(x *requestBuffer) ([]byte, error) {
 }
 
 // entryOf returns the node of a request, and the name that follows its header.
-func entryOf(x *requestBuffer) meta.NameInDir {
-	name, _, _ := bytes.Cut(x.request[unsafe.Sizeof(fuse.InHeader{}):], []byte{0})
-	return meta.NameInDir{Dir: meta.Ino(requestAs[fuse.InHeader](x).NodeId), Name: string(name)}
+func entryOf(req *requestBuffer) meta.NameInDir {
+	name, _, _ := bytes.Cut(req.request[unsafe.Sizeof(fuse.InHeader{}):], []byte{0})
+	return meta.NameInDir{Dir: meta.Ino(requestAs[fuse.InHeader](req).NodeId), Name: string(name)}
 }
 
 // answerPathLookup answers a look-up on the way to a place, truthfully.

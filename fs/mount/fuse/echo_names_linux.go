@@ -48,18 +48,18 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 
 		_, cwdErr := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
 		r.events.NoteDirLookup(name, ctx.thread, cwdErr != nil)
-		t := r.dirUsers.barred.Load()
-		if t == nil || t.To.NameInDir != name {
+		step := r.dirUsers.barred.Load()
+		if step == nil || step.To.NameInDir != name {
 			return e, nil
 		}
 
 		// A step is about to drop this name from the kernel, so the look-up waits for it and starts again.
 		r.refs.Drop(e.Inode.Ino)
 		select {
-		case <-t.Ended:
+		case <-step.Ended:
 		case <-time.After(barredTimeout):
 		}
-		r.dirUsers.barred.CompareAndSwap(t, nil)
+		r.dirUsers.barred.CompareAndSwap(step, nil)
 	}
 }
 

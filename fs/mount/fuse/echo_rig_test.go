@@ -69,7 +69,7 @@ func (r *echoRig) mount(point string, opts Options) {
 	r.must(err)
 	r.Server = s
 	s.loop.intercept = func(x *requestBuffer) []byte {
-		if thread := requestAs[fuse.InHeader](x).Pid; s.caller.ActiveStepOf(thread) != nil {
+		if thread := requestAs[fuse.InHeader](x).Pid; s.echoRunner.ActiveStepOf(thread) != nil {
 			r.thread.Store(thread)
 		}
 		if hook := r.hook.Load(); hook != nil {

@@ -367,5 +367,5 @@ func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
 		t.Errorf("the step of a killed process: %v", err)
 	}
 	r.must(r.repeat(echo.Remove, "d/old", ""))
-	until(t, "the old thread to be forgotten", func() bool { return !r.caller.Threads.Has(first) })
+	until(t, "the old thread to be forgotten", func() bool { return !r.echoRunner.Threads.Has(first) })
 }

@@ -124,12 +124,12 @@ func requestAs[T any](x *requestBuffer) *T { return (*T)(unsafe.Pointer(&x.reque
 func (r *requestBuffer) origin() requestOrigin {
 	h := requestAs[fuse.InHeader](r)
 	var size, flags uint32
-	var locks uint64
+	var lockedDir uint64
 	switch h.Opcode {
 	case opForget, opBatchForget, opRelease, opReleaseDir, opInterrupt:
 		return requestOrigin{}
 	case opCreate, opMknod, opMkdir, opSymlink, opLink, opUnlink, opRmdir, opRename, opRename2:
-		locks = h.NodeId
+		lockedDir = h.NodeId
 	case opRead:
 		size = requestAs[fuse.ReadIn](r).Size
 		flags = requestAs[fuse.ReadIn](r).Flags
@@ -139,7 +139,7 @@ func (r *requestBuffer) origin() requestOrigin {
 	}
 	// The kernel may send several large or direct transfers of one thread at once. All programs outside the daemon's
 	// process namespace have the number 0.
-	return requestOrigin{thread: h.Pid, lockedDir: locks,
+	return requestOrigin{thread: h.Pid, lockedDir: lockedDir,
 		parallel: size > mediumBytes || flags&unix.O_DIRECT != 0 || h.Pid == 0}
 }
 

@@ -16,17 +16,17 @@ func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *f
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	m := modeOf(in.Flags)
-	m.KillPriv = in.OpenFlags&fuse.OPEN_KILL_SUIDGID != 0
-	m.PID = in.Pid
+	mode := modeOf(in.Flags)
+	mode.KillPriv = in.OpenFlags&fuse.OPEN_KILL_SUIDGID != 0
+	mode.PID = in.Pid
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
-	e, o, err := r.fs.Create(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, m, &r.refs)
+	entry, opened, err := r.fs.Create(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, mode, &r.refs)
 	if err != nil {
 		return r.nameChangeStatus(err, nameInNode{in.NodeId, name})
 	}
 
-	r.fillEntry(ctx.requestStamp, &out.EntryOut, &e)
-	r.fillOpen(&out.OpenOut, o, m, in.Flags)
+	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
+	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
 	return fuse.OK
 }
 
@@ -35,16 +35,16 @@ func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOu
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	m := modeOf(in.Flags)
-	m.PID = in.Pid
+	mode := modeOf(in.Flags)
+	mode.PID = in.Pid
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
-	e, o, err := r.fs.Tmpfile(ctx, caller, meta.Ino(in.NodeId), in.Mode&07777, m, &r.refs)
+	entry, opened, err := r.fs.Tmpfile(ctx, caller, meta.Ino(in.NodeId), in.Mode&07777, mode, &r.refs)
 	if err != nil {
 		return r.status(err)
 	}
 
-	r.fillEntry(ctx.requestStamp, &out.EntryOut, &e)
-	r.fillOpen(&out.OpenOut, o, m, in.Flags)
+	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
+	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
 	return fuse.OK
 }
 
@@ -52,37 +52,37 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	m := modeOf(in.Flags)
-	m.KillPriv = in.Mode&fuse.OPEN_KILL_SUIDGID != 0
-	m.PID = in.Pid
+	mode := modeOf(in.Flags)
+	mode.KillPriv = in.Mode&fuse.OPEN_KILL_SUIDGID != 0
+	mode.PID = in.Pid
 	if r.mapsDirect {
 		ago := r.refs.changedAgo(meta.Ino(in.NodeId))
-		m.RecentlyChanged = ago < busyDuration
-		m.Changing = ago < changingDuration
+		mode.RecentlyChanged = ago < busyDuration
+		mode.Changing = ago < changingDuration
 	}
 
-	o, err := r.fs.Open(ctx, meta.Ino(in.NodeId), m)
+	opened, err := r.fs.Open(ctx, meta.Ino(in.NodeId), mode)
 	if err != nil {
 		return r.status(err)
 	}
-	r.fillOpen(out, o, m, in.Flags)
+	r.fillOpen(out, opened, mode, in.Flags)
 	return fuse.OK
 }
 
 // fillOpen fills the reply to an open. If the file is opened for appending, the reply turns off the kernel's page cache
 // for this open. The kernel would cache appended bytes at the end of the file as it knows it. But another mount may
 // append first, and the daemon then puts the bytes at a later offset.
-func (r *rawFS) fillOpen(out *fuse.OpenOut, o vfs.OpenResult, m vfs.OpenMode, flags uint32) {
-	out.Fh = uint64(o.Handle)
-	r.readahead.prepare(o.Distant)
-	if o.Direct || (m.Write && flags&syscall.O_APPEND != 0) {
+func (r *rawFS) fillOpen(out *fuse.OpenOut, opened vfs.OpenResult, mode vfs.OpenMode, flags uint32) {
+	out.Fh = uint64(opened.Handle)
+	r.readahead.prepare(opened.Distant)
+	if opened.Direct || (mode.Write && flags&syscall.O_APPEND != 0) {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
 		r.direct.Store(out.Fh, r.ledger.Add(ledger.Entry{Kind: ledger.Direct, ID: out.Fh}))
 	}
-	if o.KeepCache {
+	if opened.KeepCache {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
-	if o.NoFlush {
+	if opened.NoFlush {
 		out.OpenFlags |= fuse.FOPEN_NOFLUSH
 	}
 }
@@ -91,15 +91,15 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	l := &readLoan{off: int64(in.Offset)}
+	loan := &readLoan{off: int64(in.Offset)}
 	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
-		r.fs.PagesFilled(ctx.node, l.off, l.off+min(int64(in.Size), math.MaxInt64-l.off))
-		defer r.fs.Refills(ctx.node).BeginRead(in.Pid, l.off, int(in.Size))()
+		r.fs.PagesFilled(ctx.node, loan.off, loan.off+min(int64(in.Size), math.MaxInt64-loan.off))
+		defer r.fs.Refills(ctx.node).BeginRead(in.Pid, loan.off, int(in.Size))()
 	}
 
-	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), l.off, buf[:min(len(buf), int(in.Size))], &l.ReadLoan)
-	if !l.Empty() {
-		readLoans.Store(&buf[0], l)
+	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), loan.off, buf[:min(len(buf), int(in.Size))], &loan.ReadLoan)
+	if !loan.Empty() {
+		readLoans.Store(&buf[0], loan)
 	}
 	if err != nil {
 		return nil, r.status(err)

@@ -28,19 +28,19 @@ const (
 // runs, it calls settle, which must flush. After an error the mount is served as before.
 func (s *Server) HandOver(ctx context.Context, settle func(context.Context) error) error {
 	for timeout := quietFirstTimeout; ; timeout *= 2 {
-		h, err := s.loop.halt()
+		halt, err := s.loop.halt()
 		if err != nil {
 			return fault.WrapKind("stop reading requests", fault.Other, err)
 		}
 
-		if err = s.quiesce(ctx, h, timeout, settle); err == nil {
+		if err = s.quiesce(ctx, halt, timeout, settle); err == nil {
 			s.handedOver.Store(true)
 			// Only waits for locks are open. Before Linux 6.9 they fail when this process ends.
 			_ = s.loop.control(func(device int) error { return mount.Device(device).Resend() })
 			return nil
 		}
 
-		s.loop.resume(h)
+		s.loop.resume(halt)
 		if fault.KindOf(err) != fault.Busy || !clock.Sleep(ctx, quietPause) {
 			return err
 		}
@@ -48,7 +48,7 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 }
 
 func (s *Server) quiesce(
-	ctx context.Context, h *haltState, timeout time.Duration, settle func(context.Context) error,
+	ctx context.Context, halt *haltState, timeout time.Duration, settle func(context.Context) error,
 ) error {
 	waitUntil := func(done func() bool) bool {
 		for end := time.Now().Add(timeout); !done(); {
@@ -65,7 +65,7 @@ func (s *Server) quiesce(
 
 		// Each worker must be parked or wait for a lock. The second count detects a worker that started or ended
 		// meanwhile.
-		return int(h.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.workers.count() == workers
+		return int(halt.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.workers.count() == workers
 	}) {
 		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")
 	}

@@ -28,7 +28,7 @@ const (
 )
 
 // giveToHolder gives a new mount to the holder, with a new ledger. ended is that of the last mount, or nil.
-func (s *Server) giveToHolder(t ledger.MountTerms, ended *ledger.Ledger) error {
+func (s *Server) giveToHolder(terms ledger.MountTerms, ended *ledger.Ledger) error {
 	if !s.cloned {
 		return errors.New("this user cannot clone the device /dev/fuse")
 	}
@@ -43,7 +43,7 @@ func (s *Server) giveToHolder(t ledger.MountTerms, ended *ledger.Ledger) error {
 		return err
 	}
 
-	l := ledger.New(memory, t)
+	l := ledger.New(memory, terms)
 	l.BeginReading()
 	unserved := l.Add(ledger.Entry{Kind: ledger.Unserved})
 	if ended != nil {
@@ -62,7 +62,7 @@ func (s *Server) useLedger(l *ledger.Ledger) {
 	s.raw.ledger = l
 	s.raw.refs.ledger = l
 	s.loop.ledger = l
-	s.caller.Threads.Use(l)
+	s.echoRunner.Threads.Use(l)
 	s.raw.moves.lastFakeIno.Store(l.FirstNumber())
 }
 
@@ -81,25 +81,25 @@ type previousMount struct {
 	below  *mount.CoveredDir
 }
 
-func findPreviousMount(point string, opts Options) (p previousMount) {
+func findPreviousMount(point string, opts Options) (previous previousMount) {
 	held, waited := opts.Holder.Take()
 	if held == nil {
-		return p
+		return previous
 	}
 
 	defer unix.Close(held.Ledger)
-	p = previousMount{device: held.Device, waited: waited, below: mount.NewCoveredDir(held.Below, point)}
+	previous = previousMount{device: held.Device, waited: waited, below: mount.NewCoveredDir(held.Below, point)}
 	var err error
-	p.memory, err = ledger.Map(held.Ledger)
+	previous.memory, err = ledger.Map(held.Ledger)
 	if err != nil {
 		opts.Log.Warn("cannot read the ledger of the last daemon", "err", err)
 	}
 
-	p.ledger = ledger.Open(p.memory)
-	if p.ledger != nil {
-		recordUndoneInboxes(p.ledger)
+	previous.ledger = ledger.Open(previous.memory)
+	if previous.ledger != nil {
+		recordUndoneInboxes(previous.ledger)
 	}
-	return p
+	return previous
 }
 
 // close releases a previous mount that was not taken over.
@@ -198,8 +198,8 @@ func (s *Server) dropInode(ino meta.Ino, off int64) {
 func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	r := s.raw
 	open := r.inheritHandles()
-	if r.gates != nil {
-		defer r.gates.InheritListings(vfs.OpenDirs(r.ledger))
+	if r.barriers != nil {
+		defer r.barriers.InheritListings(vfs.OpenDirs(r.ledger))
 	}
 
 	dropped := make(chan struct{})

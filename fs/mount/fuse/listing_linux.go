@@ -41,27 +41,27 @@ func (r *rawFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) f
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	l := r.claimListing(meta.Ino(in.NodeId))
+	listing := r.claimListing(meta.Ino(in.NodeId))
 	var claim *coherence.ListingHandle
-	if l != nil {
-		claim = l.ListingHandle
+	if listing != nil {
+		claim = listing.ListingHandle
 	}
 
-	d, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
-	out.Fh = uint64(d.Handle)
+	opened, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
+	out.Fh = uint64(opened.Handle)
 	if r.events != nil && err == nil {
 		r.dirUsers.open.Store(out.Fh, ctx.node)
 	}
 
-	if d.UseCache {
+	if opened.UseCache {
 		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
-		l.record = r.ledger.Add(ledger.Entry{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})
-		r.cachedDirs.Store(out.Fh, l)
-	} else if l != nil {
-		l.close()
+		listing.record = r.ledger.Add(ledger.Entry{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})
+		r.cachedDirs.Store(out.Fh, listing)
+	} else if listing != nil {
+		listing.close()
 	}
 
-	if d.KeepCache || !d.UseCache { // the pages may belong to another handle
+	if opened.KeepCache || !opened.UseCache { // the pages may belong to another handle
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
 	return r.status(err)

@@ -71,8 +71,8 @@ func (l *requestLoop) cutOff() {
 // runWorker is one worker. It reads and answers requests until the connection ends, or enough other workers read.
 func (l *requestLoop) runWorker() {
 	growStack()
-	x := newRequestBuffer()
-	defer x.release()
+	req := newRequestBuffer()
+	defer req.release()
 
 	for next := stepRead; next != stepEnd; {
 		// A request that is there at once says nothing about the use of polls. Its program may have run on this
@@ -82,7 +82,7 @@ func (l *requestLoop) runWorker() {
 		}
 
 		l.park()
-		if err := x.read(l.device, l.ledger); err == unix.EAGAIN { // halted
+		if err := req.read(l.device, l.ledger); err == unix.EAGAIN { // halted
 			continue
 		} else if err != nil {
 			l.failWorker(err)
@@ -90,35 +90,35 @@ func (l *requestLoop) runWorker() {
 		}
 
 		if l.isCutOff.Load() {
-			noteUndone(l.ledger, x.request)
-			_ = x.refuse(l.device) // it fails if the connection has ended, and then so does the next read
+			noteUndone(l.ledger, req.request)
+			_ = req.refuse(l.device) // it fails if the connection has ended, and then so does the next read
 			continue
 		}
 
-		from := x.origin()
-		opcode := requestAs[fuse.InHeader](x).Opcode
+		from := req.origin()
+		opcode := requestAs[fuse.InHeader](req).Opcode
 
 		// Another worker must start before the answer, which may wait for a long time.
 		l.startAsNeeded(l.workers.noteReceived(from))
 		began := time.Now()
-		if err := l.answer(x); err != nil {
+		if err := l.answer(req); err != nil {
 			l.logRefusedReply(opcode, err)
 		}
 		next = l.workers.noteAnswered(from, began, time.Now())
 	}
 }
 
-func (l *requestLoop) answer(x *requestBuffer) error {
+func (l *requestLoop) answer(req *requestBuffer) error {
 	if l.intercept != nil {
-		if reply := l.intercept(x); reply != nil {
-			x.dropRequest()
+		if reply := l.intercept(req); reply != nil {
+			req.dropRequest()
 			return writeReply(l.device, reply)
 		}
 	}
 
-	x.appending = noteAppend(l.ledger, x)
-	err := x.answer(l.device, l.protocol)
-	l.ledger.Remove(x.appending) // not deferred, because a panic must leave the record
+	req.appending = noteAppend(l.ledger, req)
+	err := req.answer(l.device, l.protocol)
+	l.ledger.Remove(req.appending) // not deferred, because a panic must leave the record
 	return err
 }
 

@@ -28,15 +28,15 @@ type dirReplyTracker struct {
 }
 
 // noteReply notes a reply with the attributes, and reports whether the kernel may cache it.
-func (t *dirReplyTracker) noteReply(to requestStamp, now time.Time) bool {
-	if t.replies > 0 && t.thread != to.thread {
+func (t *dirReplyTracker) noteReply(request requestStamp, now time.Time) bool {
+	if t.replies > 0 && t.thread != request.thread {
 		t.thread = 0
 	} else {
-		t.thread = to.thread
+		t.thread = request.thread
 	}
 	t.replies++
 	t.lastReply = now
-	return to.began.After(t.changedAt) // an earlier request may have read the state before the change
+	return request.began.After(t.changedAt) // an earlier request may have read the state before the change
 }
 
 // noteChange notes that a thread has changed a name, and reports whether a notify must follow.

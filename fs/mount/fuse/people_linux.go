@@ -9,7 +9,7 @@ import (
 // Requests and replies have this machine's numbers of users and groups, and package vfs has those of the drive.
 
 // renumbered returns the value of an extended attribute with other numbers, if it is an ACL.
-func (r *rawFS) renumbered(name string, value []byte, to func(*people.Map, uint32) uint32) []byte {
+func (r *rawFS) renumbered(name string, value []byte, translate func(*people.Map, uint32) uint32) []byte {
 	if r.ids == (people.IDs{}) || !meta.IsACL(name) {
 		return value
 	}
@@ -17,7 +17,7 @@ func (r *rawFS) renumbered(name string, value []byte, to func(*people.Map, uint3
 	if err != nil { // the op decides about empty and invalid lists
 		return value
 	}
-	user := func(id uint32) uint32 { return to(r.ids.Users, id) }
-	group := func(id uint32) uint32 { return to(r.ids.Groups, id) }
+	user := func(id uint32) uint32 { return translate(r.ids.Users, id) }
+	group := func(id uint32) uint32 { return translate(r.ids.Groups, id) }
 	return list.Renumber(user, group).Append(nil)
 }

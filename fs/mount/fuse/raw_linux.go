@@ -34,7 +34,7 @@ type rawFS struct {
 	dirUsers           dirUseTracker
 	calls              waitingRequests
 	meter              *mount.RequestMeter
-	gates              coherence.DirBarriers // nil: the mount has no driver
+	barriers           coherence.DirBarriers // nil: the mount has no driver
 	listings           coherence.ListingCache
 	listed             *mount.ListedDirSet // the directories of cachedDirs; the guard reads it
 	cachedDirs         sync.Map            // the *cachedListing of each handle that uses the kernel's cache

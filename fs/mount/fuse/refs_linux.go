@@ -26,7 +26,7 @@ type kernelRefs struct {
 
 // inodeRef is the state of one inode that the kernel knows.
 type inodeRef struct {
-	n            uint64
+	count        uint64
 	remoteChange *remoteChange    // nil until another mount changes the file's bytes
 	dirReplies   *dirReplyTracker // nil unless the inode is a directory
 	record       *ledger.Record
@@ -55,14 +55,14 @@ func (r *kernelRefs) Add(ino meta.Ino) {
 		s.counts = map[meta.Ino]inodeRef{}
 	}
 
-	c := s.counts[ino]
-	c.n = c.n + 1
-	c.added = true
-	if c.record == nil {
-		c.record = r.ledger.Add(ledger.Entry{Kind: ledger.Inode, Ino: uint64(ino), Count: c.n})
+	ref := s.counts[ino]
+	ref.count = ref.count + 1
+	ref.added = true
+	if ref.record == nil {
+		ref.record = r.ledger.Add(ledger.Entry{Kind: ledger.Inode, Ino: uint64(ino), Count: ref.count})
 	}
-	c.record.SetCount(c.n)
-	s.counts[ino] = c
+	ref.record.SetCount(ref.count)
+	s.counts[ino] = ref
 }
 
 // Drop removes a reference that no reply carries.
@@ -73,21 +73,21 @@ func (r *kernelRefs) forget(ino meta.Ino, n uint64) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.counts[ino]
-	if c.n <= n {
+	ref := s.counts[ino]
+	if ref.count <= n {
 		delete(s.counts, ino)
-		r.ledger.Remove(c.record)
+		r.ledger.Remove(ref.record)
 		r.marks.Forget(ino)
 		r.oldSizes.remove(ino)
 		return
 	}
 
-	c.n -= n
-	if c.n < c.surplus { // its FORGET was only late
-		c.surplus = 0
+	ref.count -= n
+	if ref.count < ref.surplus { // its FORGET was only late
+		ref.surplus = 0
 	}
-	c.record.SetCount(c.n)
-	s.counts[ino] = c
+	ref.record.SetCount(ref.count)
+	s.counts[ino] = ref
 }
 
 // inherit restores the counts of the last daemon, before any other use.
@@ -96,7 +96,7 @@ func (r *kernelRefs) inherit() {
 		r.shards[i].counts = map[meta.Ino]inodeRef{}
 	}
 	for record, e := range r.ledger.All(ledger.Inode) {
-		r.shards[e.Ino%refShards].counts[meta.Ino(e.Ino)] = inodeRef{n: e.Count, record: record, inherited: true}
+		r.shards[e.Ino%refShards].counts[meta.Ino(e.Ino)] = inodeRef{count: e.Count, record: record, inherited: true}
 		r.oldSizes.add(meta.Ino(e.Ino))
 	}
 }
@@ -118,14 +118,14 @@ func (r *kernelRefs) isExpected(ino meta.Ino) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.counts[ino]
-	return ino == meta.Root || c.n > c.surplus
+	return ino == meta.Root || c.count > c.surplus
 }
 
 // doubtCount notes that the kernel has long not known a counted inode. It reports whether the count can be the reason.
 func (r *kernelRefs) doubtCount(ino meta.Ino) (inherited bool) {
 	r.update(ino, func(c *inodeRef) {
 		if inherited = c.inherited; inherited {
-			c.surplus = c.n
+			c.surplus = c.count
 		}
 	})
 	return inherited
@@ -136,7 +136,7 @@ func (r *kernelRefs) doubtCount(ino meta.Ino) (inherited bool) {
 func (r *kernelRefs) noteUnknown(ino meta.Ino) {
 	r.update(ino, func(c *inodeRef) {
 		if !c.added {
-			c.surplus = c.n
+			c.surplus = c.count
 		}
 	})
 }
@@ -186,7 +186,7 @@ func (r *kernelRefs) count(ino meta.Ino) uint64 {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.counts[ino].n
+	return s.counts[ino].count
 }
 
 // all returns every inode that the kernel knows, and the root.

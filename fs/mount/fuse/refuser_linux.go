@@ -57,13 +57,13 @@ func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 	}
 	defer unix.SetNonblock(device, false)
 
-	x := newRequestBuffer()
-	defer x.release()
+	req := newRequestBuffer()
+	defer req.release()
 	for ctx.Err() == nil {
-		switch err := x.read(device, l); err {
+		switch err := req.read(device, l); err {
 		case nil:
-			noteUndone(l, x.request)
-			if err := x.refuse(device); err != nil {
+			noteUndone(l, req.request)
+			if err := req.refuse(device); err != nil {
 				return err
 			}
 		case unix.EAGAIN:

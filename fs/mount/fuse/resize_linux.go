@@ -67,23 +67,23 @@ func (t *sizeTracker) mustSkipNotify(now time.Time) bool {
 }
 
 // noteReply notes a reply with the current size, and reports whether the kernel may cache it.
-func (t *sizeTracker) noteReply(to requestStamp, now time.Time) bool {
+func (t *sizeTracker) noteReply(request requestStamp, now time.Time) bool {
 	if t.phase >= sizeNotified {
-		follows := to.began.Sub(t.since) >= settleTime ||
-			(to.thread != 0 && to.thread == t.last.thread && to.began.After(t.last.began))
+		follows := request.began.Sub(t.since) >= settleTime ||
+			(request.thread != 0 && request.thread == t.last.thread && request.began.After(t.last.began))
 		switch {
 		case follows && t.phase == sizeNotified:
 			t.phase = sizeAnswered
-			t.last = to
+			t.last = request
 			t.since = now
 		case follows:
 			t.phase = sizeSettled
 		case t.phase == sizeNotified:
-			t.last = to
+			t.last = request
 		}
 	}
 	// A request that began before the last skipped notify may have read the state before that change.
-	return t.phase == sizeSettled && to.began.After(t.skippedAt)
+	return t.phase == sizeSettled && request.began.After(t.skippedAt)
 }
 
 // withSizeTracker calls f with the sizeTracker of ino, if others have changed the inode's bytes.
@@ -108,15 +108,15 @@ func (r *kernelRefs) markSizeSettled(ino meta.Ino) {
 }
 
 // attrValidity is like remaining, for the attributes in a reply. It returns 0 while the file is unsettled.
-func (r *rawFS) attrValidity(to requestStamp, st *meta.Inode, until time.Duration) time.Duration {
+func (r *rawFS) attrValidity(request requestStamp, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
 	if st.Type == meta.Dir {
 		r.hideLongNames(st)
-		if r.gates != nil {
-			left = min(left, r.remaining(r.gates.DirsUntil()))
+		if r.barriers != nil {
+			left = min(left, r.remaining(r.barriers.DirsUntil()))
 		}
 		r.refs.withDirTracker(st.Ino, func(p *dirReplyTracker) {
-			if !p.noteReply(to, time.Now()) {
+			if !p.noteReply(request, time.Now()) {
 				left = 0
 			}
 		})
@@ -131,7 +131,7 @@ func (r *rawFS) attrValidity(to requestStamp, st *meta.Inode, until time.Duratio
 		if st.Type != meta.File {
 			z.phase = sizeSettled
 		}
-		if !z.noteReply(to, time.Now()) {
+		if !z.noteReply(request, time.Now()) {
 			left = 0
 		}
 	})

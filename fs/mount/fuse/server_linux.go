@@ -42,7 +42,7 @@ type Server struct {
 	guard         *guard.Guard      // nil if there is none
 	refuser       *startupRefuser   // until Run; nil if requests wait without a limit
 	coveredDir    *mount.CoveredDir // usually nil for root
-	caller        echo.HelperRunner
+	echoRunner    echo.HelperRunner
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
 	handedOver   atomic.Bool // by HandOver: Run must leave the connection alone
@@ -133,9 +133,9 @@ func newServer(point string, device int, fs *vfs.FS, opts Options) *Server {
 	s.raw.ids = opts.IDs
 	s.raw.allFilesOld = opts.OldFiles
 	s.raw.isSquashed = opts.Squash
-	s.caller.Point = point
-	s.caller.Program = opts.Echo
-	s.caller.Threads.Disconnected = s.hasEnded
+	s.echoRunner.Point = point
+	s.echoRunner.Program = opts.Echo
+	s.echoRunner.Threads.Disconnected = s.hasEnded
 	s.raw.notifier = &s.notifier
 	s.raw.forgetName = s.InvalEntry
 	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
@@ -173,36 +173,36 @@ func (s *Server) openLoop() error {
 		}
 	}
 
-	var answers fuse.RawFileSystem = s.raw
+	var handler fuse.RawFileSystem = s.raw
 	if s.opts.Squash != nil {
-		answers = &rootSquashFS{s.raw, s.opts.Squash}
+		handler = &rootSquashFS{s.raw, s.opts.Squash}
 	}
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
-	s.loop = newRequestLoop(device, fuse.NewProtocolServer(answers, s.options()), s.opts.Log, ended)
+	s.loop = newRequestLoop(device, fuse.NewProtocolServer(handler, s.options()), s.opts.Log, ended)
 	s.loop.intercept = s.intercept
 	return nil
 }
 
 // connect answers the INIT request of a new mount.
-func (s *Server) connect() (t ledger.MountTerms, err error) {
+func (s *Server) connect() (terms ledger.MountTerms, err error) {
 	if err := s.openLoop(); err != nil {
-		return t, err
+		return terms, err
 	}
 
-	x := newRequestBuffer()
-	defer x.release()
-	if err := x.read(s.loop.device, nil); err != nil {
-		return t, err
+	req := newRequestBuffer()
+	defer req.release()
+	if err := req.read(s.loop.device, nil); err != nil {
+		return terms, err
 	}
-	copy(t.Init[:], x.request)
-	x.dropRequest()
+	copy(terms.Init[:], req.request)
+	req.dropRequest()
 
-	reply, err := s.initialize(t.Init)
+	reply, err := s.initialize(terms.Init)
 	if err == nil {
-		t.Sum = s.termsSum(t.Init[:], reply)
+		terms.Sum = s.termsSum(terms.Init[:], reply)
 		_, err = unix.Write(s.loop.device, reply)
 	}
-	return t, err
+	return terms, err
 }
 
 // initialize learns the kernel's abilities from its INIT request, and returns the reply.
@@ -265,7 +265,7 @@ func (s *Server) startGuard(ctx context.Context) {
 func (s *Server) Use(fs *vfs.FS) { s.raw.fs = fs }
 
 // UseBarriers implements coherence.BarrierKernel. Call it before Run.
-func (s *Server) UseBarriers(g coherence.DirBarriers) { s.raw.gates = g }
+func (s *Server) UseBarriers(g coherence.DirBarriers) { s.raw.barriers = g }
 
 func (s *Server) options() *fuse.MountOptions {
 	return &fuse.MountOptions{
@@ -317,8 +317,8 @@ func (s *Server) Run(ctx context.Context) error {
 	}()
 	s.opts.Holder.Serving()
 	watchers.Go(func() { s.raw.calls.run(watchCtx) })
-	watchers.Go(func() { s.caller.Threads.Run(watchCtx) })
-	defer s.caller.Close()
+	watchers.Go(func() { s.echoRunner.Threads.Run(watchCtx) })
+	defer s.echoRunner.Close()
 
 	guardCtx, stopGuard := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopGuard()

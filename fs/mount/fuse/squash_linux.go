@@ -54,23 +54,23 @@ func (s *rootSquashFS) newChecker(h *fuse.InHeader) *accessChecker {
 		return nil
 	}
 
-	r := &accessChecker{fs: s.fs, ctx: &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}}}
+	checker := &accessChecker{fs: s.fs, ctx: &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}}}
 	if h.Uid == 0 {
 		// root could have chosen any group
 		h.Uid = nobody
 		h.Gid = nobody
-		r.groupsRead = true
+		checker.groupsRead = true
 	}
 	if h.Gid == 0 {
 		h.Gid = nobody
 	}
 
 	gid := h.Gid
-	r.subject = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
+	checker.subject = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
 		g = s.ids.Groups.Here(g)
-		return g != 0 && (g == gid || slices.Contains(r.extraGroups(), g))
+		return g != 0 && (g == gid || slices.Contains(checker.extraGroups(), g))
 	}}
-	return r
+	return checker
 }
 
 // end must be called when the request is answered.
@@ -101,8 +101,8 @@ func (c *accessChecker) extraGroups() []uint32 {
 
 // statAccess returns the attributes of an inode, and what decides about the access to it.
 func (c *accessChecker) statAccess(ino uint64) (meta.Inode, acl.FilePerms, fuse.Status) {
-	i, list, err := c.fs.Access(c.ctx, meta.Ino(ino))
-	return i, acl.FilePerms{UID: i.UID, GID: i.GID, Mode: i.Mode, List: list}, toStatus(err)
+	inode, list, err := c.fs.Access(c.ctx, meta.Ino(ino))
+	return inode, acl.FilePerms{UID: inode.UID, GID: inode.GID, Mode: inode.Mode, List: list}, toStatus(err)
 }
 
 // checkRights returns EACCES unless the user has these rights. A nil checker may do everything.
@@ -110,8 +110,8 @@ func (c *accessChecker) checkRights(ino uint64, want uint32) fuse.Status {
 	if c == nil {
 		return fuse.OK
 	}
-	_, f, st := c.statAccess(ino)
-	if st.Ok() && !f.May(c.subject, want) {
+	_, perms, st := c.statAccess(ino)
+	if st.Ok() && !perms.May(c.subject, want) {
 		return fuse.EACCES
 	}
 	return st
@@ -122,8 +122,8 @@ func (c *accessChecker) checkOwner(ino uint64) fuse.Status {
 	if c == nil {
 		return fuse.OK
 	}
-	i, _, st := c.statAccess(ino)
-	if st.Ok() && i.UID != c.subject.UID {
+	inode, _, st := c.statAccess(ino)
+	if st.Ok() && inode.UID != c.subject.UID {
 		return fuse.EPERM
 	}
 	return st
@@ -170,8 +170,8 @@ func (c *accessChecker) isPrivateDir(dir uint64) bool {
 	if c == nil {
 		return false
 	}
-	i, _, st := c.statAccess(dir)
-	return !st.Ok() || isPrivate(&i)
+	inode, _, st := c.statAccess(dir)
+	return !st.Ok() || isPrivate(&inode)
 }
 
 func isPrivate(dir *meta.Inode) bool {
@@ -187,24 +187,24 @@ func (c *accessChecker) uncacheIfPrivate(dir uint64, out *fuse.EntryOut, st fuse
 }
 
 func (s *rootSquashFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.newChecker(h)
-	defer r.end()
-	if r != nil && (name == "." || name == "..") {
+	checker := s.newChecker(h)
+	defer checker.end()
+	if checker != nil && (name == "." || name == "..") {
 		return fuse.EACCES // a handle leads past the directories above
 	}
-	if st := r.checkRights(h.NodeId, mayExecute); !st.Ok() {
+	if st := checker.checkRights(h.NodeId, mayExecute); !st.Ok() {
 		return st
 	}
-	return r.uncacheIfPrivate(h.NodeId, out, s.lookup(h, name, out, r))
+	return checker.uncacheIfPrivate(h.NodeId, out, s.lookup(h, name, out, checker))
 }
 
-func (s *rootSquashFS) Open(c <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if st := r.checkRights(in.NodeId, rightsForOpen(in.Flags)); !st.Ok() {
+func (s *rootSquashFS) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if st := checker.checkRights(in.NodeId, rightsForOpen(in.Flags)); !st.Ok() {
 		return st
 	}
-	return s.rawFS.Open(c, in, out)
+	return s.rawFS.Open(cancel, in, out)
 }
 
 // rightsForOpen returns the rights that an open needs.
@@ -222,21 +222,21 @@ func rightsForOpen(flags uint32) (want uint32) {
 	return want
 }
 
-func (s *rootSquashFS) OpenDir(c <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if st := r.checkRights(in.NodeId, mayRead); !st.Ok() {
+func (s *rootSquashFS) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if st := checker.checkRights(in.NodeId, mayRead); !st.Ok() {
 		return st
 	}
-	return s.rawFS.OpenDir(c, in, out)
+	return s.rawFS.OpenDir(cancel, in, out)
 }
 
 // ReadDirPlus gives the kernel no attributes with the names of a private directory, because it would cache the names.
-func (s *rootSquashFS) ReadDirPlus(c <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if !r.isPrivateDir(in.NodeId) {
-		return s.rawFS.ReadDirPlus(c, in, out)
+func (s *rootSquashFS) ReadDirPlus(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if !checker.isPrivateDir(in.NodeId) {
+		return s.rawFS.ReadDirPlus(cancel, in, out)
 	}
 	add := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
 	ctx := s.newRequestCtx(&in.InHeader)
@@ -246,109 +246,110 @@ func (s *rootSquashFS) ReadDirPlus(c <-chan struct{}, in *fuse.ReadIn, out *fuse
 	})
 }
 
-func (s *rootSquashFS) Create(c <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if st := r.checkCreate(in.NodeId); !st.Ok() {
+func (s *rootSquashFS) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if st := checker.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
-	return r.uncacheIfPrivate(in.NodeId, &out.EntryOut, s.rawFS.Create(c, in, name, out))
+	return checker.uncacheIfPrivate(in.NodeId, &out.EntryOut, s.rawFS.Create(cancel, in, name, out))
 }
 
-func (s *rootSquashFS) Tmpfile(c <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if st := r.checkCreate(in.NodeId); !st.Ok() {
+func (s *rootSquashFS) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if st := checker.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
-	return s.rawFS.Tmpfile(c, in, out)
+	return s.rawFS.Tmpfile(cancel, in, out)
 }
 
-func (s *rootSquashFS) Mknod(c <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if t := typeOf(in.Mode); r != nil && (t == meta.CharDev || t == meta.BlockDev) && !meta.IsWhiteout(t, in.Rdev) {
+func (s *rootSquashFS) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if t := typeOf(in.Mode); checker != nil && (t == meta.CharDev || t == meta.BlockDev) &&
+		!meta.IsWhiteout(t, in.Rdev) {
 		return fuse.EPERM
 	}
-	if st := r.checkCreate(in.NodeId); !st.Ok() {
+	if st := checker.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
-	return r.uncacheIfPrivate(in.NodeId, out, s.rawFS.Mknod(c, in, name, out))
+	return checker.uncacheIfPrivate(in.NodeId, out, s.rawFS.Mknod(cancel, in, name, out))
 }
 
-func (s *rootSquashFS) Mkdir(c <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if st := r.checkCreate(in.NodeId); !st.Ok() {
+func (s *rootSquashFS) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if st := checker.checkCreate(in.NodeId); !st.Ok() {
 		return st
 	}
-	return r.uncacheIfPrivate(in.NodeId, out, s.rawFS.Mkdir(c, in, name, out))
+	return checker.uncacheIfPrivate(in.NodeId, out, s.rawFS.Mkdir(cancel, in, name, out))
 }
 
 func (s *rootSquashFS) Symlink(
-	c <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut,
+	cancel <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut,
 ) fuse.Status {
-	r := s.newChecker(h)
-	defer r.end()
-	if st := r.checkCreate(h.NodeId); !st.Ok() {
+	checker := s.newChecker(h)
+	defer checker.end()
+	if st := checker.checkCreate(h.NodeId); !st.Ok() {
 		return st
 	}
-	return r.uncacheIfPrivate(h.NodeId, out, s.rawFS.Symlink(c, h, target, name, out))
+	return checker.uncacheIfPrivate(h.NodeId, out, s.rawFS.Symlink(cancel, h, target, name, out))
 }
 
 // Link lets nobody link the files of others that he could not change.
-func (s *rootSquashFS) Link(c <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	st := r.checkCreate(in.NodeId)
-	if st.Ok() && !r.checkOwner(in.Oldnodeid).Ok() && !r.checkRights(in.Oldnodeid, mayRead|mayWrite).Ok() {
+func (s *rootSquashFS) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	st := checker.checkCreate(in.NodeId)
+	if st.Ok() && !checker.checkOwner(in.Oldnodeid).Ok() && !checker.checkRights(in.Oldnodeid, mayRead|mayWrite).Ok() {
 		st = fuse.EPERM
 	}
 	if !st.Ok() {
 		return st
 	}
-	return r.uncacheIfPrivate(in.NodeId, out, s.rawFS.Link(c, in, name, out))
+	return checker.uncacheIfPrivate(in.NodeId, out, s.rawFS.Link(cancel, in, name, out))
 }
 
-func (s *rootSquashFS) Unlink(c <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	r := s.newChecker(h)
-	defer r.end()
-	if st := r.checkRemove(h.NodeId, name, false); !st.Ok() {
+func (s *rootSquashFS) Unlink(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
+	checker := s.newChecker(h)
+	defer checker.end()
+	if st := checker.checkRemove(h.NodeId, name, false); !st.Ok() {
 		return st
 	}
-	return s.rawFS.Unlink(c, h, name)
+	return s.rawFS.Unlink(cancel, h, name)
 }
 
-func (s *rootSquashFS) Rmdir(c <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	r := s.newChecker(h)
-	defer r.end()
-	if st := r.checkRemove(h.NodeId, name, false); !st.Ok() {
+func (s *rootSquashFS) Rmdir(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
+	checker := s.newChecker(h)
+	defer checker.end()
+	if st := checker.checkRemove(h.NodeId, name, false); !st.Ok() {
 		return st
 	}
-	return s.rawFS.Rmdir(c, h, name)
+	return s.rawFS.Rmdir(cancel, h, name)
 }
 
-func (s *rootSquashFS) Rename(c <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
+func (s *rootSquashFS) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
 	moves := in.NodeId != in.Newdir
-	st := r.checkRemove(in.NodeId, oldName, moves)
+	st := checker.checkRemove(in.NodeId, oldName, moves)
 	if st.Ok() {
-		st = r.checkRemove(in.Newdir, newName, moves && in.Flags&uint32(meta.RenameExchange) != 0)
+		st = checker.checkRemove(in.Newdir, newName, moves && in.Flags&uint32(meta.RenameExchange) != 0)
 	}
 	if !st.Ok() {
 		return st
 	}
-	return s.rawFS.Rename(c, in, oldName, newName)
+	return s.rawFS.Rename(cancel, in, oldName, newName)
 }
 
-func (s *rootSquashFS) SetAttr(c <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if st := r.checkSetAttr(in); !st.Ok() {
+func (s *rootSquashFS) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if st := checker.checkSetAttr(in); !st.Ok() {
 		return st
 	}
-	return s.rawFS.SetAttr(c, in, out)
+	return s.rawFS.SetAttr(cancel, in, out)
 }
 
 // checkSetAttr checks a change of attributes.
@@ -357,15 +358,15 @@ func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 		return fuse.OK
 	}
 
-	i, f, st := c.statAccess(in.NodeId)
+	inode, perms, st := c.statAccess(in.NodeId)
 	if !st.Ok() {
 		return st
 	}
 
-	owner := i.UID == c.subject.UID
+	owner := inode.UID == c.subject.UID
 
 	// An open handle has had its rights checked at the open.
-	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !f.May(c.subject, mayWrite) {
+	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !perms.May(c.subject, mayWrite) {
 		return fuse.EACCES
 	}
 
@@ -373,15 +374,15 @@ func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 	gid := c.ctx.raw.ids.Groups.Drive(in.Gid)
 	const now = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW
 	switch {
-	case in.Valid&fuse.FATTR_UID != 0 && (!owner || uid != i.UID),
-		in.Valid&fuse.FATTR_GID != 0 && (!owner || (gid != i.GID && !c.subject.In(gid))),
+	case in.Valid&fuse.FATTR_UID != 0 && (!owner || uid != inode.UID),
+		in.Valid&fuse.FATTR_GID != 0 && (!owner || (gid != inode.GID && !c.subject.In(gid))),
 		in.Valid&fuse.FATTR_MODE != 0 && !owner:
 		return fuse.EPERM
 	case owner || in.Valid&(fuse.FATTR_ATIME|fuse.FATTR_MTIME) == 0 || in.Valid&fuse.FATTR_SIZE != 0:
 		return fuse.OK
 	case in.Valid&now == 0:
 		return fuse.EPERM
-	case !f.May(c.subject, mayWrite):
+	case !perms.May(c.subject, mayWrite):
 		return fuse.EACCES
 	}
 	return fuse.OK
@@ -396,15 +397,15 @@ func (c *accessChecker) checkXattr(ino uint64, name string, write bool) fuse.Sta
 		if !write {
 			return c.checkRights(ino, mayRead)
 		}
-		i, f, st := c.statAccess(ino)
+		inode, perms, st := c.statAccess(ino)
 		switch {
 		case !st.Ok():
 			return st
-		case i.Type == meta.Dir && i.Mode&stickyBit != 0 && i.UID != c.subject.UID:
+		case inode.Type == meta.Dir && inode.Mode&stickyBit != 0 && inode.UID != c.subject.UID:
 			return fuse.EPERM
 		case name == vfs.LayoutXattr: // the request itself asks for the owner
 			return fuse.OK
-		case !f.May(c.subject, mayWrite):
+		case !perms.May(c.subject, mayWrite):
 			return fuse.EACCES
 		}
 		return fuse.OK
@@ -420,41 +421,43 @@ func (c *accessChecker) checkXattr(ino uint64, name string, write bool) fuse.Sta
 	return fuse.OK
 }
 
-func (s *rootSquashFS) GetXAttr(c <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
-	r := s.newChecker(h)
-	defer r.end()
-	if st := r.checkXattr(h.NodeId, name, false); !st.Ok() {
+func (s *rootSquashFS) GetXAttr(
+	cancel <-chan struct{}, h *fuse.InHeader, name string, dest []byte,
+) (uint32, fuse.Status) {
+	checker := s.newChecker(h)
+	defer checker.end()
+	if st := checker.checkXattr(h.NodeId, name, false); !st.Ok() {
 		return 0, st
 	}
-	return s.rawFS.GetXAttr(c, h, name, dest)
+	return s.rawFS.GetXAttr(cancel, h, name, dest)
 }
 
-func (s *rootSquashFS) ListXAttr(c <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
+func (s *rootSquashFS) ListXAttr(cancel <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
 	// The list needs no rights, but newChecker makes root nobody in the request.
 	s.newChecker(h).end()
-	return s.rawFS.ListXAttr(c, h, dest)
+	return s.rawFS.ListXAttr(cancel, h, dest)
 }
 
-func (s *rootSquashFS) SetXAttr(c <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
-	r := s.newChecker(&in.InHeader)
-	defer r.end()
-	if st := r.checkXattr(in.NodeId, name, true); !st.Ok() {
+func (s *rootSquashFS) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
+	checker := s.newChecker(&in.InHeader)
+	defer checker.end()
+	if st := checker.checkXattr(in.NodeId, name, true); !st.Ok() {
 		return st
 	}
-	return s.rawFS.SetXAttr(c, in, name, value)
+	return s.rawFS.SetXAttr(cancel, in, name, value)
 }
 
-func (s *rootSquashFS) RemoveXAttr(c <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	r := s.newChecker(h)
-	defer r.end()
+func (s *rootSquashFS) RemoveXAttr(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
+	checker := s.newChecker(h)
+	defer checker.end()
 	st := fuse.OK
 	if name == meta.Capability { // the kernel removes them when the user changes the file
-		st = r.checkRights(h.NodeId, mayWrite)
+		st = checker.checkRights(h.NodeId, mayWrite)
 	} else {
-		st = r.checkXattr(h.NodeId, name, true)
+		st = checker.checkXattr(h.NodeId, name, true)
 	}
 	if !st.Ok() {
 		return st
 	}
-	return s.rawFS.RemoveXAttr(c, h, name)
+	return s.rawFS.RemoveXAttr(cancel, h, name)
 }

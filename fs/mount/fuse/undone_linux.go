@@ -61,13 +61,13 @@ func noteUndone(l *ledger.Ledger, request []byte) {
 
 // recordUndoneInboxes records the requests that the last daemon has left undone.
 func recordUndoneInboxes(l *ledger.Ledger) {
-	mail := l.UndoneRequests()
-	for _, request := range mail.Inboxes {
-		if !mail.Stale || isClose(request[:]) {
+	undone := l.UndoneRequests()
+	for _, request := range undone.Inboxes {
+		if !undone.Stale || isClose(request[:]) {
 			noteUndone(l, request[:])
 		}
 	}
-	if mail.Untraced {
+	if undone.Untraced {
 		vfs.NoteLoss(l, 0)
 	}
 	l.BeginReading()

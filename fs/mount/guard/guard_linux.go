@@ -66,7 +66,7 @@ type guardProcess struct {
 
 // New returns a guard of m without a process. program is the command that calls Main. Call Begin, then Run.
 func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
-	about, err := json.Marshal(guardedDaemon{os.Getpid(), m})
+	description, err := json.Marshal(guardedDaemon{os.Getpid(), m})
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", err)
 	}
@@ -81,7 +81,7 @@ func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
 		return nil, fault.Wrap("prepare guard", errors.Join(err, shared.Close()))
 	}
 
-	copy(page[wardOffset:listedOffset], about)
+	copy(page[daemonOffset:listedOffset], description)
 	return &Guard{
 		mount: m, program: program, log: log, shared: shared,
 		lease: leaseIn(page), listed: listedIn(page), marked: markedIn(page),

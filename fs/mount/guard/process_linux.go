@@ -29,7 +29,7 @@ const (
 )
 
 const (
-	wardOffset        = 8    // offset of the guardedDaemon in the page: JSON, followed by zeros
+	daemonOffset      = 8    // offset of the guardedDaemon in the page: JSON, followed by zeros
 	listedOffset      = 8192 // offset of the mount.ListedDirSet; the mount's path has at most 4096 bytes
 	markedOffset      = listedOffset + 8*mount.ListedDirsMax
 	pageBytes         = markedOffset + 8*mount.MarkedFilesMax
@@ -115,8 +115,8 @@ func runGuard() error {
 		return fmt.Errorf("map the shared page: %w", err)
 	}
 
-	var w guardedDaemon
-	if err := json.Unmarshal(bytes.TrimRight(page[wardOffset:listedOffset], "\x00"), &w); err != nil {
+	var daemon guardedDaemon
+	if err := json.Unmarshal(bytes.TrimRight(page[daemonOffset:listedOffset], "\x00"), &daemon); err != nil {
 		return fmt.Errorf("read the shared page: %w", err)
 	}
 
@@ -127,13 +127,13 @@ func runGuard() error {
 		return fmt.Errorf("report to the daemon: %w", err)
 	}
 
-	return watch(leaseIn(page), w, lifeFD, deviceConn{deviceFD, w.MountInfo, listedIn(page), markedIn(page)})
+	return watch(leaseIn(page), daemon, lifeFD, deviceConn{deviceFD, daemon.MountInfo, listedIn(page), markedIn(page)})
 }
 
 // watch expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended. It
 // also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering names
 // from its cache, and may refuse to expire them later.
-func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
+func watch(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) error {
 	// The daemon may not have noticed a new mount inside the drive. The last moment is too short for a search on a busy
 	// machine, so a first one begins when a renewal is overdue.
 	// The leases for which the two searches ran, and for which one found a mount.
@@ -148,13 +148,13 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 
 		expire := false
 		wait := checkInterval
-		if w.Names {
+		if daemon.Names {
 			end := time.Duration(lease.Load())
 			expire, wait = coherence.NextGuardStep(now, end)
 			if !expire && now < end && earlySearchFor != end {
 				if wait <= searchLead {
 					earlySearchFor = end
-					if c.Nested(wait) {
+					if conn.Nested(wait) {
 						nestedFor = end
 					}
 					continue
@@ -172,7 +172,7 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 
 			if expire && nestedFor != end && lastSearchFor != end {
 				lastSearchFor = end
-				if c.Nested(coherence.GuardMargin / 3) {
+				if conn.Nested(coherence.GuardMargin / 3) {
 					nestedFor = end
 				}
 			}
@@ -180,14 +180,14 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 		}
 
 		// A killed daemon may be unable to end until its connection is aborted.
-		if killedAt == 0 && isDying(w.PID) {
+		if killedAt == 0 && isDying(daemon.PID) {
 			killedAt = now
 		}
 
 		// A held mount must survive for the next daemon, so a dying daemon first gets time to end by itself.
-		stuck := killedAt != 0 && (!w.Held || now-killedAt >= stuckAfter)
-		if w.Names && (expire || stuck) {
-			if err := c.ExpireNames(); errors.Is(err, mount.ErrEnded) {
+		stuck := killedAt != 0 && (!daemon.Held || now-killedAt >= stuckAfter)
+		if daemon.Names && (expire || stuck) {
+			if err := conn.ExpireNames(); errors.Is(err, mount.ErrEnded) {
 				return nil
 			} else if err != nil {
 				return fmt.Errorf("expire names: %w", err)
@@ -196,10 +196,10 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 
 		if end := time.Duration(lease.Load()); marksExpiredFor != end && (stuck || coherence.MustDropMarks(now, end)) {
 			marksExpiredFor = end
-			c.ExpireMarked()
+			conn.ExpireMarked()
 		}
 		if stuck {
-			_ = c.Abort() // if this is not permitted, the users of the mount must end the connection
+			_ = conn.Abort() // if this is not permitted, the users of the mount must end the connection
 		}
 
 		woken, ended, err := awaitSocket(life, wait)
@@ -209,10 +209,10 @@ func watch(lease *atomic.Int64, w guardedDaemon, life int, c fuseConn) error {
 		idle = !woken
 		if ended {
 			// A held mount lives on, and so must the mounts inside it. Without a lease no name is cached for long.
-			if w.Names && (!w.Held || (lease.Load() != 0 && !c.Nested(coherence.GuardMargin))) {
-				_ = c.ExpireNames() // nobody is left to get an error
+			if daemon.Names && (!daemon.Held || (lease.Load() != 0 && !conn.Nested(coherence.GuardMargin))) {
+				_ = conn.ExpireNames() // nobody is left to get an error
 			}
-			c.ExpireMarked()
+			conn.ExpireMarked()
 			return nil
 		}
 	}

@@ -38,7 +38,7 @@ func New(timeout time.Duration, log *slog.Logger) *Holder {
 
 // Connect gives a daemon its control socket. The caller must call ended when cmd has ended or has failed to start.
 func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
-	l, theirs, err := newPair()
+	conn, theirs, err := newPair()
 	if err != nil {
 		h.log.Warn("the mount will end with its daemon", "err", err)
 		h.Drop()
@@ -49,11 +49,11 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 	cmd.Env = append(cmd.Environ(), fmt.Sprint(socketEnvVar, "=", 3+len(cmd.ExtraFiles)))
 	cmd.ExtraFiles = append(cmd.ExtraFiles, theirs)
 	var running sync.WaitGroup
-	running.Go(func() { l.run(func(m message) { h.handleRequest(l, m) }) })
+	running.Go(func() { conn.run(func(m message) { h.handleRequest(conn, m) }) })
 
 	return func() {
 		theirs.Close()
-		l.conn.Close()
+		conn.conn.Close()
 		running.Wait()
 
 		h.mu.Lock()
@@ -79,14 +79,14 @@ func newPair() (ours *controlConn, theirs *os.File, err error) {
 	return ours, os.NewFile(uintptr(pair[1]), "holder"), nil
 }
 
-func (h *Holder) handleRequest(l *controlConn, m message) {
+func (h *Holder) handleRequest(conn *controlConn, m message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
 	var reply message
 	switch m.Ask {
 	case requestHello:
-		h.daemon = l
+		h.daemon = conn
 	case requestTake:
 		reply.mount = h.mount
 		reply.Waited = time.Since(h.unservedSince)
@@ -107,7 +107,7 @@ func (h *Holder) handleRequest(l *controlConn, m message) {
 	}
 
 	reply.Holds = h.mount != nil
-	l.send(reply) // under the lock, which keeps the descriptors open; one message always fits into the socket
+	conn.send(reply) // under the lock, which keeps the descriptors open; one message always fits into the socket
 }
 
 // awaitDaemonLocked drops the mount unless a daemon takes it in time. Daemons that die before they serve do not extend
@@ -193,12 +193,12 @@ var errStarting = fault.New("reload", fault.Busy, "the daemon is still opening i
 
 func (h *Holder) requestDaemon(request string) error {
 	h.mu.Lock()
-	l := h.daemon
+	conn := h.daemon
 	h.mu.Unlock()
 
-	if l == nil {
+	if conn == nil {
 		return errStarting
 	}
-	_, err := l.request(message{Ask: request})
+	_, err := conn.request(message{Ask: request})
 	return err
 }

@@ -79,11 +79,11 @@ func (c *controlConn) run(answer func(message)) {
 	rights := make([]byte, unix.CmsgSpace(3*4))
 	for {
 		var m message
-		n, k, _, _, err := c.conn.ReadMsgUnix(text, rights)
+		n, rightsLen, _, _, err := c.conn.ReadMsgUnix(text, rights)
 		if err != nil || json.Unmarshal(text[:n], &m) != nil {
 			return
 		}
-		m.mount = parseMountRights(rights[:k], m.Ended)
+		m.mount = parseMountRights(rights[:rightsLen], m.Ended)
 		if m.Ask == "" {
 			c.replies <- m
 		} else {
@@ -93,12 +93,12 @@ func (c *controlConn) run(answer func(message)) {
 }
 
 func parseMountRights(rights []byte, ended bool) *HeldMount {
-	all, _ := unix.ParseSocketControlMessage(rights)
-	if len(all) != 1 {
+	messages, _ := unix.ParseSocketControlMessage(rights)
+	if len(messages) != 1 {
 		return nil
 	}
 
-	fds, _ := unix.ParseUnixRights(&all[0])
+	fds, _ := unix.ParseUnixRights(&messages[0])
 	fields := fds
 
 	// An ended mount has no device, so its first descriptor is that of the ledger.

@@ -31,10 +31,11 @@ type handleLimits struct {
 }
 
 // addOpenFile records the handle of the file at p, which was asked for as path.
-func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, l handleLimits) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleLimits: l, dir: p.dir.Ino, name: p.name}
+func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, limits handleLimits) uint64 {
+	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleLimits: limits, dir: p.dir.Ino,
+		name: p.name}
 	pf.paths.pin(f.ino, f.shownPath)
-	if p.node.Type == meta.File && !l.readOnly {
+	if p.node.Type == meta.File && !limits.readOnly {
 		pf.written.put(f.ino, true)
 	}
 

@@ -120,11 +120,11 @@ func (pf *pathFS) clearFlagsLocally(path string, kept meta.WindowsFlags) bool {
 		return false
 	}
 
-	all := pf.flagsOnDrive(&p.node)
-	if kept&^all != 0 {
+	onDrive := pf.flagsOnDrive(&p.node)
+	if kept&^onDrive != 0 {
 		return false
 	}
-	pf.cleared.put(p.node.Ino, clearedFlags{all &^ kept, p.node.Ctime})
+	pf.cleared.put(p.node.Ino, clearedFlags{onDrive &^ kept, p.node.Ctime})
 	return true
 }
 

@@ -146,10 +146,10 @@ func (pf *pathFS) noteCreated(p resolvedPath, born time.Time) error {
 	}
 
 	file := &createdFile{first, p.dir.Ino, born}
-	v := pf.vacancyAt(p, born)
-	follows := v.renamed && v.rights != nil
-	if follows && !sameRights(first, *v.rights) {
-		if err := pf.setRights(p.node.Ino, first, *v.rights); err != nil {
+	vacancy := pf.vacancyAt(p, born)
+	follows := vacancy.renamed && vacancy.rights != nil
+	if follows && !sameRights(first, *vacancy.rights) {
+		if err := pf.setRights(p.node.Ino, first, *vacancy.rights); err != nil {
 			return err
 		}
 		st, list, err := pf.fs.Access(pf.ctx, p.node.Ino)
@@ -160,7 +160,7 @@ func (pf *pathFS) noteCreated(p resolvedPath, born time.Time) error {
 	}
 
 	if follows {
-		pf.addXattrs(p.node.Ino, pf.userXattrs(v.ino))
+		pf.addXattrs(p.node.Ino, pf.userXattrs(vacancy.ino))
 	}
 
 	pf.created.put(p.node.Ino, file)
@@ -176,9 +176,9 @@ func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error
 	}
 
 	present, err := pf.rightsOf(&from.node)
-	v := pf.vacancyAt(to, first.born)
-	document := v.ino
-	wanted := v.rights
+	vacancy := pf.vacancyAt(to, first.born)
+	document := vacancy.ino
+	wanted := vacancy.rights
 	if err == nil && to.node.Ino != 0 {
 		document = to.node.Ino
 		wanted, err = pf.inheritableRights(to)
@@ -212,7 +212,7 @@ func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error
 }
 
 // userXattrs returns the attributes "user.*" of a document, as far as it still exists and the caller can read them.
-func (pf *pathFS) userXattrs(ino meta.Ino) (all []meta.SetXattr) {
+func (pf *pathFS) userXattrs(ino meta.Ino) (xattrs []meta.SetXattr) {
 	if a, err := pf.fs.Getattr(pf.ctx, ino); err != nil || a.Inode.Xattrs == 0 ||
 		pf.checkAccess(&a.Inode, mayRead) != nil {
 		return nil
@@ -220,14 +220,14 @@ func (pf *pathFS) userXattrs(ino meta.Ino) (all []meta.SetXattr) {
 	names, _ := pf.fs.Listxattr(pf.ctx, vfs.Caller{}, ino)
 	for _, name := range names {
 		if value, err := pf.fs.Getxattr(pf.ctx, ino, name); err == nil && strings.HasPrefix(name, "user.") {
-			all = append(all, meta.SetXattr{Name: name, Value: value})
+			xattrs = append(xattrs, meta.SetXattr{Name: name, Value: value})
 		}
 	}
-	return all
+	return xattrs
 }
 
-func (pf *pathFS) addXattrs(ino meta.Ino, all []meta.SetXattr) {
-	for _, x := range all {
+func (pf *pathFS) addXattrs(ino meta.Ino, xattrs []meta.SetXattr) {
+	for _, x := range xattrs {
 		_ = pf.fs.Setxattr(pf.ctx, vfs.Caller{}, ino, x) // the file has its name, so the request has succeeded
 	}
 }

@@ -283,16 +283,16 @@ func (pf *pathFS) rename(c vfs.Caller, from, to string, flags uint32) error {
 }
 
 func (pf *pathFS) link(old, path string) error {
-	a, err := pf.walkExisting(old)
+	source, err := pf.walkExisting(old)
 	if err != nil {
 		return err
 	}
 	p, err := pf.walkVacant(path)
-	if err == nil && !pf.owns(&a.node) {
-		err = pf.checkPerson(&a.node, mayRead|mayWrite)
+	if err == nil && !pf.owns(&source.node) {
+		err = pf.checkPerson(&source.node, mayRead|mayWrite)
 	}
 	if err == nil {
-		_, err = pf.fs.Link(pf.ctx, a.node.Ino, p.dir.Ino, p.name, nil)
+		_, err = pf.fs.Link(pf.ctx, source.node.Ino, p.dir.Ino, p.name, nil)
 	}
 	return err
 }
@@ -428,20 +428,21 @@ func (pf *pathFS) create(c vfs.Caller, path string, mode uint32, m vfs.OpenMode)
 	if err := pf.checkNameChange(p); err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
-	e, o, err := pf.fs.Create(pf.ctx, pf.newFileOwner(c, p), p.dir.Ino, p.name, pf.newFileMode(p, mode, 0o644), m, nil)
+	entry, opened, err := pf.fs.Create(pf.ctx, pf.newFileOwner(c, p), p.dir.Ino, p.name, pf.newFileMode(p, mode, 0o644),
+		m, nil)
 	if err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
 
 	isNew := p.node.Ino == 0
-	p.node = e.Inode
+	p.node = entry.Inode
 	if isNew {
 		if err := pf.noteCreated(p, began); err != nil {
-			pf.fs.Release(o.Handle)
+			pf.fs.Release(opened.Handle)
 			return noHandle, vfs.OpenResult{}, err
 		}
 	}
-	return pf.addOpenFile(o.Handle, path, p, handleLimits{readOnly: !m.Write}), o, nil
+	return pf.addOpenFile(opened.Handle, path, p, handleLimits{readOnly: !m.Write}), opened, nil
 }
 
 func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, error) {
@@ -450,7 +451,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 		err = fault.New("open", fault.IsDir, "%s", path)
 	}
 
-	l := handleLimits{readOnly: !m.Write}
+	limits := handleLimits{readOnly: !m.Write}
 	switch writes := m.Write || m.Trunc; {
 	case err != nil:
 	case writes && m.Read: // one entry of an ACL must give both
@@ -458,7 +459,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 	case writes:
 		err = pf.checkAccess(&p.node, mayWrite)
 	case m.Read:
-		l.unreadable, err = pf.checkReadOpen(&p.node)
+		limits.unreadable, err = pf.checkReadOpen(&p.node)
 	}
 
 	if err != nil {
@@ -469,7 +470,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 	if err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
-	return pf.addOpenFile(o.Handle, path, p, l), o, nil
+	return pf.addOpenFile(o.Handle, path, p, limits), o, nil
 }
 
 func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
@@ -499,9 +500,9 @@ func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, e
 
 func (pf *pathFS) opendir(path string) (uint64, error) {
 	p, err := pf.walkExisting(path)
-	var l handleLimits
+	var limits handleLimits
 	if err == nil {
-		l.unreadable, err = pf.checkReadOpen(&p.node)
+		limits.unreadable, err = pf.checkReadOpen(&p.node)
 	}
 	if err != nil {
 		return noHandle, err
@@ -510,7 +511,7 @@ func (pf *pathFS) opendir(path string) (uint64, error) {
 	if err != nil {
 		return noHandle, err
 	}
-	return pf.addOpenFile(h, path, p, l), nil
+	return pf.addOpenFile(h, path, p, limits), nil
 }
 
 // Offsets in a listing: 0 is the start, 1 is after ".", 2 is after "..". Every larger value is a cursor; a cursor is
@@ -524,7 +525,7 @@ const (
 // list calls fill for the entries from at on until fill reports that there is no more room. st is nil if the attributes
 // are unknown; on Linux it then has at least number and type.
 func (pf *pathFS) list(
-	path string, fh uint64, at int64, fill func(name string, st *meta.Inode, next int64) bool,
+	path string, fh uint64, offset int64, fill func(name string, st *meta.Inode, next int64) bool,
 ) error {
 	dir := pf.fileOfHandle(fh)
 	if dir == nil {
@@ -540,25 +541,25 @@ func (pf *pathFS) list(
 		return err
 	}
 
-	if at < afterDotDot {
+	if offset < afterDotDot {
 		self, above := pf.dotAttrs(dir.ino)
-		if (at < afterDot && !fill(".", self, afterDot)) || !fill("..", above, afterDotDot) {
+		if (offset < afterDot && !fill(".", self, afterDot)) || !fill("..", above, afterDotDot) {
 			return nil
 		}
 	}
 
 	after := meta.DirCursor(0)
-	if at > afterDotDot {
-		after = meta.DirCursor(at)
+	if offset > afterDotDot {
+		after = meta.DirCursor(offset)
 	}
 
 	for {
-		ls, err := pf.fs.Readdir(pf.ctx, vfs.Handle(fh), after, listBatch, true, nil)
+		entries, err := pf.fs.Readdir(pf.ctx, vfs.Handle(fh), after, listBatch, true, nil)
 		if err != nil {
 			return err
 		}
-		for i := range ls {
-			l := &ls[i]
+		for i := range entries {
+			l := &entries[i]
 			st := &l.Inode
 			if onlyNames {
 				st = &meta.Inode{Ino: st.Ino, Type: st.Type}
@@ -574,7 +575,7 @@ func (pf *pathFS) list(
 			pf.paths.add(l.Inode.Ino, strings.TrimSuffix(dir.shownPath, "/")+"/"+name)
 			after = l.Cursor
 		}
-		if len(ls) < listBatch {
+		if len(entries) < listBatch {
 			return nil
 		}
 	}

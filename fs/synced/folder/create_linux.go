@@ -18,17 +18,17 @@ var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
 func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, content io.Reader) error {
 	return t.withParent("create", name, func(dir int, base string) error {
-		g, err := t.rightsIn(dir, as)
+		rights, err := t.rightsIn(dir, as)
 		if err != nil {
 			return err
 		}
 
 		switch as.Kind {
 		case synced.Dir:
-			if err := unix.Mkdirat(dir, base, g.perm|0o700); err != nil || g.group < 0 {
+			if err := unix.Mkdirat(dir, base, rights.perm|0o700); err != nil || rights.group < 0 {
 				return err
 			}
-			return t.withFile(name, unix.O_RDONLY|unix.O_DIRECTORY, g.applyGroup)
+			return t.withFile(name, unix.O_RDONLY|unix.O_DIRECTORY, rights.applyGroup)
 		case synced.Symlink:
 			target, err := io.ReadAll(content)
 			if err == nil {
@@ -41,16 +41,16 @@ func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, conten
 		}
 
 		if replaces != "" {
-			g.perm = 0o600 // until it has the rights of the old file
+			rights.perm = 0o600 // until it has the rights of the old file
 		}
-		fd, err := unix.Openat(dir, base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, g.perm)
+		fd, err := unix.Openat(dir, base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, rights.perm)
 		if err != nil {
 			return err
 		}
 
 		return useFile(fd, name, func(f *os.File) error {
 			if replaces == "" {
-				err = g.applyGroup(f)
+				err = rights.applyGroup(f)
 			} else {
 				err = t.inheritRights(f, dir, replaces, as)
 			}
@@ -78,9 +78,9 @@ func writeContent(f *os.File, size int64, content io.Reader) error {
 
 // inheritRights gives f the rights of a file in the same directory.
 func (t *fsTree) inheritRights(f *os.File, dir int, replaces string, as synced.FileInfo) error {
-	was, err := t.statAt(dir, path.Base(replaces))
+	oldInfo, err := t.statAt(dir, path.Base(replaces))
 	// A rename alone would also replace a file that only its owner may edit.
-	if err == nil && was.Foreign && was.Perm&0o200 != 0 {
+	if err == nil && oldInfo.Foreign && oldInfo.Perm&0o200 != 0 {
 		err = unix.Faccessat(dir, path.Base(replaces), unix.W_OK, 0)
 	}
 	if err != nil {
@@ -92,7 +92,7 @@ func (t *fsTree) inheritRights(f *os.File, dir int, replaces string, as synced.F
 		if err == nil {
 			err = drafts.Inherit(f, old, info)
 		}
-		if err != nil || (was.Perm^as.Perm)&0o100 == 0 {
+		if err != nil || (oldInfo.Perm^as.Perm)&0o100 == 0 {
 			return err
 		}
 		if info, err = f.Stat(); err != nil {

@@ -22,30 +22,30 @@ func (t *fsTree) rightsIn(dir int, as synced.FileInfo) (initialRights, error) {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
 	})
 
-	g := initialRights{perm: uint32(as.Perm | 0o400), group: -1}
-	given := uint32(os.Getegid())
+	rights := initialRights{perm: uint32(as.Perm | 0o400), group: -1}
+	defaultGID := uint32(os.Getegid())
 	if st.Mode&unix.S_ISGID != 0 {
-		given = st.Gid
+		defaultGID = st.Gid
 	}
 
-	special := g.perm & 0o070 &^ (g.perm << 3)
-	if st.Mode&(0o020|unix.S_ISVTX) == 0o020 && (t.joinsGroup || given == st.Gid) && special&0o050 == 0 {
+	groupOnly := rights.perm & 0o070 &^ (rights.perm << 3)
+	if st.Mode&(0o020|unix.S_ISVTX) == 0o020 && (t.joinsGroup || defaultGID == st.Gid) && groupOnly&0o050 == 0 {
 		// The directory's group may replace the file anyway, so the umask or the ACL decides whether it may write.
-		special = 0
-		if g.perm&0o240 == 0o240 {
-			g.perm |= 0o020
+		groupOnly = 0
+		if rights.perm&0o240 == 0o240 {
+			rights.perm |= 0o020
 		}
 	}
 
 	switch {
-	case special != 0 && given != as.Group:
-		g.perm = g.perm &^ special
-		g.group = int(as.Group)
-		g.later = special
-	case special == 0 && t.joinsGroup && given != st.Gid:
-		g.group = int(st.Gid)
+	case groupOnly != 0 && defaultGID != as.Group:
+		rights.perm = rights.perm &^ groupOnly
+		rights.group = int(as.Group)
+		rights.later = groupOnly
+	case groupOnly == 0 && t.joinsGroup && defaultGID != st.Gid:
+		rights.group = int(st.Gid)
 	}
-	return g, err
+	return rights, err
 }
 
 // applyGroup changes nothing unless this user is in the group.

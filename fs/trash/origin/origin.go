@@ -57,10 +57,10 @@ type removal struct {
 
 // removalDir is a directory of a removal.
 type removalDir struct {
-	parent *removalDir
-	at     time.Time // when the first name below it was removed
-	names  int       // below it
-	direct bool      // one of them was its own
+	parent       *removalDir
+	firstRemoved time.Time // when the first name below it was removed
+	names        int       // below it
+	direct       bool      // one of them was its own
 }
 
 // New returns a RemovalTracker. describe is Describe, except in tests.
@@ -259,7 +259,7 @@ func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, r
 			continue
 		}
 		for _, dir := range way {
-			if u := p.listed.byIno[dir]; u != nil && r.has(dir) && u.first.After(r.dirs[dir].at) {
+			if u := p.listed.byIno[dir]; u != nil && r.has(dir) && u.first.After(r.dirs[dir].firstRemoved) {
 				return false // it works from a listing that lacks the names of r
 			}
 		}
@@ -317,7 +317,7 @@ func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 	var up *removalDir
 	for _, ino := range slices.Backward(way) {
 		if !r.has(ino) {
-			r.dirs[ino] = &removalDir{at: now, parent: up}
+			r.dirs[ino] = &removalDir{firstRemoved: now, parent: up}
 		}
 		up = r.dirs[ino]
 	}

@@ -20,9 +20,9 @@ func (m *Manager) ApplyCreate(ctx context.Context, exclusive bool, op meta.Op) (
 	if !m.fences.armed.Load() || m.mount.Thread(ctx) == 0 {
 		return m.mount.Apply(ctx, op)
 	}
-	e := editOf(op)
-	e.exclusive = e.exclusive || exclusive
-	return m.applyAndAwaitRelease(ctx, op, e)
+	edit := editOf(op)
+	edit.exclusive = edit.exclusive || exclusive
+	return m.applyAndAwaitRelease(ctx, op, edit)
 }
 
 // ApplyLocked is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
@@ -34,9 +34,9 @@ func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, through ...*OpenF
 
 // applyAndAwaitRelease is ApplyLocked with a description of op for the fences.
 func (m *Manager) applyAndAwaitRelease(
-	ctx context.Context, op meta.Op, e inodeEdit, through ...*OpenFile,
+	ctx context.Context, op meta.Op, edit inodeEdit, through ...*OpenFile,
 ) (meta.Result, error) {
-	res, err := m.applyEdit(ctx, op, e, through)
+	res, err := m.applyEdit(ctx, op, edit, through)
 	if err == nil || res.Index != 0 { // a refusal may reveal an unreleased change
 		err = cmp.Or(m.mount.Released(ctx, res.Index), err)
 	}
@@ -49,7 +49,7 @@ func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, through
 }
 
 func (m *Manager) applyEdit(
-	ctx context.Context, op meta.Op, e inodeEdit, handles []*OpenFile,
+	ctx context.Context, op meta.Op, edit inodeEdit, handles []*OpenFile,
 ) (res meta.Result, err error) {
 	fences := &m.fences
 	for range 2 { // if the op is refused because its session has ended, the next one is open
@@ -63,7 +63,7 @@ func (m *Manager) applyEdit(
 				return meta.Result{}, RevokedError(h.Ino)
 			}
 		}
-		permits, refusal := fences.check(ctx, m.mount.Thread(ctx), e)
+		permits, refusal := fences.check(ctx, m.mount.Thread(ctx), edit)
 		if refusal != nil {
 			return meta.Result{}, refusal
 		}
@@ -72,7 +72,7 @@ func (m *Manager) applyEdit(
 		began := fences.now()
 		if res, err = m.mount.ApplyUnder(ctx, session, op); err == nil {
 			fences.confirm(began)
-			fences.recordEdit(permits, e, createdBy(op, res))
+			fences.recordEdit(permits, edit, createdBy(op, res))
 		}
 		if !errors.Is(err, fault.Conflict) {
 			break

@@ -26,8 +26,8 @@ func (m *Manager) CheckChange(ctx context.Context, ino meta.Ino) error {
 // SkipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
 // before they take the lock anew, and the truncation would be refused.
 func (m *Manager) SkipsTruncation(ctx context.Context, st meta.Inode) bool {
-	return st.Size == 0 && m.fences.armed.Load() && slices.ContainsFunc(m.fences.list(), func(x *fence) bool {
-		return x.ino == st.Ino && m.fences.covers(x, m.mount.Thread(ctx))
+	return st.Size == 0 && m.fences.armed.Load() && slices.ContainsFunc(m.fences.list(), func(f *fence) bool {
+		return f.ino == st.Ino && m.fences.covers(f, m.mount.Thread(ctx))
 	})
 }
 
@@ -52,11 +52,11 @@ func (m *Manager) CheckMappedWrite(ctx context.Context, id Handle) error {
 func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) error {
 	if m.unconfirmed.Load() != nil {
 		m.mu.Lock()
-		u := m.unconfirmed.Load()
+		unconfirmed := m.unconfirmed.Load()
 
 		// Bytes that are newer than an unconfirmed lock may be those of its next holder.
-		mustWait := u != nil && len(m.files[st.Ino]) > 0 && st.DataGen > u.lockedOffline[st.Ino] &&
-			(len(u.endedSessions) > 0 || u.lockedOffline[st.Ino] > 0)
+		mustWait := unconfirmed != nil && len(m.files[st.Ino]) > 0 && st.DataGen > unconfirmed.lockedOffline[st.Ino] &&
+			(len(unconfirmed.endedSessions) > 0 || unconfirmed.lockedOffline[st.Ino] > 0)
 		m.mu.Unlock()
 		if mustWait {
 			if err := m.awaitConfirmed(ctx); err != nil {

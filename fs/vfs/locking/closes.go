@@ -43,14 +43,14 @@ func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{})
 // answer.
 func (m *Manager) blockersAfterCloses(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	for asked := map[uint64]bool{}; ; {
-		list, err := m.blockers(ctx, ino, l)
-		if err != nil || len(list) == 0 {
-			return list, err
+		blockers, err := m.blockers(ctx, ino, l)
+		if err != nil || len(blockers) == 0 {
+			return blockers, err
 		}
 
-		owner := list[0].Owner
+		owner := blockers[0].Owner
 		if asked[owner.Session] || owner.ID == lock.Reservation || !m.drainClosesOf(ctx, owner.Session, ino) {
-			return list, nil
+			return blockers, nil
 		}
 		asked[owner.Session] = true
 	}

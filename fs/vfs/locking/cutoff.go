@@ -42,8 +42,8 @@ func (m *Manager) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, 
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, x := range m.files[ino] {
-		t.Held = append(t.Held, x.table.Held...)
+	for _, owner := range m.files[ino] {
+		t.Held = append(t.Held, owner.table.Held...)
 	}
 	l.Owner.Session = 0
 	return t.Blockers(l), index, err
@@ -78,8 +78,8 @@ func (m *Manager) lockOffline(req *lockRequest) error {
 func (lr *lockRegistry) forgetIfAllQueued(ino meta.Ino, owner ownerKey) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if x := lr.files[ino][owner]; x != nil && x.table.Empty() {
-		x.holdsLocks = false
+	if holder := lr.files[ino][owner]; holder != nil && holder.table.Empty() {
+		holder.holdsLocks = false
 		lr.forgetIfIdle(ino, owner)
 	}
 }

@@ -25,7 +25,7 @@ type fenceSet struct {
 
 	mu         sync.Mutex // taken last; it also guards the maps of each fence
 	candidates map[Handle]fenceCandidate
-	all        []*fence  // replaced for each change
+	raised     []*fence  // replaced for each change
 	confirmed  logMoment // the log still had the locks then
 }
 
@@ -83,7 +83,7 @@ const notesMax = 1 << 17
 func (set *fenceSet) list() []*fence {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	return set.all
+	return set.raised
 }
 
 func (set *fenceSet) now() logMoment {
@@ -132,14 +132,14 @@ func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raise
 	defer set.mu.Unlock()
 	for id := range owner.handles {
 		candidate, found := set.candidates[id]
-		if !found || slices.ContainsFunc(set.all, func(x *fence) bool { return x.handle == id }) {
+		if !found || slices.ContainsFunc(set.raised, func(x *fence) bool { return x.handle == id }) {
 			continue
 		}
 
 		raisedFence := &fence{fenceCandidate: candidate, handle: id, ino: ino, locker: owner.table.Held[i].PID,
 			since: logMoment{max(index, set.confirmed.index), set.confirmed.time}}
 		raisedFence.writeToLedger(set.mount.Ledger)
-		set.all = append(slices.Clone(set.all), raisedFence)
+		set.raised = append(slices.Clone(set.raised), raisedFence)
 		raised = append(raised, raisedFence)
 	}
 	return raised
@@ -150,16 +150,16 @@ func (m *Manager) fenceHolders(ino meta.Ino) {
 	index := m.fences.now().index
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, x := range m.files[ino] {
-		m.fences.raise(ino, x, index)
+	for _, owner := range m.files[ino] {
+		m.fences.raise(ino, owner, index)
 	}
 }
 
 // failOwner makes the handles of an owner fail, which has lost a lock although the session lives.
 func (m *Manager) failOwner(h holderKey) {
 	m.mu.Lock()
-	if x := m.files[h.ino][h.ownerKey]; x != nil {
-		m.fences.raise(h.ino, x, 0)
+	if owner := m.files[h.ino][h.ownerKey]; owner != nil {
+		m.fences.raise(h.ino, owner, 0)
 	}
 	m.mu.Unlock()
 	m.data.FailHandles(m.handlesOf(h.ino, h.ownerKey))
@@ -169,18 +169,18 @@ func (m *Manager) failOwner(h holderKey) {
 func (set *fenceSet) stopWriters(raised []*fence) {
 	m := set.manager
 	for _, h := range m.mount.Writers() {
-		for _, x := range raised {
-			if !set.covers(x, cmp.Or(h.writer.Load(), h.Opener)) {
+		for _, f := range raised {
+			if !set.covers(f, cmp.Or(h.writer.Load(), h.Opener)) {
 				continue
 			}
 
 			removed := m.mount.NamelessInLog(h.Ino) || m.firstDirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.data.FailFile(h.Ino)
-			} else if verdict, err := set.judge(x, inodeEdit{ino: h.Ino}); err != nil || verdict.refused {
+			} else if verdict, err := set.judge(f, inodeEdit{ino: h.Ino}); err != nil || verdict.refused {
 				m.data.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
-				set.noteChanged(x, verdict.below)
+				set.noteChanged(f, verdict.below)
 			}
 		}
 	}
@@ -188,33 +188,33 @@ func (set *fenceSet) stopWriters(raised []*fence) {
 
 // Unfence forgets the candidate and the fence of a handle that has ended.
 func (m *Manager) Unfence(id Handle) {
-	fc := &m.fences
-	if !fc.armed.Load() {
+	set := &m.fences
+	if !set.armed.Load() {
 		return
 	}
 
-	fc.mu.Lock()
-	defer fc.mu.Unlock()
-	delete(fc.candidates, id)
-	if i := slices.IndexFunc(fc.all, func(x *fence) bool { return x.handle == id }); i >= 0 {
-		x := fc.all[i]
-		fc.mount.Ledger.Remove(x.record)
-		for _, n := range x.notes {
-			fc.mount.Ledger.Remove(n.record)
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	delete(set.candidates, id)
+	if i := slices.IndexFunc(set.raised, func(x *fence) bool { return x.handle == id }); i >= 0 {
+		ended := set.raised[i]
+		set.mount.Ledger.Remove(ended.record)
+		for _, note := range ended.notes {
+			set.mount.Ledger.Remove(note.record)
 		}
-		x.notes = nil
-		fc.all = slices.Delete(slices.Clone(fc.all), i, i+1)
+		ended.notes = nil
+		set.raised = slices.Delete(slices.Clone(set.raised), i, i+1)
 	}
 
-	fc.armed.Store(len(fc.candidates)+len(fc.all) > 0)
+	set.armed.Store(len(set.candidates)+len(set.raised) > 0)
 }
 
 // ReportFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
 // The caller must name them in an event.
 func (m *Manager) ReportFenced() (processes []origin.Process) {
-	for _, x := range m.fences.list() {
-		x.reported.Store(true)
-		for _, id := range []uint32{x.locker, x.opener} {
+	for _, f := range m.fences.list() {
+		f.reported.Store(true)
+		for _, id := range []uint32{f.locker, f.opener} {
 			if id != 0 && !processEnded(int(id)) {
 				if p := (origin.Process{ID: id, Name: origin.Describe(id).Name}); !slices.Contains(processes, p) {
 					processes = append(processes, p)

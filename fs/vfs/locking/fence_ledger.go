@@ -19,24 +19,24 @@ func (x *fence) writeToLedger(l *ledger.Ledger) {
 func (set *fenceSet) setNote(f *fence, kind ledger.RecordFlags, id, value uint64) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	n, found := f.notes[fenceNoteKey{kind, id}]
+	note, found := f.notes[fenceNoteKey{kind, id}]
 	if !found {
 		if f.notes == nil || len(f.notes) >= notesMax {
 			return
 		}
-		n.record = set.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(f.handle),
+		note.record = set.mount.Ledger.Add(ledger.Entry{Kind: ledger.FenceNote, Flags: kind, ID: uint64(f.handle),
 			Ino: id})
 	}
 
-	n.record.SetCount(value)
-	f.notes[fenceNoteKey{kind, id}] = fenceNote{value, n.record}
+	note.record.SetCount(value)
+	f.notes[fenceNoteKey{kind, id}] = fenceNote{value, note.record}
 }
 
 func (set *fenceSet) lookupNote(f *fence, kind ledger.RecordFlags, id uint64) (value uint64, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	n, found := f.notes[fenceNoteKey{kind, id}]
-	return n.value, found
+	note, found := f.notes[fenceNoteKey{kind, id}]
+	return note.value, found
 }
 
 // forgetChanged is called when a process that f does not cover changes inodes.
@@ -61,19 +61,19 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 
 		byHandle[e.ID] = &fence{handle: Handle(e.ID), ino: meta.Ino(e.Ino), locker: e.PID, record: r,
 			since: logMoment{e.Count, meta.Time(e.End)}, notes: map[fenceNoteKey]fenceNote{}}
-		set.all = append(set.all, byHandle[e.ID])
+		set.raised = append(set.raised, byHandle[e.ID])
 		set.armed.Store(true)
 	}
 
 	for r, e := range l.All(ledger.FenceNote) {
-		x := byHandle[e.ID]
-		if x == nil {
+		f := byHandle[e.ID]
+		if f == nil {
 			l.Remove(r)
 			continue
 		}
-		x.notes[fenceNoteKey{e.Flags, e.Ino}] = fenceNote{e.Count, r}
+		f.notes[fenceNoteKey{e.Flags, e.Ino}] = fenceNote{e.Count, r}
 		if e.Flags == notedCandidate {
-			x.fenceCandidate = fenceCandidate{meta.Ino(e.Ino), e.PID, time.Duration(e.Count)}
+			f.fenceCandidate = fenceCandidate{meta.Ino(e.Ino), e.PID, time.Duration(e.Count)}
 		}
 	}
 }
@@ -90,14 +90,15 @@ func adoptFences(ended, next *ledger.Ledger) {
 	}
 
 	for _, e := range ended.All(ledger.FenceNote) {
-		x, found := fences[e.ID]
+		adopted, found := fences[e.ID]
 		if !found {
 			continue
 		}
-		e.ID = x.ID
+		e.ID = adopted.ID
 		next.Add(e)
 		if e.Flags == notedCandidate {
-			next.Add(ledger.Entry{Kind: ledger.Orphan, ID: x.ID, Ino: x.Ino, PID: x.PID, Count: uint64(e.PID)})
+			next.Add(ledger.Entry{Kind: ledger.Orphan, ID: adopted.ID, Ino: adopted.Ino, PID: adopted.PID,
+				Count: uint64(e.PID)})
 		}
 	}
 }

@@ -96,15 +96,15 @@ func (set *fenceSet) cachedCover(f *fence, thread uint32) (covering uint32, foun
 // noteRelock is called when a process has an exclusive lock on ino through a handle. It and the handle's opener then no
 // longer count on the lost lock of an ancestor.
 func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
-	for _, x := range set.list() {
-		if x.ino != ino || x.handle == id {
+	for _, f := range set.list() {
+		if f.ino != ino || f.handle == id {
 			continue
 		}
 		for _, process := range []uint32{locker, set.candidateOf(id).opener} {
-			if !set.openedOrLocked(x, process) && set.coveringProcess(x, process, false) != 0 {
-				set.setNote(x, notedRelocked, uint64(process), uint64(set.mount.Boot()))
+			if !set.openedOrLocked(f, process) && set.coveringProcess(f, process, false) != 0 {
+				set.setNote(f, notedRelocked, uint64(process), uint64(set.mount.Boot()))
 				set.mu.Lock()
-				clear(x.coverCache)
+				clear(f.coverCache)
 				set.mu.Unlock()
 			}
 		}

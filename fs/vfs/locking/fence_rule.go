@@ -172,26 +172,26 @@ type editPermits map[*fence][]meta.Ino
 
 // check returns fault.Ended if a fence refuses the edit of a thread.
 func (set *fenceSet) check(ctx context.Context, thread uint32, e inodeEdit) (permits editPermits, err error) {
-	for _, x := range set.list() {
-		verdict, err := set.judge(x, e)
+	for _, f := range set.list() {
+		verdict, err := set.judge(f, e)
 		switch {
 		case err == nil && !verdict.refused && !e.exclusive && len(verdict.below) == 0:
-		case !set.covers(x, thread):
+		case !set.covers(f, thread):
 			if e.isChange() {
-				set.forgetChanged(x, verdict.below)
+				set.forgetChanged(f, verdict.below)
 			}
 		case err != nil:
 			return nil, err
 		case verdict.refused:
 			clock.Sleep(ctx, closeSettleDelay) // the program may just have closed the descriptor
-			if covering := set.coveringProcess(x, thread, false); covering != 0 {
-				x.reportOnce.Do(func() { set.reportRefusal(x, covering) })
-				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", x.ino)
+			if covering := set.coveringProcess(f, thread, false); covering != 0 {
+				f.reportOnce.Do(func() { set.reportRefusal(f, covering) })
+				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", f.ino)
 			}
 		case permits == nil:
-			permits = editPermits{x: verdict.below}
+			permits = editPermits{f: verdict.below}
 		default:
-			permits[x] = verdict.below
+			permits[f] = verdict.below
 		}
 	}
 
@@ -208,13 +208,13 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 
 // recordEdit records a permitted edit. created is the inode that it has created, or 0.
 func (set *fenceSet) recordEdit(permits editPermits, e inodeEdit, created meta.Ino) {
-	for x, below := range permits {
+	for f, below := range permits {
 		if created != 0 && e.exclusive {
-			set.setNote(x, notedCreated, uint64(created), 0)
+			set.setNote(f, notedCreated, uint64(created), 0)
 		} else if created != 0 {
 			below = append(below, created)
 		}
-		set.noteChanged(x, below)
+		set.noteChanged(f, below)
 	}
 }
 
@@ -231,9 +231,9 @@ func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e inodeEdit) e
 		return err
 	}
 
-	p, err := set.check(ctx, thread, e)
+	permits, err := set.check(ctx, thread, e)
 	if e.isChange() {
-		set.recordEdit(p, e, 0)
+		set.recordEdit(permits, e, 0)
 	}
 	return err
 }

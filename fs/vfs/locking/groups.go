@@ -44,25 +44,25 @@ func (s disjointSets) join(a, b groupMember) {
 	}
 }
 
-// groupFiles divides the files of c. The result others has those that no lock may protect. If the mount cannot tell who
-// uses a file, or where it is, all files are one group.
-func (m *Manager) groupFiles(c *reclaimAttempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
-	uses := m.listFileUses(c)
-	p := disjointSets{}
-	if !p.joinByProcess(uses) || !m.joinByDirectory(p, uses) {
-		return [][]meta.FileLocks{c.Files}, nil
+// groupFiles divides the files of attempt. The result others has those that no lock may protect. If the mount cannot
+// tell who uses a file, or where it is, all files are one group.
+func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
+	uses := m.listFileUses(attempt)
+	sets := disjointSets{}
+	if !sets.joinByProcess(uses) || !m.joinByDirectory(sets, uses) {
+		return [][]meta.FileLocks{attempt.Files}, nil
 	}
 
 	filesBySet := map[groupMember][]meta.FileLocks{}
 	locked := map[groupMember]bool{}
 	for _, u := range uses {
 		if u.locks {
-			locked[p.find(groupMember{ino: u.ino})] = true
+			locked[sets.find(groupMember{ino: u.ino})] = true
 		}
 	}
 
-	for _, file := range c.Files {
-		if set := p.find(groupMember{ino: file.Ino}); locked[set] {
+	for _, file := range attempt.Files {
+		if set := sets.find(groupMember{ino: file.Ino}); locked[set] {
 			filesBySet[set] = append(filesBySet[set], file)
 		} else {
 			others = append(others, file)
@@ -71,9 +71,9 @@ func (m *Manager) groupFiles(c *reclaimAttempt) (groups [][]meta.FileLocks, othe
 	return slices.Collect(maps.Values(filesBySet)), others
 }
 
-// listFileUses lists the reasons for the files of c.
-func (m *Manager) listFileUses(c *reclaimAttempt) (uses []fileUse) {
-	for id, h := range c.writers {
+// listFileUses lists the reasons for the files of attempt.
+func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []fileUse) {
+	for id, h := range attempt.writers {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
 		writer := h.writer.Load()
@@ -81,17 +81,17 @@ func (m *Manager) listFileUses(c *reclaimAttempt) (uses []fileUse) {
 		uses = append(uses, fileUse{ino: h.Ino, threads: []uint32{opener, writer}, ended: err != nil || exited})
 	}
 
-	for _, owner := range c.owners {
-		u := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, ended: true}
+	for _, owner := range attempt.owners {
+		use := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, ended: true}
 		for _, id := range owner.handles {
 			if h, err := m.mount.OpenFile(id); err == nil {
-				s := m.fences.candidateOf(id)
-				u.dirs = append(u.dirs, s.dir)
-				u.threads = append(u.threads, h.Opener, s.opener)
-				u.ended = false
+				candidate := m.fences.candidateOf(id)
+				use.dirs = append(use.dirs, candidate.dir)
+				use.threads = append(use.threads, h.Opener, candidate.opener)
+				use.ended = false
 			}
 		}
-		uses = append(uses, u)
+		uses = append(uses, use)
 	}
 	return uses
 }
@@ -130,7 +130,7 @@ func (s disjointSets) joinByProcess(uses []fileUse) bool {
 }
 
 // joinByDirectory joins each file with its directories. It returns false if it cannot read them.
-func (m *Manager) joinByDirectory(p disjointSets, uses []fileUse) bool {
+func (m *Manager) joinByDirectory(sets disjointSets, uses []fileUse) bool {
 	for _, u := range uses {
 		dirs, err := m.dirsOf(u.ino)
 		if err != nil {
@@ -138,14 +138,14 @@ func (m *Manager) joinByDirectory(p disjointSets, uses []fileUse) bool {
 		}
 		for _, dir := range append(dirs, u.dirs...) {
 			if dir != 0 {
-				p.join(groupMember{ino: u.ino}, groupMember{ino: dir})
+				sets.join(groupMember{ino: u.ino}, groupMember{ino: dir})
 			}
 		}
 	}
 
 	for _, database := range m.mappedDatabases() { // others may have moved some of its files
 		for _, ino := range database[1:] {
-			p.join(groupMember{ino: ino}, groupMember{ino: database[0]})
+			sets.join(groupMember{ino: ino}, groupMember{ino: database[0]})
 		}
 	}
 	return true

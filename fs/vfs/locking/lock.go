@@ -44,11 +44,12 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		m.fences.addCandidate(id, h)
 	}
 
-	if o := (ownerKey{l.Owner.ID, l.Whole}); !l.Write && m.mayHold(h.Ino, o) { // it becomes shared: others may read
-		if err := m.publishBeforeUnlock(ctx, h.Ino, o, l.End); err != nil {
+	// It becomes shared: others may read.
+	if owner := (ownerKey{l.Owner.ID, l.Whole}); !l.Write && m.mayHold(h.Ino, owner) {
+		if err := m.publishBeforeUnlock(ctx, h.Ino, owner, l.End); err != nil {
 			return err
 		}
-		if err := m.leaveSection(ctx, h.Ino, o, l.From, l.End); err != nil {
+		if err := m.leaveSection(ctx, h.Ino, owner, l.From, l.End); err != nil {
 			return err
 		}
 	}
@@ -265,15 +266,15 @@ func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, 
 func (m *Manager) decideRequest(
 	ctx context.Context, req *lockRequest, wait bool,
 ) (res meta.Result, decidedHere bool, err error) {
-	rs := &m.reservations
-	kind := reservationKey{req.ino, req.lock.Whole}
+	reservations := &m.reservations
+	key := reservationKey{req.ino, req.lock.Whole}
 
 	// A reservation may begin between tryLock and the proposal. The request then goes round again.
 	for {
-		if decidedHere, err = rs.tryLock(ctx, req, wait); !decidedHere && wait {
-			err = rs.beforeQueue(ctx, req)
+		if decidedHere, err = reservations.tryLock(ctx, req, wait); !decidedHere && wait {
+			err = reservations.beforeQueue(ctx, req)
 		}
-		if decidedHere || err != nil || rs.sendUnlessReserved(kind, func() {
+		if decidedHere || err != nil || reservations.sendUnlessReserved(key, func() {
 			res, err = m.proposeLock(ctx, req, wait)
 		}) {
 			return res, decidedHere, err
@@ -401,8 +402,8 @@ func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 
 // Applied tells the Manager of the changes of a log entry. Call it in log order, after the state and the Coherence
 // have got these changes. It does not block.
-func (m *Manager) Applied(cs ...meta.Change) {
-	for _, c := range cs {
+func (m *Manager) Applied(changes ...meta.Change) {
+	for _, c := range changes {
 		m.dirs.markRenamed(c)
 		for _, w := range c.Woken {
 			m.wakeGranted(w, c.Index)

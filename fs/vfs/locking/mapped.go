@@ -112,22 +112,22 @@ func (m *Manager) flushMappedData(
 	return data, err
 }
 
-// publishBeforeUnlock is FileFlusher.Publish before o changes its locks below the offset end. A map may wait for room
-// as long as o's presence lock keeps other machines out. SQLite changes such locks for every query.
-func (m *Manager) publishBeforeUnlock(ctx context.Context, ino meta.Ino, o ownerKey, end uint64) error {
-	if m.mount.Status(ino).WaitsForRoom && m.keepsPresenceLock(ino, o, end) {
+// publishBeforeUnlock is FileFlusher.Publish before owner changes its locks below the offset end. A map may wait for
+// room as long as owner's presence lock keeps other machines out. SQLite changes such locks for every query.
+func (m *Manager) publishBeforeUnlock(ctx context.Context, ino meta.Ino, owner ownerKey, end uint64) error {
+	if m.mount.Status(ino).WaitsForRoom && m.keepsPresenceLock(ino, owner, end) {
 		return nil
 	}
 	err := m.data.Publish(ctx, ino)
-	if errors.Is(err, fault.NoSpace) && m.keepsPresenceLock(ino, o, end) {
+	if errors.Is(err, fault.NoSpace) && m.keepsPresenceLock(ino, owner, end) {
 		return nil
 	}
 	return err
 }
 
-// keepsPresenceLock reports whether ino is a map file on which o has a presence lock that begins at end or later.
-func (m *Manager) keepsPresenceLock(ino meta.Ino, o ownerKey, end uint64) bool {
-	if !m.ownerHolds(ino, o, func(l lock.Lock) bool { return meta.MayBePresenceLock(l) && end <= l.From }) {
+// keepsPresenceLock reports whether ino is a map file on which owner has a presence lock that begins at end or later.
+func (m *Manager) keepsPresenceLock(ino meta.Ino, owner ownerKey, end uint64) bool {
+	if !m.ownerHolds(ino, owner, func(l lock.Lock) bool { return meta.MayBePresenceLock(l) && end <= l.From }) {
 		return false
 	}
 	data, err := m.dataFilesOf(ino)
@@ -147,8 +147,8 @@ func (lr *lockRegistry) anyOwnerHolds(ino meta.Ino, match func(lock.Lock) bool) 
 }
 
 func (lr *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, match func(lock.Lock) bool) bool {
-	for _, x := range lr.files[ino] {
-		if slices.ContainsFunc(x.table.Held, match) {
+	for _, owner := range lr.files[ino] {
+		if slices.ContainsFunc(owner.table.Held, match) {
 			return true
 		}
 	}

@@ -182,11 +182,11 @@ func (lr *lockRegistry) beginRequest(
 }
 
 // handlesOf returns the handles through which an owner has asked for locks.
-func (lr *lockRegistry) handlesOf(ino meta.Ino, o ownerKey) []Handle {
+func (lr *lockRegistry) handlesOf(ino meta.Ino, key ownerKey) []Handle {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if x := lr.files[ino][o]; x != nil {
-		return slices.Collect(maps.Keys(x.handles))
+	if owner := lr.files[ino][key]; owner != nil {
+		return slices.Collect(maps.Keys(owner.handles))
 	}
 	return nil
 }
@@ -256,15 +256,16 @@ func (lr *lockRegistry) releaseRange(ino meta.Ino, key ownerKey, from, end uint6
 func (lr *lockRegistry) markHoldsNothing(ino meta.Ino, key ownerKey, grantCount uint64) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if x := lr.files[ino][key]; x != nil && x.requests == 0 && x.grantCount == grantCount && x.table.Empty() {
-		x.holdsLocks = false
+	if owner := lr.files[ino][key]; owner != nil && owner.requests == 0 && owner.grantCount == grantCount &&
+		owner.table.Empty() {
+		owner.holdsLocks = false
 		lr.forgetIfIdle(ino, key)
 	}
 }
 
 // forgetIfIdle removes an owner without locks and requests. The caller holds mu.
 func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, key ownerKey) {
-	if x := lr.files[ino][key]; x.holdsLocks || x.requests > 0 {
+	if owner := lr.files[ino][key]; owner.holdsLocks || owner.requests > 0 {
 		return
 	}
 
@@ -280,14 +281,14 @@ func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, key ownerKey) {
 }
 
 // grantState returns how often an owner was granted locks, and whether it may have some.
-func (lr *lockRegistry) grantState(ino meta.Ino, o ownerKey) (grantCount uint64, mayHold bool) {
+func (lr *lockRegistry) grantState(ino meta.Ino, key ownerKey) (grantCount uint64, mayHold bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	x := lr.files[ino][o]
-	if x == nil {
+	owner := lr.files[ino][key]
+	if owner == nil {
 		return 0, false
 	}
-	return x.grantCount, true
+	return owner.grantCount, true
 }
 
 // hasLocks reports whether programs may have locks on ino.
@@ -297,16 +298,16 @@ func (m *Manager) hasLocks(ino meta.Ino) bool {
 	return len(m.files[ino]) > 0
 }
 
-func (lr *lockRegistry) mayHold(ino meta.Ino, o ownerKey) bool {
-	_, has := lr.grantState(ino, o)
+func (lr *lockRegistry) mayHold(ino meta.Ino, key ownerKey) bool {
+	_, has := lr.grantState(ino, key)
 	return has
 }
 
-func (lr *lockRegistry) ownerHolds(ino meta.Ino, o ownerKey, match func(lock.Lock) bool) bool {
+func (lr *lockRegistry) ownerHolds(ino meta.Ino, key ownerKey, match func(lock.Lock) bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	x := lr.files[ino][o]
-	return x != nil && slices.ContainsFunc(x.table.Held, match)
+	owner := lr.files[ino][key]
+	return owner != nil && slices.ContainsFunc(owner.table.Held, match)
 }
 
 func isExclusive(l lock.Lock) bool { return l.Write }
@@ -317,15 +318,15 @@ func (lr *lockRegistry) closeHandle(ino meta.Ino, id Handle) (owners []ownerKey)
 	lr.metRival.Delete(id)
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	for o, x := range lr.files[ino] {
-		if _, ok := x.handles[id]; !ok {
+	for key, owner := range lr.files[ino] {
+		if _, ok := owner.handles[id]; !ok {
 			continue
 		}
-		lr.ledger.Remove(x.handles[id])
-		delete(x.handles, id)
-		if len(x.handles) == 0 {
-			lr.beginUnlockLocked(holderKey{ino, o})
-			owners = append(owners, o)
+		lr.ledger.Remove(owner.handles[id])
+		delete(owner.handles, id)
+		if len(owner.handles) == 0 {
+			lr.beginUnlockLocked(holderKey{ino, key})
+			owners = append(owners, key)
 		}
 	}
 	return owners
@@ -396,15 +397,15 @@ func (lr *lockRegistry) allRequests() []*lockRequest {
 
 // restartRequestsLocked makes all requests start again. Afterwards lr.files has only owners that hold locks.
 func (lr *lockRegistry) restartRequestsLocked() {
-	for _, a := range lr.requests {
-		close(a.granted)
+	for _, req := range lr.requests {
+		close(req.granted)
 	}
 	clear(lr.requests)
 	lr.sessionCount++
 	for ino, owners := range lr.files {
-		for o, x := range owners {
-			x.requests = 0
-			lr.forgetIfIdle(ino, o)
+		for key, owner := range owners {
+			owner.requests = 0
+			lr.forgetIfIdle(ino, key)
 		}
 	}
 }

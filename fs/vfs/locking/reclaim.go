@@ -145,43 +145,43 @@ type Revocation struct {
 }
 
 // newReclaimAttempt returns the unconfirmed locks, or false if there are none.
-func (lr *lockRegistry) newReclaimAttempt() (c reclaimAttempt, ok bool) {
+func (lr *lockRegistry) newReclaimAttempt() (attempt reclaimAttempt, ok bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	u := lr.unconfirmed.Load()
 	if u == nil {
-		return c, false
+		return attempt, false
 	}
 	if len(lr.files) == 0 || len(u.endedSessions)+len(u.lockedOffline) == 0 {
 		lr.endUnconfirmedLocked()
-		return c, false
+		return attempt, false
 	}
 
-	c.Since = math.MaxUint64
-	c.endedSessions = slices.Clone(u.endedSessions)
-	c.changes = u.changes
-	c.writers = u.writers
+	attempt.Since = math.MaxUint64
+	attempt.endedSessions = slices.Clone(u.endedSessions)
+	attempt.changes = u.changes
+	attempt.writers = u.writers
 	for _, index := range u.lockedOffline {
-		c.Since = min(c.Since, index)
+		attempt.Since = min(attempt.Since, index)
 	}
 
 	inos := slices.AppendSeq(slices.Clone(u.written), maps.Keys(lr.files))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
 		file := meta.FileLocks{Ino: ino}
-		for _, x := range lr.files[ino] {
-			file.Held = append(file.Held, x.table.Held...)
-			x.inLog = true
-			owner := reclaimOwner{ino: ino, handles: slices.Collect(maps.Keys(x.handles))}
-			for _, l := range x.table.Held {
+		for _, state := range lr.files[ino] {
+			file.Held = append(file.Held, state.table.Held...)
+			state.inLog = true
+			owner := reclaimOwner{ino: ino, handles: slices.Collect(maps.Keys(state.handles))}
+			for _, l := range state.table.Held {
 				owner.lockers = append(owner.lockers, l.PID)
 			}
-			c.owners = append(c.owners, owner)
+			attempt.owners = append(attempt.owners, owner)
 		}
-		c.Files = append(c.Files, file)
+		attempt.Files = append(attempt.Files, file)
 	}
 
-	return c, true
+	return attempt, true
 }
 
 // Reclaim decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. If the
@@ -213,10 +213,10 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	return attempt.loss
 }
 
-// runReclaim completes c and carries it out. If it returns nil, each lock is reclaimed or lost.
-func (m *Manager) runReclaim(ctx context.Context, c *reclaimAttempt) error {
+// runReclaim completes attempt and carries it out. If it returns nil, each lock is reclaimed or lost.
+func (m *Manager) runReclaim(ctx context.Context, attempt *reclaimAttempt) error {
 	evicted := false
-	for i, session := range c.endedSessions {
+	for i, session := range attempt.endedSessions {
 		index, silent, err := m.opts.History.SessionEnd(session)
 		if err != nil {
 			return err
@@ -225,14 +225,14 @@ func (m *Manager) runReclaim(ctx context.Context, c *reclaimAttempt) error {
 			continue // it was never opened
 		}
 		// A waiting request gets its lock in the very entry that ends the session.
-		c.Since = min(c.Since, max(index, 1)-1)
+		attempt.Since = min(attempt.Since, max(index, 1)-1)
 		evicted = evicted || !silent
 	}
 
 	if evicted {
 		reason := fault.New("regain locks", fault.Locked,
 			"the session was evicted, or ended long ago or before an update")
-		m.revokeGroup(c, c.Files, reason)
+		m.revokeGroup(attempt, attempt.Files, reason)
 		return nil
 	}
 
@@ -245,32 +245,32 @@ func (m *Manager) runReclaim(ctx context.Context, c *reclaimAttempt) error {
 		return err
 	}
 
-	if err := m.proposeReclaim(ctx, c.Since, c.Files); !cannotReclaim(err) {
+	if err := m.proposeReclaim(ctx, attempt.Since, attempt.Files); !cannotReclaim(err) {
 		return err
 	}
 
 	// The log refused the locks as a whole, so each group gets its own chance.
-	groups, others := m.groupFiles(c)
-	m.failStaleWriters(others, c.Since)
-	return m.reclaimGroups(ctx, c, groups)
+	groups, others := m.groupFiles(attempt)
+	m.failStaleWriters(others, attempt.Since)
+	return m.reclaimGroups(ctx, attempt, groups)
 }
 
 // reclaimGroups finds the lost groups by bisection, so that many intact ones need few ops.
-func (m *Manager) reclaimGroups(ctx context.Context, c *reclaimAttempt, groups [][]meta.FileLocks) error {
-	err := m.proposeReclaim(ctx, c.Since, groups...)
+func (m *Manager) reclaimGroups(ctx context.Context, attempt *reclaimAttempt, groups [][]meta.FileLocks) error {
+	err := m.proposeReclaim(ctx, attempt.Since, groups...)
 	if !cannotReclaim(err) {
 		return err
 	}
 	if len(groups) <= 1 {
-		m.revokeGroup(c, slices.Concat(groups...), err)
+		m.revokeGroup(attempt, slices.Concat(groups...), err)
 		return nil
 	}
 
 	half := len(groups) / 2
-	if err := m.reclaimGroups(ctx, c, groups[:half]); err != nil {
+	if err := m.reclaimGroups(ctx, attempt, groups[:half]); err != nil {
 		return err
 	}
-	return m.reclaimGroups(ctx, c, groups[half:])
+	return m.reclaimGroups(ctx, attempt, groups[half:])
 }
 
 // proposeReclaim asks the log for all locks of some groups, or none.
@@ -288,16 +288,16 @@ func cannotReclaim(err error) bool {
 	return isRefusal(err) || errors.Is(err, fault.TooBig) || errors.Is(err, fault.Permission)
 }
 
-// revokeGroup gives up the locks of a group, and notes that in c.
-func (m *Manager) revokeGroup(c *reclaimAttempt, files []meta.FileLocks, reason error) {
-	c.loss.Why = cmp.Or(c.loss.Why, reason)
+// revokeGroup gives up the locks of a group, and notes that in attempt.
+func (m *Manager) revokeGroup(attempt *reclaimAttempt, files []meta.FileLocks, reason error) {
+	attempt.loss.Why = cmp.Or(attempt.loss.Why, reason)
 	for _, file := range files {
 		if len(file.Held) > 0 {
-			c.loss.Files = append(c.loss.Files, file.Ino)
+			attempt.loss.Files = append(attempt.loss.Files, file.Ino)
 		}
 	}
-	m.revoke(inFiles(files), c.Since)
-	m.failStaleWriters(files, c.Since)
+	m.revoke(inFiles(files), attempt.Since)
+	m.failStaleWriters(files, attempt.Since)
 }
 
 // inFiles returns a function that reports whether an inode is one of files.
@@ -356,23 +356,23 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	dropping := slices.Collect(maps.Keys(failing))
 	var raised []*fence
 	m.mu.Lock()
-	for _, a := range m.requests { // first, or an unlock below could grant one
-		m.queuedUnlocks = append(m.queuedUnlocks, meta.Unlock{Ino: a.ino, Owner: a.lock.Owner.ID, Cancel: a.id})
+	for _, req := range m.requests { // first, or an unlock below could grant one
+		m.queuedUnlocks = append(m.queuedUnlocks, meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Cancel: req.id})
 	}
 	m.restartRequestsLocked()
 	for ino, owners := range m.files {
 		if !selected(ino) {
 			continue
 		}
-		for o, x := range owners {
-			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(x.handles))
-			raised = append(raised, m.fences.raise(ino, x, since)...)
-			if x.writable {
+		for key, owner := range owners {
+			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(owner.handles))
+			raised = append(raised, m.fences.raise(ino, owner, since)...)
+			if owner.writable {
 				dropping = append(dropping, ino)
 			}
 			// The session may live, and have some of the locks.
 			m.queuedUnlocks = append(m.queuedUnlocks,
-				meta.Unlock{Ino: ino, Owner: o.id, Whole: o.whole, End: lock.EndOfAll})
+				meta.Unlock{Ino: ino, Owner: key.id, Whole: key.whole, End: lock.EndOfAll})
 		}
 	}
 	m.mu.Unlock()
@@ -390,8 +390,8 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	defer m.mu.Unlock()
 	m.restartRequestsLocked()
 	for ino := range failing {
-		for _, x := range m.files[ino] {
-			m.unrecordOwner(x)
+		for _, owner := range m.files[ino] {
+			m.unrecordOwner(owner)
 		}
 		delete(m.files, ino)
 		delete(m.dataFiles, ino)

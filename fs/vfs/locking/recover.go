@@ -128,18 +128,18 @@ func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 		l := lock.Lock{Owner: lock.Owner{ID: e.ID}, PID: e.PID, Whole: e.Has(flagWholeFile),
 			Write: e.Has(flagExclusive),
 			From:  e.Count, End: e.End}
-		if x := owners[holderOf(e)]; x != nil {
-			x.recordGrant(l)
-			x.records[l] = r
+		if owner := owners[holderOf(e)]; owner != nil {
+			owner.recordGrant(l)
+			owner.records[l] = r
 		} else {
 			m.mount.Ledger.Remove(r)
 		}
 	}
 
-	for h, x := range owners {
-		if !x.holdsLocks {
-			m.unrecordOwner(x)
-			delete(owners, h)
+	for holder, owner := range owners {
+		if !owner.holdsLocks {
+			m.unrecordOwner(owner)
+			delete(owners, holder)
 		}
 	}
 	return owners
@@ -156,8 +156,8 @@ func (m *Manager) NeedsRecovery() bool {
 func (m *Manager) Unrecoverable(logged map[meta.Ino][]lock.Lock) bool {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
-	for h, x := range m.recovery.locks {
-		if !x.isOrphaned() && !coversLocks(x.table.Held, logged[h.ino], false) {
+	for holder, owner := range m.recovery.locks {
+		if !owner.isOrphaned() && !coversLocks(owner.table.Held, logged[holder.ino], false) {
 			return true
 		}
 	}
@@ -172,37 +172,37 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	owners := m.recovery.locks
 	m.recovery.locks = nil
 
-	for h, owner := range owners {
+	for holder, owner := range owners {
 		for id := range owner.handles {
 			if open, err := m.mount.OpenFile(id); err == nil && slices.ContainsFunc(owner.table.Held, isExclusive) {
 				m.fences.addCandidate(id, open)
 			}
 		}
 
-		if !coversLocks(owner.table.Held, logged[h.ino], true) {
-			m.fences.raise(h.ino, owner, 0)
+		if !coversLocks(owner.table.Held, logged[holder.ino], true) {
+			m.fences.raise(holder.ino, owner, 0)
 		}
-		if owner.isOrphaned() && !coversLocks(owner.table.Held, logged[h.ino], true) {
+		if owner.isOrphaned() && !coversLocks(owner.table.Held, logged[holder.ino], true) {
 			lost = true
 			m.unrecordOwner(owner)
-			delete(owners, h)
+			delete(owners, holder)
 			continue
 		}
 		// A call that has failed made a lock shared; see withdrawRequest.
-		if !coversLocks(owner.table.Held, logged[h.ino], true) {
+		if !coversLocks(owner.table.Held, logged[holder.ino], true) {
 			m.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 		}
 
-		m.adoptOwner(h, owner)
+		m.adoptOwner(holder, owner)
 		if slices.ContainsFunc(owner.table.Held, meta.MayBePresenceLock) {
-			m.rememberDataFiles(h.ino)
+			m.rememberDataFiles(holder.ino)
 		}
 
-		m.inheritRelocks(h.ino, owner)
-		if m.anyBroken(m.handlesOf(h.ino, h.ownerKey)) {
-			m.fenceHolders(h.ino)
-			if data, err := m.dataFilesOf(h.ino); len(data) > 0 || err != nil {
-				m.brokenMaps.Store(h.ino, nil)
+		m.inheritRelocks(holder.ino, owner)
+		if m.anyBroken(m.handlesOf(holder.ino, holder.ownerKey)) {
+			m.fenceHolders(holder.ino)
+			if data, err := m.dataFilesOf(holder.ino); len(data) > 0 || err != nil {
+				m.brokenMaps.Store(holder.ino, nil)
 			}
 		}
 	}
@@ -216,8 +216,8 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			}
 
 			var wanted []lock.Lock
-			if x := owners[holderKey{ino, ownerKey{l.Owner.ID, l.Whole}}]; x != nil {
-				wanted = x.table.Held
+			if owner := owners[holderKey{ino, ownerKey{l.Owner.ID, l.Whole}}]; owner != nil {
+				wanted = owner.table.Held
 			}
 			for _, l := range subtractRanges(l, wanted) {
 				m.queueUnlock(meta.Unlock{Ino: ino, Owner: l.Owner.ID, Whole: l.Whole, From: l.From, End: l.End})
@@ -273,11 +273,11 @@ func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 // inheritReservation restores a reservation. Tick replaces it.
 func (rt *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState) {
 	r := &reservation{session: rt.mount.Session(), leaving: true}
-	for h, x := range owners {
-		if h.ino == k.ino && h.whole == k.whole {
-			for _, l := range x.table.Held {
+	for holder, owner := range owners {
+		if holder.ino == k.ino && holder.whole == k.whole {
+			for _, l := range owner.table.Held {
 				if ok, _ := r.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					rt.manager.data.FailHandles(slices.Collect(maps.Keys(x.handles)))
+					rt.manager.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 				}
 			}
 		}
@@ -291,24 +291,24 @@ func (rt *reservationTable) inheritReservation(k reservationKey, owners map[hold
 // CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.
 func (m *Manager) CheckHandover() error {
 	const op = "file locks"
-	k := &m.lockRegistry
-	n := 0
-	k.mu.Lock()
-	for _, owners := range k.files {
-		for _, x := range owners {
-			n += len(x.table.Held)
+	registry := &m.lockRegistry
+	lockCount := 0
+	registry.mu.Lock()
+	for _, owners := range registry.files {
+		for _, owner := range owners {
+			lockCount += len(owner.table.Held)
 		}
 	}
-	k.mu.Unlock()
+	registry.mu.Unlock()
 
 	switch {
-	case n == 0:
+	case lockCount == 0:
 		return nil
 	case m.opts.History == nil || !m.opts.History.CanReclaim():
 		return fault.New(op, fault.Unsupported, "programs can keep them only when all peers run this version")
-	case n > meta.InheritedLocksMax:
-		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", n, meta.InheritedLocksMax)
-	case k.unconfirmed.Load() != nil || m.mount.CutOff() != nil:
+	case lockCount > meta.InheritedLocksMax:
+		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", lockCount, meta.InheritedLocksMax)
+	case registry.unconfirmed.Load() != nil || m.mount.CutOff() != nil:
 		return fault.New(op, fault.CutOff, "programs cannot keep them while this peer is cut off, so first close %s",
 			m.lockingPrograms())
 	}
@@ -321,9 +321,9 @@ func (m *Manager) lockingPrograms() string {
 	lockers := map[uint32][]Handle{}
 	m.mu.Lock()
 	for _, owners := range m.files {
-		for _, x := range owners {
-			if len(x.table.Held) > 0 {
-				lockers[x.table.Held[0].PID] = slices.Collect(maps.Keys(x.handles))
+		for _, owner := range owners {
+			if len(owner.table.Held) > 0 {
+				lockers[owner.table.Held[0].PID] = slices.Collect(maps.Keys(owner.handles))
 			}
 		}
 	}

@@ -83,8 +83,8 @@ func (rt *reservationTable) markContended(k reservationKey) {
 		clear(rt.contended)
 	}
 	rt.contended[k] = rt.mount.Now()
-	if x := rt.byKey[k]; x != nil && x.tied {
-		x.leaving = true
+	if reserved := rt.byKey[k]; reserved != nil && reserved.tied {
+		reserved.leaving = true
 	}
 }
 
@@ -132,12 +132,12 @@ func (rt *reservationTable) awaitSent(ctx context.Context, k reservationKey) boo
 func (rt *reservationTable) getSettled(ctx context.Context, k reservationKey) (*reservation, error) {
 	for {
 		rt.mu.Lock()
-		x := rt.byKey[k]
-		if x == nil || x.changing == nil {
+		reserved := rt.byKey[k]
+		if reserved == nil || reserved.changing == nil {
 			rt.mu.Unlock()
-			return x, nil
+			return reserved, nil
 		}
-		changed := x.changing
+		changed := reserved.changing
 		rt.mu.Unlock()
 		select {
 		case <-changed:
@@ -158,46 +158,46 @@ func (rt *reservationTable) beginReserve(k reservationKey, session uint64, tied 
 		return nil
 	}
 
-	x := &reservation{session: session, tied: tied, unprotected: unprotected, changing: make(chan struct{})}
-	rt.byKey[k] = x
-	return x
+	reserved := &reservation{session: session, tied: tied, unprotected: unprotected, changing: make(chan struct{})}
+	rt.byKey[k] = reserved
+	return reserved
 }
 
 // beginReplace begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
 // endChange.
-func (rt *reservationTable) beginReplace(k reservationKey, x *reservation) *reservation {
+func (rt *reservationTable) beginReplace(k reservationKey, reserved *reservation) *reservation {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if rt.byKey[k] != x || x.changing != nil {
+	if rt.byKey[k] != reserved || reserved.changing != nil {
 		return nil
 	}
-	x.changing = make(chan struct{})
-	x.leaving = true
-	return x
+	reserved.changing = make(chan struct{})
+	reserved.leaving = true
+	return reserved
 }
 
 // endChange ends a change that beginReserve or beginReplace has begun. exists says whether the reservation exists
 // afterwards.
-func (rt *reservationTable) endChange(k reservationKey, x *reservation, exists bool, now time.Time) {
+func (rt *reservationTable) endChange(k reservationKey, reserved *reservation, exists bool, now time.Time) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if !exists && rt.byKey[k] == x {
+	if !exists && rt.byKey[k] == reserved {
 		delete(rt.byKey, k)
 	}
-	close(x.changing)
-	x.changing = nil
-	x.lastUsed = now
+	close(reserved.changing)
+	reserved.changing = nil
+	reserved.lastUsed = now
 }
 
 // updateIfGranting runs fn on the locks granted here, if locks of k are granted here now.
 func (rt *reservationTable) updateIfGranting(k reservationKey, fn func(*reservation)) (done bool) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	x := rt.byKey[k]
-	if x == nil || x.changing != nil || x.leaving {
+	reserved := rt.byKey[k]
+	if reserved == nil || reserved.changing != nil || reserved.leaving {
 		return false
 	}
-	fn(x)
+	fn(reserved)
 	return true
 }
 
@@ -228,9 +228,9 @@ func (rt *reservationTable) mergeInto(t *lock.Table, ino meta.Ino, session uint6
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	for _, whole := range []bool{false, true} {
-		if x := rt.byKey[reservationKey{ino, whole}]; x != nil {
+		if reserved := rt.byKey[reservationKey{ino, whole}]; reserved != nil {
 			t.Release(lock.Owner{Session: session, ID: lock.Reservation}, whole, 0, lock.EndOfAll)
-			for _, l := range x.Held {
+			for _, l := range reserved.Held {
 				l.Owner.Session = session
 				t.TryLock(l)
 			}
@@ -299,17 +299,18 @@ func (rt *reservationTable) reserve(ctx context.Context, k reservationKey, req *
 		return nil
 	}
 
-	x := rt.beginReserve(k, req.sessionID, tied)
-	if x == nil {
+	reserved := rt.beginReserve(k, req.sessionID, tied)
+	if reserved == nil {
 		return nil
 	}
 
-	ok := rt.awaitSent(ctx, k) && ((tied && rt.tie(ctx, k, x, req, wait)) || (!tied && rt.reserveUnlocked(ctx, k, req)))
-	rt.endChange(k, x, ok, rt.mount.Now())
+	ok := rt.awaitSent(ctx, k) &&
+		((tied && rt.tie(ctx, k, reserved, req, wait)) || (!tied && rt.reserveUnlocked(ctx, k, req)))
+	rt.endChange(k, reserved, ok, rt.mount.Now())
 	if !ok {
 		return nil
 	}
-	return x
+	return reserved
 }
 
 // reserveUnlocked enters the reservation of a file without locks in the log, and reports whether it could.
@@ -342,18 +343,18 @@ func unreserveOp(k reservationKey) meta.Unlock {
 // handOver replaces a reservation by the locks that were granted here. After an error the reservation is still there.
 func (rt *reservationTable) handOver(ctx context.Context, k reservationKey) error {
 	for {
-		x, err := rt.getSettled(ctx, k)
-		if x == nil || err != nil {
+		reserved, err := rt.getSettled(ctx, k)
+		if reserved == nil || err != nil {
 			return err
 		}
-		if rt.beginReplace(k, x) == nil {
+		if rt.beginReplace(k, reserved) == nil {
 			continue // somebody else replaces it
 		}
 
-		if err = rt.replace(ctx, k, x); errors.Is(err, fault.Conflict) {
+		if err = rt.replace(ctx, k, reserved); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
-		rt.endChange(k, x, err != nil, rt.mount.Now())
+		rt.endChange(k, reserved, err != nil, rt.mount.Now())
 		return err
 	}
 }
@@ -447,11 +448,11 @@ func (rt *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 		return false, err
 	}
 
-	done = rt.updateIfGranting(k, func(x *reservation) {
-		x.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
-		x.lastUsed = rt.mount.Now()
-		x.leaving = x.isUntied() || (x.tied && x.Len() > tiedLocksMax)
-		remains = !x.leaving
+	done = rt.updateIfGranting(k, func(reserved *reservation) {
+		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
+		reserved.lastUsed = rt.mount.Now()
+		reserved.leaving = reserved.isUntied() || (reserved.tied && reserved.Len() > tiedLocksMax)
+		remains = !reserved.leaving
 	})
 	if remains {
 		return true, nil
@@ -463,8 +464,8 @@ func (rt *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 func (rt *reservationTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
 	k := reservationKey{ino, l.Whole}
 	l.Owner.Session = 0
-	decidedHere = rt.isUsable(k, rt.isTied(k)) && rt.updateIfGranting(k, func(x *reservation) {
-		if list := x.Blockers(l); len(list) > 0 {
+	decidedHere = rt.isUsable(k, rt.isTied(k)) && rt.updateIfGranting(k, func(reserved *reservation) {
+		if list := reserved.Blockers(l); len(list) > 0 {
 			held = list[0]
 			locked = true
 		}
@@ -477,16 +478,16 @@ func (rt *reservationTable) isObsolete(k reservationKey) bool {
 	delegated := rt.isUsable(k, false)
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	x := rt.byKey[k]
-	if x == nil || x.changing != nil {
+	reserved := rt.byKey[k]
+	if reserved == nil || reserved.changing != nil {
 		return false
 	}
 
-	unused := rt.mount.Now().Sub(x.lastUsed) >= reservationIdleTTL
-	if x.tied {
-		return x.leaving || x.isUntied() || (unused && !x.presence.Valid())
+	unused := rt.mount.Now().Sub(reserved.lastUsed) >= reservationIdleTTL
+	if reserved.tied {
+		return reserved.leaving || reserved.isUntied() || (unused && !reserved.presence.Valid())
 	}
-	return x.leaving || !delegated || (unused && x.Empty())
+	return reserved.leaving || !delegated || (unused && reserved.Empty())
 }
 
 // expire replaces the reservations that are obsolete.

@@ -31,9 +31,9 @@ func (rt *reservationTable) mayTie(req *lockRequest) bool {
 		!rt.manager.hasQueuedUnlocks()
 }
 
-// tie replaces this mount's locks in the log by the reservation x. It reports whether the log may have x.
+// tie replaces this mount's locks in the log by the reservation reserved. It reports whether the log may have reserved.
 func (rt *reservationTable) tie(
-	ctx context.Context, k reservationKey, x *reservation, req *lockRequest, wait bool,
+	ctx context.Context, k reservationKey, reserved *reservation, req *lockRequest, wait bool,
 ) bool {
 	var t lock.Table
 	var presence lock.Lock
@@ -53,9 +53,9 @@ func (rt *reservationTable) tie(
 		return false
 	}
 
-	l.Owner.Session = x.session
+	l.Owner.Session = reserved.session
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(t.Blockers(l)) > 0) ||
-		rt.manager.anyMayQueue(op.Held) || !t.Reserve(x.session, op.PID) {
+		rt.manager.anyMayQueue(op.Held) || !t.Reserve(reserved.session, op.PID) {
 		rt.markContended(k)
 		return false
 	}
@@ -63,11 +63,11 @@ func (rt *reservationTable) tie(
 	rt.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
-		x.TryLock(l)
+		reserved.TryLock(l)
 	}
 	rt.mu.Unlock()
 
-	res, err := rt.mount.ApplyUnder(ctx, x.session, op)
+	res, err := rt.mount.ApplyUnder(ctx, reserved.session, op)
 	if isRefusal(err) || errors.Is(err, fault.Conflict) {
 		rt.markContended(k)
 		return false
@@ -75,9 +75,9 @@ func (rt *reservationTable) tie(
 
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	x.presence = presence
-	x.index = res.Index
-	x.leaving = x.leaving || err != nil // meta.RegainLocks undoes either outcome
+	reserved.presence = presence
+	reserved.index = res.Index
+	reserved.leaving = reserved.leaving || err != nil // meta.RegainLocks undoes either outcome
 	return true
 }
 
@@ -119,9 +119,9 @@ func (rt *reservationTable) beforeQueue(ctx context.Context, req *lockRequest) e
 
 // anyMayQueue reports whether the owner of one of these locks has a request that may wait in the log.
 func (lr *lockRegistry) anyMayQueue(held []lock.Lock) bool {
-	return slices.ContainsFunc(lr.allRequests(), func(a *lockRequest) bool {
-		return a.mayQueue.Load() &&
-			slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Owner.ID == a.lock.Owner.ID })
+	return slices.ContainsFunc(lr.allRequests(), func(req *lockRequest) bool {
+		return req.mayQueue.Load() &&
+			slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Owner.ID == req.lock.Owner.ID })
 	})
 }
 

@@ -87,20 +87,21 @@ func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
 }
 
 // sectionOf returns the section of an owner that has an exclusive lock in [from, end), and none otherwise.
-func (m *Manager) sectionOf(ino meta.Ino, o ownerKey, from, end uint64) (s criticalSection) {
+func (m *Manager) sectionOf(ino meta.Ino, key ownerKey, from, end uint64) (s criticalSection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	x := m.files[ino][o]
-	if x == nil {
+	owner := m.files[ino][key]
+	if owner == nil {
 		return s
 	}
-	i := slices.IndexFunc(x.table.Held, func(l lock.Lock) bool { return l.Write && from < l.End && l.From < end })
+	i := slices.IndexFunc(owner.table.Held, func(l lock.Lock) bool { return l.Write && from < l.End && l.From < end })
 	if i < 0 {
 		return s
 	}
 
-	s = criticalSection{number: x.section, holders: processSet{x.table.Held[i].PID}, unprotected: x.unprotected}
-	for id := range x.handles {
+	s = criticalSection{number: owner.section, holders: processSet{owner.table.Held[i].PID},
+		unprotected: owner.unprotected}
+	for id := range owner.handles {
 		if opener := m.fences.candidateOf(id).opener; opener != 0 {
 			s.holders.add(opener)
 		}
@@ -110,18 +111,20 @@ func (m *Manager) sectionOf(ino meta.Ino, o ownerKey, from, end uint64) (s criti
 
 // leaveSection is called before an owner gives up its locks on [from, end), or makes them shared. It fails only if ctx
 // ends.
-func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerKey, from, end uint64) error {
-	s := m.sectionOf(ino, o, from, end)
-	if s.isZero() {
+func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64) error {
+	section := m.sectionOf(ino, owner, from, end)
+	if section.isZero() {
 		return nil
 	}
 
-	s.holders.add(m.mount.Process(ctx, s.holders[0]))
+	section.holders.add(m.mount.Process(ctx, section.holders[0]))
 	// Under a reservation no other mount can get the lock, so the flush can wait until the reservation ends.
-	if m.reservations.updateIfGranting(reservationKey{ino, o.whole}, func(x *reservation) { x.unflushed.include(s) }) {
+	if m.reservations.updateIfGranting(reservationKey{ino, owner.whole}, func(x *reservation) {
+		x.unflushed.include(section)
+	}) {
 		return nil
 	}
-	if flushed := m.flushSection(ino, s); flushed != nil {
+	if flushed := m.flushSection(ino, section); flushed != nil {
 		return awaitSignal(ctx, flushed)
 	}
 	return nil
@@ -129,18 +132,18 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, o ownerKey, fr
 
 // flushReserved is called before each try to replace a reservation. All tries wait for the same flushes. It fails only
 // if ctx ends.
-func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, x *reservation) error {
+func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reserved *reservation) error {
 	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this replacement
 		return nil
 	}
-	if !x.unflushed.isZero() {
-		x.flushed = m.flushSection(ino, x.unflushed)
-		x.unflushed = criticalSection{}
+	if !reserved.unflushed.isZero() {
+		reserved.flushed = m.flushSection(ino, reserved.unflushed)
+		reserved.unflushed = criticalSection{}
 	}
-	if x.flushed == nil {
+	if reserved.flushed == nil {
 		return nil
 	}
-	return awaitSignal(ctx, x.flushed)
+	return awaitSignal(ctx, reserved.flushed)
 }
 
 // flushSection begins to publish the files that were changed in s, except for the locked one. The channel is closed

@@ -49,7 +49,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 		return nil
 	}
 
-	data, flushErr := m.flushMappedData(ctx, ino, owner, from, end)
+	dataFiles, flushErr := m.flushMappedData(ctx, ino, owner, from, end)
 	flushErr = cmp.Or(flushErr, m.publishBeforeUnlock(ctx, ino, owner, end))
 	unfinished := cmp.Or(m.leaveSection(ctx, ino, owner, from, end), flushErr)
 	if unfinished != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flushes have ended
@@ -70,8 +70,8 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 
 	op := meta.Unlock{Ino: ino, Owner: owner.id, Whole: owner.whole, From: from, End: end}
 	inLog := m.releaseRange(ino, owner, from, end)
-	if flushErr != nil && len(data) > 0 && !m.hasPresenceLock(ino) {
-		for _, file := range append(data, ino) {
+	if flushErr != nil && len(dataFiles) > 0 && !m.hasPresenceLock(ino) {
+		for _, file := range append(dataFiles, ino) {
 			m.data.DropUnclosed(file)
 		}
 	}
@@ -120,13 +120,13 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 // process whose close was not reported (see vfs.OpenResult.NoFlush). That may be long after the close. A process that
 // has since locked the file through another handle keeps all its locks.
 func (m *Manager) Release(id Handle, h *OpenFile) {
-	for _, o := range m.closeHandle(h.Ino, id) {
+	for _, owner := range m.closeHandle(h.Ino, id) {
 		ctx, cancel := context.WithTimeout(context.Background(), m.mount.Stretch(m.mount.FlushTimeout))
-		if err := m.unlock(ctx, h.Ino, o, 0, lock.EndOfAll); err != nil {
+		if err := m.unlock(ctx, h.Ino, owner, 0, lock.EndOfAll); err != nil {
 			m.mount.Log.Info("cannot give up the locks of a closed file yet", "ino", h.Ino, "err", err)
 		}
 		cancel()
-		m.endUnlock(holderKey{h.Ino, o})
+		m.endUnlock(holderKey{h.Ino, owner})
 	}
 }
 

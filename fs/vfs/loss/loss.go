@@ -68,7 +68,7 @@ type HandleErrors struct {
 // New returns a Tracker with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
 // files whose next fsync fails. stored are those that it has from earlier.
 func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Tracker {
-	b := &Tracker{ledger: l, persist: store, open: map[*HandleErrors]meta.Ino{},
+	t := &Tracker{ledger: l, persist: store, open: map[*HandleErrors]meta.Ino{},
 		unreported: map[meta.Ino]*ledger.Record{},
 		dirs:       map[meta.Ino]error{}}
 
@@ -76,13 +76,13 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 	for r, e := range l.All(ledger.File) {
 		counts[e.Ino] = max(counts[e.Ino], e.Count)
 		if e.Has(Unreported) {
-			b.addUnreported(meta.Ino(e.Ino), r)
+			t.addUnreported(meta.Ino(e.Ino), r)
 		}
 	}
 
 	for r, e := range l.All(ledger.Handle) {
 		if e.Has(flagErrorPending) || e.Count < counts[e.Ino] { // the daemon may have died before it broke the handle
-			r.Mark(flagErrorPending|(flagFailed|flagBroken).If(b.Owes(meta.Ino(e.Ino))), true)
+			r.Mark(flagErrorPending|(flagFailed|flagBroken).If(t.Owes(meta.Ino(e.Ino))), true)
 		}
 	}
 	for r := range l.All(ledger.File) {
@@ -90,9 +90,9 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 	}
 
 	for _, ino := range stored {
-		b.addUnreported(meta.Ino(ino), nil)
+		t.addUnreported(meta.Ino(ino), nil)
 	}
-	return b
+	return t
 }
 
 // Open adds a handle, which has the entry e in the record r.
