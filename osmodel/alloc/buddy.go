@@ -17,12 +17,12 @@ var _ Allocator = (*buddySystem)(nil)
 
 func newBuddy(size int64) *buddySystem {
 	b := &buddySystem{ledger: newLedger()}
-	var at int64
+	var start int64
 	for k := bits.Len64(uint64(size)) - 1; k >= 0; k-- {
 		if size&(1<<k) != 0 {
-			b.free[k] = []int64{at}
+			b.free[k] = []int64{start}
 			b.limit = max(b.limit, 1<<k)
-			at += 1 << k
+			start += 1 << k
 		}
 	}
 	return b

@@ -39,13 +39,13 @@ func NewFit(n Name, regions []int64, opts Options) (*Fit, error) {
 	}
 
 	f := &Fit{name: n, opts: opts, ledger: newLedger()}
-	var at int64
+	var start int64
 	for _, size := range regions {
-		if size < 1 || size > MaxSize-at {
+		if size < 1 || size > MaxSize-start {
 			return nil, fmt.Errorf("alloc: a hole of %d units, want at least 1 and %d in all", size, int64(MaxSize))
 		}
-		f.regions = append(f.regions, Block{Start: at, Size: size})
-		at += size + 1
+		f.regions = append(f.regions, Block{Start: start, Size: size})
+		start += size + 1
 	}
 	f.holes = slices.Clone(f.regions)
 	return f, nil
@@ -162,15 +162,15 @@ func (f *Fit) Compact() []Move {
 	f.rover = 0
 
 	for _, r := range f.regions {
-		at := r.Start
+		cursor := r.Start
 		for _, b := range blocks {
 			if !b.Used || b.Start < r.Start || b.Start >= r.End() {
 				continue
 			}
 			// Sizes are multiples of the alignment, so the block that follows is aligned too.
-			start, _, _ := f.placeInHole(Block{Start: at, Size: r.End() - at}, b.Requested)
-			if start > at {
-				f.holes = append(f.holes, Block{Start: at, Size: start - at})
+			start, _, _ := f.placeInHole(Block{Start: cursor, Size: r.End() - cursor}, b.Requested)
+			if start > cursor {
+				f.holes = append(f.holes, Block{Start: cursor, Size: start - cursor})
 			}
 			if start != b.Start {
 				from := b.Start + f.opts.Header
@@ -179,11 +179,11 @@ func (f *Fit) Compact() []Move {
 				b.Start = start
 				f.used[start+f.opts.Header] = b
 			}
-			at = b.End()
+			cursor = b.End()
 		}
 
-		if at < r.End() {
-			f.holes = append(f.holes, Block{Start: at, Size: r.End() - at})
+		if cursor < r.End() {
+			f.holes = append(f.holes, Block{Start: cursor, Size: r.End() - cursor})
 		}
 	}
 	return moves

@@ -200,68 +200,68 @@ func NewReplay(a Allocator) *Replay {
 
 // Do carries out a request.
 func (r *Replay) Do(op Op) Step {
-	s := Step{Op: op, Size: op.Size}
-	h, known := r.names[op.Name]
+	step := Step{Op: op, Size: op.Size}
+	allocation, known := r.names[op.Name]
 	switch op.Verb {
 	case "allocate":
-		if known && !h.freed {
-			s.Err = ErrNameInUse
-			return s
+		if known && !allocation.freed {
+			step.Err = ErrNameInUse
+			return step
 		}
 
-		s.Grant, s.Err = r.allocator.Allocate(op.Size)
-		if s.Err != nil {
+		step.Grant, step.Err = r.allocator.Allocate(op.Size)
+		if step.Err != nil {
 			r.stats.failed++
 			if Measure(r.allocator.Blocks()).Free >= op.Size {
 				r.stats.fragmented++
 			}
-			return s
+			return step
 		}
 
-		s.Address = s.Grant.Address
-		r.names[op.Name] = namedAllocation{address: s.Address, size: op.Size}
-		r.owner[s.Address] = op.Name
+		step.Address = step.Grant.Address
+		r.names[op.Name] = namedAllocation{address: step.Address, size: op.Size}
+		r.owner[step.Address] = op.Name
 
 	case "free":
 		switch {
 		case !known:
-			s.Err = ErrUnknownName
-		case h.freed:
-			s.Size = h.size
-			s.Err = ErrDoubleFree
+			step.Err = ErrUnknownName
+		case allocation.freed:
+			step.Size = allocation.size
+			step.Err = ErrDoubleFree
 		default:
-			s.Size = h.size
-			s.Address = h.address
-			if _, s.Err = r.allocator.Free(h.address); s.Err == nil {
-				h.freed = true
-				r.names[op.Name] = h
-				delete(r.owner, h.address)
+			step.Size = allocation.size
+			step.Address = allocation.address
+			if _, step.Err = r.allocator.Free(allocation.address); step.Err == nil {
+				allocation.freed = true
+				r.names[op.Name] = allocation
+				delete(r.owner, allocation.address)
 			}
 		}
 
 	case "compact":
 		f, ok := r.allocator.(*Fit)
 		if !ok {
-			s.Err = ErrFixed
-			return s
+			step.Err = ErrFixed
+			return step
 		}
 
-		s.Moves = f.Compact()
+		step.Moves = f.Compact()
 
 		// A block may move to the old address of another, so all old addresses are removed first.
 		moved := map[int64]string{}
-		for _, m := range s.Moves {
+		for _, m := range step.Moves {
 			moved[m.To] = r.owner[m.From]
 			delete(r.owner, m.From)
 		}
-		for at, name := range moved {
-			r.owner[at] = name
-			h := r.names[name]
-			h.address = at
-			r.names[name] = h
+		for address, name := range moved {
+			r.owner[address] = name
+			allocation := r.names[name]
+			allocation.address = address
+			r.names[name] = allocation
 		}
 	}
-	return s
+	return step
 }
 
 // Failed returns how many requests failed, and how many of them failed although enough memory was free in all.

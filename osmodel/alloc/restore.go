@@ -17,12 +17,12 @@ func Restore(n Name, size int64, used []Block, rover int64) (Allocator, error) {
 
 	used = slices.Clone(used)
 	slices.SortFunc(used, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
-	at := int64(0)
+	prevEnd := int64(0)
 	for _, b := range used {
-		if b.Start < at || b.Size < 1 || b.Size > size-b.Start || b.Requested < 1 || b.Requested > b.Size {
+		if b.Start < prevEnd || b.Size < 1 || b.Size > size-b.Start || b.Requested < 1 || b.Requested > b.Size {
 			return nil, ErrBadAddress
 		}
-		at = b.End()
+		prevEnd = b.End()
 	}
 
 	switch a := a.(type) {
@@ -54,12 +54,12 @@ func Rover(a Allocator) int64 {
 
 // holesBetween returns the holes between blocks, which must be in order.
 func holesBetween(used []Block, size int64) (holes []Block) {
-	at := int64(0)
+	prevEnd := int64(0)
 	for _, b := range append(slices.Clone(used), Block{Start: size}) {
-		if b.Start > at {
-			holes = append(holes, Block{Start: at, Size: b.Start - at})
+		if b.Start > prevEnd {
+			holes = append(holes, Block{Start: prevEnd, Size: b.Start - prevEnd})
 		}
-		at = b.End()
+		prevEnd = b.End()
 	}
 	return holes
 }
@@ -68,22 +68,22 @@ func holesBetween(used []Block, size int64) (holes []Block) {
 func (t *tlsfAllocator) restore(used []Block) {
 	t.remove(t.blocksAt[0])
 	t.blocksAt = map[int64]*linkedBlock{}
-	all := append(slices.Clone(used), holesBetween(used, t.size)...)
-	slices.SortFunc(all, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
+	blocks := append(slices.Clone(used), holesBetween(used, t.size)...)
+	slices.SortFunc(blocks, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
 
 	var below *linkedBlock
-	for _, b := range all {
-		p := &linkedBlock{Block: Block{Start: b.Start, Size: b.Size}, below: below}
+	for _, b := range blocks {
+		block := &linkedBlock{Block: Block{Start: b.Start, Size: b.Size}, below: below}
 		if below != nil {
-			below.above = p
+			below.above = block
 		}
-		t.blocksAt[b.Start] = p
-		below = p
+		t.blocksAt[b.Start] = block
+		below = block
 		if b.Requested > 0 {
-			p.Used = true
+			block.Used = true
 			t.markUsed(b.Start, b)
 		} else {
-			t.insert(p)
+			t.insert(block)
 		}
 	}
 }

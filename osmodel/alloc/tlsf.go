@@ -104,27 +104,28 @@ func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
 	if err := checkSize(size, t.size); err != nil {
 		return Grant{}, err
 	}
-	p := t.findFree(size)
-	if p == nil {
+	block := t.findFree(size)
+	if block == nil {
 		return Grant{}, ErrNoSpace
 	}
 
-	hole := p.Size
-	t.remove(p)
-	if p.Size > size {
-		rest := &linkedBlock{Block: Block{Start: p.Start + size, Size: p.Size - size}, below: p, above: p.above}
-		if p.above != nil {
-			p.above.below = rest
+	hole := block.Size
+	t.remove(block)
+	if block.Size > size {
+		rest := &linkedBlock{Block: Block{Start: block.Start + size, Size: block.Size - size}, below: block,
+			above: block.above}
+		if block.above != nil {
+			block.above.below = rest
 		}
-		p.above = rest
-		p.Size = size
+		block.above = rest
+		block.Size = size
 		t.blocksAt[rest.Start] = rest
 		t.insert(rest)
 	}
 
-	p.Used = true
-	t.markUsed(p.Start, Block{Start: p.Start, Size: size, Requested: size})
-	return Grant{Address: p.Start, Hole: hole, Block: size}, nil
+	block.Used = true
+	t.markUsed(block.Start, Block{Start: block.Start, Size: size, Requested: size})
+	return Grant{Address: block.Start, Hole: hole, Block: size}, nil
 }
 
 // Free implements Allocator.
@@ -134,18 +135,18 @@ func (t *tlsfAllocator) Free(address int64) (int64, error) {
 		return 0, err
 	}
 
-	p := t.blocksAt[address]
-	if o := p.above; o != nil && !o.Used {
-		t.remove(o)
-		t.merge(p, o)
+	block := t.blocksAt[address]
+	if above := block.above; above != nil && !above.Used {
+		t.remove(above)
+		t.merge(block, above)
 	}
-	if o := p.below; o != nil && !o.Used {
-		t.remove(o)
-		t.merge(o, p)
-		p = o
+	if below := block.below; below != nil && !below.Used {
+		t.remove(below)
+		t.merge(below, block)
+		block = below
 	}
 
-	t.insert(p)
+	t.insert(block)
 	return b.Size, nil
 }
 

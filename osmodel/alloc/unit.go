@@ -22,12 +22,12 @@ func (u Unit) Text(n int64) string {
 
 // AddressText writes an address in r.Unit. With a unit, the single bytes between the regions of a Fit do not count,
 // unless an alignment depends on them.
-func (r *Replay) AddressText(at int64) string {
+func (r *Replay) AddressText(address int64) string {
 	if f, ok := r.allocator.(*Fit); ok && r.Unit.Size > 0 && f.opts.Align == 1 {
-		gaps, _ := slices.BinarySearchFunc(f.regions, at, func(b Block, at int64) int {
+		gaps, _ := slices.BinarySearchFunc(f.regions, address, func(b Block, at int64) int {
 			return cmp.Compare(b.End(), at)
 		})
-		at -= int64(gaps)
+		address -= int64(gaps)
 	}
-	return r.Unit.Text(at)
+	return r.Unit.Text(address)
 }

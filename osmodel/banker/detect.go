@@ -50,23 +50,23 @@ func Detect(available []int64, holders []Holder) (deadlocked, finished []string)
 // important deadlocked process, then the youngest, then the one that holds least, then the first in order.
 func Recover(available []int64, holders []Holder) (victims []string) {
 	work := slices.Clone(available)
-	rest := slices.Clone(holders)
+	survivors := slices.Clone(holders)
 	for {
-		deadlocked, _ := Detect(work, rest)
+		deadlocked, _ := Detect(work, survivors)
 		if len(deadlocked) == 0 {
 			return victims
 		}
 
-		worst := -1
-		for i, holder := range rest {
-			if slices.Contains(deadlocked, holder.ID) && (worst < 0 || isBetterVictim(holder, rest[worst])) {
-				worst = i
+		victim := -1
+		for i, holder := range survivors {
+			if slices.Contains(deadlocked, holder.ID) && (victim < 0 || isBetterVictim(holder, survivors[victim])) {
+				victim = i
 			}
 		}
 
-		victims = append(victims, rest[worst].ID)
-		addInto(work, rest[worst].Allocated)
-		rest = slices.Delete(rest, worst, worst+1)
+		victims = append(victims, survivors[victim].ID)
+		addInto(work, survivors[victim].Allocated)
+		survivors = slices.Delete(survivors, victim, victim+1)
 	}
 }
 

@@ -107,19 +107,19 @@ func tableLines(text string) ([]trace.Line, error) {
 
 // traceLines returns the trace that t stands for. claim returns the claim in a row.
 func (t processTable) traceLines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
-	s := traceBuilder{claim: claim}
+	builder := traceBuilder{claim: claim}
 	for _, l := range t.Lines {
-		if err := s.addRow(l); err != nil {
+		if err := builder.addRow(l); err != nil {
 			return nil, err
 		}
 	}
 
-	s.lines = append(s.lines, s.requests...)
+	builder.lines = append(builder.lines, builder.requests...)
 	for _, l := range t.verbLines {
-		s.addLine(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
+		builder.addLine(l, verbOf(l.Words[0]), strings.Join(l.Words[1:], " "))
 	}
-	total, err := s.totalLine(t.Header)
-	return append([]trace.Line{total}, s.lines...), err
+	total, err := builder.totalLine(t.Header)
+	return append([]trace.Line{total}, builder.lines...), err
 }
 
 // vectorWords returns the elements of all vectors in a row.
@@ -166,15 +166,15 @@ type traceBuilder struct {
 // addLine adds a line that is not a process.
 func (b *traceBuilder) addLine(l trace.Line, verb, rest string) {
 	words := splitVector(rest)
-	to := map[string]*trace.Line{"total": &b.total, "available": &b.available}[verb]
+	target := map[string]*trace.Line{"total": &b.total, "available": &b.available}[verb]
 	switch {
-	case to == nil:
+	case target == nil:
 		b.lines = append(b.lines, trace.Line{Number: l.Number, Words: append([]string{verb}, words...)})
 	case len(words) == 0:
-	case to.Words == nil:
-		*to = trace.Line{Number: l.Number, Words: words}
-	case !slices.Equal(to.Words, words):
-		b.duplicateErr = cmp.Or(b.duplicateErr, l.Errorf("%s differs from line %d: give it once", verb, to.Number))
+	case target.Words == nil:
+		*target = trace.Line{Number: l.Number, Words: words}
+	case !slices.Equal(target.Words, words):
+		b.duplicateErr = cmp.Or(b.duplicateErr, l.Errorf("%s differs from line %d: give it once", verb, target.Number))
 	}
 }
 

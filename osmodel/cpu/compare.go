@@ -101,10 +101,10 @@ func (c Comparison) SVG(title string) *draw.Picture {
 	for i, e := range c.Entries {
 		y := float64(chartTop + rowHeight*i*cpus)
 		p.Text(chartLeft-8, y+18, "end", 12, draw.Ink, string(e.Name))
-		drawn := make([]float64, cpus)
+		drawnUpTo := make([]float64, cpus)
 		for _, s := range e.Result.Gantt {
-			if x(s.End) >= drawn[s.CPU]+0.5 {
-				drawn[s.CPU] = x(s.End)
+			if x(s.End) >= drawnUpTo[s.CPU]+0.5 {
+				drawnUpTo[s.CPU] = x(s.End)
 				s.drawBox(p, x, y+float64(rowHeight*s.CPU), rows, true)
 			}
 		}

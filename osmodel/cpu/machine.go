@@ -28,7 +28,7 @@ type simulator struct {
 type core struct {
 	running      int   // index in tasks, or -1
 	sliceEnd     int64 // when the slice ends; 0: with the burst
-	last         int   // the process that ran before, or -1
+	previous     int   // the process that ran before, or -1
 	number       int
 	lastSpan     int // index in the chart of its last span, or -1
 	lastDecision int // the last decision that looked at this CPU
@@ -71,7 +71,7 @@ func (h *eventHeap) Pop() any {
 
 func newSimulator(processes []Process, opts Options, q *discipline.Queue) *simulator {
 	m := &simulator{opts: opts, queue: q, unfinished: len(processes),
-		cores: slices.Repeat([]core{{running: -1, last: -1, lastSpan: -1}},
+		cores: slices.Repeat([]core{{running: -1, previous: -1, lastSpan: -1}},
 			max(opts.CPUs, 1))}
 	m.tasks = make([]simProcess, len(processes))
 	m.outcome.Processes = make([]Times, len(processes))
@@ -156,9 +156,9 @@ func (m *simulator) releaseCPU(c *core) {
 		c.running = -1
 		m.queue.Leave(m.now, t.ID, true)
 		t.tau = exponentialAverage(0.5, t.tau, float64(t.Bursts[t.burst]))
-		back := m.now + t.Bursts[t.burst+1]
-		m.outcome.Away = append(m.outcome.Away, Span{ID: t.ID, Kind: IO, Start: m.now, End: back})
-		heap.Push(&m.events, readyEvent{back, i})
+		ioEnd := m.now + t.Bursts[t.burst+1]
+		m.outcome.Away = append(m.outcome.Away, Span{ID: t.ID, Kind: IO, Start: m.now, End: ioEnd})
+		heap.Push(&m.events, readyEvent{ioEnd, i})
 		t.burst += 2
 		t.ticksLeft = t.Bursts[t.burst]
 		m.traceEvent("%s waits for I/O", t.ID)
@@ -179,25 +179,25 @@ func (m *simulator) releaseCPU(c *core) {
 
 // dispatch gives the CPU to the process that the queue picks, after a context switch if that costs time.
 func (m *simulator) dispatch(c *core) {
-	it, slice, ok := m.queue.Pop(m.now)
+	item, slice, ok := m.queue.Pop(m.now)
 	if !ok {
 		return
 	}
 
-	i := it.Seq
-	if c.last >= 0 && c.last != i {
+	i := item.Seq
+	if c.previous >= 0 && c.previous != i {
 		m.outcome.Switches++
 		if m.opts.SwitchCost > 0 {
 			m.appendSpan(c, Switch, "", m.opts.SwitchCost)
 			m.now += m.opts.SwitchCost
 		}
 	}
-	if c.last != i || m.wasIdle(c) {
+	if c.previous != i || m.wasIdle(c) {
 		m.traceRun(i)
 	}
 
 	c.running = i
-	c.last = i
+	c.previous = i
 	c.sliceEnd = 0
 	if slice > 0 {
 		c.sliceEnd = m.now + slice

@@ -60,12 +60,12 @@ type Problem struct {
 
 // ReadProblem is like ReadTrace. It also accepts times such as 0.4, and a unit behind the times if all have the same.
 // The problem has at least the given decimals, for the sake of options such as the quantum.
-func ReadProblem(r io.Reader, least Decimals) (Problem, error) {
+func ReadProblem(r io.Reader, minDecimals Decimals) (Problem, error) {
 	text, err := trace.Text(r)
 	if err != nil {
 		return Problem{}, err
 	}
-	p, err := readProblem(text, least)
+	p, err := readProblem(text, minDecimals)
 	if err == nil {
 		return p, nil
 	}
@@ -76,7 +76,7 @@ func ReadProblem(r io.Reader, least Decimals) (Problem, error) {
 			return p, trace.Errorf("%s and %s have different units: write all times in one", times[0][0], m[0])
 		}
 	}
-	return readProblem(timeWithUnit.ReplaceAllString(text, "$1"), least)
+	return readProblem(timeWithUnit.ReplaceAllString(text, "$1"), minDecimals)
 }
 
 var (
@@ -85,12 +85,12 @@ var (
 	ambiguousThousand = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 )
 
-func readProblem(text string, least Decimals) (Problem, error) {
+func readProblem(text string, minDecimals Decimals) (Problem, error) {
 	t, err := readTable(strings.NewReader(text))
 	if err != nil {
 		return Problem{}, err
 	}
-	p := Problem{Decimals: min(least, MaxDecimals), Notes: t.Notes}
+	p := Problem{Decimals: min(minDecimals, MaxDecimals), Notes: t.Notes}
 	for _, l := range t.Lines {
 		for _, word := range append(strings.Split(l.Word(2), ","), l.Word(1)) {
 			_, places := cutFraction(word)

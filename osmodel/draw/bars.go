@@ -32,10 +32,10 @@ func BarsOnAxis(w io.Writer, bars []Bar, width int, formatPos func(int64) string
 	}
 
 	width = max(width, 20)
-	full := float64(width) / float64(max(1, bars[len(bars)-1].End-bars[0].Start))
-	scale := full
+	fullScale := float64(width) / float64(max(1, bars[len(bars)-1].End-bars[0].Start))
+	scale := fullScale
 	for try := 20; try >= 0; try-- { // shrink the bars if all of them then fit into one row
-		if s := full * float64(try) / 20; drawRow(bars, s, 0, formatPos, nil) <= width {
+		if s := fullScale * float64(try) / 20; drawRow(bars, s, 0, formatPos, nil) <= width {
 			scale = s
 			break
 		}
@@ -55,26 +55,26 @@ func drawRow(bars []Bar, scale float64, width int, formatPos func(int64) string,
 	line := "|"
 	axis := formatPos(bars[0].Start)
 	n := 0
-	for i, s := range bars {
-		if i > 0 && s.Start != bars[i-1].End { // there is a gap between the bars
+	for i, bar := range bars {
+		if i > 0 && bar.Start != bars[i-1].End { // there is a gap between the bars
 			line, axis = line+" |", axis+strings.Repeat(" ",
-				max(1, utf8.RuneCountInString(line)+1-len(axis)))+formatPos(s.Start)
+				max(1, utf8.RuneCountInString(line)+1-len(axis)))+formatPos(bar.Start)
 		}
 
-		label := s.Label
-		end := formatPos(s.End)
-		at := utf8.RuneCountInString(line)
-		cells := max(int(float64(s.End-s.Start)*scale)-1, utf8.RuneCountInString(label)+2, len(axis)+1-at)
-		if b != nil && n > 0 && at+cells+1 > width {
+		label := bar.Label
+		end := formatPos(bar.End)
+		column := utf8.RuneCountInString(line)
+		cells := max(int(float64(bar.End-bar.Start)*scale)-1, utf8.RuneCountInString(label)+2, len(axis)+1-column)
+		if b != nil && n > 0 && column+cells+1 > width {
 			break
 		}
 
-		if s.Fill {
+		if bar.Fill {
 			label = strings.Repeat(label, max(1, cells-2))
 		}
 		pad := cells - utf8.RuneCountInString(label)
 		line += strings.Repeat(" ", pad/2) + label + strings.Repeat(" ", pad-pad/2) + "|"
-		axis += strings.Repeat(" ", max(1, at+cells-len(axis))) + end
+		axis += strings.Repeat(" ", max(1, column+cells-len(axis))) + end
 		n++
 		if b == nil && len(line) > 4000 {
 			break // it is too long for any row

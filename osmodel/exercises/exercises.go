@@ -90,10 +90,10 @@ func Generate(kind string, seed uint64) string {
 	switch kind {
 	case "sched":
 		b.WriteString("# ID ARRIVAL BURST PRIORITY\n")
-		var at int
+		var arrival int
 		for i := range 4 + r.IntN(2) {
-			fmt.Fprintf(&b, "P%d %d %d %d\n", i+1, at, 1+r.IntN(10), 1+r.IntN(5))
-			at += r.IntN(4)
+			fmt.Fprintf(&b, "P%d %d %d %d\n", i+1, arrival, 1+r.IntN(10), 1+r.IntN(5))
+			arrival += r.IntN(4)
 		}
 
 	case "mem":
@@ -177,18 +177,18 @@ func formatVector(v []int) string { return strings.Trim(fmt.Sprint(v), "[]") }
 // generateMonitor makes the calls of a few processes that enter a monitor and wait for conditions or signal them.
 func generateMonitor(b *strings.Builder, r *rand.Rand) {
 	inside := ""
-	left := []string{"A", "B", "C", "D"}
+	outside := []string{"A", "B", "C", "D"}
 	for range 12 {
 		switch {
-		case inside == "" || (len(left) > 0 && r.IntN(3) == 0):
-			if len(left) == 0 {
+		case inside == "" || (len(outside) > 0 && r.IntN(3) == 0):
+			if len(outside) == 0 {
 				return
 			}
-			fmt.Fprintf(b, "%s enter\n", left[0])
+			fmt.Fprintf(b, "%s enter\n", outside[0])
 			if inside == "" {
-				inside = left[0]
+				inside = outside[0]
 			}
-			left = left[1:]
+			outside = outside[1:]
 		case r.IntN(2) == 0:
 			fmt.Fprintf(b, "%s signal full\n", inside)
 		default:

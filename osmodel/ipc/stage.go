@@ -71,9 +71,9 @@ func (s *Stage) Say(format string, args ...any) {
 
 // Play plays to the end. If random is nil, the actors that can go on take turns; otherwise random picks one for each
 // line. Play stops after limit lines in any case.
-func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
+func (s *Stage) Play(random *rand.Rand, limit int) (outcome Outcome) {
 	turn := 0
-	for o.Lines < limit {
+	for outcome.Lines < limit {
 		ready := s.readyActors()
 		if len(ready) == 0 {
 			break
@@ -90,54 +90,54 @@ func (s *Stage) Play(random *rand.Rand, limit int) (o Outcome) {
 
 		turn = k + 1
 		s.playLine(s.actors[k])
-		o.Lines++
+		outcome.Lines++
 	}
 
 	stuck := false
-	for _, p := range s.actors {
-		if p.blocked && p.nextLine < len(p.Script) {
-			o.Blocked = append(o.Blocked, p.Name)
-			stuck = stuck || !p.Endless
+	for _, actor := range s.actors {
+		if actor.blocked && actor.nextLine < len(actor.Script) {
+			outcome.Blocked = append(outcome.Blocked, actor.Name)
+			stuck = stuck || !actor.Endless
 		}
 	}
 	if !stuck {
-		o.Blocked = nil
+		outcome.Blocked = nil
 	}
-	return o
+	return outcome
 }
 
 func (s *Stage) canRun(k int) bool {
-	p := s.actors[k]
-	return !p.blocked && p.nextLine < len(p.Script)
+	actor := s.actors[k]
+	return !actor.blocked && actor.nextLine < len(actor.Script)
 }
 
-func (s *Stage) readyActors() (ks []int) {
+func (s *Stage) readyActors() (indices []int) {
 	for k := range s.actors {
 		if s.canRun(k) {
-			ks = append(ks, k)
+			indices = append(indices, k)
 		}
 	}
-	return ks
+	return indices
 }
 
-func (s *Stage) playLine(p *runningActor) {
+func (s *Stage) playLine(actor *runningActor) {
 	s.currentAction = ""
-	next, wakes := p.Script[p.nextLine](p.Name)
-	s.Moves = append(s.Moves, Move{p.Name, strings.TrimPrefix(s.currentAction, p.Name+" "), next != Goes,
+	next, wakes := actor.Script[actor.nextLine](actor.Name)
+	s.Moves = append(s.Moves, Move{actor.Name, strings.TrimPrefix(s.currentAction, actor.Name+" "), next != Goes,
 		wokenNames(wakes)})
 
 	if next != Again {
-		p.nextLine++
+		actor.nextLine++
 	}
-	if p.Endless {
-		p.nextLine %= len(p.Script)
+	if actor.Endless {
+		actor.nextLine %= len(actor.Script)
 	}
-	p.blocked = next != Goes
+	actor.blocked = next != Goes
 
 	for _, w := range wakes {
-		for _, o := range s.actors {
-			if o.Name == w.Who {
-				o.blocked = false
+		for _, other := range s.actors {
+			if other.Name == w.Who {
+				other.blocked = false
 			}
 		}
 	}

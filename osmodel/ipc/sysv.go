@@ -84,18 +84,18 @@ func (q *TypedQueue) selectMessage(kind int64) int {
 }
 
 // dequeue removes the selected message. With ErrSize the message stays in the queue.
-func (q *TypedQueue) dequeue(s receiveRequest) (Message, error) {
-	i := q.selectMessage(s.kind)
+func (q *TypedQueue) dequeue(req receiveRequest) (Message, error) {
+	i := q.selectMessage(req.kind)
 	if i < 0 {
 		return Message{}, ErrNoMsg
 	}
 	m := q.messages[i]
-	if len(m.Body) > s.buffer && !s.truncate {
+	if len(m.Body) > req.buffer && !req.truncate {
 		return Message{}, ErrSize
 	}
 	q.messages = slices.Delete(q.messages, i, i+1)
 	q.used -= len(m.Body)
-	m.Body = m.Body[:min(len(m.Body), s.buffer)]
+	m.Body = m.Body[:min(len(m.Body), req.buffer)]
 	return m, nil
 }
 
@@ -112,10 +112,10 @@ func (q *TypedQueue) Receive(who string, kind int64, buffer int, truncate, noWai
 		return Message{}, false, nil, ErrInvalid
 	}
 
-	s := receiveRequest{kind, buffer, truncate}
-	m, err = q.dequeue(s)
+	req := receiveRequest{kind, buffer, truncate}
+	m, err = q.dequeue(req)
 	if err == ErrNoMsg && !noWait {
-		q.receivers = append(q.receivers, waiter[receiveRequest]{who, s})
+		q.receivers = append(q.receivers, waiter[receiveRequest]{who, req})
 		return Message{}, true, nil, nil
 	}
 	if err != nil {

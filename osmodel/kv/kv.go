@@ -103,15 +103,15 @@ type Memory interface {
 }
 
 // Run carries out t on m as revision. Without Events nothing has changed, and the revision is still free.
-func Run(m Memory, t Txn, revision uint64) (o Outcome) {
-	o.Held = true
+func Run(m Memory, t Txn, revision uint64) (outcome Outcome) {
+	outcome.Held = true
 	for _, c := range t.If {
 		e, ok := m.Load(c.Key)
-		o.Held = o.Held && c.Holds(e, ok)
+		outcome.Held = outcome.Held && c.Holds(e, ok)
 	}
 
 	steps := t.Then
-	if !o.Held {
+	if !outcome.Held {
 		steps = t.Else
 	}
 	for _, s := range steps {
@@ -120,7 +120,7 @@ func Run(m Memory, t Txn, revision uint64) (o Outcome) {
 		if ok {
 			found = &old
 		}
-		o.Found = append(o.Found, found)
+		outcome.Found = append(outcome.Found, found)
 
 		switch {
 		case s.Do == Set:
@@ -130,13 +130,13 @@ func Run(m Memory, t Txn, revision uint64) (o Outcome) {
 				e.Version = old.Version + 1
 			}
 			m.Store(e)
-			o.Events = append(o.Events, Event{Entry: e})
+			outcome.Events = append(outcome.Events, Event{Entry: e})
 		case s.Do == Delete && ok:
 			m.Remove(old)
-			o.Events = append(o.Events, Deletion(old, revision))
+			outcome.Events = append(outcome.Events, Deletion(old, revision))
 		}
 	}
-	return o
+	return outcome
 }
 
 // Deletion returns the event of the deletion of e.

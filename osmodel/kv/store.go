@@ -68,13 +68,13 @@ func (s *Store) Revision() uint64 { return s.revision }
 func (s *Store) Get(key string) (Entry, bool) { return s.Load(key) }
 
 // List returns at most limit entries whose keys start with prefix and come after after, in order.
-func (s *Store) List(prefix, after string, limit int) (es []Entry) {
+func (s *Store) List(prefix, after string, limit int) (entries []Entry) {
 	for _, k := range slices.Sorted(maps.Keys(s.entries)) {
-		if strings.HasPrefix(k, prefix) && k > after && len(es) < limit {
-			es = append(es, s.entries[k])
+		if strings.HasPrefix(k, prefix) && k > after && len(entries) < limit {
+			entries = append(entries, s.entries[k])
 		}
 	}
-	return es
+	return entries
 }
 
 // Commit carries out t. An error means that nothing has changed.
@@ -86,17 +86,17 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 	}
 
 	before := maps.Clone(s.entries)
-	size := s.bytes
-	o := Run(s, t, s.revision+1)
+	bytesBefore := s.bytes
+	outcome := Run(s, t, s.revision+1)
 
 	// A transaction is refused only if it makes the store grow beyond a limit. It is then rolled back.
-	if len(s.entries) > max(s.opts.Keys, len(before)) || s.bytes > max(s.opts.Bytes, size) {
+	if len(s.entries) > max(s.opts.Keys, len(before)) || s.bytes > max(s.opts.Bytes, bytesBefore) {
 		s.entries = before
-		s.bytes = size
+		s.bytes = bytesBefore
 		return Outcome{}, ErrFull
 	}
-	s.recordRevision(o.Events)
-	return o, nil
+	s.recordRevision(outcome.Events)
+	return outcome, nil
 }
 
 // Drop deletes the entries of a lease, as one revision.
@@ -107,9 +107,9 @@ func (s *Store) Drop(lease uint64) []Event {
 			t.Then = append(t.Then, Step{Do: Delete, Key: k})
 		}
 	}
-	o := Run(s, t, s.revision+1)
-	s.recordRevision(o.Events)
-	return o.Events
+	outcome := Run(s, t, s.revision+1)
+	s.recordRevision(outcome.Events)
+	return outcome.Events
 }
 
 // recordRevision adds events as the next revision.

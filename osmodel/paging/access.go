@@ -40,7 +40,7 @@ func (r Result) Translate(addresses []Ref, pageBytes int64, levelBits []int, tlb
 // WatchTranslation is like Translate. It also calls observe after each access.
 func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []int, tlbSize int,
 	observe func(*Space)) ([]Translated, *Space, error) {
-	s, err := NewSpace(bits.Len64(uint64(pageBytes))-1, levelBits, tlbSize)
+	space, err := NewSpace(bits.Len64(uint64(pageBytes))-1, levelBits, tlbSize)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -48,16 +48,16 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 	results := make([]Translated, len(r.Steps))
 	for i, step := range r.Steps {
 		logical := addresses[i].Page
-		first, err := s.Translate(logical)
+		first, err := space.Translate(logical)
 		walk := first
 		if errors.Is(err, ErrNotMapped) {
 			if step.Replaced {
-				s.Unmap(step.Evicted)
+				space.Unmap(step.Evicted)
 			}
-			if err := s.Map(step.Page, int64(step.Frame)); err != nil {
+			if err := space.Map(step.Page, int64(step.Frame)); err != nil {
 				return nil, nil, err
 			}
-			walk, err = s.Translate(logical)
+			walk, err = space.Translate(logical)
 			walk.Accesses += first.Accesses
 		}
 		if err != nil {
@@ -65,22 +65,22 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 		}
 
 		results[i] = Translated{Step: step, Logical: logical, Physical: walk.Address, Offset: walk.Offset,
-			Indices: s.indices(walk.Page), TLBHit: walk.TLBHit, Accesses: walk.Accesses}
-		observe(s)
+			Indices: space.indices(walk.Page), TLBHit: walk.TLBHit, Accesses: walk.Accesses}
+		observe(space)
 	}
-	return results, s, nil
+	return results, space, nil
 }
 
 // MeanAccess returns the mean time of accesses. A fault takes the time fault; another access takes the time memory for
 // each access to memory.
-func MeanAccess(all []Translated, memory, fault float64) float64 {
+func MeanAccess(accesses []Translated, memory, fault float64) float64 {
 	var sum float64
-	for _, t := range all {
+	for _, t := range accesses {
 		if t.Fault {
 			sum += fault
 		} else {
 			sum += float64(t.Accesses) * memory
 		}
 	}
-	return sum / float64(max(1, len(all)))
+	return sum / float64(max(1, len(accesses)))
 }

@@ -61,8 +61,8 @@ func (p *optPolicy) describe(m *Memory) {
 		if r.version != p.ranks.version[r.frame] {
 			continue
 		}
-		m.Frames[r.frame].Next = -r.first
-		if -r.first == math.MaxInt {
+		m.Frames[r.frame].Next = -r.rank
+		if -r.rank == math.MaxInt {
 			m.Frames[r.frame].Next = -1
 		}
 	}

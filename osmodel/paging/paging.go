@@ -102,7 +102,7 @@ func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Res
 		return Result{}, fmt.Errorf("paging: %d references, at most %d", len(refs), MaxRefs)
 	}
 
-	p, err := newPolicy(n, refs, frames)
+	policy, err := newPolicy(n, refs, frames)
 	if err != nil {
 		return Result{}, err
 	}
@@ -112,40 +112,40 @@ func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Res
 	var inFrame []int64
 	var dirty []bool
 	for i, ref := range refs {
-		s := Step{Ref: ref}
-		f, present := frameOf[ref.Page]
+		step := Step{Ref: ref}
+		frame, present := frameOf[ref.Page]
 		switch {
 		case present:
 			r.Hits++
-			p.onHit(i, f)
+			policy.onHit(i, frame)
 		case len(inFrame) < frames:
 			r.Faults++
-			s.Fault = true
-			f = len(inFrame)
+			step.Fault = true
+			frame = len(inFrame)
 			inFrame = append(inFrame, ref.Page)
 			dirty = append(dirty, false)
-			p.onFill(i, f, ref.Page)
+			policy.onFill(i, frame, ref.Page)
 		default:
 			r.Faults++
-			f = p.chooseVictim(i)
-			s.Fault = true
-			s.Replaced = true
-			s.Evicted = inFrame[f]
-			s.WriteBack = dirty[f]
-			if dirty[f] {
+			frame = policy.chooseVictim(i)
+			step.Fault = true
+			step.Replaced = true
+			step.Evicted = inFrame[frame]
+			step.WriteBack = dirty[frame]
+			if dirty[frame] {
 				r.WriteBacks++
 			}
-			delete(frameOf, inFrame[f])
-			inFrame[f] = ref.Page
-			dirty[f] = false
-			p.onFill(i, f, ref.Page)
+			delete(frameOf, inFrame[frame])
+			inFrame[frame] = ref.Page
+			dirty[frame] = false
+			policy.onFill(i, frame, ref.Page)
 		}
 
-		frameOf[ref.Page] = f
-		dirty[f] = dirty[f] || ref.Write
-		s.Frame = f
-		r.Steps[i] = s
-		if observe != nil && !observe(s, snapshotMemory(p, inFrame, dirty)) {
+		frameOf[ref.Page] = frame
+		dirty[frame] = dirty[frame] || ref.Write
+		step.Frame = frame
+		r.Steps[i] = step
+		if observe != nil && !observe(step, snapshotMemory(policy, inFrame, dirty)) {
 			observe = nil
 		}
 	}

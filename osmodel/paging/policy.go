@@ -117,16 +117,16 @@ type frameHeap struct {
 
 type frameRank struct {
 	frame, version int
-	first, second  int // the smaller one is taken first
+	rank, tieBreak int // the smaller one is taken first
 }
 
 func (h *frameHeap) Len() int { return len(h.entries) }
 func (h *frameHeap) Less(i, j int) bool {
 	a, b := h.entries[i], h.entries[j]
-	if a.first != b.first {
-		return a.first < b.first
+	if a.rank != b.rank {
+		return a.rank < b.rank
 	}
-	return a.second < b.second
+	return a.tieBreak < b.tieBreak
 }
 func (h *frameHeap) Swap(i, j int) { h.entries[i], h.entries[j] = h.entries[j], h.entries[i] }
 func (h *frameHeap) Push(x any)    { h.entries = append(h.entries, x.(frameRank)) }
@@ -137,12 +137,12 @@ func (h *frameHeap) Pop() any {
 }
 
 // set changes the rank of frame.
-func (h *frameHeap) set(frame, first, second int) {
+func (h *frameHeap) set(frame, rank, tieBreak int) {
 	for frame >= len(h.version) {
 		h.version = append(h.version, 0)
 	}
 	h.version[frame]++
-	heap.Push(h, frameRank{frame, h.version[frame], first, second})
+	heap.Push(h, frameRank{frame, h.version[frame], rank, tieBreak})
 }
 
 // popFrame removes the frame with the smallest rank.

@@ -99,9 +99,9 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 
 func (f Form) headerLine(h headerLayout, r rawRow) Line {
 	l := Line{r.number, make([]string, len(f.Columns))}
-	for k, at := range h.cellIndices {
-		if at != nil {
-			l.Words[k] = h.cells[at[0]]
+	for k, indices := range h.cellIndices {
+		if indices != nil {
+			l.Words[k] = h.cells[indices[0]]
 		}
 	}
 	return l
@@ -225,15 +225,15 @@ func (f Form) readRows(above []rawRow, h headerLayout, below []rawRow) (lines []
 		if len(cells) > len(h.cells) {
 			return nil, l.Errorf("%d words, and the header has %d", len(cells), len(h.cells))
 		}
-		all := Line{r.number, cells}
-		if err := all.rejectSumRow(); err != nil && (f.Data == nil || !f.Data(cells)) {
+		row := Line{r.number, cells}
+		if err := row.rejectSumRow(); err != nil && (f.Data == nil || !f.Data(cells)) {
 			return nil, err
 		}
 
-		for _, at := range h.cellIndices {
+		for _, indices := range h.cellIndices {
 			var parts []string
-			for _, i := range at {
-				if cell := all.Word(i); len(at) > 1 { // the cell is one element of a vector
+			for _, i := range indices {
+				if cell := row.Word(i); len(indices) > 1 { // the cell is one element of a vector
 					parts = append(parts, ungroupDigits(cell))
 				} else {
 					parts = append(parts, cell)

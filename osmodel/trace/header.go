@@ -48,8 +48,8 @@ func (h headerLayout) fitsRows(below []rawRow) bool {
 
 // isInDefaultOrder reports whether all named columns stand where they stand without a header.
 func (h headerLayout) isInDefaultOrder() bool {
-	for k, at := range h.cellIndices {
-		if len(at) > 0 && at[0] != k {
+	for k, indices := range h.cellIndices {
+		if len(indices) > 0 && indices[0] != k {
 			return false
 		}
 	}
@@ -74,9 +74,9 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 	if len(f.Columns) == 0 {
 		return best, index
 	}
-	n := newColumnIndex(f.Columns)
+	columns := newColumnIndex(f.Columns)
 	for i, r := range rows[:min(len(rows), headerSearchRows)] {
-		h, ok := n.parseHeader(r, rows[i+1:], sep)
+		h, ok := columns.parseHeader(r, rows[i+1:], sep)
 		if ok && !f.isTitleOrData(h) && !f.isSeparateTitle(h, rows[i:], sep) &&
 			(index < 0 || h.confidence() > best.confidence()) {
 			best = h
@@ -162,8 +162,8 @@ func isAlignedByHand(h headerLayout, below []rawRow) bool {
 
 // columnCount returns how many columns the header has found.
 func (h headerLayout) columnCount() (n int) {
-	for _, at := range h.cellIndices {
-		n += min(1, len(at))
+	for _, indices := range h.cellIndices {
+		n += min(1, len(indices))
 	}
 	return n
 }
@@ -218,11 +218,11 @@ var orderedElement = regexp.MustCompile(`^(\pL|(\pL+ )?\d+)$`)
 
 // sortVectorCells sorts the cells of a Vector, so that all vectors have their elements in one order: the counted one,
 // or else that of the first mention.
-func sortVectorCells(at []int, elements []string) {
-	own := !slices.ContainsFunc(at, func(i int) bool { return !orderedElement.MatchString(elements[i]) })
-	slices.SortStableFunc(at, func(i, j int) int {
+func sortVectorCells(indices []int, elements []string) {
+	ordered := !slices.ContainsFunc(indices, func(i int) bool { return !orderedElement.MatchString(elements[i]) })
+	slices.SortStableFunc(indices, func(i, j int) int {
 		a, b := elements[i], elements[j]
-		if own {
+		if ordered {
 			return cmp.Or(len(a)-len(b), strings.Compare(a, b))
 		}
 		return slices.Index(elements, a) - slices.Index(elements, b)
@@ -240,8 +240,8 @@ func (ci columnIndex) widenVectors(h headerLayout, sep rune) headerLayout {
 		}
 	}
 
-	more := h.width - len(h.cells)
-	if vectors == 0 || more <= 0 || more > headerBytesMax {
+	extra := h.width - len(h.cells)
+	if vectors == 0 || extra <= 0 || extra > headerBytesMax {
 		return h
 	}
 
@@ -250,10 +250,10 @@ func (ci columnIndex) widenVectors(h headerLayout, sep rune) headerLayout {
 		cells = append(cells, cell)
 		switch {
 		case !isVector(cell):
-		case sep == space && more%vectors == 0:
-			cells = append(cells, make([]string, more/vectors)...)
+		case sep == space && extra%vectors == 0:
+			cells = append(cells, make([]string, extra/vectors)...)
 		case sep != space && i == len(h.cells)-1:
-			cells = append(cells, make([]string, more)...)
+			cells = append(cells, make([]string, extra)...)
 		}
 	}
 
@@ -320,10 +320,10 @@ func (f Form) guessColumnsByPlace(h headerLayout, line int, below []rawRow) (not
 		return nil
 	}
 
-	n := newColumnIndex(f.Columns)
+	columns := newColumnIndex(f.Columns)
 	for k, c := range f.Columns[:len(h.cells)] {
 		if h.cellIndices[k] != nil || !numeric.MatchString(c.Default) ||
-			(n.isKnown(h.cells[k]) && nameKey(h.cells[k]) != "time") {
+			(columns.isKnown(h.cells[k]) && nameKey(h.cells[k]) != "time") {
 			continue
 		}
 		if slices.ContainsFunc(below, func(r rawRow) bool {
@@ -342,10 +342,10 @@ func (f Form) guessColumnsByPlace(h headerLayout, line int, below []rawRow) (not
 
 // Missing returns the error for a header that lacks column c.
 func (l Line) Missing(c Column) error {
-	all := slices.Concat(c.Names[:min(len(c.Names), 3)], c.Also[:min(len(c.Also), 2)])
-	list := all[0]
-	if last := len(all) - 1; last > 0 {
-		list = strings.Join(all[:last], ", ") + " or " + all[last]
+	names := slices.Concat(c.Names[:min(len(c.Names), 3)], c.Also[:min(len(c.Also), 2)])
+	list := names[0]
+	if last := len(names) - 1; last > 0 {
+		list = strings.Join(names[:last], ", ") + " or " + names[last]
 	}
 	return l.Errorf("the column %s is missing in the header: name it %s", c.Names[0], list)
 }

@@ -62,10 +62,10 @@ type columnIndex struct {
 }
 
 func newColumnIndex(columns []Column) columnIndex {
-	n := columnIndex{columns, map[string]columnMatch{}}
+	index := columnIndex{columns, map[string]columnMatch{}}
 	add := func(name string, m columnMatch) {
-		if old, ok := n.byKey[nameKey(name)]; !ok || m.rank < old.rank {
-			n.byKey[nameKey(name)] = m
+		if old, ok := index.byKey[nameKey(name)]; !ok || m.rank < old.rank {
+			index.byKey[nameKey(name)] = m
 		}
 	}
 	for k, c := range columns {
@@ -76,7 +76,7 @@ func newColumnIndex(columns []Column) columnIndex {
 			add(name, columnMatch{column: k, rank: 2 + i})
 		}
 	}
-	return n
+	return index
 }
 
 // literalColumn returns the column that has name among its Names, or -1.

@@ -49,11 +49,11 @@ func (f Form) ignoredColumnNotes(h headerLayout, line int) (notes []string) {
 		return nil
 	}
 
-	n := newColumnIndex(f.Columns)
+	columns := newColumnIndex(f.Columns)
 	for i, cell := range h.cells {
 		used := slices.ContainsFunc(h.cellIndices, func(at []int) bool { return slices.Contains(at, i) })
 		nameless := cell == "" || strings.HasPrefix(cell, "Unnamed: ") // as pandas saves it
-		if used || nameless || n.isKnown(cell) || len(notes) == ignoredNotesMax {
+		if used || nameless || columns.isKnown(cell) || len(notes) == ignoredNotesMax {
 			continue
 		}
 		notes = append(notes, fmt.Sprintf("line %d: column %q is ignored; if it is the %s, name it so", line, cell,

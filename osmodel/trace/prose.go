@@ -52,19 +52,19 @@ type List struct {
 }
 
 // Read returns the items of each line, or nil unless text is one such list. Titles without digits may stand above it.
-func (f List) Read(text string) []Line {
+func (list List) Read(text string) []Line {
 	texts := strings.Split(text, "\n")
-	labelled := 0
+	labelLine := 0
 	for i, line := range texts {
 		data, comment, _ := strings.Cut(line, "#")
 		if groupedDigits.MatchString(data) && strings.Contains(data, ", ") { // "1,200, 300"
 			return nil
 		}
 
-		if at := strings.IndexAny(data, ":="); at >= 0 && labelled == 0 {
-			if f.Label.MatchString(strings.TrimSpace(data[:at])) {
+		if at := strings.IndexAny(data, ":="); at >= 0 && labelLine == 0 {
+			if list.Label.MatchString(strings.TrimSpace(data[:at])) {
 				data = data[at+1:]
-				labelled = i + 1
+				labelLine = i + 1
 			}
 		}
 
@@ -77,27 +77,27 @@ func (f List) Read(text string) []Line {
 	}
 
 	lines, _ := Lines(strings.NewReader(strings.Join(texts, "\n"))) // there are none after an error
-	for len(lines) > 0 && lines[0].Number != labelled && f.isTitle(lines[0]) {
+	for len(lines) > 0 && lines[0].Number != labelLine && list.isTitle(lines[0]) {
 		lines = lines[1:]
 	}
 
-	if len(lines) == 0 || lines[0].Number < labelled {
+	if len(lines) == 0 || lines[0].Number < labelLine {
 		return nil
 	}
-	if lines[0].Number == labelled && len(lines[0].Words) == 1 && len(lines) > 1 { // "Pages: 8" is their number
+	if lines[0].Number == labelLine && len(lines[0].Words) == 1 && len(lines) > 1 { // "Pages: 8" is their number
 		return nil
 	}
-	if slices.ContainsFunc(lines, func(l Line) bool { return f.countNonItems(l) > 0 }) {
+	if slices.ContainsFunc(lines, func(l Line) bool { return list.countNonItems(l) > 0 }) {
 		return nil
 	}
 	return lines
 }
 
-func (f List) isTitle(l Line) bool {
-	return 2*f.countNonItems(l) > len(l.Words) && !strings.ContainsFunc(l.String(), unicode.IsDigit)
+func (list List) isTitle(l Line) bool {
+	return 2*list.countNonItems(l) > len(l.Words) && !strings.ContainsFunc(l.String(), unicode.IsDigit)
 }
 
 // countNonItems counts the words of l that are no items.
-func (f List) countNonItems(l Line) int {
-	return len(slices.DeleteFunc(slices.Clone(l.Words), f.Item.MatchString))
+func (list List) countNonItems(l Line) int {
+	return len(slices.DeleteFunc(slices.Clone(l.Words), list.Item.MatchString))
 }

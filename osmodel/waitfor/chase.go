@@ -94,14 +94,14 @@ func (s *Sites) Declared() []string { return slices.Clone(s.declared) }
 // otherwise the deadlock was a phantom.
 func (s *Sites) Confirm(initiator string) (cycle []string, real bool) {
 	probes := s.dependent[initiator]
-	at := initiator
+	current := initiator
 	for {
-		p, ok := probes[at]
+		p, ok := probes[current]
 		if !ok || !slices.Contains(s.waits[p.From], waitEdge{p.To, p.epoch}) {
 			return nil, false
 		}
 		cycle = append(cycle, p.From)
-		if at = p.From; at == initiator {
+		if current = p.From; current == initiator {
 			slices.Reverse(cycle)
 			return cycle, true
 		}

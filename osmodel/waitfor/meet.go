@@ -28,28 +28,28 @@ func (g *Graph) Prevent(rule func(requester, holder Stamp) Verdict) Prevention {
 func (g *Graph) WatchPrevention(
 	rule func(requester, holder Stamp) Verdict, observe func(Meeting, *Graph) bool,
 ) Prevention {
-	m := &preventionRun{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
+	run := &preventionRun{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
 		holder: map[string]string{}}
 	for i, p := range g.processes {
-		m.age[p] = Stamp{Time: uint64(i), Node: p}
+		run.age[p] = Stamp{Time: uint64(i), Node: p}
 		for _, r := range g.holds[p] {
-			m.holder[r] = p
-			m.held = append(m.held, r)
+			run.holder[r] = p
+			run.held = append(run.held, r)
 		}
 	}
 
 	for _, p := range g.processes {
 		for _, r := range g.wants[p] {
-			if !slices.Contains(m.RolledBack, p) && m.holder[r] != p {
-				m.decideRequest(p, r)
+			if !slices.Contains(run.RolledBack, p) && run.holder[r] != p {
+				run.decideRequest(p, r)
 			}
 		}
 	}
 
-	for _, w := range m.waits {
-		m.Waiting = append(m.Waiting, Edge{w.From, m.holder[w.Over], w.Over})
+	for _, w := range run.waits {
+		run.Waiting = append(run.Waiting, Edge{w.From, run.holder[w.Over], w.Over})
 	}
-	return m.Prevention
+	return run.Prevention
 }
 
 // preventionRun computes a Prevention.

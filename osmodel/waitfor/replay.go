@@ -159,12 +159,12 @@ func (g *Graph) SVG(title string) *draw.Picture {
 }
 
 // drawSelfWait writes outside the circle that the process at at waits for itself. (ux, uy) points outwards.
-func drawSelfWait(p *draw.Picture, ux, uy float64, at [2]float64, r float64, colour, over string) {
+func drawSelfWait(p *draw.Picture, ux, uy float64, pos [2]float64, r float64, colour, over string) {
 	anchor := "middle"
 	if ux > 0.3 {
 		anchor = "start"
 	} else if ux < -0.3 {
 		anchor = "end"
 	}
-	p.Text(at[0]+ux*(r+6), at[1]+uy*(r+12)+4, anchor, 11, colour, "itself: "+draw.Short(over, 84))
+	p.Text(pos[0]+ux*(r+6), pos[1]+uy*(r+12)+4, anchor, 11, colour, "itself: "+draw.Short(over, 84))
 }

@@ -154,43 +154,43 @@ func newRule(opts *Options) (policyRule, error) {
 }
 
 // Validate returns an error if it does not fit the discipline: tickets below 0, a nice value outside [-20, 19].
-func Validate(n Name, it Item) error {
+func Validate(n Name, item Item) error {
 	switch {
-	case n == Lottery && (it.Priority < 0 || it.Priority > math.MaxInt32):
-		return fmt.Errorf("%s has %d tickets, want 0 to %d", it.ID, it.Priority, math.MaxInt32)
-	case n == Stride && (it.Priority < 0 || it.Priority > strideOne):
-		return fmt.Errorf("%s has %d tickets, want 0 to %d", it.ID, it.Priority, strideOne)
-	case (n == CFS || n == EEVDF) && (it.Priority < minNice || it.Priority > maxNice):
-		return fmt.Errorf("%s has nice %d, want %d to %d", it.ID, it.Priority, minNice, maxNice)
+	case n == Lottery && (item.Priority < 0 || item.Priority > math.MaxInt32):
+		return fmt.Errorf("%s has %d tickets, want 0 to %d", item.ID, item.Priority, math.MaxInt32)
+	case n == Stride && (item.Priority < 0 || item.Priority > strideOne):
+		return fmt.Errorf("%s has %d tickets, want 0 to %d", item.ID, item.Priority, strideOne)
+	case (n == CFS || n == EEVDF) && (item.Priority < minNice || item.Priority > maxNice):
+		return fmt.Errorf("%s has nice %d, want %d to %d", item.ID, item.Priority, minNice, maxNice)
 	}
 	return nil
 }
 
 // Push makes it ready. The item is new, or comes back after Leave with again. A second Push of a known item does
 // nothing.
-func (q *Queue) Push(now int64, it Item) {
+func (q *Queue) Push(now int64, item Item) {
 	q.rule.advance(now, q.allEntries)
-	if q.waitingIndex(it.ID) >= 0 || q.running[it.ID] != nil {
+	if q.waitingIndex(item.ID) >= 0 || q.running[item.ID] != nil {
 		return
 	}
 
-	e, again := q.away[it.ID]
-	if again {
-		delete(q.away, it.ID)
-		e.Item = it
+	e, returning := q.away[item.ID]
+	if returning {
+		delete(q.away, item.ID)
+		e.Item = item
 	} else {
-		e = &queueEntry{Item: it}
+		e = &queueEntry{Item: item}
 	}
 
 	e.waitingSince = now
 	e.agingSteps = 0
-	q.rule.join(e, q.activeEntries, again)
+	q.rule.join(e, q.activeEntries, returning)
 	q.waiting = append(q.waiting, e)
 }
 
 // Pop takes the next item to run, and its longest slice; 0 means to the end of its burst. The item runs until Return or
 // Leave. Several items may run at once.
-func (q *Queue) Pop(now int64) (it Item, slice int64, ok bool) {
+func (q *Queue) Pop(now int64) (item Item, slice int64, ok bool) {
 	q.rule.advance(now, q.allEntries)
 	if len(q.waiting) == 0 {
 		return Item{}, 0, false

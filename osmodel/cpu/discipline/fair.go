@@ -77,8 +77,8 @@ func (r cfsRule) slice(_ int64, e *queueEntry, waiting []*queueEntry) int64 {
 		return r.fixedSlice
 	}
 	total := Weight(e.Priority)
-	for _, o := range waiting {
-		total += Weight(o.Priority)
+	for _, other := range waiting {
+		total += Weight(other.Priority)
 	}
 	share := int64(math.Round(Slice(float64(r.latency), Weight(e.Priority), total)))
 	return max(share, r.granularity, 1)
@@ -109,10 +109,10 @@ func meanVruntime(items func(func(*queueEntry) bool)) (int64, bool) {
 	var high, sum, total uint64
 	for e := range items {
 		w := uint64(Weight(e.Priority))
-		h, l := bits.Mul64(uint64(e.vruntime-low), w)
+		productHigh, productLow := bits.Mul64(uint64(e.vruntime-low), w)
 		var carry uint64
-		sum, carry = bits.Add64(sum, l, 0)
-		high += h + carry
+		sum, carry = bits.Add64(sum, productLow, 0)
+		high += productHigh + carry
 		total += w
 	}
 	if total == 0 {
@@ -124,10 +124,10 @@ func meanVruntime(items func(func(*queueEntry) bool)) (int64, bool) {
 }
 
 func (r eevdfRule) pick(_ int64, waiting []*queueEntry) int {
-	v, _ := meanVruntime(slices.Values(waiting))
+	mean, _ := meanVruntime(slices.Values(waiting))
 	best := -1
 	for i, e := range waiting {
-		if e.vruntime > v {
+		if e.vruntime > mean {
 			continue
 		}
 		if best < 0 || r.hasEarlierDeadline(e, waiting[best]) {

@@ -8,11 +8,11 @@ type Standing struct {
 
 // Standings returns the standing of all items, by their IDs.
 func (q *Queue) Standings(now int64) map[string]Standing {
-	all := map[string]Standing{}
+	standings := map[string]Standing{}
 	for e := range q.allEntries {
-		all[e.ID] = q.standing(now, e)
+		standings[e.ID] = q.standing(now, e)
 	}
-	return all
+	return standings
 }
 
 func (q *Queue) standing(now int64, e *queueEntry) Standing {
