@@ -161,9 +161,9 @@ func Plan(
 			freeResources[c.Resource] -= c.N
 		}
 
-		p := &peers[best]
-		plan = append(plan, Assignment{t.ID, p.Peer, explainChoice(p, t, eligible)})
-		p.AddTask(*t)
+		chosen := &peers[best]
+		plan = append(plan, Assignment{t.ID, chosen.Peer, explainChoice(chosen, t, eligible)})
+		chosen.AddTask(*t)
 	}
 	return plan
 }
@@ -192,14 +192,14 @@ func suitsBetter(a, b *Candidate, t *plane.Ready) bool {
 }
 
 // FallbackRank orders the peers that step in when the chosen peer fails to take a task. It returns the position of peer
-// p in that order; the peer at position 0 tries first. Each task has a different order.
-func FallbackRank(p string, peers []Candidate, task uint64) (n int) {
+// peer in that order; the peer at position 0 tries first. Each task has a different order.
+func FallbackRank(peer string, peers []Candidate, task uint64) (rank int) {
 	for i := range peers {
-		if tieBreak(peers[i].Peer, task) < tieBreak(p, task) {
-			n++
+		if tieBreak(peers[i].Peer, task) < tieBreak(peer, task) {
+			rank++
 		}
 	}
-	return n
+	return rank
 }
 
 func tieBreak(peer string, task uint64) uint64 {
@@ -208,14 +208,14 @@ func tieBreak(peer string, task uint64) uint64 {
 	return rand.NewPCG(task, h.Sum64()).Uint64()
 }
 
-func explainChoice(p *Candidate, t *plane.Ready, eligible int) string {
+func explainChoice(peer *Candidate, task *plane.Ready, eligible int) string {
 	if eligible == 1 {
 		return "the only peer that can run it"
 	}
-	text := fmt.Sprintf("least loaded of %d: %d tasks and %.1f CPUs of other work on %d", eligible, p.Running,
-		float64(p.OtherLoad)/1000, p.Slots)
-	if t.Input > 0 {
-		text += fmt.Sprintf("; it has %d%% of the input", t.Share(p.Peer))
+	text := fmt.Sprintf("least loaded of %d: %d tasks and %.1f CPUs of other work on %d", eligible, peer.Running,
+		float64(peer.OtherLoad)/1000, peer.Slots)
+	if task.Input > 0 {
+		text += fmt.Sprintf("; it has %d%% of the input", task.Share(peer.Peer))
 	}
 	return text
 }

@@ -84,14 +84,14 @@ func (c *Client) Set(ctx context.Context, key string, value any) error {
 
 // Get decodes the value of a key. It returns false if there is none.
 func (c *Client) Get(ctx context.Context, key string, value any) (bool, error) {
-	a := struct {
+	answer := struct {
 		Found bool
 		Value json.RawMessage
 	}{}
-	if err := c.Ask(ctx, "GET_MEM", Fields{"key": key}, &a); err != nil || !a.Found {
+	if err := c.Ask(ctx, "GET_MEM", Fields{"key": key}, &answer); err != nil || !answer.Found {
 		return false, err
 	}
-	return true, json.Unmarshal(a.Value, value)
+	return true, json.Unmarshal(answer.Value, value)
 }
 
 // PutFile replaces a file of the drive.
@@ -101,9 +101,9 @@ func (c *Client) PutFile(ctx context.Context, path string, data []byte) error {
 
 // GetFile returns the contents of a file of the drive.
 func (c *Client) GetFile(ctx context.Context, path string) ([]byte, error) {
-	var a struct{ Data []byte }
-	err := c.Ask(ctx, "GET_FILE", Fields{"path": path}, &a)
-	return a.Data, err
+	var answer struct{ Data []byte }
+	err := c.Ask(ctx, "GET_FILE", Fields{"path": path}, &answer)
+	return answer.Data, err
 }
 
 // Send sends a message to a queue.
@@ -113,24 +113,24 @@ func (c *Client) Send(ctx context.Context, queue string, message any) error {
 
 // Receive decodes the next message of a queue. It returns false if there is none within a time.
 func (c *Client) Receive(ctx context.Context, queue string, within time.Duration, message any) (bool, error) {
-	a := struct {
+	answer := struct {
 		Number  uint64
 		Message json.RawMessage
 	}{}
-	err := c.Ask(ctx, "RECEIVE_MESSAGE", Fields{"queue": queue, "timeout": within.Seconds()}, &a)
-	if err != nil || a.Number == 0 {
+	err := c.Ask(ctx, "RECEIVE_MESSAGE", Fields{"queue": queue, "timeout": within.Seconds()}, &answer)
+	if err != nil || answer.Number == 0 {
 		return false, err
 	}
-	return true, json.Unmarshal(a.Message, message)
+	return true, json.Unmarshal(answer.Message, message)
 }
 
 // Hold waits for a permit of a semaphore, and returns a function that gives it back.
 func (c *Client) Hold(ctx context.Context, semaphore string) (release func(context.Context) error, err error) {
-	var a struct{ Grant uint64 }
-	if err := c.Ask(ctx, "WAIT_SEMAPHORE", Fields{"name": semaphore}, &a); err != nil {
+	var answer struct{ Grant uint64 }
+	if err := c.Ask(ctx, "WAIT_SEMAPHORE", Fields{"name": semaphore}, &answer); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) error {
-		return c.Ask(ctx, "SIGNAL_SEMAPHORE", Fields{"name": semaphore, "grant": a.Grant}, nil)
+		return c.Ask(ctx, "SIGNAL_SEMAPHORE", Fields{"name": semaphore, "grant": answer.Grant}, nil)
 	}, nil
 }

@@ -113,13 +113,13 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 }
 
 func (c *Client) encodeMessage(kind string, f Fields) ([]byte, error) {
-	m := maps.Clone(f)
-	if m == nil {
-		m = Fields{}
+	message := maps.Clone(f)
+	if message == nil {
+		message = Fields{}
 	}
-	m["type"] = kind
-	m["token"] = c.token
-	return json.Marshal(m)
+	message["type"] = kind
+	message["token"] = c.token
+	return json.Marshal(message)
 }
 
 // roundTrip sends a message and returns its answer. A refusal is an *Error. The caller has the turn.

@@ -84,8 +84,8 @@ func sortedAmounts(m map[string]int64) (list []plane.Amount) {
 
 // setResource sets how many units there are.
 func (b *bankHandler) setResource(ctx context.Context, req BankAsk) (BankState, error) {
-	for _, x := range sortedAmounts(req.Amounts) {
-		if _, err := b.log.propose(ctx, &plane.SetResource{Name: x.Resource, Total: x.N}); err != nil {
+	for _, amount := range sortedAmounts(req.Amounts) {
+		if _, err := b.log.propose(ctx, &plane.SetResource{Name: amount.Resource, Total: amount.N}); err != nil {
 			return BankState{}, err
 		}
 	}
@@ -173,16 +173,16 @@ func (b *bankHandler) release(ctx context.Context, req BankAsk) (BankDone, error
 }
 
 func (b *bankHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
-	r, err := b.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
+	reply, err := b.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
 	doc := BankState{
 		Schema: Schema, Resources: []Resource{}, Processes: []Banker{}, Waiting: []BankWait{},
 		Safe: true, SafeSequence: []string{},
 	}
-	if err != nil || len(r.Bank.Types) == 0 {
+	if err != nil || len(reply.Bank.Types) == 0 {
 		return doc, err
 	}
 
-	model, err := r.Bank.Model()
+	model, err := reply.Bank.Model()
 	if err != nil {
 		return doc, err
 	}
@@ -191,18 +191,18 @@ func (b *bankHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
 	byResource := func(v []int64) map[string]int64 {
 		m := map[string]int64{}
 		for i, n := range v {
-			m[r.Bank.Types[i]] = n
+			m[reply.Bank.Types[i]] = n
 		}
 		return m
 	}
 
-	for i, name := range r.Bank.Types {
-		doc.Resources = append(doc.Resources, Resource{name, r.Bank.Total[i], available[i]})
+	for i, name := range reply.Bank.Types {
+		doc.Resources = append(doc.Resources, Resource{name, reply.Bank.Total[i], available[i]})
 	}
-	for _, p := range r.Bank.Processes {
+	for _, p := range reply.Bank.Processes {
 		doc.Processes = append(doc.Processes, Banker{p.Name, byResource(p.Claim), byResource(p.Allocated)})
 	}
-	for _, w := range r.Bank.Waiting {
+	for _, w := range reply.Bank.Waiting {
 		doc.Waiting = append(doc.Waiting, BankWait{w.Name, byResource(w.Want)})
 	}
 

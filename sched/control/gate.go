@@ -132,13 +132,13 @@ func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 		}
 
 		var answer map[string]any
-		f := &messageFields{values: msg.values, body: msg.body, taskIDs: taskIDs, conn: state}
+		fields := &messageFields{values: msg.values, body: msg.body, taskIDs: taskIDs, conn: state}
 		if err = msg.parseErr; err == nil { // the error of a malformed message needs no token
 			err = g.admit(ctx, auth, msg.values)
 		}
 		if err == nil {
 			onAdmitted()
-			answer, err = g.answerUntilClosed(ctx, reader, f)
+			answer, err = g.answerUntilClosed(ctx, reader, fields)
 		}
 		if err != nil {
 			answer = errorAnswer(msg.values, err)
@@ -148,8 +148,8 @@ func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 			answer["request_id"] = id
 		}
 		err = writeAnswer(conn, answer, reader.plain)
-		if f.onWritten != nil {
-			f.onWritten(err == nil)
+		if fields.onWritten != nil {
+			fields.onWritten(err == nil)
 		}
 		if err != nil {
 			return

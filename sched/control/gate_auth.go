@@ -82,8 +82,8 @@ type peekedConn struct {
 func (p peekedConn) Read(b []byte) (int, error) { return p.in.Read(b) }
 
 // admit returns an error if the client has no right to ask.
-func (g *Gate) admit(ctx context.Context, auth *clientAuth, m map[string]any) error {
-	token, _ := m["token"].(string)
+func (g *Gate) admit(ctx context.Context, auth *clientAuth, message map[string]any) error {
+	token, _ := message["token"].(string)
 	token = strings.TrimSpace(token) // a file that is read whole ends with a line break
 	auth.trusted = auth.trusted || subtle.ConstantTimeCompare([]byte(token), []byte(g.token)) == 1
 	if auth.trusted {
@@ -119,8 +119,8 @@ func adminLister(data string) func(context.Context) ([]cluster.PeerID, error) {
 	return func(ctx context.Context) (ids []cluster.PeerID, err error) {
 		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 		defer cancel()
-		s, err := daemon.Status(ctx)
-		for _, p := range s.Peers {
+		status, err := daemon.Status(ctx)
+		for _, p := range status.Peers {
 			if p.Role != "" && p.Role != cluster.Admin.String() {
 				continue
 			}

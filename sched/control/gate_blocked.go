@@ -39,16 +39,16 @@ func (p *processHandler) markWaiting(ctx context.Context, match func(plane.Proce
 		return 0
 	}
 
-	for _, x := range r.Processes {
-		if !x.Alive() || !match(x) {
+	for _, process := range r.Processes {
+		if !process.Alive() || !match(process) {
 			continue
 		}
-		op := &plane.Processes{Do: plane.ProcessPause, PID: uint64(x.PID), Status: 1}
+		op := &plane.Processes{Do: plane.ProcessPause, PID: uint64(process.PID), Status: 1}
 		// The op continues when ctx ends: otherwise nobody would know whether to show the process as RUNNING again.
 		if _, err := p.log.propose(context.WithoutCancel(ctx), op); err == nil || outcomeUnknown(err) {
-			return uint64(x.PID)
+			return uint64(process.PID)
 		} else if fault.KindOf(err) != fault.Unsupported { // some members cannot show it yet
-			p.log.logger.Warn("cannot show that a process waits", "pid", x.PID, "err", err)
+			p.log.logger.Warn("cannot show that a process waits", "pid", process.PID, "err", err)
 		}
 		return 0
 	}

@@ -67,8 +67,8 @@ func (x *connState) callerNamed(name string) (*callerState, error) {
 	if name == x.self.name {
 		return x.self, nil
 	}
-	if p := x.named[name]; p != nil {
-		return p, nil
+	if caller := x.named[name]; caller != nil {
+		return caller, nil
 	}
 	if len(x.named) >= namedCallersMax {
 		return nil, fault.New("plane", fault.Quota, "at most %d processes on one connection", namedCallersMax)
@@ -76,44 +76,44 @@ func (x *connState) callerNamed(name string) (*callerState, error) {
 
 	x.table.mu.Lock()
 	defer x.table.mu.Unlock()
-	p := x.table.named[name]
-	if p == nil {
-		p = &callerState{name: name, opening: newCtxMutex()}
-		x.table.named[name] = p
+	caller := x.table.named[name]
+	if caller == nil {
+		caller = &callerState{name: name, opening: newCtxMutex()}
+		x.table.named[name] = caller
 	}
-	p.conns++
-	x.named[name] = p
-	return p, nil
+	caller.conns++
+	x.named[name] = caller
+	return caller, nil
 }
 
 // session returns the session of a caller.
 func (x *connState) session(ctx context.Context, name string) (uint64, error) {
-	p, err := x.callerNamed(name)
+	caller, err := x.callerNamed(name)
 	if err != nil {
 		return 0, err
 	}
 
-	if err := p.opening.lock(ctx); err != nil {
+	if err := caller.opening.lock(ctx); err != nil {
 		return 0, err
 	}
-	defer p.opening.unlock()
-	if p.session != 0 && x.table.sessions.isRenewed(p.session) {
-		return p.session, nil
+	defer caller.opening.unlock()
+	if caller.session != 0 && x.table.sessions.isRenewed(caller.session) {
+		return caller.session, nil
 	}
 
 	ctx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
-	if p == x.self {
-		p.session, _, err = x.table.sessions.sessionFor(ctx, Hold{PID: os.Getpid(), Owner: p.name})
-		return p.session, err
+	if caller == x.self {
+		caller.session, _, err = x.table.sessions.sessionFor(ctx, Hold{PID: os.Getpid(), Owner: caller.name})
+		return caller.session, err
 	}
 
-	p.session, err = x.table.findNamedSession(ctx, name)
+	caller.session, err = x.table.findNamedSession(ctx, name)
 	if err != nil {
 		return 0, err
 	}
-	x.table.sessions.startRenewing(p.session)
-	return p.session, nil
+	x.table.sessions.startRenewing(caller.session)
+	return caller.session, nil
 }
 
 // findNamedSession returns the session of a named process: that of its earlier connections, or a new one.
@@ -146,11 +146,11 @@ func (x *connState) holdsGrants() bool { return x.self.session != 0 || len(x.nam
 // its grants for namedCallerTTL after its last connection.
 func (x *connState) disconnect() {
 	x.table.mu.Lock()
-	for name, p := range x.named {
-		p.conns--
-		if p.conns == 0 {
+	for name, caller := range x.named {
+		caller.conns--
+		if caller.conns == 0 {
 			delete(x.table.named, name)
-			x.table.sessions.stopRenewing(p.session)
+			x.table.sessions.stopRenewing(caller.session)
 		}
 	}
 	x.table.mu.Unlock()

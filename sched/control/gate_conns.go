@@ -36,18 +36,18 @@ func (c *connTable) add(conn net.Conn) (added, evicted *connEntry) {
 	return added, evicted
 }
 
-// markAdmitted notes that x was admitted.
-func (c *connTable) markAdmitted(x *connEntry) {
+// markAdmitted notes that entry was admitted.
+func (c *connTable) markAdmitted(entry *connEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	x.admitted = true
+	entry.admitted = true
 }
 
-// remove removes x if it is still there.
-func (c *connTable) remove(x *connEntry) {
+// remove removes entry if it is still there.
+func (c *connTable) remove(entry *connEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if i := slices.Index(c.entries, x); i >= 0 {
+	if i := slices.Index(c.entries, entry); i >= 0 {
 		c.entries = slices.Delete(c.entries, i, i+1)
 	}
 }

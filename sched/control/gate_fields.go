@@ -24,16 +24,17 @@ type messageFields struct {
 
 // field returns a field of type T. A field that is missing or null is an error only if required is true.
 func field[T any](f *messageFields, name string, required bool) (v T) {
-	x, found := f.values[name]
-	if !found || x == nil {
+	value, found := f.values[name]
+	if !found || value == nil {
 		if required {
 			f.fail("the field %s is missing", name)
 		}
 		return v
 	}
-	v, ok := x.(T)
+	v, ok := value.(T)
 	if !ok {
-		f.fail("the field %s is of the wrong type: %s is not %s", name, abbreviate(x), typeNames[fmt.Sprintf("%T", v)])
+		f.fail("the field %s is of the wrong type: %s is not %s", name, abbreviate(value),
+			typeNames[fmt.Sprintf("%T", v)])
 	}
 	return v
 }

@@ -46,9 +46,9 @@ type clientMessage struct {
 // and nothing more can be read from it. A client that holds something may be silent for as long as it lives.
 func (r *messageReader) read(trusted, holdsGrants bool) (clientMessage, error) {
 	if len(r.queued) > 0 {
-		x := r.queued[0]
+		next := r.queued[0]
 		r.queued = r.queued[1:]
-		return x, nil
+		return next, nil
 	}
 
 	r.conn.SetReadDeadline(time.Now().Add(gateIdleTimeout))
@@ -233,24 +233,25 @@ func parseMessages(body []byte) (messages []clientMessage) {
 		return []clientMessage{{parseErr: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
 	}
 
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.UseNumber() // a float64 cannot hold all numbers
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.UseNumber() // a float64 cannot hold all numbers
 	for {
-		begin := d.InputOffset()
-		var m map[string]any
-		err := d.Decode(&m)
+		begin := decoder.InputOffset()
+		var values map[string]any
+		err := decoder.Decode(&values)
 		switch {
 		case err == io.EOF && len(messages) > 0:
 			return messages
-		case err != nil || m == nil:
+		case err != nil || values == nil:
 			return []clientMessage{{parseErr: notObjectError(err)}}
 		}
 
-		x := clientMessage{values: m}
-		if end := d.InputOffset(); end-begin <= requestBytesMax { // the fields of larger messages are no small values
-			x.body = body[begin:end]
+		message := clientMessage{values: values}
+		// The fields of larger messages are no small values.
+		if end := decoder.InputOffset(); end-begin <= requestBytesMax {
+			message.body = body[begin:end]
 		}
-		messages = append(messages, x)
+		messages = append(messages, message)
 	}
 }
 
@@ -270,8 +271,8 @@ func notObjectError(err error) error {
 
 // parseObject returns a JSON object, nil if body is something else.
 func parseObject(body []byte) map[string]any {
-	if all := parseMessages(body); len(all) == 1 {
-		return all[0].values
+	if messages := parseMessages(body); len(messages) == 1 {
+		return messages[0].values
 	}
 	return nil
 }

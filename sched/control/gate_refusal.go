@@ -8,16 +8,16 @@ import (
 )
 
 // errorAnswer is the answer to a message that failed.
-func errorAnswer(m map[string]any, err error) map[string]any {
-	f := messageFields{values: m}
+func errorAnswer(message map[string]any, err error) map[string]any {
+	f := messageFields{values: message}
 	answer := map[string]any{
 		"type": "ERROR", "error": fault.Text(err), "kind": fault.KindOf(err).String(),
 		"next": cmp.Or(commandToMessage(fault.NextStep(err)), defaultNextStep(f.kind(), fault.KindOf(err))),
 	}
-	if kind, found := m["type"]; found {
+	if kind, found := message["type"]; found {
 		answer["of"] = kind
 	}
-	if id, found := m["task_id"]; found {
+	if id, found := message["task_id"]; found {
 		answer["task_id"] = id
 	}
 	return answer
@@ -59,14 +59,14 @@ func defaultNextStep(messageType string, kind fault.Kind) string {
 	case fault.Permission:
 		return "read the token again: cat DATA/" + tokenFileName
 	case fault.NotExist, fault.Exist, fault.Refused, fault.Stale, fault.Conflict:
-		for _, l := range objectHints {
-			if !strings.Contains(messageType, l.keyword) {
+		for _, hint := range objectHints {
+			if !strings.Contains(messageType, hint.keyword) {
 				continue
 			}
 			if kind != fault.NotExist {
-				return "look first: " + l.list
+				return "look first: " + hint.list
 			}
-			return l.create + ", or " + l.list
+			return hint.create + ", or " + hint.list
 		}
 	case fault.TooBig:
 		return "write it to the drive with PUT_FILE or on a mount, and send its path"

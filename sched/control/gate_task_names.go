@@ -27,12 +27,12 @@ func (f *messageFields) taskName() string {
 }
 
 // clientName returns the task_id of a task as taskName made it, or its id if its client gave none.
-func clientName(x TaskInfo) string {
+func clientName(task TaskInfo) string {
 	// Other peers do not see a confidential name.
-	if x.Owner != protocolUser || x.Name == defaultTaskName || x.Name == "" {
-		return x.ID
+	if task.Owner != protocolUser || task.Name == defaultTaskName || task.Name == "" {
+		return task.ID
 	}
-	return x.Name
+	return task.Name
 }
 
 // rememberTask notes the id of a task that was submitted on this connection with a name.
@@ -77,8 +77,8 @@ func (n *taskNameIndex) find(ctx context.Context, name string) (uint64, error) {
 	next := n.next
 	err := n.tasks.forEachTask(ctx, next, func(t plane.Task) {
 		next = t.ID + 1
-		if x := n.tasks.describe(t); t.Owner == protocolUser && x.Name != defaultTaskName {
-			ids[x.Name] = t.ID
+		if info := n.tasks.describe(t); t.Owner == protocolUser && info.Name != defaultTaskName {
+			ids[info.Name] = t.ID
 		}
 	})
 	if err != nil {

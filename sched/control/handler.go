@@ -25,12 +25,12 @@ func handle[A, D any](mux *http.ServeMux, path string, fn func(context.Context, 
 // handleUpTo is like handle, but with a different limit on the bytes of a request.
 func handleUpTo[A, D any](mux *http.ServeMux, path string, limit int64, fn func(context.Context, A) (D, error)) {
 	handleRaw(mux, path, func(w http.ResponseWriter, r *http.Request) {
-		var a A
-		if _, err := localrpc.ReadRequest(w, r, "plane", limit, &a); err != nil {
+		var req A
+		if _, err := localrpc.ReadRequest(w, r, "plane", limit, &req); err != nil {
 			localrpc.WriteError(w, err)
 			return
 		}
-		doc, err := fn(r.Context(), a)
+		doc, err := fn(r.Context(), req)
 		localrpc.WriteReply(w, doc, err)
 	})
 }
@@ -42,8 +42,8 @@ func handleRaw(mux *http.ServeMux, path string, fn http.HandlerFunc) {
 
 // handleOp registers a handler that proposes one op. The function op returns that op and the Name for the answer.
 func handleOp[A any](log stateClient, mux *http.ServeMux, path string, op func(A) (plane.Op, string)) {
-	handle(mux, path, func(ctx context.Context, a A) (Done, error) {
-		o, name := op(a)
+	handle(mux, path, func(ctx context.Context, req A) (Done, error) {
+		o, name := op(req)
 		res, err := log.propose(ctx, o)
 		return Done{Schema: Schema, Name: name, Again: res.Outcome == plane.Repeat}, err
 	})

@@ -65,22 +65,22 @@ func (k *kvHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "kv/txn", k.txn)
 }
 
-// query asks the cluster, or the peer that q names.
-func (k *kvHandler) query(ctx context.Context, q KVAsk, a plane.Ask) (Entries, plane.Reply, error) {
-	ctx, cancel := withTimeoutOrDefault(ctx, q.Timeout)
+// query asks the cluster, or the peer that req names.
+func (k *kvHandler) query(ctx context.Context, req KVAsk, ask plane.Ask) (Entries, plane.Reply, error) {
+	ctx, cancel := withTimeoutOrDefault(ctx, req.Timeout)
 	defer cancel()
 
 	var r plane.Reply
 	var age time.Duration
 	var err error
-	if q.Peer != nil {
-		r, err = k.log.AskAt(ctx, *q.Peer, a)
+	if req.Peer != nil {
+		r, err = k.log.AskAt(ctx, *req.Peer, ask)
 	} else {
-		r, age, err = k.log.Ask(ctx, a, !q.Stale)
+		r, age, err = k.log.Ask(ctx, ask, !req.Stale)
 	}
 
 	doc := Entries{Schema: Schema, Revision: r.Revision, More: r.More, Entries: []Entry{}}
-	if q.Stale {
+	if req.Stale {
 		doc.AgeNS = int64(age)
 	}
 	for _, e := range r.Entries {
@@ -89,24 +89,25 @@ func (k *kvHandler) query(ctx context.Context, q KVAsk, a plane.Ask) (Entries, p
 	return doc, r, err
 }
 
-func (k *kvHandler) get(ctx context.Context, q KVAsk) (Entries, error) {
-	doc, _, err := k.query(ctx, q, plane.Ask{What: plane.AskEntry, Name: q.Key})
+func (k *kvHandler) get(ctx context.Context, req KVAsk) (Entries, error) {
+	doc, _, err := k.query(ctx, req, plane.Ask{What: plane.AskEntry, Name: req.Key})
 	return doc, err
 }
 
-func (k *kvHandler) list(ctx context.Context, q KVAsk) (Entries, error) {
-	doc, _, err := k.query(ctx, q, plane.Ask{What: plane.AskList, Name: q.Prefix, After: q.After, Limit: q.Limit})
+func (k *kvHandler) list(ctx context.Context, req KVAsk) (Entries, error) {
+	doc, _, err := k.query(ctx, req, plane.Ask{What: plane.AskList, Name: req.Prefix, After: req.After,
+		Limit: req.Limit})
 	return doc, err
 }
 
 // watch waits for the next changes of keys with a prefix. Next in its answer is where to continue.
-func (k *kvHandler) watch(ctx context.Context, q KVAsk) (doc Entries, err error) {
-	if q.Peer != nil {
+func (k *kvHandler) watch(ctx context.Context, req KVAsk) (doc Entries, err error) {
+	if req.Peer != nil {
 		return doc, fault.New("kv watch", fault.Unsupported,
 			"the memory of a single peer cannot be watched: kv get, or kv list")
 	}
 
-	next := q.From
+	next := req.From
 	if next == 0 {
 		current, _, err := k.query(ctx, KVAsk{}, plane.Ask{What: plane.AskList, Limit: 1})
 		if err != nil {
@@ -115,7 +116,7 @@ func (k *kvHandler) watch(ctx context.Context, q KVAsk) (doc Entries, err error)
 		next = current.Revision + 1
 	}
 
-	waitCtx, cancel := withClientTimeout(ctx, q.Timeout)
+	waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 	defer cancel()
 	err = k.topics.waitUntil(waitCtx, plane.TopicKeys, func(ctx context.Context) (bool, error) {
 		for {
@@ -125,10 +126,10 @@ func (k *kvHandler) watch(ctx context.Context, q KVAsk) (doc Entries, err error)
 				return false, err
 			}
 			for _, e := range r.Events {
-				if strings.HasPrefix(e.Key, q.Prefix) {
-					x := entryOf(e.Entry)
-					x.Deleted = e.Deleted
-					doc.Entries = append(doc.Entries, x)
+				if strings.HasPrefix(e.Key, req.Prefix) {
+					entry := entryOf(e.Entry)
+					entry.Deleted = e.Deleted
+					doc.Entries = append(doc.Entries, entry)
 				}
 			}
 

@@ -32,11 +32,11 @@ var memberVerbs = []string{"submit", "batch", "info", "list", "history", "wait",
 // Members returns the handler for MemberSocket, whose server must have Caller as its ConnContext. group is a name or a
 // number of this machine.
 func (s *Service) Members(group string) http.Handler {
-	all := http.NewServeMux()
+	allVerbs := http.NewServeMux()
 	allowed := http.NewServeMux()
-	s.Register(all)
+	s.Register(allVerbs)
 	for _, verb := range memberVerbs {
-		handleRaw(allowed, "task/"+verb, all.ServeHTTP)
+		handleRaw(allowed, "task/"+verb, allVerbs.ServeHTTP)
 	}
 
 	handle(allowed, "proc/list", s.processes.listOwn)
@@ -180,13 +180,13 @@ func (p *processHandler) listOwn(ctx context.Context, _ struct{}) (ProcessList, 
 }
 
 // signalOwn signals the process of a member's task.
-func (p *processHandler) signalOwn(ctx context.Context, a ProcessAsk) (ProcessDone, error) {
+func (p *processHandler) signalOwn(ctx context.Context, req ProcessAsk) (ProcessDone, error) {
 	own, err := p.listOwn(ctx, struct{}{})
 	if err != nil {
 		return ProcessDone{}, err
 	}
-	if !slices.ContainsFunc(own.Processes, func(x ProcessInfo) bool { return x.PID == a.PID }) {
-		return ProcessDone{}, fault.Advise(fault.New("process", fault.NotExist, "%d", a.PID), "dfsctl proc list")
+	if !slices.ContainsFunc(own.Processes, func(x ProcessInfo) bool { return x.PID == req.PID }) {
+		return ProcessDone{}, fault.Advise(fault.New("process", fault.NotExist, "%d", req.PID), "dfsctl proc list")
 	}
-	return p.signal(ctx, ProcessAsk{PID: a.PID, Signal: a.Signal}, false)
+	return p.signal(ctx, ProcessAsk{PID: req.PID, Signal: req.Signal}, false)
 }

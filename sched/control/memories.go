@@ -80,14 +80,14 @@ func (m *memoryHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "mem/list", m.list)
 }
 
-func (m *memoryHandler) allocate(ctx context.Context, a ArenaAsk) (Allocated, error) {
-	res, err := m.log.propose(ctx, &plane.Allocate{Arena: a.Name, Name: a.Block, Size: a.Size})
+func (m *memoryHandler) allocate(ctx context.Context, req ArenaAsk) (Allocated, error) {
+	res, err := m.log.propose(ctx, &plane.Allocate{Arena: req.Name, Name: req.Block, Size: req.Size})
 	if err == nil && res.Outcome == plane.Empty {
-		err = fault.Advise(fault.New("mem allocate", fault.Refused, "no hole of %s takes %d units", a.Name, a.Size),
-			"dfsctl mem show %s; dfsctl mem compact %s", a.Name, a.Name)
+		err = fault.Advise(fault.New("mem allocate", fault.Refused, "no hole of %s takes %d units", req.Name, req.Size),
+			"dfsctl mem show %s; dfsctl mem compact %s", req.Name, req.Name)
 	}
-	return Allocated{Schema: Schema, Name: a.Name, Block: a.Block, Address: res.Count, Size: a.Size},
-		adviseOnSize(a.Name, err)
+	return Allocated{Schema: Schema, Name: req.Name, Block: req.Block, Address: res.Count, Size: req.Size},
+		adviseOnSize(req.Name, err)
 }
 
 // adviseOnSize adds the next step to the error of a request that is larger than the whole memory.
@@ -99,20 +99,20 @@ func adviseOnSize(memory string, err error) error {
 }
 
 // free frees all blocks with a name, or with Address the one that begins there.
-func (m *memoryHandler) free(ctx context.Context, a ArenaAsk) (Allocated, error) {
-	op := &plane.Vacate{Arena: a.Name, Process: a.Block, All: a.Address == nil}
+func (m *memoryHandler) free(ctx context.Context, req ArenaAsk) (Allocated, error) {
+	op := &plane.Vacate{Arena: req.Name, Process: req.Block, All: req.Address == nil}
 	if !op.All {
-		op.Address = *a.Address
+		op.Address = *req.Address
 	}
 	res, err := m.log.propose(ctx, op)
 	if fault.KindOf(err) == fault.Unsupported { // members of earlier versions know one block of a name at most
-		res, err = m.log.propose(ctx, &plane.Free{Arena: a.Name, Name: a.Block})
+		res, err = m.log.propose(ctx, &plane.Free{Arena: req.Name, Name: req.Block})
 	}
-	return Allocated{Schema: Schema, Name: a.Name, Block: a.Block, Size: res.Count}, err
+	return Allocated{Schema: Schema, Name: req.Name, Block: req.Block, Size: res.Count}, err
 }
 
-func (m *memoryHandler) show(ctx context.Context, a ArenaAsk) (ArenaInfo, error) {
-	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: a.Name})
+func (m *memoryHandler) show(ctx context.Context, req ArenaAsk) (ArenaInfo, error) {
+	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: req.Name})
 	if err != nil {
 		return ArenaInfo{}, err
 	}
@@ -134,34 +134,34 @@ func (m *memoryHandler) list(ctx context.Context, _ struct{}) (Arenas, error) {
 	return doc, err
 }
 
-func arenaInfo(a plane.Arena) (ArenaInfo, error) {
-	doc := ArenaInfo{Name: a.Name, Fit: a.Fit, Size: a.Size, Failed: a.Failed, Blocks: []ArenaBlock{}}
-	model, err := a.Model()
+func arenaInfo(arena plane.Arena) (ArenaInfo, error) {
+	doc := ArenaInfo{Name: arena.Name, Fit: arena.Fit, Size: arena.Size, Failed: arena.Failed, Blocks: []ArenaBlock{}}
+	model, err := arena.Model()
 	if err != nil {
 		return doc, err
 	}
 
 	names := map[int64]string{}
-	for _, b := range a.Blocks {
+	for _, b := range arena.Blocks {
 		names[b.Start] = b.Name
 	}
 
 	blocks := model.Blocks()
 	for _, b := range blocks {
-		x := ArenaBlock{Address: b.Start, Size: b.Size}
+		block := ArenaBlock{Address: b.Start, Size: b.Size}
 		if b.Used {
-			x.Name = names[b.Start]
-			x.Requested = b.Requested
+			block.Name = names[b.Start]
+			block.Requested = b.Requested
 		}
-		doc.Blocks = append(doc.Blocks, x)
+		doc.Blocks = append(doc.Blocks, block)
 	}
 
-	st := alloc.Measure(blocks)
+	stats := alloc.Measure(blocks)
 	f := &doc.Fragmentation
-	f.External = st.External
-	f.Internal = st.Internal
-	f.LargestHole = st.LargestHole
-	f.Holes = st.Holes
-	f.Free = st.Free
+	f.External = stats.External
+	f.Internal = stats.Internal
+	f.LargestHole = stats.LargestHole
+	f.Holes = stats.Holes
+	f.Free = stats.Free
 	return doc, nil
 }

@@ -16,7 +16,7 @@ const protocolUser = "protocol"
 // newMessageHandlers returns the messages of the package comment by their type.
 func newMessageHandlers(s *Service, dataDir string, open bool, mount func() string) map[string]messageHandler {
 	daemon := admin.NewClient(dataDir)
-	all := map[string]messageHandler{}
+	handlers := map[string]messageHandler{}
 	for _, group := range []interface {
 		handlers() map[string]messageHandler
 	}{
@@ -27,7 +27,7 @@ func newMessageHandlers(s *Service, dataDir string, open bool, mount func() stri
 		bankMessages{s.log, s.bank, s.deadlocks}, memoryMessages{s.log, s.memories}, queueMessages{s.log, s.queues},
 		semaphoreMessages{s.log, s.semaphores}, presenceMessages{s.log, s.keys},
 	} {
-		maps.Copy(all, group.handlers())
+		maps.Copy(handlers, group.handlers())
 	}
-	return all
+	return handlers
 }

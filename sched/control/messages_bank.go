@@ -83,16 +83,16 @@ func claimOf(f *messageFields, resource string, amount int64) map[string]int64 {
 }
 
 func (b bankMessages) release(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := BankAsk{Process: f.caller()}
+	req := BankAsk{Process: f.caller()}
 	if resource := field[string](f, "resource", false); resource != "" {
-		a.Amounts = map[string]int64{resource: int64(f.unsigned("amount", 1))}
+		req.Amounts = map[string]int64{resource: int64(f.unsigned("amount", 1))}
 	} else {
-		a.All = true
+		req.All = true
 	}
 	if f.err != nil {
 		return nil, f.err
 	}
-	doc, err := b.bank.release(ctx, a)
+	doc, err := b.bank.release(ctx, req)
 	return map[string]any{"type": "RELEASE_RESOURCE", "process": doc.Process}, err
 }
 

@@ -26,13 +26,14 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 		return nil, f.err
 	}
 
-	var b Batch
+	var batch Batch
 	var taskFields []*messageFields
 	for i, text := range rawTasks {
-		x := parseMessages(text)[0]
-		entry := &messageFields{values: x.values, body: x.body, taskIDs: f.taskIDs, conn: f.conn, err: x.parseErr}
-		if x.parseErr == nil {
-			b.Tasks = append(b.Tasks, BatchTask{TaskAsk: t.taskRequest(entry)})
+		message := parseMessages(text)[0]
+		entry := &messageFields{values: message.values, body: message.body, taskIDs: f.taskIDs, conn: f.conn,
+			err: message.parseErr}
+		if message.parseErr == nil {
+			batch.Tasks = append(batch.Tasks, BatchTask{TaskAsk: t.taskRequest(entry)})
 		}
 		if entry.values["peer"] != nil {
 			entry.fail("the field peer is for CPU_TASK alone")
@@ -43,44 +44,45 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 		taskFields = append(taskFields, entry)
 	}
 
-	doc, err := t.submitter.batch(ctx, b)
+	doc, err := t.submitter.batch(ctx, batch)
 	if err != nil {
 		return nil, err
 	}
 
 	results := []map[string]any{}
 	for i, id := range doc.IDs {
-		taskFields[i].rememberTask(b.Tasks[i].Name, id)
+		taskFields[i].rememberTask(batch.Tasks[i].Name, id)
 		if !wait {
 			results = append(results, taskFields[i].withTaskID(pendingAnswer(id)))
 			continue
 		}
 
-		x, err := t.tasks.wait(ctx, TaskName{ID: id})
+		info, err := t.tasks.wait(ctx, TaskName{ID: id})
 		if err != nil {
 			for _, id := range slices.Backward(doc.IDs[i:]) { // so that none gets the slot of a cancelled one
 				t.cancelAbandoned(ctx, id)
 			}
 			return nil, err
 		}
-		results = append(results, taskFields[i].withTaskID(t.resultAnswer(ctx, x)))
+		results = append(results, taskFields[i].withTaskID(t.resultAnswer(ctx, info)))
 	}
 	return map[string]any{"type": "CPU_BATCH", "results": results}, nil
 }
 
 // cancelTask cancels a task, and answers when it no longer runs.
 func (t *taskMessages) cancelTask(ctx context.Context, f *messageFields) (map[string]any, error) {
-	x, err := t.findTask(ctx, f)
+	info, err := t.findTask(ctx, f)
 	if err == nil {
-		x, err = t.tasks.cancel(ctx, TaskName{ID: x.ID})
+		info, err = t.tasks.cancel(ctx, TaskName{ID: info.ID})
 	}
-	return f.withTaskID(map[string]any{"type": "CPU_CANCEL", "task_id": clientName(x), "id": x.ID, "state": x.State}),
+	return f.withTaskID(map[string]any{"type": "CPU_CANCEL", "task_id": clientName(info), "id": info.ID,
+			"state": info.State}),
 		err
 }
 
 // history lists tasks that have ended, the newest last.
 func (t *taskMessages) history(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := TaskFilter{
+	filter := TaskFilter{
 		Limit: f.unsigned("limit", 100), State: f.choice("state", "done", "failed", "cancelled"),
 		Owner: field[string](f, "owner", false),
 	}
@@ -88,13 +90,13 @@ func (t *taskMessages) history(ctx context.Context, f *messageFields) (map[strin
 		return nil, f.err
 	}
 
-	doc, err := t.tasks.history(ctx, a)
+	doc, err := t.tasks.history(ctx, filter)
 	summaries := []map[string]any{}
-	for _, x := range doc.Tasks {
-		entry := taskSummary(x)
-		entry["name"] = x.Name
-		entry["owner"] = x.Owner
-		entry["submitted"] = x.Submitted
+	for _, info := range doc.Tasks {
+		entry := taskSummary(info)
+		entry["name"] = info.Name
+		entry["owner"] = info.Owner
+		entry["submitted"] = info.Submitted
 		summaries = append(summaries, entry)
 	}
 	return map[string]any{"type": "HISTORY", "tasks": summaries}, err

@@ -99,22 +99,22 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 
 // free frees the block of a process at an address, or all its blocks.
 func (m memoryMessages) free(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := ArenaAsk{Name: memoryName(f), Block: f.id("process")}
+	req := ArenaAsk{Name: memoryName(f), Block: f.id("process")}
 	if f.values["address"] != nil {
 		address := int64(f.unsigned("address", 0))
-		a.Address = &address
+		req.Address = &address
 	}
 	if f.err != nil {
 		return nil, f.err
 	}
 
-	freed, err := m.memories.free(ctx, a)
+	freed, err := m.memories.free(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	doc, err := m.memories.show(ctx, a)
+	doc, err := m.memories.show(ctx, req)
 	return map[string]any{
-		"type": "FREE_MEMORY", "process": a.Block, "size": freed.Size, "memory": a.Name,
+		"type": "FREE_MEMORY", "process": req.Block, "size": freed.Size, "memory": req.Name,
 		"fragmentation": doc.Fragmentation,
 	}, err
 }

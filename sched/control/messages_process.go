@@ -24,34 +24,34 @@ func (p processMessages) handlers() map[string]messageHandler {
 }
 
 func (p processMessages) change(
-	ctx context.Context, f *messageFields, action uint8, a ProcessAsk,
+	ctx context.Context, f *messageFields, action uint8, req ProcessAsk,
 ) (map[string]any, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	doc, err := p.processes.change(ctx, action, a)
+	doc, err := p.processes.change(ctx, action, req)
 	return map[string]any{"type": f.kind(), "pid": doc.PID, "pids": doc.PIDs}, err
 }
 
 func (p processMessages) signal(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := ProcessAsk{PID: f.pid(), Signal: f.text("signal")}
+	req := ProcessAsk{PID: f.pid(), Signal: f.text("signal")}
 	if f.err != nil {
 		return nil, f.err
 	}
-	doc, err := p.processes.signal(ctx, a, false)
+	doc, err := p.processes.signal(ctx, req, false)
 	if len(doc.PIDs) == 0 {
-		doc.PIDs = []uint64{a.PID}
+		doc.PIDs = []uint64{req.PID}
 	}
 	return map[string]any{"type": "SIGNAL_PROCESS", "pid": doc.PID, "pids": doc.PIDs}, err
 }
 
 func (p processMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := ProcessAsk{PID: f.pid(), Other: f.unsigned("child", 0), Timeout: f.seconds("timeout")}
+	req := ProcessAsk{PID: f.pid(), Other: f.unsigned("child", 0), Timeout: f.seconds("timeout")}
 	if f.err != nil {
 		return nil, f.err
 	}
-	defer f.conn.table.processes.showWaiting(ctx, func(x plane.Process) bool { return uint64(x.PID) == a.PID })()
-	doc, err := p.processes.wait(ctx, a)
+	defer f.conn.table.processes.showWaiting(ctx, func(x plane.Process) bool { return uint64(x.PID) == req.PID })()
+	doc, err := p.processes.wait(ctx, req)
 	return map[string]any{"type": "WAIT_PROCESS", "pid": doc.PID, "status": doc.Status}, err
 }
 

@@ -76,18 +76,20 @@ func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]a
 	return map[string]any{"type": "SEND_MESSAGE", "queue": name, "number": doc.Number}, err
 }
 
-// broadcast sends a copy to each client that receives from a queue, or from any queue if the flag "all" is set.
-func (q queueMessages) broadcast(ctx context.Context, name string, all bool, body []byte) (map[string]any, error) {
+// broadcast sends a copy to each client that receives from a queue, or from any queue if the flag "everyQueue" is set.
+func (q queueMessages) broadcast(
+	ctx context.Context, name string, everyQueue bool, body []byte,
+) (map[string]any, error) {
 	to := []string{name}
-	if all {
+	if everyQueue {
 		r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueues})
 		if err != nil {
 			return nil, err
 		}
 		to = nil
-		for _, x := range r.Queues {
-			if len(x.Subscribers) > 0 && !x.Ending {
-				to = append(to, x.Name)
+		for _, queue := range r.Queues {
+			if len(queue.Subscribers) > 0 && !queue.Ending {
+				to = append(to, queue.Name)
 			}
 		}
 	}
@@ -123,24 +125,24 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 	}
 
 	// The first try does not wait, so a caller that finds a message needs no subscription.
-	a := QueueAsk{Name: name, Timeout: -1}
+	req := QueueAsk{Name: name, Timeout: -1}
 	if f.conn.subscribed[caller+"\x00"+name] {
-		a.session, _ = f.conn.session(ctx, caller) // an error: it hears no broadcasts this time
+		req.session, _ = f.conn.session(ctx, caller) // an error: it hears no broadcasts this time
 	}
-	m, err := q.queues.receive(ctx, a)
+	message, err := q.queues.receive(ctx, req)
 	if fault.KindOf(err) == fault.Timeout {
-		first := a.session == 0
+		first := req.session == 0
 		if first {
-			a.session = q.subscribe(ctx, f, caller, name)
+			req.session = q.subscribe(ctx, f, caller, name)
 		}
 		switch {
 		case timeout > 0:
-			a.Timeout = timeout
+			req.Timeout = timeout
 			done := f.showWaiting(ctx, caller)
-			m, err = q.queues.receive(ctx, a)
+			message, err = q.queues.receive(ctx, req)
 			done()
 		case first && f.values["process"] != nil: // it may have copies since an earlier connection
-			m, err = q.queues.receive(ctx, a)
+			message, err = q.queues.receive(ctx, req)
 		}
 	}
 
@@ -152,10 +154,10 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 		return nil, err
 	}
 
-	setAnswerValue(answer, "message", m.stored)
-	answer["number"] = m.Number
+	setAnswerValue(answer, "message", message.stored)
+	answer["number"] = message.Number
 	f.onWritten = func(ok bool) {
-		settle := &plane.Settle{Name: name, Receipt: m.Receipt, How: plane.Back}
+		settle := &plane.Settle{Name: name, Receipt: message.Receipt, How: plane.Back}
 		if ok {
 			settle.How = plane.Ack
 		}

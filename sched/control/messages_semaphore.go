@@ -36,31 +36,31 @@ func (s semaphoreMessages) create(ctx context.Context, f *messageFields) (map[st
 
 // wait waits for a permit. The grant is given back if the answer cannot be written.
 func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
-	a := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.boolean("undo", true)}
+	req := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.boolean("undo", true)}
 	caller := f.caller()
 	var err error
-	a.Hold, err = f.hold(ctx, caller)
+	req.Hold, err = f.hold(ctx, caller)
 	if err != nil {
 		return nil, err
 	}
 
 	done := f.showWaiting(ctx, caller)
-	grant, err := s.semaphores.wait(ctx, a)
+	grant, err := s.semaphores.wait(ctx, req)
 	done()
 	if err != nil {
 		return nil, err
 	}
 
-	giveBack := &plane.Signal{Name: a.Name, Token: grant.Token}
-	if a.Consume {
-		giveBack = &plane.Signal{Name: a.Name, Permits: 1}
+	giveBack := &plane.Signal{Name: req.Name, Token: grant.Token}
+	if req.Consume {
+		giveBack = &plane.Signal{Name: req.Name, Permits: 1}
 	}
 	f.onWritten = func(ok bool) {
 		if !ok {
 			s.log.cleanUp(giveBack)
 		}
 	}
-	return map[string]any{"type": "WAIT_SEMAPHORE", "name": a.Name, "grant": grant.Token}, nil
+	return map[string]any{"type": "WAIT_SEMAPHORE", "name": req.Name, "grant": grant.Token}, nil
 }
 
 // signal gives back a grant, or else the newest grant of the caller. A caller that has none adds a permit.

@@ -28,8 +28,8 @@ func (s statusMessages) status(ctx context.Context, f *messageFields) (map[strin
 
 	statusCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if st, err := s.daemon.Status(statusCtx); err == nil {
-		answer["health"] = st.Cluster.Health
+	if status, err := s.daemon.Status(statusCtx); err == nil {
+		answer["health"] = status.Cluster.Health
 	}
 	return answer, nil
 }

@@ -118,11 +118,11 @@ func (t *taskMessages) cancelAbandoned(ctx context.Context, id string) {
 
 // result answers with the state of a task, and its result if it has ended.
 func (t *taskMessages) result(ctx context.Context, f *messageFields) (map[string]any, error) {
-	x, err := t.findTask(ctx, f)
+	info, err := t.findTask(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	return f.withTaskID(t.resultAnswer(ctx, x)), nil
+	return f.withTaskID(t.resultAnswer(ctx, info)), nil
 }
 
 func (t *taskMessages) resultAnswer(ctx context.Context, info TaskInfo) map[string]any {

@@ -123,20 +123,22 @@ func (p *processHandler) change(ctx context.Context, action uint8, req ProcessAs
 		return x.Task == 0 || !slices.Contains(res.Gone, uint64(x.PID))
 	})
 
-	for _, x := range r.Processes {
-		p.signals.setGrace(waitCtx, x.Task, 0) // KILL leaves no time
+	for _, process := range r.Processes {
+		p.signals.setGrace(waitCtx, process.Task, 0) // KILL leaves no time
 	}
-	for _, x := range r.Processes {
+	for _, process := range r.Processes {
 		if err == nil {
-			_, err = p.tasks.awaitState(waitCtx, x.Task, func(t plane.TaskState) bool { return t != plane.TaskRunning })
+			_, err = p.tasks.awaitState(waitCtx, process.Task, func(t plane.TaskState) bool {
+				return t != plane.TaskRunning
+			})
 		}
 	}
 	return doc, err
 }
 
 // wait waits until a child has ended, and takes its status.
-func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDone, err error) {
-	waitCtx, cancel := withClientTimeout(ctx, a.Timeout)
+func (p *processHandler) wait(ctx context.Context, req ProcessAsk) (doc ProcessDone, err error) {
+	waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 	defer cancel()
 
 	proposed := false
@@ -144,42 +146,43 @@ func (p *processHandler) wait(ctx context.Context, a ProcessAsk) (doc ProcessDon
 		r, _, err := p.log.Ask(ctx, plane.Ask{What: plane.AskProcesses}, false)
 
 		// After the first op, another is worth proposing only if the table shows that the wait would end.
-		if err != nil || (proposed && !waitWouldEnd(r.Processes, a)) {
+		if err != nil || (proposed && !waitWouldEnd(r.Processes, req)) {
 			return false, err
 		}
 		proposed = true
-		res, err := p.log.propose(ctx, &plane.Processes{Do: plane.ProcessWait, PID: a.PID, Other: a.Other})
+		res, err := p.log.propose(ctx, &plane.Processes{Do: plane.ProcessWait, PID: req.PID, Other: req.Other})
 		doc = ProcessDone{Schema: Schema, PID: res.ID, Status: res.Count}
 		return err == nil && res.Outcome != plane.Waits, err
 	})
 
 	if fault.KindOf(err) == fault.Timeout {
-		err = fault.Advise(fault.New("proc wait", fault.Timeout, "no child of %d has ended", a.PID), "dfsctl proc tree")
+		err = fault.Advise(fault.New("proc wait", fault.Timeout, "no child of %d has ended", req.PID),
+			"dfsctl proc tree")
 	}
 	return doc, err
 }
 
 // waitWouldEnd reports whether a wait would end now: a child has ended, or an error says why none will.
-func waitWouldEnd(table []plane.Process, a ProcessAsk) bool {
-	i := slices.IndexFunc(table, func(x plane.Process) bool { return uint64(x.PID) == a.PID && x.Alive() })
-	if i < 0 || (a.Other != 0 && !slices.Contains(table[i].Children, proc.PID(a.Other))) {
+func waitWouldEnd(table []plane.Process, req ProcessAsk) bool {
+	i := slices.IndexFunc(table, func(x plane.Process) bool { return uint64(x.PID) == req.PID && x.Alive() })
+	if i < 0 || (req.Other != 0 && !slices.Contains(table[i].Children, proc.PID(req.Other))) {
 		return true
 	}
 	return slices.ContainsFunc(table, func(x plane.Process) bool {
-		return uint64(x.Parent) == a.PID && x.State == proc.Zombie && (a.Other == 0 || uint64(x.PID) == a.Other)
+		return uint64(x.Parent) == req.PID && x.State == proc.Zombie && (req.Other == 0 || uint64(x.PID) == req.Other)
 	})
 }
 
-func (p *processHandler) info(ctx context.Context, a ProcessAsk) (ProcessInfo, error) {
-	all, err := p.list(ctx, struct{}{})
-	for _, x := range all.Processes {
-		if x.PID == a.PID {
-			x.Schema = Schema
-			return x, nil
+func (p *processHandler) info(ctx context.Context, req ProcessAsk) (ProcessInfo, error) {
+	table, err := p.list(ctx, struct{}{})
+	for _, process := range table.Processes {
+		if process.PID == req.PID {
+			process.Schema = Schema
+			return process, nil
 		}
 	}
 	if err == nil {
-		err = fault.Advise(fault.New("process", fault.NotExist, "%d", a.PID), "dfsctl proc list")
+		err = fault.Advise(fault.New("process", fault.NotExist, "%d", req.PID), "dfsctl proc list")
 	}
 	return ProcessInfo{}, err
 }

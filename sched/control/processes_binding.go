@@ -102,14 +102,14 @@ func (p *processHandler) deadPeers(ctx context.Context) (names []string) {
 
 	statusCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	s, err := p.peers.Status(statusCtx)
+	status, err := p.peers.Status(statusCtx)
 	if err != nil {
 		p.log.logger.Debug("nobody says which peers are dead", "err", err)
 	}
 
-	for _, x := range s.Peers {
-		if x.State == cluster.Dead.String() {
-			names = append(names, x.Name)
+	for _, peer := range status.Peers {
+		if peer.State == cluster.Dead.String() {
+			names = append(names, peer.Name)
 		}
 	}
 	return names
@@ -119,11 +119,11 @@ func (p *processHandler) deadPeers(ctx context.Context) (names []string) {
 // The stored table keeps the root process, because the peer may come back.
 func markDeadRoots(table []plane.Process, dead []string) []plane.Process {
 	for i := range table {
-		x := &table[i]
-		stillRuns := func(o plane.Process) bool { return o.Node == x.Node && o.Parent != 0 && o.Alive() }
-		if x.Parent == 0 && slices.Contains(dead, x.Node) && !slices.ContainsFunc(table, stillRuns) {
-			x.State = proc.Terminated
-			x.Status = proc.StatusKill
+		root := &table[i]
+		stillRuns := func(o plane.Process) bool { return o.Node == root.Node && o.Parent != 0 && o.Alive() }
+		if root.Parent == 0 && slices.Contains(dead, root.Node) && !slices.ContainsFunc(table, stillRuns) {
+			root.State = proc.Terminated
+			root.Status = proc.StatusKill
 		}
 	}
 	return table

@@ -52,10 +52,10 @@ func (c stateClient) proposeRepeatedly(ctx context.Context, op plane.Op) (res pl
 }
 
 // askFresh reads the current state of the cluster. It needs a quorum.
-func (c stateClient) askFresh(ctx context.Context, a plane.Ask) (plane.Reply, error) {
+func (c stateClient) askFresh(ctx context.Context, ask plane.Ask) (plane.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	r, _, err := c.Ask(ctx, a, true)
+	r, _, err := c.Ask(ctx, ask, true)
 	return r, err
 }
 
@@ -67,13 +67,13 @@ func (c stateClient) findMember(ctx context.Context, op, name string) (string, e
 	}
 
 	var names, similar []string
-	for _, w := range r.Reports {
-		if w.Peer == name {
+	for _, report := range r.Reports {
+		if report.Peer == name {
 			return name, nil
 		}
-		names = append(names, w.Peer)
-		if strings.EqualFold(w.Peer, name) {
-			similar = append(similar, w.Peer)
+		names = append(names, report.Peer)
+		if strings.EqualFold(report.Peer, name) {
+			similar = append(similar, report.Peer)
 		}
 	}
 
@@ -100,17 +100,17 @@ func outcomeUnknown(err error) bool {
 }
 
 // withClientTimeout limits ctx to the time that the client gives; 0 means no limit.
-func withClientTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	if d > 0 {
-		return context.WithTimeout(ctx, d)
+func withClientTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if timeout > 0 {
+		return context.WithTimeout(ctx, timeout)
 	}
 	return context.WithCancel(ctx)
 }
 
 // withTimeoutOrDefault is like withClientTimeout, but 0 means opTimeout.
-func withTimeoutOrDefault(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	if d <= 0 {
-		d = opTimeout
+func withTimeoutOrDefault(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if timeout <= 0 {
+		timeout = opTimeout
 	}
-	return context.WithTimeout(ctx, d)
+	return context.WithTimeout(ctx, timeout)
 }

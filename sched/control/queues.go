@@ -103,21 +103,21 @@ func (q *queueHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "queue/list", q.list)
 }
 
-func (q *queueHandler) delete(ctx context.Context, a QueueAsk) (Done, error) {
+func (q *queueHandler) delete(ctx context.Context, req QueueAsk) (Done, error) {
 	for { // each op deletes a limited number of messages
-		res, err := q.log.propose(ctx, &plane.DeleteQueue{Name: a.Name, Force: a.Force})
+		res, err := q.log.propose(ctx, &plane.DeleteQueue{Name: req.Name, Force: req.Force})
 		if err != nil || res.Outcome != plane.More {
-			return Done{Schema: Schema, Name: a.Name}, err
+			return Done{Schema: Schema, Name: req.Name}, err
 		}
 	}
 }
 
-func (q *queueHandler) send(ctx context.Context, a QueueAsk) (doc Sent, err error) {
-	op := &plane.Send{Name: a.Name, Body: a.Body, Key: a.Key}
-	opCtx, cancel := withTimeoutOrDefault(ctx, a.Timeout)
+func (q *queueHandler) send(ctx context.Context, req QueueAsk) (doc Sent, err error) {
+	op := &plane.Send{Name: req.Name, Body: req.Body, Key: req.Key}
+	opCtx, cancel := withTimeoutOrDefault(ctx, req.Timeout)
 	defer cancel()
 	var res plane.Result
-	if a.Key != "" { // the key makes a repetition harmless
+	if req.Key != "" { // the key makes a repetition harmless
 		res, err = q.log.proposeUntilKnown(opCtx, op)
 	} else {
 		res, err = q.log.Propose(opCtx, op)
@@ -125,8 +125,8 @@ func (q *queueHandler) send(ctx context.Context, a QueueAsk) (doc Sent, err erro
 	return Sent{Schema: Schema, Number: res.ID, Again: res.Outcome == plane.Repeat}, err
 }
 
-func (q *queueHandler) broadcast(ctx context.Context, a QueueAsk) (Sent, error) {
-	res, err := q.log.propose(ctx, &plane.Broadcast{Name: a.Name, Body: a.Body})
+func (q *queueHandler) broadcast(ctx context.Context, req QueueAsk) (Sent, error) {
+	res, err := q.log.propose(ctx, &plane.Broadcast{Name: req.Name, Body: req.Body})
 	return Sent{Schema: Schema, Copies: res.Count}, err
 }
 
@@ -258,8 +258,8 @@ func (q *queueHandler) tryReceive(ctx context.Context, op *plane.Receive) (res p
 	return res, err == nil && res.Outcome != plane.Empty, err
 }
 
-func (q *queueHandler) peek(ctx context.Context, a QueueAsk) (QueueInfo, error) {
-	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueue, Name: a.Name, Limit: a.Limit})
+func (q *queueHandler) peek(ctx context.Context, req QueueAsk) (QueueInfo, error) {
+	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueue, Name: req.Name, Limit: req.Limit})
 	if err != nil {
 		return QueueInfo{}, err
 	}

@@ -56,9 +56,9 @@ func (q *quotaHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "quota/list", q.list)
 }
 
-func (q *quotaHandler) set(ctx context.Context, a QuotaAsk) (Quota, error) {
-	op := &plane.SetQuota{Account: a.Account}
-	for resource, l := range a.Limits {
+func (q *quotaHandler) set(ctx context.Context, req QuotaAsk) (Quota, error) {
+	op := &plane.SetQuota{Account: req.Account}
+	for resource, l := range req.Limits {
 		if l == nil {
 			op.Lift = append(op.Lift, resource)
 		} else {
@@ -67,11 +67,11 @@ func (q *quotaHandler) set(ctx context.Context, a QuotaAsk) (Quota, error) {
 	}
 
 	_, err := q.log.propose(ctx, op)
-	q.audit.record(ctx, "quota set "+limitsText(a.Limits), a.Account, err)
+	q.audit.record(ctx, "quota set "+limitsText(req.Limits), req.Account, err)
 	if err != nil {
 		return Quota{}, err
 	}
-	return q.get(ctx, QuotaAsk{Account: a.Account})
+	return q.get(ctx, QuotaAsk{Account: req.Account})
 }
 
 // limitsText returns limits in the form of the command line.
@@ -92,8 +92,8 @@ func limitsText(limits map[string]*QuotaLimit) string {
 }
 
 // get also answers for accounts that use nothing.
-func (q *quotaHandler) get(ctx context.Context, a QuotaAsk) (Quota, error) {
-	if err := plane.Check(&plane.SetQuota{Account: a.Account}); err != nil {
+func (q *quotaHandler) get(ctx context.Context, req QuotaAsk) (Quota, error) {
+	if err := plane.Check(&plane.SetQuota{Account: req.Account}); err != nil {
 		return Quota{}, err
 	}
 	r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskAccounts})
@@ -101,9 +101,9 @@ func (q *quotaHandler) get(ctx context.Context, a QuotaAsk) (Quota, error) {
 		return Quota{}, err
 	}
 
-	account := plane.Account{Name: a.Account}
+	account := plane.Account{Name: req.Account}
 	for _, x := range r.Accounts {
-		if x.Name == a.Account {
+		if x.Name == req.Account {
 			account = x
 		}
 	}
@@ -121,26 +121,26 @@ func (q *quotaHandler) list(ctx context.Context, _ struct{}) (Quotas, error) {
 	return doc, err
 }
 
-func quotaOf(a plane.Account, all []plane.Account) Quota {
+func quotaOf(account plane.Account, accounts []plane.Account) Quota {
 	var wildcard plane.Account
-	for _, x := range all {
-		if x.Name == a.Anybody() {
+	for _, x := range accounts {
+		if x.Name == account.Anybody() {
 			wildcard = x
 		}
 	}
 
-	q := Quota{Account: a.Name, Limits: map[string]QuotaLimit{}, Keys: a.Keys, Bytes: a.Bytes}
+	quota := Quota{Account: account.Name, Limits: map[string]QuotaLimit{}, Keys: account.Keys, Bytes: account.Bytes}
 	for _, resource := range []string{plane.OfTasks, plane.OfKeys, plane.OfBytes} {
-		l, ok := a.Limit(resource, &wildcard)
+		l, ok := account.Limit(resource, &wildcard)
 		if !ok {
 			continue
 		}
-		q.Limits[resource] = QuotaLimit{Most: l.Most, Within: time.Duration(l.Within)}
+		quota.Limits[resource] = QuotaLimit{Most: l.Most, Within: time.Duration(l.Within)}
 		if resource == plane.OfTasks {
-			q.Tasks = a.Submitted(l, time.Now().UnixNano())
+			quota.Tasks = account.Submitted(l, time.Now().UnixNano())
 		}
 	}
-	return q
+	return quota
 }
 
 // accountingState is a link.State that charges keys to the account of this peer. It adds to the error of an exceeded

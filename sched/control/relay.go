@@ -15,19 +15,19 @@ import (
 // implements it.
 type localAttempts interface {
 	Read(ctx context.Context, task, attempt uint64, from int64) (ps []worker.Piece, next int64, ended bool, err error)
-	Feed(ctx context.Context, task uint64, x worker.StdinChunk) (next int64, err error)
+	Feed(ctx context.Context, task uint64, chunk worker.StdinChunk) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
 }
 
 // askRemote sends the request a to the sidecar of the named peer, and returns the answer. If the name is this peer's
 // own, askRemote sends nothing and calls the function serveHere.
-func askRemote[A, D any](ctx context.Context, log stateClient, peer, verb string, a A,
+func askRemote[A, D any](ctx context.Context, log stateClient, peer, verb string, req A,
 	serveHere func(context.Context, A) (D, error)) (doc D, err error) {
 	if peer == log.Self() {
-		return serveHere(ctx, a)
+		return serveHere(ctx, req)
 	}
 
-	ask, err := json.Marshal(a)
+	ask, err := json.Marshal(req)
 	if err != nil {
 		return doc, fault.WrapKind("task "+verb, fault.Invalid, err)
 	}

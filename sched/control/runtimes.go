@@ -19,7 +19,7 @@ type runtimeCache struct {
 
 	mu        sync.Mutex
 	fetchedAt time.Time
-	workers   []plane.Report
+	cached    []plane.Report
 }
 
 // runtimeToStore returns the runtime to store in the task, so that only peers with that runtime take the task. It may
@@ -33,11 +33,11 @@ func (o *runtimeCache) runtimeToStore(ctx context.Context, req TaskAsk) (string,
 	}
 
 	anyAvailable := false
-	for _, w := range o.reports(ctx) {
-		if w.Available && w.Has(need) {
+	for _, report := range o.reports(ctx) {
+		if report.Available && report.Has(need) {
 			return need, nil
 		}
-		anyAvailable = anyAvailable || w.Available
+		anyAvailable = anyAvailable || report.Available
 	}
 
 	if need == neededRuntime(TaskAsk{Program: req.Program, Columns: req.Columns}) {
@@ -51,14 +51,14 @@ func (o *runtimeCache) runtimeToStore(ctx context.Context, req TaskAsk) (string,
 }
 
 // neededRuntime returns the only runtime that can run a task, or auto if the peer that takes it has to find out.
-func neededRuntime(a TaskAsk) string {
-	switch chosen := cmp.Or(a.Runtime, "auto"); {
+func neededRuntime(req TaskAsk) string {
+	switch chosen := cmp.Or(req.Runtime, "auto"); {
 	case chosen != "auto":
 		return chosen
-	case len(a.Program) == 0, a.Columns > 0, bytes.HasPrefix(a.Program, []byte("#!")),
-		bytes.HasPrefix(a.Program, []byte("\x7fELF")):
+	case len(req.Program) == 0, req.Columns > 0, bytes.HasPrefix(req.Program, []byte("#!")),
+		bytes.HasPrefix(req.Program, []byte("\x7fELF")):
 		return "native"
-	case bytes.HasPrefix(a.Program, []byte("\x00asm")):
+	case bytes.HasPrefix(req.Program, []byte("\x00asm")):
 		return "wasm"
 	}
 	return "auto"
@@ -68,7 +68,7 @@ func (o *runtimeCache) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
 	if time.Since(o.fetchedAt) < reportsCacheTTL {
 		defer o.mu.Unlock()
-		return o.workers
+		return o.cached
 	}
 	o.mu.Unlock()
 
@@ -80,6 +80,6 @@ func (o *runtimeCache) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.fetchedAt = time.Now()
-	o.workers = r.Reports
+	o.cached = r.Reports
 	return r.Reports
 }

@@ -62,8 +62,9 @@ type scheduleHandler struct {
 func (s *scheduleHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "sched/get", func(ctx context.Context, _ struct{}) (Discipline, error) {
 		r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
-		q := r.Schedule
-		return Discipline{Schema, q.Discipline, time.Duration(q.Quantum), time.Duration(q.Aging)}, err
+		schedule := r.Schedule
+		return Discipline{Schema, schedule.Discipline, time.Duration(schedule.Quantum), time.Duration(schedule.Aging)},
+			err
 	})
 	handle(mux, "sched/set", s.setDiscipline)
 	handle(mux, "sched/queue", s.runQueue)
@@ -71,20 +72,20 @@ func (s *scheduleHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "cache/set", s.setResultCache)
 }
 
-func (s *scheduleHandler) setDiscipline(ctx context.Context, a DisciplineAsk) (Done, error) {
-	op := &plane.SetDiscipline{Discipline: a.Discipline, Quantum: int64(a.Quantum), Aging: int64(a.Aging)}
+func (s *scheduleHandler) setDiscipline(ctx context.Context, req DisciplineAsk) (Done, error) {
+	op := &plane.SetDiscipline{Discipline: req.Discipline, Quantum: int64(req.Quantum), Aging: int64(req.Aging)}
 	for {
 		res, err := s.log.propose(ctx, op)
 		if err != nil || res.Outcome != plane.More {
-			s.audit.record(ctx, "sched discipline set "+a.Discipline, "", err)
-			return Done{Schema: Schema, Name: a.Discipline}, err
+			s.audit.record(ctx, "sched discipline set "+req.Discipline, "", err)
+			return Done{Schema: Schema, Name: req.Discipline}, err
 		}
 	}
 }
 
-func (s *scheduleHandler) setResultCache(ctx context.Context, a Results) (Results, error) {
-	_, err := s.log.propose(ctx, &plane.SetResults{Most: a.Most, Fresh: int64(a.Fresh)})
-	s.audit.record(ctx, fmt.Sprintf("sched cache set --entries %d --keep %v", a.Most, a.Fresh), "", err)
+func (s *scheduleHandler) setResultCache(ctx context.Context, req Results) (Results, error) {
+	_, err := s.log.propose(ctx, &plane.SetResults{Most: req.Most, Fresh: int64(req.Fresh)})
+	s.audit.record(ctx, fmt.Sprintf("sched cache set --entries %d --keep %v", req.Most, req.Fresh), "", err)
 	if err != nil {
 		return Results{}, err
 	}
@@ -93,8 +94,9 @@ func (s *scheduleHandler) setResultCache(ctx context.Context, a Results) (Result
 
 func (s *scheduleHandler) resultCache(ctx context.Context, _ struct{}) (Results, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskEnded, Limit: 1})
-	q := r.Schedule
-	return Results{Schema: Schema, Most: q.Results, Fresh: time.Duration(q.Fresh), Hits: q.Hits, Misses: q.Misses}, err
+	schedule := r.Schedule
+	return Results{Schema: Schema, Most: schedule.Results, Fresh: time.Duration(schedule.Fresh), Hits: schedule.Hits,
+		Misses: schedule.Misses}, err
 }
 
 func (s *scheduleHandler) runQueue(ctx context.Context, _ struct{}) (RunQueue, error) {
@@ -108,17 +110,18 @@ func (s *scheduleHandler) runQueue(ctx context.Context, _ struct{}) (RunQueue, e
 		doc.Next = append(doc.Next, taskID(t.ID))
 	}
 
-	for _, w := range r.Reports {
-		p := WorkingPeer{
-			Peer: w.Peer, Here: w.Available, Slots: w.Slots, Running: []string{}, Busy: float64(w.OtherLoad) / 1000,
-			Memory: w.Memory,
+	for _, report := range r.Reports {
+		peer := WorkingPeer{
+			Peer: report.Peer, Here: report.Available, Slots: report.Slots, Running: []string{},
+			Busy:   float64(report.OtherLoad) / 1000,
+			Memory: report.Memory,
 		}
 		for _, a := range r.Attempts {
-			if a.Peer == w.Peer {
-				p.Running = append(p.Running, taskID(a.ID))
+			if a.Peer == report.Peer {
+				peer.Running = append(peer.Running, taskID(a.ID))
 			}
 		}
-		doc.Peers = append(doc.Peers, p)
+		doc.Peers = append(doc.Peers, peer)
 	}
 	return doc, err
 }

@@ -206,17 +206,17 @@ func (s *semaphoreHandler) signal(ctx context.Context, req SemaphoreAsk) (Semaph
 			return info, err
 		}
 
-		me := req.Hold.Owner
-		if me == "" {
-			me = processName(s.log.Self(), req.Hold.PID)
+		caller := req.Hold.Owner
+		if caller == "" {
+			caller = processName(s.log.Self(), req.Hold.PID)
 		}
 		for _, h := range info.Holders {
-			if h.Process == me {
+			if h.Process == caller {
 				op.Token = max(op.Token, h.Token)
 			}
 		}
 		if op.Token == 0 {
-			err := fault.New("sem signal", fault.Refused, "%s holds nothing of %s", me, req.Name)
+			err := fault.New("sem signal", fault.Refused, "%s holds nothing of %s", caller, req.Name)
 			return info, fault.Advise(err, "dfsctl sem signal %s --token TOKEN, or --add to add a permit", req.Name)
 		}
 	}
@@ -227,19 +227,19 @@ func (s *semaphoreHandler) signal(ctx context.Context, req SemaphoreAsk) (Semaph
 	return s.info(ctx, req)
 }
 
-func (s *semaphoreHandler) info(ctx context.Context, a SemaphoreAsk) (SemaphoreInfo, error) {
+func (s *semaphoreHandler) info(ctx context.Context, req SemaphoreAsk) (SemaphoreInfo, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskGraph})
 	if err != nil {
 		return SemaphoreInfo{}, err
 	}
 	for _, sem := range r.Semaphores {
-		if sem.Name == a.Name {
+		if sem.Name == req.Name {
 			info := semaphoreInfo(sem, r)
 			info.Schema = Schema
 			return info, nil
 		}
 	}
-	return SemaphoreInfo{}, fault.Advise(fault.New("semaphore", fault.NotExist, "%s", a.Name), "dfsctl sem list")
+	return SemaphoreInfo{}, fault.Advise(fault.New("semaphore", fault.NotExist, "%s", req.Name), "dfsctl sem list")
 }
 
 func (s *semaphoreHandler) list(ctx context.Context, _ struct{}) (Semaphores, error) {
@@ -252,16 +252,16 @@ func (s *semaphoreHandler) list(ctx context.Context, _ struct{}) (Semaphores, er
 }
 
 func semaphoreInfo(sem plane.Semaphore, r plane.Reply) SemaphoreInfo {
-	claimants := func(cs []plane.Claimant) []Claimant {
+	claimants := func(stored []plane.Claimant) []Claimant {
 		out := []Claimant{}
-		for _, c := range cs {
-			x := Claimant{Session: c.Session, Permits: c.Permits, Token: c.Token}
+		for _, c := range stored {
+			claimant := Claimant{Session: c.Session, Permits: c.Permits, Token: c.Token}
 			for _, s := range r.Sessions {
 				if s.ID == c.Session {
-					x.Process = s.Process()
+					claimant.Process = s.Process()
 				}
 			}
-			out = append(out, x)
+			out = append(out, claimant)
 		}
 		return out
 	}

@@ -46,27 +46,28 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 		logger = slog.New(slog.DiscardHandler)
 	}
 
-	l := stateClient{memberState{accountingState{daemon}}, logger}
-	s := &Service{log: l, topics: newTopicWatcher(), sessions: newSessionRenewer(l), audit: &auditLog{logger: logger}}
+	client := stateClient{memberState{accountingState{daemon}}, logger}
+	s := &Service{log: client, topics: newTopicWatcher(), sessions: newSessionRenewer(client),
+		audit: &auditLog{logger: logger}}
 
-	s.keys = &kvHandler{l, s.topics, s.sessions}
-	s.semaphores = &semaphoreHandler{l, s.topics, s.sessions, newReadCoalescer(l)}
-	s.queues = &queueHandler{l, s.topics, s.sessions, newWaitLines()}
-	s.bank = &bankHandler{l, s.topics, s.sessions}
-	s.memories = &memoryHandler{l}
-	s.deadlocks = &deadlockHandler{l, s.audit}
-	s.schedule = &scheduleHandler{l, s.audit}
-	s.quotas = &quotaHandler{l, s.audit}
+	s.keys = &kvHandler{client, s.topics, s.sessions}
+	s.semaphores = &semaphoreHandler{client, s.topics, s.sessions, newReadCoalescer(client)}
+	s.queues = &queueHandler{client, s.topics, s.sessions, newWaitLines()}
+	s.bank = &bankHandler{client, s.topics, s.sessions}
+	s.memories = &memoryHandler{client}
+	s.deadlocks = &deadlockHandler{client, s.audit}
+	s.schedule = &scheduleHandler{client, s.audit}
+	s.quotas = &quotaHandler{client, s.audit}
 
-	s.signals = &signalSender{log: l}
-	s.tasks = &taskHandler{log: l, topics: s.topics, signals: s.signals}
+	s.signals = &signalSender{log: client}
+	s.tasks = &taskHandler{log: client, topics: s.topics, signals: s.signals}
 	s.processes = &processHandler{
-		log: l, topics: s.topics, sessions: s.sessions, tasks: s.tasks, bindMu: newCtxMutex(), signals: s.signals,
+		log: client, topics: s.topics, sessions: s.sessions, tasks: s.tasks, bindMu: newCtxMutex(), signals: s.signals,
 	}
 
-	s.submitter = &taskSubmitter{log: l, tasks: s.tasks, runtimes: &runtimeCache{log: l}}
-	s.outputs = &outputHandler{log: l, topics: s.topics, tasks: s.tasks}
-	s.feeder = &stdinFeeder{log: l, topics: s.topics}
+	s.submitter = &taskSubmitter{log: client, tasks: s.tasks, runtimes: &runtimeCache{log: client}}
+	s.outputs = &outputHandler{log: client, topics: s.topics, tasks: s.tasks}
+	s.feeder = &stdinFeeder{log: client, topics: s.topics}
 	return s
 }
 

@@ -115,24 +115,24 @@ func parseHome(home, peer string) (pid int, start string, mine bool) {
 	return pid, start, n == 2
 }
 
-// sessionFor returns a session for h. If h names a process, the session is reused and is renewed while the process
-// lives; renewed is then true. If h has only a TTL, the session is new and is never renewed.
-func (s *sessionRenewer) sessionFor(ctx context.Context, h Hold) (id uint64, renewed bool, err error) {
-	if h.session != 0 {
-		return h.session, true, nil
+// sessionFor returns a session for hold. If hold names a process, the session is reused and is renewed while the
+// process lives; renewed is then true. If hold has only a TTL, the session is new and is never renewed.
+func (s *sessionRenewer) sessionFor(ctx context.Context, hold Hold) (id uint64, renewed bool, err error) {
+	if hold.session != 0 {
+		return hold.session, true, nil
 	}
-	if h.PID == 0 {
-		ttl := cmp.Or(h.TTL, sessionTTL)
-		res, err := s.log.Propose(ctx, &plane.Open{TTL: int64(ttl), Owner: h.Owner})
+	if hold.PID == 0 {
+		ttl := cmp.Or(hold.TTL, sessionTTL)
+		res, err := s.log.Propose(ctx, &plane.Open{TTL: int64(ttl), Owner: hold.Owner})
 		return res.ID, false, err
 	}
 
 	peer := s.log.Self()
-	owner := h.Owner
+	owner := hold.Owner
 	if owner == "" {
-		owner = processName(peer, h.PID)
+		owner = processName(peer, hold.PID)
 	}
-	home := sessionHome(peer, h.PID, owner)
+	home := sessionHome(peer, hold.PID, owner)
 
 	s.mu.Lock()
 	id, ok := s.byHome[home]
@@ -206,12 +206,12 @@ func (s *sessionRenewer) adopt(ctx context.Context) bool {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, x := range r.Sessions {
-		if _, known := s.byHome[x.Home]; known || x.Home == "" {
+	for _, session := range r.Sessions {
+		if _, known := s.byHome[session.Home]; known || session.Home == "" {
 			continue
 		}
-		if mine, _ := checkHome(x.Home, peer); mine {
-			s.byHome[x.Home] = x.ID
+		if mine, _ := checkHome(session.Home, peer); mine {
+			s.byHome[session.Home] = session.ID
 		}
 	}
 	return true

@@ -23,33 +23,33 @@ type Attach struct {
 // attach cancels tasks if their client is killed. The client keeps this request open while it shows the tasks' output.
 // An interim answer tells it that it is being watched.
 func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
-	var a Attach
-	if _, err := localrpc.ReadRequest(w, r, "plane", requestBytesMax, &a); err != nil {
+	var req Attach
+	if _, err := localrpc.ReadRequest(w, r, "plane", requestBytesMax, &req); err != nil {
 		localrpc.WriteError(w, err)
 		return
 	}
 
-	start := processStartStamp(a.PID)
+	start := processStartStamp(req.PID)
 	w.WriteHeader(http.StatusContinue)
 	<-r.Context().Done()
-	t.cancelIfKilled(r.Context(), a, start)
+	t.cancelIfKilled(r.Context(), req, start)
 	localrpc.WriteReply(w, Done{Schema: Schema}, nil)
 }
 
-// cancelIfKilled cancels the unfinished tasks if process a.PID dies within exitWaitMax. The end of its request proves
+// cancelIfKilled cancels the unfinished tasks if process req.PID dies within exitWaitMax. The end of its request proves
 // nothing: the client may have withdrawn it, or the sidecar may be shutting down.
-func (t *taskHandler) cancelIfKilled(ctx context.Context, a Attach, start string) {
+func (t *taskHandler) cancelIfKilled(ctx context.Context, req Attach, start string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if doc, err := t.listEnded(ctx, a.IDs, false); err == nil && len(doc.Tasks) == len(a.IDs) {
+	if doc, err := t.listEnded(ctx, req.IDs, false); err == nil && len(doc.Tasks) == len(req.IDs) {
 		return
 	}
-	for deadline := time.Now().Add(exitWaitMax); processStartStamp(a.PID) == start; {
+	for deadline := time.Now().Add(exitWaitMax); processStartStamp(req.PID) == start; {
 		if time.Now().After(deadline) || !clock.Sleep(ctx, exitPollInterval) {
 			return
 		}
 	}
-	if _, err := t.cancelAll(ctx, TaskSet{IDs: a.IDs}); err != nil {
-		t.log.logger.Warn("cannot cancel the tasks of a killed process", "pid", a.PID, "err", err)
+	if _, err := t.cancelAll(ctx, TaskSet{IDs: req.IDs}); err != nil {
+		t.log.logger.Warn("cannot cancel the tasks of a killed process", "pid", req.PID, "err", err)
 	}
 }

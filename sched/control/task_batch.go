@@ -35,9 +35,9 @@ type batchOp struct {
 }
 
 // batch submits tasks in order. If one of them is invalid, none is submitted.
-func (s *taskSubmitter) batch(ctx context.Context, b Batch) (Submitted, error) {
+func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, error) {
 	result := Submitted{Schema: Schema, IDs: []string{}}
-	ops, err := s.buildBatchOps(ctx, b)
+	ops, err := s.buildBatchOps(ctx, batch)
 	if err != nil {
 		return result, err
 	}
@@ -62,12 +62,12 @@ func (s *taskSubmitter) batch(ctx context.Context, b Batch) (Submitted, error) {
 }
 
 // buildBatchOps returns the ops for a batch. Neighbours with the same program and owner share an op.
-func (s *taskSubmitter) buildBatchOps(ctx context.Context, b Batch) (ops []batchOp, err error) {
+func (s *taskSubmitter) buildBatchOps(ctx context.Context, batch Batch) (ops []batchOp, err error) {
 	count := 0
 	languages := s.newLanguageChooser()
-	for i, t := range b.Tasks {
+	for i, t := range batch.Tasks {
 		if t.File != "" && len(t.Program) == 0 {
-			t.Program = b.Programs[t.File]
+			t.Program = batch.Programs[t.File]
 		}
 
 		op, err := s.buildSubmitOp(ctx, t.TaskAsk, languages)
@@ -94,8 +94,8 @@ func (s *taskSubmitter) buildBatchOps(ctx context.Context, b Batch) (ops []batch
 	return ops, nil
 }
 
-// canMerge reports whether the tasks of x can join those of o.
-func (o *batchOp) canMerge(x *batchOp) bool {
-	return !o.exclusive && !x.exclusive && bytes.Equal(o.Program, x.Program) && o.Owner == x.Owner &&
-		len(o.Tasks) < plane.TasksAtOnce && o.size+x.size <= batchOpBytesMax
+// canMerge reports whether the tasks of next can join those of o.
+func (o *batchOp) canMerge(next *batchOp) bool {
+	return !o.exclusive && !next.exclusive && bytes.Equal(o.Program, next.Program) && o.Owner == next.Owner &&
+		len(o.Tasks) < plane.TasksAtOnce && o.size+next.size <= batchOpBytesMax
 }

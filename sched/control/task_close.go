@@ -20,11 +20,11 @@ type batchKey struct {
 	name   plane.BatchName
 }
 
-func batchKeyOf(owner string, x *plane.Spec) batchKey {
+func batchKeyOf(owner string, spec *plane.Spec) batchKey {
 	if !plane.IsMember(owner) {
 		owner = ""
 	}
-	opts, _ := x.RunOptions()
+	opts, _ := spec.RunOptions()
 	return batchKey{owner, opts.Batch}
 }
 
@@ -48,20 +48,20 @@ func (c *closedBatches) has(k batchKey) bool {
 }
 
 // closeBatch serves "task/close-batch".
-func (t *taskHandler) closeBatch(ctx context.Context, a TaskName) (Done, error) {
+func (t *taskHandler) closeBatch(ctx context.Context, req TaskName) (Done, error) {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	x, err := t.find(ctx, a.ID)
+	task, err := t.find(ctx, req.ID)
 	if err != nil {
 		return Done{}, err
 	}
-	return askRemote(ctx, t.log, x.Home, "close-batch", TaskName{ID: taskID(x.ID)}, t.closeHere)
+	return askRemote(ctx, t.log, task.Home, "close-batch", TaskName{ID: taskID(task.ID)}, t.closeHere)
 }
 
-func (t *taskHandler) closeHere(ctx context.Context, a TaskName) (Done, error) {
-	x, err := t.find(ctx, a.ID)
+func (t *taskHandler) closeHere(ctx context.Context, req TaskName) (Done, error) {
+	task, err := t.find(ctx, req.ID)
 	if err == nil {
-		t.closed.add(batchKeyOf(x.Owner, t.specOf(x)))
+		t.closed.add(batchKeyOf(task.Owner, t.specOf(task)))
 	}
 	return Done{Schema: Schema}, err
 }

@@ -12,15 +12,15 @@ import (
 // similarityHashes returns the hashes under which the log stores the execution times of similar tasks. The first hash
 // covers the program and its arguments. The second covers only the program, or the first word of a command line. A task
 // with standard input gets no hashes, because its time depends on the sender of the input.
-func similarityHashes(a TaskAsk) []uint64 {
-	if a.Fed {
+func similarityHashes(req TaskAsk) []uint64 {
+	if req.Fed {
 		return nil
 	}
-	program := digest(string(a.Program), a.Function)
-	if len(a.Program) == 0 && len(a.Command) > 0 {
-		program = digest(a.Command[0])
+	program := digest(string(req.Program), req.Function)
+	if len(req.Program) == 0 && len(req.Command) > 0 {
+		program = digest(req.Command[0])
 	}
-	same := digest(append([]string{string(a.Program), a.Function, string(a.Args)}, a.Command...)...)
+	same := digest(append([]string{string(req.Program), req.Function, string(req.Args)}, req.Command...)...)
 	return []uint64{binary.BigEndian.Uint64(same[:]), binary.BigEndian.Uint64(program[:])}
 }
 

@@ -22,20 +22,20 @@ type TaskFilter struct {
 
 const defaultHistoryLimit = 1_000
 
-func (f *TaskFilter) matches(x *TaskInfo) bool {
-	return (f.State == "" || f.State == x.State) && (f.Owner == "" || f.Owner == x.Owner) &&
-		(f.Peer == "" || f.Peer == x.Peer) && (f.Name == "" || f.Name == x.Name)
+func (f *TaskFilter) matches(info *TaskInfo) bool {
+	return (f.State == "" || f.State == info.State) && (f.Owner == "" || f.Owner == info.Owner) &&
+		(f.Peer == "" || f.Peer == info.Peer) && (f.Name == "" || f.Name == info.Name)
 }
 
 // history returns tasks that have ended, the newest last.
-func (t *taskHandler) history(ctx context.Context, f TaskFilter) (Tasks, error) {
+func (t *taskHandler) history(ctx context.Context, filter TaskFilter) (Tasks, error) {
 	doc := Tasks{Schema: Schema, Tasks: []TaskInfo{}}
-	if states := []string{"", "done", "failed", "cancelled"}; !slices.Contains(states, f.State) {
+	if states := []string{"", "done", "failed", "cancelled"}; !slices.Contains(states, filter.State) {
 		return doc, fault.New("task history", fault.Invalid, "%q is not the state of an ended task: %s",
-			f.State, strings.Join(states[1:], ", "))
+			filter.State, strings.Join(states[1:], ", "))
 	}
 
-	limit := int(min(cmp.Or(f.Limit, defaultHistoryLimit), plane.TasksRemembered))
+	limit := int(min(cmp.Or(filter.Limit, defaultHistoryLimit), plane.TasksRemembered))
 	for ask := (plane.Ask{What: plane.AskEnded}); ; {
 		r, err := t.log.askFresh(ctx, ask)
 		if err != nil {
@@ -43,13 +43,13 @@ func (t *taskHandler) history(ctx context.Context, f TaskFilter) (Tasks, error) 
 		}
 
 		for _, ended := range slices.Backward(r.Tasks) {
-			if x := t.describe(ended); len(doc.Tasks) < limit && isVisible(ctx, &ended) && f.matches(&x) {
-				if f.Brief {
-					x.Result = nil
-					x.Error = ""
-					x.Command = nil
+			if info := t.describe(ended); len(doc.Tasks) < limit && isVisible(ctx, &ended) && filter.matches(&info) {
+				if filter.Brief {
+					info.Result = nil
+					info.Error = ""
+					info.Command = nil
 				}
-				doc.Tasks = append(doc.Tasks, x)
+				doc.Tasks = append(doc.Tasks, info)
 			}
 		}
 		if !r.More || len(doc.Tasks) == limit {

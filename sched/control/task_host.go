@@ -40,11 +40,12 @@ type Host struct {
 }
 
 // NewHost returns the Host of an attempt. Close it when the attempt has ended.
-func (s *Service) NewHost(j worker.Job) *Host {
-	if j.SaveCheckpoint == nil {
-		j.SaveCheckpoint = j.Keep
+func (s *Service) NewHost(job worker.Job) *Host {
+	if job.SaveCheckpoint == nil {
+		job.SaveCheckpoint = job.Keep
 	}
-	return &Host{service: s, job: j, hold: Hold{PID: os.Getpid(), Owner: "task " + j.ID}, tokens: map[string][]uint64{}}
+	return &Host{service: s, job: job, hold: Hold{PID: os.Getpid(), Owner: "task " + job.ID},
+		tokens: map[string][]uint64{}}
 }
 
 // Close gives back the grants and messages that the program holds.
@@ -70,18 +71,18 @@ type hostCallArgs struct {
 
 // Call implements runner.Host. Calls must not run at the same time.
 func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error) {
-	var a hostCallArgs
-	if err := json.Unmarshal(args, &a); err != nil {
+	var params hostCallArgs
+	if err := json.Unmarshal(args, &params); err != nil {
 		return nil, fault.New(name, fault.Invalid, "%v", err)
 	}
-	answer, err := h.dispatch(ctx, name, a)
+	answer, err := h.dispatch(ctx, name, params)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(answer)
 }
 
-func (h *Host) dispatch(ctx context.Context, name string, a hostCallArgs) (any, error) {
+func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (any, error) {
 	if owner := h.job.Task.Owner; plane.IsMember(owner) {
 		if name != "checkpoint" && name != "spawn" {
 			return nil, notForMembers(name)
@@ -97,47 +98,48 @@ func (h *Host) dispatch(ctx context.Context, name string, a hostCallArgs) (any, 
 
 	switch name {
 	case "kv.get", "kv.set", "kv.cas", "kv.delete", "kv.list":
-		return h.kv(ctx, name, a)
+		return h.kv(ctx, name, args)
 	case "queue.send":
-		doc, err := h.service.queues.send(ctx, QueueAsk{Name: a.Queue, Body: unquoteJSON(a.Message)})
+		doc, err := h.service.queues.send(ctx, QueueAsk{Name: args.Queue, Body: unquoteJSON(args.Message)})
 		return doc.Number, err
 	case "queue.receive":
 		h.mayHold = true
-		m, err := h.service.queues.receive(ctx, QueueAsk{Name: a.Queue, Timeout: a.waitTimeout(), Hold: &h.hold})
+		message, err := h.service.queues.receive(ctx,
+			QueueAsk{Name: args.Queue, Timeout: args.waitTimeout(), Hold: &h.hold})
 		if fault.KindOf(err) == fault.Timeout {
 			return nil, nil
 		}
-		return map[string]any{"id": m.Receipt, "message": string(m.Raw())}, err
+		return map[string]any{"id": message.Receipt, "message": string(message.Raw())}, err
 	case "queue.ack":
-		_, err := h.service.log.propose(ctx, &plane.Settle{Name: a.Queue, Receipt: a.ID, How: plane.Ack})
+		_, err := h.service.log.propose(ctx, &plane.Settle{Name: args.Queue, Receipt: args.ID, How: plane.Ack})
 		return nil, err
 	case "sem.wait":
 		h.mayHold = true
-		g, err := h.service.semaphores.wait(ctx, SemaphoreAsk{
-			Name: a.Name, Permits: a.Count, Hold: h.hold, Timeout: a.waitTimeout(),
-			Try: a.Timeout != nil && *a.Timeout <= 0, Consume: a.Consume,
+		grant, err := h.service.semaphores.wait(ctx, SemaphoreAsk{
+			Name: args.Name, Permits: args.Count, Hold: h.hold, Timeout: args.waitTimeout(),
+			Try: args.Timeout != nil && *args.Timeout <= 0, Consume: args.Consume,
 		})
-		if a.Timeout != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Refused) {
+		if args.Timeout != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Refused) {
 			return nil, nil
 		}
-		if err == nil && !a.Consume {
-			h.tokens[a.Name] = append(h.tokens[a.Name], g.Token)
+		if err == nil && !args.Consume {
+			h.tokens[args.Name] = append(h.tokens[args.Name], grant.Token)
 		}
-		return g.Token, err
+		return grant.Token, err
 	case "sem.signal":
-		op := &plane.Signal{Name: a.Name}
-		if ts := h.tokens[a.Name]; len(ts) > 0 {
-			op.Token = ts[len(ts)-1]
-			h.tokens[a.Name] = ts[:len(ts)-1]
+		op := &plane.Signal{Name: args.Name}
+		if tokens := h.tokens[args.Name]; len(tokens) > 0 {
+			op.Token = tokens[len(tokens)-1]
+			h.tokens[args.Name] = tokens[:len(tokens)-1]
 		} else {
-			op.Permits = max(a.Count, 1)
+			op.Permits = max(args.Count, 1)
 		}
 		_, err := h.service.log.propose(ctx, op)
 		return nil, err
 	case "checkpoint":
-		return nil, h.job.SaveCheckpoint(ctx, a.State)
+		return nil, h.job.SaveCheckpoint(ctx, args.State)
 	case "spawn":
-		return h.spawn(ctx, a)
+		return h.spawn(ctx, args)
 	}
 	return nil, fault.New("call", fault.Unsupported, "there is no %s", name)
 }
@@ -153,11 +155,11 @@ func (a hostCallArgs) waitTimeout() time.Duration {
 	return time.Duration(*a.Timeout * float64(time.Second))
 }
 
-func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error) {
+func (h *Host) kv(ctx context.Context, name string, args hostCallArgs) (any, error) {
 	op := &plane.Commit{User: h.job.Task.Owner}
 	switch name {
 	case "kv.get":
-		doc, err := h.service.keys.get(ctx, KVAsk{Key: a.Key})
+		doc, err := h.service.keys.get(ctx, KVAsk{Key: args.Key})
 		if fault.KindOf(err) == fault.NotExist {
 			return nil, nil
 		}
@@ -166,24 +168,24 @@ func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error)
 		}
 		return string(doc.Entries[0].Raw()), nil
 	case "kv.list":
-		doc, err := h.service.keys.list(ctx, KVAsk{Prefix: a.Prefix})
+		doc, err := h.service.keys.list(ctx, KVAsk{Prefix: args.Prefix})
 		found := map[string]string{}
 		for _, e := range doc.Entries {
 			found[e.Key] = string(e.Raw())
 		}
 		return found, err
 	case "kv.set":
-		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: unquoteJSON(a.Value)}}
+		op.Then = []kv.Step{{Do: kv.Set, Key: args.Key, Value: unquoteJSON(args.Value)}}
 	case "kv.delete":
-		op.Then = []kv.Step{{Do: kv.Delete, Key: a.Key}}
+		op.Then = []kv.Step{{Do: kv.Delete, Key: args.Key}}
 	case "kv.cas":
-		condition := kv.Condition{Key: a.Key, Field: kv.Value, Value: unquoteJSON(a.Old)}
-		if len(a.Old) == 0 || string(a.Old) == "null" {
+		condition := kv.Condition{Key: args.Key, Field: kv.Value, Value: unquoteJSON(args.Old)}
+		if len(args.Old) == 0 || string(args.Old) == "null" {
 			condition.Value = nil
 			condition.Absent = true
 		}
 		op.If = []kv.Condition{condition}
-		op.Then = []kv.Step{{Do: kv.Set, Key: a.Key, Value: unquoteJSON(a.New)}}
+		op.Then = []kv.Step{{Do: kv.Set, Key: args.Key, Value: unquoteJSON(args.New)}}
 	}
 
 	if err := h.service.keys.matchStoredText(ctx, op.If); err != nil {
@@ -197,25 +199,26 @@ func (h *Host) kv(ctx context.Context, name string, a hostCallArgs) (any, error)
 	return res.KV.Held, nil
 }
 
-func (h *Host) spawn(ctx context.Context, a hostCallArgs) (any, error) {
-	t := h.job.Task
+func (h *Host) spawn(ctx context.Context, args hostCallArgs) (any, error) {
+	parent := h.job.Task
 	req := TaskAsk{
-		Name: t.Name, Program: h.job.Program, Function: a.Function, Args: a.Args, Dir: t.Dir,
-		Mount: t.Mount, Priority: t.Priority, Owner: t.Owner, Parent: t.PID, Confidential: t.Private != "",
+		Name: parent.Name, Program: h.job.Program, Function: args.Function, Args: args.Args, Dir: parent.Dir,
+		Mount: parent.Mount, Priority: parent.Priority, Owner: parent.Owner, Parent: parent.PID,
+		Confidential: parent.Private != "",
 	}
 	// A child inherits time limits that exceed the default.
-	if timeout := time.Duration(t.Timeout); timeout > time.Minute {
+	if timeout := time.Duration(parent.Timeout); timeout > time.Minute {
 		req.Timeout = timeout
-		req.CPU = time.Duration(t.CPU)
+		req.CPU = time.Duration(parent.CPU)
 	}
 
-	opts, _ := t.RunOptions()
+	opts, _ := parent.RunOptions()
 	languages := h.service.submitter.newLanguageChooser()
-	if a.Program == "" {
-		languages.inherited = &taskLanguage{t.PlainRuntime(), opts.WhyStarlark}
+	if args.Program == "" {
+		languages.inherited = &taskLanguage{parent.PlainRuntime(), opts.WhyStarlark}
 	} else {
-		req.Program = []byte(a.Program)
-		req.Name = fmt.Sprintf("child of %d", t.ID)
+		req.Program = []byte(args.Program)
+		req.Name = fmt.Sprintf("child of %d", parent.ID)
 		opts.Script = ""
 	}
 

@@ -33,15 +33,15 @@ func (a TaskAsk) toJSON() taskRequestJSON {
 }
 
 func (j taskRequestJSON) toRequest() TaskAsk {
-	a := TaskAsk(j.taskRequestFields)
-	a.Name = string(j.Name)
-	a.Dir = string(j.Dir)
-	a.Mount = string(j.Mount)
-	a.Out = string(j.Out)
-	a.Command = j.Command
-	a.Inputs = j.Inputs
-	a.Env = j.Env
-	return a
+	req := TaskAsk(j.taskRequestFields)
+	req.Name = string(j.Name)
+	req.Dir = string(j.Dir)
+	req.Mount = string(j.Mount)
+	req.Out = string(j.Out)
+	req.Command = j.Command
+	req.Inputs = j.Inputs
+	req.Env = j.Env
+	return req
 }
 
 // decodeStrictly decodes b, in which every field must be known.

@@ -35,73 +35,73 @@ func (s *taskSubmitter) newLanguageChooser() *languageChooser {
 }
 
 // choose returns the language of a task.
-func (c *languageChooser) choose(ctx context.Context, a TaskAsk) (taskLanguage, error) {
+func (c *languageChooser) choose(ctx context.Context, req TaskAsk) (taskLanguage, error) {
 	if c.inherited != nil {
 		return *c.inherited, nil
 	}
 
-	a.Runtime = runtimeName(a.Runtime)
-	if strings.HasSuffix(a.Runtime, plane.ForTrusting) {
+	req.Runtime = runtimeName(req.Runtime)
+	if strings.HasSuffix(req.Runtime, plane.ForTrusting) {
 		return taskLanguage{}, fault.New("task submit", fault.Invalid, "the runtime must be one of %v", plane.Runtimes)
 	}
-	if a.Runtime == plane.Python && len(a.Program) == 0 {
+	if req.Runtime == plane.Python && len(req.Program) == 0 {
 		return taskLanguage{}, fault.New("task submit", fault.Invalid, "python3 runs a program, no command line")
 	}
 
-	if !mayBePython(a) {
-		return c.chooseByType(ctx, a)
+	if !mayBePython(req) {
+		return c.chooseByType(ctx, req)
 	}
 
 	if err := c.loadMembers(ctx); err != nil {
 		return taskLanguage{}, err
 	}
 	if c.members.Ready {
-		return c.chooseForScript(ctx, a)
+		return c.chooseForScript(ctx, req)
 	}
-	if a.Runtime == plane.Python { // some members know only the older name
-		a.Runtime = "native"
+	if req.Runtime == plane.Python { // some members know only the older name
+		req.Runtime = "native"
 	}
-	return c.chooseByType(ctx, a)
+	return c.chooseByType(ctx, req)
 }
 
 // chooseByType returns the language of a task without a look at its source.
-func (c *languageChooser) chooseByType(ctx context.Context, a TaskAsk) (taskLanguage, error) {
-	if need := neededRuntime(a); c.trustedRuntime(ctx, need) != need {
+func (c *languageChooser) chooseByType(ctx context.Context, req TaskAsk) (taskLanguage, error) {
+	if need := neededRuntime(req); c.trustedRuntime(ctx, need) != need {
 		return taskLanguage{runtime: need}, nil
 	}
-	runtime, err := c.runtimes.runtimeToStore(ctx, a)
+	runtime, err := c.runtimes.runtimeToStore(ctx, req)
 	return taskLanguage{runtime: runtime}, err
 }
 
 // chooseForScript chooses between python3 and Starlark.
-func (c *languageChooser) chooseForScript(ctx context.Context, a TaskAsk) (taskLanguage, error) {
-	undecided := a.Runtime == "auto" && a.Columns == 0 // Starlark cannot use a terminal
+func (c *languageChooser) chooseForScript(ctx context.Context, req TaskAsk) (taskLanguage, error) {
+	undecided := req.Runtime == "auto" && req.Columns == 0 // Starlark cannot use a terminal
 	if undecided {
 		// In the JSON protocol, the name is a task_id and not that of a file.
-		if a.Owner != protocolUser && strings.EqualFold(path.Ext(a.Name), ".star") {
+		if req.Owner != protocolUser && strings.EqualFold(path.Ext(req.Name), ".star") {
 			return taskLanguage{runtime: "starlark"}, nil
 		}
-		if name := c.starlarkNameIn(a.Program); name != "" {
+		if name := c.starlarkNameIn(req.Program); name != "" {
 			return taskLanguage{"starlark", "it uses " + name + ", which Python lacks"}, nil
 		}
 	}
 
 	switch {
-	case c.anyMemberRuns(a, c.trustedRuntime(ctx, plane.Python)):
+	case c.anyMemberRuns(req, c.trustedRuntime(ctx, plane.Python)):
 		return taskLanguage{runtime: plane.Python}, nil
-	case a.Runtime == plane.Python:
-		return taskLanguage{}, c.noPythonError(a)
+	case req.Runtime == plane.Python:
+		return taskLanguage{}, c.noPythonError(req)
 	case !undecided:
-		return c.chooseByType(ctx, a)
-	case !c.anyMemberRuns(a, "starlark"): // the task has to wait in either language
+		return c.chooseByType(ctx, req)
+	case !c.anyMemberRuns(req, "starlark"): // the task has to wait in either language
 		return taskLanguage{runtime: plane.Python}, nil
 	}
 	return taskLanguage{"starlark", plane.NoPython}, nil
 }
 
 // noPythonError returns the error for a task that demands python3 in vain.
-func (c *languageChooser) noPythonError(a TaskAsk) error {
-	if c.anyMemberRuns(a, plane.Python+plane.ForTrusting) {
+func (c *languageChooser) noPythonError(req TaskAsk) error {
+	if c.anyMemberRuns(req, plane.Python+plane.ForTrusting) {
 		return fault.New("task submit", fault.Unsupported, "%s; %s", plane.NoPython, plane.OnlyForOwnTasks)
 	}
 	return fault.New("task submit", fault.Unsupported, plane.NoPython)
@@ -117,12 +117,12 @@ func runtimeName(text string) string {
 }
 
 // mayBePython reports whether the program of a task is a script for which python3 is not ruled out.
-func mayBePython(a TaskAsk) bool {
-	if a.Runtime != "auto" && a.Runtime != "native" {
-		return a.Runtime == plane.Python
+func mayBePython(req TaskAsk) bool {
+	if req.Runtime != "auto" && req.Runtime != "native" {
+		return req.Runtime == plane.Python
 	}
-	forWindows := bytes.HasPrefix(a.Program, []byte("MZ")) && bytes.IndexByte(a.Program, 0) >= 0
-	return !forWindows && neededRuntime(TaskAsk{Program: a.Program}) == "auto"
+	forWindows := bytes.HasPrefix(req.Program, []byte("MZ")) && bytes.IndexByte(req.Program, 0) >= 0
+	return !forWindows && neededRuntime(TaskAsk{Program: req.Program}) == "auto"
 }
 
 // starlarkNameIn returns a name that makes program Starlark, or "".
@@ -151,8 +151,8 @@ func (c *languageChooser) loadMembers(ctx context.Context) error {
 	}
 
 	self := c.log.Self()
-	for i, w := range r.Reports {
-		if w.Peer == self && c.abilities != nil { // a sidecar that has just started is not in the state yet
+	for i, report := range r.Reports {
+		if report.Peer == self && c.abilities != nil { // a sidecar that has just started is not in the state yet
 			r.Reports[i].Runtimes = c.abilities()
 		}
 	}
@@ -161,21 +161,21 @@ func (c *languageChooser) loadMembers(ctx context.Context) error {
 }
 
 // anyMemberRuns reports whether some member, awake or not, could run a task with this runtime.
-func (c *languageChooser) anyMemberRuns(a TaskAsk, runtime string) bool {
-	only := cmp.Or(c.onlyPeer, a.Peer)
-	if a.Confidential {
+func (c *languageChooser) anyMemberRuns(req TaskAsk, runtime string) bool {
+	only := cmp.Or(c.onlyPeer, req.Peer)
+	if req.Confidential {
 		only = c.log.Self()
 	}
-	t := plane.Task{Owner: a.Owner,
-		Spec: plane.Spec{Runtime: runtime, Network: a.Network, Dir: a.Dir, Out: a.Out, Reads: a.Inputs}}
-	return slices.ContainsFunc(c.members.Reports, func(w plane.Report) bool {
+	t := plane.Task{Owner: req.Owner,
+		Spec: plane.Spec{Runtime: runtime, Network: req.Network, Dir: req.Dir, Out: req.Out, Reads: req.Inputs}}
+	return slices.ContainsFunc(c.members.Reports, func(report plane.Report) bool {
 		switch {
-		case w.Lacks(t.Ready()) != "":
+		case report.Lacks(t.Ready()) != "":
 			return false
 		case only != "":
-			return w.Peer == only
+			return report.Peer == only
 		}
-		return !t.OnDrive() || w.Runtimes&plane.Unmounted == 0
+		return !t.OnDrive() || report.Runtimes&plane.Unmounted == 0
 	})
 }
 

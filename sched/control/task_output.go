@@ -72,27 +72,27 @@ type taskFinder interface {
 
 func (o *outputHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/output", o.nextOutput)
-	handle(mux, link.SidecarVerb+"output", func(ctx context.Context, a remoteOutputRequest) (remoteOutput, error) {
-		if err := checkNotConfidential(ctx, o.log, "task output", a.Task); err != nil {
+	handle(mux, link.SidecarVerb+"output", func(ctx context.Context, req remoteOutputRequest) (remoteOutput, error) {
+		if err := checkNotConfidential(ctx, o.log, "task output", req.Task); err != nil {
 			return remoteOutput{}, err
 		}
-		return o.readLocal(ctx, a)
+		return o.readLocal(ctx, req)
 	})
 }
 
 // readLocal returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some,
 // but for only half of outputWaitMax, so that the asking sidecar notices changes of the task.
-func (o *outputHandler) readLocal(ctx context.Context, a remoteOutputRequest) (doc remoteOutput, err error) {
+func (o *outputHandler) readLocal(ctx context.Context, req remoteOutputRequest) (doc remoteOutput, err error) {
 	if o.attempts == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
 	}
 
 	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax/2)
 	defer cancel()
-	if a.Now {
+	if req.Now {
 		cancel() // with an ended context, Read returns the available output without waiting
 	}
-	doc.Pieces, doc.Next, doc.Ended, err = o.attempts.Read(waitCtx, a.Task, a.Attempt, a.From)
+	doc.Pieces, doc.Next, doc.Ended, err = o.attempts.Read(waitCtx, req.Task, req.Attempt, req.From)
 	return doc, err
 }
 
@@ -166,8 +166,8 @@ func (o *outputHandler) fetch(
 
 	setTaskIfEnded := func() {
 		if t.State.Ended() {
-			x := o.tasks.describe(t)
-			doc.Task = &x
+			info := o.tasks.describe(t)
+			doc.Task = &info
 		}
 	}
 

@@ -6,21 +6,21 @@ import (
 	"dfs/net/fault"
 )
 
-// chosenPeer returns the name of the member that a.Peer means, or "" if the submitter has chosen none.
-func (c *languageChooser) chosenPeer(ctx context.Context, a TaskAsk) (name string, err error) {
-	if a.Peer == "" {
+// chosenPeer returns the name of the member that req.Peer means, or "" if the submitter has chosen none.
+func (c *languageChooser) chosenPeer(ctx context.Context, req TaskAsk) (name string, err error) {
+	if req.Peer == "" {
 		return "", nil
 	}
 
-	name, known := c.peers[a.Peer]
+	name, known := c.peers[req.Peer]
 	if !known {
-		if name, err = c.log.findMember(ctx, "task submit", a.Peer); err != nil {
+		if name, err = c.log.findMember(ctx, "task submit", req.Peer); err != nil {
 			return "", err
 		}
-		c.peers[a.Peer] = name
+		c.peers[req.Peer] = name
 	}
 
-	if self := c.log.Self(); a.Confidential && name != self {
+	if self := c.log.Self(); req.Confidential && name != self {
 		return "", fault.Advise(
 			fault.New("task submit", fault.Refused, "a confidential task runs on %s, not on %s", self, name),
 			"leave out --peer, or submit the task on %s", name)

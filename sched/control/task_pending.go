@@ -40,12 +40,12 @@ func withPending(table []plane.Process, tasks []plane.Task) []plane.Process {
 	}
 
 	for _, t := range tasks {
-		x := plane.Process{Process: proc.Process{
+		process := plane.Process{Process: proc.Process{
 			PID: proc.PID(pendingPIDBase + t.ID), Node: t.Home, Name: t.Name, State: proc.New,
 		}, Task: t.ID}
-		x.Group = x.PID
+		process.Group = process.PID
 		if t.Waits == plane.ForPeer {
-			x.State = proc.Ready
+			process.State = proc.Ready
 		}
 
 		parent := slices.IndexFunc(table, func(p plane.Process) bool {
@@ -58,9 +58,9 @@ func withPending(table []plane.Process, tasks []plane.Task) []plane.Process {
 			continue // there is no first process yet
 		}
 
-		x.Parent = table[parent].PID
-		table[parent].Children = append(table[parent].Children, x.PID)
-		table = append(table, x)
+		process.Parent = table[parent].PID
+		table[parent].Children = append(table[parent].Children, process.PID)
+		table = append(table, process)
 	}
 	return table
 }

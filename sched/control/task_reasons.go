@@ -75,13 +75,13 @@ func (t *taskHandler) prerequisites(ctx context.Context, task plane.Task) (reaso
 }
 
 // missingResources returns the resources that t claims and that the bank cannot grant now.
-func missingResources(t plane.Ready, b plane.Bank) (reasons []string) {
-	free := b.Free()
-	for _, c := range assign.UnmetClaims(t, free) {
+func missingResources(task plane.Ready, bank plane.Bank) (reasons []string) {
+	free := bank.Free()
+	for _, c := range assign.UnmetClaims(task, free) {
 		reasons = append(reasons, fmt.Sprintf("it claims %d %s, and %d are free: dfsctl bank state", c.N, c.Resource,
 			free[c.Resource]))
 	}
-	if len(t.Claims) > 0 && len(b.Processes) >= plane.BankersMax {
+	if len(task.Claims) > 0 && len(bank.Processes) >= plane.BankersMax {
 		reasons = append(reasons, fmt.Sprintf("it claims something, and the bank has %d processes, its most",
 			plane.BankersMax))
 	}

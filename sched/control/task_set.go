@@ -74,9 +74,9 @@ func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool
 		if err != nil || len(r.Tasks) == 0 {
 			return found, err
 		}
-		for _, x := range r.Tasks {
-			if _, wanted := slices.BinarySearch(ids, x.ID); wanted && isVisible(ctx, &x) {
-				found = append(found, x)
+		for _, task := range r.Tasks {
+			if _, wanted := slices.BinarySearch(ids, task.ID); wanted && isVisible(ctx, &task) {
+				found = append(found, task)
 			}
 		}
 
@@ -87,7 +87,7 @@ func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool
 }
 
 // awaitAnyEnded serves "task/ended". It waits a short time for the end of any of the tasks.
-func (t *taskHandler) awaitAnyEnded(ctx context.Context, a TaskSet) (Ended, error) {
+func (t *taskHandler) awaitAnyEnded(ctx context.Context, req TaskSet) (Ended, error) {
 	// Subscribe before the first read, so that no end between the read and the wait is missed.
 	changed, unsubscribe := t.topics.subscribe(plane.TopicTasks)
 	defer unsubscribe()
@@ -95,12 +95,12 @@ func (t *taskHandler) awaitAnyEnded(ctx context.Context, a TaskSet) (Ended, erro
 	defer cancel()
 
 	for {
-		doc, err := t.listEnded(ctx, a.IDs, false)
+		doc, err := t.listEnded(ctx, req.IDs, false)
 		if len(doc.Forgotten) > 0 { // or this replica lags
-			doc, err = t.listEnded(ctx, a.IDs, true)
+			doc, err = t.listEnded(ctx, req.IDs, true)
 		}
 		if err != nil || len(doc.Tasks)+len(doc.Forgotten) > 0 ||
-			!clock.Sleep(waitCtx, time.Duration(len(a.IDs))*lookupPause) || !clock.Await(waitCtx, changed) {
+			!clock.Sleep(waitCtx, time.Duration(len(req.IDs))*lookupPause) || !clock.Await(waitCtx, changed) {
 			return doc, err
 		}
 	}
@@ -114,11 +114,11 @@ func (t *taskHandler) listEnded(ctx context.Context, ids []string, fresh bool) (
 	}
 
 	known := map[string]bool{}
-	for _, x := range found {
-		known[taskID(x.ID)] = true
-		if x.State.Ended() {
-			doc.Tasks = append(doc.Tasks, t.describe(x))
-		} else if x.State == plane.TaskRunning {
+	for _, task := range found {
+		known[taskID(task.ID)] = true
+		if task.State.Ended() {
+			doc.Tasks = append(doc.Tasks, t.describe(task))
+		} else if task.State == plane.TaskRunning {
 			doc.Running++
 		}
 	}
@@ -127,24 +127,24 @@ func (t *taskHandler) listEnded(ctx context.Context, ids []string, fresh bool) (
 }
 
 // siblings serves "task/siblings". A task without the name of a batch has the siblings of its Submit op.
-func (t *taskHandler) siblings(ctx context.Context, a TaskName) (Siblings, error) {
+func (t *taskHandler) siblings(ctx context.Context, req TaskName) (Siblings, error) {
 	doc := Siblings{Schema: Schema}
-	task, err := t.find(ctx, a.ID)
+	task, err := t.find(ctx, req.ID)
 	if err != nil {
 		return doc, err
 	}
 
 	wanted := batchKeyOf(task.Owner, t.specOf(task))
 	done := map[uint64]bool{}
-	err = t.forEachTask(ctx, 0, func(x plane.Task) {
-		done[x.ID] = x.State == plane.TaskDone
-		spec := t.specOf(x)
-		if batchKeyOf(x.Owner, spec) != wanted || (wanted.name.Size == 0 && x.Batch != task.Batch) {
+	err = t.forEachTask(ctx, 0, func(other plane.Task) {
+		done[other.ID] = other.State == plane.TaskDone
+		spec := t.specOf(other)
+		if batchKeyOf(other.Owner, spec) != wanted || (wanted.name.Size == 0 && other.Batch != task.Batch) {
 			return
 		}
-		sibling := Sibling{ID: taskID(x.ID), State: x.State.String(), Input: bytetext.Text(inputOf(spec))}
-		if i := slices.IndexFunc(x.After, func(id uint64) bool { return !done[id] }); i >= 0 && x.Attempt == 0 {
-			sibling.Awaits = taskID(x.After[i])
+		sibling := Sibling{ID: taskID(other.ID), State: other.State.String(), Input: bytetext.Text(inputOf(spec))}
+		if i := slices.IndexFunc(other.After, func(id uint64) bool { return !done[id] }); i >= 0 && other.Attempt == 0 {
+			sibling.Awaits = taskID(other.After[i])
 		}
 		doc.Tasks = append(doc.Tasks, sibling)
 	})
@@ -154,38 +154,38 @@ func (t *taskHandler) siblings(ctx context.Context, a TaskName) (Siblings, error
 }
 
 // specOf returns the Spec of a task, with its secret fields if this peer has them.
-func (t *taskHandler) specOf(x plane.Task) *plane.Spec {
-	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
-		if secret, err := t.secrets.Secret(x.Private); err == nil {
+func (t *taskHandler) specOf(task plane.Task) *plane.Spec {
+	if task.Private != "" && t.secrets != nil && task.Home == t.log.Self() {
+		if secret, err := t.secrets.Secret(task.Private); err == nil {
 			return &secret.Spec
 		}
 	}
-	return &x.Spec
+	return &task.Spec
 }
 
-func inputOf(x *plane.Spec) string {
-	for _, v := range slices.Backward(x.Env) {
+func inputOf(spec *plane.Spec) string {
+	for _, v := range slices.Backward(spec.Env) {
 		if strings.HasPrefix(v, InputVariable) || strings.HasPrefix(v, "DFS_INDEX=") {
 			return strings.TrimPrefix(v, InputVariable)
 		}
 	}
-	return cmp.Or(strings.Join(x.Command, " "), x.Name)
+	return cmp.Or(strings.Join(spec.Command, " "), spec.Name)
 }
 
 // cancelAll serves "task/cancel-all". It returns when the cancellation is in the log.
-func (t *taskHandler) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
-	found, err := t.tasksByIDs(ctx, a.IDs, true)
+func (t *taskHandler) cancelAll(ctx context.Context, req TaskSet) (Done, error) {
+	found, err := t.tasksByIDs(ctx, req.IDs, true)
 	if err != nil {
 		return Done{}, err
 	}
 
 	var pending, running []uint64
-	for _, x := range slices.Backward(found) { // the end of an array waits for its beginning
-		switch x.State {
+	for _, task := range slices.Backward(found) { // the end of an array waits for its beginning
+		switch task.State {
 		case plane.TaskPending:
-			pending = append(pending, x.ID)
+			pending = append(pending, task.ID)
 		case plane.TaskRunning:
-			running = append(running, x.ID)
+			running = append(running, task.ID)
 		}
 	}
 
@@ -195,9 +195,9 @@ func (t *taskHandler) cancelAll(ctx context.Context, a TaskSet) (Done, error) {
 		err = cmp.Or(t.cancelSingly(ctx, pending), t.cancelSingly(ctx, running))
 	}
 
-	if a.Grace != nil {
+	if req.Grace != nil {
 		for _, id := range running {
-			t.signals.setGrace(ctx, id, *a.Grace)
+			t.signals.setGrace(ctx, id, *req.Grace)
 		}
 	}
 	return Done{Schema: Schema}, err

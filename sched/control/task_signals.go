@@ -30,11 +30,11 @@ func (s *signalSender) registerRoutes(mux *http.ServeMux) {
 	handle(mux, link.SidecarVerb+"signal", s.deliverLocal)
 }
 
-func (s *signalSender) deliverLocal(ctx context.Context, a remoteSignalRequest) (Done, error) {
+func (s *signalSender) deliverLocal(ctx context.Context, req remoteSignalRequest) (Done, error) {
 	if s.attempts == nil {
 		return Done{}, fault.New("signal", fault.NotExist, "this peer runs no tasks")
 	}
-	return Done{Schema: Schema}, s.attempts.Signal(ctx, a.Task, a.Name, a.Grace)
+	return Done{Schema: Schema}, s.attempts.Signal(ctx, req.Task, req.Name, req.Grace)
 }
 
 // send delivers a signal to a task.
@@ -50,10 +50,10 @@ func (s *signalSender) setGrace(ctx context.Context, task uint64, grace time.Dur
 	}
 }
 
-func (s *signalSender) deliver(ctx context.Context, a remoteSignalRequest) error {
+func (s *signalSender) deliver(ctx context.Context, req remoteSignalRequest) error {
 	opCtx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	r, err := s.log.askFresh(opCtx, plane.Ask{What: plane.AskTask, Number: a.Task})
+	r, err := s.log.askFresh(opCtx, plane.Ask{What: plane.AskTask, Number: req.Task})
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (s *signalSender) deliver(ctx context.Context, a remoteSignalRequest) error
 	if t.State != plane.TaskRunning {
 		return adviseTaskInfo(t.ID, fault.New("signal", fault.Conflict, "task %d is %s", t.ID, t.State))
 	}
-	_, err = askRemote(opCtx, s.log, t.Peer, "signal", a, s.deliverLocal)
+	_, err = askRemote(opCtx, s.log, t.Peer, "signal", req, s.deliverLocal)
 	return err
 }
 
@@ -74,32 +74,33 @@ var programSignals = []string{"INT", "HUP", "USR1", "USR2"}
 
 // signal sends a signal to a process, or to all members of a group. If the process is a task, TERM and the signals in
 // programSignals go to the real program. All other signals are applied by the process table.
-func (p *processHandler) signal(ctx context.Context, a ProcessAsk, group bool) (ProcessDone, error) {
-	name := strings.TrimPrefix(strings.ToUpper(a.Signal), "SIG")
+func (p *processHandler) signal(ctx context.Context, req ProcessAsk, group bool) (ProcessDone, error) {
+	name := strings.TrimPrefix(strings.ToUpper(req.Signal), "SIG")
 	action := plane.ProcessSignal
 	if group {
 		action = plane.ProcessSignalAll
 	}
 
-	if a.PID >= pendingPIDBase {
-		return p.change(ctx, action, a)
+	if req.PID >= pendingPIDBase {
+		return p.change(ctx, action, req)
 	}
 	if name != string(proc.Term) && !slices.Contains(programSignals, name) {
 		if !slices.Contains(tableSignals, name) {
-			return ProcessDone{}, fault.New("process", fault.Invalid, "there is no signal %q: use one of %s", a.Signal,
+			return ProcessDone{}, fault.New("process", fault.Invalid, "there is no signal %q: use one of %s",
+				req.Signal,
 				strings.Join(slices.Concat(tableSignals, programSignals), " "))
 		}
-		return p.change(ctx, action, a)
+		return p.change(ctx, action, req)
 	}
 
-	members, err := p.signalTargets(ctx, a.PID, group)
-	doc := ProcessDone{Schema: Schema, PID: a.PID}
-	for _, x := range members {
+	members, err := p.signalTargets(ctx, req.PID, group)
+	doc := ProcessDone{Schema: Schema, PID: req.PID}
+	for _, process := range members {
 		if err == nil {
-			err = p.signalOne(ctx, x, name)
+			err = p.signalOne(ctx, process, name)
 		}
 		if group {
-			doc.PIDs = append(doc.PIDs, uint64(x.PID))
+			doc.PIDs = append(doc.PIDs, uint64(process.PID))
 		}
 	}
 	return doc, err
@@ -108,9 +109,9 @@ func (p *processHandler) signal(ctx context.Context, a ProcessAsk, group bool) (
 // signalTargets returns the living process pid, or those of the group pid.
 func (p *processHandler) signalTargets(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
-	for _, x := range r.Processes {
-		if x.Alive() && ((uint64(x.PID) == pid && !group) || (uint64(x.Group) == pid && group)) {
-			found = append(found, x)
+	for _, process := range r.Processes {
+		if process.Alive() && ((uint64(process.PID) == pid && !group) || (uint64(process.Group) == pid && group)) {
+			found = append(found, process)
 		}
 	}
 	if err == nil && len(found) == 0 {
@@ -119,19 +120,20 @@ func (p *processHandler) signalTargets(ctx context.Context, pid uint64, group bo
 	return found, err
 }
 
-func (p *processHandler) signalOne(ctx context.Context, x plane.Process, name string) error {
+func (p *processHandler) signalOne(ctx context.Context, process plane.Process, name string) error {
 	switch {
-	case x.Task != 0 && name == string(proc.Term):
-		_, err := p.log.proposeUntilKnown(ctx, &plane.Cancel{ID: x.Task})
+	case process.Task != 0 && name == string(proc.Term):
+		_, err := p.log.proposeUntilKnown(ctx, &plane.Cancel{ID: process.Task})
 		return err
-	case x.Task != 0:
-		return p.signals.send(ctx, x.Task, name)
+	case process.Task != 0:
+		return p.signals.send(ctx, process.Task, name)
 	case name != string(proc.Term):
-		return fault.New("process", fault.Refused, "%d has no program of ours that could receive %s: use %s", x.PID,
+		return fault.New("process", fault.Refused, "%d has no program of ours that could receive %s: use %s",
+			process.PID,
 			name,
 			strings.Join(tableSignals, ", "))
 	}
-	_, err := p.log.propose(ctx, &plane.Processes{Do: plane.ProcessSignal, PID: uint64(x.PID), Node: p.log.Self(),
+	_, err := p.log.propose(ctx, &plane.Processes{Do: plane.ProcessSignal, PID: uint64(process.PID), Node: p.log.Self(),
 		Signal: name})
 	return err
 }

@@ -32,21 +32,21 @@ type PeerStats struct {
 	Turnaround float64 `json:"turnaround_seconds"`
 	Throughput float64 `json:"tasks_per_second"` // from the first submission to the last end
 
-	from, to int64
+	firstSubmitted, lastEnded int64
 }
 
-func (p *PeerStats) add(t plane.Task, x TaskInfo) {
-	if p.Tasks == 0 || t.Submitted < p.from {
-		p.from = t.Submitted
+func (p *PeerStats) add(task plane.Task, info TaskInfo) {
+	if p.Tasks == 0 || task.Submitted < p.firstSubmitted {
+		p.firstSubmitted = task.Submitted
 	}
-	p.to = max(p.to, t.Ended)
+	p.lastEnded = max(p.lastEnded, task.Ended)
 	p.Tasks++
-	if t.State == plane.TaskDone {
+	if task.State == plane.TaskDone {
 		p.Succeeded++
 	}
-	p.Waiting += x.Waiting
-	p.Execution += x.Execution
-	p.Turnaround += x.Turnaround
+	p.Waiting += info.Waiting
+	p.Execution += info.Execution
+	p.Turnaround += info.Turnaround
 }
 
 // toAverages turns sums into averages.
@@ -56,7 +56,7 @@ func (p *PeerStats) toAverages() {
 		p.Waiting = p.Waiting / n
 		p.Execution = p.Execution / n
 		p.Turnaround = p.Turnaround / n
-		if took := time.Duration(p.to - p.from).Seconds(); took > 0 {
+		if took := time.Duration(p.lastEnded - p.firstSubmitted).Seconds(); took > 0 {
 			p.Throughput = n / took
 		}
 	}
@@ -76,14 +76,14 @@ func (t *taskHandler) stats(ctx context.Context, _ struct{}) (TaskStats, error) 
 		if ended.Attempt == 0 || ended.ResultFrom != 0 {
 			continue
 		}
-		x := t.describe(ended)
-		doc.All.add(ended, x)
+		info := t.describe(ended)
+		doc.All.add(ended, info)
 		i := slices.IndexFunc(doc.Peers, func(p PeerStats) bool { return p.Peer == ended.Peer })
 		if i < 0 {
 			i = len(doc.Peers)
 			doc.Peers = append(doc.Peers, PeerStats{Peer: ended.Peer})
 		}
-		doc.Peers[i].add(ended, x)
+		doc.Peers[i].add(ended, info)
 	}
 
 	doc.All.toAverages()

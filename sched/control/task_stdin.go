@@ -43,25 +43,25 @@ type stdinFeeder struct {
 
 func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/feed", f.feed)
-	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, a remoteFeedRequest) (int64, error) {
-		if err := checkNotConfidential(ctx, f.log, "task feed", a.Task); err != nil {
+	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, req remoteFeedRequest) (int64, error) {
+		if err := checkNotConfidential(ctx, f.log, "task feed", req.Task); err != nil {
 			return 0, err
 		}
-		return f.feedLocal(ctx, a)
+		return f.feedLocal(ctx, req)
 	})
 }
 
 // feedLocal gives a part to a task that runs on this peer.
-func (f *stdinFeeder) feedLocal(ctx context.Context, a remoteFeedRequest) (int64, error) {
+func (f *stdinFeeder) feedLocal(ctx context.Context, req remoteFeedRequest) (int64, error) {
 	if f.attempts == nil {
 		return 0, fault.New("task feed", fault.NotExist, "this peer runs no tasks")
 	}
 	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax/2)
 	defer cancel()
-	if err := f.checkOrigin(waitCtx, a); err != nil {
+	if err := f.checkOrigin(waitCtx, req); err != nil {
 		return 0, err
 	}
-	return f.attempts.Feed(waitCtx, a.Task, a.StdinChunk)
+	return f.attempts.Feed(waitCtx, req.Task, req.StdinChunk)
 }
 
 // feed forwards a part to the peer that runs the task. It waits up to outputWaitMax for the task to start and to read

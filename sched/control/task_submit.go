@@ -36,19 +36,19 @@ func (s *taskSubmitter) registerRoutes(mux *http.ServeMux) {
 }
 
 // submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.
-func (s *taskSubmitter) submit(ctx context.Context, a TaskAsk) (Submitted, error) {
-	return s.submitWith(ctx, a, s.newLanguageChooser())
+func (s *taskSubmitter) submit(ctx context.Context, req TaskAsk) (Submitted, error) {
+	return s.submitWith(ctx, req, s.newLanguageChooser())
 }
 
-func (s *taskSubmitter) submitWith(ctx context.Context, a TaskAsk, languages *languageChooser) (Submitted, error) {
-	op, err := s.buildSubmitOp(ctx, a, languages)
+func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *languageChooser) (Submitted, error) {
+	op, err := s.buildSubmitOp(ctx, req, languages)
 	if err != nil {
 		return Submitted{}, err
 	}
 
 	notes := withLanguageNotes(nil, op)
 	propose := s.propose
-	if a.Confidential {
+	if req.Confidential {
 		propose = s.proposeConfidential
 	}
 	doc, err := propose(ctx, op)
@@ -262,8 +262,8 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 	}
 
 	if doc.Again || (err != nil && !outcomeUnknown(err)) { // this request has created no tasks
-		for _, n := range names {
-			s.secrets.DeleteSecret(n)
+		for _, name := range names {
+			s.secrets.DeleteSecret(name)
 		}
 	}
 	return doc, err

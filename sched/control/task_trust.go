@@ -59,22 +59,22 @@ func proposeAndMark(ctx context.Context, op *plane.Submit,
 func (a remoteFeedRequest) mark() trust.Mark { return trust.InputMark(a.Task, a.From, a.Data, a.End) }
 
 // checkOrigin refuses the input of others for a trusted task, which may be a shell.
-func (f *stdinFeeder) checkOrigin(ctx context.Context, a remoteFeedRequest) error {
+func (f *stdinFeeder) checkOrigin(ctx context.Context, req remoteFeedRequest) error {
 	if f.trust == nil {
 		return nil
 	}
-	if own, err := f.trust.Has(ctx, a.mark()); own || err != nil {
+	if own, err := f.trust.Has(ctx, req.mark()); own || err != nil {
 		return err
 	}
 
-	r, _, err := f.log.Ask(ctx, plane.AskTaskWithProgram(a.Task), false)
+	r, _, err := f.log.Ask(ctx, plane.AskTaskWithProgram(req.Task), false)
 	if err != nil {
 		return err
 	}
 
-	trusted, err := f.trust.Has(ctx, trust.TaskMarks(a.Task, r.Program, r.Tasks[0].Spec)[0])
+	trusted, err := f.trust.Has(ctx, trust.TaskMarks(req.Task, r.Program, r.Tasks[0].Spec)[0])
 	if trusted {
-		return fault.New("task feed", fault.Permission, "task %d takes input only from the user of dfsd dev", a.Task)
+		return fault.New("task feed", fault.Permission, "task %d takes input only from the user of dfsd dev", req.Task)
 	}
 	return err
 }

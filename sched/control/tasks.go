@@ -62,9 +62,9 @@ func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error)
 	}
 
 	var found []plane.Task
-	if err := t.forEachTask(ctx, 0, func(x plane.Task) {
-		if strings.HasPrefix(taskID(x.ID), text) {
-			found = append(found, x)
+	if err := t.forEachTask(ctx, 0, func(task plane.Task) {
+		if strings.HasPrefix(taskID(task.ID), text) {
+			found = append(found, task)
 		}
 	}); err != nil {
 		return plane.Task{}, err
@@ -86,11 +86,11 @@ func (t *taskHandler) forEachTask(ctx context.Context, from uint64, fn func(plan
 		if err != nil {
 			return err
 		}
-		for _, x := range r.Tasks {
-			if isVisible(ctx, &x) {
-				fn(x)
+		for _, task := range r.Tasks {
+			if isVisible(ctx, &task) {
+				fn(task)
 			}
-			from = x.ID + 1
+			from = task.ID + 1
 		}
 		if !r.More {
 			return nil
@@ -98,173 +98,174 @@ func (t *taskHandler) forEachTask(ctx context.Context, from uint64, fn func(plan
 	}
 }
 
-// describe returns the TaskInfo of x. For a confidential task, only the submitting peer can add the secret fields.
-func (t *taskHandler) describe(x plane.Task) TaskInfo {
-	if x.Private != "" && t.secrets != nil && x.Home == t.log.Self() {
-		if secret, err := t.secrets.Secret(x.Private); err == nil {
-			x.Name = secret.Spec.Name
-			x.Function = secret.Spec.Function
-			x.Command = secret.Spec.Command
-			x.Runtime = secret.Spec.Runtime
-			x.Env = secret.Spec.Env
+// describe returns the TaskInfo of task. For a confidential task, only the submitting peer can add the secret fields.
+func (t *taskHandler) describe(task plane.Task) TaskInfo {
+	if task.Private != "" && t.secrets != nil && task.Home == t.log.Self() {
+		if secret, err := t.secrets.Secret(task.Private); err == nil {
+			task.Name = secret.Spec.Name
+			task.Function = secret.Spec.Function
+			task.Command = secret.Spec.Command
+			task.Runtime = secret.Spec.Runtime
+			task.Env = secret.Spec.Env
 			// The secret has the ending of the last attempt that ended by itself.
-			if secret.Ending != nil && x.State.Ended() && x.Cause == plane.Exited {
-				x.Ending = *secret.Ending
+			if secret.Ending != nil && task.State.Ended() && task.Cause == plane.Exited {
+				task.Ending = *secret.Ending
 			}
 		}
 	}
-	return describeTask(x)
+	return describeTask(task)
 }
 
 // describeWithSchema is like describe, but also sets Schema, as a top-level answer needs.
-func (t *taskHandler) describeWithSchema(x plane.Task) TaskInfo {
-	doc := t.describe(x)
+func (t *taskHandler) describeWithSchema(task plane.Task) TaskInfo {
+	doc := t.describe(task)
 	doc.Schema = Schema
 	return doc
 }
 
-func (t *taskHandler) info(ctx context.Context, a TaskName) (TaskInfo, error) {
-	x, err := t.find(ctx, a.ID)
+func (t *taskHandler) info(ctx context.Context, req TaskName) (TaskInfo, error) {
+	task, err := t.find(ctx, req.ID)
 	if err != nil {
 		return TaskInfo{}, err
 	}
-	doc := t.describeWithSchema(x)
-	if x.State == plane.TaskPending {
-		doc.Reasons, err = t.pendingReasons(ctx, x)
+	doc := t.describeWithSchema(task)
+	if task.State == plane.TaskPending {
+		doc.Reasons, err = t.pendingReasons(ctx, task)
 	}
 	return doc, err
 }
 
 // list returns the tasks that have not ended, the oldest first.
-func (t *taskHandler) list(ctx context.Context, a TaskPage) (Tasks, error) {
+func (t *taskHandler) list(ctx context.Context, page TaskPage) (Tasks, error) {
 	doc := Tasks{Schema: Schema, Tasks: []TaskInfo{}}
-	err := t.forEachTask(ctx, 0, func(x plane.Task) {
+	err := t.forEachTask(ctx, 0, func(task plane.Task) {
 		switch {
-		case x.State.Ended():
-		case a.Limit > 0 && uint64(len(doc.Tasks)) == a.Limit:
+		case task.State.Ended():
+		case page.Limit > 0 && uint64(len(doc.Tasks)) == page.Limit:
 			doc.More = true
 		default:
-			doc.Tasks = append(doc.Tasks, t.describe(x))
+			doc.Tasks = append(doc.Tasks, t.describe(task))
 		}
 	})
 	return doc, err
 }
 
 // wait returns a task once it has ended.
-func (t *taskHandler) wait(ctx context.Context, a TaskName) (TaskInfo, error) {
-	waitCtx, cancel := withClientTimeout(ctx, a.Timeout)
+func (t *taskHandler) wait(ctx context.Context, req TaskName) (TaskInfo, error) {
+	waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 	defer cancel()
 
-	id, err := strconv.ParseUint(a.ID, 10, 64)
-	var x plane.Task
+	id, err := strconv.ParseUint(req.ID, 10, 64)
+	var task plane.Task
 	if err == nil {
-		x, err = t.awaitEnded(waitCtx, id)
+		task, err = t.awaitEnded(waitCtx, id)
 	}
-	if err != nil && waitCtx.Err() == nil { // a.ID may be a prefix, or this replica may not know the task yet
-		if x, err = t.find(ctx, a.ID); err != nil {
+	if err != nil && waitCtx.Err() == nil { // req.ID may be a prefix, or this replica may not know the task yet
+		if task, err = t.find(ctx, req.ID); err != nil {
 			return TaskInfo{}, err
 		}
-		x, err = t.awaitEnded(waitCtx, x.ID)
+		task, err = t.awaitEnded(waitCtx, task.ID)
 	}
 
 	if fault.KindOf(err) == fault.Timeout {
-		err = fault.Advise(fault.New("task wait", fault.Timeout, "%s has not ended", a.ID), "dfsctl task why %s", a.ID)
+		err = fault.Advise(fault.New("task wait", fault.Timeout, "%s has not ended", req.ID), "dfsctl task why %s",
+			req.ID)
 	}
-	return t.describeWithSchema(x), err
+	return t.describeWithSchema(task), err
 }
 
 // awaitEnded waits until a task has ended, and returns it. It reads the local replica, so that waiting clients cost the
 // cluster nothing. But a user may have run "dfsctl task retry" a moment ago, while the replica still shows the old
 // failure. So if the first read shows a failed or cancelled task, awaitEnded reads again with a quorum.
-func (t *taskHandler) awaitEnded(ctx context.Context, id uint64) (x plane.Task, err error) {
+func (t *taskHandler) awaitEnded(ctx context.Context, id uint64) (task plane.Task, err error) {
 	var firstErr error // error of the first read; after errors of later reads, awaitEnded keeps waiting
 	polled := false
 	err = t.topics.waitUntil(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
-		if x = firstTask(r.Tasks); err == nil && x.State.Ended() && x.State != plane.TaskDone && !polled {
+		if task = firstTask(r.Tasks); err == nil && task.State.Ended() && task.State != plane.TaskDone && !polled {
 			r, err = t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
-			x = firstTask(r.Tasks)
+			task = firstTask(r.Tasks)
 		}
 		if err != nil && !polled {
 			firstErr = err
 			return true, nil
 		}
 		polled = true
-		return err == nil && x.State.Ended(), err
+		return err == nil && task.State.Ended(), err
 	})
-	return x, cmp.Or(firstErr, err)
+	return task, cmp.Or(firstErr, err)
 }
 
 // awaitState waits until wanted accepts the state of a task, and returns the task.
 func (t *taskHandler) awaitState(
 	ctx context.Context, id uint64, wanted func(plane.TaskState) bool,
-) (x plane.Task, err error) {
+) (task plane.Task, err error) {
 	err = t.topics.waitUntil(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
-		x = firstTask(r.Tasks)
-		return err == nil && wanted(x.State), err
+		task = firstTask(r.Tasks)
+		return err == nil && wanted(task.State), err
 	})
-	return x, err
+	return task, err
 }
 
 // cancel ends a task. The program gets TERM, and KILL if it does not end in time. cancel returns when all processes of
-// the task have ended. With a.Now it returns as soon as the cancellation is in the log.
-func (t *taskHandler) cancel(ctx context.Context, a TaskName) (TaskInfo, error) {
-	x, err := t.find(ctx, a.ID)
+// the task have ended. With req.Now it returns as soon as the cancellation is in the log.
+func (t *taskHandler) cancel(ctx context.Context, req TaskName) (TaskInfo, error) {
+	task, err := t.find(ctx, req.ID)
 	if err != nil {
 		return TaskInfo{}, err
 	}
 
-	timeout := a.Timeout
-	if a.Grace != nil && x.State == plane.TaskRunning {
-		t.signals.setGrace(ctx, x.ID, *a.Grace)
-		timeout = max(timeout, *a.Grace+opTimeout)
+	timeout := req.Timeout
+	if req.Grace != nil && task.State == plane.TaskRunning {
+		t.signals.setGrace(ctx, task.ID, *req.Grace)
+		timeout = max(timeout, *req.Grace+opTimeout)
 	}
 
 	opCtx, cancel := withTimeoutOrDefault(ctx, timeout)
 	defer cancel()
-	res, err := t.log.proposeUntilKnown(opCtx, &plane.Cancel{ID: x.ID})
+	res, err := t.log.proposeUntilKnown(opCtx, &plane.Cancel{ID: task.ID})
 	if err != nil {
 		return TaskInfo{}, err
 	}
 
-	if x.State.Ended() {
-		return TaskInfo{}, alreadyEndedError(x)
+	if task.State.Ended() {
+		return TaskInfo{}, alreadyEndedError(task)
 	}
-	if a.Now {
-		return t.describeWithSchema(x), nil
+	if req.Now {
+		return t.describeWithSchema(task), nil
 	}
 
-	x, err = t.awaitState(opCtx, x.ID, plane.TaskState.Ended)
+	task, err = t.awaitState(opCtx, task.ID, plane.TaskState.Ended)
 	// Repeat means that the task ended after find, or that an earlier try of this op cancelled it.
-	if err == nil && res.Outcome == plane.Repeat && x.State != plane.TaskCancelled {
-		err = alreadyEndedError(x)
+	if err == nil && res.Outcome == plane.Repeat && task.State != plane.TaskCancelled {
+		err = alreadyEndedError(task)
 	}
-	return t.describeWithSchema(x), err
+	return t.describeWithSchema(task), err
 }
 
-func alreadyEndedError(x plane.Task) error {
-	return adviseTaskInfo(x.ID, fault.New("task cancel", fault.Conflict, "%d had ended: %s", x.ID, x.State))
+func alreadyEndedError(task plane.Task) error {
+	return adviseTaskInfo(task.ID, fault.New("task cancel", fault.Conflict, "%d had ended: %s", task.ID, task.State))
 }
 
-func (t *taskHandler) retry(ctx context.Context, a TaskName) (Done, error) {
-	x, err := t.find(ctx, a.ID)
+func (t *taskHandler) retry(ctx context.Context, req TaskName) (Done, error) {
+	task, err := t.find(ctx, req.ID)
 	if err == nil {
-		_, err = t.log.propose(ctx, &plane.Retry{ID: x.ID})
-		err = adviseTaskInfo(x.ID, err)
+		_, err = t.log.propose(ctx, &plane.Retry{ID: task.ID})
+		err = adviseTaskInfo(task.ID, err)
 	}
-	return Done{Schema: Schema, Name: taskID(x.ID)}, err
+	return Done{Schema: Schema, Name: taskID(task.ID)}, err
 }
 
-func (t *taskHandler) move(ctx context.Context, a TaskMove) (Done, error) {
-	peer, err := t.log.findMember(ctx, "task move", a.Peer)
+func (t *taskHandler) move(ctx context.Context, req TaskMove) (Done, error) {
+	peer, err := t.log.findMember(ctx, "task move", req.Peer)
 	if err != nil {
 		return Done{}, err
 	}
-	x, err := t.find(ctx, a.ID)
+	task, err := t.find(ctx, req.ID)
 	if err == nil {
-		_, err = t.log.propose(ctx, &plane.Move{ID: x.ID, Peer: peer})
-		err = adviseTaskInfo(x.ID, err)
+		_, err = t.log.propose(ctx, &plane.Move{ID: task.ID, Peer: peer})
+		err = adviseTaskInfo(task.ID, err)
 	}
-	return Done{Schema: Schema, Name: taskID(x.ID)}, err
+	return Done{Schema: Schema, Name: taskID(task.ID)}, err
 }

@@ -57,20 +57,20 @@ type Committed struct {
 	Found     []*Entry `json:"found"`
 }
 
-func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error) {
-	op, err := q.toOp()
+func (k *kvHandler) txn(ctx context.Context, req KVTxn) (doc Committed, err error) {
+	op, err := req.toOp()
 	if err != nil {
 		return doc, err
 	}
 
-	opCtx, cancel := withTimeoutOrDefault(ctx, q.Timeout)
+	opCtx, cancel := withTimeoutOrDefault(ctx, req.Timeout)
 	defer cancel()
 	doc.Schema = Schema
-	if q.Peer != nil {
-		if q.TTL > 0 || q.Hold != nil {
+	if req.Peer != nil {
+		if req.TTL > 0 || req.Hold != nil {
 			return doc, fault.New("kv", fault.Unsupported, "the memory of a single peer has no leases")
 		}
-		res, err := k.log.ProposeAt(opCtx, *q.Peer, op)
+		res, err := k.log.ProposeAt(opCtx, *req.Peer, op)
 		return doc.withResult(res), err
 	}
 
@@ -78,7 +78,7 @@ func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error)
 		return doc, err
 	}
 
-	doc.Lease, err = k.lease(opCtx, q)
+	doc.Lease, err = k.lease(opCtx, req)
 	if err != nil {
 		return doc, err
 	}
@@ -91,7 +91,7 @@ func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error)
 	}
 
 	res, err := k.log.Propose(opCtx, op)
-	if doc.Lease != 0 && q.TTL > 0 && !outcomeUnknown(err) && (err != nil || !res.KV.Held) {
+	if doc.Lease != 0 && req.TTL > 0 && !outcomeUnknown(err) && (err != nil || !res.KV.Held) {
 		k.log.cleanUp(&plane.Close{Session: doc.Lease}) // no key is bound to it
 		doc.Lease = 0
 	}
@@ -99,15 +99,15 @@ func (k *kvHandler) txn(ctx context.Context, q KVTxn) (doc Committed, err error)
 }
 
 // lease returns the lease to which a transaction binds its new values; 0: none.
-func (k *kvHandler) lease(ctx context.Context, q KVTxn) (uint64, error) {
-	if q.TTL <= 0 && q.Hold == nil {
-		return q.Lease, nil
+func (k *kvHandler) lease(ctx context.Context, req KVTxn) (uint64, error) {
+	if req.TTL <= 0 && req.Hold == nil {
+		return req.Lease, nil
 	}
-	h := Hold{TTL: q.TTL}
-	if q.Hold != nil {
-		h = *q.Hold
+	hold := Hold{TTL: req.TTL}
+	if req.Hold != nil {
+		hold = *req.Hold
 	}
-	id, _, err := k.sessions.sessionFor(ctx, h)
+	id, _, err := k.sessions.sessionFor(ctx, hold)
 	return id, err
 }
 
@@ -124,8 +124,8 @@ func (c Committed) withResult(res plane.Result) Committed {
 			c.Found = append(c.Found, nil)
 			continue
 		}
-		x := entryOf(*e)
-		c.Found = append(c.Found, &x)
+		entry := entryOf(*e)
+		c.Found = append(c.Found, &entry)
 	}
 	return c
 }
@@ -169,12 +169,12 @@ func (q KVTxn) toOp() (op *plane.Commit, err error) {
 }
 
 func stepsOf(named []KVStep) (steps []kv.Step, err error) {
-	for _, x := range named {
-		action, known := actionNames[x.Do]
+	for _, step := range named {
+		action, known := actionNames[step.Do]
 		if !known {
-			return nil, fault.New("kv", fault.Invalid, "%q is not one of get, set, delete", x.Do)
+			return nil, fault.New("kv", fault.Invalid, "%q is not one of get, set, delete", step.Do)
 		}
-		steps = append(steps, kv.Step{Do: action, Key: x.Key, Value: x.Value})
+		steps = append(steps, kv.Step{Do: action, Key: step.Key, Value: step.Value})
 	}
 	return steps, nil
 }

@@ -27,18 +27,18 @@ func newWaitLines() *waitLines { return &waitLines{byName: map[string]*waitLine{
 func (l *waitLines) join(name string) (turn ctxMutex, leave func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	x := l.byName[name]
-	if x == nil {
-		x = &waitLine{ctxMutex: newCtxMutex()}
-		l.byName[name] = x
+	line := l.byName[name]
+	if line == nil {
+		line = &waitLine{ctxMutex: newCtxMutex()}
+		l.byName[name] = line
 	}
 
-	x.members++
-	return x.ctxMutex, func() {
+	line.members++
+	return line.ctxMutex, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		x.members--
-		if x.members == 0 {
+		line.members--
+		if line.members == 0 {
 			delete(l.byName, name)
 		}
 	}
@@ -65,42 +65,43 @@ func newReadCoalescer(log stateClient) *readCoalescer {
 
 // ask answers a. All calls with the same topic must pass the same a. The callers share the reply, so they must not
 // change it.
-func (q *readCoalescer) ask(ctx context.Context, topic string, a plane.Ask) (plane.Reply, error) {
+func (q *readCoalescer) ask(ctx context.Context, topic string, question plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
-	x := q.last[topic]
-	if previous := x; x == nil || clock.IsClosed(x.begun) {
-		x = &sharedRead{begun: make(chan struct{}), ended: make(chan struct{})}
-		q.last[topic] = x
-		go q.run(context.WithoutCancel(ctx), topic, a, x, previous) // it ends within opTimeout after the one before
+	read := q.last[topic]
+	if previous := read; read == nil || clock.IsClosed(read.begun) {
+		read = &sharedRead{begun: make(chan struct{}), ended: make(chan struct{})}
+		q.last[topic] = read
+		// It ends within opTimeout after the one before.
+		go q.run(context.WithoutCancel(ctx), topic, question, read, previous)
 	}
 	q.mu.Unlock()
 
 	select {
-	case <-x.ended:
-		return x.reply, x.err
+	case <-read.ended:
+		return read.reply, read.err
 	case <-ctx.Done():
 		return plane.Reply{}, waitError(ctx)
 	}
 }
 
-func (q *readCoalescer) run(ctx context.Context, topic string, a plane.Ask, x, previous *sharedRead) {
+func (q *readCoalescer) run(ctx context.Context, topic string, question plane.Ask, read, previous *sharedRead) {
 	if previous != nil {
 		<-previous.ended
 	}
 
 	// The mutex orders this against ask: a call either joins before the read begins, or starts the next one.
 	q.mu.Lock()
-	close(x.begun)
+	close(read.begun)
 	q.mu.Unlock()
 
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	x.reply, _, x.err = q.log.Ask(ctx, a, false)
-	close(x.ended)
+	read.reply, _, read.err = q.log.Ask(ctx, question, false)
+	close(read.ended)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.last[topic] == x {
+	if q.last[topic] == read {
 		delete(q.last, topic)
 	}
 }

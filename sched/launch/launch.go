@@ -76,45 +76,45 @@ func (s *Launcher) Runtimes() (names []string) {
 
 // Start implements worker.Launcher.
 func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Process, error) {
-	t := attempt.Task
-	if t.OnDrive() && attempt.Mount == "" {
+	task := attempt.Task
+	if task.OnDrive() && attempt.Mount == "" {
 		return nil, fault.New("task", fault.Unsupported, "the drive is not mounted on this peer")
 	}
 
-	options, env := t.RunOptions()
+	options, env := task.RunOptions()
 	// A program without namespaces uses the submitter's mount itself. While that peer stops or starts, its mount point
 	// is a directory of the local disk.
-	if attempt.Trusted && s.runner.Bare() && !isMounted(t.Mount) {
+	if attempt.Trusted && s.runner.Bare() && !isMounted(task.Mount) {
 		attempt.Task.Mount = ""
 	}
 
 	host := s.service.NewHost(attempt)
 	job := runner.Job{
-		ID: attempt.ID, User: t.Owner, Runtime: t.PlainRuntime(), Trusted: attempt.Trusted, Command: t.Command,
-		Code: runner.Code{Name: t.Name, Program: attempt.Program, Function: t.Function, Args: t.Args,
+		ID: attempt.ID, User: task.Owner, Runtime: task.PlainRuntime(), Trusted: attempt.Trusted, Command: task.Command,
+		Code: runner.Code{Name: task.Name, Program: attempt.Program, Function: task.Function, Args: task.Args,
 			Restored: attempt.Restored},
 		View:  sandboxView(attempt, env, options.As),
-		Grace: options.Grace, Network: t.Network, Host: host,
-		Limits: runner.Limits{Time: time.Duration(t.Timeout), CPU: time.Duration(t.CPU), Memory: t.Memory,
-			Output: t.Output},
+		Grace: options.Grace, Network: task.Network, Host: host,
+		Limits: runner.Limits{Time: time.Duration(task.Timeout), CPU: time.Duration(task.CPU), Memory: task.Memory,
+			Output: task.Output},
 		Stdout: attempt.Output.Writer(worker.Stdout), Stderr: attempt.Output.Writer(worker.Stderr),
 	}
 
 	job.Umask = options.Umask
 	job.Notes = options.Notes
 	job.Path = scriptPath(job.View, options.Script)
-	job.Reusable = len(t.Same) > 0
+	job.Reusable = len(task.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
 	}
 	if attempt.Feed != nil {
 		job.Stdin = attempt.Feed
 	}
-	if t.Columns > 0 {
-		job.Terminal = &runner.Size{Columns: uint16(t.Columns), Rows: uint16(t.Rows)}
+	if task.Columns > 0 {
+		job.Terminal = &runner.Size{Columns: uint16(task.Columns), Rows: uint16(task.Rows)}
 	}
 
-	p, err := s.runner.Start(ctx, job)
+	process, err := s.runner.Start(ctx, job)
 	if fault.KindOf(err) == fault.Unsupported && s.needsTrust(attempt, runner.Native) {
 		return nil, fmt.Errorf("%w; %s", err, plane.OnlyForOwnTasks)
 	}
@@ -124,71 +124,73 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 
 	if job.Terminal != nil && attempt.Feed != nil {
 		// Resize fails only if the program has ended.
-		attempt.Feed.Resized(func(columns, rows uint16) { _ = p.Resize(runner.Size{Columns: columns, Rows: rows}) })
+		attempt.Feed.Resized(func(columns, rows uint16) {
+			_ = process.Resize(runner.Size{Columns: columns, Rows: rows})
+		})
 	}
-	return taskProcess{p, host, attempt.Feed, s.pythonAdvice(attempt, options)}, nil
+	return taskProcess{process, host, attempt.Feed, s.pythonAdvice(attempt, options)}, nil
 }
 
 // pythonAdvice returns the first line for the error of a script that Starlark has run in place of python3, or "".
-func (s *Launcher) pythonAdvice(j worker.Job, options plane.RunOptions) string {
+func (s *Launcher) pythonAdvice(job worker.Job, options plane.RunOptions) string {
 	if options.WhyStarlark != plane.NoPython {
 		return ""
 	}
 	remedy := cmp.Or(s.runner.PythonMissing(), "submit it again")
-	if s.needsTrust(j, runner.Python) {
+	if s.needsTrust(job, runner.Python) {
 		return "the script ran as Starlark; " + plane.OnlyForOwnTasks + "\n"
 	}
-	return fmt.Sprintf("the script ran as Starlark; to get python3 on %s: %s\n", j.Task.Peer, remedy)
+	return fmt.Sprintf("the script ran as Starlark; to get python3 on %s: %s\n", job.Task.Peer, remedy)
 }
 
-// needsTrust reports whether this machine would have a runtime for j if j were trusted.
-func (s *Launcher) needsTrust(j worker.Job, runtime string) bool {
-	return !j.Trusted && slices.Contains(s.Runtimes(), runtime+plane.ForTrusting)
+// needsTrust reports whether this machine would have a runtime for job if job were trusted.
+func (s *Launcher) needsTrust(job worker.Job, runtime string) bool {
+	return !job.Trusted && slices.Contains(s.Runtimes(), runtime+plane.ForTrusting)
 }
 
 // sandboxView returns the directories and environment variables that the job's program sees, and the user as whom it
 // runs.
-func sandboxView(j worker.Job, env []string, identity *plane.Identity) runner.View {
-	t := j.Task
-	v := runner.View{Env: append([]string{"DFS_PEER=" + t.Peer}, env...), As: (*runner.Identity)(identity),
-		Hostname: hostname(t.Peer, t.Token), Serial: t.Token}
+func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.View {
+	task := job.Task
+	view := runner.View{Env: append([]string{"DFS_PEER=" + task.Peer}, env...), As: (*runner.Identity)(identity),
+		Hostname: hostname(task.Peer, task.Token), Serial: task.Token}
 
 	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
 	// the path is this peer's mount point.
-	root := cmp.Or(t.Mount, plane.SeenAs(j.Mount))
-	if j.Mount != "" {
-		drive := runner.Bind{Host: j.Mount, Inside: root, Writable: true}
-		if t.OnDrive() {
-			v.Binds = []runner.Bind{drive}
-		} else if !t.TrustCache {
+	root := cmp.Or(task.Mount, plane.SeenAs(job.Mount))
+	if job.Mount != "" {
+		drive := runner.Bind{Host: job.Mount, Inside: root, Writable: true}
+		if task.OnDrive() {
+			view.Binds = []runner.Bind{drive}
+		} else if !task.TrustCache {
 			// The task names no path on the drive, but gets the drive anyway if its user has access. A task with
 			// --cached is left out: its result will be reused, so it must not read undeclared files.
-			v.Drive = &drive
+			view.Drive = &drive
 		}
 	}
 
 	// The program starts in the task's working directory. A task without a working directory starts in the directory of
 	// its first input. If it has no inputs either, it starts in the directory for its output files.
 	switch {
-	case t.Dir != "":
-		v.Dir = bytetext.Text(path.Join(root, t.Dir))
-	case len(t.Reads) > 0:
-		v.Dir = bytetext.Text(path.Join(root, t.Reads[0]))
-	case j.Out != "":
-		v.Dir = bytetext.Text(path.Join(root, j.Out))
+	case task.Dir != "":
+		view.Dir = bytetext.Text(path.Join(root, task.Dir))
+	case len(task.Reads) > 0:
+		view.Dir = bytetext.Text(path.Join(root, task.Reads[0]))
+	case job.Out != "":
+		view.Dir = bytetext.Text(path.Join(root, job.Out))
 	}
 
-	if j.Out != "" {
-		v.Env = append(slices.Clip(v.Env), "DFS_OUT="+path.Join(root, j.Out))
+	if job.Out != "" {
+		view.Env = append(slices.Clip(view.Env), "DFS_OUT="+path.Join(root, job.Out))
 	}
-	return v
+	return view
 }
 
 // scriptPath returns RunOptions.Script as the program sees it, or "" if the program sees no drive.
-func scriptPath(v runner.View, script string) string {
-	drive := v.Drive
-	if len(v.Binds) > 0 {
-		drive = &v.Binds[0]
+func scriptPath(view runner.View, script string) string {
+	drive := view.Drive
+	if len(view.Binds) > 0 {
+		drive = &view.Binds[0]
 	}
 	switch {
 	case drive == nil:

@@ -29,6 +29,6 @@ func (o *SetAbilities) apply(m *stateMutator) (Result, error) {
 // Abilities returns the Runtimes of a member's last SetAbilities, or 0 if there was none.
 func (v View) Abilities(member cluster.PeerID) (uint64, error) {
 	var last SetAbilities
-	_, err := loadRecord(v.r, key(keyAbilities, string(member[:])), &last)
+	_, err := loadRecord(v.reader, key(keyAbilities, string(member[:])), &last)
 	return last.Runtimes, err
 }

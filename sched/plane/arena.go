@@ -187,9 +187,9 @@ func (o *Compact) apply(m *stateMutator) (Result, error) {
 
 	moves := fit.Compact()
 	for i, b := range a.Blocks {
-		for _, mv := range moves {
-			if mv.From == b.Start {
-				a.Blocks[i].Start = mv.To
+		for _, move := range moves {
+			if move.From == b.Start {
+				a.Blocks[i].Start = move.To
 			}
 		}
 	}

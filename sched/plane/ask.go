@@ -157,74 +157,76 @@ func (a Ask) limit() int {
 }
 
 // Answer answers a question. Its errors are of kind fault.NotExist, fault.Stale or fault.Invalid.
-func (v View) Answer(a Ask) (r Reply, err error) {
+func (v View) Answer(ask Ask) (reply Reply, err error) {
 	if reason, stopped, err := v.Stopped(); err != nil || stopped {
 		if err == nil {
 			err = stoppedError(reason)
 		}
-		return r, err
+		return reply, err
 	}
 
-	switch a.What {
+	switch ask.What {
 	case AskEntry, AskList, AskSince:
-		return v.answerKeys(a)
+		return v.answerKeys(ask)
 	case AskSession:
-		r.Sessions = make([]Session, 1)
-		r.Sessions[0], err = v.Session(a.Number)
+		reply.Sessions = make([]Session, 1)
+		reply.Sessions[0], err = v.Session(ask.Number)
 	case AskSessions:
-		r.Sessions, err = v.Sessions()
+		reply.Sessions, err = v.Sessions()
 	case AskSemaphore:
-		r.Semaphores = make([]Semaphore, 1)
-		r.Semaphores[0], err = v.Semaphore(a.Name)
+		reply.Semaphores = make([]Semaphore, 1)
+		reply.Semaphores[0], err = v.Semaphore(ask.Name)
 	case AskSemaphores:
-		r.Semaphores, err = v.Semaphores()
+		reply.Semaphores, err = v.Semaphores()
 	case AskQueue, AskReady:
-		return v.answerQueue(a)
+		return v.answerQueue(ask)
 	case AskQueues:
-		r.Queues, err = v.Queues()
+		reply.Queues, err = v.Queues()
 	case AskBank:
-		r.Bank, err = v.Bank()
+		reply.Bank, err = v.Bank()
 	case AskArena:
-		r.Arenas = make([]Arena, 1)
-		r.Arenas[0], err = v.Arena(a.Name)
+		reply.Arenas = make([]Arena, 1)
+		reply.Arenas[0], err = v.Arena(ask.Name)
 	case AskArenas:
-		r.Arenas, err = v.Arenas()
+		reply.Arenas, err = v.Arenas()
 	case AskGraph:
 		return v.answerGraph()
 	case AskTask, AskTasks, AskEnded, AskWork:
-		return v.answerTasks(a)
+		return v.answerTasks(ask)
 	case AskAccounts:
-		r.Accounts, err = v.Accounts()
+		reply.Accounts, err = v.Accounts()
 	case AskProcesses:
-		r.Processes, err = v.Processes()
+		reply.Processes, err = v.Processes()
 	default:
 		err = fault.New("plane ask", fault.Invalid, "a question that this version does not know")
 	}
-	return r, err
+	return reply, err
 }
 
-func (v View) answerKeys(a Ask) (r Reply, err error) {
-	r.Revision, err = v.Revision()
+func (v View) answerKeys(ask Ask) (reply Reply, err error) {
+	reply.Revision, err = v.Revision()
 	if err != nil {
-		return r, err
+		return reply, err
 	}
-	switch a.What {
+	switch ask.What {
 	case AskEntry:
-		e, ok, err := v.Get(a.Name)
+		e, ok, err := v.Get(ask.Name)
 		if err != nil {
-			return r, err
+			return reply, err
 		}
 		if !ok {
-			return r, fault.New("kv get", fault.NotExist, "%s", a.Name)
+			return reply, fault.New("kv get", fault.NotExist, "%s", ask.Name)
 		}
-		r.Entries = []kv.Entry{e}
+		reply.Entries = []kv.Entry{e}
 	case AskList:
-		r.Entries, err = v.List(a.Name, a.After, a.limit()+1)
-		r.Entries, r.More = limitList(r.Entries, a.limit(), func(e kv.Entry) int { return len(e.Key) + len(e.Value) })
+		reply.Entries, err = v.List(ask.Name, ask.After, ask.limit()+1)
+		reply.Entries, reply.More = limitList(reply.Entries, ask.limit(), func(e kv.Entry) int {
+			return len(e.Key) + len(e.Value)
+		})
 	default:
-		r.Events, err = v.Since(a.From, a.limit())
+		reply.Events, err = v.Since(ask.From, ask.limit())
 	}
-	return r, err
+	return reply, err
 }
 
 // limitList limits a list by number and bytes, but keeps one item at least. It reports whether the list was longer.
@@ -239,55 +241,55 @@ func limitList[T any](list []T, limit int, size func(T) int) ([]T, bool) {
 	return list, false
 }
 
-func (v View) answerQueue(a Ask) (r Reply, err error) {
-	q, err := v.Queue(a.Name)
+func (v View) answerQueue(ask Ask) (reply Reply, err error) {
+	q, err := v.Queue(ask.Name)
 	if err != nil {
-		return r, err
+		return reply, err
 	}
 
-	r.Queues = []Queue{q}
-	if a.What == AskReady {
-		r.Ready, err = v.HasCopy(a.Name, a.Number)
-		if err != nil || r.Ready || a.Variant {
-			return r, err
+	reply.Queues = []Queue{q}
+	if ask.What == AskReady {
+		reply.Ready, err = v.HasCopy(ask.Name, ask.Number)
+		if err != nil || reply.Ready || ask.Variant {
+			return reply, err
 		}
-		ms, err := v.Ready(q, 1)
-		r.Ready = len(ms) > 0
-		return r, err
+		messages, err := v.Ready(q, 1)
+		reply.Ready = len(messages) > 0
+		return reply, err
 	}
 	size := func(m Message) int { return len(m.Body) }
-	r.Messages, err = v.Ready(q, a.limit()+1)
+	reply.Messages, err = v.Ready(q, ask.limit()+1)
 	if err != nil {
-		return r, err
+		return reply, err
 	}
-	r.Messages, r.More = limitList(r.Messages, a.limit(), size)
+	reply.Messages, reply.More = limitList(reply.Messages, ask.limit(), size)
 
-	r.InFlight, err = v.InFlight(q, a.limit())
+	reply.InFlight, err = v.InFlight(q, ask.limit())
 	if err != nil {
-		return r, err
+		return reply, err
 	}
-	r.InFlight, _ = limitList(r.InFlight, a.limit(), size)
-	return r, nil
+	reply.InFlight, _ = limitList(reply.InFlight, ask.limit(), size)
+	return reply, nil
 }
 
-func (v View) answerGraph() (r Reply, err error) {
-	r.Sessions, err = v.Sessions()
+func (v View) answerGraph() (reply Reply, err error) {
+	reply.Sessions, err = v.Sessions()
 	if err != nil {
-		return r, err
+		return reply, err
 	}
 
-	r.Semaphores, err = v.Semaphores()
+	reply.Semaphores, err = v.Semaphores()
 	if err != nil {
-		return r, err
+		return reply, err
 	}
 
-	r.Listeners, err = v.listeners(r.Sessions)
+	reply.Listeners, err = v.listeners(reply.Sessions)
 	if err != nil {
-		return r, err
+		return reply, err
 	}
 
-	r.Bank, err = v.Bank()
-	return r, err
+	reply.Bank, err = v.Bank()
+	return reply, err
 }
 
 // Graph returns the wait-for graph of an answer to AskGraph.

@@ -112,17 +112,17 @@ func (o *Finish) fields(f *wire.FieldCodec) {
 func (*Finish) check() error { return nil }
 
 func (o *Finish) apply(m *stateMutator) (Result, error) {
-	s := m.loadSchedule()
-	if err := o.recordEnd(m, s); err != nil {
+	schedule := m.loadSchedule()
+	if err := o.recordEnd(m, schedule); err != nil {
 		return Result{}, err
 	}
-	m.saveSchedule(s)
+	m.saveSchedule(schedule)
 	return Result{ID: o.ID}, nil
 }
 
 // recordEnd stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in s,
 // which the caller must save. If recordEnd returns an error, it has changed nothing.
-func (o *Finish) recordEnd(m *stateMutator, s *Schedule) error {
+func (o *Finish) recordEnd(m *stateMutator, schedule *Schedule) error {
 	t, err := m.runningTask(o.ID, o.Token)
 	if err != nil {
 		return err
@@ -136,32 +136,32 @@ func (o *Finish) recordEnd(m *stateMutator, s *Schedule) error {
 		t.Error = ""
 	}
 
-	m.endAttempt(s, &t)
+	m.endAttempt(schedule, &t)
 	switch {
 	case o.OK():
-		m.recordRunTime(s, &t)
-		m.cacheResult(s, &t)
-		m.endTask(s, &t, TaskDone)
+		m.recordRunTime(schedule, &t)
+		m.cacheResult(schedule, &t)
+		m.endTask(schedule, &t, TaskDone)
 	case t.Cancelled:
-		m.endTask(s, &t, TaskCancelled)
+		m.endTask(schedule, &t, TaskCancelled)
 	case t.Moving || o.GiveBack:
 		if o.GiveBack {
 			t.Attempt--
 		}
 		t.State = TaskPending
 		t.Moving = false
-		s.Pending++
-		m.makeReady(s, &t)
+		schedule.Pending++
+		m.makeReady(schedule, &t)
 		m.saveTask(&t)
 	case t.Failures < t.Retries && !o.NoRetry:
 		t.Failures++
 		t.State = TaskPending
 		t.Waits = ForBackoff
-		s.Pending++
+		schedule.Pending++
 		m.arm(Alarm{ID: t.ID, After: int64(retryBackoff(t.Failures))})
 		m.saveTask(&t)
 	default:
-		m.endTask(s, &t, TaskFailed)
+		m.endTask(schedule, &t, TaskFailed)
 	}
 	return nil
 }
@@ -185,12 +185,12 @@ func (m *stateMutator) runningTask(id, token uint64) (Task, error) {
 
 // endAttempt removes the running attempt of t, and gives the resources that the attempt has claimed back to the bank.
 // The caller must set the next state of t, and save t.
-func (m *stateMutator) endAttempt(s *Schedule, t *Task) {
+func (m *stateMutator) endAttempt(schedule *Schedule, t *Task) {
 	m.removeOwned(t.Session, keyTask, idName(t.ID))
 	m.delete(key(keyAttempt, t.ID))
 	m.endProcessOf(t)
 	m.releaseClaims(t)
-	s.Running--
+	schedule.Running--
 	t.Token = 0
 	t.Session = 0
 	t.Ended = m.opCtx.Time
@@ -203,16 +203,16 @@ func (m *stateMutator) onTaskAlarm(id uint64) {
 	if !m.load(key(keyTask, id), &t) {
 		return
 	}
-	s := m.loadSchedule()
+	schedule := m.loadSchedule()
 	if t.State.Ended() {
 		// More tasks waited for this one (--after) than a single op could handle. Handle the next ones.
-		m.updateDependents(s, &t)
+		m.updateDependents(schedule, &t)
 	} else if t.Waits == ForBackoff { // the pause after a failed attempt is over
 		m.disarm(id)
-		m.makeReady(s, &t)
+		m.makeReady(schedule, &t)
 		m.saveTask(&t)
 	}
-	m.saveSchedule(s)
+	m.saveSchedule(schedule)
 }
 
 // loseTask ends an attempt whose session has ended, for example because its peer died. Normally the task becomes ready
@@ -224,12 +224,12 @@ func (m *stateMutator) loseTask(id uint64) {
 		panic(fmt.Sprintf("task %d is held and does not run", id))
 	}
 
-	s := m.loadSchedule()
+	schedule := m.loadSchedule()
 	if !m.isExcused(t.Session) {
 		t.Lost++
 	}
 
-	m.endAttempt(s, &t)
+	m.endAttempt(schedule, &t)
 	if t.OnlyPeer == t.Peer && !m.waitsForItsPeer(&t) {
 		t.OnlyPeer = "" // the task was bound to the lost peer; now any peer may run it
 	}
@@ -237,18 +237,18 @@ func (m *stateMutator) loseTask(id uint64) {
 	t.Ending = Ending{Cause: "lost", Error: t.Peer + " was gone before it had ended"}
 	switch {
 	case t.Cancelled:
-		m.endTask(s, &t, TaskCancelled)
+		m.endTask(schedule, &t, TaskCancelled)
 	case t.Once, t.Lost >= LostMax:
-		m.endTask(s, &t, TaskFailed)
+		m.endTask(schedule, &t, TaskFailed)
 	default:
 		t.State = TaskPending
 		t.Moving = false
-		s.Pending++
-		m.makeReady(s, &t)
+		schedule.Pending++
+		m.makeReady(schedule, &t)
 		m.saveTask(&t)
 	}
 
-	m.saveSchedule(s)
+	m.saveSchedule(schedule)
 }
 
 // Cancel cancels a task. A pending task ends at once. A running task is only marked, and ends when its peer has stopped
@@ -274,15 +274,15 @@ func (o *Cancel) apply(m *stateMutator) (Result, error) {
 		return Result{Outcome: Waits}, nil
 	}
 
-	s := m.loadSchedule()
-	m.removePending(s, &t)
-	m.endTask(s, &t, TaskCancelled)
-	m.saveSchedule(s)
+	schedule := m.loadSchedule()
+	m.removePending(schedule, &t)
+	m.endTask(schedule, &t, TaskCancelled)
+	m.saveSchedule(schedule)
 	return Result{}, nil
 }
 
 // removePending removes a pending task from the index or list in which it waits.
-func (m *stateMutator) removePending(s *Schedule, t *Task) {
+func (m *stateMutator) removePending(schedule *Schedule, t *Task) {
 	switch t.Waits {
 	case ForPeer:
 		m.removeReady(t)
@@ -295,7 +295,7 @@ func (m *stateMutator) removePending(s *Schedule, t *Task) {
 	case ForArray:
 		m.delete(key(keyParked, t.Batch, t.ID))
 	}
-	s.Pending--
+	schedule.Pending--
 	t.Ended = m.opCtx.Time
 }
 
@@ -362,16 +362,16 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 		return Result{}, fault.New("task retry", fault.Conflict, "%d is %s", o.ID, t.State)
 	}
 
-	s := m.loadSchedule()
-	if s.Pending+s.Running >= TasksMax {
+	schedule := m.loadSchedule()
+	if schedule.Pending+schedule.Running >= TasksMax {
 		return Result{}, limitError("task retry", TasksMax, "tasks that have not ended")
 	}
 
-	var b Batch
-	m.load(key(keyBatch, t.Batch), &b)
+	var batch Batch
+	m.load(key(keyBatch, t.Batch), &batch)
 	m.delete(key(keyEnded, t.endSeq, t.ID))
-	s.Remembered--
-	s.Pending++
+	schedule.Remembered--
+	schedule.Pending++
 
 	t.State = TaskPending
 	t.Cancelled = false
@@ -388,10 +388,10 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 	// When t ended, an alarm was set to cancel the tasks that wait for t (--after). Remove that alarm. Tasks that it
 	// has already cancelled stay cancelled, and the others now wait for the new attempt.
 	m.disarm(t.ID)
-	m.admitTask(s, &b, &t)
+	m.admitTask(schedule, &batch, &t)
 	m.saveTask(&t)
-	m.save(key(keyBatch, b.First), &b)
-	m.saveSchedule(s)
+	m.save(key(keyBatch, batch.First), &batch)
+	m.saveSchedule(schedule)
 	return Result{ID: t.ID}, nil
 }
 

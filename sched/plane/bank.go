@@ -58,15 +58,15 @@ func unitCountFields(f *wire.FieldCodec, v *[]int64) {
 
 // Model returns the bank of the model.
 func (b *Bank) Model() (*banker.Bank, error) {
-	var ps []banker.Process
+	var processes []banker.Process
 	for _, p := range b.Processes {
-		ps = append(ps, banker.Process{ID: p.Name, Max: p.Claim, Allocated: p.Allocated})
+		processes = append(processes, banker.Process{ID: p.Name, Max: p.Claim, Allocated: p.Allocated})
 	}
-	var ws []banker.Request
+	var waiting []banker.Request
 	for _, w := range b.Waiting {
-		ws = append(ws, banker.Request{ID: w.Name, Want: w.Want, Overtaken: int(w.Overtaken)})
+		waiting = append(waiting, banker.Request{ID: w.Name, Want: w.Want, Overtaken: int(w.Overtaken)})
 	}
-	return banker.Restore(b.Total, ps, ws)
+	return banker.Restore(b.Total, processes, waiting)
 }
 
 // Amount is a number of units of a resource.
@@ -114,24 +114,24 @@ func (o *SetResource) check() error {
 }
 
 func (o *SetResource) apply(m *stateMutator) (Result, error) {
-	b := m.bank()
-	i := slices.Index(b.Types, o.Name)
+	bank := m.bank()
+	i := slices.Index(bank.Types, o.Name)
 	if i < 0 {
 		if err := checkName("bank", o.Name); err != nil {
 			return Result{}, err
 		}
-		if len(b.Types) >= ResourcesMax {
+		if len(bank.Types) >= ResourcesMax {
 			return Result{}, limitError("bank", ResourcesMax, "resources")
 		}
-		i = len(b.Types)
-		b.addResource(o.Name)
+		i = len(bank.Types)
+		bank.addResource(o.Name)
 	}
 
-	b.Total[i] = o.Total
-	if _, err := b.Model(); err != nil {
+	bank.Total[i] = o.Total
+	if _, err := bank.Model(); err != nil {
 		return Result{}, fault.New("bank", fault.Conflict, "%d %s is less than is claimed or held", o.Total, o.Name)
 	}
-	return m.saveBank(b, nil)
+	return m.saveBank(bank, nil)
 }
 
 // addResource adds a resource without claims.
@@ -179,13 +179,13 @@ func checkBank(name string, amounts []Amount) error {
 }
 
 func (o *Register) apply(m *stateMutator) (Result, error) {
-	b := m.bank()
-	claim, err := b.unitVector(o.Claim)
+	bank := m.bank()
+	claim, err := bank.unitVector(o.Claim)
 	if err != nil {
 		return Result{}, err
 	}
 
-	if len(b.Processes) >= BankersMax {
+	if len(bank.Processes) >= BankersMax {
 		return Result{}, limitError("bank", BankersMax, "processes")
 	}
 	if o.Session != 0 {
@@ -194,14 +194,14 @@ func (o *Register) apply(m *stateMutator) (Result, error) {
 		}
 	}
 
-	b.Processes = append(b.Processes, Banker{Name: o.Name, Session: o.Session, Claim: claim,
+	bank.Processes = append(bank.Processes, Banker{Name: o.Name, Session: o.Session, Claim: claim,
 		Allocated: make([]int64, len(claim))})
 
 	// The model checks the new claim. An error undoes the whole op, including addOwned.
-	if _, err := b.Model(); err != nil {
+	if _, err := bank.Model(); err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
-	return m.saveBank(b, nil)
+	return m.saveBank(bank, nil)
 }
 
 // RequestUnits requests more units. Result: Outcome is Done, Waits or Denied. With Try, a request that would wait is
@@ -221,13 +221,13 @@ func (o *RequestUnits) fields(f *wire.FieldCodec) {
 func (o *RequestUnits) check() error { return checkBank(o.Name, o.Want) }
 
 func (o *RequestUnits) apply(m *stateMutator) (Result, error) {
-	b := m.bank()
-	want, err := b.unitVector(o.Want)
+	bank := m.bank()
+	want, err := bank.unitVector(o.Want)
 	if err != nil {
 		return Result{}, err
 	}
 
-	model, err := b.Model()
+	model, err := bank.Model()
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
@@ -240,8 +240,8 @@ func (o *RequestUnits) apply(m *stateMutator) (Result, error) {
 		return Result{}, fault.New("bank", fault.Refused, "%s would have to wait", o.Name)
 	}
 
-	b.setFromModel(model)
-	res, err := m.saveBank(b, nil)
+	bank.setFromModel(model)
+	res, err := m.saveBank(bank, nil)
 	switch outcome {
 	case banker.Waits:
 		res.Outcome = Waits
@@ -268,13 +268,13 @@ func (o *ReleaseUnits) fields(f *wire.FieldCodec) {
 func (o *ReleaseUnits) check() error { return checkBank(o.Name, o.Give) }
 
 func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
-	b := m.bank()
-	give, err := b.unitVector(o.Give)
+	bank := m.bank()
+	give, err := bank.unitVector(o.Give)
 	if err != nil {
 		return Result{}, err
 	}
 
-	model, err := b.Model()
+	model, err := bank.Model()
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
@@ -290,10 +290,10 @@ func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
 	}
 
 	if o.All {
-		m.removeOwned(b.sessionOf(o.Name), keyBank, o.Name)
+		m.removeOwned(bank.sessionOf(o.Name), keyBank, o.Name)
 	}
-	b.setFromModel(model)
-	return m.saveBank(b, granted)
+	bank.setFromModel(model)
+	return m.saveBank(bank, granted)
 }
 
 // CancelRequest cancels a waiting request. Result: Outcome is Done, or Empty if there was none: it may have been
@@ -304,8 +304,8 @@ func (o *CancelRequest) fields(f *wire.FieldCodec) { wire.String(f, &o.Name, Nam
 func (o *CancelRequest) check() error              { return checkReference("bank", o.Name) }
 
 func (o *CancelRequest) apply(m *stateMutator) (Result, error) {
-	b := m.bank()
-	model, err := b.Model()
+	bank := m.bank()
+	model, err := bank.Model()
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
 	}
@@ -314,22 +314,22 @@ func (o *CancelRequest) apply(m *stateMutator) (Result, error) {
 	if err != nil {
 		return Result{Outcome: Empty}, nil
 	}
-	b.setFromModel(model)
-	return m.saveBank(b, granted)
+	bank.setFromModel(model)
+	return m.saveBank(bank, granted)
 }
 
 // leaveBank removes a process whose session has ended.
 func (m *stateMutator) leaveBank(name string) {
-	b := m.bank()
-	model, err := b.Model()
+	bank := m.bank()
+	model, err := bank.Model()
 	if err != nil {
 		m.fail(err)
 		return
 	}
 
 	if _, err := model.Exit(name); err == nil {
-		b.setFromModel(model)
-		m.save(key(keyBank), b)
+		bank.setFromModel(model)
+		m.save(key(keyBank), bank)
 		m.notifyTopic(TopicBank)
 	}
 }
@@ -361,12 +361,13 @@ func (b *Bank) sessionOf(name string) uint64 {
 
 // setFromModel stores the state of the model.
 func (b *Bank) setFromModel(model *banker.Bank) {
-	var ps []Banker
+	var processes []Banker
 	for _, p := range model.Processes() {
-		ps = append(ps, Banker{Name: p.ID, Session: b.sessionOf(p.ID), Claim: p.Max, Allocated: p.Allocated})
+		processes = append(processes, Banker{Name: p.ID, Session: b.sessionOf(p.ID), Claim: p.Max,
+			Allocated: p.Allocated})
 	}
 
-	b.Processes = ps
+	b.Processes = processes
 	b.Waiting = nil
 	for _, r := range model.Waiting() {
 		b.Waiting = append(b.Waiting, BankWait{r.ID, r.Want, uint64(r.Overtaken)})

@@ -30,7 +30,7 @@ type graphProcess struct {
 
 type resourceUnits struct {
 	resource int
-	n        int64
+	count    int64
 }
 
 // NewGraph makes an empty graph.
@@ -105,33 +105,33 @@ func (g *Graph) Check() (d Deadlock) {
 
 // wantsMoreThan reports whether a process wants more than is free.
 func (p *graphProcess) wantsMoreThan(free []int64) bool {
-	return slices.ContainsFunc(p.wants, func(w resourceUnits) bool { return w.n > free[w.resource] })
+	return slices.ContainsFunc(p.wants, func(w resourceUnits) bool { return w.count > free[w.resource] })
 }
 
 // findStuck returns the processes that hold something and can never go on, and the free units after all others have
 // ended.
-func (g *Graph) findStuck() (left []int, free []int64) {
+func (g *Graph) findStuck() (stuck []int, free []int64) {
 	free = slices.Clone(g.free)
 	for i, p := range g.processes {
 		if len(p.holds) > 0 {
-			left = append(left, i)
+			stuck = append(stuck, i)
 		}
 	}
 
 	for {
-		n := len(left)
-		left = slices.DeleteFunc(left, func(i int) bool {
+		n := len(stuck)
+		stuck = slices.DeleteFunc(stuck, func(i int) bool {
 			p := &g.processes[i]
 			if p.wantsMoreThan(free) {
 				return false
 			}
 			for _, h := range p.holds {
-				free[h.resource] += h.n
+				free[h.resource] += h.count
 			}
 			return true
 		})
-		if len(left) == n {
-			return left, free
+		if len(stuck) == n {
+			return stuck, free
 		}
 	}
 }
@@ -155,7 +155,7 @@ func (g *Graph) edgesAmong(among []int) (edges []waitfor.Edge) {
 	for _, i := range among {
 		p := &g.processes[i]
 		for _, w := range p.wants {
-			if w.n <= g.free[w.resource] {
+			if w.count <= g.free[w.resource] {
 				continue
 			}
 			for _, h := range holders[w.resource] {
@@ -193,16 +193,16 @@ func (g *Graph) chooseVictims(stuck []int) []string {
 		}
 		for _, h := range p.holds { // a victim gives back what it holds
 			if k, known := column[h.resource]; known {
-				free[k] += h.n
+				free[k] += h.count
 			}
 		}
 	}
 
-	row := func(us []resourceUnits) []int64 {
+	row := func(units []resourceUnits) []int64 {
 		v := make([]int64, len(free))
-		for _, u := range us {
+		for _, u := range units {
 			if k, known := column[u.resource]; known {
-				v[k] += u.n
+				v[k] += u.count
 			}
 		}
 		return v
@@ -251,11 +251,11 @@ func (g *Graph) DOT() string {
 		for _, h := range p.holds {
 			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\"];\n", quoteDOT("r:"+g.resources[h.resource]),
 				quoteDOT("p:"+p.name),
-				h.n)
+				h.count)
 		}
 		for _, w := range p.wants {
 			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\", style=dashed];\n", quoteDOT("p:"+p.name),
-				quoteDOT("r:"+g.resources[w.resource]), w.n)
+				quoteDOT("r:"+g.resources[w.resource]), w.count)
 		}
 	}
 
@@ -320,7 +320,7 @@ func (g *Graph) addBank(b Bank, owner func(uint64) string) {
 
 // cycleOf returns the cycle on which the process of a session is, or nil.
 func (m *stateMutator) cycleOf(session uint64) []string {
-	r, err := View{r: m.tx}.answerGraph()
+	r, err := View{reader: m.tx}.answerGraph()
 	if err != nil {
 		m.fail(err)
 		return nil

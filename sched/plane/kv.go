@@ -115,14 +115,14 @@ func checkKV(k string, v []byte) error {
 }
 
 func (o *Commit) apply(m *stateMutator) (Result, error) {
-	c := m.counters()
-	before := *c
+	counters := m.counters()
+	before := *counters
 
-	t := o.Txn
+	txn := o.Txn
 	for _, fence := range o.Fences {
 		if !m.isGrantValid(fence.Semaphore, fence.Token) {
 			// this never holds
-			t = kv.Txn{If: []kv.Condition{{Key: "\x00", Field: kv.Version, Number: ^uint64(0)}}, Else: o.Else}
+			txn = kv.Txn{If: []kv.Condition{{Key: "\x00", Field: kv.Version, Number: ^uint64(0)}}, Else: o.Else}
 		}
 	}
 
@@ -131,8 +131,8 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 		accountsBefore = append(accountsBefore, *m.account(name))
 	}
 
-	mem := &kvMemory{m: m, user: o.User, peer: o.Peer}
-	out := kv.Run(mem, t, c.Revision+1)
+	mem := &kvMemory{mutator: m, user: o.User, peer: o.Peer}
+	out := kv.Run(mem, txn, counters.Revision+1)
 	if mem.bindErr != nil {
 		return Result{}, mem.bindErr
 	}
@@ -142,36 +142,36 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 	}
 
 	// A memory that is above a limit may still shrink or stay as it is.
-	if c.Keys > KeysMax && c.Keys > before.Keys {
+	if counters.Keys > KeysMax && counters.Keys > before.Keys {
 		return Result{}, limitError("kv", KeysMax, "keys")
 	}
-	if c.KeyBytes > KeyBytes && c.KeyBytes > before.KeyBytes {
+	if counters.KeyBytes > KeyBytes && counters.KeyBytes > before.KeyBytes {
 		return Result{}, limitError("kv", KeyBytes, "bytes of keys and values")
 	}
 
 	m.recordRevision(out.Events)
 	out.Events = nil
-	out.Found = answerEntries(t, out)
-	return Result{KV: &out, Revision: c.Revision}, nil
+	out.Found = answerEntries(txn, out)
+	return Result{KV: &out, Revision: counters.Revision}, nil
 }
 
 // answerEntries returns the entries for the answer. Only entries that a step asked for have their values.
-func answerEntries(t kv.Txn, o kv.Outcome) []*kv.Entry {
-	steps := t.Then
-	if !o.Held {
-		steps = t.Else
+func answerEntries(txn kv.Txn, outcome kv.Outcome) []*kv.Entry {
+	steps := txn.Then
+	if !outcome.Held {
+		steps = txn.Else
 	}
-	for i, e := range o.Found {
+	for i, e := range outcome.Found {
 		if e != nil && steps[i].Do != kv.Get {
 			e.Value = nil
 		}
 	}
-	return o.Found
+	return outcome.Found
 }
 
 // kvMemory is the replicated map as a Memory of the model.
 type kvMemory struct {
-	m          *stateMutator
+	mutator    *stateMutator
 	user, peer string // who sets keys
 	bindErr    error  // why a key could not be bound to a session
 }
@@ -185,7 +185,7 @@ func (x *kvMemory) Load(k string) (kv.Entry, bool) {
 }
 
 func (x *kvMemory) load(k string) (e ownedEntry, ok bool) {
-	ok = x.m.load(key(keyEntry, k), &e)
+	ok = x.mutator.load(key(keyEntry, k), &e)
 	return e, ok
 }
 
@@ -195,38 +195,38 @@ func (x *kvMemory) Store(e kv.Entry) {
 	if found {
 		x.addUsage(old, -1)
 		if old.Lease != 0 && old.Lease != e.Lease {
-			x.m.removeOwned(old.Lease, keyEntry, e.Key)
+			x.mutator.removeOwned(old.Lease, keyEntry, e.Key)
 		}
 	}
 
 	if e.Lease != 0 {
-		if err := x.m.addOwned(e.Lease, keyEntry, e.Key); err != nil && x.bindErr == nil {
+		if err := x.mutator.addOwned(e.Lease, keyEntry, e.Key); err != nil && x.bindErr == nil {
 			x.bindErr = err
 		}
 	}
 
 	updated := ownedEntry{kvEntry(e), x.user, x.peer}
 	x.addUsage(updated, 1)
-	x.m.save(key(keyEntry, e.Key), &updated)
+	x.mutator.save(key(keyEntry, e.Key), &updated)
 }
 
 // Remove implements kv.Memory.
 func (x *kvMemory) Remove(e kv.Entry) {
 	if e.Lease != 0 {
-		x.m.removeOwned(e.Lease, keyEntry, e.Key)
+		x.mutator.removeOwned(e.Lease, keyEntry, e.Key)
 	}
 	old, _ := x.load(e.Key)
 	x.addUsage(old, -1)
-	x.m.delete(key(keyEntry, e.Key))
+	x.mutator.delete(key(keyEntry, e.Key))
 }
 
 func (x *kvMemory) addUsage(e ownedEntry, sign int) {
 	size := uint64(sign * (len(e.Key) + len(e.Value)))
-	c := x.m.counters()
+	c := x.mutator.counters()
 	c.Keys += uint64(sign)
 	c.KeyBytes += size
 	for _, name := range accountsOf(e.User, e.Peer) {
-		a := x.m.account(name)
+		a := x.mutator.account(name)
 		a.Keys += uint64(sign)
 		a.Bytes += size
 	}
@@ -235,7 +235,7 @@ func (x *kvMemory) addUsage(e ownedEntry, sign int) {
 // dropKeys deletes the keys of an ended session, as one revision.
 func (m *stateMutator) dropKeys(keys []string) {
 	var events []kv.Event
-	mem := &kvMemory{m: m}
+	mem := &kvMemory{mutator: m}
 	for _, k := range keys {
 		if e, ok := mem.Load(k); ok {
 			mem.Remove(e)
@@ -251,30 +251,30 @@ func (m *stateMutator) recordRevision(events []kv.Event) {
 		return
 	}
 
-	c := m.counters()
-	c.Revision++
+	counters := m.counters()
+	counters.Revision++
 	for i, e := range events {
 		b := encode((*kvEvent)(&e))
-		m.putRaw(key(keyEvent, c.Revision, uint64(i)), b)
-		c.Events++
-		c.EventLen += uint64(len(b))
+		m.putRaw(key(keyEvent, counters.Revision, uint64(i)), b)
+		counters.Events++
+		counters.EventLen += uint64(len(b))
 	}
 
 	m.notifyTopic(TopicKeys)
-	for m.err == nil && (c.Events > HistoryMax || c.EventLen > HistoryLen) {
+	for m.err == nil && (counters.Events > HistoryMax || counters.EventLen > HistoryLen) {
 		m.forgetRevision()
 	}
 }
 
 // forgetRevision removes the events of the oldest revision.
 func (m *stateMutator) forgetRevision() {
-	c := m.counters()
-	oldest := c.Compacted + 1
+	counters := m.counters()
+	oldest := counters.Compacted + 1
 	keys, values := m.scanKeys(key(keyEvent, oldest), nil, OwnedMax)
 	for i, k := range keys {
 		m.delete(k)
-		c.Events--
-		c.EventLen -= uint64(len(values[i]))
+		counters.Events--
+		counters.EventLen -= uint64(len(values[i]))
 	}
-	c.Compacted = oldest
+	counters.Compacted = oldest
 }

@@ -42,31 +42,32 @@ func (l *Local) Do(o *Commit) (Result, error) {
 }
 
 // Answer answers AskEntry, AskList and AskSince.
-func (l *Local) Answer(a Ask) (r Reply, err error) {
+func (l *Local) Answer(ask Ask) (reply Reply, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r.Revision = l.store.Revision()
+	reply.Revision = l.store.Revision()
 
-	switch a.What {
+	switch ask.What {
 	case AskEntry:
-		e, ok := l.store.Get(a.Name)
+		e, ok := l.store.Get(ask.Name)
 		if !ok {
-			return r, fault.New("kv get", fault.NotExist, "%s", a.Name)
+			return reply, fault.New("kv get", fault.NotExist, "%s", ask.Name)
 		}
-		r.Entries = []kv.Entry{e}
+		reply.Entries = []kv.Entry{e}
 	case AskList:
-		r.Entries, r.More = limitList(l.store.List(a.Name, a.After, a.limit()+1), a.limit(), func(e kv.Entry) int {
-			return len(e.Key) + len(e.Value)
-		})
+		reply.Entries, reply.More = limitList(l.store.List(ask.Name, ask.After, ask.limit()+1), ask.limit(),
+			func(e kv.Entry) int {
+				return len(e.Key) + len(e.Value)
+			})
 	case AskSince:
-		r.Events, err = l.store.Since(a.From, a.limit())
+		reply.Events, err = l.store.Since(ask.From, ask.limit())
 		if errors.Is(err, kv.ErrCompacted) {
-			err = fault.New("kv watch", fault.Stale, "revision %d: the history no longer reaches back so far", a.From)
+			err = fault.New("kv watch", fault.Stale, "revision %d: the history no longer reaches back so far", ask.From)
 		}
 	default:
 		err = fault.New("kv", fault.Unsupported, "a peer's own memory has only keys and values")
 	}
-	return r, err
+	return reply, err
 }
 
 // EncodeResult encodes a result of Local. ResultOf decodes results of the log.

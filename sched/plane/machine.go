@@ -119,9 +119,9 @@ func (m *stateMutator) nextToken() uint64 {
 	return c.Last
 }
 
-func (m *stateMutator) notifyTopic(t string) {
-	if !slices.Contains(m.change.Topics, t) {
-		m.change.Topics = append(m.change.Topics, t)
+func (m *stateMutator) notifyTopic(topic string) {
+	if !slices.Contains(m.change.Topics, topic) {
+		m.change.Topics = append(m.change.Topics, topic)
 	}
 }
 
@@ -131,26 +131,26 @@ func (m *stateMutator) fail(err error) {
 	}
 }
 
-func (m *stateMutator) load(k []byte, r encodable) bool {
-	ok, err := loadRecord(m.tx, k, r)
+func (m *stateMutator) load(k []byte, record encodable) bool {
+	ok, err := loadRecord(m.tx, k, record)
 	if err != nil {
 		m.fail(err)
 	}
 	return ok && err == nil
 }
 
-func loadRecord(tx stateReader, k []byte, r encodable) (bool, error) {
+func loadRecord(tx stateReader, k []byte, record encodable) (bool, error) {
 	b, ok, err := tx.Get(k)
 	if err != nil || !ok {
 		return false, err
 	}
-	if err := decode(b, r); err != nil {
+	if err := decode(b, record); err != nil {
 		return false, fault.WrapKind("plane read", fault.Corrupt, err)
 	}
 	return true, nil
 }
 
-func (m *stateMutator) save(k []byte, r encodable) { m.putRaw(k, encode(r)) }
+func (m *stateMutator) save(k []byte, record encodable) { m.putRaw(k, encode(record)) }
 
 func (m *stateMutator) putRaw(k, v []byte) {
 	if len(v) > recordBytesMax {

@@ -100,12 +100,12 @@ func TopicQueue(name string) string { return "q" + name }
 func TopicCopies(session uint64) string { return "c" + strconv.FormatUint(session, 10) }
 
 // Apply implements state.Part.
-func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
+func (p Part) Apply(tx state.Tx, opCtx state.ProposalContext, body []byte) ([]byte, any, error) {
 	op, err := decodeOp(body)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := checkPermission(c.Role, op); err != nil {
+	if err := checkPermission(opCtx.Role, op); err != nil {
 		return nil, nil, err
 	}
 
@@ -115,7 +115,7 @@ func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, 
 		}
 	}
 
-	m := &stateMutator{opCtx: c}
+	m := &stateMutator{opCtx: opCtx}
 	var res Result
 	err = state.Try(tx, func(tx state.Tx) (err error) {
 		m.tx = tx
@@ -133,7 +133,7 @@ func (p Part) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, 
 		return nil, nil, err
 	}
 
-	res.Index = c.Index
+	res.Index = opCtx.Index
 	answer := encode(&res)
 	if len(answer) > resultBytesMax {
 		return nil, nil, fault.New("plane", fault.TooBig, "the answer is of more than %d bytes: ask for less at once",

@@ -64,12 +64,12 @@ type processTable struct {
 
 func (m *stateMutator) loadProcesses() *processTable {
 	const usual = 2 * ProcessesKept
-	ps := &processTable{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
-	all := make([]proc.Process, 0, usual)
+	procs := &processTable{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
+	processes := make([]proc.Process, 0, usual)
 	if err := forEachRecord(m.tx, key(keyProcess), nil, noLimit, func(p *Process) bool {
-		all = append(all, p.Process)
-		ps.tasks[p.PID] = p.Task
-		ps.stored[p.PID] = p
+		processes = append(processes, p.Process)
+		procs.tasks[p.PID] = p.Task
+		procs.stored[p.PID] = p
 		return true
 	}); err != nil {
 		m.fail(err)
@@ -77,12 +77,12 @@ func (m *stateMutator) loadProcesses() *processTable {
 
 	next := countRecord(1)
 	m.load(key(keyNextProcess), &next)
-	table, err := proc.Restore(proc.Options{Max: ProcessesMax, Keep: ProcessesKept}, proc.PID(next), all)
+	table, err := proc.Restore(proc.Options{Max: ProcessesMax, Keep: ProcessesKept}, proc.PID(next), processes)
 	if err != nil {
 		panic("processes: " + err.Error())
 	}
-	ps.Table = table
-	return ps
+	procs.Table = table
+	return procs
 }
 
 // countRecord is a number as a record.
@@ -91,20 +91,20 @@ type countRecord uint64
 func (c *countRecord) fields(f *wire.FieldCodec) { wire.Uints(f, (*uint64)(c)) }
 
 // saveProcesses stores the processes that have changed.
-func (m *stateMutator) saveProcesses(ps *processTable) {
-	next := countRecord(ps.Next())
+func (m *stateMutator) saveProcesses(procs *processTable) {
+	next := countRecord(procs.Next())
 	m.save(key(keyNextProcess), &next)
 
-	for _, p := range ps.List() {
-		if current := (Process{p, ps.tasks[p.PID]}); !current.equal(ps.stored[p.PID]) {
+	for _, p := range procs.List() {
+		if current := (Process{p, procs.tasks[p.PID]}); !current.equal(procs.stored[p.PID]) {
 			changed := current // copy here, so that only changed processes are allocated
 			m.save(key(keyProcess, uint64(p.PID)), &changed)
 		}
-		delete(ps.stored, p.PID)
+		delete(procs.stored, p.PID)
 	}
 
 	// The loop above has removed all processes that still exist, so the table has dropped the remaining ones.
-	for pid := range ps.stored { // in any order: each has a key of its own
+	for pid := range procs.stored { // in any order: each has a key of its own
 		m.delete(key(keyProcess, uint64(pid)))
 	}
 
@@ -153,9 +153,9 @@ func (m *stateMutator) endProcessOf(t *Task) {
 		m.table.ended = m.table.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil || m.table.ended
 		return
 	}
-	ps := m.loadProcesses()
-	if ps.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil {
-		m.saveProcesses(ps)
+	procs := m.loadProcesses()
+	if procs.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil {
+		m.saveProcesses(procs)
 	}
 }
 
@@ -214,40 +214,40 @@ func (o *Processes) check() error {
 }
 
 func (o *Processes) apply(m *stateMutator) (Result, error) {
-	ps := m.loadProcesses()
-	res, err := o.applyToTable(m, ps)
+	procs := m.loadProcesses()
+	res, err := o.applyToTable(m, procs)
 	if err != nil {
 		return Result{}, processError(o.PID, err)
 	}
-	m.saveProcesses(ps)
+	m.saveProcesses(procs)
 	return res, nil
 }
 
-func (o *Processes) applyToTable(m *stateMutator, ps *processTable) (res Result, err error) {
+func (o *Processes) applyToTable(m *stateMutator, procs *processTable) (res Result, err error) {
 	pid := proc.PID(o.PID)
 	signal := proc.Signal(o.Signal)
 	var affected []proc.PID
 
 	switch o.Do {
 	case ProcessCreate:
-		return o.create(ps)
+		return o.create(procs)
 	case ProcessSignal:
 		affected = []proc.PID{pid}
-		err = ps.Signal(pid, signal)
+		err = procs.Signal(pid, signal)
 	case ProcessSignalAll:
-		affected, err = ps.SignalGroup(pid, signal)
+		affected, err = procs.SignalGroup(pid, signal)
 	case ProcessTerminate:
 		signal = proc.Kill
-		affected, err = ps.Terminate(pid)
+		affected, err = procs.Terminate(pid)
 	case ProcessGroup:
-		err = ps.SetGroup(pid, proc.PID(o.Other))
+		err = procs.SetGroup(pid, proc.PID(o.Other))
 	case ProcessExit:
-		if ps.tasks[pid] != 0 {
+		if procs.tasks[pid] != 0 {
 			return res, fault.New("process", fault.Refused, "%d is a task: its program ends it", pid)
 		}
-		err = ps.Exit(pid, int(o.Status))
+		err = procs.Exit(pid, int(o.Status))
 	case ProcessPause:
-		err = setWaiting(ps.Table, pid, o.Status != 0)
+		err = setWaiting(procs.Table, pid, o.Status != 0)
 	case ProcessBind:
 		if o.Status != 0 {
 			m.removeOwned(o.Other, keyProcess, o.Node)
@@ -255,7 +255,7 @@ func (o *Processes) applyToTable(m *stateMutator, ps *processTable) (res Result,
 		}
 		return res, m.addOwned(o.Other, keyProcess, o.Node)
 	case ProcessWait:
-		child, status, err := ps.Wait(pid, proc.PID(o.Other))
+		child, status, err := procs.Wait(pid, proc.PID(o.Other))
 		if errors.Is(err, proc.ErrNoChild) {
 			return Result{Outcome: Waits}, nil
 		}
@@ -267,54 +267,54 @@ func (o *Processes) applyToTable(m *stateMutator, ps *processTable) (res Result,
 	for _, p := range affected {
 		res.Gone = append(res.Gone, uint64(p))
 		if err == nil {
-			m.signalTask(ps.tasks[p], signal)
+			m.signalTask(procs.tasks[p], signal)
 		}
 	}
 	return res, err
 }
 
 // setWaiting moves a process from RUNNING to WAITING, or back. Nothing happens if it is there.
-func setWaiting(ps *proc.Table, pid proc.PID, waits bool) error {
-	p, err := ps.Find(pid)
+func setWaiting(table *proc.Table, pid proc.PID, waits bool) error {
+	p, err := table.Find(pid)
 	switch {
 	case err != nil:
 		return err
 	case waits && p.State == proc.Ready && !p.Stopped: // CONT has left it so
-		return errors.Join(ps.Move(pid, proc.Running), ps.Move(pid, proc.Waiting))
+		return errors.Join(table.Move(pid, proc.Running), table.Move(pid, proc.Waiting))
 	case waits && p.State == proc.Running:
-		return ps.Move(pid, proc.Waiting)
+		return table.Move(pid, proc.Waiting)
 	case !waits && p.State == proc.Waiting:
-		if err := ps.Move(pid, proc.Ready); err != nil || p.Stopped {
+		if err := table.Move(pid, proc.Ready); err != nil || p.Stopped {
 			return err // CONT lets it run
 		}
-		return ps.Move(pid, proc.Running)
+		return table.Move(pid, proc.Running)
 	}
 	return nil
 }
 
 // loseNode ends the processes of a peer that are not tasks, because the machine has failed or restarted.
 func (m *stateMutator) loseNode(node string) {
-	ps := m.loadProcesses()
+	procs := m.loadProcesses()
 	hasTasks := false
-	for _, p := range ps.List() {
+	for _, p := range procs.List() {
 		if p.Node == node && p.Alive() && p.Parent != 0 {
-			if ps.tasks[p.PID] != 0 {
+			if procs.tasks[p.PID] != 0 {
 				hasTasks = true // its own session ends it
-			} else if err := ps.Exit(p.PID, proc.StatusKill); err != nil {
+			} else if err := procs.Exit(p.PID, proc.StatusKill); err != nil {
 				panic("processes: " + err.Error())
 			}
 		}
 	}
 
 	if !hasTasks {
-		_, _ = ps.RemoveNode(node) // an error: it has no processes
+		_, _ = procs.RemoveNode(node) // an error: it has no processes
 	}
-	m.saveProcesses(ps)
+	m.saveProcesses(procs)
 }
 
-func (o *Processes) create(ps *processTable) (Result, error) {
+func (o *Processes) create(procs *processTable) (Result, error) {
 	parent := proc.PID(o.PID)
-	init, err := ps.initProcess(o.Node)
+	init, err := procs.initProcess(o.Node)
 	if err != nil {
 		return Result{}, err
 	}
@@ -322,20 +322,20 @@ func (o *Processes) create(ps *processTable) (Result, error) {
 		parent = init
 	}
 
-	pid, err := ps.Fork(parent, o.Node, o.Name)
+	pid, err := procs.Fork(parent, o.Node, o.Name)
 	if err == nil {
-		err = errors.Join(ps.Move(pid, proc.Ready), ps.Move(pid, proc.Running))
+		err = errors.Join(procs.Move(pid, proc.Ready), procs.Move(pid, proc.Running))
 	}
 	return Result{ID: uint64(pid)}, err
 }
 
 // signalTask applies a signal for a process to its running task.
-func (m *stateMutator) signalTask(id uint64, s proc.Signal) {
+func (m *stateMutator) signalTask(id uint64, signal proc.Signal) {
 	var t Task
 	if id == 0 || !m.load(key(keyTask, id), &t) || t.State != TaskRunning {
 		return
 	}
-	switch s {
+	switch signal {
 	case proc.Stop:
 		t.Stopped = true
 	case proc.Cont:
@@ -365,22 +365,22 @@ func processError(pid uint64, err error) error {
 }
 
 // Processes returns the process table by number.
-func (v View) Processes() (all []Process, err error) {
-	err = forEachRecord(v.r, key(keyProcess), nil, noLimit, func(p *Process) bool {
-		all = append(all, *p)
+func (v View) Processes() (processes []Process, err error) {
+	err = forEachRecord(v.reader, key(keyProcess), nil, noLimit, func(p *Process) bool {
+		processes = append(processes, *p)
 		return true
 	})
-	return all, err
+	return processes, err
 }
 
 // Table returns the process table of the model for an answer to AskProcesses.
 func (r Reply) Table() (*proc.Table, error) {
-	var all []proc.Process
+	var processes []proc.Process
 	next := proc.PID(1)
 	for _, p := range r.Processes {
-		all = append(all, p.Process)
+		processes = append(processes, p.Process)
 		next = max(next, p.PID+1)
 	}
-	t, err := proc.Restore(proc.Options{}, next, all)
+	t, err := proc.Restore(proc.Options{}, next, processes)
 	return t, fault.WrapKind("processes", fault.Corrupt, err)
 }

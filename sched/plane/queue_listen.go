@@ -106,24 +106,24 @@ func (m *stateMutator) endListen(queue string, session uint64) {
 }
 
 // listeners returns the sessions that wait for named senders, with everything that may end their wait.
-func (v View) listeners(sessions []Session) (all []Listener, err error) {
-	err = forEachRecord(v.r, key(keyListener), nil, replyItemsMax, func(l *Listener) bool {
-		all = append(all, *l)
+func (v View) listeners(sessions []Session) (listeners []Listener, err error) {
+	err = forEachRecord(v.reader, key(keyListener), nil, replyItemsMax, func(l *Listener) bool {
+		listeners = append(listeners, *l)
 		return true
 	})
-	for i := range all {
+	for i := range listeners {
 		if err == nil {
-			err = v.addHolders(&all[i], sessions)
+			err = v.addHolders(&listeners[i], sessions)
 		}
 	}
-	return all, err
+	return listeners, err
 }
 
 // addHolders adds the processes that hold a message of the queue, because they may give it back. A message that no
 // session holds comes back by itself.
 func (v View) addHolders(l *Listener, sessions []Session) error {
 	var q Queue
-	exists, err := loadRecord(v.r, key(keyQueue, l.Queue), &q)
+	exists, err := loadRecord(v.reader, key(keyQueue, l.Queue), &q)
 	if err != nil {
 		return err
 	}

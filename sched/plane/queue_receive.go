@@ -70,8 +70,8 @@ func (o *Receive) apply(m *stateMutator) (Result, error) {
 // nextMessage returns the first message that may be received, and its key.
 func (m *stateMutator) nextMessage(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
 	if o.Session != 0 && slices.Contains(q.Subscribers, o.Session) {
-		if ks, vs := m.scanKeys(key(keyMessage, q.Name, nameEnd, o.Session), nil, 1); len(ks) > 0 {
-			return ks[0], m.decodeMessage(vs[0]), true
+		if keys, values := m.scanKeys(key(keyMessage, q.Name, nameEnd, o.Session), nil, 1); len(keys) > 0 {
+			return keys[0], m.decodeMessage(values[0]), true
 		}
 	}
 	if o.Own {
@@ -79,13 +79,13 @@ func (m *stateMutator) nextMessage(q *Queue, o *Receive) (k []byte, msg Message,
 	}
 
 	sharedPrefix := key(keyMessage, q.Name, nameEnd, uint64(0))
-	ks, vs := m.scanKeys(sharedPrefix, key(keyMessage, q.Name, nameEnd, uint64(0), q.Low), 1)
-	if len(ks) == 0 {
+	keys, values := m.scanKeys(sharedPrefix, key(keyMessage, q.Name, nameEnd, uint64(0), q.Low), 1)
+	if len(keys) == 0 {
 		return nil, msg, false
 	}
-	msg = m.decodeMessage(vs[0])
+	msg = m.decodeMessage(values[0])
 	q.Low = msg.Number + 1
-	return ks[0], msg, true
+	return keys[0], msg, true
 }
 
 // decodeMessage decodes a stored message.

@@ -58,15 +58,15 @@ func (o *Send) apply(m *stateMutator) (Result, error) {
 	return Result{ID: msg.Number}, nil
 }
 
-// checkRoom returns an error if n messages of the given size do not fit.
-func (q *Queue) checkRoom(bytes, n int) error {
+// checkRoom returns an error if count messages of the given size do not fit.
+func (q *Queue) checkRoom(bytes, count int) error {
 	if q.Ending {
 		return fault.New("queue", fault.Conflict, "%s is being deleted", q.Name)
 	}
-	if q.Ready+q.InFlight+uint64(n) > q.MessagesMax {
+	if q.Ready+q.InFlight+uint64(count) > q.MessagesMax {
 		return fault.New("queue", fault.Quota, "%s is full: %d messages", q.Name, q.MessagesMax)
 	}
-	if q.Bytes+uint64(bytes*n) > QueueBytes {
+	if q.Bytes+uint64(bytes*count) > QueueBytes {
 		return fault.New("queue", fault.Quota, "%s is full: %d bytes", q.Name, q.Bytes)
 	}
 	return nil
@@ -84,14 +84,14 @@ func (m *stateMutator) rememberKey(q *Queue, k string, number uint64) {
 		return
 	}
 
-	ks, vs := m.scanKeys(key(keyRepeated, q.Name, nameEnd), key(keyRepeated, q.Name, nameEnd, q.FirstRepeat), 2)
-	if len(ks) < 2 {
+	keys, values := m.scanKeys(key(keyRepeated, q.Name, nameEnd), key(keyRepeated, q.Name, nameEnd, q.FirstRepeat), 2)
+	if len(keys) < 2 {
 		return
 	}
-	m.delete(ks[0])
-	m.delete(key(keyRepeat, q.Name, nameEnd, string(vs[0])))
+	m.delete(keys[0])
+	m.delete(key(keyRepeat, q.Name, nameEnd, string(values[0])))
 	q.Repeats--
-	q.FirstRepeat = binary.BigEndian.Uint64(ks[1][len(ks[1])-8:])
+	q.FirstRepeat = binary.BigEndian.Uint64(keys[1][len(keys[1])-8:])
 }
 
 // Broadcast sends a copy to each session that subscribes to the queue now. Result: Count is the number of copies.
@@ -159,11 +159,11 @@ func (m *stateMutator) unsubscribe(name string, session uint64) {
 		return
 	}
 	q.Subscribers = slices.DeleteFunc(q.Subscribers, func(s uint64) bool { return s == session })
-	ks, vs := m.scanKeys(key(keyMessage, name, nameEnd, session), nil, deleteBatchMax)
-	for i, k := range ks {
+	keys, values := m.scanKeys(key(keyMessage, name, nameEnd, session), nil, deleteBatchMax)
+	for i, k := range keys {
 		m.delete(k)
 		q.Ready--
-		q.Bytes -= uint64(len(m.decodeMessage(vs[i]).Body))
+		q.Bytes -= uint64(len(m.decodeMessage(values[i]).Body))
 	}
 	m.saveQueue(&q)
 }

@@ -124,11 +124,11 @@ func (o *SetQuota) check() error {
 	return checkName("quota", name)
 }
 
-func (o *SetQuota) limitedThings() (of []string) {
+func (o *SetQuota) limitedThings() (things []string) {
 	for _, l := range o.Limits {
-		of = append(of, l.Of)
+		things = append(things, l.Of)
 	}
-	return of
+	return things
 }
 
 func (o *SetQuota) apply(m *stateMutator) (Result, error) {
@@ -157,17 +157,17 @@ func (m *stateMutator) account(name string) *Account {
 // saveAccounts stores the accounts that the op has used. An account without limits and usage is removed. fault.Quota:
 // there are too many.
 func (m *stateMutator) saveAccounts() {
-	c := m.counters
+	counters := m.counters
 	for _, name := range slices.Sorted(maps.Keys(m.accounts)) {
 		a := m.accounts[name]
 		needed := len(a.Limits) > 0 || a.Keys+a.Tasks > 0
 		switch {
 		case !needed && a.stored:
 			m.delete(key(keyAccount, name))
-			c().Accounts--
+			counters().Accounts--
 		case needed && !a.stored:
-			c().Accounts++
-			if c().Accounts > AccountsMax {
+			counters().Accounts++
+			if counters().Accounts > AccountsMax {
 				m.forgetAccount()
 			}
 		}
@@ -179,8 +179,8 @@ func (m *stateMutator) saveAccounts() {
 
 // forgetAccount removes an account that only has an outdated count of tasks. fault.Quota: there is none.
 func (m *stateMutator) forgetAccount() {
-	_, vs := m.scanKeys(key(keyAccount), nil, AccountsMax)
-	for _, v := range vs {
+	_, values := m.scanKeys(key(keyAccount), nil, AccountsMax)
+	for _, v := range values {
 		var a Account
 		if err := decode(v, &a); err != nil || len(a.Limits) > 0 || a.Keys > 0 || m.accounts[a.Name] != nil {
 			continue
@@ -231,15 +231,15 @@ func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 func (m *stateMutator) checkMemory(before []Account) error {
 	for _, old := range before {
 		a := m.account(old.Name)
-		for _, x := range []struct {
+		for _, usage := range []struct {
 			of       string
 			had, has uint64
 		}{{OfKeys, old.Keys, a.Keys}, {OfBytes, old.Bytes, a.Bytes}} {
-			if x.has <= x.had {
+			if usage.has <= usage.had {
 				continue
 			}
-			if l, ok := m.limitOf(a, x.of); ok && x.has > l.Most {
-				return quotaError(a, l, "at most %d, and this would make %d", l.Most, x.has)
+			if l, ok := m.limitOf(a, usage.of); ok && usage.has > l.Most {
+				return quotaError(a, l, "at most %d, and this would make %d", l.Most, usage.has)
 			}
 		}
 	}
@@ -265,10 +265,10 @@ func quotaError(a *Account, l Limit, format string, args ...any) error {
 }
 
 // Accounts returns all accounts by name.
-func (v View) Accounts() (all []Account, err error) {
-	err = forEachRecord(v.r, key(keyAccount), nil, AccountsMax, func(a *Account) bool {
-		all = append(all, *a)
+func (v View) Accounts() (accounts []Account, err error) {
+	err = forEachRecord(v.reader, key(keyAccount), nil, AccountsMax, func(a *Account) bool {
+		accounts = append(accounts, *a)
 		return true
 	})
-	return all, err
+	return accounts, err
 }

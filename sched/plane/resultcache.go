@@ -39,8 +39,8 @@ func (x *cachedResult) fields(f *wire.FieldCodec) {
 }
 
 // cacheResult enters the result of t in the cache, if the submitter or the runtime guarantees that it is repeatable.
-func (m *stateMutator) cacheResult(s *Schedule, t *Task) {
-	if len(t.Same) == 0 || s.Results == 0 || (!t.TrustCache && !t.Repeatable) {
+func (m *stateMutator) cacheResult(schedule *Schedule, t *Task) {
+	if len(t.Same) == 0 || schedule.Results == 0 || (!t.TrustCache && !t.Repeatable) {
 		return
 	}
 
@@ -48,46 +48,46 @@ func (m *stateMutator) cacheResult(s *Schedule, t *Task) {
 	if m.load(key(keyCached, string(t.Same)), &old) {
 		m.delete(key(keyCachedOrder, old.Number))
 	} else {
-		s.cached++
+		schedule.cached++
 	}
 
-	x := cachedResult{Task: t.ID, At: m.opCtx.Time, Number: m.nextToken()}
-	m.save(key(keyCached, string(t.Same)), &x)
-	m.putRaw(key(keyCachedOrder, x.Number), t.Same)
-	m.pruneResults(s)
+	entry := cachedResult{Task: t.ID, At: m.opCtx.Time, Number: m.nextToken()}
+	m.save(key(keyCached, string(t.Same)), &entry)
+	m.putRaw(key(keyCachedOrder, entry.Number), t.Same)
+	m.pruneResults(schedule)
 }
 
 // pruneResults removes the oldest results above the limit.
-func (m *stateMutator) pruneResults(s *Schedule) {
-	if s.cached <= s.Results {
+func (m *stateMutator) pruneResults(schedule *Schedule) {
+	if schedule.cached <= schedule.Results {
 		return
 	}
-	keys, digests := m.scanKeys(key(keyCachedOrder), nil, int(s.cached-s.Results))
+	keys, digests := m.scanKeys(key(keyCachedOrder), nil, int(schedule.cached-schedule.Results))
 	for i, k := range keys {
 		m.delete(k)
 		m.delete(key(keyCached, string(digests[i])))
-		s.cached--
+		schedule.cached--
 	}
 }
 
 // reuseResult looks for t in the cache of results. If it returns true, it has copied the result into t, and the caller
 // must end t. With --cached, t accepts any cached result. Without --cached, t accepts only a result that the runtime
 // has verified as repeatable.
-func (m *stateMutator) reuseResult(s *Schedule, t *Task) bool {
-	if len(t.Same) == 0 || s.Results == 0 {
+func (m *stateMutator) reuseResult(schedule *Schedule, t *Task) bool {
+	if len(t.Same) == 0 || schedule.Results == 0 {
 		return false
 	}
 
 	var entry cachedResult
 	var earlier Task
-	if !m.load(key(keyCached, string(t.Same)), &entry) || !m.isFresh(entry, s) ||
+	if !m.load(key(keyCached, string(t.Same)), &entry) || !m.isFresh(entry, schedule) ||
 		!m.load(key(keyTask, entry.Task), &earlier) ||
 		(!t.TrustCache && !earlier.Repeatable) {
-		s.Misses++
+		schedule.Misses++
 		return false
 	}
 
-	s.Hits++
+	schedule.Hits++
 	t.ResultFrom = earlier.ID
 	t.Peer = earlier.Peer
 	t.Attempt = earlier.Attempt
@@ -100,9 +100,9 @@ func (m *stateMutator) reuseResult(s *Schedule, t *Task) bool {
 }
 
 // isFresh reports whether a result is young enough. Since level.Safety, one that was stored by a wrong clock is not.
-func (m *stateMutator) isFresh(x cachedResult, s *Schedule) bool {
-	if !clock.IsFarAhead(time.Unix(0, x.At), time.Unix(0, m.opCtx.Time)) {
-		return m.opCtx.Time-x.At < s.Fresh
+func (m *stateMutator) isFresh(entry cachedResult, schedule *Schedule) bool {
+	if !clock.IsFarAhead(time.Unix(0, entry.At), time.Unix(0, m.opCtx.Time)) {
+		return m.opCtx.Time-entry.At < schedule.Fresh
 	}
 	return !m.hasLevel(level.Safety)
 }

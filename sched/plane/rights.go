@@ -60,10 +60,10 @@ func Squash(op Op) {
 }
 
 // specsOf returns the tasks that op submits.
-func specsOf(op Op) (all []*Spec) {
+func specsOf(op Op) (specs []*Spec) {
 	add := func(s *Submit) {
 		for i := range s.Tasks {
-			all = append(all, &s.Tasks[i])
+			specs = append(specs, &s.Tasks[i])
 		}
 	}
 	switch op := op.(type) {
@@ -76,5 +76,5 @@ func specsOf(op Op) (all []*Spec) {
 			add(&op.All[i])
 		}
 	}
-	return all
+	return specs
 }

@@ -72,19 +72,19 @@ var disciplines = []discipline.Name{discipline.FCFS, discipline.SJF, discipline.
 // rankOf returns the sort key of a waiting task. Lower ranks run first, and equal ranks in the order of submission. The
 // rank is constant even with aging, because all tasks age at the same rate.
 func (s *Schedule) rankOf(t *Task) uint64 {
-	v := int64(0)
+	rank := int64(0)
 	switch discipline.Name(s.Discipline) {
 	case discipline.SJF:
-		if v = t.Expected; v == 0 {
-			v = 1 << 62 // an unknown time counts as long
+		if rank = t.Expected; rank == 0 {
+			rank = 1 << 62 // an unknown time counts as long
 		}
 	case discipline.Priority:
-		v = -t.Priority
+		rank = -t.Priority
 		if s.Aging > 0 {
-			v = t.Submitted - t.Priority*s.Aging
+			rank = t.Submitted - t.Priority*s.Aging
 		}
 	}
-	return uint64(v) ^ 1<<63 // so that negative numbers come first as bytes too
+	return uint64(rank) ^ 1<<63 // so that negative numbers come first as bytes too
 }
 
 // Ready returns the fields of t that sched/assign needs.
@@ -110,22 +110,22 @@ func (t *Task) readyKey(list string) []byte {
 }
 
 // makeReady makes t ready to be taken.
-func (m *stateMutator) makeReady(s *Schedule, t *Task) {
+func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 	t.Waits = ForPeer
 	t.Expected = m.expectedRunTime(t)
-	t.order = s.order
-	t.rank = s.rankOf(t)
-	r := t.Ready()
+	t.order = schedule.order
+	t.rank = schedule.rankOf(t)
+	ready := t.Ready()
 
 	list, earlier := t.readyLists()
 	if list != earlier && !m.hasLevel(level.Everyday) {
 		list = earlier
 		if t.needsRoot() {
-			r.Runtime = t.Runtime
+			ready.Runtime = t.Runtime
 		}
 	}
 
-	m.save(t.readyKey(list), &r)
+	m.save(t.readyKey(list), &ready)
 	m.notifyTopic(TopicTasks)
 }
 
@@ -172,7 +172,7 @@ func (o *SetDiscipline) check() error {
 }
 
 func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
-	s := m.loadSchedule()
+	schedule := m.loadSchedule()
 	next := defaultSchedule()
 	next.Discipline = o.Discipline
 	if o.Quantum > 0 {
@@ -183,22 +183,23 @@ func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 	}
 
 	// Ready tasks can be indexed under two orders at most, so an unfinished reordering ends before the next begins.
-	changed := next.Discipline != s.Discipline || next.Quantum != s.Quantum || next.Aging != s.Aging
-	if changed && s.oldest == s.order {
-		s.Discipline = next.Discipline
-		s.Quantum = next.Quantum
-		s.Aging = next.Aging
-		s.order++
+	changed := next.Discipline != schedule.Discipline || next.Quantum != schedule.Quantum ||
+		next.Aging != schedule.Aging
+	if changed && schedule.oldest == schedule.order {
+		schedule.Discipline = next.Discipline
+		schedule.Quantum = next.Quantum
+		schedule.Aging = next.Aging
+		schedule.order++
 		changed = false
 	}
 
-	if s.oldest < s.order && m.reorderReady(s) {
-		s.oldest = s.order
+	if schedule.oldest < schedule.order && m.reorderReady(schedule) {
+		schedule.oldest = schedule.order
 	}
 
-	m.saveSchedule(s)
+	m.saveSchedule(schedule)
 	m.notifyTopic(TopicTasks)
-	if changed || s.oldest < s.order {
+	if changed || schedule.oldest < schedule.order {
 		return Result{Outcome: More}, nil
 	}
 	return Result{}, nil
@@ -207,10 +208,10 @@ func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 const reorderBatchMax = 1_000
 
 // reorderReady moves some ready tasks to the new order. It reports whether they were the last.
-func (m *stateMutator) reorderReady(s *Schedule) bool {
-	ks, _ := m.scanKeys(key(keyReady, s.oldest), nil, reorderBatchMax)
+func (m *stateMutator) reorderReady(schedule *Schedule) bool {
+	keys, _ := m.scanKeys(key(keyReady, schedule.oldest), nil, reorderBatchMax)
 	size := 0
-	for _, k := range ks {
+	for _, k := range keys {
 		if size > answerBytesMax {
 			return false
 		}
@@ -220,10 +221,10 @@ func (m *stateMutator) reorderReady(s *Schedule) bool {
 		}
 
 		m.removeReady(&t)
-		m.makeReady(s, &t)
+		m.makeReady(schedule, &t)
 		b := encode(&t)
 		m.putRaw(key(keyTask, t.ID), b)
 		size += len(b)
 	}
-	return len(ks) < reorderBatchMax
+	return len(keys) < reorderBatchMax
 }

@@ -106,16 +106,16 @@ func (o *DeleteSemaphore) fields(f *wire.FieldCodec) {
 func (o *DeleteSemaphore) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *DeleteSemaphore) apply(m *stateMutator) (Result, error) {
-	s, err := m.loadSemaphore(o.Name)
+	sem, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
-	if n := len(s.Holders) + len(s.Waiters); n > 0 && !o.Force {
+	if n := len(sem.Holders) + len(sem.Waiters); n > 0 && !o.Force {
 		return Result{}, fault.New("semaphore", fault.Conflict, "%s is held by %d and waited for by %d", o.Name,
-			len(s.Holders), len(s.Waiters))
+			len(sem.Holders), len(sem.Waiters))
 	}
 
-	for _, c := range slices.Concat(s.Holders, s.Waiters) {
+	for _, c := range slices.Concat(sem.Holders, sem.Waiters) {
 		m.removeOwned(c.Session, keySemaphore, o.Name)
 	}
 	m.counters().Semaphores--
@@ -152,16 +152,16 @@ func (o *Wait) check() error {
 }
 
 func (o *Wait) apply(m *stateMutator) (Result, error) {
-	s, err := m.loadSemaphore(o.Name)
+	sem, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
 
 	// A repetition after a lost answer finds its own grant, or its place in the queue.
-	if i := findClaimant(s.Holders, o.Session, o.Ask); i >= 0 {
-		return Result{ID: s.Holders[i].Token}, nil
+	if i := findClaimant(sem.Holders, o.Session, o.Ask); i >= 0 {
+		return Result{ID: sem.Holders[i].Token}, nil
 	}
-	if findClaimant(s.Waiters, o.Session, o.Ask) >= 0 {
+	if findClaimant(sem.Waiters, o.Session, o.Ask) >= 0 {
 		return Result{Outcome: Waits}, nil
 	}
 
@@ -173,18 +173,19 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 		return Result{}, fault.New("semaphore", fault.Stale, "the wait for %s was taken back", o.Name)
 	}
 
-	if o.Permits > s.Permits && s.Binary {
+	if o.Permits > sem.Permits && sem.Binary {
 		return Result{}, fault.New("semaphore", fault.Refused, "%s is binary: it never has %d permits", o.Name,
 			o.Permits)
 	}
-	if len(s.Holders) >= HoldersMax || len(s.Waiters) >= HoldersMax {
+	if len(sem.Holders) >= HoldersMax || len(sem.Waiters) >= HoldersMax {
 		return Result{}, limitError("semaphore", HoldersMax, "who hold one semaphore, and as many who wait")
 	}
 
-	free := len(s.Waiters) == 0 && o.Permits <= s.Free()
+	free := len(sem.Waiters) == 0 && o.Permits <= sem.Free()
 	if !free && o.Try {
-		return Result{}, fault.New("semaphore", fault.Refused, "%s has %d free permits, and %d wait", o.Name, s.Free(),
-			len(s.Waiters))
+		return Result{}, fault.New("semaphore", fault.Refused, "%s has %d free permits, and %d wait", o.Name,
+			sem.Free(),
+			len(sem.Waiters))
 	}
 
 	if err := m.addOwned(o.Session, keySemaphore, o.Name); err != nil {
@@ -192,11 +193,11 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 	}
 
 	// Every request joins the queue first, so it cannot overtake earlier waiters.
-	s.Waiters = append(s.Waiters, Claimant{Session: o.Session, Ask: o.Ask, Permits: o.Permits})
-	m.admitWaiters(&s)
-	m.saveSemaphore(&s)
-	if i := findClaimant(s.Holders, o.Session, o.Ask); i >= 0 {
-		return Result{ID: s.Holders[i].Token}, nil
+	sem.Waiters = append(sem.Waiters, Claimant{Session: o.Session, Ask: o.Ask, Permits: o.Permits})
+	m.admitWaiters(&sem)
+	m.saveSemaphore(&sem)
+	if i := findClaimant(sem.Holders, o.Session, o.Ask); i >= 0 {
+		return Result{ID: sem.Holders[i].Token}, nil
 	}
 
 	// The cycle is visible only once the wait is stored. The error then undoes the whole op.
@@ -224,18 +225,18 @@ func (o *CancelWait) fields(f *wire.FieldCodec) {
 func (o *CancelWait) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *CancelWait) apply(m *stateMutator) (Result, error) {
-	s, err := m.loadSemaphore(o.Name)
+	sem, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
-	if i := findClaimant(s.Holders, o.Session, o.Ask); i >= 0 {
-		return Result{ID: s.Holders[i].Token}, nil
+	if i := findClaimant(sem.Holders, o.Session, o.Ask); i >= 0 {
+		return Result{ID: sem.Holders[i].Token}, nil
 	}
 
 	m.recordCancelledWait(o.Session, o.Ask)
-	if i := findClaimant(s.Waiters, o.Session, o.Ask); i >= 0 {
-		s.Waiters = slices.Delete(s.Waiters, i, i+1)
-		m.settleSemaphore(&s, o.Session)
+	if i := findClaimant(sem.Waiters, o.Session, o.Ask); i >= 0 {
+		sem.Waiters = slices.Delete(sem.Waiters, i, i+1)
+		m.settleSemaphore(&sem, o.Session)
 	}
 	return Result{Outcome: Waits}, nil
 }
@@ -262,29 +263,29 @@ func (o *Signal) check() error {
 }
 
 func (o *Signal) apply(m *stateMutator) (Result, error) {
-	s, err := m.loadSemaphore(o.Name)
+	sem, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
 
 	if o.Token == 0 {
-		if (s.Binary && s.Permits+o.Permits > 1) || s.Permits+o.Permits > PermitsMax {
+		if (sem.Binary && sem.Permits+o.Permits > 1) || sem.Permits+o.Permits > PermitsMax {
 			return Result{}, fault.New("semaphore", fault.Quota, "%s has %d permits, and takes no more", o.Name,
-				s.Permits)
+				sem.Permits)
 		}
-		s.Permits += o.Permits
-		m.settleSemaphore(&s, 0)
-		return Result{Count: int64(s.Free())}, nil
+		sem.Permits += o.Permits
+		m.settleSemaphore(&sem, 0)
+		return Result{Count: int64(sem.Free())}, nil
 	}
-	i := slices.IndexFunc(s.Holders, func(c Claimant) bool { return c.Token == o.Token })
+	i := slices.IndexFunc(sem.Holders, func(c Claimant) bool { return c.Token == o.Token })
 	if i < 0 {
 		return Result{}, fault.New("semaphore", fault.Stale, "the grant %d of %s is over", o.Token, o.Name)
 	}
 
-	session := s.Holders[i].Session
-	s.Holders = slices.Delete(s.Holders, i, i+1)
-	m.settleSemaphore(&s, session)
-	return Result{Count: int64(s.Free())}, nil
+	session := sem.Holders[i].Session
+	sem.Holders = slices.Delete(sem.Holders, i, i+1)
+	m.settleSemaphore(&sem, session)
+	return Result{Count: int64(sem.Free())}, nil
 }
 
 // UseUp ends a grant and removes its permits, as a consumer does: only a Signal brings them back. fault.Stale: the
@@ -303,20 +304,20 @@ func (*UseUp) level() uint32  { return level.Callers }
 func (o *UseUp) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *UseUp) apply(m *stateMutator) (Result, error) {
-	s, err := m.loadSemaphore(o.Name)
+	sem, err := m.loadSemaphore(o.Name)
 	if err != nil {
 		return Result{}, err
 	}
-	i := slices.IndexFunc(s.Holders, func(c Claimant) bool { return c.Token == o.Token })
+	i := slices.IndexFunc(sem.Holders, func(c Claimant) bool { return c.Token == o.Token })
 	if i < 0 {
 		return Result{}, fault.New("semaphore", fault.Stale, "the grant %d of %s is over", o.Token, o.Name)
 	}
 
-	c := s.Holders[i]
-	s.Permits -= c.Permits
-	s.Holders = slices.Delete(s.Holders, i, i+1)
-	m.settleSemaphore(&s, c.Session)
-	return Result{Count: int64(s.Free())}, nil
+	holder := sem.Holders[i]
+	sem.Permits -= holder.Permits
+	sem.Holders = slices.Delete(sem.Holders, i, i+1)
+	m.settleSemaphore(&sem, holder.Session)
+	return Result{Count: int64(sem.Free())}, nil
 }
 
 func (m *stateMutator) loadSemaphore(name string) (s Semaphore, err error) {
@@ -345,10 +346,10 @@ func (m *stateMutator) settleSemaphore(s *Semaphore, session uint64) {
 // admitWaiters grants free permits to waiting sessions in order.
 func (m *stateMutator) admitWaiters(s *Semaphore) {
 	for len(s.Waiters) > 0 && s.Waiters[0].Permits <= s.Free() && len(s.Holders) < HoldersMax {
-		c := s.Waiters[0]
-		c.Token = m.nextToken()
+		waiter := s.Waiters[0]
+		waiter.Token = m.nextToken()
 		s.Waiters = slices.Delete(s.Waiters, 0, 1)
-		s.Holders = append(s.Holders, c)
+		s.Holders = append(s.Holders, waiter)
 	}
 	m.notifyTopic(TopicSemaphore(s.Name))
 }
@@ -382,6 +383,6 @@ func (s *Semaphore) assertValid() {
 	}
 }
 
-func findClaimant(cs []Claimant, session, ask uint64) int {
-	return slices.IndexFunc(cs, func(c Claimant) bool { return c.Session == session && c.Ask == ask })
+func findClaimant(claimants []Claimant, session, ask uint64) int {
+	return slices.IndexFunc(claimants, func(c Claimant) bool { return c.Session == session && c.Ask == ask })
 }

@@ -172,13 +172,13 @@ func (m *stateMutator) endSession(id uint64) {
 	}
 
 	prefix := key(keyOwned, id)
-	ks, _ := m.scanKeys(prefix, nil, OwnedMax)
+	owned, _ := m.scanKeys(prefix, nil, OwnedMax)
 	m.delete(key(keySession, id))
 	m.disarm(id)
 	m.counters().Sessions--
 
 	var boundKeys []string
-	for _, k := range ks {
+	for _, k := range owned {
 		m.delete(k)
 		switch kind, name := k[len(prefix)], string(k[len(prefix)+1:]); kind {
 		case keyEntry:
@@ -186,8 +186,8 @@ func (m *stateMutator) endSession(id uint64) {
 		case keySemaphore:
 			m.leaveSemaphore(name, id)
 		case keyFlight:
-			n := len(name) - 9
-			m.requeueMessage(name[:n], binary.BigEndian.Uint64([]byte(name[n+1:])))
+			queueEnd := len(name) - 9
+			m.requeueMessage(name[:queueEnd], binary.BigEndian.Uint64([]byte(name[queueEnd+1:])))
 		case keyQueue:
 			m.unsubscribe(name, id)
 		case keyListener:

@@ -52,14 +52,14 @@ func (o *Submit) check() error {
 	}
 
 	for i := range o.Tasks {
-		s := &o.Tasks[i]
-		if err := s.check(); err != nil {
+		spec := &o.Tasks[i]
+		if err := spec.check(); err != nil {
 			return err
 		}
 		switch {
-		case s.Private != "" && len(o.Program) > 0:
+		case spec.Private != "" && len(o.Program) > 0:
 			return fault.New("task submit", fault.Invalid, "a confidential task has its program in the log")
-		case s.Private == "" && len(o.Program) == 0 && len(s.Command) == 0:
+		case spec.Private == "" && len(o.Program) == 0 && len(spec.Command) == 0:
 			return fault.New("task submit", fault.Invalid, "a task is a program or a command line")
 		}
 	}
@@ -70,7 +70,7 @@ func (o *Submit) check() error {
 }
 
 func (o *Submit) apply(m *stateMutator) (Result, error) {
-	s := m.loadSchedule()
+	schedule := m.loadSchedule()
 	if o.Key != "" {
 		var b Batch
 		if m.load(key(keySubmitted, o.Key), &b) {
@@ -84,11 +84,11 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	if err := m.chargeTasks(OwnerName(o.Owner), o.Tasks[0].Home, uint64(len(o.Tasks))); err != nil {
 		return Result{}, err
 	}
-	if s.Pending+s.Running+uint64(len(o.Tasks)) > TasksMax {
+	if schedule.Pending+schedule.Running+uint64(len(o.Tasks)) > TasksMax {
 		return Result{}, limitError("task submit", TasksMax, "tasks that have not ended")
 	}
 
-	b := Batch{Key: o.Key, AtOnce: o.AtOnce}
+	batch := Batch{Key: o.Key, AtOnce: o.AtOnce}
 	// A task that reuses the cached result of an earlier task never runs, and is ended by this op. Such tasks are
 	// collected here, and ended after all ids have been given out. Ending a task draws a number from the counter that
 	// also yields the ids (m.nextToken), so doing it earlier would leave a gap in the ids.
@@ -99,43 +99,43 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 			t.OnlyPeer = t.ChosenPeer()
 		}
 
-		if b.First == 0 {
-			b.First = t.ID
+		if batch.First == 0 {
+			batch.First = t.ID
 		}
-		t.Batch = b.First
-		b.Stored++
-		b.Size++
+		t.Batch = batch.First
+		batch.Stored++
+		batch.Size++
 
-		if m.reuseResult(s, &t) {
+		if m.reuseResult(schedule, &t) {
 			reused = append(reused, t)
 			continue
 		}
 
-		s.Pending++
+		schedule.Pending++
 		if err := m.awaitDependencies(&t); err != nil {
 			return Result{}, err
 		}
 		if t.Waits != ForDependency {
-			m.admitTask(s, &b, &t)
+			m.admitTask(schedule, &batch, &t)
 		}
 		m.save(key(keyTask, t.ID), &t)
 	}
 
-	m.save(key(keyBatch, b.First), &b)
+	m.save(key(keyBatch, batch.First), &batch)
 	if len(o.Program) > 0 {
-		m.putRaw(key(keyProgram, b.First), o.Program)
+		m.putRaw(key(keyProgram, batch.First), o.Program)
 	}
-	if b.Key != "" {
-		m.save(key(keySubmitted, b.Key), &b)
+	if batch.Key != "" {
+		m.save(key(keySubmitted, batch.Key), &batch)
 	}
 
 	for i := range reused {
-		m.endTask(s, &reused[i], TaskDone)
+		m.endTask(schedule, &reused[i], TaskDone)
 	}
 
-	m.saveSchedule(s)
+	m.saveSchedule(schedule)
 	m.notifyTopic(TopicTasks)
-	return Result{ID: b.First, Count: int64(b.Size)}, nil
+	return Result{ID: batch.First, Count: int64(batch.Size)}, nil
 }
 
 // SubmitTo is like Submit, but only the peer named in the field Peer may run the tasks. If that peer's session ends
@@ -182,15 +182,15 @@ func (m *stateMutator) checkClaims(specs []Spec) error {
 		if len(specs[i].Claims) == 0 {
 			continue
 		}
-		b := m.bank()
-		want, err := b.unitVector(specs[i].Claims)
+		bank := m.bank()
+		want, err := bank.unitVector(specs[i].Claims)
 		if err != nil {
 			return fault.Advise(err, "dfsctl bank resource NAME=NUMBER")
 		}
 		for k, n := range want {
-			if n < 0 || n > b.Total[k] {
-				return fault.New("task submit", fault.Refused, "it claims %d %s, and there are %d", n, b.Types[k],
-					b.Total[k])
+			if n < 0 || n > bank.Total[k] {
+				return fault.New("task submit", fault.Refused, "it claims %d %s, and there are %d", n, bank.Types[k],
+					bank.Total[k])
 			}
 		}
 	}
@@ -218,16 +218,16 @@ func (m *stateMutator) awaitDependencies(t *Task) error {
 	return nil
 }
 
-// admitTask makes t ready, so that a peer can take it. But b, the tasks that were submitted together with t, may have a
-// limit on how many of them run at once. If that limit is reached, t waits until one of these tasks ends.
-func (m *stateMutator) admitTask(s *Schedule, b *Batch, t *Task) {
-	if b.AtOnce > 0 && b.Active >= b.AtOnce {
+// admitTask makes t ready, so that a peer can take it. But batch, the tasks that were submitted together with t, may
+// have a limit on how many of them run at once. If that limit is reached, t waits until one of these tasks ends.
+func (m *stateMutator) admitTask(schedule *Schedule, batch *Batch, t *Task) {
+	if batch.AtOnce > 0 && batch.Active >= batch.AtOnce {
 		t.Waits = ForArray
-		m.putRaw(key(keyParked, b.First, t.ID), nil)
+		m.putRaw(key(keyParked, batch.First, t.ID), nil)
 		return
 	}
-	b.Active++
-	m.makeReady(s, t)
+	batch.Active++
+	m.makeReady(schedule, t)
 }
 
 // loadTask loads the task with this id. If there is no such task, the error is of kind fault.NotExist.

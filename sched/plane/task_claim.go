@@ -16,13 +16,13 @@ func (m *stateMutator) takeClaims(t *Task) bool {
 		return true
 	}
 
-	b := m.bank()
-	want, err := b.unitVector(t.Claims)
-	if err != nil || len(b.Processes) >= BankersMax {
+	bank := m.bank()
+	want, err := bank.unitVector(t.Claims)
+	if err != nil || len(bank.Processes) >= BankersMax {
 		return false
 	}
 
-	model, err := b.Model()
+	model, err := bank.Model()
 	if err != nil {
 		return false
 	}
@@ -33,8 +33,8 @@ func (m *stateMutator) takeClaims(t *Task) bool {
 		return false
 	}
 
-	b.setFromModel(model)
-	m.save(key(keyBank), b)
+	bank.setFromModel(model)
+	m.save(key(keyBank), bank)
 	m.notifyTopic(TopicBank)
 	return true
 }

@@ -18,10 +18,10 @@ func (*FinishAll) level() uint32 { return level.TaskBatches }
 func (*FinishAll) check() error  { return nil }
 
 func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
-	s := m.loadSchedule()
+	schedule := m.loadSchedule()
 	m.table = m.loadProcesses()
 	for i := range o.Ends {
-		switch err := o.Ends[i].recordEnd(m, s); {
+		switch err := o.Ends[i].recordEnd(m, schedule); {
 		case fault.KindOf(err) == fault.Stale:
 			res.Gone = append(res.Gone, o.Ends[i].ID)
 		case err != nil:
@@ -31,7 +31,7 @@ func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
 	if m.table.ended {
 		m.saveProcesses(m.table)
 	}
-	m.saveSchedule(s)
+	m.saveSchedule(schedule)
 	return res, nil
 }
 
@@ -91,9 +91,9 @@ func (o *CancelAll) apply(m *stateMutator) (Result, error) {
 			return Result{}, err
 		}
 	}
-	s := m.loadSchedule()
-	m.pruneEnded(s)
-	m.saveSchedule(s)
+	schedule := m.loadSchedule()
+	m.pruneEnded(schedule)
+	m.saveSchedule(schedule)
 	m.notifyTopic(TopicTasks)
 	return Result{}, nil
 }

@@ -7,48 +7,48 @@ import (
 
 // endTask gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready
 // or cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
-func (m *stateMutator) endTask(s *Schedule, t *Task, state TaskState) {
+func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
 	active := t.Waits == ForPeer || t.Waits == ForBackoff
 	t.State = state
 	t.Waits = ForPeer
 	t.endSeq = m.nextToken()
 	switch state {
 	case TaskDone:
-		s.Done++
+		schedule.Done++
 	case TaskFailed:
-		s.Failed++
+		schedule.Failed++
 	case TaskCancelled:
-		s.Canceled++
+		schedule.Canceled++
 	}
 
 	m.delete(key(keyCheckpoint, t.ID))
 	m.putRaw(key(keyEnded, t.endSeq, t.ID), nil)
 	m.saveTask(t)
-	s.Remembered++
+	schedule.Remembered++
 
 	if active {
-		m.admitNextOfBatch(s, t.Batch)
+		m.admitNextOfBatch(schedule, t.Batch)
 	}
-	if ks, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1); len(ks) > 0 {
-		m.updateDependents(s, t)
+	if keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1); len(keys) > 0 {
+		m.updateDependents(schedule, t)
 	}
 	if !m.pruneLater {
-		m.pruneEnded(s)
+		m.pruneEnded(schedule)
 	}
 }
 
 // admitNextOfBatch lets another task of a batch start in place of one that has ended.
-func (m *stateMutator) admitNextOfBatch(s *Schedule, batch uint64) {
+func (m *stateMutator) admitNextOfBatch(schedule *Schedule, batch uint64) {
 	var b Batch
 	if !m.load(key(keyBatch, batch), &b) {
 		return
 	}
 	b.Active--
-	if ks, _ := m.scanKeys(key(keyParked, batch), nil, 1); len(ks) > 0 {
-		m.delete(ks[0])
+	if keys, _ := m.scanKeys(key(keyParked, batch), nil, 1); len(keys) > 0 {
+		m.delete(keys[0])
 		var t Task
-		m.load(key(keyTask, lastID(ks[0])), &t)
-		m.admitTask(s, &b, &t)
+		m.load(key(keyTask, lastID(keys[0])), &t)
+		m.admitTask(schedule, &b, &t)
 		m.saveTask(&t)
 	}
 	m.save(key(keyBatch, batch), &b)
@@ -67,46 +67,46 @@ const dependentsPerOpMax = 100
 // more are left, it sets an alarm without delay, and the Ring op of that alarm continues. Cancelling a dependent also
 // cancels its own dependents, and so on down the chain. Therefore the op that ends t cancels nothing itself, and only
 // sets the alarm.
-func (m *stateMutator) updateDependents(s *Schedule, t *Task) {
+func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 	if _, armed, _ := m.tx.Get(key(keyAlarm, t.ID)); t.State != TaskDone && !armed {
 		m.arm(Alarm{ID: t.ID})
 		return
 	}
 
-	ks, _ := m.scanKeys(key(keyDependent, t.ID), nil, dependentsPerOpMax)
-	for _, k := range ks {
+	keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, dependentsPerOpMax)
+	for _, k := range keys {
 		m.delete(k)
 		var dependent Task
 		if m.load(key(keyTask, lastID(k)), &dependent) && dependent.State == TaskPending &&
 			dependent.Waits == ForDependency {
-			m.updateDependent(s, t, &dependent)
+			m.updateDependent(schedule, t, &dependent)
 		}
 	}
 
-	if len(ks) == dependentsPerOpMax {
+	if len(keys) == dependentsPerOpMax {
 		m.arm(Alarm{ID: t.ID})
 	} else {
 		m.disarm(t.ID)
 	}
 }
 
-func (m *stateMutator) updateDependent(s *Schedule, t, dependent *Task) {
+func (m *stateMutator) updateDependent(schedule *Schedule, t, dependent *Task) {
 	if t.State != TaskDone {
-		m.removePending(s, dependent)
+		m.removePending(schedule, dependent)
 		dependent.Ending = Ending{Cause: "cancelled",
 			Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State)}
-		m.endTask(s, dependent, TaskCancelled)
+		m.endTask(schedule, dependent, TaskCancelled)
 		return
 	}
 	if m.hasOpenDependency(dependent) {
 		return
 	}
 
-	var b Batch
-	m.load(key(keyBatch, dependent.Batch), &b)
-	m.admitTask(s, &b, dependent)
+	var batch Batch
+	m.load(key(keyBatch, dependent.Batch), &batch)
+	m.admitTask(schedule, &batch, dependent)
 	m.saveTask(dependent)
-	m.save(key(keyBatch, b.First), &b)
+	m.save(key(keyBatch, batch.First), &batch)
 }
 
 // hasOpenDependency reports whether t still waits for another task.
@@ -120,34 +120,34 @@ func (m *stateMutator) hasOpenDependency(t *Task) bool {
 }
 
 // pruneEnded removes the oldest ended tasks above the limit.
-func (m *stateMutator) pruneEnded(s *Schedule) {
-	if s.Remembered <= TasksRemembered {
+func (m *stateMutator) pruneEnded(schedule *Schedule) {
+	if schedule.Remembered <= TasksRemembered {
 		return
 	}
 
-	ks, _ := m.scanKeys(key(keyEnded), nil, int(s.Remembered-TasksRemembered))
-	for _, k := range ks {
+	keys, _ := m.scanKeys(key(keyEnded), nil, int(schedule.Remembered-TasksRemembered))
+	for _, k := range keys {
 		var t Task
 		m.load(key(keyTask, lastID(k)), &t)
 		m.delete(k)
 		m.delete(key(keyTask, t.ID))
-		s.Remembered--
+		schedule.Remembered--
 
-		var b Batch
-		if !m.load(key(keyBatch, t.Batch), &b) {
+		var batch Batch
+		if !m.load(key(keyBatch, t.Batch), &batch) {
 			continue
 		}
-		b.Stored--
-		if b.Stored > 0 {
-			m.save(key(keyBatch, b.First), &b)
+		batch.Stored--
+		if batch.Stored > 0 {
+			m.save(key(keyBatch, batch.First), &batch)
 			continue
 		}
 
 		// The batch's last task is forgotten, so its program and its idempotency key go too.
-		m.delete(key(keyBatch, b.First))
-		m.delete(key(keyProgram, b.First))
-		if b.Key != "" {
-			m.delete(key(keySubmitted, b.Key))
+		m.delete(key(keyBatch, batch.First))
+		m.delete(key(keyProgram, batch.First))
+		if batch.Key != "" {
+			m.delete(key(keySubmitted, batch.Key))
 		}
 	}
 }

@@ -35,31 +35,31 @@ func (m *stateMutator) expectedRunTime(t *Task) int64 {
 		return t.Estimate
 	}
 	for _, hash := range t.Like {
-		if h := m.loadRunTime(hash); h.Hash == hash {
-			return h.Takes
+		if estimate := m.loadRunTime(hash); estimate.Hash == hash {
+			return estimate.Takes
 		}
 	}
 	return 0
 }
 
-func (m *stateMutator) loadRunTime(hash uint64) (h runTimeEstimate) {
-	m.load(key(keyRunTime, hash%runTimeSlots), &h)
-	return h
+func (m *stateMutator) loadRunTime(hash uint64) (estimate runTimeEstimate) {
+	m.load(key(keyRunTime, hash%runTimeSlots), &estimate)
+	return estimate
 }
 
 // recordRunTime adds the execution time of a successful task to the averages. That time is the task's wall time, or its
 // CPU time if the discipline has time slices.
-func (m *stateMutator) recordRunTime(s *Schedule, t *Task) {
+func (m *stateMutator) recordRunTime(schedule *Schedule, t *Task) {
 	took := t.Ran
-	if s.TimeSliced() {
+	if schedule.TimeSliced() {
 		took = t.Used
 	}
 	for _, hash := range t.Like {
-		h := m.loadRunTime(hash)
-		if h.Hash != hash {
-			h = runTimeEstimate{hash, took}
+		estimate := m.loadRunTime(hash)
+		if estimate.Hash != hash {
+			estimate = runTimeEstimate{hash, took}
 		}
-		h.Takes = int64(cpu.Predictions(newestWeight, float64(h.Takes), []float64{float64(took)})[1])
-		m.save(key(keyRunTime, hash%runTimeSlots), &h)
+		estimate.Takes = int64(cpu.Predictions(newestWeight, float64(estimate.Takes), []float64{float64(took)})[1])
+		m.save(key(keyRunTime, hash%runTimeSlots), &estimate)
 	}
 }

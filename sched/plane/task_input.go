@@ -43,12 +43,12 @@ const nearPeersMax = 8
 func Nearest(inputs []Input) (near []PeerBlocks, blocks uint64) {
 	for _, in := range inputs {
 		blocks += in.Blocks
-		for _, h := range in.Near {
-			i := slices.IndexFunc(near, func(x PeerBlocks) bool { return x.Peer == h.Peer })
+		for _, holder := range in.Near {
+			i := slices.IndexFunc(near, func(x PeerBlocks) bool { return x.Peer == holder.Peer })
 			if i < 0 {
-				near = append(near, h)
+				near = append(near, holder)
 			} else {
-				near[i].Blocks += h.Blocks
+				near[i].Blocks += holder.Blocks
 			}
 		}
 	}
@@ -60,9 +60,9 @@ func Nearest(inputs []Input) (near []PeerBlocks, blocks uint64) {
 
 // Share returns how much of the input a peer holds, in percent.
 func (r *Ready) Share(peer string) uint64 {
-	for _, h := range r.Near {
-		if h.Peer == peer {
-			return 100 * h.Blocks / max(r.Input, 1)
+	for _, holder := range r.Near {
+		if holder.Peer == peer {
+			return 100 * holder.Blocks / max(r.Input, 1)
 		}
 	}
 	return 0

@@ -8,44 +8,44 @@ import (
 )
 
 // answerTasks answers questions about tasks.
-func (v View) answerTasks(a Ask) (r Reply, err error) {
-	r.Schedule, err = v.Schedule()
+func (v View) answerTasks(ask Ask) (reply Reply, err error) {
+	reply.Schedule, err = v.Schedule()
 	if err != nil {
-		return r, err
+		return reply, err
 	}
 
-	switch a.What {
+	switch ask.What {
 	case AskTask:
-		r.Tasks = make([]Task, 1)
-		r.Tasks[0], err = v.Task(a.Number)
-		if err != nil || !a.Variant {
-			return r, err
+		reply.Tasks = make([]Task, 1)
+		reply.Tasks[0], err = v.Task(ask.Number)
+		if err != nil || !ask.Variant {
+			return reply, err
 		}
-		r.Program, _, err = v.r.Get(key(keyProgram, r.Tasks[0].Batch))
+		reply.Program, _, err = v.reader.Get(key(keyProgram, reply.Tasks[0].Batch))
 		if err != nil {
-			return r, err
+			return reply, err
 		}
-		r.Checkpoint, _, err = v.r.Get(key(keyCheckpoint, a.Number))
+		reply.Checkpoint, _, err = v.reader.Get(key(keyCheckpoint, ask.Number))
 	case AskTasks:
-		r.Tasks, err = v.Tasks(a.From, a.limit()+1)
+		reply.Tasks, err = v.Tasks(ask.From, ask.limit()+1)
 		if err == nil {
-			r.Tasks, r.More = limitList(r.Tasks, a.limit(), taskSize)
+			reply.Tasks, reply.More = limitList(reply.Tasks, ask.limit(), taskSize)
 		}
 	case AskEnded:
-		r.Tasks, r.More, err = v.Ended(a.From, a.limit())
+		reply.Tasks, reply.More, err = v.Ended(ask.From, ask.limit())
 	case AskWork:
-		r.Work, r.More, err = v.Work(a.Variant)
+		reply.Work, reply.More, err = v.Work(ask.Variant)
 		if err == nil {
-			r.Attempts, err = v.Attempts()
+			reply.Attempts, err = v.Attempts()
 		}
 		if err == nil {
-			r.Tasks, err = v.membersTurns(r.Work, r.Attempts)
+			reply.Tasks, err = v.membersTurns(reply.Work, reply.Attempts)
 		}
 		if err == nil {
-			r.Bank, err = v.Bank()
+			reply.Bank, err = v.Bank()
 		}
 	}
-	return r, err
+	return reply, err
 }
 
 func taskSize(t Task) int { return len(t.Args) + len(t.Result) + len(t.Error) + 200 }
@@ -53,29 +53,29 @@ func taskSize(t Task) int { return len(t.Args) + len(t.Result) + len(t.Error) + 
 // Schedule returns the discipline and the counts of tasks.
 func (v View) Schedule() (Schedule, error) {
 	s := defaultSchedule()
-	_, err := loadRecord(v.r, key(keySchedule), &s)
+	_, err := loadRecord(v.reader, key(keySchedule), &s)
 	return s, err
 }
 
 // Task returns a task. Its error is of kind fault.NotExist.
 func (v View) Task(id uint64) (t Task, err error) {
-	return t, loadExisting(v.r, key(keyTask, id), &t, "task")
+	return t, loadExisting(v.reader, key(keyTask, id), &t, "task")
 }
 
 // Tasks returns at most limit tasks whose id is at least the given one, in the order of their submission.
-func (v View) Tasks(from uint64, limit int) (all []Task, err error) {
-	err = forEachRecord(v.r, key(keyTask), key(keyTask, from), limit, func(t *Task) bool {
-		all = append(all, *t)
+func (v View) Tasks(from uint64, limit int) (tasks []Task, err error) {
+	err = forEachRecord(v.reader, key(keyTask), key(keyTask, from), limit, func(t *Task) bool {
+		tasks = append(tasks, *t)
 		return true
 	})
-	return all, err
+	return tasks, err
 }
 
 // Ended returns the newest ended tasks, the latest last. If the bound "before" is not 0, it returns only tasks whose
 // End is below that bound. The second result reports whether there are older tasks.
-func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error) {
+func (v View) Ended(before uint64, limit int) (tasks []Task, more bool, err error) {
 	var ids []uint64
-	if err := v.r.Scan(key(keyEnded), nil, func(k, _ []byte) bool {
+	if err := v.reader.Scan(key(keyEnded), nil, func(k, _ []byte) bool {
 		endSeq := binary.BigEndian.Uint64(k[len(k)-16:])
 		if before == 0 || endSeq < before {
 			ids = append(ids, lastID(k))
@@ -87,20 +87,20 @@ func (v View) Ended(before uint64, limit int) (all []Task, more bool, err error)
 
 	size := 0
 	for _, id := range slices.Backward(ids) {
-		if len(all) == limit || size > answerBytesMax {
+		if len(tasks) == limit || size > answerBytesMax {
 			more = true
 			break
 		}
 		t, err := v.Task(id)
 		if err != nil {
-			return all, false, err
+			return tasks, false, err
 		}
-		all = append(all, t)
+		tasks = append(tasks, t)
 		size += taskSize(t)
 	}
 
-	slices.Reverse(all)
-	return all, more, nil
+	slices.Reverse(tasks)
+	return tasks, more, nil
 }
 
 // End returns a number that grows with each ended task. It is 0 for a task that has not ended.
@@ -113,19 +113,19 @@ func (t *Task) End() uint64 { return t.endSeq }
 // These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
 // find such a task, set scanAll. Work then reads the whole lists, and returns from each list up to readyPerList tasks
 // for each combination of memory, terminal and claims.
-func (v View) Work(scanAll bool) (all []Ready, more bool, err error) {
+func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 	var from []byte
 	for {
 		var listPrefix []byte
-		n := 0
+		count := 0
 		countByNeed := map[string]int{} // by need
-		err := v.r.Scan(key(keyReady), from, func(k, b []byte) bool {
+		err := v.reader.Scan(key(keyReady), from, func(k, b []byte) bool {
 			switch prefix := k[:len(k)-16]; {
 			case listPrefix == nil:
 				listPrefix = bytes.Clone(prefix)
 			case !bytes.Equal(listPrefix, prefix):
 				return false
-			case n == readyPerList:
+			case count == readyPerList:
 				more = true
 				return false
 			}
@@ -142,11 +142,11 @@ func (v View) Work(scanAll bool) (all []Ready, more bool, err error) {
 					return true
 				}
 			} else {
-				n++
+				count++
 			}
 
 			r.sortKey = bytes.Clone(append(k[2:10:10], k[len(k)-16:]...))
-			all = append(all, r)
+			work = append(work, r)
 			return true
 		})
 
@@ -160,15 +160,15 @@ func (v View) Work(scanAll bool) (all []Ready, more bool, err error) {
 		// Continue with the next list: this key comes after all keys of the present one.
 		from = append(listPrefix[:len(listPrefix)-1], nameEnd+1)
 	}
-	slices.SortFunc(all, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
-	return all, more, nil
+	slices.SortFunc(work, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
+	return work, more, nil
 }
 
 // Attempts returns the running attempts by id.
-func (v View) Attempts() (all []Attempt, err error) {
-	err = forEachRecord(v.r, key(keyAttempt), nil, TasksMax, func(a *Attempt) bool {
-		all = append(all, *a)
+func (v View) Attempts() (attempts []Attempt, err error) {
+	err = forEachRecord(v.reader, key(keyAttempt), nil, TasksMax, func(a *Attempt) bool {
+		attempts = append(attempts, *a)
 		return true
 	})
-	return all, err
+	return attempts, err
 }

@@ -22,7 +22,7 @@ func (m *stateMutator) noteTurn(t *Task) {
 // membersTurns returns the facts by which slots are shared, if several members of a task group have ready tasks. There
 // is a running Task for each slot that a member uses, and a pending Task with the Token of each waiting member's last
 // turn. Of the other fields, only Owner is set.
-func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err error) {
+func (v View) membersTurns(work []Ready, attempts []Attempt) (turns []Task, err error) {
 	waiting := map[string]bool{}
 	for i := range work {
 		if member := work[i].Member(); member != "" {
@@ -35,10 +35,10 @@ func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err er
 
 	for _, member := range slices.Sorted(maps.Keys(waiting)) {
 		var last countRecord
-		if _, err := loadRecord(v.r, key(keyTurn, member), &last); err != nil {
+		if _, err := loadRecord(v.reader, key(keyTurn, member), &last); err != nil {
 			return nil, err
 		}
-		all = append(all, Task{Owner: memberMark + member, Token: uint64(last)})
+		turns = append(turns, Task{Owner: memberMark + member, Token: uint64(last)})
 	}
 
 	for _, a := range attempts {
@@ -47,8 +47,8 @@ func (v View) membersTurns(work []Ready, attempts []Attempt) (all []Task, err er
 			return nil, err
 		}
 		if IsMember(t.Owner) && !a.Terminal {
-			all = append(all, Task{Owner: t.Owner, State: TaskRunning})
+			turns = append(turns, Task{Owner: t.Owner, State: TaskRunning})
 		}
 	}
-	return all, nil
+	return turns, nil
 }

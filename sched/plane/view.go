@@ -8,32 +8,32 @@ import (
 )
 
 // View answers questions about the state as of one index. It is as safe for concurrent use as its reader.
-type View struct{ r stateReader }
+type View struct{ reader stateReader }
 
 // NewView returns the state in r. The caller closes r.
 func NewView(r stateReader) View { return View{r} }
 
 // Stopped reports whether the plane has stopped, and why.
-func (v View) Stopped() (why string, stopped bool, err error) { return stopReason(v.r) }
+func (v View) Stopped() (why string, stopped bool, err error) { return stopReason(v.reader) }
 
 // Get returns an entry of the shared memory.
 func (v View) Get(k string) (e kv.Entry, ok bool, err error) {
 	var o ownedEntry
-	ok, err = loadRecord(v.r, key(keyEntry, k), &o)
+	ok, err = loadRecord(v.reader, key(keyEntry, k), &o)
 	return kv.Entry(o.kvEntry), ok, err
 }
 
 // List returns at most limit entries whose keys start with prefix and come after the given key, in order.
-func (v View) List(prefix, after string, limit int) (es []kv.Entry, err error) {
+func (v View) List(prefix, after string, limit int) (entries []kv.Entry, err error) {
 	from := key(keyEntry, after)
 	if after != "" {
 		from = append(from, 0)
 	}
-	err = forEachRecord(v.r, key(keyEntry, prefix), from, limit, func(e *ownedEntry) bool {
-		es = append(es, kv.Entry(e.kvEntry))
+	err = forEachRecord(v.reader, key(keyEntry, prefix), from, limit, func(e *ownedEntry) bool {
+		entries = append(entries, kv.Entry(e.kvEntry))
 		return true
 	})
-	return es, err
+	return entries, err
 }
 
 // Revision returns the newest revision of the shared memory.
@@ -44,7 +44,7 @@ func (v View) Revision() (uint64, error) {
 
 // Since returns the events of the given revision and later ones. Revisions are whole, and there is at least one; the
 // list ends after about limit events or a number of bytes. fault.Stale: some of the events are removed.
-func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
+func (v View) Since(from uint64, limit int) (events []kv.Event, err error) {
 	c, err := v.counters()
 	if err != nil {
 		return nil, err
@@ -55,86 +55,92 @@ func (v View) Since(from uint64, limit int) (es []kv.Event, err error) {
 
 	size := 0
 	full := false
-	err = forEachRecord(v.r, key(keyEvent), key(keyEvent, from), noLimit, func(e *kvEvent) bool {
-		if full = full || (len(es) > 0 && e.Modified != es[len(es)-1].Modified &&
-			(len(es) >= limit || size > answerBytesMax)); full {
+	err = forEachRecord(v.reader, key(keyEvent), key(keyEvent, from), noLimit, func(e *kvEvent) bool {
+		if full = full || (len(events) > 0 && e.Modified != events[len(events)-1].Modified &&
+			(len(events) >= limit || size > answerBytesMax)); full {
 			return false
 		}
 		size += len(e.Key) + len(e.Value)
-		es = append(es, kv.Event(*e))
+		events = append(events, kv.Event(*e))
 		return true
 	})
-	return es, err
+	return events, err
 }
 
 // Session returns a session. Its error is of kind fault.NotExist.
 func (v View) Session(id uint64) (s Session, err error) {
-	return s, loadExisting(v.r, key(keySession, id), &s, "session")
+	return s, loadExisting(v.reader, key(keySession, id), &s, "session")
 }
 
 // Sessions returns all sessions, oldest first.
-func (v View) Sessions() (all []Session, err error) {
-	err = forEachRecord(v.r, key(keySession), nil, SessionsMax, func(s *Session) bool {
-		all = append(all, *s)
+func (v View) Sessions() (sessions []Session, err error) {
+	err = forEachRecord(v.reader, key(keySession), nil, SessionsMax, func(s *Session) bool {
+		sessions = append(sessions, *s)
 		return true
 	})
-	return all, err
+	return sessions, err
 }
 
 // Alarms returns all alarms by id.
-func (v View) Alarms() (all []Alarm, err error) {
-	err = forEachRecord(v.r, key(keyAlarm), nil, noLimit, func(a *Alarm) bool { all = append(all, *a); return true })
-	return all, err
+func (v View) Alarms() (alarms []Alarm, err error) {
+	err = forEachRecord(v.reader, key(keyAlarm), nil, noLimit, func(a *Alarm) bool {
+		alarms = append(alarms, *a)
+		return true
+	})
+	return alarms, err
 }
 
 // Semaphore returns a semaphore. Its error is of kind fault.NotExist.
 func (v View) Semaphore(name string) (s Semaphore, err error) {
-	return s, loadExisting(v.r, key(keySemaphore, name), &s, "semaphore "+name)
+	return s, loadExisting(v.reader, key(keySemaphore, name), &s, "semaphore "+name)
 }
 
 // Semaphores returns all semaphores by name.
-func (v View) Semaphores() (all []Semaphore, err error) {
-	err = forEachRecord(v.r, key(keySemaphore), nil, SemaphoresMax, func(s *Semaphore) bool {
-		all = append(all, *s)
+func (v View) Semaphores() (semaphores []Semaphore, err error) {
+	err = forEachRecord(v.reader, key(keySemaphore), nil, SemaphoresMax, func(s *Semaphore) bool {
+		semaphores = append(semaphores, *s)
 		return true
 	})
-	return all, err
+	return semaphores, err
 }
 
 // Queue returns a queue. Its error is of kind fault.NotExist.
 func (v View) Queue(name string) (q Queue, err error) {
-	return q, loadExisting(v.r, key(keyQueue, name), &q, "queue "+name)
+	return q, loadExisting(v.reader, key(keyQueue, name), &q, "queue "+name)
 }
 
 // Queues returns all queues by name.
-func (v View) Queues() (all []Queue, err error) {
-	err = forEachRecord(v.r, key(keyQueue), nil, QueuesMax, func(q *Queue) bool { all = append(all, *q); return true })
-	return all, err
+func (v View) Queues() (queues []Queue, err error) {
+	err = forEachRecord(v.reader, key(keyQueue), nil, QueuesMax, func(q *Queue) bool {
+		queues = append(queues, *q)
+		return true
+	})
+	return queues, err
 }
 
 // Ready returns at most limit messages of a queue that any session may receive, in order.
-func (v View) Ready(q Queue, limit int) (all []Message, err error) {
+func (v View) Ready(q Queue, limit int) (messages []Message, err error) {
 	prefix := key(keyMessage, q.Name, nameEnd, uint64(0))
-	err = forEachRecord(v.r, prefix, binary.BigEndian.AppendUint64(prefix[:len(prefix):len(prefix)], q.Low), limit,
+	err = forEachRecord(v.reader, prefix, binary.BigEndian.AppendUint64(prefix[:len(prefix):len(prefix)], q.Low), limit,
 		func(m *Message) bool {
-			all = append(all, *m)
+			messages = append(messages, *m)
 			return true
 		})
-	return all, err
+	return messages, err
 }
 
 // InFlight returns at most limit received messages of a queue that are not settled.
-func (v View) InFlight(q Queue, limit int) (all []Message, err error) {
-	err = forEachRecord(v.r, key(keyFlight, q.Name, nameEnd), nil, limit, func(m *Message) bool {
-		all = append(all, *m)
+func (v View) InFlight(q Queue, limit int) (messages []Message, err error) {
+	err = forEachRecord(v.reader, key(keyFlight, q.Name, nameEnd), nil, limit, func(m *Message) bool {
+		messages = append(messages, *m)
 		return true
 	})
-	return all, err
+	return messages, err
 }
 
 // HasCopy reports whether a session can receive a copy of a broadcast.
 func (v View) HasCopy(queue string, session uint64) (has bool, err error) {
-	err = forEachRecord(v.r, key(keyMessage, queue, nameEnd, session), nil, 1, func(*Message) bool {
+	err = forEachRecord(v.reader, key(keyMessage, queue, nameEnd, session), nil, 1, func(*Message) bool {
 		has = session != 0
 		return true
 	})
@@ -143,23 +149,26 @@ func (v View) HasCopy(queue string, session uint64) (has bool, err error) {
 
 // Bank returns the bank.
 func (v View) Bank() (b Bank, err error) {
-	_, err = loadRecord(v.r, key(keyBank), &b)
+	_, err = loadRecord(v.reader, key(keyBank), &b)
 	return b, err
 }
 
 // Arena returns a simulated memory. Its error is of kind fault.NotExist.
 func (v View) Arena(name string) (a Arena, err error) {
-	return a, loadExisting(v.r, key(keyArena, name), &a, "memory "+name)
+	return a, loadExisting(v.reader, key(keyArena, name), &a, "memory "+name)
 }
 
 // Arenas returns all simulated memories by name.
-func (v View) Arenas() (all []Arena, err error) {
-	err = forEachRecord(v.r, key(keyArena), nil, ArenasMax, func(a *Arena) bool { all = append(all, *a); return true })
-	return all, err
+func (v View) Arenas() (arenas []Arena, err error) {
+	err = forEachRecord(v.reader, key(keyArena), nil, ArenasMax, func(a *Arena) bool {
+		arenas = append(arenas, *a)
+		return true
+	})
+	return arenas, err
 }
 
 func (v View) counters() (c stateCounters, err error) {
-	_, err = loadRecord(v.r, countersKey, &c)
+	_, err = loadRecord(v.reader, countersKey, &c)
 	return c, err
 }
 
@@ -178,12 +187,12 @@ func forEachRecord[T any, P interface {
 		}
 		limit--
 
-		x := P(new(T))
-		if decodeErr = decode(v, x); decodeErr != nil {
+		record := P(new(T))
+		if decodeErr = decode(v, record); decodeErr != nil {
 			decodeErr = fault.WrapKind("plane read", fault.Corrupt, decodeErr)
 			return false
 		}
-		return fn(x)
+		return fn(record)
 	})
 	if err != nil {
 		return err

@@ -37,32 +37,32 @@ func (r *Runner) Bare() bool { return r.bare }
 type attemptDir string
 
 // newAttemptDir makes the directory, and changes s to use it.
-func newAttemptDir(s *jail.Spec) (attemptDir, error) {
+func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 	parent, err := filepath.Abs(os.TempDir())
 	if err != nil {
 		return "", err
 	}
-	s.Bare, err = os.MkdirTemp(parent, "dfs-task-")
+	spec.Bare, err = os.MkdirTemp(parent, "dfs-task-")
 	if err != nil {
 		return "", err
 	}
 
-	d := attemptDir(s.Bare)
+	d := attemptDir(spec.Bare)
 	for _, dir := range []string{d.home(), d.program("")} {
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
 	}
-	if err == nil && s.Program != nil {
-		err = writeProgram(d.program(s.Name), s.Program)
+	if err == nil && spec.Program != nil {
+		err = writeProgram(d.program(spec.Name), spec.Program)
 	}
 	if err != nil {
 		d.remove()
 		return "", fmt.Errorf("prepare the task's directory: %w", err)
 	}
 
-	if s.Dir == "/tmp" {
-		s.Dir = bytetext.Text(d.home())
+	if spec.Dir == "/tmp" {
+		spec.Dir = bytetext.Text(d.home())
 	}
 	return d, nil
 }

@@ -12,22 +12,22 @@ import (
 
 // serveCalls answers the calls of a program until the program reports its end. It returns an error if the program has
 // died or has broken the protocol.
-func (p *Process) serveCalls(c *protocol.Conn) (protocol.DoneReport, error) {
+func (p *Process) serveCalls(conn *protocol.Conn) (protocol.DoneReport, error) {
 	for {
-		m, err := c.Read()
+		msg, err := conn.Read()
 		switch {
 		case err != nil:
 			return protocol.DoneReport{}, err
-		case m.Done != nil:
-			return *m.Done, nil
-		case m.Output != nil && m.Output.Error:
-			p.writeOutput(p.job.Stderr, m.Output.Bytes)
-		case m.Output != nil:
-			p.writeOutput(p.job.Stdout, m.Output.Bytes)
-		case m.Call != nil:
-			answer := p.answerCall(m.Call)
-			answer.ID = m.Call.ID
-			if err := c.Write(protocol.Message{Answer: &answer}); err != nil {
+		case msg.Done != nil:
+			return *msg.Done, nil
+		case msg.Output != nil && msg.Output.Error:
+			p.writeOutput(p.job.Stderr, msg.Output.Bytes)
+		case msg.Output != nil:
+			p.writeOutput(p.job.Stdout, msg.Output.Bytes)
+		case msg.Call != nil:
+			answer := p.answerCall(msg.Call)
+			answer.ID = msg.Call.ID
+			if err := conn.Write(protocol.Message{Answer: &answer}); err != nil {
 				return protocol.DoneReport{}, err
 			}
 		default:
@@ -83,9 +83,9 @@ func (p *Process) readInput() (json.RawMessage, error) {
 }
 
 // outcomeOf returns the outcome that a program reports.
-func (p *Process) outcomeOf(d protocol.DoneReport) Outcome {
-	out := Outcome{ExitCode: d.ExitCode, Result: d.Result, Err: d.Err}
-	switch d.End {
+func (p *Process) outcomeOf(done protocol.DoneReport) Outcome {
+	out := Outcome{ExitCode: done.ExitCode, Result: done.Result, Err: done.Err}
+	switch done.End {
 	case protocol.Steps:
 		out.Cause = OutOfCPU
 	case protocol.Memory:
@@ -94,7 +94,7 @@ func (p *Process) outcomeOf(d protocol.DoneReport) Outcome {
 		out.Cause = Refused
 	}
 
-	if int64(len(d.Result)) > p.job.Limits.Output {
+	if int64(len(done.Result)) > p.job.Limits.Output {
 		return Outcome{Cause: TooMuchOutput, ExitCode: 1,
 			Err: fmt.Sprintf("a result of more than %d bytes: --output allows more", p.job.Limits.Output)}
 	}

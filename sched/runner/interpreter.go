@@ -24,47 +24,47 @@ type workerOutcome struct {
 
 // runInWorker runs the program of p in a worker.
 func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
-	j := &p.job
-	rights := j.As.String()
-	if j.Umask != nil {
-		rights += fmt.Sprint(" umask ", *j.Umask)
+	job := &p.job
+	rights := job.As.String()
+	if job.Umask != nil {
+		rights += fmt.Sprint(" umask ", *job.Umask)
 	}
 
-	w, err := r.pool.take(workerKey{j.User, rights, j.Limits.Memory, fmt.Sprint(j.Binds)})
+	worker, err := r.pool.take(workerKey{job.User, rights, job.Limits.Memory, fmt.Sprint(job.Binds)})
 	if err != nil {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}
 
-	w.beginTask(p)
-	runMsg := j.runMessage()
+	worker.beginTask(p)
+	runMsg := job.runMessage()
 	runMsg.Runtime = runtime
-	runMsg.Env = j.Env
-	runMsg.Dir = j.Dir
-	runMsg.Binds = j.Binds
-	runMsg.Steps = j.Limits.Steps
-	err = w.conn.Write(protocol.Message{Run: runMsg})
+	runMsg.Env = job.Env
+	runMsg.Dir = job.Dir
+	runMsg.Binds = job.Binds
+	runMsg.Steps = job.Limits.Steps
+	err = worker.conn.Write(protocol.Message{Run: runMsg})
 
 	var done protocol.DoneReport
 	if !errors.Is(err, fault.Invalid) {
-		done, err = p.serveCalls(w.conn) // also after a failed write: the worker may say why it gave up
+		done, err = p.serveCalls(worker.conn) // also after a failed write: the worker may say why it gave up
 	}
 	if err != nil {
-		w.Kill()
-		<-w.exited
+		worker.Kill()
+		<-worker.exited
 	}
 
-	reusable := w.endTask(p)
+	reusable := worker.endTask(p)
 	out := p.outcomeOf(done)
 	if err != nil {
-		out = w.deathOutcome(err)
+		out = worker.deathOutcome(err)
 	}
 
-	if reusable && out.Cause == Exited && w.tasks < tasksPerWorkerMax {
-		r.pool.put(w)
+	if reusable && out.Cause == Exited && worker.tasks < tasksPerWorkerMax {
+		r.pool.put(worker)
 	} else {
-		w.quit()
+		worker.quit()
 	}
-	if reusable && out.Cause == Refused && w.tasks > 1 {
+	if reusable && out.Cause == Refused && worker.tasks > 1 {
 		// A reused worker cannot open directories that were replaced since its start, for example by a new mount. Try
 		// again with another worker.
 		return r.runInWorker(p, runtime)
@@ -72,7 +72,7 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 
 	out.Runtime = runtime
 	out.Repeatable = done.Same && out.Cause == Exited
-	out.MemoryPeak = max(done.Peak, w.peakMemory())
+	out.MemoryPeak = max(done.Peak, worker.peakMemory())
 	return workerOutcome{out, done.End == protocol.Syntax || done.Pure}
 }
 

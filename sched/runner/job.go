@@ -134,7 +134,7 @@ const programMax = 64 << 20
 func (j Job) withDefaults(defaults Limits) (Job, error) {
 	const op = "runner"
 	j.Limits = j.Limits.withDefaults(defaults.withDefaults(DefaultLimits))
-	l := j.Limits
+	limits := j.Limits
 	j.Grace = firstNonZero(j.Grace, defaultGrace)
 
 	// Only root can run a program as another user, and for user 0 it needs no change.
@@ -171,7 +171,7 @@ func (j Job) withDefaults(defaults Limits) (Job, error) {
 			len(j.Program), programMax)
 	case json.Unmarshal(j.Args, &args) != nil:
 		return j, fault.New(op, fault.Invalid, "the arguments are no JSON array")
-	case l.Time < 0 || l.CPU < 0 || l.Memory < 0 || l.Output < 0 || l.Processes < 0:
+	case limits.Time < 0 || limits.CPU < 0 || limits.Memory < 0 || limits.Output < 0 || limits.Processes < 0:
 		return j, fault.New(op, fault.Invalid, "a negative limit")
 	}
 

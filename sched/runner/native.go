@@ -50,23 +50,24 @@ func isExecutable(program []byte) bool {
 
 // runNative runs a command, a program with an interpreter line, or python3 in a sandbox.
 func (r *Runner) runNative(p *Process) Outcome {
-	j := &p.job
+	job := &p.job
 	refused := func(reason string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: reason, Runtime: Native} }
 
 	spec := jail.Spec{
-		Argv: j.Command, ProgramView: j.View, Network: j.Network, Terminal: j.Terminal != nil, Weaker: j.Weaker,
-		Memory: j.Limits.Memory, Scratch: j.Limits.Memory / 2, Processes: j.Limits.Processes,
+		Argv: job.Command, ProgramView: job.View, Network: job.Network, Terminal: job.Terminal != nil,
+		Weaker: job.Weaker,
+		Memory: job.Limits.Memory, Scratch: job.Limits.Memory / 2, Processes: job.Limits.Processes,
 	}
-	spec.Binds = slices.Clone(j.Binds)
+	spec.Binds = slices.Clone(job.Binds)
 	if r.opts.Further != nil {
 		spec.Further = r.opts.Further()
 	}
 
-	spec.Name = safeFileName(j.Name)
-	spec.Program = j.Program
+	spec.Name = safeFileName(job.Name)
+	spec.Program = job.Program
 	home := "/tmp"
 	copied := jail.ProgramPath(spec.Name)
-	if j.Trusted && r.bare && j.As == nil {
+	if job.Trusted && r.bare && job.As == nil {
 		dir, err := newAttemptDir(&spec)
 		if err != nil {
 			return refused(fault.Text(err))
@@ -76,55 +77,55 @@ func (r *Runner) runNative(p *Process) Outcome {
 		copied = dir.program(spec.Name)
 	}
 
-	if j.Trusted && r.trustedNote != "" {
-		j.note("this task runs " + r.trustedNote)
+	if job.Trusted && r.trustedNote != "" {
+		job.note("this task runs " + r.trustedNote)
 	}
 
 	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + home, "LANG=C.UTF-8", "TMPDIR=" + home,
-		"DFS_TASK=" + j.ID}, j.Env...)
+		"DFS_TASK=" + job.ID}, job.Env...)
 	switch {
-	case j.Program == nil:
-	case j.Runtime != Python && isExecutable(j.Program):
-		argv, env := executableCommand(j.Program, copied, j.Path)
-		spec.Argv = append(argv, j.Command...)
+	case job.Program == nil:
+	case job.Runtime != Python && isExecutable(job.Program):
+		argv, env := executableCommand(job.Program, copied, job.Path)
+		spec.Argv = append(argv, job.Command...)
 		spec.Env = append(spec.Env, env...)
 	case r.python == "":
 		return refused(r.missingReason(Python))
 	default:
 		spec.Talk = true
-		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, j.Path), j.Command...)
+		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, job.Path), job.Command...)
 	}
 
-	streams := &sandboxStdio{p: p}
+	streams := &sandboxStdio{process: p}
 	defer streams.close()
 	pipes, conn, err := streams.open(spec.Talk)
 	if err != nil {
 		return refused(fault.Text(err))
 	}
 
-	box, err := jail.Start(r.opts.Binary, spec, pipes)
+	sandbox, err := jail.Start(r.opts.Binary, spec, pipes)
 	streams.closeTheirs()
 	if err != nil {
 		return refused(fault.Text(err))
 	}
 
-	p.attach(sandboxControl{box})
+	p.attach(sandboxControl{sandbox})
 	var done *protocol.DoneReport
 	if conn != nil {
-		go func() { box.Wait(); p.cancelCalls() }() // ends a call whose program has gone
+		go func() { sandbox.Wait(); p.cancelCalls() }() // ends a call whose program has gone
 		if done, err = p.talkToPython(conn); err != nil && !errors.Is(err, io.EOF) {
-			box.Kill()
+			sandbox.Kill()
 		}
 	}
 
-	end := box.Wait()
+	end := sandbox.Wait()
 	p.detach()
 	streams.drain()
 
 	out := sandboxOutcome(p, end, done)
 	if end.OutOfMemory && out.Cause == Exited && out.Err == "" {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
-			"--memory gives them more", j.Limits.Memory>>20)
+			"--memory gives them more", job.Limits.Memory>>20)
 	}
 	if out.ExitCode != 0 && out.Cause != Refused {
 		explainLimits(&out, &spec, end, string(p.lastOutput))
@@ -134,7 +135,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		end.LeftFiles = attemptDir(spec.Bare).hasFiles()
 	}
 	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
-		j.note("the task worked in a temporary directory, so the files that it left there are gone; " +
+		job.note("the task worked in a temporary directory, so the files that it left there are gone; " +
 			"to keep them, start it from a directory of the drive")
 	}
 
@@ -143,7 +144,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 	}
 	out.Runtime = Native
 	out.MemoryPeak = end.Peak
-	out.Repeatable = j.Reusable && done != nil && done.Same && out.Cause == Exited
+	out.Repeatable = job.Reusable && done != nil && done.Same && out.Cause == Exited
 	return out
 }
 

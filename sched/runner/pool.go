@@ -86,9 +86,9 @@ func (p *workerPool) unusedCount() int {
 }
 
 // take returns a worker that was last used for k, or a new one.
-func (p *workerPool) take(k workerKey) (*workerProcess, error) {
+func (p *workerPool) take(key workerKey) (*workerProcess, error) {
 	for {
-		w, err := p.pickOrStart(k)
+		w, err := p.pickOrStart(key)
 		if err != nil {
 			return nil, err
 		}
@@ -101,13 +101,13 @@ func (p *workerPool) take(k workerKey) (*workerProcess, error) {
 	}
 }
 
-func (p *workerPool) pickOrStart(k workerKey) (*workerProcess, error) {
+func (p *workerPool) pickOrStart(key workerKey) (*workerProcess, error) {
 	p.mu.Lock()
 
 	// A used worker with the same key is preferred to an unused one, which any program can take.
 	best := -1
 	for i, w := range p.idle {
-		if (w.tasks > 0 && w.key == k) || (w.tasks == 0 && (best < 0 || p.idle[best].tasks == 0)) {
+		if (w.tasks > 0 && w.key == key) || (w.tasks == 0 && (best < 0 || p.idle[best].tasks == 0)) {
 			best = i
 		}
 	}
@@ -131,7 +131,7 @@ func (p *workerPool) pickOrStart(k workerKey) (*workerProcess, error) {
 			return nil, err
 		}
 	}
-	w.key = k
+	w.key = key
 	return w, nil
 }
 
@@ -161,10 +161,10 @@ func (p *workerPool) put(w *workerProcess) {
 
 func (p *workerPool) quitExpired(now time.Time) {
 	p.mu.Lock()
-	var old, kept []*workerProcess
+	var expired, kept []*workerProcess
 	for _, w := range p.idle {
 		if w.tasks > 0 && now.Sub(w.idleSince) > workerIdleTimeout {
-			old = append(old, w)
+			expired = append(expired, w)
 		} else {
 			kept = append(kept, w)
 		}
@@ -172,7 +172,7 @@ func (p *workerPool) quitExpired(now time.Time) {
 	p.idle = kept
 	p.mu.Unlock()
 
-	for _, w := range old {
+	for _, w := range expired {
 		w.quit()
 	}
 }

@@ -60,8 +60,8 @@ type termRequest struct {
 	kill     *time.Timer
 }
 
-func newProcess(ctx context.Context, j Job) *Process {
-	p := &Process{job: j, done: make(chan struct{}), changed: make(chan struct{}, 1), since: time.Now()}
+func newProcess(ctx context.Context, job Job) *Process {
+	p := &Process{job: job, done: make(chan struct{}), changed: make(chan struct{}, 1), since: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	p.callsCtx, p.cancelCalls = context.WithCancel(p.ctx)
 	return p
@@ -252,15 +252,15 @@ func (p *Process) kill(cause Cause, reason string) {
 }
 
 // attach sets the processes of the attempt. Earlier requests to freeze or end it are carried out now.
-func (p *Process) attach(b processControl) {
+func (p *Process) attach(procs processControl) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.procs = b
+	p.procs = procs
 	switch {
 	case p.cause != Exited:
-		b.Kill()
+		procs.Kill()
 	case p.frozen:
-		b.Freeze()
+		procs.Freeze()
 	}
 }
 
@@ -298,14 +298,14 @@ func (p *Process) watchLimits(programDone <-chan struct{}) {
 			return
 		}
 
-		t := time.NewTimer(wait)
+		timer := time.NewTimer(wait)
 		select {
 		case <-programDone:
-			t.Stop()
+			timer.Stop()
 			return
 		case <-p.changed:
-			t.Stop()
-		case <-t.C:
+			timer.Stop()
+		case <-timer.C:
 		}
 	}
 }
@@ -315,18 +315,18 @@ const cpuCheckMin = 5 * time.Millisecond
 
 // checkLimits returns the cause if a time limit is exceeded. Otherwise it returns Exited, and the time until the next
 // check.
-func checkLimits(l Limits, ran, cpu time.Duration, frozen bool) (time.Duration, Cause) {
+func checkLimits(limits Limits, ran, cpu time.Duration, frozen bool) (time.Duration, Cause) {
 	switch {
-	case cpu >= l.CPU:
+	case cpu >= limits.CPU:
 		return 0, OutOfCPU
 	case frozen:
 		return time.Hour, Exited
-	case ran >= l.Time:
+	case ran >= limits.Time:
 		return 0, TimedOut
 	}
 
 	// The limit of CPU time cannot be reached sooner than with all CPUs busy.
-	return min(l.Time-ran, max(cpuCheckMin, (l.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
+	return min(limits.Time-ran, max(cpuCheckMin, (limits.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
 }
 
 // writeOutput passes output of the program on, up to the limit.

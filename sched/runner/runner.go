@@ -107,10 +107,10 @@ func (r *Runner) Run(ctx context.Context) error {
 
 	r.mu.Lock()
 	r.closed = true
-	left := slices.Collect(maps.Values(r.running))
+	running := slices.Collect(maps.Values(r.running))
 	r.mu.Unlock()
 
-	for _, p := range left {
+	for _, p := range running {
 		p.kill(Killed, "the runner ended")
 	}
 	r.ended.Wait()
@@ -146,35 +146,35 @@ func (r *Runner) missingReason(runtime string) string {
 // The error is fault.Invalid if no machine could run the job, and fault.Unsupported if this machine lacks something
 // that the job needs. It is fault.Exist if an attempt with the same id is running, and fault.Closed once Run has shut
 // down.
-func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
-	j.Weaker = j.Weaker || r.opts.Weaker || j.Trusted
-	j, err := j.withDefaults(r.opts.Limits)
+func (r *Runner) Start(ctx context.Context, job Job) (*Process, error) {
+	job.Weaker = job.Weaker || r.opts.Weaker || job.Trusted
+	job, err := job.withDefaults(r.opts.Limits)
 	if err != nil {
 		return nil, err
 	}
 
-	runProgram, err := r.chooseRunFunc(j)
+	runProgram, err := r.chooseRunFunc(job)
 	if err != nil {
 		return nil, err
 	}
 
-	p := newProcess(ctx, j)
+	p := newProcess(ctx, job)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
-		return nil, fault.New("runner", fault.Closed, "%s", j.ID)
+		return nil, fault.New("runner", fault.Closed, "%s", job.ID)
 	}
-	if r.running[j.ID] != nil {
-		return nil, fault.New("runner", fault.Exist, "%s", j.ID)
+	if r.running[job.ID] != nil {
+		return nil, fault.New("runner", fault.Exist, "%s", job.ID)
 	}
 
-	r.running[j.ID] = p
+	r.running[job.ID] = p
 	r.ended.Add(1)
 	go func() { // this goroutine ends with the attempt; at shutdown, Run waits for it
 		defer r.ended.Done()
 		out := p.run(runProgram)
 		r.mu.Lock()
-		delete(r.running, j.ID)
+		delete(r.running, job.ID)
 		r.mu.Unlock()
 		p.finish(out)
 	}()
@@ -184,34 +184,34 @@ func (r *Runner) Start(ctx context.Context, j Job) (*Process, error) {
 // runFunc runs the program of p to its end.
 type runFunc func(p *Process) Outcome
 
-// chooseRunFunc chooses the runtime for j, and returns the function that will run the program. It starts nothing. It
+// chooseRunFunc chooses the runtime for job, and returns the function that will run the program. It starts nothing. It
 // returns an error if this machine lacks that runtime.
-func (r *Runner) chooseRunFunc(j Job) (runFunc, error) {
-	name := j.Runtime
+func (r *Runner) chooseRunFunc(job Job) (runFunc, error) {
+	name := job.Runtime
 	run := r.runAuto
-	switch j.Runtime {
+	switch job.Runtime {
 	case Auto:
 		switch {
-		case j.Program == nil || j.Terminal != nil || isExecutable(j.Program):
+		case job.Program == nil || job.Terminal != nil || isExecutable(job.Program):
 			name = Native
 			run = r.runNative
-		case wasm.IsModule(j.Program):
+		case wasm.IsModule(job.Program):
 			name = Wasm
 			run = r.workerRunFunc(Wasm)
 		default:
 			name = Starlark
 		}
 	case Starlark, Wasm:
-		run = r.workerRunFunc(j.Runtime)
+		run = r.workerRunFunc(job.Runtime)
 	case Native, Python:
 		name = Native
 		run = r.runNative
 	default:
 		return nil, fault.New("runner", fault.Invalid, "runtime %q: auto, python3, starlark, native or wasm",
-			j.Runtime)
+			job.Runtime)
 	}
 
-	if missing := r.missingReason(name); missing != "" && !(name == Native && j.Weaker) {
+	if missing := r.missingReason(name); missing != "" && !(name == Native && job.Weaker) {
 		return nil, fault.New("runner", fault.Unsupported, "%s: %s", name, missing)
 	}
 	return run, nil

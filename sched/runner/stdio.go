@@ -11,7 +11,7 @@ import (
 
 // sandboxStdio connects a sandbox with the reader and the writers of its job.
 type sandboxStdio struct {
-	p       *Process
+	process *Process
 	theirs  []*os.File // closed once the program has them
 	ours    []*os.File
 	copying sync.WaitGroup
@@ -19,52 +19,52 @@ type sandboxStdio struct {
 
 // open creates the pipes of the program. If usesProtocol is true, it also creates a connection for calls.
 func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, error) {
-	var p jail.Pipes
+	var pipes jail.Pipes
 	var conn *protocol.Conn
 	if usesProtocol {
 		in, to, err := os.Pipe()
 		if err != nil {
-			return p, nil, err
+			return pipes, nil, err
 		}
 		s.theirs = append(s.theirs, in)
 		s.ours = append(s.ours, to)
 
 		from, out, err := os.Pipe()
 		if err != nil {
-			return p, nil, err
+			return pipes, nil, err
 		}
 		s.theirs = append(s.theirs, out)
 		s.ours = append(s.ours, from)
-		p.TalkIn = in
-		p.TalkOut = out
+		pipes.TalkIn = in
+		pipes.TalkOut = out
 		conn = protocol.New(from, to, protocol.ToRunnerMax)
 	}
 
-	j := &s.p.job
-	if j.Terminal != nil {
-		t, err := s.openTerminal(*j.Terminal)
-		p.Stdin = t
-		p.Stdout = t
-		p.Stderr = t
-		return p, conn, err
+	job := &s.process.job
+	if job.Terminal != nil {
+		terminal, err := s.openTerminal(*job.Terminal)
+		pipes.Stdin = terminal
+		pipes.Stdout = terminal
+		pipes.Stderr = terminal
+		return pipes, conn, err
 	}
 
 	var err error
-	p.Stdin, err = s.inputPipe(j.Stdin)
+	pipes.Stdin, err = s.inputPipe(job.Stdin)
 	if err != nil {
-		return p, nil, err
+		return pipes, nil, err
 	}
 
-	p.Stdout, err = s.outputPipe(j.Stdout)
+	pipes.Stdout, err = s.outputPipe(job.Stdout)
 	if err != nil {
-		return p, nil, err
+		return pipes, nil, err
 	}
 
-	p.Stderr = p.Stdout
-	if !sameWriter(j.Stderr, j.Stdout) {
-		p.Stderr, err = s.outputPipe(j.Stderr)
+	pipes.Stderr = pipes.Stdout
+	if !sameWriter(job.Stderr, job.Stdout) {
+		pipes.Stderr, err = s.outputPipe(job.Stderr)
 	}
-	return p, conn, err
+	return pipes, conn, err
 }
 
 // openTerminal makes a terminal between the program and the reader and writer of the job.
@@ -76,11 +76,11 @@ func (s *sandboxStdio) openTerminal(size Size) (*os.File, error) {
 
 	s.theirs = append(s.theirs, theirs)
 	s.ours = append(s.ours, ours)
-	s.p.setTerminal(ours)
-	if in := s.p.job.Stdin; in != nil {
+	s.process.setTerminal(ours)
+	if in := s.process.job.Stdin; in != nil {
 		go io.Copy(ours, in) // a blocked read outlives the attempt
 	}
-	s.copyOutput(ours, s.p.job.Stdout)
+	s.copyOutput(ours, s.process.job.Stdout)
 	return theirs, nil
 }
 
@@ -130,7 +130,7 @@ func (s *sandboxStdio) copyOutput(from *os.File, w io.Writer) {
 		for {
 			n, err := from.Read(b)
 			if n > 0 {
-				s.p.writeOutput(w, b[:n])
+				s.process.writeOutput(w, b[:n])
 			}
 			if err != nil {
 				return

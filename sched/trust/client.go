@@ -18,11 +18,11 @@ type Client struct {
 
 // Find returns a Client that lasts until ctx ends, or nil if no Registry of this user serves the data directory.
 func Find(ctx context.Context, dataDir string) *Client {
-	life, err := dial(ctx, dataDir)
+	lifeline, err := dial(ctx, dataDir)
 	if err != nil {
 		return nil
 	}
-	return &Client{dataDir, life}
+	return &Client{dataDir, lifeline}
 }
 
 // Wait returns when the Registry or the Client has ended.
@@ -33,45 +33,45 @@ func (c *Client) Has(ctx context.Context, m Mark) (bool, error) {
 	if c == nil {
 		return false, nil
 	}
-	x, err := dial(ctx, c.dataDir)
+	conn, err := dial(ctx, c.dataDir)
 	if err != nil {
 		return false, err
 	}
-	defer x.close()
-	return x.send(verbAsk, m)
+	defer conn.close()
+	return conn.send(verbAsk, m)
 }
 
 // Grant adds the marks that submit returns. Questions about them wait meanwhile.
 func (c *Client) Grant(ctx context.Context, submit func() ([]Mark, error)) error {
-	x, err := dial(ctx, c.dataDir)
+	conn, err := dial(ctx, c.dataDir)
 	if err != nil {
 		return err
 	}
-	defer x.close()
+	defer conn.close()
 
 	// A peer may take a task before its mark is granted. The announcement makes that peer's question wait.
-	if _, err := x.send(verbAnnounce); err != nil {
+	if _, err := conn.send(verbAnnounce); err != nil {
 		return err
 	}
 
 	marks, err := submit()
 	if err == nil {
-		_, _ = x.send(verbGrant, marks...) // the tasks exist anyway, and then fail with an explanation
+		_, _ = conn.send(verbGrant, marks...) // the tasks exist anyway, and then fail with an explanation
 	}
 	return err
 }
 
 // Lend adds a mark until end is called.
 func (c *Client) Lend(ctx context.Context, m Mark) (end func(), err error) {
-	x, err := dial(ctx, c.dataDir)
+	conn, err := dial(ctx, c.dataDir)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := x.send(verbLend, m); err != nil {
-		x.close()
+	if _, err := conn.send(verbLend, m); err != nil {
+		conn.close()
 		return nil, err
 	}
-	return x.close, nil
+	return conn.close, nil
 }
 
 // registryConn is a connection that ends with its context at the latest.

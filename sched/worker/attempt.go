@@ -105,12 +105,12 @@ func jobID(task, token uint64) string { return fmt.Sprintf("%d.%d", task, token)
 // runAttempt waits for a slot, runs the program of an attempt to its end, and returns the op that reports the end.
 func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish {
 	op := &plane.Finish{ID: a.ID, Token: a.Token}
-	r, err := w.readTask(ctx, a.ID)
+	reply, err := w.readTask(ctx, a.ID)
 	if err != nil {
 		return markRefused(op, err)
 	}
 
-	job := Job{ID: jobID(a.ID, a.Token), Task: r.Tasks[0], Program: r.Program, Restored: r.Checkpoint,
+	job := Job{ID: jobID(a.ID, a.Token), Task: reply.Tasks[0], Program: reply.Program, Restored: reply.Checkpoint,
 		Mount: w.opts.Mount()}
 	secretName := job.Task.Private
 	job.SaveCheckpoint = func(ctx context.Context, state []byte) error {
@@ -177,26 +177,26 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	}
 
 	startedAt := w.clock()
-	p, err := w.opts.Launcher.Start(ctx, job)
+	proc, err := w.opts.Launcher.Start(ctx, job)
 	if err != nil {
 		return w.redact(secretName, markRefused(op, fault.Wrap(w.opts.Daemon.Self(), err)))
 	}
 
-	turn.setProcess(p)
+	turn.setProcess(proc)
 	w.mu.Lock()
 	if a.grace == nil && options.Grace != 0 {
 		a.grace = &options.Grace
 	}
-	a.proc = p
+	a.proc = proc
 	if a.ending { // a request to stop came while Start was running, when there was no process to signal yet
 		w.stopProgramLocked(a)
 	}
 	w.mu.Unlock()
 
-	op.Ending = p.Wait()
+	op.Ending = proc.Wait()
 
 	// Another peer may have the runtime that is missing here. A confidential task can run only on this peer.
-	if x, ok := p.(RuntimeReporter); ok && x.LackedRuntime() && secretName == "" &&
+	if reporter, ok := proc.(RuntimeReporter); ok && reporter.LackedRuntime() && secretName == "" &&
 		w.missingRuntime.recordFirst(a.ID, w.clock()) {
 		return &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
 	}

@@ -129,15 +129,15 @@ func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, task plane.Ta
 }
 
 // giveUp stops waiting for the first turn. It returns false if that turn has already begun.
-func (e *slotState) giveUp() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (s *slotState) giveUp() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	select {
-	case <-e.firstSlot:
+	case <-s.firstSlot:
 	default:
-		e.gaveUp = true
+		s.gaveUp = true
 	}
-	return e.gaveUp
+	return s.gaveUp
 }
 
 // leave removes an attempt that has ended.
@@ -152,28 +152,28 @@ func (ss *slotScheduler) leave(id string) {
 // setStopped freezes an attempt even during its turns, or lets it continue.
 func (ss *slotScheduler) setStopped(id string, frozen bool) {
 	ss.mu.Lock()
-	e := ss.byJobID[id]
+	state := ss.byJobID[id]
 	ss.mu.Unlock()
-	if e != nil {
-		e.setFrozenBy(&e.stopped, frozen)
+	if state != nil {
+		state.setFrozenBy(&state.stopped, frozen)
 	}
 }
 
 // letFinish lets an attempt that got TERM run until it ends, even without a slot. Only halt can still freeze it.
 func (ss *slotScheduler) letFinish(id string) {
 	ss.mu.Lock()
-	e := ss.byJobID[id]
+	state := ss.byJobID[id]
 	ss.mu.Unlock()
-	if e == nil {
+	if state == nil {
 		return
 	}
 
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.ending = true
-	e.stopped = false
-	if e.proc != nil && !e.halted {
-		_ = e.proc.Thaw() // fails only if the program has ended
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.ending = true
+	state.stopped = false
+	if state.proc != nil && !state.halted {
+		_ = state.proc.Thaw() // fails only if the program has ended
 	}
 }
 
@@ -203,9 +203,9 @@ func (ss *slotScheduler) setHalted(halted bool) {
 	ss.mu.Unlock()
 
 	var wg sync.WaitGroup
-	for _, e := range states {
+	for _, state := range states {
 		// In parallel, because a process inside a system call is slow to freeze.
-		wg.Go(func() { e.setFrozenBy(&e.halted, halted) })
+		wg.Go(func() { state.setFrozenBy(&state.halted, halted) })
 	}
 	wg.Wait()
 }
@@ -269,66 +269,66 @@ func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, state *slo
 	}
 }
 
-// setFrozenBy sets or clears reason, which points to e.stopped or e.halted. The attempt is frozen while either is set.
-func (e *slotState) setFrozenBy(reason *bool, set bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+// setFrozenBy sets or clears reason, which points to s.stopped or s.halted. The attempt is frozen while either is set.
+func (s *slotState) setFrozenBy(reason *bool, set bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if *reason == set {
 		return
 	}
 	*reason = set
 	switch {
-	case e.proc == nil:
-	case e.stopped || e.halted:
-		_ = e.proc.Freeze() // fails only if the program has ended
-	case e.hasSlot || e.ending:
-		_ = e.proc.Thaw()
+	case s.proc == nil:
+	case s.stopped || s.halted:
+		_ = s.proc.Freeze() // fails only if the program has ended
+	case s.hasSlot || s.ending:
+		_ = s.proc.Thaw()
 	}
 }
 
 // setProcess sets the process of an attempt.
-func (e *slotState) setProcess(p Process) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.proc = p
-	if e.stopped || e.halted {
+func (s *slotState) setProcess(p Process) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.proc = p
+	if s.stopped || s.halted {
 		_ = p.Freeze() // fails only if the program has ended
 	}
 }
 
-func (e *slotState) resume() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.gaveUp {
+func (s *slotState) resume() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.gaveUp {
 		return
 	}
-	e.hasSlot = true
+	s.hasSlot = true
 	select {
-	case <-e.firstSlot:
-		if e.proc != nil && !e.stopped && !e.halted {
-			_ = e.proc.Thaw() // fails only if the program has ended
+	case <-s.firstSlot:
+		if s.proc != nil && !s.stopped && !s.halted {
+			_ = s.proc.Thaw() // fails only if the program has ended
 		}
 	default:
-		close(e.firstSlot)
+		close(s.firstSlot)
 	}
 }
 
 // suspend freezes the attempt and returns the CPU time that it has used in this turn. An attempt whose program is still
 // starting is not frozen; its CPU time is charged to its next turn.
-func (e *slotState) suspend() time.Duration {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.proc == nil {
+func (s *slotState) suspend() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.proc == nil {
 		return 0
 	}
 
-	e.hasSlot = false
-	if !e.ending {
-		_ = e.proc.Freeze() // an attempt that cannot be frozen gets more than its share
+	s.hasSlot = false
+	if !s.ending {
+		_ = s.proc.Freeze() // an attempt that cannot be frozen gets more than its share
 	}
 
-	used := e.proc.CPU()
-	d := used - e.used
-	e.used = used
+	used := s.proc.CPU()
+	d := used - s.used
+	s.used = used
 	return d
 }

@@ -15,38 +15,38 @@ const driveTasksMax = 10_000
 // drive. So such a peer looks up each task before taking it, and remembers the answer here.
 type driveTaskSet map[uint64]bool
 
-// filterOut returns the tasks of work that are not in u.
-func (u driveTaskSet) filterOut(work []plane.Ready) []plane.Ready {
-	if len(u) == 0 {
+// filterOut returns the tasks of work that are not in s.
+func (s driveTaskSet) filterOut(work []plane.Ready) []plane.Ready {
+	if len(s) == 0 {
 		return work
 	}
-	return slices.DeleteFunc(slices.Clone(work), func(t plane.Ready) bool { return u[t.ID] })
+	return slices.DeleteFunc(slices.Clone(work), func(t plane.Ready) bool { return s[t.ID] })
 }
 
 // dropDriveTasks removes from mine the tasks that need the drive, if this peer has no mount. After a removal it
 // requests another step, because this peer may have room for a different task.
-func (w *Worker) dropDriveTasks(ctx context.Context, mine []assign.Assignment) ([]assign.Assignment, error) {
+func (w *Worker) dropDriveTasks(ctx context.Context, assigned []assign.Assignment) ([]assign.Assignment, error) {
 	if w.opts.Mount() != "" {
 		clear(w.driveTasks)
-		return mine, nil
+		return assigned, nil
 	}
 	if len(w.driveTasks) > driveTasksMax {
 		clear(w.driveTasks)
 	}
 
 	var runnable []assign.Assignment
-	for _, c := range mine {
-		r, _, err := w.opts.Daemon.Ask(ctx, plane.Ask{What: plane.AskTask, Number: c.Task}, false)
+	for _, assignment := range assigned {
+		r, _, err := w.opts.Daemon.Ask(ctx, plane.Ask{What: plane.AskTask, Number: assignment.Task}, false)
 		if err != nil {
 			return nil, err
 		}
 		// A task that is bound to this peer is taken anyway, and fails with an explanation.
 		if t := &r.Tasks[0]; t.OnDrive() && t.OnlyPeer == "" {
-			w.driveTasks[c.Task] = true
+			w.driveTasks[assignment.Task] = true
 			w.requestStep()
 			continue
 		}
-		runnable = append(runnable, c)
+		runnable = append(runnable, assignment)
 	}
 	return runnable, nil
 }

@@ -11,7 +11,7 @@ import (
 const idleAfterReports = 3
 
 // Changed tells the worker that the result of Options.Mount or Options.Gate may have changed.
-func (w *Worker) Changed() { clock.Wake(w.changed) }
+func (w *Worker) Changed() { clock.Wake(w.optionsChanged) }
 
 // sleepUntilChange sleeps until something has changed. Meanwhile the daemon keeps this peer's report valid.
 func (w *Worker) sleepUntilChange(ctx context.Context) {
@@ -25,7 +25,7 @@ func (w *Worker) sleepUntilChange(ctx context.Context) {
 
 	select {
 	case <-restDone:
-	case <-w.changed:
+	case <-w.optionsChanged:
 	case <-w.wake:
 		w.requestStep()
 	case <-w.tasksChanged:

@@ -71,7 +71,7 @@ func (w *Worker) workUntilIdle(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-w.changed:
+		case <-w.optionsChanged:
 			quietTicks = 0
 			continue
 		case <-tick.C:
@@ -163,50 +163,50 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 
 	opCtx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	r, _, err := w.opts.Daemon.Ask(opCtx, plane.Ask{What: plane.AskWork}, upToDate)
+	reply, _, err := w.opts.Daemon.Ask(opCtx, plane.Ask{What: plane.AskWork}, upToDate)
 	if err != nil {
 		return err
 	}
 
-	if err := w.slots.setDiscipline(r.Schedule); err != nil {
+	if err := w.slots.setDiscipline(reply.Schedule); err != nil {
 		return err
 	}
-	if !w.reconcile(ctx, r.Attempts, upToDate) {
+	if !w.reconcile(ctx, reply.Attempts, upToDate) {
 		// An attempt runs on this machine, but is missing from the state that was read. That state may be old, so
 		// repeat the step with an up-to-date state before killing the attempt.
 		return w.step(ctx, true)
 	}
 
-	w.idle = len(r.Work) == 0 && w.isIdle()
+	w.idle = len(reply.Work) == 0 && w.isIdle()
 	self := w.opts.Daemon.Self()
-	if w.endIfDrained(ctx, slices.ContainsFunc(r.Reports,
-		func(x plane.Report) bool { return x.Peer == self && x.Draining() })) {
+	if w.endIfDrained(ctx, slices.ContainsFunc(reply.Reports,
+		func(report plane.Report) bool { return report.Peer == self && report.Draining() })) {
 		return nil
 	}
 
-	mine, hasRoom := w.tasksToTake(r, self)
-	// The answer above may list only the first ready tasks; r.More says so. These may all need more memory than this
-	// peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole list.
-	// That is expensive, so it happens at most once in fullReadInterval.
-	if now := w.clock(); len(mine) > 0 || !r.More || !hasRoom {
+	assigned, hasRoom := w.tasksToTake(reply, self)
+	// The answer above may list only the first ready tasks; reply.More says so. These may all need more memory than
+	// this peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole
+	// list. That is expensive, so it happens at most once in fullReadInterval.
+	if now := w.clock(); len(assigned) > 0 || !reply.More || !hasRoom {
 	} else if left := w.lastFullRead + fullReadInterval - now; left > 0 {
 		w.requestStepIn(left)
 	} else {
 		w.lastFullRead = now
-		if r, _, err = w.opts.Daemon.Ask(opCtx, plane.AskAllWork(), upToDate); err != nil {
+		if reply, _, err = w.opts.Daemon.Ask(opCtx, plane.AskAllWork(), upToDate); err != nil {
 			return err
 		}
-		mine, _ = w.tasksToTake(r, self)
+		assigned, _ = w.tasksToTake(reply, self)
 	}
 
-	if mine, err = w.dropDriveTasks(opCtx, mine); err != nil {
+	if assigned, err = w.dropDriveTasks(opCtx, assigned); err != nil {
 		return err
 	}
 
 	take := &plane.Take{Peer: self}
-	for _, c := range mine {
-		take.IDs = append(take.IDs, c.Task)
-		take.Why = append(take.Why, c.Why)
+	for _, assignment := range assigned {
+		take.IDs = append(take.IDs, assignment.Task)
+		take.Why = append(take.Why, assignment.Why)
 	}
 	if len(take.IDs) == 0 {
 		return nil
@@ -240,49 +240,49 @@ func (w *Worker) isIdle() bool {
 // peer. Second, this peer steps in for tasks that were assigned to another peer, which has not taken them in time.
 // (That peer may be dead, or may have computed a different plan.) hasRoom reports whether this peer could accept even
 // more tasks.
-func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignment, hasRoom bool) {
+func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.Assignment, hasRoom bool) {
 	now := w.clock()
-	r.Work = w.driveTasks.filterOut(r.Work)
+	reply.Work = w.driveTasks.filterOut(reply.Work)
 	ready := map[uint64]plane.Ready{}
-	for _, t := range r.Work {
+	for _, t := range reply.Work {
 		ready[t.ID] = t
 	}
 
-	peers := assign.Candidates(r)
-	assignments := assign.Plan(r.Work, peers, r.Bank.Free(), r.Tasks...)
-	me := slices.IndexFunc(peers, func(p assign.Candidate) bool { return p.Peer == self })
-	if me < 0 {
+	peers := assign.Candidates(reply)
+	assignments := assign.Plan(reply.Work, peers, reply.Bank.Free(), reply.Tasks...)
+	selfIndex := slices.IndexFunc(peers, func(p assign.Candidate) bool { return p.Peer == self })
+	if selfIndex < 0 {
 		return nil, false // this peer is not a member yet
 	}
 
 	waiting := map[uint64]time.Duration{}
 	nextCheck := time.Duration(0)
-	for _, c := range assignments {
-		if w.missingRuntime.shouldAvoid(c.Task, now) {
+	for _, assignment := range assignments {
+		if w.missingRuntime.shouldAvoid(assignment.Task, now) {
 			continue
 		}
-		if c.Peer == self {
-			mine = append(mine, c)
+		if assignment.Peer == self {
+			assigned = append(assigned, assignment)
 			continue
 		}
 
-		since, seen := w.plannedSince[c.Task]
+		since, seen := w.plannedSince[assignment.Task]
 		if !seen {
 			since = now
 		}
-		waiting[c.Task] = since
+		waiting[assignment.Task] = since
 
 		// The peers step in one after the other, so that they do not all propose a Take op for the same task.
-		delay := takeTimeout + time.Duration(assign.FallbackRank(self, peers, c.Task))*fallbackInterval
+		delay := takeTimeout + time.Duration(assign.FallbackRank(self, peers, assignment.Task))*fallbackInterval
 		switch left := delay - (now - since); {
 		case left > 0:
 			if nextCheck == 0 || left < nextCheck {
 				nextCheck = left
 			}
-		case !peers[me].Refuses(ready[c.Task]):
-			why := c.Peer + " was chosen and did not take it"
-			mine = append(mine, assign.Assignment{Task: c.Task, Peer: self, Why: why})
-			peers[me].AddTask(ready[c.Task])
+		case !peers[selfIndex].Refuses(ready[assignment.Task]):
+			why := assignment.Peer + " was chosen and did not take it"
+			assigned = append(assigned, assign.Assignment{Task: assignment.Task, Peer: self, Why: why})
+			peers[selfIndex].AddTask(ready[assignment.Task])
 		}
 	}
 
@@ -291,6 +291,6 @@ func (w *Worker) tasksToTake(r plane.Reply, self string) (mine []assign.Assignme
 	if nextCheck > 0 {
 		w.requestStepIn(nextCheck)
 	}
-	w.full = peers[me].Running >= peers[me].Capacity
-	return mine, peers[me].Available && !w.full
+	w.full = peers[selfIndex].Running >= peers[selfIndex].Capacity
+	return assigned, peers[selfIndex].Available && !w.full
 }

@@ -69,8 +69,8 @@ func (o *outputStore) create(task, attempt uint64) *Output {
 	name := outputName(task, attempt)
 	out := &Output{name: name}
 	out.createFile = func() (*os.File, *crypt.LocalCipher, error) { return o.createFile(name) }
-	out.onClose = func(silent bool) {
-		if silent {
+	out.onClose = func(empty bool) {
+		if empty {
 			o.empty.add(name)
 		}
 		o.mu.Lock()
@@ -133,10 +133,10 @@ func (o *outputStore) pruneLocked() {
 type Output struct {
 	name       string
 	createFile func() (*os.File, *crypt.LocalCipher, error)
-	onClose    func(silent bool)
+	onClose    func(empty bool)
 
 	mu       sync.Mutex
-	f        *os.File // nil before the first write
+	file     *os.File // nil before the first write
 	cipher   *crypt.LocalCipher
 	size     int64
 	closed   bool
@@ -148,13 +148,13 @@ type Output struct {
 func (o *Output) Writer(stream byte) io.Writer { return &streamWriter{o, stream} }
 
 type streamWriter struct {
-	o      *Output
+	output *Output
 	stream byte
 }
 
 func (w *streamWriter) Write(b []byte) (int, error) {
 	for piece := range slices.Chunk(b, pieceMax) {
-		if err := w.o.write(w.stream, piece); err != nil {
+		if err := w.output.write(w.stream, piece); err != nil {
 			return 0, err
 		}
 	}
@@ -176,8 +176,8 @@ func (o *Output) write(stream byte, b []byte) error {
 }
 
 func (o *Output) appendLocked(stream byte, b []byte) (err error) {
-	if o.f == nil {
-		o.f, o.cipher, err = o.createFile()
+	if o.file == nil {
+		o.file, o.cipher, err = o.createFile()
 		if err != nil {
 			return err
 		}
@@ -189,7 +189,7 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 	}
 
 	framed := append(binary.BigEndian.AppendUint32([]byte{stream}, uint32(len(b))), b...)
-	if _, err = o.f.WriteAt(framed, o.size); err != nil { // after a partial write, the next piece overwrites it
+	if _, err = o.file.WriteAt(framed, o.size); err != nil { // after a partial write, the next piece overwrites it
 		return fault.WrapKind("task output", fault.NoSpace, err)
 	}
 	o.size += int64(len(framed))
@@ -221,12 +221,12 @@ func (o *Output) Close() error {
 	}
 
 	o.closed = true
-	o.onClose(o.f == nil && o.writeErr == nil)
+	o.onClose(o.file == nil && o.writeErr == nil)
 	o.notifyLocked()
-	if o.f == nil {
+	if o.file == nil {
 		return nil
 	}
-	return o.f.Close()
+	return o.file.Close()
 }
 
 // Read returns the output of an attempt, beginning at position from. next is the position for the next call, and ended

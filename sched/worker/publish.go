@@ -29,15 +29,15 @@ func attemptPrefix(out string, task uint64) string {
 
 // prepareOutDir creates the hidden directory of the attempt. It removes the hidden directories of the task's earlier
 // attempts.
-func (w *Worker) prepareOutDir(j *Job, token uint64) error {
-	out := j.Task.Out
+func (w *Worker) prepareOutDir(job *Job, token uint64) error {
+	out := job.Task.Out
 	if out == "" {
 		return nil
 	}
-	if j.Mount == "" {
+	if job.Mount == "" {
 		return fault.New("task output", fault.Unsupported, "the drive is not mounted on this peer")
 	}
-	return j.asOwner(func(mount string) error { return makeAttemptDir(j, mount, token) })
+	return job.asOwner(func(mount string) error { return makeAttemptDir(job, mount, token) })
 }
 
 // asOwner calls fn with the rights of the task. A member of a task group has none outside the drive.
@@ -46,10 +46,10 @@ func (j *Job) asOwner(fn func(mount string) error) error {
 	return asUser(opts.As, j.Mount, plane.IsMember(j.Task.Owner), fn)
 }
 
-func makeAttemptDir(j *Job, mount string, token uint64) error {
-	out := j.Task.Out
+func makeAttemptDir(job *Job, mount string, token uint64) error {
+	out := job.Task.Out
 	mode := fs.FileMode(0o755)
-	if opts, _ := j.Task.RunOptions(); opts.Umask != nil {
+	if opts, _ := job.Task.RunOptions(); opts.Umask != nil {
 		mode = fs.ModePerm &^ fs.FileMode(*opts.Umask)
 	}
 
@@ -60,19 +60,19 @@ func makeAttemptDir(j *Job, mount string, token uint64) error {
 
 	entries, err := os.ReadDir(parent)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), attemptPrefix(out, j.Task.ID)) {
+		if strings.HasPrefix(e.Name(), attemptPrefix(out, job.Task.ID)) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(parent, e.Name())))
 		}
 	}
 
-	j.Out = attemptDir(out, j.Task.ID, token)
-	return fault.WrapKind("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, j.Out), mode)))
+	job.Out = attemptDir(out, job.Task.ID, token)
+	return fault.WrapKind("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, job.Out), mode)))
 }
 
 // publishOutDir moves the files of a successful attempt into the output directory, and removes the files of a failed
 // attempt. If the session may have expired, publishOutDir moves nothing, because another peer may already run the task.
-func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, j *Job, op *plane.Finish) {
-	if j.Out == "" {
+func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, job *Job, op *plane.Finish) {
+	if job.Out == "" {
 		return
 	}
 
@@ -81,19 +81,20 @@ func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, j *Job, op 
 		if !w.awaitSession(ctx, a.Session) {
 			err = fault.New("task output", fault.Stale, "this peer's time was over")
 		} else {
-			err = j.asOwner(func(mount string) error {
-				return moveInto(filepath.Join(mount, j.Out), filepath.Join(mount, j.Task.Out))
+			err = job.asOwner(func(mount string) error {
+				return moveInto(filepath.Join(mount, job.Out), filepath.Join(mount, job.Task.Out))
 			})
 		}
 	}
 
 	// The failure is not the program's, so the task may be tried again.
 	if err != nil {
-		markRefused(op, fault.Wrap("publish "+j.Task.Out, err))
+		markRefused(op, fault.Wrap("publish "+job.Task.Out, err))
 		op.NoRetry = false
 	}
-	if err := j.asOwner(func(mount string) error { return os.RemoveAll(filepath.Join(mount, j.Out)) }); err != nil {
-		w.opts.Logger.Warn("cannot publish or remove the files of an attempt", "task", j.Task.ID, "dir", j.Out, "err",
+	if err := job.asOwner(func(mount string) error { return os.RemoveAll(filepath.Join(mount, job.Out)) }); err != nil {
+		w.opts.Logger.Warn("cannot publish or remove the files of an attempt", "task", job.Task.ID, "dir", job.Out,
+			"err",
 			err)
 	}
 }

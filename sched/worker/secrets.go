@@ -39,31 +39,31 @@ type secretFields Secret // without methods
 
 // MarshalJSON implements json.Marshaler.
 func (s Secret) MarshalJSON() ([]byte, error) {
-	j := secretJSON{secretFields: secretFields(s)}
-	x := &j.Spec
-	x.Spec = s.Spec
-	x.Command = s.Spec.Command
-	x.Env = s.Spec.Env
-	x.Reads = s.Spec.Reads
-	x.Dir = bytetext.Text(s.Spec.Dir)
-	x.Mount = bytetext.Text(s.Spec.Mount)
-	x.Out = bytetext.Text(s.Spec.Out)
-	return json.Marshal(j)
+	stored := secretJSON{secretFields: secretFields(s)}
+	spec := &stored.Spec
+	spec.Spec = s.Spec
+	spec.Command = s.Spec.Command
+	spec.Env = s.Spec.Env
+	spec.Reads = s.Spec.Reads
+	spec.Dir = bytetext.Text(s.Spec.Dir)
+	spec.Mount = bytetext.Text(s.Spec.Mount)
+	spec.Out = bytetext.Text(s.Spec.Out)
+	return json.Marshal(stored)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (s *Secret) UnmarshalJSON(b []byte) error {
-	var j secretJSON
-	err := json.Unmarshal(b, &j)
-	x := &j.Spec
-	x.Spec.Command = x.Command
-	x.Spec.Env = x.Env
-	x.Spec.Reads = x.Reads
-	x.Spec.Dir = string(x.Dir)
-	x.Spec.Mount = string(x.Mount)
-	x.Spec.Out = string(x.Out)
-	*s = Secret(j.secretFields)
-	s.Spec = x.Spec
+	var stored secretJSON
+	err := json.Unmarshal(b, &stored)
+	spec := &stored.Spec
+	spec.Spec.Command = spec.Command
+	spec.Spec.Env = spec.Env
+	spec.Spec.Reads = spec.Reads
+	spec.Spec.Dir = string(spec.Dir)
+	spec.Spec.Mount = string(spec.Mount)
+	spec.Spec.Out = string(spec.Out)
+	*s = Secret(stored.secretFields)
+	s.Spec = spec.Spec
 	return err
 }
 
@@ -149,20 +149,20 @@ const secretMark = 1
 func secretAssocData(name string) []byte { return []byte("private " + filepath.Base(name)) }
 
 // loadSecret completes the job of a confidential task from its secret.
-func (w *Worker) loadSecret(j *Job) error {
-	s, err := w.Secret(j.Task.Private)
+func (w *Worker) loadSecret(job *Job) error {
+	s, err := w.Secret(job.Task.Private)
 	if err != nil {
 		return err
 	}
 
 	// These two fields come from the log, and must survive the replacement of the spec.
-	private := j.Task.Private
-	home := j.Task.Home
-	j.Task.Spec = s.Spec
-	j.Program = s.Program
-	j.Restored = s.Checkpoint
-	j.Task.Private = private
-	j.Task.Home = home
+	private := job.Task.Private
+	home := job.Task.Home
+	job.Task.Spec = s.Spec
+	job.Program = s.Program
+	job.Restored = s.Checkpoint
+	job.Task.Private = private
+	job.Task.Home = home
 	return nil
 }
 

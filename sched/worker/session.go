@@ -62,14 +62,14 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	w.session = res.ID
 	w.renewedAt = began
 	w.extraTTL = ttl - sessionTTL
-	clock.Wake(w.opened)
+	clock.Wake(w.sessionOpened)
 	return res.ID, nil
 }
 
 // keepSession renews the session every second. It closes the session when this peer has had no attempt for
 // sessionIdleTimeout.
 func (w *Worker) keepSession(ctx context.Context) {
-	for clock.Await(ctx, w.opened) {
+	for clock.Await(ctx, w.sessionOpened) {
 		w.keepUntilClosed(ctx)
 	}
 }

@@ -33,15 +33,15 @@ type Food = StdinChunk
 type Feed struct {
 	timeout *time.Timer // ends the attempt
 
-	mu       sync.Mutex
-	data     []byte // not read yet
-	next     int64  // position after the last byte
-	ended    bool   // the last part has arrived
-	closed   bool   // the attempt has ended
-	timedOut bool   // no part came in time
-	changed  clock.Signal
-	size     [2]uint16
-	resize   func(columns, rows uint16)
+	mu           sync.Mutex
+	data         []byte // not read yet
+	next         int64  // position after the last byte
+	ended        bool   // the last part has arrived
+	closed       bool   // the attempt has ended
+	timedOut     bool   // no part came in time
+	changed      clock.Signal
+	terminalSize [2]uint16
+	resize       func(columns, rows uint16)
 }
 
 var _ io.Reader = (*Feed)(nil)
@@ -130,8 +130,8 @@ func (f *Feed) appendChunkLocked(chunk StdinChunk) (int64, error) {
 	}
 
 	f.ended = f.ended || chunk.End
-	if size := [2]uint16{chunk.Columns, chunk.Rows}; chunk.Columns > 0 && size != f.size {
-		f.size = size
+	if size := [2]uint16{chunk.Columns, chunk.Rows}; chunk.Columns > 0 && size != f.terminalSize {
+		f.terminalSize = size
 		if f.resize != nil {
 			f.resize(chunk.Columns, chunk.Rows) // this system call does not block
 		}
@@ -146,8 +146,8 @@ func (f *Feed) Resized(fn func(columns, rows uint16)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.resize = fn
-	if f.size[0] > 0 {
-		fn(f.size[0], f.size[1])
+	if f.terminalSize[0] > 0 {
+		fn(f.terminalSize[0], f.terminalSize[1])
 	}
 }
 
@@ -163,14 +163,14 @@ func (f *Feed) close() {
 
 // Feed passes a part of standard input to a task, and returns the position of the next part. The error is
 // fault.NotExist if the task does not run here or takes no input.
-func (w *Worker) Feed(ctx context.Context, task uint64, x StdinChunk) (next int64, err error) {
+func (w *Worker) Feed(ctx context.Context, task uint64, chunk StdinChunk) (next int64, err error) {
 	w.mu.Lock()
 	f := w.feeds[task]
 	w.mu.Unlock()
 	if f == nil {
 		return 0, fault.New("task input", fault.NotExist, "task %d takes none here", task)
 	}
-	return f.appendChunk(ctx, x)
+	return f.appendChunk(ctx, chunk)
 }
 
 // openFeed opens the standard input of a task, and returns a function that closes it. end is called if the submitter

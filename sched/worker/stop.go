@@ -50,10 +50,10 @@ func (w *Worker) endAll() {
 }
 
 // endAllLocked ends the attempts so that other peers run their tasks. Those that may run only once are ended only with
-// evenOnce.
-func (w *Worker) endAllLocked(evenOnce bool) {
+// includeOnce.
+func (w *Worker) endAllLocked(includeOnce bool) {
 	for _, a := range w.attempts {
-		if !a.isDone() && (evenOnce || !a.atMostOnce) {
+		if !a.isDone() && (includeOnce || !a.atMostOnce) {
 			a.giveBack = true
 			w.endAttemptLocked(a)
 		}
@@ -69,17 +69,17 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 		w.endAllLocked(false)
 	}
 
-	left := 0
+	running := 0
 	givingBack := false
 	for _, a := range w.attempts {
 		givingBack = givingBack || a.giveBack
 		if !a.isDone() {
-			left++
+			running++
 		}
 	}
 	w.mu.Unlock()
 
-	if givingBack && left == 0 {
+	if givingBack && running == 0 {
 		w.closeSession(ctx)
 		w.requestStep()
 	}

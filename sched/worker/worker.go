@@ -142,17 +142,17 @@ const (
 
 // Worker runs tasks. Safe for concurrent use.
 type Worker struct {
-	opts         Options
-	clock        func() time.Duration
-	wake         chan struct{} // capacity 1: asks the work loop for another step
-	tasksChanged chan struct{} // capacity 1: the list of tasks has changed
-	changed      chan struct{} // capacity 1: see Changed
-	opened       chan struct{} // capacity 1: a session was opened
-	meter        link.Meter
-	outputs      outputStore
-	slots        *slotScheduler
-	attemptsWG   sync.WaitGroup // counts the goroutines that run attempts
-	secretsMu    sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
+	opts           Options
+	clock          func() time.Duration
+	wake           chan struct{} // capacity 1: asks the work loop for another step
+	tasksChanged   chan struct{} // capacity 1: the list of tasks has changed
+	optionsChanged chan struct{} // capacity 1: see Changed
+	sessionOpened  chan struct{} // capacity 1: a session was opened
+	meter          link.Meter
+	outputs        outputStore
+	slots          *slotScheduler
+	attemptsWG     sync.WaitGroup // counts the goroutines that run attempts
+	secretsMu      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
 
 	mu           sync.Mutex
 	session      uint64
@@ -196,8 +196,9 @@ func New(opts Options) *Worker {
 	}
 
 	return &Worker{opts: opts, clock: clock.Boot, wake: make(chan struct{}, 1),
-		tasksChanged: make(chan struct{}, 1), changed: make(chan struct{}, 1), opened: make(chan struct{}, 1),
-		slots: newSlotScheduler(),
+		tasksChanged: make(chan struct{}, 1), optionsChanged: make(chan struct{}, 1),
+		sessionOpened: make(chan struct{}, 1),
+		slots:         newSlotScheduler(),
 		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
 			empty: emptyOutputList{limit: emptyOutputsMax}},
 		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: driveTaskSet{}}

@@ -27,20 +27,20 @@ type keyAnswer struct {
 var Memory = Workload{
 	Name: "memory", clients: 6, work: (*historyRun).useMemory,
 	model: porcupine.Model{
-		Partition: func(h []porcupine.Operation) (all [][]porcupine.Operation) {
+		Partition: func(history []porcupine.Operation) (partitions [][]porcupine.Operation) {
 			byKey := map[string][]porcupine.Operation{}
-			for _, o := range h {
-				k := o.Input.(keyCall).key
-				byKey[k] = append(byKey[k], o)
+			for _, op := range history {
+				k := op.Input.(keyCall).key
+				byKey[k] = append(byKey[k], op)
 			}
 			for _, ops := range byKey {
-				all = append(all, ops)
+				partitions = append(partitions, ops)
 			}
-			return all
+			return partitions
 		},
 		Init: func() any { return "-" },
-		Step: func(st, in, out any) (bool, any) {
-			s := st.(string)
+		Step: func(state, in, out any) (bool, any) {
+			s := state.(string)
 			op := in.(keyCall)
 			got := out.(keyAnswer)
 			switch {
@@ -72,7 +72,7 @@ func (r *historyRun) useMemory(c *testClient) {
 			c.lastRead = got.value
 		}
 		if err == nil || errors.Is(err, fault.NotExist) {
-			r.add(c.name, op, call, got)
+			r.add(c.id, op, call, got)
 		}
 		return // a failed call tells nothing
 	}
@@ -87,7 +87,7 @@ func (r *historyRun) useMemory(c *testClient) {
 		r.addUnknown(c, op, call, keyAnswer{})
 		return
 	}
-	r.add(c.name, op, call, keyAnswer{held: res.KV.Held, known: true})
+	r.add(c.id, op, call, keyAnswer{held: res.KV.Held, known: true})
 }
 
 const permits = 2
@@ -99,8 +99,8 @@ var Semaphores = Workload{
 	setup: func(name string) plane.Op { return &plane.CreateSemaphore{Name: name, Permits: permits} },
 	model: porcupine.Model{
 		Init: func() any { return permits },
-		Step: func(st, in, out any) (bool, any) {
-			free := st.(int)
+		Step: func(state, in, out any) (bool, any) {
+			free := state.(int)
 			granted := out.(bool)
 			switch {
 			case !in.(bool):
@@ -137,7 +137,7 @@ func (r *historyRun) useSemaphore(c *testClient) {
 		}
 	}
 
-	r.add(c.name, true, call, err == nil)
+	r.add(c.id, true, call, err == nil)
 	if err != nil {
 		if !errors.Is(err, fault.Refused) {
 			r.t.Error(err)
@@ -152,7 +152,7 @@ func (r *historyRun) useSemaphore(c *testClient) {
 		!errors.Is(err, fault.Stale) {
 		r.t.Error(err) // a first try may have given it back
 	}
-	r.add(c.name, false, call, true)
+	r.add(c.id, false, call, true)
 }
 
 func (r *historyRun) checkToken(token, before uint64) {
@@ -170,17 +170,17 @@ var Queues = Workload{
 	setup: func(name string) plane.Op { return &plane.CreateQueue{Name: name, Visible: int64(time.Hour)} },
 	model: porcupine.Model{
 		Init: func() any { return "" },
-		Step: func(st, in, out any) (bool, any) {
-			s := st.(string)
+		Step: func(state, in, out any) (bool, any) {
+			s := state.(string)
 			got := out.(string)
 			if in.(string) != "" {
 				return true, s + in.(string) + ","
 			}
-			head, rest, some := strings.Cut(s, ",")
+			head, rest, nonEmpty := strings.Cut(s, ",")
 			if got == "-" {
-				return !some, s
+				return !nonEmpty, s
 			}
-			return some && head == got, rest
+			return nonEmpty && head == got, rest
 		},
 	},
 }
@@ -210,19 +210,19 @@ func (r *historyRun) useQueue(c *testClient) {
 	switch {
 	case isUnknown(err):
 		r.mu.Lock()
-		r.unknown[session.ID] = unknownReceive{c.name, call}
+		r.unknown[session.ID] = unknownReceive{c.id, call}
 		r.mu.Unlock()
-		c.name = r.newClientID()
+		c.id = r.newClientID()
 		return
 	case err != nil:
 		r.t.Error(err)
 		return
 	case res.Outcome == plane.Empty:
-		r.add(c.name, "", call, "-")
+		r.add(c.id, "", call, "-")
 		return
 	}
 
-	r.add(c.name, "", call, string(res.Message.Body))
+	r.add(c.id, "", call, string(res.Message.Body))
 	if _, err := r.proposeUntilKnown(&plane.Settle{Name: r.name, Receipt: res.ID}); err != nil &&
 		!errors.Is(err, fault.Stale) {
 		r.t.Error(err)
@@ -237,7 +237,7 @@ func (r *historyRun) send(c *testClient) {
 		r.t.Error(err)
 		return
 	}
-	r.add(c.name, text, call, "")
+	r.add(c.id, text, call, "")
 }
 
 // settleReceives finds the outcome of unknown receives in the state: messages that such a session holds were received.
@@ -251,8 +251,8 @@ func (r *historyRun) settleReceives() {
 			continue
 		}
 		for _, m := range reply.InFlight {
-			if o, ok := r.unknown[m.Holder]; ok {
-				r.add(o.client, "", o.call, string(m.Body))
+			if receive, ok := r.unknown[m.Holder]; ok {
+				r.add(receive.client, "", receive.call, string(m.Body))
 			}
 		}
 		return

@@ -55,7 +55,7 @@ type historyRun struct {
 }
 
 type testClient struct {
-	name     int
+	id       int
 	rng      *rand.Rand
 	peer     PlanePeer // another one for each operation
 	lastRead string    // the value that it read last
@@ -76,7 +76,7 @@ func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed
 	var wg sync.WaitGroup
 	for i := range w.clients {
 		wg.Go(func() {
-			c := &testClient{name: r.newClientID(), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
+			c := &testClient{id: r.newClientID(), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 			for ctx.Err() == nil {
 				time.Sleep(time.Duration(c.rng.IntN(200)) * time.Millisecond)
 				c.peer = peers[c.rng.IntN(len(peers))]
@@ -135,8 +135,8 @@ func (r *historyRun) add(client int, in any, call time.Time, out any) {
 // addUnknown adds an operation without an answer: it may take effect at any time after its call. Its client counts as
 // still waiting, so the caller continues with another name.
 func (r *historyRun) addUnknown(c *testClient, in any, call time.Time, out any) {
-	r.addOperation(c.name, in, call, out, math.MaxInt64)
-	c.name = r.newClientID()
+	r.addOperation(c.id, in, call, out, math.MaxInt64)
+	c.id = r.newClientID()
 }
 
 func (r *historyRun) addOperation(client int, in any, call time.Time, out any, returnedAt int64) {

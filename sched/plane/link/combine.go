@@ -16,12 +16,12 @@ const combineBackoff = 10 * time.Second
 // combinedBytesMax limits the bytes of a combined op.
 const combinedBytesMax = 256 << 10
 
-// CombineOps wraps l so that Propose combines ops. While one Finish is being proposed, further Finish ops wait, and are
-// then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under way is
-// proposed at once.
-func CombineOps(l Daemon) Daemon {
-	return &combiningDaemon{Daemon: l, ends: opCombiner{daemon: l, join: joinEnds},
-		submits: opCombiner{daemon: l, join: joinSubmits}}
+// CombineOps wraps daemon so that Propose combines ops. While one Finish is being proposed, further Finish ops wait,
+// and are then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under
+// way is proposed at once.
+func CombineOps(daemon Daemon) Daemon {
+	return &combiningDaemon{Daemon: daemon, ends: opCombiner{daemon: daemon, join: joinEnds},
+		submits: opCombiner{daemon: daemon, join: joinSubmits}}
 }
 
 type combiningDaemon struct {
@@ -71,14 +71,15 @@ func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, er
 		return plane.Result{}, err
 	}
 
-	p := &waitingOp{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1), abandoned: make(chan struct{})}
+	waiter := &waitingOp{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1),
+		abandoned: make(chan struct{})}
 	c.mu.Lock()
 	if time.Now().Before(c.uncombinedUntil) {
 		c.mu.Unlock()
 		return c.daemon.Propose(ctx, op)
 	}
 
-	c.waiting = append(c.waiting, p)
+	c.waiting = append(c.waiting, waiter)
 	if !c.proposing {
 		c.proposing = true
 		go c.proposeWaiting() // ends when no op is waiting
@@ -86,10 +87,10 @@ func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, er
 	c.mu.Unlock()
 
 	select {
-	case a := <-p.done:
-		return a.Result, a.err
+	case answer := <-waiter.done:
+		return answer.Result, answer.err
 	case <-ctx.Done():
-		close(p.abandoned)
+		close(waiter.abandoned)
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return plane.Result{}, fault.New("plane", fault.Timeout, "the cluster did not answer in time")
 		}
@@ -115,17 +116,17 @@ func (c *opCombiner) proposeWaiting() {
 func (c *opCombiner) nextLocked() (batch []*waitingOp) {
 	size := 0
 	for len(c.waiting) > 0 && len(batch) < plane.TogetherMax {
-		p := c.waiting[0]
-		size += p.size
+		waiter := c.waiting[0]
+		size += waiter.size
 		if size > combinedBytesMax && len(batch) > 0 {
 			break
 		}
 		c.waiting = c.waiting[1:]
 		select {
-		case <-p.abandoned:
-			size -= p.size
+		case <-waiter.abandoned:
+			size -= waiter.size
 		default:
-			batch = append(batch, p)
+			batch = append(batch, waiter)
 		}
 	}
 	return batch
@@ -141,9 +142,9 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 	go func() {
 		defer close(watcherDone)
 		defer cancel()
-		for _, p := range batch {
+		for _, waiter := range batch {
 			select {
-			case <-p.abandoned:
+			case <-waiter.abandoned:
 			case <-ctx.Done():
 				return
 			}
@@ -155,8 +156,8 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 		res, err := c.daemon.Propose(ctx, op)
 		switch fault.KindOf(err) {
 		case fault.Timeout, fault.Unreachable, fault.Canceled: // nobody knows whether it happened
-			for _, p := range batch {
-				p.done <- opAnswer{err: err}
+			for _, waiter := range batch {
+				waiter.done <- opAnswer{err: err}
 			}
 			return
 		case fault.Unsupported:
@@ -165,9 +166,9 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 			c.mu.Unlock()
 		default:
 			if err == nil {
-				for i, a := range split(res) {
-					a.Index = res.Index
-					batch[i].done <- a
+				for i, answer := range split(res) {
+					answer.Index = res.Index
+					batch[i].done <- answer
 				}
 				return
 			}
@@ -175,10 +176,10 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 	}
 
 	var wg sync.WaitGroup // propose the ops one by one, so that a refused op does not block the others
-	for _, p := range batch {
+	for _, waiter := range batch {
 		wg.Go(func() {
-			res, err := c.daemon.Propose(ctx, p.op)
-			p.done <- opAnswer{res, err}
+			res, err := c.daemon.Propose(ctx, waiter.op)
+			waiter.done <- opAnswer{res, err}
 		})
 	}
 	wg.Wait()
@@ -186,8 +187,8 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 
 func joinEnds(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.FinishAll{}
-	for _, p := range batch {
-		op.Ends = append(op.Ends, *p.op.(*plane.Finish))
+	for _, waiter := range batch {
+		op.Ends = append(op.Ends, *waiter.op.(*plane.Finish))
 	}
 	return op, func(r plane.Result) (answers []opAnswer) {
 		stale := map[uint64]bool{}
@@ -196,11 +197,11 @@ func joinEnds(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 		}
 
 		for _, e := range op.Ends {
-			a := opAnswer{Result: plane.Result{ID: e.ID}}
+			answer := opAnswer{Result: plane.Result{ID: e.ID}}
 			if stale[e.ID] {
-				a = opAnswer{err: fault.New("task", fault.Stale, "%d is not this attempt's any more", e.ID)}
+				answer = opAnswer{err: fault.New("task", fault.Stale, "%d is not this attempt's any more", e.ID)}
 			}
-			answers = append(answers, a)
+			answers = append(answers, answer)
 		}
 		return answers
 	}
@@ -208,8 +209,8 @@ func joinEnds(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 
 func joinSubmits(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.SubmitAll{}
-	for _, p := range batch {
-		op.All = append(op.All, *p.op.(*plane.Submit))
+	for _, waiter := range batch {
+		op.All = append(op.All, *waiter.op.(*plane.Submit))
 	}
 	return op, func(r plane.Result) (answers []opAnswer) {
 		for i, s := range op.All {

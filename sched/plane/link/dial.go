@@ -72,22 +72,22 @@ func (r *Remote) propose(ctx context.Context, path string, op plane.Op) (plane.R
 }
 
 // Ask implements Daemon.
-func (r *Remote) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (r *Remote) Ask(ctx context.Context, ask plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	path := "/ask"
 	if fresh {
 		path += "?fresh"
 	}
-	return r.ask(ctx, path, a)
+	return r.ask(ctx, path, ask)
 }
 
 // AskAt implements Daemon.
-func (r *Remote) AskAt(ctx context.Context, peer string, a plane.Ask) (plane.Reply, error) {
-	reply, _, err := r.ask(ctx, "/ask?peer="+url.QueryEscape(peer), a)
+func (r *Remote) AskAt(ctx context.Context, peer string, question plane.Ask) (plane.Reply, error) {
+	reply, _, err := r.ask(ctx, "/ask?peer="+url.QueryEscape(peer), question)
 	return reply, err
 }
 
-func (r *Remote) ask(ctx context.Context, path string, a plane.Ask) (plane.Reply, time.Duration, error) {
-	b, h, err := r.post(ctx, path, plane.EncodeAsk(a))
+func (r *Remote) ask(ctx context.Context, path string, question plane.Ask) (plane.Reply, time.Duration, error) {
+	b, h, err := r.post(ctx, path, plane.EncodeAsk(question))
 	if err != nil {
 		return plane.Reply{}, 0, err
 	}
@@ -102,8 +102,8 @@ func (r *Remote) post(ctx context.Context, path string, body []byte) ([]byte, ht
 }
 
 // ReportCapacity implements Daemon.
-func (r *Remote) ReportCapacity(ctx context.Context, w plane.Report) error {
-	_, _, err := r.post(ctx, "/tell", plane.EncodeReport(w))
+func (r *Remote) ReportCapacity(ctx context.Context, report plane.Report) error {
+	_, _, err := r.post(ctx, "/tell", plane.EncodeReport(report))
 	return err
 }
 

@@ -19,9 +19,9 @@ type Hub struct {
 
 // hubFollower has the topics that a follower was not told yet.
 type hubFollower struct {
-	topics []string
-	all    bool
-	ready  chan struct{} // one slot
+	topics     []string
+	allChanged bool
+	ready      chan struct{} // one slot
 }
 
 // Publish tells followers that topics have changed; nil means all.
@@ -35,7 +35,7 @@ func (h *Hub) Publish(topics []string) {
 			}
 		}
 		if topics == nil || len(f.topics) > topicsMax {
-			f.all = true
+			f.allChanged = true
 			f.topics = nil
 		}
 		clock.Wake(f.ready)
@@ -44,7 +44,7 @@ func (h *Hub) Publish(topics []string) {
 
 // Follow implements the method of Daemon.
 func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
-	f := &hubFollower{all: true, ready: make(chan struct{}, 1)}
+	f := &hubFollower{allChanged: true, ready: make(chan struct{}, 1)}
 	f.ready <- struct{}{}
 
 	h.mu.Lock()
@@ -63,11 +63,11 @@ func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
 	for clock.Await(ctx, f.ready) {
 		h.mu.Lock()
 		topics := f.topics
-		all := f.all
+		allChanged := f.allChanged
 		f.topics = nil
-		f.all = false
+		f.allChanged = false
 		h.mu.Unlock()
-		if all {
+		if allChanged {
 			fn(nil)
 		} else if len(topics) > 0 {
 			fn(topics)

@@ -22,8 +22,8 @@ type Rester interface {
 var _ Rester = (*Remote)(nil)
 
 // ReportWhileIdle implements Rester. A daemon of an earlier version answers with an error at once.
-func (r *Remote) ReportWhileIdle(ctx context.Context, w plane.Report) error {
-	_, _, err := r.post(ctx, "/rest", plane.EncodeReport(w))
+func (r *Remote) ReportWhileIdle(ctx context.Context, report plane.Report) error {
+	_, _, err := r.post(ctx, "/rest", plane.EncodeReport(report))
 	return err
 }
 
@@ -37,17 +37,17 @@ type LastReport struct {
 }
 
 // Set implements Daemon.ReportCapacity.
-func (l *LastReport) Set(w plane.Report) {
+func (l *LastReport) Set(report plane.Report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.report = w
+	l.report = report
 	l.reportedAt = clock.Boot()
 }
 
 // Rest implements Rester.ReportWhileIdle for a daemon whose changes come from hub.
-func (l *LastReport) Rest(ctx context.Context, w plane.Report, hub *Hub) error {
+func (l *LastReport) Rest(ctx context.Context, report plane.Report, hub *Hub) error {
 	l.mu.Lock()
-	l.report = w
+	l.report = report
 	l.resting = l.resting + 1
 	l.meter.Restart()
 	l.mu.Unlock()

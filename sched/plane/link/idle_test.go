@@ -17,7 +17,7 @@ func TestAReportLastsUntilTasksChange(t *testing.T) {
 		age := func() {
 			synctest.Wait()
 			l.reportedAt = l.reportedAt - 2*ReportTTL
-			l.meter.at = l.meter.at - 2*ReportTTL
+			l.meter.readAt = l.meter.readAt - 2*ReportTTL
 		}
 		const impossible = 1 << 60
 		go l.Rest(t.Context(), plane.Report{Slots: 2, OtherLoad: impossible, Memory: impossible}, &hub)

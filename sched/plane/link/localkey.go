@@ -46,7 +46,7 @@ func serveKey(mux *http.ServeMux, h Holder) {
 
 // Cipher encrypts the sidecar's data with the key that the daemon has. It is safe for concurrent use.
 type Cipher struct {
-	r *Remote
+	remote *Remote
 
 	mu        sync.Mutex
 	local     *crypt.LocalCipher
@@ -54,7 +54,7 @@ type Cipher struct {
 }
 
 // Cipher returns the cipher of this daemon. It asks for the key when that is needed.
-func (r *Remote) Cipher() *Cipher { return &Cipher{r: r} }
+func (r *Remote) Cipher() *Cipher { return &Cipher{remote: r} }
 
 // Local returns the cipher for records. It is nil if the daemon is of a version without one.
 func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
@@ -68,25 +68,25 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, keyFetchTimeout)
 	defer cancel()
-	k, err := c.r.fetchLocalKey(ctx)
+	answer, err := c.remote.fetchLocalKey(ctx)
 
 	// Without a cipher there is nothing to fall back on, so wait for a daemon that is restarting.
 	for local == nil && errors.Is(err, fault.Unreachable) && ctx.Err() == nil {
 		clock.Sleep(ctx, keyRetryDelay)
-		k, err = c.r.fetchLocalKey(ctx)
+		answer, err = c.remote.fetchLocalKey(ctx)
 	}
 
 	if errors.Is(err, fault.Unreachable) && local != nil {
 		return local, nil
 	}
-	if err != nil || k.Key == nil {
+	if err != nil || answer.Key == nil {
 		return nil, err
 	}
 
 	if local == nil {
-		local = crypt.NewLocalCipher(crypt.Key(k.Key))
+		local = crypt.NewLocalCipher(crypt.Key(answer.Key))
 	}
-	if k.Encrypts {
+	if answer.Encrypts {
 		local.Enable()
 	}
 
@@ -98,21 +98,21 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 }
 
 // fetchLocalKey asks for the key. A daemon of an earlier version has none.
-func (r *Remote) fetchLocalKey(ctx context.Context) (k localKeyAnswer, err error) {
+func (r *Remote) fetchLocalKey(ctx context.Context) (answer localKeyAnswer, err error) {
 	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, keyPath, nil)
 	if err != nil {
-		return k, err
+		return answer, err
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusNotFound:
-		return k, nil
+		return answer, nil
 	case http.StatusOK:
-		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<10)).Decode(&k)
-		if err != nil || len(k.Key) != len(crypt.Key{}) {
+		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<10)).Decode(&answer)
+		if err != nil || len(answer.Key) != len(crypt.Key{}) {
 			return localKeyAnswer{}, fault.New("local key", fault.Invalid, "the daemon's answer cannot be read")
 		}
-		return k, nil
+		return answer, nil
 	}
-	return k, localrpc.ReadError("local key", resp)
+	return answer, localrpc.ReadError("local key", resp)
 }

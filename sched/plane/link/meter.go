@@ -9,8 +9,8 @@ import (
 
 // Meter measures the CPU load that does not come from tasks. The zero value works.
 type Meter struct {
-	at, busy, own time.Duration // time of the last reading, and its values
-	load          uint64
+	readAt, busy, taskTime time.Duration // time of the last reading, and its values
+	load                   uint64
 }
 
 const (
@@ -20,25 +20,25 @@ const (
 
 // Restart begins a new interval. No task may be running.
 func (m *Meter) Restart() {
-	m.at = clock.Boot()
+	m.readAt = clock.Boot()
 	m.busy = machine.BusyTime()
-	m.own = 0
+	m.taskTime = 0
 }
 
-func (m *Meter) isDue() bool { return m.at == 0 || clock.Boot()-m.at >= meterIntervalMin }
+func (m *Meter) isDue() bool { return m.readAt == 0 || clock.Boot()-m.readAt >= meterIntervalMin }
 
-// OtherLoad returns the CPU load that did not come from tasks since the last reading, in thousandths of a CPU. own is
-// the CPU time that the running tasks have used so far.
-func (m *Meter) OtherLoad(own time.Duration) uint64 {
+// OtherLoad returns the CPU load that did not come from tasks since the last reading, in thousandths of a CPU. taskTime
+// is the CPU time that the running tasks have used so far.
+func (m *Meter) OtherLoad(taskTime time.Duration) uint64 {
 	if !m.isDue() {
 		return m.load
 	}
 
 	last := *m
-	*m = Meter{at: clock.Boot(), busy: machine.BusyTime(), own: own}
-	if last.at != 0 {
-		used := m.busy - last.busy - max(0, m.own-last.own) // the time of an ended task counts as other work
-		share := 1000 * max(0, used) / (m.at - last.at)
+	*m = Meter{readAt: clock.Boot(), busy: machine.BusyTime(), taskTime: taskTime}
+	if last.readAt != 0 {
+		used := m.busy - last.busy - max(0, m.taskTime-last.taskTime) // the time of an ended task counts as other work
+		share := 1000 * max(0, used) / (m.readAt - last.readAt)
 		m.load = uint64((share + loadResolution/2) / loadResolution * loadResolution)
 	}
 	return m.load

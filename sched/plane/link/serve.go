@@ -49,34 +49,34 @@ func Serve(daemon Daemon) http.Handler {
 	})
 
 	handle("/ask", func(w http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
-		a, err := plane.DecodeAsk(body)
+		ask, err := plane.DecodeAsk(body)
 		if err != nil {
 			return nil, err
 		}
 		if r.URL.Query().Has("peer") {
-			reply, err := daemon.AskAt(r.Context(), r.URL.Query().Get("peer"), a)
+			reply, err := daemon.AskAt(r.Context(), r.URL.Query().Get("peer"), ask)
 			return plane.EncodeReply(reply), err
 		}
-		reply, age, err := daemon.Ask(r.Context(), a, r.URL.Query().Has("fresh"))
+		reply, age, err := daemon.Ask(r.Context(), ask, r.URL.Query().Has("fresh"))
 		w.Header().Set(ageHeader, strconv.FormatInt(int64(age), 10))
 		return plane.EncodeReply(reply), err
 	})
 
 	handle("/tell", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
-		w, err := plane.DecodeReport(body)
+		report, err := plane.DecodeReport(body)
 		if err != nil {
 			return nil, err
 		}
-		return nil, daemon.ReportCapacity(r.Context(), w)
+		return nil, daemon.ReportCapacity(r.Context(), report)
 	})
 
 	if rester, ok := daemon.(Rester); ok {
 		handle("/rest", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
-			w, err := plane.DecodeReport(body)
+			report, err := plane.DecodeReport(body)
 			if err != nil {
 				return nil, err
 			}
-			return nil, rester.ReportWhileIdle(r.Context(), w)
+			return nil, rester.ReportWhileIdle(r.Context(), report)
 		})
 	}
 
@@ -98,11 +98,11 @@ func propose(r *http.Request, daemon Daemon, op plane.Op) (plane.Result, error) 
 	if !r.URL.Query().Has("peer") {
 		return daemon.Propose(r.Context(), op)
 	}
-	c, ok := op.(*plane.Commit)
+	commit, ok := op.(*plane.Commit)
 	if !ok {
 		return plane.Result{}, fault.New("plane", fault.Unsupported, "a peer's own memory has only keys and values")
 	}
-	return daemon.ProposeAt(r.Context(), r.URL.Query().Get("peer"), c)
+	return daemon.ProposeAt(r.Context(), r.URL.Query().Get("peer"), commit)
 }
 
 // changeNotice is a line of the stream of changes.

@@ -19,22 +19,22 @@ func Main() int {
 	conn := protocol.New(os.Stdin, os.Stdout, protocol.ToProgramMax)
 	confined := false
 	for {
-		m, err := conn.Read()
-		if err != nil || m.Run == nil {
+		msg, err := conn.Read()
+		if err != nil || msg.Run == nil {
 			return 1
 		}
 
-		tree, err := files.Open(string(m.Run.Dir), m.Run.Binds)
+		tree, err := files.Open(string(msg.Run.Dir), msg.Run.Binds)
 
 		// Confinement lasts for good. The pool gives a used worker only programs with the same binds, user and memory.
 		if err == nil && !confined {
-			err = jail.Confine(m.Run.Binds, m.Run.Memory, m.Run.As, m.Run.Umask)
+			err = jail.Confine(msg.Run.Binds, msg.Run.Memory, msg.Run.As, msg.Run.Umask)
 			confined = err == nil
 		}
 
 		done := protocol.DoneReport{End: protocol.Refused, ExitCode: 1}
 		if err == nil {
-			done = run(m.Run, tree, runnerHost{conn})
+			done = run(msg.Run, tree, runnerHost{conn})
 			tree.Close()
 		} else {
 			done.Err = err.Error()
@@ -49,12 +49,12 @@ func Main() int {
 
 var wasmMachine wasm.ModuleRunner
 
-func run(j *protocol.RunRequest, tree *files.BindTree, h runnerHost) protocol.DoneReport {
-	if j.Runtime == "wasm" {
-		return wasmMachine.Run(j, tree, wasm.Stdio{In: &stdinReader{runnerHost: h}, Out: outputWriter{h, false},
-			Err: outputWriter{h, true}})
+func run(req *protocol.RunRequest, tree *files.BindTree, host runnerHost) protocol.DoneReport {
+	if req.Runtime == "wasm" {
+		return wasmMachine.Run(req, tree, wasm.Stdio{In: &stdinReader{runnerHost: host}, Out: outputWriter{host, false},
+			Err: outputWriter{host, true}})
 	}
-	return script.Run(j, tree, h)
+	return script.Run(req, tree, host)
 }
 
 // runnerHost sends the calls of a program to the runner.

@@ -15,44 +15,44 @@ import (
 
 // bareScript is buildScript for a bare sandbox.
 func (s *Spec) bareScript(abi int) *syscallScript {
-	t := newScript()
-	t.program = t.newCell(-1)
-	t.connector = t.newCell(-1)
-	t.listener = -1
+	script := newScript()
+	script.program = script.newCell(-1)
+	script.connector = script.newCell(-1)
+	script.listener = -1
 
-	t.describe("prepare the first process")
-	t.call(unix.SYS_SETSID)
-	t.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, t.putBytes(bytesOf(^uint64(0))), 0, 8)
-	t.call(unix.SYS_PRCTL, unix.PR_SET_CHILD_SUBREAPER, 1)
-	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGCONT)) // if frozen, it must see the runner's end
-	t.signals = t.watchChildren()
+	script.describe("prepare the first process")
+	script.call(unix.SYS_SETSID)
+	script.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, script.putBytes(bytesOf(^uint64(0))), 0, 8)
+	script.call(unix.SYS_PRCTL, unix.PR_SET_CHILD_SUBREAPER, 1)
+	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGCONT)) // if frozen, it must see the runner's end
+	script.signals = script.watchChildren()
 
-	t.describe("list its processes in /proc")
-	t.children = t.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
-	rules := t.newRuleset(abi)
+	script.describe("list its processes in /proc")
+	script.children = script.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
+	rules := script.newRuleset(abi)
 	s.allowBare(rules)
 
-	t.describe("start a process")
-	fork := t.call(unix.SYS_CLONE, int(unix.SIGCHLD))
-	fork.into(t.program)
-	t.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
-	t.prepareProgram(s)
+	script.describe("start a process")
+	fork := script.call(unix.SYS_CLONE, int(unix.SIGCHLD))
+	fork.into(script.program)
+	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
+	script.prepareProgram(s)
 
-	t.describe("its working directory", string(s.Dir))
-	t.call(unix.SYS_CHDIR, string(s.Dir))
-	t.describe("give up new privileges")
-	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
+	script.describe("its working directory", string(s.Dir))
+	script.call(unix.SYS_CHDIR, string(s.Dir))
+	script.describe("give up new privileges")
+	script.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
 	rules.enforce()
 
-	if p, err := bareFilter(); err == nil {
-		t.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, t.putFilter(p)).tolerate()
+	if filter, err := bareFilter(); err == nil {
+		script.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, script.putFilter(filter)).tolerate()
 	}
 
-	t.execute(s.Argv, dedupeEnv(s.Env))
+	script.execute(s.Argv, dedupeEnv(s.Env))
 	fork.onSuccessJumpHere()
-	t.measure = uint32(len(t.calls))
-	t.call(stopStep)
-	return t
+	script.measure = uint32(len(script.calls))
+	script.call(stopStep)
+	return script
 }
 
 // allowBare adds rules for the files that a whole sandbox would show or replace.

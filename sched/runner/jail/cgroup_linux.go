@@ -74,8 +74,8 @@ func findControllerDir(dir, top string) string {
 }
 
 func hasMemoryAndPids(controllers []byte) bool {
-	f := strings.Fields(string(controllers))
-	return slices.Contains(f, "memory") && slices.Contains(f, "pids")
+	names := strings.Fields(string(controllers))
+	return slices.Contains(names, "memory") && slices.Contains(names, "pids")
 }
 
 func dirIfWritable(dir string) string {
@@ -111,10 +111,10 @@ const groupPrefix = "dfs-task."
 func (h cgroupHierarchy) removeStaleGroups() {
 	for _, dir := range []string{h.unified, h.memory, h.pids} {
 		old, _ := filepath.Glob(filepath.Join(dir, groupPrefix+"*"))
-		for _, g := range old {
-			owner, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(g), groupPrefix), ".")
+		for _, group := range old {
+			owner, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(group), groupPrefix), ".")
 			if pid, err := strconv.Atoi(owner); dir != "" && err == nil && unix.Kill(pid, 0) == unix.ESRCH {
-				os.Remove(g)
+				os.Remove(group)
 			}
 		}
 	}
@@ -288,9 +288,9 @@ func readNumber(file, name string) int64 {
 	var text [512]byte // the fields that we read come early
 	size, _ := unix.Read(fd, text[:])
 	for line := range strings.Lines(string(text[:max(size, 0)])) {
-		f := strings.Fields(line)
-		if len(f) > 0 && (name == "" || f[0] == name) {
-			n, _ := strconv.ParseInt(f[len(f)-1], 10, 64)
+		fields := strings.Fields(line)
+		if len(fields) > 0 && (name == "" || fields[0] == name) {
+			n, _ := strconv.ParseInt(fields[len(fields)-1], 10, 64)
 			return n
 		}
 	}

@@ -53,24 +53,24 @@ func serveConnects() int {
 	signal.Ignore(unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGTERM) // they are meant for the program
 	calls := takenCalls()
 	listener, err := awaitListener()
-	var s unix.Stat_t
-	if err != nil || unix.Stat("/tmp", &s) != nil {
+	var info unix.Stat_t
+	if err != nil || unix.Stat("/tmp", &info) != nil {
 		return 1
 	}
 
-	c := &connectProxy{scratchDev: s.Dev}
+	proxy := &connectProxy{scratchDev: info.Dev}
 	free := make(chan *seccompNotif, connectsMax)
 	for i := range calls {
 		free <- &calls[i]
 	}
 
 	for {
-		n := <-free
-		*n = seccompNotif{}
+		notif := <-free
+		*notif = seccompNotif{}
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
-			uintptr(unsafe.Pointer(n)))
+			uintptr(unsafe.Pointer(notif)))
 		if errno != 0 { // the caller was killed before the call was read
-			free <- n
+			free <- notif
 			if errno == unix.EINTR || errno == unix.ENOENT {
 				continue
 			}
@@ -78,15 +78,15 @@ func serveConnects() int {
 		}
 
 		go func() {
-			defer func() { free <- n }()
-			r := seccompResponse{id: n.id}
-			if err := c.connect(n); err != nil {
+			defer func() { free <- notif }()
+			response := seccompResponse{id: notif.id}
+			if err := proxy.connect(notif); err != nil {
 				errno := unix.EACCES
 				errors.As(err, &errno)
-				r.errno = -int32(errno)
+				response.errno = -int32(errno)
 			}
 			unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_SEND,
-				uintptr(unsafe.Pointer(&r))) // an error: the caller has gone
+				uintptr(unsafe.Pointer(&response))) // an error: the caller has gone
 		}()
 	}
 }
@@ -94,18 +94,18 @@ func serveConnects() int {
 const addressMax = 128 // bytes of the longest address
 
 // connect does what the caller asked for.
-func (c *connectProxy) connect(n *seccompNotif) error {
-	size := n.arguments[2]
+func (c *connectProxy) connect(notif *seccompNotif) error {
+	size := notif.arguments[2]
 	if size > addressMax {
 		return unix.EINVAL
 	}
 
 	address := make([]byte, size)
-	if err := readMemory(n.pid, n.arguments[1], address); err != nil {
+	if err := readMemory(notif.pid, notif.arguments[1], address); err != nil {
 		return unix.EFAULT
 	}
 
-	socket, err := dupSocket(n.pid, int(int32(n.arguments[0])))
+	socket, err := dupSocket(notif.pid, int(int32(notif.arguments[0])))
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (c *connectProxy) connect(n *seccompNotif) error {
 	if domain == unix.AF_UNIX && size > family && address[family] != 0 &&
 		binary.NativeEndian.Uint16(address) == unix.AF_UNIX {
 		name, _, _ := strings.Cut(string(address[family:]), "\x00")
-		file, err := c.openOwnSocket(n.pid, name)
+		file, err := c.openOwnSocket(notif.pid, name)
 		if err != nil {
 			return err
 		}
@@ -146,8 +146,8 @@ func (c *connectProxy) openOwnSocket(pid uint32, name string) (int, error) {
 		return -1, err
 	}
 
-	var s unix.Stat_t
-	if err = unix.Fstat(file, &s); err == nil && s.Dev != c.scratchDev && !isOwnSocket(s.Dev, s.Ino) {
+	var info unix.Stat_t
+	if err = unix.Fstat(file, &info); err == nil && info.Dev != c.scratchDev && !isOwnSocket(info.Dev, info.Ino) {
 		err = unix.EACCES
 	}
 	if err != nil {
@@ -192,11 +192,11 @@ func dupSocket(thread uint32, fd int) (int, error) {
 // isOwnSocket reports whether the unix socket at a file was made in this network namespace, which has only sockets of
 // the sandbox. It asks the kernel for all of them (sock_diag). Without an answer none is ours.
 func isOwnSocket(dev, ino uint64) bool {
-	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	socket, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return false
 	}
-	defer unix.Close(s)
+	defer unix.Close(socket)
 
 	const (
 		header    = 16 // struct nlmsghdr
@@ -216,32 +216,33 @@ func isOwnSocket(dev, ino uint64) bool {
 	request = order.AppendUint32(request, 0)
 	request = order.AppendUint32(request, showFiles)
 	request = append(request, make([]byte, 8)...)
-	if unix.Sendto(s, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) != nil {
+	if unix.Sendto(socket, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) != nil {
 		return false
 	}
 
 	for b := make([]byte, 64<<10); ; {
-		n, _, err := unix.Recvfrom(s, b, 0)
+		n, _, err := unix.Recvfrom(socket, b, 0)
 		if err != nil || n < header {
 			return false
 		}
-		for m := b[:n]; len(m) >= header; {
-			size := int(order.Uint32(m))
-			if kind := order.Uint16(m[4:]); kind != unix.SOCK_DIAG_BY_FAMILY || size < header+answer || size > len(m) {
+		for messages := b[:n]; len(messages) >= header; {
+			size := int(order.Uint32(messages))
+			if kind := order.Uint16(messages[4:]); kind != unix.SOCK_DIAG_BY_FAMILY || size < header+answer ||
+				size > len(messages) {
 				return false // the last one, or an error
 			}
-			for a := m[header+answer : size]; len(a) >= 4; {
-				length := int(order.Uint16(a))
-				if length < 4 || length > len(a) {
+			for attrs := messages[header+answer : size]; len(attrs) >= 4; {
+				length := int(order.Uint16(attrs))
+				if length < 4 || length > len(attrs) {
 					break
 				}
-				if order.Uint16(a[2:]) == file && length >= 12 && order.Uint32(a[4:]) == uint32(ino) &&
-					order.Uint32(a[8:]) == kernelDevice(dev) {
+				if order.Uint16(attrs[2:]) == file && length >= 12 && order.Uint32(attrs[4:]) == uint32(ino) &&
+					order.Uint32(attrs[8:]) == kernelDevice(dev) {
 					return true
 				}
-				a = a[min(len(a), (length+3)&^3):]
+				attrs = attrs[min(len(attrs), (length+3)&^3):]
 			}
-			m = m[min(len(m), (size+3)&^3):]
+			messages = messages[min(len(messages), (size+3)&^3):]
 		}
 	}
 }

@@ -70,7 +70,7 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	}
 
 	allow := bpf.RetConstant{Val: unix.SECCOMP_RET_ALLOW}
-	p := []bpf.Instruction{
+	program := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: offsetArch, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: arch, SkipTrue: 1},
 		bpf.RetConstant{Val: unix.SECCOMP_RET_KILL_PROCESS},
@@ -78,7 +78,7 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 	}
 
 	for _, r := range joinRanges(calls) {
-		p = append(p, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: r.from, SkipTrue: 2},
+		program = append(program, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: r.from, SkipTrue: 2},
 			bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: r.to, SkipTrue: 1}, allow)
 	}
 
@@ -87,7 +87,7 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 			continue
 		}
 		if c.viaConnector {
-			p = append(p, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: 1},
+			program = append(program, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: 1},
 				bpf.RetConstant{Val: unix.SECCOMP_RET_USER_NOTIF})
 			continue
 		}
@@ -120,11 +120,11 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		}
 
 		check = append(check, other)
-		p = append(p, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: uint8(len(check))})
-		p = append(p, check...)
+		program = append(program, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: uint8(len(check))})
+		program = append(program, check...)
 	}
 
-	p = append(p,
+	program = append(program,
 		// the filter cannot read its flags, which are in memory; clone does the same
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.SYS_CLONE3, SkipFalse: 1},
 		returnErrno(unix.ENOSYS),
@@ -132,7 +132,7 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 		returnErrno(unix.ENOSYS),
 		returnErrno(unix.EPERM),
 	)
-	return bpf.Assemble(p)
+	return bpf.Assemble(program)
 }
 
 // kernelFilter is assembleFilter for this machine, in the kernel's form.
@@ -143,16 +143,16 @@ func kernelFilter(calls []call) ([]unix.SockFilter, error) {
 	}
 
 	raw, err := assembleFilter(arch, calls)
-	p := make([]unix.SockFilter, len(raw))
+	filter := make([]unix.SockFilter, len(raw))
 	for i, in := range raw {
-		p[i] = unix.SockFilter{Code: in.Op, Jt: in.Jt, Jf: in.Jf, K: in.K}
+		filter[i] = unix.SockFilter{Code: in.Op, Jt: in.Jt, Jf: in.Jf, K: in.K}
 	}
-	return p, err
+	return filter, err
 }
 
 // installFilter allows only these calls to this process and its children, for good.
 func installFilter(calls []call) error {
-	p, err := kernelFilter(calls)
+	filter, err := kernelFilter(calls)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func installFilter(calls []call) error {
 		return err
 	}
 
-	fprog := unix.SockFprog{Len: uint16(len(p)), Filter: &p[0]}
+	fprog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	thread, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC,
 		uintptr(unsafe.Pointer(&fprog)))
 	switch {
@@ -181,7 +181,7 @@ var sandboxFilters = map[bool]func() ([]unix.SockFilter, error){
 // filterSyscalls restricts the calls of the program. Without the network, it opens the descriptor that gets the connect
 // calls.
 func (s *syscallScript) filterSyscalls(network bool) {
-	p, err := sandboxFilters[network]()
+	filter, err := sandboxFilters[network]()
 	if err != nil {
 		s.explain = func(unix.Errno) error { return fmt.Errorf("filter system calls: %w", err) }
 		s.fail(unix.ENOSYS)
@@ -189,7 +189,7 @@ func (s *syscallScript) filterSyscalls(network bool) {
 	}
 
 	s.describe("filter system calls")
-	fprog := s.putFilter(p)
+	fprog := s.putFilter(filter)
 	install := func(flags int) stepRef { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
 	if network {
 		install(0)
@@ -202,8 +202,8 @@ func (s *syscallScript) filterSyscalls(network bool) {
 }
 
 // putFilter adds a filter to the data.
-func (s *syscallScript) putFilter(p []unix.SockFilter) dataOffset {
-	fprog := s.putBytes(bytesOf(uint64(len(p)), 0)) // struct sock_fprog, on little-endian machines
-	s.setPointer(fprog+8, uintptr(s.putBytes(bytesOf(p...))))
+func (s *syscallScript) putFilter(filter []unix.SockFilter) dataOffset {
+	fprog := s.putBytes(bytesOf(uint64(len(filter)), 0)) // struct sock_fprog, on little-endian machines
+	s.setPointer(fprog+8, uintptr(s.putBytes(bytesOf(filter...))))
 	return fprog
 }

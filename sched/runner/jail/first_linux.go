@@ -124,7 +124,7 @@ func sendHello(socket uintptr, errno unix.Errno) {
 //
 //go:nosplit
 //go:norace
-func spawn(r *spawnRequest, fds []int32) {
+func spawn(req *spawnRequest, fds []int32) {
 	socket := uintptr(fds[0])
 	blocked := ^uint64(0)
 	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
@@ -133,8 +133,8 @@ func spawn(r *spawnRequest, fds []int32) {
 	pid := uintptr(0)
 	errno := unix.ENOSYS
 	fds = fds[1:]
-	if r.unified {
-		pid1.clone[0] = r.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
+	if req.unified {
+		pid1.clone[0] = req.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
 		pid1.clone[10] = uint64(fds[0])
 		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&pid1.clone)), unsafe.Sizeof(pid1.clone), 0, 0)
 		fds = fds[1:]
@@ -142,7 +142,7 @@ func spawn(r *spawnRequest, fds []int32) {
 
 	pid1.hello.inCgroup = errno == 0
 	if errno != 0 {
-		pid, errno = rawSyscall(unix.SYS_CLONE, uintptr(r.namespaces|unix.CLONE_PARENT), 0, 0, 0)
+		pid, errno = rawSyscall(unix.SYS_CLONE, uintptr(req.namespaces|unix.CLONE_PARENT), 0, 0, 0)
 	}
 
 	if errno != 0 {
@@ -257,40 +257,43 @@ func loadScript() {
 //go:nocheckptr
 func runSteps(i uint32) {
 	for {
-		s := (*syscallStep)(pointerAt(pid1.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
-		if s.nr == stopStep {
+		step := (*syscallStep)(pointerAt(pid1.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
+		if step.nr == stopStep {
 			return
 		}
 
-		a := s.args
-		for n := range a {
-			if s.addresses>>n&1 != 0 {
-				a[n] += pid1.data
-			} else if s.cells>>n&1 != 0 {
-				a[n] = uintptr(*cellValue(resultCell(a[n])))
+		args := step.args
+		for n := range args {
+			if step.addresses>>n&1 != 0 {
+				args[n] += pid1.data
+			} else if step.cells>>n&1 != 0 {
+				args[n] = uintptr(*cellValue(resultCell(args[n])))
 			}
 		}
 
 		result := uintptr(0)
-		errno := unix.Errno(a[0])
-		if s.nr != failStep {
-			result, _, errno = syscall.RawSyscall6(uintptr(s.nr), a[0], a[1], a[2], a[3], a[4], a[5])
+		errno := unix.Errno(args[0])
+		if step.nr != failStep {
+			result, _, errno = syscall.RawSyscall6(uintptr(step.nr), args[0], args[1], args[2], args[3], args[4],
+				args[5])
 		}
 
-		switch t, e := &s.tolerated, uint8(errno); {
-		case errno == 0 && s.nr == unix.SYS_CLONE && result == 0:
+		switch tolerated, code := &step.tolerated, uint8(errno); {
+		case errno == 0 && step.nr == unix.SYS_CLONE && result == 0:
 			i++
 		case errno == 0:
-			i = s.next
-			if s.result != 0 {
-				*cellValue(s.result) = int32(result)
+			i = step.next
+			if step.result != 0 {
+				*cellValue(step.result) = int32(result)
 			}
 		case errno == unix.EINTR: // the sandbox was frozen during the call, so repeat it
-		case t[0] == anyError || t[0] == e || t[1] == e || t[2] == e || t[3] == e:
-			i = s.otherwise
+		case tolerated[0] == anyError || tolerated[0] == code || tolerated[1] == code || tolerated[2] == code ||
+			tolerated[3] == code:
+			i = step.otherwise
 		default:
-			if s.nr == unix.SYS_EXECVE {
-				file, _ := rawSyscall(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), a[0], unix.O_CLOEXEC|unix.O_NONBLOCK,
+			if step.nr == unix.SYS_EXECVE {
+				file, _ := rawSyscall(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), args[0],
+					unix.O_CLOEXEC|unix.O_NONBLOCK,
 					0)
 				start := &pid1.report.start
 				rawSyscall(unix.SYS_READ, file, uintptr(unsafe.Pointer(start)), unsafe.Sizeof(*start), 0)

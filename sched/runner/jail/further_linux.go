@@ -18,21 +18,21 @@ type extraMount struct {
 
 // openFurther opens Spec.Further with the rights of the task's user, outer paths first. It follows no link, because the
 // owner of a directory could have made one since the path was checked. User 0 gets none: it owns the secrets in them.
-func (s *syscallScript) openFurther(p *Spec) (mounts []extraMount) {
-	if p.user().UID == 0 {
+func (s *syscallScript) openFurther(spec *Spec) (mounts []extraMount) {
+	if spec.user().UID == 0 {
 		return nil
 	}
 
 	how := noLinks
 	how.Flags &^= unix.O_DIRECTORY
-	for _, inside := range slices.Sorted(maps.Keys(p.Further)) {
+	for _, inside := range slices.Sorted(maps.Keys(spec.Further)) {
 		var info unix.Stat_t
-		if unix.Lstat(p.Further[inside], &info) != nil || p.hidesMountPoint(inside) {
+		if unix.Lstat(spec.Further[inside], &info) != nil || spec.hidesMountPoint(inside) {
 			continue
 		}
 
 		s.describe("show", inside)
-		open := s.call(unix.SYS_OPENAT2, cwd, p.Further[inside], s.putBytes(bytesOf(how)),
+		open := s.call(unix.SYS_OPENAT2, cwd, spec.Further[inside], s.putBytes(bytesOf(how)),
 			unix.SizeofOpenHow).tolerate()
 		source := open.result()
 		fd := s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
@@ -55,29 +55,29 @@ func (s *Spec) hidesMountPoint(inside string) bool {
 
 // showFurther mounts a path in the new root. It is left out if a link is in its place there, as /usr/local/cuda may be:
 // that link leads to the real place, which has an entry of its own.
-func (s *syscallScript) showFurther(f extraMount) {
-	s.describe("show", f.inside)
-	steps := []stepRef{s.call(unix.SYS_FCNTL, f.fd, unix.F_GETFD)}
-	place := any(cwd)
-	held := []resultCell{f.fd}
+func (s *syscallScript) showFurther(mount extraMount) {
+	s.describe("show", mount.inside)
+	steps := []stepRef{s.call(unix.SYS_FCNTL, mount.fd, unix.F_GETFD)}
+	dir := any(cwd)
+	held := []resultCell{mount.fd}
 
-	names := strings.Split(path.Clean(f.inside)[1:], "/")
+	names := strings.Split(path.Clean(mount.inside)[1:], "/")
 	for i, name := range names {
 		how := noLinks
-		if f.isDir || i < len(names)-1 {
-			s.call(unix.SYS_MKDIRAT, place, name, 0o755).tolerate()
+		if mount.isDir || i < len(names)-1 {
+			s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate()
 		} else {
-			s.call(unix.SYS_MKNODAT, place, name, unix.S_IFREG|0o644).tolerate()
+			s.call(unix.SYS_MKNODAT, dir, name, unix.S_IFREG|0o644).tolerate()
 			how.Flags &^= unix.O_DIRECTORY
 		}
-		open := s.call(unix.SYS_OPENAT2, place, name, s.putBytes(bytesOf(how)), unix.SizeofOpenHow)
+		open := s.call(unix.SYS_OPENAT2, dir, name, s.putBytes(bytesOf(how)), unix.SizeofOpenHow)
 		fd := open.result()
-		place = fd
+		dir = fd
 		steps = append(steps, open)
 		held = append(held, fd)
 	}
 
-	s.call(unix.SYS_MOVE_MOUNT, f.fd, "", place, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
+	s.call(unix.SYS_MOVE_MOUNT, mount.fd, "", dir, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	for _, step := range steps {
 		step.tolerate().onFailureJumpHere()
 	}

@@ -91,11 +91,11 @@ func (j *jobObject) processes() []uint32 {
 		return nil
 	}
 
-	all := make([]uint32, 0, list.count)
+	pids := make([]uint32, 0, list.count)
 	for _, id := range list.ids[:min(list.count, uint32(len(list.ids)))] {
-		all = append(all, uint32(id))
+		pids = append(pids, uint32(id))
 	}
-	return all
+	return pids
 }
 
 // callOnAll suspends or resumes every process, also those that start meanwhile.
@@ -133,10 +133,11 @@ func (j *jobObject) cpu() (time.Duration, error) {
 }
 
 func (j *jobObject) peak() int64 {
-	var l windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
-	windows.QueryInformationJobObject(j.handle, windows.JobObjectExtendedLimitInformation, uintptr(unsafe.Pointer(&l)),
-		uint32(unsafe.Sizeof(l)), nil)
-	return int64(l.PeakJobMemoryUsed)
+	var limits windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
+	windows.QueryInformationJobObject(j.handle, windows.JobObjectExtendedLimitInformation,
+		uintptr(unsafe.Pointer(&limits)),
+		uint32(unsafe.Sizeof(limits)), nil)
+	return int64(limits.PeakJobMemoryUsed)
 }
 
 func (j *jobObject) kill() { windows.TerminateJobObject(j.handle, killedExitCode) }

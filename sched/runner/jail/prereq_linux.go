@@ -55,14 +55,14 @@ func probeWeakSandbox(binary string) (refused string) {
 	}
 	defer null.Close()
 
-	s := Spec{Argv: []string{"true"},
+	spec := Spec{Argv: []string{"true"},
 		ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20,
 		Processes: 8,
 		Weaker:    true}
 	defer spawnerOf(binary).stop() // no task may ever come
-	b, err := Start(binary, s, Pipes{Stdin: null, Stdout: null, Stderr: null})
+	sandbox, err := Start(binary, spec, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
 		return fault.Text(err)
 	}
-	return b.Wait().Refused
+	return sandbox.Wait().Refused
 }

@@ -15,66 +15,66 @@ import (
 
 // buildScript returns all steps of process 1: it sets up the isolation and starts the program. trees are its
 // descriptors of Binds and Drive, if it does not open them itself. abi is the version of Landlock.
-func (s *Spec) buildScript(trees []int, c connectorLauncher, abi int) *syscallScript {
+func (s *Spec) buildScript(trees []int, connector connectorLauncher, abi int) *syscallScript {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
 
-	t := newScript()
-	t.program = t.newCell(-1)
-	t.connector = t.newCell(-1)
-	t.listener = -1
-	t.becomeUser(s.user())
+	script := newScript()
+	script.program = script.newCell(-1)
+	script.connector = script.newCell(-1)
+	script.listener = -1
+	script.becomeUser(s.user())
 
-	t.describe("prepare process 1")
-	t.call(unix.SYS_SETPGID, 0, 0)
+	script.describe("prepare process 1")
+	script.call(unix.SYS_SETPGID, 0, 0)
 	hostname := cmp.Or(s.Hostname, "task")
-	t.call(unix.SYS_SETHOSTNAME, hostname, len(hostname)).tolerate()
-	t.signals = t.watchChildren()
+	script.call(unix.SYS_SETHOSTNAME, hostname, len(hostname)).tolerate()
+	script.signals = script.watchChildren()
 
 	if abi == 0 && !s.Weaker {
-		t.explain = func(unix.Errno) error { return errors.New("there is no Landlock in this kernel") }
-		t.fail(unix.ENOSYS)
+		script.explain = func(unix.Errno) error { return errors.New("there is no Landlock in this kernel") }
+		script.fail(unix.ENOSYS)
 	}
 
 	if !s.Network {
-		t.listener = listenerFD
-		t.loopbackUp()
-		c.prepare(t)
+		script.listener = listenerFD
+		script.loopbackUp()
+		connector.prepare(script)
 	}
 
-	t.setNextPID(s.Serial)
-	rules := t.newRuleset(abi)
-	t.buildRoot(s, trees, rules)
-	t.describe("its working directory", string(s.Dir))
-	t.call(unix.SYS_CHDIR, string(s.Dir))
-	t.sizeBefore = t.measureScratch(s)
+	script.setNextPID(s.Serial)
+	rules := script.newRuleset(abi)
+	script.buildRoot(s, trees, rules)
+	script.describe("its working directory", string(s.Dir))
+	script.call(unix.SYS_CHDIR, string(s.Dir))
+	script.sizeBefore = script.measureScratch(s)
 
 	// The child shares the descriptors until it executes the program. So its listener gets the number that is freed
 	// here, and stays with process 1.
-	t.describe("start a process")
-	t.call(unix.SYS_CLOSE, listenerFD)
-	fork := t.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
-	fork.into(t.program)
+	script.describe("start a process")
+	script.call(unix.SYS_CLOSE, listenerFD)
+	fork := script.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
+	fork.into(script.program)
 
-	t.prepareProgram(s)
-	t.describe("give up new privileges")
-	t.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
+	script.prepareProgram(s)
+	script.describe("give up new privileges")
+	script.call(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1)
 	rules.enforce()
-	t.dropCapabilities()
-	t.filterSyscalls(s.Network)
-	t.execute(s.Argv, dedupeEnv(s.Env))
+	script.dropCapabilities()
+	script.filterSyscalls(s.Network)
+	script.execute(s.Argv, dedupeEnv(s.Env))
 	fork.onSuccessJumpHere()
 	if !s.Network {
-		c.finish(t)
+		connector.finish(script)
 	}
 
-	t.call(stopStep)
-	t.measure = uint32(len(t.calls))
-	t.sizeAfter = t.measureScratch(s)
-	t.room = t.measureRoom()
-	t.call(stopStep)
-	return t
+	script.call(stopStep)
+	script.measure = uint32(len(script.calls))
+	script.sizeAfter = script.measureScratch(s)
+	script.room = script.measureRoom()
+	script.call(stopStep)
+	return script
 }
 
 // watchChildren returns a descriptor that reports SIGCHLD.
@@ -85,48 +85,48 @@ func (s *syscallScript) watchChildren() resultCell {
 
 // measureScratch returns a cell for the size of the working directory, if that is the private /tmp. In a tmpfs this
 // size grows with each name.
-func (s *syscallScript) measureScratch(p *Spec) resultCell {
+func (s *syscallScript) measureScratch(spec *Spec) resultCell {
 	var info unix.Stat_t
-	at := s.putBytes(bytesOf(info))
-	if p.Dir == "/tmp" {
-		s.call(unix.SYS_NEWFSTATAT, cwd, ".", at, 0).tolerate()
+	offset := s.putBytes(bytesOf(info))
+	if spec.Dir == "/tmp" {
+		s.call(unix.SYS_NEWFSTATAT, cwd, ".", offset, 0).tolerate()
 	}
-	return resultCell(at) + resultCell(unsafe.Offsetof(info.Size))
+	return resultCell(offset) + resultCell(unsafe.Offsetof(info.Size))
 }
 
 // measureRoom returns a cell for the number of free blocks in /tmp.
 func (s *syscallScript) measureRoom() resultCell {
 	info := unix.Statfs_t{Bfree: 1}
-	at := s.putBytes(bytesOf(info))
-	s.call(unix.SYS_STATFS, "/", at).tolerate() // the same file system, and no bind can cover it
-	return resultCell(at) + resultCell(unsafe.Offsetof(info.Bfree))
+	offset := s.putBytes(bytesOf(info))
+	s.call(unix.SYS_STATFS, "/", offset).tolerate() // the same file system, and no bind can cover it
+	return resultCell(offset) + resultCell(unsafe.Offsetof(info.Bfree))
 }
 
 // prepareProgram gives the program its limits, its descriptors and its session.
-func (s *syscallScript) prepareProgram(p *Spec) {
+func (s *syscallScript) prepareProgram(spec *Spec) {
 	limit := func(resource int, soft, hard uint64) {
 		s.call(unix.SYS_PRLIMIT64, 0, resource, s.putBytes(bytesOf(soft, hard))).tolerate() // ours may be lower
 	}
-	if p.RlimitOnly {
-		limit(unix.RLIMIT_DATA, uint64(p.Memory), uint64(p.Memory))
+	if spec.RlimitOnly {
+		limit(unix.RLIMIT_DATA, uint64(spec.Memory), uint64(spec.Memory))
 	}
-	if p.RlimitOnly && p.Bare == "" {
+	if spec.RlimitOnly && spec.Bare == "" {
 		// This limit counts processes of this namespace only, and does not apply to user 0.
-		limit(unix.RLIMIT_NPROC, uint64(p.Processes+ownThreads), uint64(p.Processes+ownThreads))
+		limit(unix.RLIMIT_NPROC, uint64(spec.Processes+ownThreads), uint64(spec.Processes+ownThreads))
 	}
 
 	limit(unix.RLIMIT_CORE, 0, 0)
 	limit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
-	for fd := 0; fd < talkInFD || (p.Talk && fd <= talkOutFD); fd++ {
+	for fd := 0; fd < talkInFD || (spec.Talk && fd <= talkOutFD); fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
 	}
 
-	if p.Umask != nil {
-		s.call(unix.SYS_UMASK, int(*p.Umask))
+	if spec.Umask != nil {
+		s.call(unix.SYS_UMASK, int(*spec.Umask))
 	}
 
 	s.call(unix.SYS_SETSID)
-	if p.Terminal {
+	if spec.Terminal {
 		s.call(unix.SYS_IOCTL, 0, unix.TIOCSCTTY, 1)
 	}
 	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, s.putBytes(bytesOf(uint64(0))), 0, 8)

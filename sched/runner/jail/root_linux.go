@@ -53,25 +53,25 @@ var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTOR
 
 // buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the further paths, the
 // binds, and nothing else of the machine. It adds the rules for these files.
-func (s *syscallScript) buildRoot(p *Spec, trees []int, rules landlockRuleset) {
+func (s *syscallScript) buildRoot(spec *Spec, trees []int, rules landlockRuleset) {
 	s.describe("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 
-	binds := s.openBinds(p, trees)
-	further := s.openFurther(p)
-	hosts := hostsFile(p.Hostname) // a list that blocks advertisements has megabytes
+	binds := s.openBinds(spec, trees)
+	further := s.openFurther(spec)
+	hosts := hostsFile(spec.Hostname) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.describe("mount a scratch file system")
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
-		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", p.Scratch+int64(len(hosts)), max(1024, p.Scratch>>12)))
+		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", spec.Scratch+int64(len(hosts)), max(1024, spec.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
 
-	s.showMachine(p.user(), hosts)
+	s.showMachine(spec.user(), hosts)
 	s.fillDev()
-	s.fillProc(p.user())
-	s.fillProgram(p)
+	s.fillProc(spec.user())
+	s.fillProgram(spec)
 
 	s.describe("make /tmp")
 	s.call(unix.SYS_MKDIRAT, cwd, "tmp", 0o777)
@@ -208,11 +208,11 @@ func (s *syscallScript) fillProc(user Identity) {
 	refused.onFailureJumpHere()
 }
 
-func (s *syscallScript) fillProgram(p *Spec) {
+func (s *syscallScript) fillProgram(spec *Spec) {
 	s.describe("store the program")
 	s.call(unix.SYS_MKDIRAT, cwd, programDir[1:], 0o755)
-	if p.Program != nil {
-		s.storeFile(ProgramPath(p.Name)[1:], p.Program, 0o555)
+	if spec.Program != nil {
+		s.storeFile(ProgramPath(spec.Name)[1:], spec.Program, 0o555)
 	}
 }
 
@@ -246,25 +246,25 @@ var unavailableErrors = []unix.Errno{unix.EACCES, unix.ENOENT, unix.ENOTCONN}
 
 // openBinds opens the directories of the binds, unless the runner has passed their descriptors. It returns them in the
 // order in which they are mounted.
-func (s *syscallScript) openBinds(p *Spec, passed []int) (binds []openBind) {
-	for i, b := range p.binds() {
-		t := openBind{Bind: b, optional: i == len(p.Binds)}
+func (s *syscallScript) openBinds(spec *Spec, passed []int) (binds []openBind) {
+	for i, b := range spec.binds() {
+		opened := openBind{Bind: b, optional: i == len(spec.Binds)}
 		if passed != nil {
-			t.fd = s.newCell(int32(passed[i]))
+			opened.fd = s.newCell(int32(passed[i]))
 		} else {
 			s.describeBind(b, "show")
 			open := s.openDir(cwd, b.Host)
 			source := open.result()
-			t.fd = s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
+			opened.fd = s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
 			s.call(unix.SYS_CLOSE, source)
-			if t.optional {
+			if opened.optional {
 				open.tolerate(unavailableErrors...).onFailureJumpHere()
 			}
 		}
-		binds = append(binds, t)
+		binds = append(binds, opened)
 	}
 	// outer directories first
-	slices.SortStableFunc(binds[:len(p.Binds)], func(a, b openBind) int { return len(a.Inside) - len(b.Inside) })
+	slices.SortStableFunc(binds[:len(spec.Binds)], func(a, b openBind) int { return len(a.Inside) - len(b.Inside) })
 	return binds
 }
 
@@ -284,21 +284,21 @@ func (s *syscallScript) describeBind(b Bind, purpose string) {
 
 // mountBind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user
 // could have put symbolic links. So mountBind follows none, and holds each directory of the path open until the mount.
-func (s *syscallScript) mountBind(t openBind, rules landlockRuleset) {
+func (s *syscallScript) mountBind(bind openBind, rules landlockRuleset) {
 	attributes := uint64(unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV)
-	if !t.Writable {
+	if !bind.Writable {
 		attributes |= unix.MOUNT_ATTR_RDONLY
 	}
 
-	s.describeBind(t.Bind, "show")
-	unopened := s.setAttributes(t.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
-	s.describeBind(t.Bind, "no place for a directory at")
+	s.describeBind(bind.Bind, "show")
+	unopened := s.setAttributes(bind.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
+	s.describeBind(bind.Bind, "no place for a directory at")
 
 	var opens []stepRef
 	dir := any(cwd)
-	held := []resultCell{t.fd}
-	for name := range strings.SplitSeq(path.Clean("/" + t.Inside)[1:], "/") {
-		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); t.optional {
+	held := []resultCell{bind.fd}
+	for name := range strings.SplitSeq(path.Clean("/" + bind.Inside)[1:], "/") {
+		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); bind.optional {
 			mkdir.tolerate(append(unavailableErrors, unix.EEXIST)...)
 		}
 		open := s.openDir(dir, name)
@@ -308,13 +308,13 @@ func (s *syscallScript) mountBind(t openBind, rules landlockRuleset) {
 		held = append(held, fd)
 	}
 
-	s.describeBind(t.Bind, "show")
-	move := s.call(unix.SYS_MOVE_MOUNT, t.fd, "", dir, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
-	if t.Writable {
-		rules.allowOpen(t.fd, writeRights)
+	s.describeBind(bind.Bind, "show")
+	move := s.call(unix.SYS_MOVE_MOUNT, bind.fd, "", dir, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
+	if bind.Writable {
+		rules.allowOpen(bind.fd, writeRights)
 	}
 
-	if t.optional {
+	if bind.optional {
 		unopened.tolerate(unix.EBADF).onFailureJumpHere()
 		for _, step := range append(opens, move) {
 			step.tolerate(unavailableErrors...).onFailureJumpHere()

@@ -54,17 +54,17 @@ const ownThreads = 12 + connectsMax
 
 // Start starts a sandbox by running binary, which must import this package. If this machine lacks a layer of the
 // isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
-func Start(binary string, s Spec, p Pipes) (*Sandbox, error) {
-	h := ownHierarchy()
-	if !h.canLimit() && !s.Weaker {
+func Start(binary string, spec Spec, pipes Pipes) (*Sandbox, error) {
+	hierarchy := ownHierarchy()
+	if !hierarchy.canLimit() && !spec.Weaker {
 		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(localMachine{}))
 	}
 
-	s.RlimitOnly = !h.canLimit()
-	s.Processes = min(s.Processes, processShare())
-	b, err := startOnce(h, binary, s, p)
+	spec.RlimitOnly = !hierarchy.canLimit()
+	spec.Processes = min(spec.Processes, processShare())
+	b, err := startOnce(hierarchy, binary, spec, pipes)
 	if isTransient(err) {
-		b, err = startOnce(h, binary, s, p)
+		b, err = startOnce(hierarchy, binary, spec, pipes)
 	}
 	return b, err
 }
@@ -75,13 +75,13 @@ func isTransient(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) || errors.Is(err, errNoSpawner)
 }
 
-func startOnce(h cgroupHierarchy, binary string, s Spec, p Pipes) (*Sandbox, error) {
-	g, err := h.newGroup(s.Memory, s.Processes+ownThreads)
+func startOnce(hierarchy cgroupHierarchy, binary string, spec Spec, pipes Pipes) (*Sandbox, error) {
+	group, err := hierarchy.newGroup(spec.Memory, spec.Processes+ownThreads)
 	if err != nil {
 		return nil, err
 	}
-	b := &Sandbox{group: g, bare: s.Bare != "", ended: make(chan struct{})}
-	if err := b.start(binary, s, p); err != nil {
+	b := &Sandbox{group: group, bare: spec.Bare != "", ended: make(chan struct{})}
+	if err := b.start(binary, spec, pipes); err != nil {
 		b.close()
 		return nil, err
 	}
@@ -93,35 +93,35 @@ func (b *Sandbox) close() {
 	b.group.remove()
 }
 
-func (b *Sandbox) start(binary string, s Spec, p Pipes) error {
-	trees, err := s.openTrees()
+func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
+	trees, err := spec.openTrees()
 	defer closeAll(trees)
 	if err != nil {
 		return err
 	}
 
-	if s.As != nil { // the program may open /dev/stdout, so its user must own the pipes
-		for _, f := range []*os.File{p.Stdin, p.Stdout, p.Stderr} {
-			if i, err := f.Stat(); err == nil && (i.Mode()&os.ModeNamedPipe != 0 || s.Terminal) {
-				_ = f.Chown(int(s.As.UID), int(s.As.GID)) // after an error, the open descriptors still work
+	if spec.As != nil { // the program may open /dev/stdout, so its user must own the pipes
+		for _, f := range []*os.File{pipes.Stdin, pipes.Stdout, pipes.Stderr} {
+			if i, err := f.Stat(); err == nil && (i.Mode()&os.ModeNamedPipe != 0 || spec.Terminal) {
+				_ = f.Chown(int(spec.As.UID), int(spec.As.GID)) // after an error, the open descriptors still work
 			}
 		}
 	}
 
-	h, err := b.spawn(binary, s.Network)
+	hello, err := b.spawn(binary, spec.Network)
 	if err == nil && !b.bare {
-		err = mapUser(b.pid1.Pid, s.user())
+		err = mapUser(b.pid1.Pid, spec.user())
 	}
-	if err == nil && !h.inCgroup {
+	if err == nil && !hello.inCgroup {
 		err = b.group.addProcess(b.pid1.Pid)
 	}
 	var reasons []func(unix.Errno) error
 	if err == nil {
-		reasons, err = b.sendScript(&s, p, trees, (h.dynamic || forceEarlyConnector) && !b.bare)
+		reasons, err = b.sendScript(&spec, pipes, trees, (hello.dynamic || forceEarlyConnector) && !b.bare)
 	}
 
 	if err == nil || (b.pid1 != nil && errors.Is(err, unix.EPIPE)) { // it may have been killed already
-		go b.wait(&s, reasons) // it ends with the sandbox
+		go b.wait(&spec, reasons) // it ends with the sandbox
 		return nil
 	}
 
@@ -145,20 +145,20 @@ func closeAll(fds []int) {
 }
 
 // spawn gets process 1 from the spawner, in new namespaces and, if possible, already in its control groups.
-func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error) {
-	r := spawnRequest{unified: b.group.unified != "",
+func (b *Sandbox) spawn(binary string, network bool) (hello helloMessage, err error) {
+	req := spawnRequest{unified: b.group.unified != "",
 		namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
 			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
 	if !network {
-		r.namespaces |= unix.CLONE_NEWNET
+		req.namespaces |= unix.CLONE_NEWNET
 	}
 	if b.bare {
-		r.namespaces = 0
+		req.namespaces = 0
 	}
 
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return h, err
+		return hello, err
 	}
 	b.socket = os.NewFile(uintptr(pair[0]), "sandbox")
 
@@ -170,11 +170,11 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 
 	var spawnerCmd *exec.Cmd
 	if err == nil {
-		spawnerCmd, err = spawnerOf(binary).sendRequest(r, fds)
+		spawnerCmd, err = spawnerOf(binary).sendRequest(req, fds)
 	}
 	closeAll(fds)
 	if err != nil {
-		return h, err
+		return hello, err
 	}
 
 	answer := []helloMessage{{}}
@@ -187,30 +187,31 @@ func (b *Sandbox) spawn(binary string, network bool) (h helloMessage, err error)
 	messages, _ := unix.ParseSocketControlMessage(control[:size])
 	if n <= 0 || len(messages) != 1 {
 		spawnerOf(binary).discard(spawnerCmd)
-		return h, errNoSpawner
+		return hello, errNoSpawner
 	}
 
-	if h = answer[0]; h.started {
+	if hello = answer[0]; hello.started {
 		sender, err := unix.ParseUnixCredentials(&messages[0])
 		if err != nil {
-			return h, err
+			return hello, err
 		}
 		b.pid1, _ = os.FindProcess(int(sender.Pid)) // always succeeds on Linux
 	}
-	b.group.startedInside = h.inCgroup
-	if h.errno != 0 {
-		return h, fmt.Errorf("start a process in new namespaces: %w", unix.Errno(h.errno))
+	b.group.startedInside = hello.inCgroup
+	if hello.errno != 0 {
+		return hello, fmt.Errorf("start a process in new namespaces: %w", unix.Errno(hello.errno))
 	}
-	return h, nil
+	return hello, nil
 }
 
 // sendScript sends process 1 its descriptors and its script, and returns the explanations of the steps.
-func (b *Sandbox) sendScript(s *Spec, p Pipes, trees []int, early bool) ([]func(unix.Errno) error, error) {
-	in := int(p.Stdin.Fd())
-	fds := []int{in, int(p.Stdout.Fd()), int(p.Stderr.Fd()), in, in, in} // the copies reserve numbers up to listenerFD
-	if s.Talk {
-		fds[talkInFD] = int(p.TalkIn.Fd())
-		fds[talkOutFD] = int(p.TalkOut.Fd())
+func (b *Sandbox) sendScript(spec *Spec, pipes Pipes, trees []int, early bool) ([]func(unix.Errno) error, error) {
+	in := int(pipes.Stdin.Fd())
+	// The copies reserve numbers up to listenerFD.
+	fds := []int{in, int(pipes.Stdout.Fd()), int(pipes.Stderr.Fd()), in, in, in}
+	if spec.Talk {
+		fds[talkInFD] = int(pipes.TalkIn.Fd())
+		fds[talkOutFD] = int(pipes.TalkOut.Fd())
 	}
 
 	pass := func(fd int) (inside int) {
@@ -222,25 +223,25 @@ func (b *Sandbox) sendScript(s *Spec, p Pipes, trees []int, early bool) ([]func(
 		inside = append(inside, pass(fd))
 	}
 
-	var c connectorLauncher
-	if early && !s.Network {
+	var connector connectorLauncher
+	if early && !spec.Network {
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return nil, err
 		}
 		defer closeAll(pair[:])
-		c = connectorLauncher{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
+		connector = connectorLauncher{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
 	}
 
-	t := s.buildScript(inside, c, landlockABI())
-	parts := t.encode()
+	script := spec.buildScript(inside, connector, landlockABI())
+	parts := script.encode()
 	control := unix.UnixRights(fds...)
 	for len(parts) > 0 {
 		n, err := unix.SendmsgBuffers(int(b.socket.Fd()), parts, control, nil, unix.MSG_NOSIGNAL)
 		if err == unix.EINTR {
 			continue
 		} else if err != nil {
-			return t.reasons, err
+			return script.reasons, err
 		}
 		for control = nil; len(parts) > 0 && n >= len(parts[0]); parts = parts[1:] {
 			n -= len(parts[0])
@@ -249,7 +250,7 @@ func (b *Sandbox) sendScript(s *Spec, p Pipes, trees []int, early bool) ([]func(
 			parts[0] = parts[0][n:]
 		}
 	}
-	return t.reasons, nil
+	return script.reasons, nil
 }
 
 // openTrees opens the directories of a program that runs as another user. That user may have no right to the directory
@@ -273,7 +274,7 @@ func (s *Spec) openTrees() (trees []int, err error) {
 	return trees, nil
 }
 
-func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
+func (b *Sandbox) wait(spec *Spec, reasons []func(unix.Errno) error) {
 	state, err := b.pid1.Wait()
 	b.end.Code = -1 // without a report it was killed
 	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
@@ -287,9 +288,9 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 
 	b.end.Peak = b.group.memoryPeak()
 	b.end.OutOfMemory = b.group.outOfMemory()
-	b.end.Processes = s.Processes
+	b.end.Processes = spec.Processes
 	b.end.OutOfProcesses = b.group.outOfProcesses()
-	b.end.RlimitOnly = s.RlimitOnly
+	b.end.RlimitOnly = spec.RlimitOnly
 	if b.bare {
 		b.end.HadScratch = false
 		b.end.ScratchFull = false
@@ -302,15 +303,15 @@ func (b *Sandbox) wait(s *Spec, reasons []func(unix.Errno) error) {
 // readReport returns the report of process 1, if it has sent one. A process that was not reaped may still run, because
 // older gVisors ignore CLONE_PARENT and make it the spawner's child. Then the end of its socket counts as its end.
 func (b *Sandbox) readReport(reaped bool) (exitReport, bool) {
-	r := []exitReport{{}}
+	report := []exitReport{{}}
 	if reaped {
-		n, _, _ := unix.Recvfrom(int(b.socket.Fd()), bytesOf(r...), unix.MSG_DONTWAIT)
-		return r[0], n == len(bytesOf(r...))
+		n, _, _ := unix.Recvfrom(int(b.socket.Fd()), bytesOf(report...), unix.MSG_DONTWAIT)
+		return report[0], n == len(bytesOf(report...))
 	}
 
-	_, err := io.ReadFull(b.socket, bytesOf(r...))
+	_, err := io.ReadFull(b.socket, bytesOf(report...))
 	_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
-	return r[0], err == nil
+	return report[0], err == nil
 }
 
 // Wait returns when no process of the sandbox is left.
@@ -390,11 +391,11 @@ func (b *Sandbox) recordCPU(d time.Duration) time.Duration {
 }
 
 // signalAll sends a signal to every process, until no new ones appear.
-func (b *Sandbox) signalAll(s unix.Signal) error {
+func (b *Sandbox) signalAll(signal unix.Signal) error {
 	for seen := 0; ; {
 		pids := processTree(b.pid1.Pid)
 		for _, pid := range pids {
-			unix.Kill(pid, s)
+			unix.Kill(pid, signal)
 		}
 		if len(pids) <= seen {
 			return nil

@@ -49,12 +49,12 @@ func (b *Sandbox) withLiveJob(f func(*jobObject) error) error {
 
 // Start starts s. Memory and processes are limited; files and network are not, so Spec.Weaker must be set. The program
 // sees directories at their paths on this machine, not at Bind.Inside.
-func Start(_ string, s Spec, p Pipes) (*Sandbox, error) {
+func Start(_ string, spec Spec, pipes Pipes) (*Sandbox, error) {
 	const op = "sandbox"
 	switch {
-	case !s.Weaker:
+	case !spec.Weaker:
 		return nil, fault.New(op, fault.Unsupported, "%v", noIsolation)
-	case s.Talk || s.Terminal:
+	case spec.Talk || spec.Terminal:
 		return nil, fault.New(op, fault.Unsupported,
 			"python3 programs and terminals need a peer with Linux; starlark, wasm and commands run here")
 	}
@@ -64,7 +64,7 @@ func Start(_ string, s Spec, p Pipes) (*Sandbox, error) {
 		return nil, fault.WrapKind(op, fault.Unsupported, err)
 	}
 	b := &Sandbox{dir: tempDir, ended: make(chan struct{})}
-	if err := b.start(s, p); err != nil {
+	if err := b.start(spec, pipes); err != nil {
 		os.RemoveAll(tempDir)
 		return nil, fault.WrapKind(op, fault.Unsupported, err)
 	}
@@ -72,31 +72,31 @@ func Start(_ string, s Spec, p Pipes) (*Sandbox, error) {
 	return b, nil
 }
 
-func (b *Sandbox) start(s Spec, p Pipes) error {
-	argv := append([]string(nil), s.Argv...)
-	if s.Program != nil {
-		file := filepath.Join(b.dir, s.Name)
-		if err := os.WriteFile(file, s.Program, 0o700); err != nil {
+func (b *Sandbox) start(spec Spec, pipes Pipes) error {
+	argv := append([]string(nil), spec.Argv...)
+	if spec.Program != nil {
+		file := filepath.Join(b.dir, spec.Name)
+		if err := os.WriteFile(file, spec.Program, 0o700); err != nil {
 			return err
 		}
 		argv[0] = file
 	}
 
-	dir, err := hostPath(s.Binds, string(s.Dir))
+	dir, err := hostPath(spec.Binds, string(spec.Dir))
 	if err != nil {
 		dir = b.dir
 	}
 
 	b.cmd = exec.Command(argv[0], argv[1:]...)
 	b.cmd.Dir = dir
-	b.cmd.Stdin = p.Stdin
-	b.cmd.Stdout = p.Stdout
-	b.cmd.Stderr = p.Stderr
+	b.cmd.Stdin = pipes.Stdin
+	b.cmd.Stdout = pipes.Stdout
+	b.cmd.Stderr = pipes.Stderr
 	b.cmd.Env = []string{"TEMP=" + b.dir, "TMP=" + b.dir, "SystemRoot=" + os.Getenv("SystemRoot"),
 		"PATH=" + os.Getenv("PATH")}
-	for _, e := range s.Env {
+	for _, e := range spec.Env {
 		if out, ok := strings.CutPrefix(e, "DFS_OUT="); ok {
-			if out, err := hostPath(s.Binds, out); err == nil {
+			if out, err := hostPath(spec.Binds, out); err == nil {
 				e = "DFS_OUT=" + out
 			}
 		}
@@ -105,7 +105,7 @@ func (b *Sandbox) start(s Spec, p Pipes) error {
 		}
 	}
 
-	b.job, err = newJobObject(s.Memory, s.Processes)
+	b.job, err = newJobObject(spec.Memory, spec.Processes)
 	if err != nil {
 		return err
 	}

@@ -78,9 +78,9 @@ func (s *syscallScript) describe(purpose ...string) {
 // putBytes adds bytes to the data.
 func (s *syscallScript) putBytes(b []byte) dataOffset {
 	s.data = append(s.data, make([]byte, -len(s.data)&7)...)
-	at := len(s.data)
+	offset := len(s.data)
 	s.data = append(s.data, b...)
-	return dataOffset(at)
+	return dataOffset(offset)
 }
 
 // bytesOf returns the memory of values that contain no pointers.
@@ -92,13 +92,13 @@ func bytesOf[T any](values ...T) []byte {
 const badStringOffset = 1 << 55
 
 // putString adds a string to the data, and returns its offset.
-func (s *syscallScript) putString(t string) uintptr {
-	if strings.IndexByte(t, 0) >= 0 {
+func (s *syscallScript) putString(text string) uintptr {
+	if strings.IndexByte(text, 0) >= 0 {
 		return badStringOffset
 	}
-	at := len(s.data)
-	s.data = append(append(s.data, t...), 0)
-	return uintptr(at)
+	offset := len(s.data)
+	s.data = append(append(s.data, text...), 0)
+	return uintptr(offset)
 }
 
 // putStrings adds a list of strings, as execve takes it.
@@ -123,32 +123,32 @@ func (s *syscallScript) newCell(value int32) resultCell {
 
 // stepRef is a step that can still be changed.
 type stepRef struct {
-	s *syscallScript
-	i int
+	script *syscallScript
+	index  int
 }
 
 // call adds a system call. Its arguments are ints, strings, addresses and cells.
 func (s *syscallScript) call(nr uint16, args ...any) stepRef {
 	i := len(s.calls)
-	c := syscallStep{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
+	step := syscallStep{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
 	for n, arg := range args {
 		switch arg := arg.(type) {
 		case int:
-			c.args[n] = uintptr(arg)
+			step.args[n] = uintptr(arg)
 		case string:
-			c.args[n] = s.putString(arg)
-			c.addresses = c.addresses | 1<<n
+			step.args[n] = s.putString(arg)
+			step.addresses = step.addresses | 1<<n
 		case dataOffset:
-			c.args[n] = uintptr(arg)
-			c.addresses = c.addresses | 1<<n
+			step.args[n] = uintptr(arg)
+			step.addresses = step.addresses | 1<<n
 		case resultCell:
-			c.args[n] = uintptr(arg)
-			c.cells = c.cells | 1<<n
+			step.args[n] = uintptr(arg)
+			step.cells = step.cells | 1<<n
 		default:
 			panic("jail: a system call cannot take this type")
 		}
 	}
-	s.calls = append(s.calls, c)
+	s.calls = append(s.calls, step)
 	s.reasons = append(s.reasons, s.explain)
 	return stepRef{s, i}
 }
@@ -158,12 +158,12 @@ func (s *syscallScript) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
 
 // into stores the result of the call in c, which it returns.
 func (r stepRef) into(c resultCell) resultCell {
-	r.s.calls[r.i].result = c
+	r.script.calls[r.index].result = c
 	return c
 }
 
 // result returns a new cell for the result of the call. The cell has -1 until the call succeeds.
-func (r stepRef) result() resultCell { return r.into(r.s.newCell(-1)) }
+func (r stepRef) result() resultCell { return r.into(r.script.newCell(-1)) }
 
 // tolerate lets the script continue after up to four errors of the call; without arguments, after any error.
 func (r stepRef) tolerate(errors ...unix.Errno) stepRef {
@@ -171,17 +171,17 @@ func (r stepRef) tolerate(errors ...unix.Errno) stepRef {
 		errors = []unix.Errno{anyError}
 	}
 	for i, e := range errors {
-		r.s.calls[r.i].tolerated[i] = uint8(e)
+		r.script.calls[r.index].tolerated[i] = uint8(e)
 	}
 	return r
 }
 
 // onFailureJumpHere makes the script continue with the step that is added next, after a tolerated error of the call.
-func (r stepRef) onFailureJumpHere() { r.s.calls[r.i].otherwise = uint32(len(r.s.calls)) }
+func (r stepRef) onFailureJumpHere() { r.script.calls[r.index].otherwise = uint32(len(r.script.calls)) }
 
 // onSuccessJumpHere makes the script continue with the step that is added next, after the call has succeeded. The child
 // of a clone call continues with the step after the call.
-func (r stepRef) onSuccessJumpHere() { r.s.calls[r.i].next = uint32(len(r.s.calls)) }
+func (r stepRef) onSuccessJumpHere() { r.script.calls[r.index].next = uint32(len(r.script.calls)) }
 
 // encode returns the script as process 1 reads it.
 func (s *syscallScript) encode() [][]byte {

@@ -92,12 +92,12 @@ var errNoSpawner = errors.New("the process that starts sandboxes has ended")
 
 // sendRequest sends a request. The answer arrives on the socket that is the first of fds. If that socket is closed
 // instead, the caller must pass the returned process to discard.
-func (s *spawnerClient) sendRequest(r spawnRequest, fds []int) (*exec.Cmd, error) {
+func (s *spawnerClient) sendRequest(req spawnRequest, fds []int) (*exec.Cmd, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	send := func() error {
 		s.idle.Reset(spawnerIdleTimeout)
-		return unix.Sendmsg(s.socket, bytesOf(r), unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
+		return unix.Sendmsg(s.socket, bytesOf(req), unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
 	}
 
 	if s.cmd != nil {
@@ -122,26 +122,26 @@ func (s *spawnerClient) startLocked() error {
 
 	theirs := os.NewFile(uintptr(pair[1]), "requests")
 	defer theirs.Close()
-	c := exec.Command(s.binary)
-	c.Args = []string{os.Args[0], Entry}
-	c.Env = []string{"GOMAXPROCS=1"}
-	c.ExtraFiles = []*os.File{theirs}
-	if err := startChild(c); err != nil {
+	cmd := exec.Command(s.binary)
+	cmd.Args = []string{os.Args[0], Entry}
+	cmd.Env = []string{"GOMAXPROCS=1"}
+	cmd.ExtraFiles = []*os.File{theirs}
+	if err := startChild(cmd); err != nil {
 		unix.Close(pair[0])
 		return err
 	}
-	s.cmd = c
+	s.cmd = cmd
 	s.socket = pair[0]
-	s.idle = time.AfterFunc(spawnerIdleTimeout, func() { s.discard(c) })
+	s.idle = time.AfterFunc(spawnerIdleTimeout, func() { s.discard(cmd) })
 	return nil
 }
 
 // discard kills a process of the spawner, even one that hangs. Its sandboxes go on.
-func (s *spawnerClient) discard(c *exec.Cmd) {
+func (s *spawnerClient) discard(cmd *exec.Cmd) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.Process.Kill()
-	if s.cmd == c {
+	cmd.Process.Kill()
+	if s.cmd == cmd {
 		s.stopLocked()
 	}
 }
@@ -164,11 +164,11 @@ func (s *spawnerClient) stopLocked() {
 }
 
 // startChild starts a process that dies with this one, and does not receive a Ctrl-C at our terminal.
-func startChild(c *exec.Cmd) error {
+func startChild(cmd *exec.Cmd) error {
 	closeInheritedOnExec()
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL, Setpgid: true}
 	done := make(chan error)
-	parentThread() <- func() { done <- c.Start() }
+	parentThread() <- func() { done <- cmd.Start() }
 	return <-done
 }
 

@@ -79,16 +79,16 @@ func PeakSelf() int64 {
 }
 
 // switchUser makes this process one of another user, for good.
-func switchUser(i *Identity) error {
-	if i == nil || os.Getuid() != 0 {
+func switchUser(user *Identity) error {
+	if user == nil || os.Getuid() != 0 {
 		return nil
 	}
-	groups := []int{int(i.GID)}
-	for _, g := range i.Groups {
+	groups := []int{int(user.GID)}
+	for _, g := range user.Groups {
 		groups = append(groups, int(g))
 	}
-	uid := int(i.UID)
-	gid := int(i.GID)
+	uid := int(user.UID)
+	gid := int(user.GID)
 	for _, err := range []error{syscall.Setgroups(groups), syscall.Setresgid(gid, gid, gid),
 		syscall.Setresuid(uid, uid, uid)} {
 		if err != nil {

@@ -46,40 +46,40 @@ const allowWeaker = "dfsd config set weaker-sandbox true"
 
 // Find returns the first known reason why m lacks the whole sandbox. The result is empty if there is none.
 func Find(m Machine) MissingPart {
-	h := machineProbe{m}
-	return cmp.Or(checkKernel(h), checkNamespaces(h), checkMemoryGroups(h), checkLandlock(h))
+	probe := machineProbe{m}
+	return cmp.Or(checkKernel(probe), checkNamespaces(probe), checkMemoryGroups(probe), checkLandlock(probe))
 }
 
 // Essentials returns the lack of a machine on which even a weaker sandbox has failed, or an empty one if the reason is
 // unknown. Neither control groups nor the setting weaker-sandbox would help there.
 func Essentials(m Machine) MissingPart {
-	h := machineProbe{m}
-	if h.isContainer() {
-		return cmp.Or(checkKernel(h), MissingPart{"this container forbids the namespaces or mounts of the sandbox",
+	probe := machineProbe{m}
+	if probe.isContainer() {
+		return cmp.Or(checkKernel(probe), MissingPart{"this container forbids the namespaces or mounts of the sandbox",
 			"run a peer outside of the container"})
 	}
-	return cmp.Or(checkKernel(h), checkNamespaces(h))
+	return cmp.Or(checkKernel(probe), checkNamespaces(probe))
 }
 
 // Groups returns the lack of a machine that can have a weaker sandbox, but no control groups with limits.
 func Groups(m Machine) MissingPart {
 	const problem = "no control group limits the memory of programs"
-	h := machineProbe{m}
-	if h.isContainer() {
+	probe := machineProbe{m}
+	if probe.isContainer() {
 		return MissingPart{problem, "run dfsd outside of this container, or " + allowWeaker}
 	}
 
 	if m.Landlock() == LandlockNone { // control groups alone would not complete the sandbox
 		return MissingPart{problem + ", and this kernel has no Landlock", allowWeaker}
 	}
-	if l := checkMemoryGroups(h); l.Problem != "" {
-		return l
+	if missing := checkMemoryGroups(probe); missing.Problem != "" {
+		return missing
 	}
 
-	own := h.readText("/proc/self/cgroup")
+	own := probe.readText("/proc/self/cgroup")
 	// Only a user's own systemd delegates, and only groups of version 2.
 	if !m.Root() && strings.Contains(own, "/user.slice/") && !strings.Contains(own, "/dfsd.service") &&
-		h.exists("/sys/fs/cgroup/cgroup.controllers") {
+		probe.exists("/sys/fs/cgroup/cgroup.controllers") {
 		return MissingPart{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
 	}
 	return MissingPart{problem, allowWeaker}
@@ -141,8 +141,8 @@ func (p machineProbe) bootParamAdvice(parameter string) string {
 }
 
 // checkKernel checks the version: Landlock came with Linux 5.13, mount_setattr with 5.12.
-func checkKernel(h machineProbe) MissingPart {
-	release := h.readText("/proc/sys/kernel/osrelease")
+func checkKernel(probe machineProbe) MissingPart {
+	release := probe.readText("/proc/sys/kernel/osrelease")
 	parts := strings.FieldsFunc(release, func(r rune) bool { return r < '0' || r > '9' })
 	if len(parts) < 2 {
 		return MissingPart{}
@@ -155,31 +155,31 @@ func checkKernel(h machineProbe) MissingPart {
 	}
 
 	fix := "install a newer kernel"
-	if h.osReleaseField("ID") == "debian" || h.osReleaseField("ID") == "raspbian" {
+	if probe.osReleaseField("ID") == "debian" || probe.osReleaseField("ID") == "raspbian" {
 		fix = "upgrade to Debian 12, which has Linux 6.1"
 	}
 	return MissingPart{fmt.Sprintf("the sandbox of programs needs Linux 5.13, and this is %s", release), fix}
 }
 
 // checkNamespaces checks whether this process may make user namespaces with capabilities in them.
-func checkNamespaces(h machineProbe) MissingPart {
+func checkNamespaces(probe machineProbe) MissingPart {
 	sysctl := func(name, value string) string { return fmt.Sprintf("sudo sysctl -w %s=%s", name, value) }
-	if h.readText("/proc/sys/user/max_user_namespaces") == "0" {
+	if probe.readText("/proc/sys/user/max_user_namespaces") == "0" {
 		return MissingPart{"user namespaces are turned off", sysctl("user.max_user_namespaces", "10000")}
 	}
 
-	if h.Root() {
+	if probe.Root() {
 		return MissingPart{}
 	}
-	if h.readText("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
+	if probe.readText("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
 		return MissingPart{"user namespaces are for root only", sysctl("kernel.unprivileged_userns_clone", "1")}
 	}
 
-	if h.readText("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
+	if probe.readText("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
 		return MissingPart{}
 	}
 	// A profile that allows user namespaces gives the process another label.
-	label, _, _ := strings.Cut(h.readText("/proc/self/attr/current"), " ")
+	label, _, _ := strings.Cut(probe.readText("/proc/self/attr/current"), " ")
 	if label != "" && label != "unconfined" && label != "unprivileged_userns" {
 		return MissingPart{}
 	}
@@ -189,10 +189,10 @@ func checkNamespaces(h machineProbe) MissingPart {
 
 // checkMemoryGroups checks whether the kernel was booted without control groups for memory, as that of Raspberry Pi OS
 // is.
-func checkMemoryGroups(h machineProbe) MissingPart {
+func checkMemoryGroups(probe machineProbe) MissingPart {
 	// Of two parameters the later one counts.
 	disabled := false
-	for word := range strings.FieldsSeq(h.readText("/proc/cmdline")) {
+	for word := range strings.FieldsSeq(probe.readText("/proc/cmdline")) {
 		switch name, value, _ := strings.Cut(word, "="); {
 		case !slices.Contains(strings.Split(value, ","), "memory"):
 		case name == "cgroup_disable":
@@ -202,26 +202,27 @@ func checkMemoryGroups(h machineProbe) MissingPart {
 		}
 	}
 
-	controllers := h.readText("/sys/fs/cgroup/cgroup.controllers") // version 2 only
+	controllers := probe.readText("/sys/fs/cgroup/cgroup.controllers") // version 2 only
 	missing := controllers != "" && !slices.Contains(strings.Fields(controllers), "memory")
-	if !disabled && !(missing && h.isRaspberryPi()) {
+	if !disabled && !(missing && probe.isRaspberryPi()) {
 		return MissingPart{}
 	}
-	return MissingPart{"control groups for memory were turned off at boot", h.bootParamAdvice("cgroup_enable=memory")}
+	return MissingPart{"control groups for memory were turned off at boot",
+		probe.bootParamAdvice("cgroup_enable=memory")}
 }
 
 // checkLandlock checks the security module.
-func checkLandlock(h machineProbe) MissingPart {
-	switch h.Landlock() {
+func checkLandlock(probe machineProbe) MissingPart {
+	switch probe.Landlock() {
 	case LandlockOff:
-		if h.isContainer() {
+		if probe.isContainer() {
 			return MissingPart{"the host has turned the security module Landlock off", allowWeaker + " does without it"}
 		}
 		modules := "landlock"
-		if on := h.readText("/sys/kernel/security/lsm"); on != "" {
+		if on := probe.readText("/sys/kernel/security/lsm"); on != "" {
 			modules += "," + on
 		}
-		return MissingPart{"the security module Landlock was left out at boot", h.bootParamAdvice("lsm=" + modules)}
+		return MissingPart{"the security module Landlock was left out at boot", probe.bootParamAdvice("lsm=" + modules)}
 	case LandlockNone:
 		return MissingPart{"this kernel was built without the security module Landlock",
 			allowWeaker + " does without it"}

@@ -152,12 +152,12 @@ func (c *Conn) Read() (Message, error) {
 		return m, err
 	}
 
-	d := json.NewDecoder(bytes.NewReader(line))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&m); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(line))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&m); err != nil {
 		return Message{}, fault.WrapKind("talk", fault.Invalid, err)
 	}
-	if d.More() || m.fieldsSet() != 1 {
+	if decoder.More() || m.fieldsSet() != 1 {
 		return Message{}, fault.New("talk", fault.Invalid, "a line holds one message of one sort")
 	}
 	return m, nil

@@ -48,35 +48,35 @@ var dialectOptions = &syntax.FileOptions{Set: true, While: true, TopLevelControl
 // tracebackMax is a number of bytes. Endless recursion has a long traceback, and its end tells most.
 const tracebackMax = 16 << 10
 
-// Run runs j.Program to its end, and then calls j.Function, if there is one, with j.Args. Its files are in tree.
-func Run(j *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneReport {
-	l := &runLibrary{host: host, tree: tree}
-	names, err := l.globals(j.Restored)
+// Run runs req.Program to its end, and then calls req.Function, if there is one, with req.Args. Its files are in tree.
+func Run(req *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneReport {
+	library := &runLibrary{host: host, tree: tree}
+	names, err := library.globals(req.Restored)
 	if err != nil {
 		return failedReport(err)
 	}
 
-	_, program, err := starlark.SourceProgramOptions(dialectOptions, j.Name, stripBOM(j.Program), names.Has)
+	_, program, err := starlark.SourceProgramOptions(dialectOptions, req.Name, stripBOM(req.Program), names.Has)
 	if err != nil {
 		return protocol.DoneReport{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}
-	thread := &starlark.Thread{Name: j.Name, Print: func(_ *starlark.Thread, text string) { l.print(text) }}
-	thread.SetLocal(libraryThreadKey, l)
+	thread := &starlark.Thread{Name: req.Name, Print: func(_ *starlark.Thread, text string) { library.print(text) }}
+	thread.SetLocal(libraryThreadKey, library)
 	outOfSteps := false
-	if j.Steps > 0 {
-		thread.SetMaxExecutionSteps(j.Steps)
+	if req.Steps > 0 {
+		thread.SetMaxExecutionSteps(req.Steps)
 		thread.OnMaxSteps = func(t *starlark.Thread) {
 			outOfSteps = true
 			t.Cancel("its budget of steps is used up")
 		}
 	}
 
-	result, err := runProgram(thread, program, names, j)
+	result, err := runProgram(thread, program, names, req)
 	var exitErr exitError
 	switch {
 	case err == nil:
 		return protocol.DoneReport{End: protocol.Exited, Result: result,
-			Same: !l.hadEffects && !l.readOutside && len(j.Restored) == 0}
+			Same: !library.hadEffects && !library.readOutside && len(req.Restored) == 0}
 	case outOfSteps:
 		return protocol.DoneReport{End: protocol.Steps, ExitCode: 1, Err: errorText(err)}
 	case errors.As(err, &exitErr):
@@ -84,23 +84,23 @@ func Run(j *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneR
 	}
 
 	done := failedReport(err)
-	done.Pure = !l.hadEffects && !strings.Contains(err.Error(), "fail: ")
+	done.Pure = !library.hadEffects && !strings.Contains(err.Error(), "fail: ")
 	return done
 }
 
 func runProgram(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict,
-	j *protocol.RunRequest) (json.RawMessage, error) {
+	req *protocol.RunRequest) (json.RawMessage, error) {
 	globals, err := program.Init(thread, names)
-	if err != nil || j.Function == "" {
+	if err != nil || req.Function == "" {
 		return nil, err
 	}
 
-	f, ok := globals[j.Function].(starlark.Callable)
+	function, ok := globals[req.Function].(starlark.Callable)
 	if !ok {
-		return nil, fmt.Errorf("%s: no function %s", j.Name, j.Function)
+		return nil, fmt.Errorf("%s: no function %s", req.Name, req.Function)
 	}
 
-	args, err := decodeJSON(thread, j.Args)
+	args, err := decodeJSON(thread, req.Args)
 	if err != nil {
 		return nil, err
 	}
@@ -113,14 +113,14 @@ func runProgram(thread *starlark.Thread, program *starlark.Program, names starla
 		positional[i] = list.Index(i)
 	}
 
-	value, err := starlark.Call(thread, f, positional, nil)
+	value, err := starlark.Call(thread, function, positional, nil)
 	if err != nil {
 		return nil, err
 	}
 
 	result, err := encodeJSON(thread, value)
 	if err != nil {
-		return nil, fmt.Errorf("the result of %s is no JSON: %w", j.Function, err)
+		return nil, fmt.Errorf("the result of %s is no JSON: %w", req.Function, err)
 	}
 	return result, nil
 }

@@ -70,12 +70,12 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys
 		mode = os.O_RDWR
 	}
 
-	for f, o := range map[esys.Oflag]int{
+	for wasiFlag, osFlag := range map[esys.Oflag]int{
 		esys.O_APPEND: os.O_APPEND, esys.O_CREAT: os.O_CREATE, esys.O_EXCL: os.O_EXCL, esys.O_TRUNC: os.O_TRUNC,
 		esys.O_SYNC: os.O_SYNC,
 	} {
-		if flag&f != 0 {
-			mode |= o
+		if flag&wasiFlag != 0 {
+			mode |= osFlag
 		}
 	}
 
@@ -200,9 +200,9 @@ func setTimes(p files.RootedPath, atime, mtime int64) error {
 // driveFile is an open file or directory of wazero, with the methods that it lacks. A module has one thread.
 type driveFile struct {
 	esys.File
-	f     *os.File
-	place files.RootedPath
-	mode  int
+	osFile *os.File
+	path   files.RootedPath
+	mode   int
 }
 
 func newDriveFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Errno) {
@@ -213,16 +213,16 @@ func newDriveFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Er
 
 // singleFileFS is a file system with a single open file. Opening it again reads a directory from its beginning.
 type singleFileFS struct {
-	f     *os.File
-	place files.RootedPath
+	opened *os.File
+	path   files.RootedPath
 }
 
 func (s *singleFileFS) Open(string) (fs.File, error) {
-	if f := s.f; f != nil {
-		s.f = nil
+	if f := s.opened; f != nil {
+		s.opened = nil
 		return f, nil
 	}
-	return s.place.Root.Open(s.place.Name)
+	return s.path.Root.Open(s.path.Name)
 }
 
 func (f *driveFile) IsAppend() bool { return f.mode&os.O_APPEND != 0 }
@@ -237,13 +237,13 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	if e != 0 {
 		return e
 	}
-	before, err := f.f.Stat()
+	before, err := f.osFile.Stat()
 	if err != nil {
 		return toErrno(err)
 	}
 
 	mode := f.mode ^ os.O_APPEND
-	opened, err := f.place.Root.OpenFile(f.place.Name, mode, 0)
+	opened, err := f.path.Root.OpenFile(f.path.Name, mode, 0)
 	if err != nil {
 		return toErrno(err)
 	}
@@ -252,7 +252,7 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 		return esys.ENOENT
 	}
 
-	next, e := newDriveFile(opened, f.place, mode)
+	next, e := newDriveFile(opened, f.path, mode)
 	if e == 0 {
 		_, e = next.Seek(offset, io.SeekStart)
 	}
@@ -266,9 +266,9 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	return 0
 }
 
-func (f *driveFile) Truncate(size int64) esys.Errno { return toErrno(f.f.Truncate(size)) }
-func (f *driveFile) Sync() esys.Errno               { return toErrno(f.f.Sync()) }
-func (f *driveFile) Datasync() esys.Errno           { return toErrno(f.f.Sync()) }
+func (f *driveFile) Truncate(size int64) esys.Errno { return toErrno(f.osFile.Truncate(size)) }
+func (f *driveFile) Sync() esys.Errno               { return toErrno(f.osFile.Sync()) }
+func (f *driveFile) Datasync() esys.Errno           { return toErrno(f.osFile.Sync()) }
 func (f *driveFile) Utimens(atime, mtime int64) esys.Errno {
-	return toErrno(setTimes(f.place, atime, mtime))
+	return toErrno(setTimes(f.path, atime, mtime))
 }

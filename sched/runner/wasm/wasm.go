@@ -48,10 +48,10 @@ const cachedModulesMax = 8
 
 const pageBytes = 64 << 10
 
-// Run runs j.Program. It calls j.Function, whose arguments and result are numbers, or _start with the arguments
-// j.Command.
-func (m *ModuleRunner) Run(j *protocol.RunRequest, tree *files.BindTree, io Stdio) protocol.DoneReport {
-	if m.cache == nil || (!m.cached[string(j.Program)] && len(m.cached) >= cachedModulesMax) {
+// Run runs req.Program. It calls req.Function, whose arguments and result are numbers, or _start with the arguments
+// req.Command.
+func (m *ModuleRunner) Run(req *protocol.RunRequest, tree *files.BindTree, io Stdio) protocol.DoneReport {
+	if m.cache == nil || (!m.cached[string(req.Program)] && len(m.cached) >= cachedModulesMax) {
 		if m.cache != nil {
 			m.cache.Close(context.Background())
 		}
@@ -59,8 +59,8 @@ func (m *ModuleRunner) Run(j *protocol.RunRequest, tree *files.BindTree, io Stdi
 		m.cached = map[string]bool{}
 	}
 
-	m.cached[string(j.Program)] = true
-	result, err := m.run(withMmapAllocator(context.Background()), j, tree, io)
+	m.cached[string(req.Program)] = true
+	result, err := m.run(withMmapAllocator(context.Background()), req, tree, io)
 	var exit *sys.ExitError
 	switch {
 	case errors.As(err, &exit):
@@ -72,56 +72,56 @@ func (m *ModuleRunner) Run(j *protocol.RunRequest, tree *files.BindTree, io Stdi
 }
 
 func (m *ModuleRunner) run(
-	ctx context.Context, j *protocol.RunRequest, tree *files.BindTree, io Stdio,
+	ctx context.Context, req *protocol.RunRequest, tree *files.BindTree, io Stdio,
 ) (json.RawMessage, error) {
-	pages := min(j.Memory/pageBytes, 1<<16)
-	r := wazero.NewRuntimeWithConfig(ctx,
+	pages := min(req.Memory/pageBytes, 1<<16)
+	runtime := wazero.NewRuntimeWithConfig(ctx,
 		wazero.NewRuntimeConfig().WithCompilationCache(m.cache).WithMemoryLimitPages(uint32(pages)))
-	defer r.Close(ctx)
+	defer runtime.Close(ctx)
 
-	if _, err := wasi_snapshot_preview1.Instantiate(ctx, r); err != nil {
+	if _, err := wasi_snapshot_preview1.Instantiate(ctx, runtime); err != nil {
 		return nil, err
 	}
-	compiled, err := r.CompileModule(ctx, j.Program)
+	compiled, err := runtime.CompileModule(ctx, req.Program)
 	if err != nil {
 		return nil, err
 	}
-	if _, starts := compiled.ExportedFunctions()["_start"]; !starts && j.Function == "" { // wazero would skip it
-		return nil, fmt.Errorf("%s: exports no function _start: name the function to call with --function", j.Name)
+	if _, starts := compiled.ExportedFunctions()["_start"]; !starts && req.Function == "" { // wazero would skip it
+		return nil, fmt.Errorf("%s: exports no function _start: name the function to call with --function", req.Name)
 	}
 
 	root := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&driveFS{tree: tree}, "/")
-	config := wazero.NewModuleConfig().WithName(j.Name).WithArgs(append([]string{j.Name}, j.Command...)...).
+	config := wazero.NewModuleConfig().WithName(req.Name).WithArgs(append([]string{req.Name}, req.Command...)...).
 		WithStdin(io.In).WithStdout(io.Out).WithStderr(io.Err).WithFSConfig(root).
 		WithSysWalltime().WithSysNanotime().WithSysNanosleep().WithRandSource(rand.Reader)
-	for _, e := range j.Env {
+	for _, e := range req.Env {
 		name, value, _ := strings.Cut(e, "=")
 		config = config.WithEnv(name, value)
 	}
-	if j.Function != "" {
+	if req.Function != "" {
 		config = config.WithStartFunctions("_initialize")
 	}
 
-	module, err := r.InstantiateModule(ctx, compiled, config)
-	if err != nil || j.Function == "" {
+	module, err := runtime.InstantiateModule(ctx, compiled, config)
+	if err != nil || req.Function == "" {
 		return nil, err
 	}
-	return callFunction(ctx, module, j)
+	return callFunction(ctx, module, req)
 }
 
-func callFunction(ctx context.Context, module api.Module, j *protocol.RunRequest) (json.RawMessage, error) {
-	f := module.ExportedFunction(j.Function)
-	if f == nil {
-		return nil, fmt.Errorf("%s: exports no function %s", j.Name, j.Function)
+func callFunction(ctx context.Context, module api.Module, req *protocol.RunRequest) (json.RawMessage, error) {
+	function := module.ExportedFunction(req.Function)
+	if function == nil {
+		return nil, fmt.Errorf("%s: exports no function %s", req.Name, req.Function)
 	}
 
 	var args []json.Number
-	if err := json.Unmarshal(j.Args, &args); err != nil {
-		return nil, fmt.Errorf("%s: the functions of a module take numbers: %w", j.Function, err)
+	if err := json.Unmarshal(req.Args, &args); err != nil {
+		return nil, fmt.Errorf("%s: the functions of a module take numbers: %w", req.Function, err)
 	}
-	types := f.Definition().ParamTypes()
+	types := function.Definition().ParamTypes()
 	if len(args) != len(types) {
-		return nil, fmt.Errorf("%s: takes %d numbers, got %d", j.Function, len(types), len(args))
+		return nil, fmt.Errorf("%s: takes %d numbers, got %d", req.Function, len(types), len(args))
 	}
 
 	words := make([]uint64, len(args))
@@ -129,17 +129,17 @@ func callFunction(ctx context.Context, module api.Module, j *protocol.RunRequest
 		var err error
 		words[i], err = toWord(t, args[i])
 		if err != nil {
-			return nil, fmt.Errorf("%s: argument %d: %w", j.Function, i+1, err)
+			return nil, fmt.Errorf("%s: argument %d: %w", req.Function, i+1, err)
 		}
 	}
 
-	words, err := f.Call(ctx, words...)
+	words, err := function.Call(ctx, words...)
 	if err != nil {
 		return nil, err
 	}
 
 	results := make([]any, len(words))
-	for i, t := range f.Definition().ResultTypes() {
+	for i, t := range function.Definition().ResultTypes() {
 		results[i] = fromWord(t, words[i])
 	}
 	switch len(results) {
