@@ -162,11 +162,11 @@ made the backup is gone.`,
 			}
 		}
 
-		all, err := client.Backups(c.Context())
+		listing, err := client.Backups(c.Context())
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
-		b, err := chooseBackup(all.Backups, args[0], dir)
+		b, err := chooseBackup(listing.Backups, args[0], dir)
 		if err != nil {
 			return err
 		}
@@ -191,17 +191,17 @@ made the backup is gone.`,
 }
 
 // chooseBackup returns the only backup of dir, or whose id begins with word.
-func chooseBackup(all []admin.Backup, word, dir string) (admin.Backup, error) {
-	all = slices.DeleteFunc(all, func(b admin.Backup) bool {
+func chooseBackup(candidates []admin.Backup, word, dir string) (admin.Backup, error) {
+	candidates = slices.DeleteFunc(candidates, func(b admin.Backup) bool {
 		return word == "" || (string(b.Path) != dir && !strings.HasPrefix(b.ID, strings.ToLower(word)))
 	})
-	switch len(all) {
+	switch len(candidates) {
 	case 0:
 		return admin.Backup{}, cli.Hint(fault.New("backup", fault.NotExist, "%s", cli.Printable(word)),
 			"dfsctl backup list")
 	case 1:
-		return all[0], nil
+		return candidates[0], nil
 	}
-	return admin.Backup{}, cli.Hint(fault.New("backup", fault.Invalid, "%d backups match %s", len(all),
+	return admin.Backup{}, cli.Hint(fault.New("backup", fault.Invalid, "%d backups match %s", len(candidates),
 		cli.Printable(word)), "dfsctl backup list shows their ids")
 }

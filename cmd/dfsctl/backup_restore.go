@@ -37,19 +37,19 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 
 	from := peerconf.PathFlag(c.Flags(), "from", "", "the repository")
 	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
-	file := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
+	passwordFile := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
 	confirm := c.Flags().Bool("confirm", false, "show who would get each top folder, and ask first")
 	replace := c.Flags().Bool("replace-empty", false, "if DIR has only empty folders, remove them and their settings")
 	missing := peerconf.PathFlag(c.Flags(), "missing-from", "",
 		"only the files that this directory lacks, has in another version, or cannot read")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		view := newProgressLine(c.ErrOrStderr())
-		job := backup.RestoreJob{Snapshot: *id, Note: view.printNote, Ask: newRestorePrompt(c),
+		progress := newProgressLine(c.ErrOrStderr())
+		job := backup.RestoreJob{Snapshot: *id, Note: progress.printNote, Ask: newRestorePrompt(c),
 			Confirm: *confirm, ReplaceEmpty: *replace,
-			Progress: func(written int64) { view.show(cluster.FormatBytes(written) + " written") },
+			Progress: func(written int64) { progress.show(cluster.FormatBytes(written) + " written") },
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
-				return collectBackupAccess(ctx, c, *file, nil, false)
+				return collectBackupAccess(ctx, c, *passwordFile, nil, false)
 			}}
 		job.Repository, err = backup.ParseRepository("--from", *from)
 		if err != nil {
@@ -72,17 +72,17 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		}
 
 		doc, err := backup.Restore(c.Context(), job)
-		view.clear()
+		progress.clear()
 		if err != nil && fault.NextStep(err) == "" {
 			return hintIfNotRunning(job.Client, err)
 		} else if err != nil {
 			return err
 		}
 
-		st, _ := job.Client.Status(c.Context()) // only for the text
+		status, _ := job.Client.Status(c.Context()) // only for the text
 		destination := args[0]
 		if !x.pathInMount { // the argument was a path within the drive
-			destination = filepath.Join(st.Self.Mount, job.Dir)
+			destination = filepath.Join(status.Self.Mount, job.Dir)
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			if missingFromClient != nil && doc.Files == 0 {
@@ -99,7 +99,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 				fmt.Fprintln(w, "the backup has left out:", backup.PatternsText(doc.Exclude))
 			}
 			if doc.EverySeconds > 0 {
-				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(st),
+				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(status),
 					cli.ShellQuote(destination), cli.ShellQuote(string(job.Repository)),
 					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), formatBackupFlags(doc.Options))
 			}

@@ -45,19 +45,19 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 	to := peerconf.PathFlag(c.Flags(), "to", "",
 		"the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
 	interval := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
-	at := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
+	timeOfDay := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
 	human.Duration.OrOff("off").ApplyTo(c.Flags(), "every")
 	human.TimeOfDay.OrOff("off").ApplyTo(c.Flags(), "at")
 	keep := c.Flags().String("keep", "", "keep this number of the schedule's runs, and remove older ones; or forever")
 	resume := c.Flags().Bool("resume-retention", false, "confirm that no file is missing, so that --keep applies again")
-	file := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
+	passwordFile := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
 	create := c.Flags().Bool("create", false, "create a missing repository, also if its disk seems to be absent")
 	exclude := c.Flags().StringArray("exclude", nil,
 		"from now on leave out a name such as '*.iso', or a path in DIR such as /films; repeatable; '': nothing")
 	restore := c.Flags().Bool("restore-missing", false, "after a loss, first restore files that only the backup has")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*file)}
+		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*passwordFile)}
 		job.Repository, err = backup.ParseRepository("--to", *to)
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 			}
 		}
 		if c.Flags().Changed("at") {
-			job.At, err = backup.ParseAt(*at)
+			job.At, err = backup.ParseAt(*timeOfDay)
 			if err != nil {
 				return err
 			}
@@ -93,17 +93,17 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 			return err
 		}
 		job.Access = func(ctx context.Context, stored *admin.BackupAccess, unchecked bool) (admin.BackupAccess, error) {
-			return collectBackupAccess(ctx, c, *file, stored, unchecked)
+			return collectBackupAccess(ctx, c, *passwordFile, stored, unchecked)
 		}
 
-		view := newProgressLine(c.ErrOrStderr())
-		job.Progress = func(p admin.BackupProgress) { view.show(formatBackupProgress(p)) }
-		job.Restoring = func(written int64) { view.show(cluster.FormatBytes(written) + " written") }
-		job.Note = view.printNote
+		progress := newProgressLine(c.ErrOrStderr())
+		job.Progress = func(p admin.BackupProgress) { progress.show(formatBackupProgress(p)) }
+		job.Restoring = func(written int64) { progress.show(cluster.FormatBytes(written) + " written") }
+		job.Note = progress.printNote
 		job.Ask = newRestorePrompt(c)
 
 		doc, err := backup.Run(c.Context(), job)
-		view.clear()
+		progress.clear()
 		if err != nil && fault.NextStep(err) == "" {
 			return hintIfNotRunning(job.Client, err)
 		} else if err != nil {
@@ -130,26 +130,26 @@ func parseInterval(text string) (*time.Duration, error) {
 
 // collectBackupAccess collects the secrets for a repository. New ones replace those that the schedule has stored.
 func collectBackupAccess(
-	ctx context.Context, c *cobra.Command, file string, stored *admin.BackupAccess, unchecked bool,
-) (a admin.BackupAccess, err error) {
+	ctx context.Context, c *cobra.Command, passwordFile string, stored *admin.BackupAccess, unchecked bool,
+) (access admin.BackupAccess, err error) {
 	if stored != nil {
-		a = *stored
+		access = *stored
 	}
-	a.Env = backup.StorageEnv(a.Env, os.Environ())
+	access.Env = backup.StorageEnv(access.Env, os.Environ())
 	if path, err := backup.FindProgram(""); err == nil {
-		a.Program = path
-	} else if a.Program == "" {
-		return a, err
+		access.Program = path
+	} else if access.Program == "" {
+		return access, err
 	}
 
-	given, err := backup.ReadPassword(ctx, file)
+	given, err := backup.ReadPassword(ctx, passwordFile)
 	switch {
 	case given != nil:
-		a.Password = given
-	case err == nil && a.Password == nil:
-		a.Password, err = promptRepoPassword(ctx, c, unchecked)
+		access.Password = given
+	case err == nil && access.Password == nil:
+		access.Password, err = promptRepoPassword(ctx, c, unchecked)
 	}
-	return a, err
+	return access, err
 }
 
 // terminalOf returns a stream's file if it is a terminal, or else nil.

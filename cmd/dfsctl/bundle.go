@@ -50,7 +50,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ctx, cancel := context.WithTimeout(c.Context(), bundlePartTimeout)
 		defer cancel()
-		st, statusErr := client.Status(ctx)
+		status, statusErr := client.Status(ctx)
 
 		// A daemon that does not answer is a reason to make an archive, so only a missing peer or Ctrl-C ends the
 		// command.
@@ -58,7 +58,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 			return hintIfNotRunning(client, statusErr)
 		}
 
-		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(st.Self.Name, "peer"), time.Now().Format("20060102-150405"))
+		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(status.Self.Name, "peer"), time.Now().Format("20060102-150405"))
 		if len(args) == 1 {
 			name = args[0]
 		}
@@ -71,7 +71,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 
 		parts := machineParts(client.Data())
 		if statusErr == nil {
-			parts = append(parts, x.daemonParts(client, st)...)
+			parts = append(parts, x.daemonParts(client, status)...)
 		} else {
 			fmt.Fprintln(c.ErrOrStderr(), "dfsctl: the daemon does not answer; the archive describes only this machine")
 			readError := func(context.Context) []byte { return appendError(nil, statusErr) }
@@ -115,16 +115,16 @@ func machineParts(data string) []bundlePart {
 }
 
 // daemonParts returns the parts that the daemon answers.
-func (x *app) daemonParts(client *admin.Client, st admin.Status) []bundlePart {
+func (x *app) daemonParts(client *admin.Client, status admin.Status) []bundlePart {
 	parts := []bundlePart{
 		{"goroutines.txt", func(ctx context.Context) []byte { return appendError(client.Goroutines(ctx)) }},
 		{"metrics.txt", func(ctx context.Context) []byte {
-			return withoutQueueNames(appendError(fetchMetrics(ctx, st.Self.HTTP, client.Data())))
+			return withoutQueueNames(appendError(fetchMetrics(ctx, status.Self.HTTP, client.Data())))
 		}},
 	}
 
 	commands := slices.Clone(bundleCommands)
-	for _, p := range st.Peers {
+	for _, p := range status.Peers {
 		commands = append(commands, []string{"peer", "info", p.ID})
 	}
 

@@ -56,15 +56,15 @@ func (s peerCandidates) pick() (data string, err error) {
 
 // describePeers describes the running peers, for people: by their mounts, or else their data directories.
 func (s peerCandidates) describePeers() string {
-	var all []string
+	var names []string
 	for _, data := range s.daemons {
 		name := data
 		if m, ok := mounttab.WholeDrive(s.mounts, data); ok {
 			name = m.Point
 		}
-		all = append(all, name)
+		names = append(names, name)
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(names, ", ")
 }
 
 // ambiguousPeers returns the data directories among which pick could not decide.
@@ -88,33 +88,33 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 		return "", err
 	}
 
-	s := peerCandidates{home: home, homeHasPeer: peerconf.IsKnownPeer(home)}
-	s.mounts, err = x.mounts()
+	candidates := peerCandidates{home: home, homeHasPeer: peerconf.IsKnownPeer(home)}
+	candidates.mounts, err = x.mounts()
 	if err != nil {
 		return home, nil
 	}
-	for _, m := range s.mounts {
-		s.daemons = append(s.daemons, m.Data)
+	for _, m := range candidates.mounts {
+		candidates.daemons = append(candidates.daemons, m.Data)
 	}
 	if x.daemons != nil {
-		s.daemons = x.daemons(s.mounts)
-		s.service = peerconf.MachineServiceData()
+		candidates.daemons = x.daemons(candidates.mounts)
+		candidates.service = peerconf.MachineServiceData()
 	}
 
-	s.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
-	data, err := s.pick()
+	candidates.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
+	data, err := candidates.pick()
 	switch {
-	case err == nil || len(s.daemons) == 0:
+	case err == nil || len(candidates.daemons) == 0:
 		return data, err
-	case isClusterCommand(c, args) && peerconf.SameCluster(s.ambiguousPeers()...):
+	case isClusterCommand(c, args) && peerconf.SameCluster(candidates.ambiguousPeers()...):
 		subject := ""
 		if c.Parent().Name() == "peer" && len(args) > 0 {
 			subject = args[0]
 		}
-		return bestPeerToAsk(c.Context(), s.daemons, subject), nil
+		return bestPeerToAsk(c.Context(), candidates.daemons, subject), nil
 	}
 	return "", cli.Hint(err, "%s, or the same command from within a mount",
-		cli.CorrectedCommand(c, c.CommandPath()+" --data "+cli.ShellQuote(s.daemons[0]), cli.Arguments(c)...))
+		cli.CorrectedCommand(c, c.CommandPath()+" --data "+cli.ShellQuote(candidates.daemons[0]), cli.Arguments(c)...))
 }
 
 // client returns the client for the selected peer.

@@ -50,19 +50,19 @@ func bestPeerToAsk(ctx context.Context, daemons []string, subject string) string
 	bestFitness := 0
 	for _, data := range daemons {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-		st, err := admin.NewClient(data).Status(ctx)
+		status, err := admin.NewClient(data).Status(ctx)
 		cancel()
 		if err != nil {
 			continue
 		}
 
-		restricted := slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool {
-			return p.ID == st.Self.ID && p.Role != "" && p.Role != cluster.Admin.String()
+		restricted := slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool {
+			return p.ID == status.Self.ID && p.Role != "" && p.Role != cluster.Admin.String()
 		})
-		isSubject := subject != "" && (st.Self.Name == subject || strings.HasPrefix(st.Self.ID, subject))
+		isSubject := subject != "" && (status.Self.Name == subject || strings.HasPrefix(status.Self.ID, subject))
 		fitness := 0
 		switch {
-		case !st.Self.Ready:
+		case !status.Self.Ready:
 			fitness = 1
 		case restricted:
 			fitness = 2

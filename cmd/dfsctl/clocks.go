@@ -16,8 +16,8 @@ import (
 const clockCheckTimeout = 3 * time.Second
 
 // printClockProblem names the peers whose clocks differ, if there are any.
-func printClockProblem(w io.Writer, st admin.Status) {
-	if problem := st.Cluster.ClockProblem; problem != "" {
+func printClockProblem(w io.Writer, status admin.Status) {
+	if problem := status.Cluster.ClockProblem; problem != "" {
 		fmt.Fprintf(w, "note: %s; changes get the time of the machine that makes them, so a restore may miss them\n",
 			cli.Printable(problem))
 	}

@@ -118,13 +118,13 @@ func (x *app) commandRunner(data string) dashboard.CommandFunc {
 
 // servePage serves a page until the context of c ends.
 func (x *app) servePage(c *cobra.Command, address string, browse bool, opts dashboard.Options) error {
-	l, err := listenForPage(c, address)
+	listener, err := listenForPage(c, address)
 	if err != nil {
 		return err
 	}
-	defer l.Close()
+	defer listener.Close()
 
-	listenAddr := l.Addr().(*net.TCPAddr)
+	listenAddr := listener.Addr().(*net.TCPAddr)
 	out := c.OutOrStdout()
 	scheme := "http"
 	host := listenAddr.String()
@@ -146,12 +146,12 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, opts dash
 		fmt.Fprintf(out, "password for other machines: %s\ncertificate: SHA-256 %s\n", opts.Password, fingerprint)
 	}
 
-	s := dashboard.New(opts)
+	server := dashboard.New(opts)
 	link := func() string {
 		if opts.Mount == nil && listenAddr.IP.IsLoopback() {
 			return fmt.Sprintf("%s://%s/", scheme, host)
 		}
-		return fmt.Sprintf("%s://%s%s", scheme, host, s.NewLoginLink())
+		return fmt.Sprintf("%s://%s%s", scheme, host, server.NewLoginLink())
 	}
 
 	first := link()
@@ -171,7 +171,7 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, opts dash
 			fmt.Fprintln(out, link())
 		}
 	}()
-	return s.Serve(c.Context(), l)
+	return server.Serve(c.Context(), listener)
 }
 
 // listenForPage listens on address. If the user gave no address and the default port is in use, it takes another port.

@@ -240,7 +240,7 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 		}
 
 		own := doc.Peers[0].Disks
-		i := slices.IndexFunc(own, func(now admin.Disk) bool { return now.ID == d.ID })
+		i := slices.IndexFunc(own, func(listed admin.Disk) bool { return listed.ID == d.ID })
 
 		// A disk that is no longer listed has been removed.
 		if i < 0 {

@@ -54,24 +54,24 @@ While the other peers are too few for the copies, the data stays, new files lack
 			return err
 		}
 
-		d, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0]})
+		drain, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0]})
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
 		if *wait {
-			if d, err = followDrain(c.Context(), client, d, waitLimit, c.ErrOrStderr()); err != nil {
+			if drain, err = followDrain(c.Context(), client, drain, waitLimit, c.ErrOrStderr()); err != nil {
 				return err
 			}
 			cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		}
-		return x.printResult(c, d, func(w io.Writer) { printDrain(w, d) })
+		return x.printResult(c, drain, func(w io.Writer) { printDrain(w, drain) })
 	}
 	return c
 }
 
-// followDrain waits until the peer of d is empty. Every few seconds it prints how much is left.
+// followDrain waits until the peer of drain is empty. Every few seconds it prints how much is left.
 func followDrain(
-	ctx context.Context, client *admin.Client, d admin.Drain, timeout time.Duration, w io.Writer,
+	ctx context.Context, client *admin.Client, drain admin.Drain, timeout time.Duration, w io.Writer,
 ) (admin.Drain, error) {
 	began := time.Now()
 	lastReport := time.Now()
@@ -79,29 +79,30 @@ func followDrain(
 	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
 
-	for d.HeldExtents > 0 && d.State == "draining" {
-		if d.TooFewPeers {
-			return d, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeersFormat, d.Peer), tooFewPeersHint,
-				d.Peer)
+	for drain.HeldExtents > 0 && drain.State == "draining" {
+		if drain.TooFewPeers {
+			return drain, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeersFormat, drain.Peer),
+				tooFewPeersHint,
+				drain.Peer)
 		}
 		if timeout > 0 && time.Since(began) >= timeout {
-			return d, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", d.Peer,
-				cluster.FormatBytes(d.HeldBytes)),
+			return drain, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", drain.Peer,
+				cluster.FormatBytes(drain.HeldBytes)),
 				"dfsctl status; draining goes on")
 		}
 
 		if !clock.Await(ctx, tick.C) {
-			return d, ctx.Err()
+			return drain, ctx.Err()
 		}
-		next, err := client.DrainPeer(ctx, admin.Drain{Peer: d.Peer, Look: true})
+		next, err := client.DrainPeer(ctx, admin.Drain{Peer: drain.Peer, Look: true})
 		if err != nil {
-			return d, err
+			return drain, err
 		}
 
-		if next.HeldBytes != d.HeldBytes || next.CopyBytes != d.CopyBytes {
+		if next.HeldBytes != drain.HeldBytes || next.CopyBytes != drain.CopyBytes {
 			lastProgress = time.Now()
 		}
-		d = next
+		drain = next
 
 		if time.Since(lastProgress) >= drainStallAfter {
 			lastProgress = time.Now()
@@ -109,11 +110,12 @@ func followDrain(
 		}
 		if time.Since(lastReport) >= 5*time.Second {
 			lastReport = time.Now()
-			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.FormatBytes(d.CopyBytes), d.Peer,
-				formatTimeLeft(d.SecondsLeft), cluster.FormatBytes(d.HeldBytes))
+			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.FormatBytes(drain.CopyBytes),
+				drain.Peer,
+				formatTimeLeft(drain.SecondsLeft), cluster.FormatBytes(drain.HeldBytes))
 		}
 	}
-	return d, nil
+	return drain, nil
 }
 
 func printDrain(w io.Writer, d admin.Drain) {

@@ -49,16 +49,16 @@ wrapped anew, under a key that only the present members get. No file is written 
 			return hintIfNotRunning(client, err)
 		}
 
-		e, err := client.Encrypt(c.Context(), *rotate)
+		progress, err := client.Encrypt(c.Context(), *rotate)
 		if err == nil && *wait {
-			e, err = awaitEncryption(c.Context(), client, waitLimit, c.ErrOrStderr())
+			progress, err = awaitEncryption(c.Context(), client, waitLimit, c.ErrOrStderr())
 		} else if err == nil && !*rotate {
-			e = awaitPlainCount(c.Context(), client, e)
+			progress = awaitPlainCount(c.Context(), client, progress)
 		}
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
-		return x.printResult(c, e, func(w io.Writer) { printEncryption(w, before.Encryption, e) })
+		return x.printResult(c, progress, func(w io.Writer) { printEncryption(w, before.Encryption, progress) })
 	}
 	return c
 }
@@ -88,7 +88,7 @@ func isSearchingPlain(e admin.Encryption) bool { return e.Running && e.DoneBytes
 
 // awaitEncryption returns when no peer has plain data any more. It prints the progress every few seconds.
 func awaitEncryption(ctx context.Context, client *admin.Client, timeout time.Duration, w io.Writer) (
-	e admin.Encryption, err error,
+	progress admin.Encryption, err error,
 ) {
 	ctx, cancel := withOptionalTimeout(ctx, timeout)
 	defer cancel()
@@ -96,22 +96,22 @@ func awaitEncryption(ctx context.Context, client *admin.Client, timeout time.Dur
 	for lastReport := time.Now(); ; {
 		st, err := client.Status(ctx)
 		if err != nil && ctx.Err() == nil {
-			return e, err
+			return progress, err
 		}
 		if err == nil {
-			e = st.Encryption
-			e.Schema = admin.Schema
-			if !mayHavePlainData(e) {
-				return e, nil
+			progress = st.Encryption
+			progress.Schema = admin.Schema
+			if !mayHavePlainData(progress) {
+				return progress, nil
 			}
 		}
 
 		if time.Since(lastReport) >= 5*time.Second {
 			lastReport = time.Now()
-			fmt.Fprintln(w, formatEncryption(e))
+			fmt.Fprintln(w, formatEncryption(progress))
 		}
 		if !clock.Sleep(ctx, convertPollInterval) {
-			return e, cli.Hint(fault.New("cluster encrypt", fault.Timeout, "%s", formatEncryption(e)),
+			return progress, cli.Hint(fault.New("cluster encrypt", fault.Timeout, "%s", formatEncryption(progress)),
 				"dfsctl status; the encryption continues")
 		}
 	}

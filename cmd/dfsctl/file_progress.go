@@ -36,7 +36,7 @@ func copyWithProgress(
 	defer cancel()
 
 	r, w := io.Pipe()
-	counted := &countingReader{r: src}
+	counted := &countingReader{src: src}
 	context.AfterFunc(ctx, func() { w.CloseWithError(errCopyInterrupted) })
 	go func() { // a read of src cannot be interrupted, so nobody waits for this
 		_, err := io.CopyBuffer(w, counted, make([]byte, 1<<20))
@@ -51,12 +51,12 @@ func copyWithProgress(
 		began := time.Now()
 		defer line.clear()
 		for clock.Sleep(ctx, copyProgressInterval) {
-			line.show(formatCopyProgress(counted.n.Load(), total, time.Since(began)))
+			line.show(formatCopyProgress(counted.count.Load(), total, time.Since(began)))
 		}
 	})
 
 	err := store(r)
-	return counted.n.Load(), err
+	return counted.count.Load(), err
 }
 
 func formatCopyProgress(done, total int64, elapsed time.Duration) string {
@@ -71,12 +71,12 @@ func formatCopyProgress(done, total int64, elapsed time.Duration) string {
 }
 
 type countingReader struct {
-	r io.Reader
-	n atomic.Int64
+	src   io.Reader
+	count atomic.Int64
 }
 
 func (c *countingReader) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.n.Add(int64(n))
+	n, err := c.src.Read(p)
+	c.count.Add(int64(n))
 	return n, err
 }

@@ -113,8 +113,8 @@ func hintIfNotRunning(client *admin.Client, err error) error {
 	switch fault.KindOf(err) {
 	case fault.NotExist, fault.Unreachable:
 		// Other users may not look at the socket, although the peer runs and has answered them.
-		_, serr := os.Stat(filepath.Join(client.Data(), admin.SocketName))
-		if (serr != nil && !os.IsPermission(serr)) || fault.KindOf(err) == fault.Unreachable {
+		_, statErr := os.Stat(filepath.Join(client.Data(), admin.SocketName))
+		if (statErr != nil && !os.IsPermission(statErr)) || fault.KindOf(err) == fault.Unreachable {
 			data := client.Data()
 			switch {
 			case !peerconf.HasNoPeer(data):

@@ -195,19 +195,19 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		"how long copying the data of a living member may take (default, or 0: for ever)")
 
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
-		d, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
-		ctx, cancel := withOptionalTimeout(c.Context(), d)
+		ctx, cancel := withOptionalTimeout(c.Context(), waitLimit)
 		defer cancel()
 
 		req.Peer = args[0]
-		var r admin.Removal
+		var removal admin.Removal
 		err = cli.WithProgress(ctx, c.ErrOrStderr(),
 			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, req.Peer) },
 			func() (err error) {
-				r, err = client.RemovePeer(ctx, req)
+				removal, err = client.RemovePeer(ctx, req)
 				return err
 			})
 		if err != nil {
@@ -215,7 +215,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		}
 
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
-		return x.printResult(c, r, func(w io.Writer) { printRemoval(w, req, r) })
+		return x.printResult(c, removal, func(w io.Writer) { printRemoval(w, req, removal) })
 	})
 	return c
 }

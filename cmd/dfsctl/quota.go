@@ -91,15 +91,15 @@ func completeQuota(c *cobra.Command, args []string, word string) ([]string, cobr
 }
 
 // parseDirLimits reads limits such as bytes=100G,files=none.
-func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
+func parseDirLimits(text string) (limits admin.QuotaLimits, err error) {
 	for _, part := range human.SplitSettings(text) {
 		name, value, _ := strings.Cut(strings.ToLower(part), "=")
-		limit := &l.Bytes
+		limit := &limits.Bytes
 		parse := human.ParseSize
 		switch strings.TrimSpace(name) {
 		case "bytes":
 		case "files":
-			limit = &l.Files
+			limit = &limits.Files
 			parse = parseCount
 		default:
 			limit = nil
@@ -110,17 +110,17 @@ func parseDirLimits(text string) (l admin.QuotaLimits, err error) {
 			n, err = parse(value)
 		}
 		if errors.Is(err, human.ErrFraction) && limit != nil {
-			return l, human.FractionError("quota", part)
+			return limits, human.FractionError("quota", part)
 		}
 
 		// The value is bad, the name is unknown, or the limit is named for the second time.
 		if err != nil || limit == nil || *limit != nil {
-			return l, fault.New("quota", fault.Invalid,
+			return limits, fault.New("quota", fault.Invalid,
 				"%q: for a directory write bytes=100G,files=50000 or bytes=none; name each limit once", part)
 		}
 		*limit = &n
 	}
-	return l, nil
+	return limits, nil
 }
 
 // parseCount reads a number such as 50000, 50,000, 50k or 2m.

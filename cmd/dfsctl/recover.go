@@ -47,7 +47,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 	yes := c.Flags().Bool("yes", false, "recover the cluster")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works again")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		d, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -56,24 +56,24 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 			return err
 		}
 
-		r, err := client.Recover(c.Context(), *yes)
+		recovery, err := client.Recover(c.Context(), *yes)
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
 
-		if r.Begun {
-			later := func(epoch string) bool { return epoch != r.Epoch }
-			r.Epoch, err = awaitEpoch(c.Context(), client, later, d)
+		if recovery.Begun {
+			later := func(epoch string) bool { return epoch != recovery.Epoch }
+			recovery.Epoch, err = awaitEpoch(c.Context(), client, later, waitLimit)
 			if err != nil {
 				return err
 			}
-			awaitFarOffer(c.Context(), client, r.FarState)
+			awaitFarOffer(c.Context(), client, recovery.FarState)
 		}
-		if err := x.printResult(c, r, func(w io.Writer) { printRecovery(w, r) }); err != nil {
+		if err := x.printResult(c, recovery, func(w io.Writer) { printRecovery(w, recovery) }); err != nil {
 			return err
 		}
-		if r.Refused != "" {
-			return cli.Hint(fault.New("cluster recover", fault.Refused, "%s", r.Refused), "%s", r.Next)
+		if recovery.Refused != "" {
+			return cli.Hint(fault.New("cluster recover", fault.Refused, "%s", recovery.Refused), "%s", recovery.Next)
 		}
 		return nil
 	}
@@ -106,32 +106,32 @@ func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) b
 
 // isFullMember reports whether the answering peer is a full member again. A rejoining peer first checks which replicas
 // it has.
-func isFullMember(st admin.Status) bool {
-	i := slices.IndexFunc(st.Peers, func(p admin.PeerStatus) bool { return p.ID == st.Self.ID })
-	return i < 0 || st.Peers[i].State != "dead"
+func isFullMember(status admin.Status) bool {
+	i := slices.IndexFunc(status.Peers, func(p admin.PeerStatus) bool { return p.ID == status.Self.ID })
+	return i < 0 || status.Peers[i].State != "dead"
 }
 
-func printRecovery(w io.Writer, r admin.Recovery) {
-	different := strings.Join(r.Different, ", ")
+func printRecovery(w io.Writer, recovery admin.Recovery) {
+	different := strings.Join(recovery.Different, ", ")
 
 	// Peers with a different history get a line of their own, so they are not listed as unreachable too.
-	r.Unreachable = slices.DeleteFunc(slices.Clone(r.Unreachable),
-		func(name string) bool { return slices.Contains(r.Different, name) })
+	recovery.Unreachable = slices.DeleteFunc(slices.Clone(recovery.Unreachable),
+		func(name string) bool { return slices.Contains(recovery.Different, name) })
 
-	if r.Begun {
-		fmt.Fprintf(w, "%s serves the drive again", r.Peer)
-		if r.Written != nil {
-			fmt.Fprintf(w, ", as it was at %s", r.Written.Local().Format(time.DateTime))
+	if recovery.Begun {
+		fmt.Fprintf(w, "%s serves the drive again", recovery.Peer)
+		if recovery.Written != nil {
+			fmt.Fprintf(w, ", as it was at %s", recovery.Written.Local().Format(time.DateTime))
 		}
 		fmt.Fprintln(w)
-		printRecoveryWarning(w, r)
-		printFarOffer(w, r)
+		printRecoveryWarning(w, recovery)
+		printFarOffer(w, recovery)
 
-		if len(r.Unreachable) > 0 {
+		if len(recovery.Unreachable) > 0 {
 			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
-				strings.Join(r.Unreachable, ", "))
+				strings.Join(recovery.Unreachable, ", "))
 		}
-		for _, s := range r.Survivors {
+		for _, s := range recovery.Survivors {
 			fmt.Fprintf(w, "%s survived too: unless it rejoins by itself, run dfsctl cluster rejoin there\n", s.Peer)
 		}
 		if different != "" {
@@ -140,46 +140,47 @@ func printRecovery(w io.Writer, r admin.Recovery) {
 		return
 	}
 
-	fmt.Fprintf(w, "%s knows the drive up to entry %d", r.Peer, r.Index)
-	if r.Written != nil && different == "" { // the side that was set back has the later time
-		fmt.Fprintf(w, ", written %s ago (%s)", formatAge(*r.Written), r.Written.Local().Format(time.DateTime))
+	fmt.Fprintf(w, "%s knows the drive up to entry %d", recovery.Peer, recovery.Index)
+	if recovery.Written != nil && different == "" { // the side that was set back has the later time
+		fmt.Fprintf(w, ", written %s ago (%s)", formatAge(*recovery.Written),
+			recovery.Written.Local().Format(time.DateTime))
 	}
 	fmt.Fprintln(w)
-	if len(r.Unreachable) > 0 {
-		fmt.Fprintf(w, "not reached from here: %s\n", strings.Join(r.Unreachable, ", "))
+	if len(recovery.Unreachable) > 0 {
+		fmt.Fprintf(w, "not reached from here: %s\n", strings.Join(recovery.Unreachable, ", "))
 	}
-	for _, s := range r.Survivors {
+	for _, s := range recovery.Survivors {
 		fmt.Fprintf(w, "%s answers, and knows it up to entry %d\n", s.Peer, s.Index)
 	}
 
-	if r.Restored != "" {
+	if recovery.Restored != "" {
 		fmt.Fprintf(w, "%s was set back to an older state: it lacks the changes between its backup and its restore\n",
-			r.Restored)
+			recovery.Restored)
 	}
 	if different != "" {
 		fmt.Fprintf(w, "the history of %s differs: its changes will not be in the drive, and dfsd salvage there "+
 			"copies its files\n", different)
-	} else if r.Refused == "" {
-		printMissingChanges(w, r)
+	} else if recovery.Refused == "" {
+		printMissingChanges(w, recovery)
 	}
 
-	if r.LostExtents > 0 {
+	if recovery.LostExtents > 0 {
 		fmt.Fprintf(w, "%s exist only on unreachable peers: reading them would fail\n",
-			cluster.FormatBytes(r.LostBytes))
-		for _, f := range r.Files {
+			cluster.FormatBytes(recovery.LostBytes))
+		for _, f := range recovery.Files {
 			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
 		}
-	} else if r.Refused == "" && !r.Unread {
+	} else if recovery.Refused == "" && !recovery.Unread {
 		fmt.Fprintln(w, "the files that this peer knows have all their data here or on a peer that answers")
 	}
 
-	if r.Refused == "" {
-		printRecoveryWarning(w, r)
-		printFarOffer(w, r)
-		if r.Rival != "" {
-			fmt.Fprintf(w, "%s\n", r.Rival)
+	if recovery.Refused == "" {
+		printRecoveryWarning(w, recovery)
+		printFarOffer(w, recovery)
+		if recovery.Rival != "" {
+			fmt.Fprintf(w, "%s\n", recovery.Rival)
 		}
-		if different == "" || len(r.Unreachable) > 0 {
+		if different == "" || len(recovery.Unreachable) > 0 {
 			fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
 		}
 		fmt.Fprintln(w, "to continue with this peer alone: dfsctl cluster recover --yes")
@@ -216,8 +217,8 @@ func awaitFarOffer(ctx context.Context, client *admin.Client, offer *admin.FarOf
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for offer != nil && clock.Sleep(ctx, 100*time.Millisecond) {
-		all, _ := client.Snapshots(ctx, "/")
-		if slices.ContainsFunc(all.Snapshots, func(s admin.Snapshot) bool { return s.Name == offer.Snapshot }) {
+		listing, _ := client.Snapshots(ctx, "/")
+		if slices.ContainsFunc(listing.Snapshots, func(s admin.Snapshot) bool { return s.Name == offer.Snapshot }) {
 			return
 		}
 	}
@@ -266,7 +267,7 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 		"epoch of the cluster to rejoin, if several peers were recovered separately")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "2m", "how long to wait until the drive works here")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		d, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -275,19 +276,19 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 			return err
 		}
 
-		r, err := rejoin(c.Context(), client, *epoch, *yes, d)
+		result, err := rejoin(c.Context(), client, *epoch, *yes, waitLimit)
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
 
-		if r.Begun || (r.Already && *yes) {
-			printFollowers(c.ErrOrStderr(), r)
-			theirs := func(epoch string) bool { return epoch == r.To }
-			if _, err = awaitEpoch(c.Context(), client, theirs, d); err != nil {
+		if result.Begun || (result.Already && *yes) {
+			printFollowers(c.ErrOrStderr(), result)
+			theirs := func(epoch string) bool { return epoch == result.To }
+			if _, err = awaitEpoch(c.Context(), client, theirs, waitLimit); err != nil {
 				return err
 			}
 		}
-		return x.printResult(c, r, func(w io.Writer) { printRejoin(w, r) })
+		return x.printResult(c, result, func(w io.Writer) { printRejoin(w, result) })
 	}
 	return c
 }

@@ -15,7 +15,7 @@ func (x *app) repairCmd() *cobra.Command {
 	status := &cobra.Command{Use: "status", Short: "missing copies, bad replicas and completed repairs",
 		Args: cobra.NoArgs}
 	status.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
-		st, err := client.Status(c.Context())
+		status, err := client.Status(c.Context())
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
@@ -28,12 +28,12 @@ func (x *app) repairCmd() *cobra.Command {
 			Schema int                `json:"schema"`
 			Repair admin.RepairStatus `json:"repair"`
 			Peers  []admin.ScrubPeer  `json:"peers"`
-		}{admin.Schema, st.Repair, scrub.Peers}
+		}{admin.Schema, status.Repair, scrub.Peers}
 		return x.printResult(c, doc, func(w io.Writer) {
-			r := st.Repair
+			r := status.Repair
 			complete := r.ExtentsBelowTarget == 0 && r.BadReplicas == 0
-			for _, p := range st.Peers {
-				printFarPeer(w, st, p)
+			for _, p := range status.Peers {
+				printFarPeer(w, status, p)
 				if p.RepairProblem != "" {
 					fmt.Fprintf(w, "%s is away; %s\n", p.Name, p.RepairProblem)
 					complete = false

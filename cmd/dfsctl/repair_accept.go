@@ -43,9 +43,9 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 }
 
 // printShortened prints the lines of the status about shortened files, if there are any.
-func printShortened(w io.Writer, st admin.Status) {
-	s := st.Shortened
-	p := drivePath{mountPoint: st.Self.Mount}
+func printShortened(w io.Writer, status admin.Status) {
+	s := status.Shortened
+	p := drivePath{mountPoint: status.Self.Mount}
 	if s.Count == 0 {
 		return
 	}

@@ -10,12 +10,12 @@ import (
 
 // printPrivateKeyStates tells on which peers the private key is locked. On the other peers, anybody who has the
 // directory identity/ can decrypt the disk.
-func printPrivateKeyStates(w io.Writer, st admin.Status) {
-	if st.Cluster.DataKey == 0 {
+func printPrivateKeyStates(w io.Writer, status admin.Status) {
+	if status.Cluster.DataKey == 0 {
 		return
 	}
 	names := map[string][]string{}
-	for _, p := range sortPeers(st.Peers) {
+	for _, p := range sortPeers(status.Peers) {
 		names[p.PrivateKey] = append(names[p.PrivateKey], p.Name)
 	}
 	if locked := names[admin.KeyLocked]; len(locked) > 0 {

@@ -40,13 +40,13 @@ func (x *app) locateServed(arg string) (*servedDir, error) {
 	}
 
 	d := &servedDir{path: abs, mounts: x.mounts}
-	for at := abs; ; at = filepath.Dir(at) { // the shortest beginning that lies in a drive counts
-		if real, err := filepath.EvalSymlinks(at); err == nil {
+	for prefix := abs; ; prefix = filepath.Dir(prefix) { // the shortest beginning that lies in a drive counts
+		if real, err := filepath.EvalSymlinks(prefix); err == nil {
 			if _, _, ok := mounttab.Containing(mounts, real); ok {
-				d.path = filepath.Join(real, abs[len(at):])
+				d.path = filepath.Join(real, abs[len(prefix):])
 			}
 		}
-		if at == filepath.Dir(at) {
+		if prefix == filepath.Dir(prefix) {
 			break
 		}
 	}
@@ -83,7 +83,7 @@ func (x *app) findServed(arg string) (*servedDir, error) {
 		return d, fault.New("serve", fault.NotExist, "%s", cli.Printable(d.path))
 	}
 
-	if info, lerr := os.Stat(d.path); lerr == nil {
+	if info, statErr := os.Stat(d.path); statErr == nil {
 		if real, _ := filepath.EvalSymlinks(d.path); info.IsDir() && real != d.path {
 			return d, cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive",
 				cli.Printable(arg)), "give the path that it leads to: %s", cli.Printable(real))

@@ -25,7 +25,7 @@ const (
 )
 
 // urls returns the present addresses of the server, and prints the warnings about its certificate.
-func (r serverRecord) urls(c *cobra.Command) (all []string) {
+func (r serverRecord) urls(c *cobra.Command) (urls []string) {
 	scheme := "https://"
 	if r.NoTLS {
 		scheme = "http://"
@@ -34,10 +34,10 @@ func (r serverRecord) urls(c *cobra.Command) (all []string) {
 	for _, text := range warnings {
 		c.PrintErrln("warning:", text)
 	}
-	for _, at := range addresses {
-		all = append(all, scheme+at+"/")
+	for _, address := range addresses {
+		urls = append(urls, scheme+address+"/")
 	}
-	return all
+	return urls
 }
 
 // namesFirst orders URLs for people, because a name outlasts a change of address. Scripts get the numbers first, which
@@ -57,19 +57,19 @@ func namesFirst(urls []string) []string {
 // checkCertificate returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the
 // addresses of this machine.
 func (r serverRecord) checkCertificate(own []netip.Addr, now time.Time) (covered, warnings []string) {
-	all := addr.ForListener(r.Listen, own)
+	listening := addr.ForListener(r.Listen, own)
 	leaf := webdav.ReadCertificate(string(r.Certificate))
 	if leaf == nil {
-		return all, nil
+		return listening, nil
 	}
 
 	var missed []string
-	for _, at := range slices.Concat(all, r.namedAddresses(leaf)) {
-		switch host, _, _ := net.SplitHostPort(at); {
-		case slices.Contains(covered, at):
+	for _, address := range slices.Concat(listening, r.namedAddresses(leaf)) {
+		switch host, _, _ := net.SplitHostPort(address); {
+		case slices.Contains(covered, address):
 		case leaf.VerifyHostname(host) == nil:
-			covered = append(covered, at)
-		case !strings.Contains(host, ":") || at == all[0]: // further addresses of IPv6 change every day
+			covered = append(covered, address)
+		case !strings.Contains(host, ":") || address == listening[0]: // further addresses of IPv6 change every day
 			missed = append(missed, host)
 		}
 	}
@@ -87,13 +87,13 @@ func (r serverRecord) checkCertificate(own []netip.Addr, now time.Time) (covered
 	}
 
 	if covered == nil {
-		return all, warnings
+		return listening, warnings
 	}
 	return covered, warnings
 }
 
 // namedAddresses returns HOST:PORT for the names by which other devices may find the server.
-func (r serverRecord) namedAddresses(leaf *x509.Certificate) (all []string) {
+func (r serverRecord) namedAddresses(leaf *x509.Certificate) (addresses []string) {
 	host, port, _ := net.SplitHostPort(r.Listen)
 	names := leaf.DNSNames
 	if r.OwnCertificate {
@@ -104,19 +104,19 @@ func (r serverRecord) namedAddresses(leaf *x509.Certificate) (all []string) {
 	}
 	for _, name := range names {
 		if hostName.MatchString(name) && !isLoopback(name) {
-			all = append(all, net.JoinHostPort(name, port))
+			addresses = append(addresses, net.JoinHostPort(name, port))
 		}
 	}
-	return all
+	return addresses
 }
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // watchCertificate logs the warnings that arise while the server runs, until ctx ends.
-func (s *webdavServer) watchCertificate(ctx context.Context, n serverRecord) {
-	_, logged := n.checkCertificate(addr.Own(), time.Now())
+func (s *webdavServer) watchCertificate(ctx context.Context, record serverRecord) {
+	_, logged := record.checkCertificate(addr.Own(), time.Now())
 	for clock.Sleep(ctx, certCheckInterval) {
-		_, warnings := n.checkCertificate(addr.Own(), time.Now())
+		_, warnings := record.checkCertificate(addr.Own(), time.Now())
 		for _, text := range warnings {
 			if !slices.Contains(logged, text) {
 				s.log.Warn(text)

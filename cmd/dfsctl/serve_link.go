@@ -78,30 +78,30 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 			return err
 		}
 
-		d, err := x.locateServed(args[0])
+		dir, err := x.locateServed(args[0])
 		if err != nil {
 			return err
 		}
-		row.Path = admin.Path(d.path)
-		s, err := serverFor(c, row)
+		row.Path = admin.Path(dir.path)
+		server, err := serverFor(c, row)
 		if err != nil {
 			return err
 		}
-		err = d.checkAsAccount(row.Account, func(f *os.File) error { return webdav.LinkTo(&row, f, *upload) })
+		err = dir.checkAsAccount(row.Account, func(f *os.File) error { return webdav.LinkTo(&row, f, *upload) })
 		if err != nil {
 			return err
 		}
-		password, err := linkPassword(c, s, *askPassword)
+		password, err := linkPassword(c, server, *askPassword)
 		if err != nil {
 			return err
 		}
 
 		var secret string
-		row.Name, secret, err = s.table.AddLink(row, access.Credential{}, password, now)
+		row.Name, secret, err = server.table.AddLink(row, access.Credential{}, password, now)
 		if err != nil {
 			return err
 		}
-		return printNewLink(c, s, listedAccessRow{row, s.Path, password != ""}, secret)
+		return printNewLink(c, server, listedAccessRow{row, server.Path, password != ""}, secret)
 	}
 	return c
 }
@@ -180,12 +180,12 @@ func printNewLink(c *cobra.Command, s knownServer, row listedAccessRow, secret s
 		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
 	}
 	return cli.PrintResult(c, map[string]any{"schema": 1, "link": row, "urls": urls}, func(w io.Writer) {
-		does := "shares"
+		action := "shares"
 		if row.Kind == access.Upload {
-			does = "collects up to " + human.FormatLimit(row.Limit) + " in"
+			action = "collects up to " + human.FormatLimit(row.Limit) + " in"
 		}
 		fmt.Fprintln(w, strings.Join(namesFirst(urls), "\n"))
-		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", row.Name, does,
+		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", row.Name, action,
 			cli.Printable(string(row.Path)), row.Until.Local().Format(linkEndLayout), row.Account)
 		if row.HasPassword {
 			fmt.Fprintln(w, "Visitors need the password. Send it by another way than the address.")

@@ -42,13 +42,13 @@ type serverRecord struct {
 
 func (s *webdavServer) record(port string) serverRecord {
 	host, _, _ := net.SplitHostPort(s.listen)
-	n := serverRecord{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
+	record := serverRecord{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
 		ReadOnly: s.readOnly, LinkPasswords: true}
 	if s.certificate != nil {
-		n.Certificate = admin.Path(s.certificate.File)
-		n.OwnCertificate = s.cert == ""
+		record.Certificate = admin.Path(s.certificate.File)
+		record.OwnCertificate = s.cert == ""
 	}
-	return n
+	return record
 }
 
 func (s *webdavServer) saveRecord(port string) error {
@@ -97,7 +97,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		}
 	}
 
-	var all []knownServer
+	var servers []knownServer
 	for _, state := range states {
 		s := knownServer{table: &access.GrantTable{Dir: state}}
 		file := filepath.Join(state, serverRecordFile)
@@ -114,13 +114,13 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		if err = cmp.Or(err, json.Unmarshal(text, &s.serverRecord)); err != nil {
 			return nil, cli.Hint(fault.WrapKind(cli.Printable(file), fault.Other, err), "restart that server")
 		}
-		all = append(all, s)
+		servers = append(servers, s)
 	}
 
-	if len(all) == 0 {
+	if len(servers) == 0 {
 		return nil, errNoServer("")
 	}
-	return all, nil
+	return servers, nil
 }
 
 func errNoServer(detail string) error {
@@ -133,28 +133,31 @@ func errNoServer(detail string) error {
 
 // serverFor returns the server for a new row: the nearest one above its path, and one that runs if possible.
 func serverFor(c *cobra.Command, row access.Credential) (knownServer, error) {
-	all, err := knownServers(c)
+	servers, err := knownServers(c)
 	if err != nil {
 		return knownServer{}, err
 	}
-	all = slices.DeleteFunc(all, func(s knownServer) bool { _, ok := row.NameWithin(string(s.Path)); return !ok })
-	if len(all) == 0 {
+	servers = slices.DeleteFunc(servers, func(s knownServer) bool {
+		_, ok := row.NameWithin(string(s.Path))
+		return !ok
+	})
+	if len(servers) == 0 {
 		return knownServer{}, errNoServer(" that includes " + cli.Printable(string(row.Path)))
 	}
 
 	if row.Kind == access.Writer || row.Kind == access.Upload {
-		if all = slices.DeleteFunc(all, func(s knownServer) bool { return s.ReadOnly }); len(all) == 0 {
+		if servers = slices.DeleteFunc(servers, func(s knownServer) bool { return s.ReadOnly }); len(servers) == 0 {
 			return knownServer{}, cli.Hint(fault.New("serve", fault.Refused, "the server refuses all changes"),
 				"start it without --read-only")
 		}
 	}
 	// The longest path belongs to the nearest server above the row's path.
-	slices.SortFunc(all, func(a, b knownServer) int { return len(b.Path) - len(a.Path) })
-	at := slices.IndexFunc(all, knownServer.isRunning)
-	if at < 0 {
-		c.PrintErrf("note: the server of %s does not run now\n", cli.Printable(string(all[0].Path)))
+	slices.SortFunc(servers, func(a, b knownServer) int { return len(b.Path) - len(a.Path) })
+	running := slices.IndexFunc(servers, knownServer.isRunning)
+	if running < 0 {
+		c.PrintErrf("note: the server of %s does not run now\n", cli.Printable(string(servers[0].Path)))
 	}
-	return all[max(at, 0)], nil
+	return servers[max(running, 0)], nil
 }
 
 // checkAsAccount opens the path of a new row with the rights of its account, and calls check with these rights.
@@ -212,15 +215,15 @@ func (s knownServer) listedRowOf(r access.Credential) listedAccessRow {
 // gatherRows returns the rows that get returns for the tables of all servers.
 func gatherRows(c *cobra.Command, get func(*access.GrantTable) (access.Grants, error)) ([]listedAccessRow, error) {
 	servers, failure := knownServers(c)
-	all := []listedAccessRow{}
+	listed := []listedAccessRow{}
 	for _, s := range servers {
 		rows, err := get(s.table)
 		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
 		for _, r := range rows {
-			all = append(all, s.listedRowOf(r))
+			listed = append(listed, s.listedRowOf(r))
 		}
 	}
-	return all, failure
+	return listed, failure
 }
 
 func listRows(c *cobra.Command, wanted func(access.GrantKind) bool) ([]listedAccessRow, error) {

@@ -49,12 +49,12 @@ server it has the rights of the server's user.`,
 		if !loginName.MatchString(name) {
 			return fault.New("login", fault.Invalid, "a name has up to 64 letters from a to z, digits and . _ - @")
 		}
-		d, err := x.findServed(args[1])
+		dir, err := x.findServed(args[1])
 		if err != nil {
 			return err
 		}
 
-		row := access.Credential{Kind: access.Writer, Name: name, Path: admin.Path(d.path),
+		row := access.Credential{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
 			Account: cmp.Or(*account, name)}
 		if os.Geteuid() != 0 {
 			row.Account = cmp.Or(*account, access.CurrentAccount())
@@ -63,12 +63,12 @@ server it has the rights of the server's user.`,
 			row.Kind = access.Reader
 		}
 
-		s, err := serverFor(c, row)
+		server, err := serverFor(c, row)
 		if err != nil {
 			return err
 		}
 		writable := false
-		err = d.checkAsAccount(row.Account, func(f *os.File) error {
+		err = dir.checkAsAccount(row.Account, func(f *os.File) error {
 			writable = access.CheckWritable(f) == nil
 			return nil
 		})
@@ -76,19 +76,19 @@ server it has the rights of the server's user.`,
 			return err
 		}
 
-		password, err := s.table.AddLogin(row)
+		password, err := server.table.AddLogin(row)
 		if errors.Is(err, fault.Exist) {
 			return cli.Hint(err, "for a new password or directory, first: dfsctl serve user remove %s", name)
 		} else if err != nil {
 			return err
 		}
 
-		urls := s.urls(c)
-		doc := map[string]any{"schema": 1, "user": s.listedRowOf(row), "password": password, "urls": urls}
+		urls := server.urls(c)
+		doc := map[string]any{"schema": 1, "user": server.listedRowOf(row), "password": password, "urls": urls}
 		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(namesFirst(urls), " or "), name)
 			fmt.Fprintf(w, "password\t%s (shown only now)\n", password)
-			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(d.path), row.Kind, row.Account)
+			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(dir.path), row.Kind, row.Account)
 			if !writable && !*readOnly {
 				fmt.Fprintln(w, "note: that account may not create files in this directory; chown or chmod allows it")
 			}

@@ -242,7 +242,7 @@ func localName() string {
 }
 
 // certificateHosts returns the names and addresses for a new certificate.
-func (s *webdavServer) certificateHosts() (all []string) {
+func (s *webdavServer) certificateHosts() (valid []string) {
 	name, _ := os.Hostname()
 	given, _, _ := net.SplitHostPort(s.listen)
 	hosts := []string{name, localName(), given, "localhost", "127.0.0.1", "::1"}
@@ -251,11 +251,11 @@ func (s *webdavServer) certificateHosts() (all []string) {
 	}
 	for _, host := range hosts {
 		if hostName.MatchString(host) && host[0] != '.' && !net.ParseIP(host).IsUnspecified() &&
-			!slices.Contains(all, host) {
-			all = append(all, host)
+			!slices.Contains(valid, host) {
+			valid = append(valid, host)
 		}
 	}
-	return all
+	return valid
 }
 
 func (s *webdavServer) run(c *cobra.Command) error {
@@ -272,11 +272,11 @@ func (s *webdavServer) run(c *cobra.Command) error {
 		return err
 	}
 
-	l, err := net.Listen("tcp", s.listen)
+	listener, err := net.Listen("tcp", s.listen)
 	if err != nil {
 		return cli.Hint(fault.WrapKind("serve", fault.Other, err), "choose another --listen HOST:PORT")
 	}
-	defer l.Close()
+	defer listener.Close()
 
 	opts := webdav.Options{Open: s.dir.open, Title: s.dir.title(), Password: s.password, ReadOnly: s.readOnly,
 		Pending: filepath.Join(s.state, "pending"), Log: s.log, Now: time.Now}
@@ -284,7 +284,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 		opts.TLS = s.certificate.Config()
 	}
 
-	port := strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
+	port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
 	if runtime.GOOS == "linux" {
 		opts.Path = s.dir.path
 		opts.Table = &access.GrantTable{Dir: s.state}
@@ -304,7 +304,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	}
 
 	systemd.Notify(os.Getenv("NOTIFY_SOCKET"), "READY=1")
-	return webdav.New(opts).Serve(ctx, l)
+	return webdav.New(opts).Serve(ctx, listener)
 }
 
 // printConnectionInfo prints what clients need. service is the name of the unit that runs the server, or "".

@@ -139,7 +139,7 @@ func printSharing(w io.Writer, dir string, s admin.Sharing) {
 }
 
 func (x *app) listShared(c *cobra.Command, client *admin.Client, _ []string) error {
-	l, err := client.SharedFolders(c.Context())
+	listing, err := client.SharedFolders(c.Context())
 	if err != nil {
 		return hintIfNotRunning(client, err)
 	}
@@ -147,14 +147,14 @@ func (x *app) listShared(c *cobra.Command, client *admin.Client, _ []string) err
 		admin.FolderAdding:   "\tunfinished: repeat dfsctl shared add",
 		admin.FolderRemoving: "\tunfinished: repeat dfsctl shared remove",
 	}
-	return x.printResult(c, l, func(w io.Writer) {
-		if len(l.Folders) == 0 {
+	return x.printResult(c, listing, func(w io.Writer) {
+		if len(listing.Folders) == 0 {
 			fmt.Fprintln(w, "no folder is shared (dfsctl shared add DIR --group GROUP)")
 			return
 		}
 		fmt.Fprintln(w, "FOLDER\tGROUP")
 		shown := x.pathFormatter(client)
-		for _, f := range l.Folders {
+		for _, f := range listing.Folders {
 			fmt.Fprintf(w, "%s\t%s%s\n", shown(string(f.Path), nil), groupName(f.Group), unfinished[f.State])
 		}
 	})

@@ -243,7 +243,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 }
 
 func (x *app) showSchedules(c *cobra.Command, p drivePath) error {
-	all, err := p.client.Snapshots(c.Context(), p.path)
+	listing, err := p.client.Snapshots(c.Context(), p.path)
 	if err != nil {
 		return err
 	}
@@ -251,10 +251,10 @@ func (x *app) showSchedules(c *cobra.Command, p drivePath) error {
 		Schema    int                      `json:"schema"`
 		Schedules []admin.SnapshotSchedule `json:"schedules"`
 		Excluded  []admin.Path             `json:"excluded,omitempty"`
-	}{admin.Schema, all.Schedules, all.Excluded}
+	}{admin.Schema, listing.Schedules, listing.Excluded}
 	return x.printResult(c, doc, func(w io.Writer) {
 		if len(doc.Schedules) == 0 {
-			fmt.Fprintf(w, "%s has no schedule\n", p.displayPath(all.Path))
+			fmt.Fprintf(w, "%s has no schedule\n", p.displayPath(listing.Path))
 		}
 		for _, s := range doc.Schedules {
 			printSchedule(w, p, s)
@@ -272,8 +272,8 @@ func printSchedule(w io.Writer, p drivePath, s admin.SnapshotSchedule) {
 }
 
 // printSnapshotStatus prints the lines of the status about snapshots, if there are any.
-func printSnapshotStatus(w io.Writer, st admin.Status) {
-	s := st.Snapshots
+func printSnapshotStatus(w io.Writer, status admin.Status) {
+	s := status.Snapshots
 	if s.Count+s.Schedules+len(s.Excluded) == 0 {
 		return
 	}
@@ -281,7 +281,7 @@ func printSnapshotStatus(w io.Writer, st admin.Status) {
 	parts := []string{cli.Count(s.Count, "snapshot")}
 	if s.HeldBytes != nil && s.Count > 0 {
 		parts[0] += ", holding " + cluster.FormatBytes(*s.HeldBytes) + " of earlier data"
-		if st.Trash.Bytes > 0 {
+		if status.Trash.Bytes > 0 {
 			parts[0] += ", files in the trash not counted"
 		}
 	}
@@ -298,6 +298,6 @@ func printSnapshotStatus(w io.Writer, st admin.Status) {
 	fmt.Fprintln(w, strings.Join(parts, "; "))
 	if len(s.Excluded) > 0 {
 		fmt.Fprintf(w, "scheduled snapshots leave out %s\n",
-			drivePath{mountPoint: st.Self.Mount}.formatFirstPaths(s.Excluded))
+			drivePath{mountPoint: status.Self.Mount}.formatFirstPaths(s.Excluded))
 	}
 }

@@ -115,7 +115,7 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 			to.printChoice(c.OutOrStdout())
 		}
 
-		var all admin.SnapshotDiff
+		var diff admin.SnapshotDiff
 		var after *admin.Path
 		for more := true; more; {
 			page, err := p.client.DiffSnapshots(c.Context(), p.path, from.name(), to.name(), after)
@@ -127,16 +127,16 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 			if !x.json {
 				printDifferences(c.OutOrStdout(), page, after == nil)
 			} else if after == nil {
-				all = page
+				diff = page
 			} else {
-				all.Changes = append(all.Changes, page.Changes...)
+				diff.Changes = append(diff.Changes, page.Changes...)
 			}
-			if more, all.More = page.More && len(page.Changes) > 0, false; more {
+			if more, diff.More = page.More && len(page.Changes) > 0, false; more {
 				after = &page.Changes[len(page.Changes)-1].Path
 			}
 		}
 
-		return x.printResult(c, all, func(io.Writer) {})
+		return x.printResult(c, diff, func(io.Writer) {})
 	})
 	return c
 }

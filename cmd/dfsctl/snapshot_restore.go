@@ -74,7 +74,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 		if err != nil {
 			return err
 		}
-		v, err := p.client.FindInSnapshot(c.Context(), p.path, from.name())
+		version, err := p.client.FindInSnapshot(c.Context(), p.path, from.name())
 		if err != nil {
 			return err
 		}
@@ -83,15 +83,15 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			return cli.Hint(fault.New("snapshot restore", fault.Unsupported, "the drive is not mounted here"),
 				"the same command on a machine with a mount")
 		}
-		if err := checkTargetDir(*to); err != nil && v.Type != "directory" {
+		if err := checkTargetDir(*to); err != nil && version.Type != "directory" {
 			return err
 		}
 
 		// The check comes before the restore, because afterwards the path exists in any case.
 		_, statErr := os.Lstat(p.localPath(admin.Path(p.path)))
-		doc, err := restoreVersion(c, p, v, *to, *skipDamaged)
+		doc, err := restoreVersion(c, p, version, *to, *skipDamaged)
 		if err != nil {
-			return restoreError(err, p.localPath(v.At), doc.leftovers)
+			return restoreError(err, p.localPath(version.At), doc.leftovers)
 		}
 		if len(doc.leftovers.Stages) > 0 {
 			found, next := describeLeftovers(doc.leftovers)
@@ -102,7 +102,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			printSnapshotRestore(w, doc)
 			from.printChoice(w)
 			printMovedSettings(c.Context(), w, p, string(doc.Aside))
-			if statErr != nil && *to == "" && v.Type == "directory" {
+			if statErr != nil && *to == "" && version.Type == "directory" {
 				fmt.Fprintln(w,
 					"note: it is a new directory, without the quota, sharing, schedule and snapshots of the old one")
 			}
@@ -140,24 +140,25 @@ func restoreVersion(
 		return doc, err
 	}
 
-	r, err := restore.Run(c.Context(), p.localPath(v.At), to, opts)
+	result, err := restore.Run(c.Context(), p.localPath(v.At), to, opts)
 	doc = snapshotRestoreResult{Schema: admin.Schema, Snapshot: v.Snapshot, To: admin.Path(to),
-		Aside: admin.Path(r.Aside),
-		Files: r.Files, Bytes: r.Bytes, Unreadable: r.Unreadable, Skipped: []admin.Path{}, Unset: r.Unset}
-	doc.Unchanged = r.Unchanged
-	doc.leftovers = r.Left
-	doc.Narrowed = r.Narrowed
+		Aside: admin.Path(result.Aside),
+		Files: result.Files, Bytes: result.Bytes, Unreadable: result.Unreadable, Skipped: []admin.Path{},
+		Unset: result.Unset}
+	doc.Unchanged = result.Unchanged
+	doc.leftovers = result.Left
+	doc.Narrowed = result.Narrowed
 
-	for _, path := range r.AsideToo {
+	for _, path := range result.AsideToo {
 		doc.AsideToo = append(doc.AsideToo, admin.Path(path))
 	}
-	for _, path := range r.LeftAlone {
+	for _, path := range result.LeftAlone {
 		doc.LeftAlone = append(doc.LeftAlone, admin.Path(path))
 	}
-	for _, path := range r.Skipped {
+	for _, path := range result.Skipped {
 		doc.Skipped = append(doc.Skipped, admin.Path(path))
 	}
-	for _, path := range r.Displaced {
+	for _, path := range result.Displaced {
 		doc.Displaced = append(doc.Displaced, admin.Path(path))
 	}
 	return doc, err

@@ -59,7 +59,7 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 		return cli.WithExitCode(cli.Hint(errors.New(self.Reason), "dfsctl wait ready --timeout 0"), cli.TimedOut)
 	}
 
-	st, err := client.Status(ctx)
+	status, err := client.Status(ctx)
 	if err != nil {
 		return hintIfNotRunning(client, err)
 	}
@@ -67,134 +67,134 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 	doc := struct {
 		admin.Status
 		synccmd.FolderOverview
-	}{st, synccmd.ReadOverview(c.Context())}
+	}{status, synccmd.ReadOverview(c.Context())}
 	err = x.printResult(c, doc, func(w io.Writer) {
-		printStatus(w, st)
-		printBackupStatus(ctx, w, client, st.Backups)
-		printProtectionAdvice(w, st)
-		printTrashStatus(w, st.Trash, time.Now())
-		printPrivateKeyStates(w, st)
+		printStatus(w, status)
+		printBackupStatus(ctx, w, client, status.Backups)
+		printProtectionAdvice(w, status)
+		printTrashStatus(w, status.Trash, time.Now())
+		printPrivateKeyStates(w, status)
 		doc.FolderOverview.Print(w, time.Now())
 	})
 	if err != nil {
 		return err
 	}
 
-	if st.Cluster.Health != admin.Healthy {
+	if status.Cluster.Health != admin.Healthy {
 		return cli.ExitError(cli.Degraded)
 	}
 	return nil
 }
 
-func printStatus(w io.Writer, st admin.Status) {
-	reason := st.Cluster.Reason
-	if lost := st.Cluster.Unreadable; lost != "" {
+func printStatus(w io.Writer, status admin.Status) {
+	reason := status.Cluster.Reason
+	if lost := status.Cluster.Unreadable; lost != "" {
 		fmt.Fprintln(w, lost)
 		reason = strings.TrimPrefix(strings.TrimPrefix(reason, lost), "; ")
 	}
-	fmt.Fprintf(w, "%s is %s", st.Cluster.Name, formatCondition(st.Cluster))
+	fmt.Fprintf(w, "%s is %s", status.Cluster.Name, formatCondition(status.Cluster))
 	if reason != "" {
 		fmt.Fprintf(w, ": %s", reason)
 	}
-	fmt.Fprintln(w, formatFarBacklog(st.Peers))
-	if st.Cluster.NextFailure != "" {
-		fmt.Fprintln(w, st.Cluster.NextFailure)
+	fmt.Fprintln(w, formatFarBacklog(status.Peers))
+	if status.Cluster.NextFailure != "" {
+		fmt.Fprintln(w, status.Cluster.NextFailure)
 	}
 
-	printBackupWarnings(w, st)
-	printShortened(w, st)
-	printFailedSaves(w, st.FailedSaves, drivePath{mountPoint: st.Self.Mount})
-	printStuckFiles(w, st)
-	printHiddenFiles(w, st)
+	printBackupWarnings(w, status)
+	printShortened(w, status)
+	printFailedSaves(w, status.FailedSaves, drivePath{mountPoint: status.Self.Mount})
+	printStuckFiles(w, status)
+	printHiddenFiles(w, status)
 
-	if st.Cluster.Note != "" {
-		fmt.Fprintf(w, "note: %s\n", st.Cluster.Note)
+	if status.Cluster.Note != "" {
+		fmt.Fprintf(w, "note: %s\n", status.Cluster.Note)
 	}
-	if name := st.Cluster.SlowMount; name != "" {
+	if name := status.Cluster.SlowMount; name != "" {
 		fmt.Fprintf(w, "note: changes keep waiting for the mount of %s; check its network, disk and load\n", name)
 	}
-	printClockProblem(w, st)
-	if in := st.Self.Inotify; in != nil && in.LastGap != nil {
+	printClockProblem(w, status)
+	if in := status.Self.Inotify; in != nil && in.LastGap != nil {
 		fmt.Fprintf(w, "note: programs that watch the drive may have missed changes %s ago; let them scan again\n",
 			formatAge(*in.LastGap))
 	}
-	if st.FullQuotas > 0 {
-		fmt.Fprintf(w, "note: %s\n", admin.FullQuotasText(st.FullQuotas))
+	if status.FullQuotas > 0 {
+		fmt.Fprintf(w, "note: %s\n", admin.FullQuotasText(status.FullQuotas))
 	}
 
-	fmt.Fprintf(w, "this is %s", st.Self.Name)
-	if st.Self.Mount != "" {
-		fmt.Fprintf(w, ", mounted at %s", cli.Printable(st.Self.Mount))
+	fmt.Fprintf(w, "this is %s", status.Self.Name)
+	if status.Self.Mount != "" {
+		fmt.Fprintf(w, ", mounted at %s", cli.Printable(status.Self.Mount))
 	}
-	if !st.Self.Ready {
-		fmt.Fprintf(w, ", which %s", describeUnready(st.Self))
-		if st.Self.Reason != "" && st.Self.Reason != st.Cluster.Reason {
-			fmt.Fprintf(w, " (%s)", st.Self.Reason)
+	if !status.Self.Ready {
+		fmt.Fprintf(w, ", which %s", describeUnready(status.Self))
+		if status.Self.Reason != "" && status.Self.Reason != status.Cluster.Reason {
+			fmt.Fprintf(w, " (%s)", status.Self.Reason)
 		}
 	}
 	fmt.Fprintln(w)
 
-	if st.Self.Advice != "" {
-		fmt.Fprintf(w, "no other machine answers; %s\n", st.Self.Advice)
+	if status.Self.Advice != "" {
+		fmt.Fprintf(w, "no other machine answers; %s\n", status.Self.Advice)
 	}
-	if st.Self.Meanwhile != "" {
-		fmt.Fprintln(w, st.Self.Meanwhile)
+	if status.Self.Meanwhile != "" {
+		fmt.Fprintln(w, status.Self.Meanwhile)
 	}
-	if st.Self.Next != "" {
-		fmt.Fprintf(w, "next: %s\n", st.Self.Next)
+	if status.Self.Next != "" {
+		fmt.Fprintf(w, "next: %s\n", status.Self.Next)
 	}
-	if advice := st.Cluster.VoteAdvice; advice != "" {
-		if !st.Self.Ready {
+	if advice := status.Cluster.VoteAdvice; advice != "" {
+		if !status.Self.Ready {
 			advice = "for later: " + advice
 		}
 		fmt.Fprintln(w, advice)
 	}
-	if st.Cluster.FormatReason != "" {
-		fmt.Fprintf(w, "format level %d: %s\n", st.Cluster.FormatLevel, st.Cluster.FormatReason)
+	if status.Cluster.FormatReason != "" {
+		fmt.Fprintf(w, "format level %d: %s\n", status.Cluster.FormatLevel, status.Cluster.FormatReason)
 	}
 
 	fmt.Fprintln(w)
-	printPeers(w, st)
-	for _, p := range sortPeers(st.Peers) {
+	printPeers(w, status)
+	for _, p := range sortPeers(status.Peers) {
 		printAbsence(w, p, time.Now())
-		printFarPeer(w, st, p)
+		printFarPeer(w, status, p)
 	}
-	printOwnDisks(w, st.Self.Disks, time.Now())
+	printOwnDisks(w, status.Self.Disks, time.Now())
 
 	fmt.Fprintln(w)
-	if s := st.Space; s != nil && st.Self.Ready {
+	if s := status.Space; s != nil && status.Self.Ready {
 		fmt.Fprintf(w, "space for files: %s free, %s used\n", cluster.FormatBytes(s.FreeBytes),
 			cluster.FormatBytes(s.UsedBytes))
 	}
 
-	fmt.Fprintf(w, "copies %d", st.Cluster.Copies)
-	if st.Repair.ExtentsBelowTarget > 0 {
-		fmt.Fprintf(w, "; below their layout: %d extents, %s", st.Repair.ExtentsBelowTarget,
-			cluster.FormatBytes(st.Repair.BytesBelowTarget))
-		if st.Repair.Running {
+	fmt.Fprintf(w, "copies %d", status.Cluster.Copies)
+	if status.Repair.ExtentsBelowTarget > 0 {
+		fmt.Fprintf(w, "; below their layout: %d extents, %s", status.Repair.ExtentsBelowTarget,
+			cluster.FormatBytes(status.Repair.BytesBelowTarget))
+		if status.Repair.Running {
 			fmt.Fprint(w, ", being copied")
 		}
-		if done := st.Repair.DoneBytes; done > 0 {
-			fmt.Fprintf(w, ", %d %% done", done*100/(done+st.Repair.BytesBelowTarget))
+		if done := status.Repair.DoneBytes; done > 0 {
+			fmt.Fprintf(w, ", %d %% done", done*100/(done+status.Repair.BytesBelowTarget))
 		}
-		fmt.Fprint(w, formatTimeLeft(st.Repair.SecondsLeft))
+		fmt.Fprint(w, formatTimeLeft(status.Repair.SecondsLeft))
 	}
-	if st.Repair.Uncounted {
+	if status.Repair.Uncounted {
 		fmt.Fprint(w, "; the copies that are missing with a disk are not counted yet")
 	}
 
-	switch b := st.Rebalance; b.State {
+	switch b := status.Rebalance; b.State {
 	case admin.BalancingRuns, admin.BalancingWaits:
 		fmt.Fprintf(w, "; rebalancing: %s", formatRebalanceProgress(b))
 	case admin.BalancingStopped:
 		fmt.Fprint(w, "; rebalancing is stopped")
 	}
-	if st.PendingBytes > 0 {
-		fmt.Fprintf(w, "; waiting to be placed: %s", cluster.FormatBytes(st.PendingBytes))
+	if status.PendingBytes > 0 {
+		fmt.Fprintf(w, "; waiting to be placed: %s", cluster.FormatBytes(status.PendingBytes))
 	}
 
-	switch e := st.Encryption; {
-	case st.Cluster.DataKey == 0:
+	switch e := status.Encryption; {
+	case status.Cluster.DataKey == 0:
 		fmt.Fprintln(w, "; disks are not encrypted (dfsctl cluster encrypt)")
 	case mayHavePlainData(e):
 		fmt.Fprintf(w, "; disks are being encrypted\n%s\n", formatEncryption(e))
@@ -202,7 +202,7 @@ func printStatus(w io.Writer, st admin.Status) {
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
 
-	printSnapshotStatus(w, st)
+	printSnapshotStatus(w, status)
 }
 
 // describeUnready says what programs get from a peer that is not ready.
@@ -218,21 +218,21 @@ func describeUnready(self admin.SelfStatus) string {
 }
 
 // printStuckFiles lists the files whose last writes the drive does not take, if there are any.
-func printStuckFiles(w io.Writer, st admin.Status) {
-	if len(st.StuckFiles) > 0 {
+func printStuckFiles(w io.Writer, status admin.Status) {
+	if len(status.StuckFiles) > 0 {
 		fmt.Fprintln(w, "not stored yet; make room on the drive before this peer stops:")
 	}
-	for _, f := range st.StuckFiles {
-		fmt.Fprintf(w, "  %s\n", drivePath{mountPoint: st.Self.Mount}.displayPath(f))
+	for _, f := range status.StuckFiles {
+		fmt.Fprintf(w, "  %s\n", drivePath{mountPoint: status.Self.Mount}.displayPath(f))
 	}
 }
 
 // printHiddenFiles lists the local files below the mount, if there are any.
-func printHiddenFiles(w io.Writer, st admin.Status) {
-	if len(st.HiddenFiles) > 0 {
+func printHiddenFiles(w io.Writer, status admin.Status) {
+	if len(status.HiddenFiles) > 0 {
 		fmt.Fprintln(w, "the files that the drive hides include:")
 	}
-	for _, name := range st.HiddenFiles {
+	for _, name := range status.HiddenFiles {
 		fmt.Fprintf(w, "  %q\n", name)
 	}
 }
@@ -248,10 +248,10 @@ func formatCondition(c admin.ClusterStatus) string {
 	return "full and " + c.Health
 }
 
-func printPeers(w io.Writer, st admin.Status) {
+func printPeers(w io.Writer, status admin.Status) {
 	fmt.Fprintln(w, "PEER\tID\tSTATE\tVOTE\tROLE\tZONE\tSTORED\tCAPACITY\tLATENCY\tLINK\tADDRESS")
-	for _, p := range sortPeers(st.Peers) {
-		vote := formatVote(p, p.ID == st.Cluster.Leader)
+	for _, p := range sortPeers(status.Peers) {
+		vote := formatVote(p, p.ID == status.Cluster.Leader)
 		latency := "-"
 		if p.LatencyNS > 0 {
 			latency = time.Duration(p.LatencyNS).Round(10 * time.Microsecond).String()

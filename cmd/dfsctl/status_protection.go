@@ -13,8 +13,8 @@ import (
 )
 
 // adminCommand returns the words with which this user begins an administrative command.
-func adminCommand(st admin.Status) string {
-	if st.Self.ByRoot && (os.Geteuid() != 0 || os.Getenv("SUDO_USER") != "") {
+func adminCommand(status admin.Status) string {
+	if status.Self.ByRoot && (os.Geteuid() != 0 || os.Getenv("SUDO_USER") != "") {
 		return "sudo dfsctl"
 	}
 	return "dfsctl"
@@ -22,37 +22,38 @@ func adminCommand(st admin.Status) string {
 
 // printBackupWarnings prints a warning below the headline, because the health of the cluster says nothing about
 // backups.
-func printBackupWarnings(w io.Writer, st admin.Status) {
-	for _, r := range st.Restores {
+func printBackupWarnings(w io.Writer, status admin.Status) {
+	for _, r := range status.Restores {
 		if r.Path == "" {
-			fmt.Fprintf(w, "warning: a restore is incomplete, so its folder is closed (%s status)\n", adminCommand(st))
+			fmt.Fprintf(w, "warning: a restore is incomplete, so its folder is closed (%s status)\n",
+				adminCommand(status))
 			continue
 		}
 		fmt.Fprintf(w, "warning: the restore of %s is incomplete, so its files may be missing or contain zeros\n",
-			cli.Printable(filepath.Join(st.Self.Mount, string(r.Path))))
-		fmt.Fprintf(w, "  unless it still runs, go on with: %s %s\n", adminCommand(st), r.Command)
+			cli.Printable(filepath.Join(status.Self.Mount, string(r.Path))))
+		fmt.Fprintf(w, "  unless it still runs, go on with: %s %s\n", adminCommand(status), r.Command)
 	}
-	for _, b := range st.Backups {
+	for _, b := range status.Backups {
 		switch b.State {
 		case admin.BackupFailed:
-			fmt.Fprintf(w, "warning: a backup by %s has failed (%s backup list)\n", b.Peer, adminCommand(st))
+			fmt.Fprintf(w, "warning: a backup by %s has failed (%s backup list)\n", b.Peer, adminCommand(status))
 		case admin.BackupOverdue:
-			fmt.Fprintf(w, "warning: a backup by %s is overdue (%s backup list)\n", b.Peer, adminCommand(st))
+			fmt.Fprintf(w, "warning: a backup by %s is overdue (%s backup list)\n", b.Peer, adminCommand(status))
 		}
 	}
 }
 
 // printProtectionAdvice prints the command for each of copies, snapshots and backup that is not set up.
-func printProtectionAdvice(w io.Writer, st admin.Status) {
-	if !st.Self.Ready { // it may lack the state
+func printProtectionAdvice(w io.Writer, status admin.Status) {
+	if !status.Self.Ready { // it may lack the state
 		return
 	}
 
-	top := cli.ShellQuote(cmp.Or(st.Self.Mount, "DIR"))
+	top := cli.ShellQuote(cmp.Or(status.Self.Mount, "DIR"))
 	storing := 0
-	command := adminCommand(st)
-	for _, p := range st.Peers {
-		if p.ID == st.Self.ID && p.Role != "" && p.Role != "admin" {
+	command := adminCommand(status)
+	for _, p := range status.Peers {
+		if p.ID == status.Self.ID && p.Role != "" && p.Role != "admin" {
 			top = "DIR"
 			command = "on an admin's machine, dfsctl"
 		}
@@ -62,20 +63,20 @@ func printProtectionAdvice(w io.Writer, st admin.Status) {
 	}
 
 	switch {
-	case st.Cluster.Copies > 1:
+	case status.Cluster.Copies > 1:
 	case storing < 2:
 		fmt.Fprintf(w, "for another copy, add a machine that stores data: %s token create\n", command)
-	case st.Cluster.Health == admin.Healthy: // otherwise a dead peer may have lowered the number
+	case status.Cluster.Health == admin.Healthy: // otherwise a dead peer may have lowered the number
 		fmt.Fprintf(w, "for another copy: %s layout set %s copies=2\n", command, top)
 	}
 
-	if st.Snapshots.Schedules == st.Snapshots.Resting {
+	if status.Snapshots.Schedules == status.Snapshots.Resting {
 		fmt.Fprintf(w, "no snapshots are scheduled: %s snapshot schedule %s hourly=24,daily=7,monthly=12\n", command,
 			top)
 	}
-	if len(st.Backups) == 0 {
+	if len(status.Backups) == 0 {
 		fmt.Fprintf(w, "no backup is set up: %s backup run %s --to REPOSITORY --every 24h\n", command, top)
-	} else if !slices.ContainsFunc(st.Backups, func(b admin.BackupStatus) bool { return b.EverySeconds > 0 }) {
+	} else if !slices.ContainsFunc(status.Backups, func(b admin.BackupStatus) bool { return b.EverySeconds > 0 }) {
 		fmt.Fprintln(w, "no backup has a schedule: repeat its command with --every 24h")
 	}
 }

@@ -38,11 +38,11 @@ func (x *app) tokenCmd() *cobra.Command {
 	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
 
 	create.RunE = func(c *cobra.Command, _ []string) error {
-		d, err := human.ParseDuration(*ttl)
+		lifetime, err := human.ParseDuration(*ttl)
 		if err != nil {
 			return err
 		}
-		if d <= 0 || *uses < 0 {
+		if lifetime <= 0 || *uses < 0 {
 			return fault.New("token create", fault.Invalid, "--ttl must be above zero, and --uses zero or more")
 		}
 
@@ -50,7 +50,7 @@ func (x *app) tokenCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		t, err := client.CreateToken(c.Context(), admin.TokenAsk{TTL: d, Uses: *uses, Role: *role})
+		t, err := client.CreateToken(c.Context(), admin.TokenAsk{TTL: lifetime, Uses: *uses, Role: *role})
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
@@ -63,21 +63,21 @@ func (x *app) tokenCmd() *cobra.Command {
 
 	list := &cobra.Command{Use: "list", Short: "the valid tokens", Args: cobra.NoArgs}
 	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
-		ts, err := client.Tokens(c.Context())
+		tokens, err := client.Tokens(c.Context())
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
-		if ts == nil {
-			ts = []admin.Token{}
+		if tokens == nil {
+			tokens = []admin.Token{}
 		}
 
 		doc := struct {
 			Schema int           `json:"schema"`
 			Tokens []admin.Token `json:"tokens"`
-		}{admin.Schema, ts}
+		}{admin.Schema, tokens}
 		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintln(w, "TOKEN\tEXPIRES\tUSES LEFT\tROLE")
-			for _, t := range ts {
+			for _, t := range tokens {
 				left := "any"
 				if t.Uses > 0 {
 					left = fmt.Sprint(t.Uses)

@@ -112,20 +112,22 @@ they may be somebody's work.`,
 		}
 
 		req := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.WantsJSON(c)}
-		all, err := client.ListTrash(c.Context(), req)
-		for err == nil && all.More && len(all.Entries) != int(*limit) {
+		listing, err := client.ListTrash(c.Context(), req)
+		for err == nil && listing.More && len(listing.Entries) != int(*limit) {
 			var next admin.TrashList
-			req.Before = all.Entries[len(all.Entries)-1].ID
-			req.Limit = max(0, int(*limit)-len(all.Entries))
+			req.Before = listing.Entries[len(listing.Entries)-1].ID
+			req.Limit = max(0, int(*limit)-len(listing.Entries))
 			next, err = client.ListTrash(c.Context(), req)
-			all.Entries = append(all.Entries, next.Entries...)
-			all.Bytes = all.Bytes + next.Bytes
-			all.More = next.More
+			listing.Entries = append(listing.Entries, next.Entries...)
+			listing.Bytes = listing.Bytes + next.Bytes
+			listing.More = next.More
 		}
 		if err != nil {
 			return addTrashHint(client, err)
 		}
-		return x.printResult(c, all, func(w io.Writer) { printTrashList(w, all, *unfolded, x.pathFormatter(client)) })
+		return x.printResult(c, listing, func(w io.Writer) {
+			printTrashList(w, listing, *unfolded, x.pathFormatter(client))
+		})
 	}
 	return c
 }
@@ -144,11 +146,11 @@ type trashRow struct {
 	foldedBytes   int64
 }
 
-// foldTrashRows folds entries into the topmost removed directory below l.Path. The list has the newest first, so a
-// directory comes before what was in it, and after what was removed from a new one with its name.
-func foldTrashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
+// foldTrashRows folds entries into the topmost removed directory below listing.Path. The list has the newest first, so
+// a directory comes before what was in it, and after what was removed from a new one with its name.
+func foldTrashRows(listing admin.TrashList, unfolded bool) (rows []*trashRow) {
 	dirs := map[string]*trashRow{}
-	for _, e := range l.Entries {
+	for _, e := range listing.Entries {
 		name := e.Path
 		if e.Name != nil {
 			name = string(e.Name)
@@ -168,33 +170,34 @@ func foldTrashRows(l admin.TrashList, unfolded bool) (rows []*trashRow) {
 
 		row := &trashRow{TrashEntry: e}
 		rows = append(rows, row)
-		if e.Type == "directory" && !unfolded && e.Path != l.Path {
+		if e.Type == "directory" && !unfolded && e.Path != listing.Path {
 			dirs[name] = row
 		}
 	}
 	return rows
 }
 
-func printTrashList(w io.Writer, l admin.TrashList, unfolded bool, formatPath func(string, []byte) string) {
-	switch dir := formatPath(l.Path, nil); {
-	case len(l.Entries) == 0 && l.Temporary > 0:
+func printTrashList(w io.Writer, listing admin.TrashList, unfolded bool, formatPath func(string, []byte) string) {
+	switch dir := formatPath(listing.Path, nil); {
+	case len(listing.Entries) == 0 && listing.Temporary > 0:
 		fmt.Fprintf(w, "the trash has only temporary files from %s\n", dir)
-	case len(l.Entries) == 0:
+	case len(listing.Entries) == 0:
 		fmt.Fprintf(w, "the trash has nothing from %s\n", dir)
-	case l.More:
-		fmt.Fprintf(w, "the newest %d of %d entries from %s\n", len(l.Entries), l.Total, dir)
+	case listing.More:
+		fmt.Fprintf(w, "the newest %d of %d entries from %s\n", len(listing.Entries), listing.Total, dir)
 	default:
-		fmt.Fprintf(w, "%s from %s, %s\n", formatEntryCount(len(l.Entries)), dir, cluster.FormatBytes(l.Bytes))
+		fmt.Fprintf(w, "%s from %s, %s\n", formatEntryCount(len(listing.Entries)), dir,
+			cluster.FormatBytes(listing.Bytes))
 	}
-	if l.Keep == "off" {
+	if listing.Keep == "off" {
 		fmt.Fprintf(w, "note: the trash is off there; to turn it on: dfsctl trash keep %s 7d\n",
-			formatPath(l.Path, nil))
+			formatPath(listing.Path, nil))
 	}
 
-	if len(l.Entries) > 0 {
+	if len(listing.Entries) > 0 {
 		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
 	}
-	for _, e := range foldTrashRows(l, unfolded) {
+	for _, e := range foldTrashRows(listing, unfolded) {
 		size := e.Type
 		if e.Type == "file" {
 			size = cluster.FormatBytes(e.Size)
@@ -208,11 +211,12 @@ func printTrashList(w io.Writer, l admin.TrashList, unfolded bool, formatPath fu
 			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, formatPath(e.Path, e.Name))
 	}
 
-	if l.Temporary > 0 {
-		fmt.Fprintf(w, "hidden: %s; --all lists everything\n", cli.Count(l.Temporary, "temporary file"))
+	if listing.Temporary > 0 {
+		fmt.Fprintf(w, "hidden: %s; --all lists everything\n", cli.Count(listing.Temporary, "temporary file"))
 	}
-	if l.Older > 0 {
-		fmt.Fprintf(w, "hidden: %s; dfsctl versions FILE lists those of a file\n", cli.Count(l.Older, "older version"))
+	if listing.Older > 0 {
+		fmt.Fprintf(w, "hidden: %s; dfsctl versions FILE lists those of a file\n",
+			cli.Count(listing.Older, "older version"))
 	}
 }
 
@@ -254,23 +258,23 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 			return err
 		}
 
-		r, err := client.RestoreTrash(c.Context(), req)
+		restored, err := client.RestoreTrash(c.Context(), req)
 		if err != nil {
-			if p, unknown := x.resolveDrivePath(c, args[0], false); unknown == nil {
+			if p, resolveErr := x.resolveDrivePath(c, args[0], false); resolveErr == nil {
 				err = p.addDesktopTrashHint(c.Context(), err)
 			}
 			return addTrashHint(client, err)
 		}
-		if err := x.printResult(c, r, func(w io.Writer) {
-			printTrashRestore(w, r, x.pathFormatter(client))
+		if err := x.printResult(c, restored, func(w io.Writer) {
+			printTrashRestore(w, restored, x.pathFormatter(client))
 		}); err != nil {
 			return err
 		}
-		if r.Missing > 0 {
+		if restored.Missing > 0 {
 			return cli.ExitError(cli.Degraded)
-		} else if r.Files+r.Directories > 0 || len(r.Examples) == 0 {
+		} else if restored.Files+restored.Directories > 0 || len(restored.Examples) == 0 {
 			return nil
-		} else if r.Examples[0].Cause == admin.SkippedDenied {
+		} else if restored.Examples[0].Cause == admin.SkippedDenied {
 			return cli.ExitError(cli.Refused)
 		}
 		return cli.ExitError(cli.Conflict)
@@ -364,37 +368,38 @@ and named, and the exit code is 6.`,
 		if err != nil {
 			return err
 		}
-		e, err := client.EmptyTrash(c.Context(), admin.TrashAsk{Path: path, Yes: *yes})
+		emptied, err := client.EmptyTrash(c.Context(), admin.TrashAsk{Path: path, Yes: *yes})
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
 
-		what := fmt.Sprintf("%s from %s, %s", formatEntryCount(e.Entries), x.pathFormatter(client)(e.Path, nil),
-			cluster.FormatBytes(e.Bytes))
-		if !e.Done && e.Entries > 0 {
+		what := fmt.Sprintf("%s from %s, %s", formatEntryCount(emptied.Entries),
+			x.pathFormatter(client)(emptied.Path, nil),
+			cluster.FormatBytes(emptied.Bytes))
+		if !emptied.Done && emptied.Entries > 0 {
 			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", what),
 				"the same command with --yes")
 		}
 
-		err = x.printResult(c, e, func(w io.Writer) {
+		err = x.printResult(c, emptied, func(w io.Writer) {
 			fmt.Fprintf(w, "deleted %s\n", what)
 			if kept, err := client.Snapshots(c.Context(), string(path)); err == nil && len(kept.Versions) > 0 {
 				fmt.Fprintf(w, "note: snapshots still have %s of it; dfsctl snapshot list FILE names them\n",
 					cli.Count(len(kept.Versions), "earlier version"))
 			}
-			if e.Left > 0 {
-				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", formatEntryCount(e.Left))
+			if emptied.Left > 0 {
+				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", formatEntryCount(emptied.Left))
 			}
-			if e.FarBytes > 0 {
+			if emptied.FarBytes > 0 {
 				fmt.Fprintf(w, "%s of it stay in the far copy until that has a newer state of the drive; "+
-					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(e.FarBytes))
+					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(emptied.FarBytes))
 			}
-			if e.Held.Count > 0 {
-				printFailedSaves(w, e.Held, drivePath{mountPoint: x.mountPointOf(client)})
+			if emptied.Held.Count > 0 {
+				printFailedSaves(w, emptied.Held, drivePath{mountPoint: x.mountPointOf(client)})
 				fmt.Fprintln(w, "they were not deleted; for that, give each file's own path to dfsctl trash empty")
 			}
 		})
-		if err != nil || e.Held.Count == 0 {
+		if err != nil || emptied.Held.Count == 0 {
 			return err
 		}
 		return cli.ExitError(cli.Degraded)

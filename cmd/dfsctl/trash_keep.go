@@ -49,21 +49,21 @@ TIME it shows the setting.
 	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		typed := strings.Join(args[1:], " ") // "1 month" needs no quotes
 		setting, err := retentionSetting(typed)
-		var l admin.Layout
+		var layout admin.Layout
 		if len(args) == 1 {
-			l, err = client.Layout(c.Context(), path)
+			layout, err = client.Layout(c.Context(), path)
 		} else if err == nil {
-			l, err = client.SetLayout(c.Context(), path, setting)
+			layout, err = client.SetLayout(c.Context(), path, setting)
 		}
 
-		if err == nil && l.Trash == "" {
+		if err == nil && layout.Trash == "" {
 			err = fault.New(path, fault.NotDir, "only directories have this setting")
 		}
 		if err != nil {
 			return x.addPathHint(c, client, args[0], err)
 		}
-		return x.printResult(c, trashRetentionResult{admin.Schema, l.Trash}, func(w io.Writer) {
-			printTrashRetention(w, args[0], typed, l.Trash)
+		return x.printResult(c, trashRetentionResult{admin.Schema, layout.Trash}, func(w io.Writer) {
+			printTrashRetention(w, args[0], typed, layout.Trash)
 		})
 	})
 	return c

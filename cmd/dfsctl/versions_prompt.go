@@ -26,22 +26,22 @@ func (r restoreRun) promptForVersion() error {
 		return err
 	}
 
-	all := doc.Versions
-	doc.Versions = all[:min(len(all), offeredVersionsMax)]
+	versions := doc.Versions
+	doc.Versions = versions[:min(len(versions), offeredVersionsMax)]
 	if err := r.printChoices(func(w io.Writer) { printFileVersions(w, r.drivePath, doc) }); err != nil {
 		return err
 	}
-	if len(all) == 0 {
+	if len(versions) == 0 {
 		return cli.Hint(fault.New("restore", fault.NotExist, "there is no earlier version"), "%s", r.backupAdvice())
 	}
 
 	answer, err := r.prompt("Restore which version? [y for the newest, an ID, or a time]",
-		r.commandWithFlag("--id "+all[0].ID))
+		r.commandWithFlag("--id "+versions[0].ID))
 	if err != nil {
 		return err
 	}
 	if isYes(answer) {
-		r.req.ID = all[0].ID
+		r.req.ID = versions[0].ID
 	} else if versionID.MatchString(answer) {
 		r.req.ID = answer
 	} else {
@@ -54,21 +54,21 @@ func (r restoreRun) promptForVersion() error {
 }
 
 // promptForTime lets the user choose the time for a present folder. The number of a removal sets back no saves.
-func (r restoreRun) promptForTime(s admin.Sources) error {
-	if err := r.printChoices(func(w io.Writer) { r.printChanges(w, s) }); err != nil {
+func (r restoreRun) promptForTime(sources admin.Sources) error {
+	if err := r.printChoices(func(w io.Writer) { r.printChanges(w, sources) }); err != nil {
 		return err
 	}
 	before := func(c admin.FolderChange) time.Time { return c.Began.Add(-time.Nanosecond) }
 	question := "Go back to before which change? [its number, or any time]"
 	var next string
 	switch {
-	case len(s.Changes) == 0:
+	case len(sources.Changes) == 0:
 		question = "Go back to which time?"
 		next = r.commandWithFlag(`--at "10 minutes ago"`)
-	case s.Changes[0].Removal && r.req.To == "":
+	case sources.Changes[0].Removal && r.req.To == "":
 		next = r.trashRestoreCommand()
 	default:
-		next = r.commandWithFlag("--at " + formatExactTime(before(s.Changes[0])))
+		next = r.commandWithFlag("--at " + formatExactTime(before(sources.Changes[0])))
 	}
 
 	answer, err := r.prompt(question, next)
@@ -78,7 +78,7 @@ func (r restoreRun) promptForTime(s admin.Sources) error {
 
 	typed, err := parseRestoreTime(answer)
 	r.req.At = typed
-	for i, c := range s.Changes { // the end of the second in the table would be too late
+	for i, c := range sources.Changes { // the end of the second in the table would be too late
 		chosen := answer == strconv.Itoa(i+1)
 		if chosen || formatLocalTime(typed) == formatLocalTime(c.Began) {
 			r.req.At = before(c)
@@ -95,15 +95,15 @@ func (r restoreRun) promptForTime(s admin.Sources) error {
 	return r.run()
 }
 
-func (r restoreRun) printChanges(w io.Writer, s admin.Sources) {
-	if len(s.Changes) == 0 {
+func (r restoreRun) printChanges(w io.Writer, sources admin.Sources) {
+	if len(sources.Changes) == 0 {
 		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.displayPath(r.req.Path))
 	} else {
 		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.displayPath(r.req.Path))
 	}
 
 	joined := 0
-	for i, c := range s.Changes {
+	for i, c := range sources.Changes {
 		what := "replaced"
 		if c.Removal {
 			what = "removed"
@@ -119,12 +119,12 @@ func (r restoreRun) printChanges(w io.Writer, s admin.Sources) {
 		fmt.Fprintf(w, "the list is cut by %s: it offers only the beginning of each run, but any time is an answer\n",
 			cli.Count(joined, "row"))
 	}
-	if slices.ContainsFunc(s.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.req.To == "" {
+	if slices.ContainsFunc(sources.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.req.To == "" {
 		fmt.Fprintln(w, "a removal's number brings back only missing files; other answers also undo later saves")
 	}
-	if s.Snapshot != nil {
-		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(s.Snapshot.Snapshot),
-			formatLocalTime(s.Taken))
+	if sources.Snapshot != nil {
+		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(sources.Snapshot.Snapshot),
+			formatLocalTime(sources.Taken))
 	}
 }
 

@@ -27,27 +27,27 @@ const (
 
 // restoreFromBestSource is a restore without a time or an ID.
 func (r restoreRun) restoreFromBestSource() error {
-	s, err := r.client.Sources(r.cmd.Context(), r.req)
+	sources, err := r.client.Sources(r.cmd.Context(), r.req)
 	switch {
 	case err != nil:
 		return err
-	case s.Missing:
-		return r.restoreMissing(s)
-	case s.Type == "directory":
-		return r.promptForTime(s)
+	case sources.Missing:
+		return r.restoreMissing(sources)
+	case sources.Type == "directory":
+		return r.promptForTime(sources)
 	}
 	return r.promptForVersion()
 }
 
 // restoreMissing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
-func (r restoreRun) restoreMissing(s admin.Sources) error {
-	if r.req.To == "" || s.Type == "" {
+func (r restoreRun) restoreMissing(sources admin.Sources) error {
+	if r.req.To == "" || sources.Type == "" {
 		if e := r.findInDesktopTrash(); e != nil &&
-			(s.Trash == nil || s.Move != nil || e.Time.After(s.Trash.Replaced)) {
+			(sources.Trash == nil || sources.Move != nil || e.Time.After(sources.Trash.Replaced)) {
 			return r.errInDesktopTrash(e, cli.Degraded)
 		}
-		if s.Move != nil && !s.Move.Removed {
-			doc := r.newResult(s)
+		if sources.Move != nil && !sources.Move.Removed {
+			doc := r.newResult(sources)
 			return r.finish(doc, func(w io.Writer) {
 				r.printSkipped(w, doc, r.req)
 				fmt.Fprintln(w, "for an earlier copy: the same command with --to NEW")
@@ -56,13 +56,13 @@ func (r restoreRun) restoreMissing(s admin.Sources) error {
 	}
 
 	// If the user lacks the rights for the entry in the trash, a snapshot may still have a readable copy.
-	if s.Trash != nil {
-		if err := r.restoreFromTrash(s); s.Snapshot == nil || !errors.Is(err, fault.Permission) {
+	if sources.Trash != nil {
+		if err := r.restoreFromTrash(sources); sources.Snapshot == nil || !errors.Is(err, fault.Permission) {
 			return err
 		}
 	}
-	if s.Snapshot != nil {
-		return r.restoreFromSnapshot(s)
+	if sources.Snapshot != nil {
+		return r.restoreFromSnapshot(sources)
 	}
 
 	return r.addDesktopTrashHint(r.cmd.Context(), cli.Hint(fault.New("restore", fault.NotExist,
@@ -111,17 +111,17 @@ func (r restoreRun) copyFromTrash(s admin.Sources) error {
 	return r.run()
 }
 
-func (r restoreRun) restoreFromTrash(s admin.Sources) error {
-	if r.req.To != "" || s.Journal {
-		return r.copyFromTrash(s)
+func (r restoreRun) restoreFromTrash(sources admin.Sources) error {
+	if r.req.To != "" || sources.Journal {
+		return r.copyFromTrash(sources)
 	}
 
-	doc := r.newResult(s)
+	doc := r.newResult(sources)
 	moves := doc
 	if r.dryRun {
 		return r.finish(doc, func(w io.Writer) {
 			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.displayPath(doc.Path),
-				formatLocalTime(s.Trash.Replaced))
+				formatLocalTime(sources.Trash.Replaced))
 			r.printSkipped(w, moves, r.req)
 		})
 	}
@@ -137,11 +137,12 @@ func (r restoreRun) restoreFromTrash(s admin.Sources) error {
 		r.printSkipped(w, moves, r.req)
 		switch {
 		case done.Missing == 0:
-		case s.Snapshot == nil:
+		case sources.Snapshot == nil:
 			fmt.Fprintf(w, "no snapshot has it; %s\n", r.backupAdvice())
 		default:
 			fmt.Fprintf(w, "the snapshot %s may have the rest: dfsctl snapshot restore %s %s --to NEW\n",
-				cli.Printable(s.Snapshot.Snapshot), cli.ShellQuote(r.localPath(s.PathThen)), s.Snapshot.ID)
+				cli.Printable(sources.Snapshot.Snapshot), cli.ShellQuote(r.localPath(sources.PathThen)),
+				sources.Snapshot.ID)
 		}
 	})
 }
@@ -167,14 +168,14 @@ func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
 	}
 }
 
-func (r restoreRun) restoreFromSnapshot(s admin.Sources) error {
+func (r restoreRun) restoreFromSnapshot(sources admin.Sources) error {
 	r.req.Newest = true
 	r.req.DryRun = r.dryRun
 	doc, err := r.client.RestoreVersions(r.cmd.Context(), r.req)
 	if err != nil {
 		return err
 	}
-	r.addMove(&doc, s.Move)
-	r.req.At = s.Taken
+	r.addMove(&doc, sources.Move)
+	r.req.At = sources.Taken
 	return r.finish(doc, func(w io.Writer) { restoreReport{r.drivePath, r.req, plannedFilesMax}.write(w, doc) })
 }

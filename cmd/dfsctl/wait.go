@@ -34,7 +34,7 @@ ready also waits for a daemon that is just starting.`,
 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "60s", "how long to wait; 0 for ever")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		d, err := human.ParseDuration(*timeout)
+		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ ready also waits for a daemon that is just starting.`,
 		if path == "/" && !x.json {
 			announceScrub(c, client)
 		}
-		if err := waitFor(c.Context(), client, args[0], path, d); err != nil {
+		if err := waitFor(c.Context(), client, args[0], path, waitLimit); err != nil {
 			return hintIfNotRunning(client, err)
 		}
 

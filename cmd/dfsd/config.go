@@ -44,21 +44,21 @@ may contain a secret. "dfsd up --help" explains the settings.`,
 
 // findPeerToConfigure returns the data directory, and whether `dfsd up` answers there. That process has the peer's
 // flags, variables and rights. Without it, this process becomes the peer's user.
-func findPeerToConfigure(c *cobra.Command) (data string, answers bool, err error) {
-	if data, err = peerconf.ExistingData(c.Flags(), os.LookupEnv); err != nil {
+func findPeerToConfigure(c *cobra.Command) (dataDir string, isAnswering bool, err error) {
+	if dataDir, err = peerconf.ExistingData(c.Flags(), os.LookupEnv); err != nil {
 		return "", false, err
 	}
-	if err := checkCanControl("config", data); err != nil {
-		return "", false, cli.Hint(err, "the same command with sudo and --data %s", data)
+	if err := checkCanControl("config", dataDir); err != nil {
+		return "", false, cli.Hint(err, "the same command with sudo and --data %s", dataDir)
 	}
-	if peerconf.HasNoPeer(data) {
-		return "", false, cli.Hint(fault.New("config", fault.NotExist, "there is no peer in %s", data),
+	if peerconf.HasNoPeer(dataDir) {
+		return "", false, cli.Hint(fault.New("config", fault.NotExist, "there is no peer in %s", dataDir),
 			"name its directory with --data; a new peer takes its settings as flags of dfsd up or dfsd join")
 	}
-	if peerdir.IsRunning(data) && upsocket.IsListening(c.Context(), data) {
-		return data, true, nil
+	if peerdir.IsRunning(dataDir) && upsocket.IsListening(c.Context(), dataDir) {
+		return dataDir, true, nil
 	}
-	return data, false, becomeOwner(data)
+	return dataDir, false, becomeOwner(dataDir)
 }
 
 // storedSources returns the settings of a start without flags and variables.
@@ -73,34 +73,34 @@ func showConfig(c *cobra.Command, names []string) error {
 		}
 	}
 
-	data, answers, err := findPeerToConfigure(c)
+	dataDir, isAnswering, err := findPeerToConfigure(c)
 	if err != nil {
 		return err
 	}
 
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.RequestTimeout)
 	defer cancel()
-	var doc upsocket.Settings
+	var settings upsocket.Settings
 	var sources *peerconf.SettingSources
-	if answers {
-		err = peerconf.UpClient(data).PostJSON(ctx, "config", struct{}{}, &doc)
-	} else if sources, err = storedSources(data); err == nil {
-		doc = upsocket.DescribeSettings(sources.Values(), sources, nil)
+	if isAnswering {
+		err = peerconf.UpClient(dataDir).PostJSON(ctx, "config", struct{}{}, &settings)
+	} else if sources, err = storedSources(dataDir); err == nil {
+		settings = upsocket.DescribeSettings(sources.Values(), sources, nil)
 	}
 	if err != nil {
 		return err
 	}
 
-	doc.InEffect = answers
+	settings.InEffect = isAnswering
 	if len(names) > 0 {
-		maps.DeleteFunc(doc.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
+		maps.DeleteFunc(settings.Settings, func(name string, _ upsocket.Setting) bool { return name != names[0] })
 	} else {
-		secret := doc.Settings[peerconf.SecretSetting]
+		secret := settings.Settings[peerconf.SecretSetting]
 		hideSecret(&secret.SettingValue)
 		hideSecret(secret.Pending)
-		doc.Settings[peerconf.SecretSetting] = secret
+		settings.Settings[peerconf.SecretSetting] = secret
 	}
-	return cli.PrintResult(c, doc, func(w io.Writer) { printSettings(w, doc) })
+	return cli.PrintResult(c, settings, func(w io.Writer) { printSettings(w, settings) })
 }
 
 func hideSecret(v *peerconf.SettingValue) {
@@ -109,11 +109,11 @@ func hideSecret(v *peerconf.SettingValue) {
 	}
 }
 
-func printSettings(w io.Writer, doc upsocket.Settings) {
+func printSettings(w io.Writer, settings upsocket.Settings) {
 	fmt.Fprintln(w, "NAME\tVALUE\tSOURCE")
 	pending := false
-	for _, name := range slices.Sorted(maps.Keys(doc.Settings)) {
-		s := doc.Settings[name]
+	for _, name := range slices.Sorted(maps.Keys(settings.Settings)) {
+		s := settings.Settings[name]
 		remark := ""
 		if peerconf.OnlyAtCreation(name) {
 			remark = "; only for a new cluster"
@@ -125,9 +125,9 @@ func printSettings(w io.Writer, doc upsocket.Settings) {
 	}
 
 	switch {
-	case doc.Problem != "":
-		fmt.Fprintf(w, "warning: the next start would fail: %s\n", doc.Problem)
-	case !doc.InEffect:
+	case settings.Problem != "":
+		fmt.Fprintf(w, "warning: the next start would fail: %s\n", settings.Problem)
+	case !settings.InEffect:
 		fmt.Fprintln(w, "note: no running peer has answered; these are the settings of its next start")
 	case pending:
 		fmt.Fprintln(w, "next: dfsd reload")

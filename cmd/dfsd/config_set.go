@@ -37,19 +37,19 @@ standard input.`,
 		Example: "  dfsd config set cache 20G when-cut-off read",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			ch, err := peerconf.ParseChange(args)
+			change, err := peerconf.ParseChange(args)
 			if err != nil {
 				return err
 			}
-			if ch.Set[peerconf.SecretSetting] == "-" {
+			if change.Set[peerconf.SecretSetting] == "-" {
 				text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), hookMax+1))
 				if err != nil || len(text) == 0 || len(text) > hookMax {
 					return fault.New(peerconf.SecretSetting, fault.Invalid, "standard input needs 1 to %d bytes",
 						hookMax)
 				}
-				ch.Set[peerconf.SecretSetting] = strings.TrimSpace(string(text))
+				change.Set[peerconf.SecretSetting] = strings.TrimSpace(string(text))
 			}
-			return changeConfig(c, ch)
+			return changeConfig(c, change)
 		},
 	}
 }
@@ -66,33 +66,34 @@ func configUnsetCommand() *cobra.Command {
 	}
 }
 
-func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
-	data, answers, err := findPeerToConfigure(c)
+func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
+	dataDir, isAnswering, err := findPeerToConfigure(c)
 	if err != nil {
 		return err
 	}
 
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.ReloadTimeout)
 	defer cancel()
-	req := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: ch}
+	req := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: change}
 	var outcome upsocket.ChangeOutcome
 
 	// A running peer stores the change itself, because only it knows its flags and variables.
-	if answers {
-		err = peerconf.UpClient(data).PostJSON(ctx, "set", req, &outcome)
+	if isAnswering {
+		err = peerconf.UpClient(dataDir).PostJSON(ctx, "set", req, &outcome)
 	} else {
-		outcome, err = changeStoppedPeer(ctx, data, ch)
+		outcome, err = changeStoppedPeer(ctx, dataDir, change)
 	}
 
 	var effect strings.Builder
 	switch {
 	case err != nil:
-	case !answers:
-		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", peerconf.StartCommand(data))
+	case !isAnswering:
+		fmt.Fprintf(&effect, "this applies from the peer's next start\nnext: %s\n", peerconf.StartCommand(dataDir))
 	case outcome.Restart != "":
-		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", outcome.Restart, peerdir.RemountHint(data))
+		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", outcome.Restart,
+			peerdir.RemountHint(dataDir))
 	case outcome.Reloads:
-		err = upsocket.AwaitReload(ctx, &effect, data, req.Reload)
+		err = upsocket.AwaitReload(ctx, &effect, dataDir, req.Reload)
 	default:
 		effect.WriteString("this is in effect already\n")
 	}
@@ -103,7 +104,7 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 	for _, warning := range outcome.Warnings {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", cli.PrintableText(warning))
 	}
-	for _, name := range ch.Names() {
+	for _, name := range change.Names() {
 		v := outcome.Values[name]
 		if name == peerconf.SecretSetting {
 			hideSecret(&v)
@@ -118,32 +119,32 @@ func changeConfig(c *cobra.Command, ch peerconf.SettingsChange) error {
 
 // changeStoppedPeer changes the settings of a peer that does not run.
 func changeStoppedPeer(
-	ctx context.Context, data string, ch peerconf.SettingsChange,
+	ctx context.Context, dataDir string, change peerconf.SettingsChange,
 ) (outcome upsocket.ChangeOutcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	lock, err := pidlock.TakeWithin(ctx, filepath.Join(data, peerconf.UpLock))
+	lock, err := pidlock.TakeWithin(ctx, filepath.Join(dataDir, peerconf.UpLock))
 	if errors.Is(err, fault.Busy) {
 		err = cli.Hint(fault.New("config", fault.Busy, "the peer is starting, stopping, or an older version"),
-			"try again, if need be after dfsd stop --data %s", data)
+			"try again, if need be after dfsd stop --data %s", dataDir)
 	}
 	if err != nil {
 		return outcome, err
 	}
 	defer lock.Release()
 
-	sources, err := storedSources(data)
+	sources, err := storedSources(dataDir)
 	if err == nil {
-		outcome, _, err = storeChange(sources, ch)
+		outcome, _, err = storeChange(sources, change)
 	}
 	return outcome, err
 }
 
 // storeChange checks a change as far as that is possible without a daemon, and writes it.
 func storeChange(
-	sources *peerconf.SettingSources, ch peerconf.SettingsChange,
+	sources *peerconf.SettingSources, change peerconf.SettingsChange,
 ) (outcome upsocket.ChangeOutcome, edits peerconf.FileEdits, err error) {
-	if edits, err = sources.Apply(ch); err != nil {
+	if edits, err = sources.Apply(change); err != nil {
 		return outcome, nil, err
 	}
 	cfg, err := sources.Config()
@@ -152,10 +153,10 @@ func storeChange(
 	}
 
 	outcome = upsocket.ChangeOutcome{Values: sources.Values(), Warnings: cfg.Warnings(false)}
-	for _, name := range ch.Names() {
+	for _, name := range change.Names() {
 		switch name {
 		case "mount", "no-mount":
-			err = checkNewMount(cfg, ch)
+			err = checkNewMount(cfg, change)
 		case "allow-other":
 			err = checkAllowOther(cfg)
 		case "mount-user":
@@ -177,12 +178,12 @@ func storeChange(
 	return outcome, edits, edits.Write()
 }
 
-func checkNewMount(cfg peerconf.Config, ch peerconf.SettingsChange) error {
+func checkNewMount(cfg peerconf.Config, change peerconf.SettingsChange) error {
 	switch {
 	case cfg.Mount == "" && !cfg.NoMount:
 		return cli.Hint(fault.New("mount", fault.Invalid, "the peer would have no mount point"),
 			"dfsd config set mount DIR, or dfsd config set no-mount true")
-	case cfg.NoMount && ch.Set["mount"] != "":
+	case cfg.NoMount && change.Set["mount"] != "":
 		return cli.Hint(fault.New("mount", fault.Refused, "the setting no-mount overrides it"),
 			"dfsd config set mount DIR no-mount false")
 	case mountPointOf(cfg.Data) == cfg.Mount:
@@ -214,8 +215,8 @@ func checkNewKeyFile(cfg peerconf.Config) error {
 	if cfg.UnlockFile == "" {
 		return nil
 	}
-	d := peerdir.Identity(cfg.Data)
-	if locked, err := d.Locked(); err != nil {
+	identityDir := peerdir.Identity(cfg.Data)
+	if locked, err := identityDir.Locked(); err != nil {
 		return err
 	} else if !locked {
 		return cli.Hint(fault.New("unlock-file", fault.Refused, "the private key is not locked"), "dfsd lock --help")
@@ -227,7 +228,7 @@ func checkNewKeyFile(cfg peerconf.Config) error {
 
 	key, err := readKeyFile(cfg.UnlockFile, "")
 	if err == nil {
-		_, err = openIdentity(d, key)
+		_, err = openIdentity(identityDir, key)
 	}
 	return cli.Hint(err, "name a copy of the key file; dfsd lock changes the key")
 }

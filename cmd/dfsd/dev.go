@@ -60,21 +60,21 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 	}
 
 	c.Flags().SetNormalizeFunc(human.FlagName)
-	n := c.Flags().Int("peers", 3, "number of peers")
+	peerCount := c.Flags().Int("peers", 3, "number of peers")
 	dir := peerconf.PathFlag(c.Flags(), "dir", "run", "directory for data, logs and mounts")
 	copies := c.Flags().Int("copies", 0, "copies of each file (0: as many as peers, at most 2)")
 	noMount := c.Flags().Bool("no-mount", false, "mount nothing")
-	weaker := c.Flags().Bool("weaker-sandbox", false,
+	weakerSandbox := c.Flags().Bool("weaker-sandbox", false,
 		"run the programs of tasks even without control groups or Landlock; the peers remember it")
 	fileManagers := c.Flags().Bool("file-managers", false,
 		"let open windows follow the other mounts: sets inotify to watched where it works and is not set")
-	trusts := c.Flags().Bool("trust-own-tasks", false,
+	trustOwnTasks := c.Flags().Bool("trust-own-tasks", false,
 		"until dev ends, run your own tasks of dfsctl with as much of the sandbox as Linux allows here, even none")
 	sample := c.Flags().Bool("sample", false,
 		"give a new drive the folder blocks, with a small file that is spread over the peers block by block")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if *n < 1 || *n > devPeersMax {
+		if *peerCount < 1 || *peerCount > devPeersMax {
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
 
@@ -82,7 +82,7 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 			out: c.OutOrStdout()}
 		d.sample = *sample
 		if c.Flags().Changed("weaker-sandbox") {
-			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weaker)}
+			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weakerSandbox)}
 		}
 		var err error
 		d.dir, err = filepath.Abs(*dir)
@@ -104,11 +104,11 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		}
 		defer lock.Release()
 
-		if *trusts && runtime.GOOS == "linux" {
+		if *trustOwnTasks && runtime.GOOS == "linux" {
 			d.trust = trust.NewRegistry()
 			defer d.trust.Close()
 		}
-		return d.run(c.Context(), *n)
+		return d.run(c.Context(), *peerCount)
 	}
 	return c
 }
@@ -182,7 +182,7 @@ func (d *devCluster) prepareDir(context.Context) error {
 	return probeFileSystem(peerconf.NearestExisting(d.dataDir(1)))
 }
 
-func (d *devCluster) run(ctx context.Context, n int) error {
+func (d *devCluster) run(ctx context.Context, peerCount int) error {
 	d.ended = map[int]<-chan struct{}{}
 	// Peers end in stop, in order, and not with ctx.
 	peersCtx, endAll := context.WithCancel(context.WithoutCancel(ctx))
@@ -190,29 +190,29 @@ func (d *devCluster) run(ctx context.Context, n int) error {
 
 	started := time.Now()
 	withSample := d.sample && d.checkSampleDue()
-	if err := d.prepareMounts(ctx, n); err != nil {
+	if err := d.prepareMounts(ctx, peerCount); err != nil {
 		if ctx.Err() != nil {
 			return nil // Ctrl-C is the usual end
 		}
 		return err
 	}
 
-	err := d.startPeers(ctx, peersCtx, n)
+	err := d.startPeers(ctx, peersCtx, peerCount)
 	if err == nil {
-		d.announce(ctx, n, started, withSample)
+		d.announce(ctx, peerCount, started, withSample)
 		d.watchPeers(ctx)
 		d.dashboard.Wait()
 	}
-	if stopErr := d.stop(n, endAll); err == nil || ctx.Err() != nil {
+	if stopErr := d.stop(peerCount, endAll); err == nil || ctx.Err() != nil {
 		err = stopErr
 	}
 	return err
 }
 
-// startPeers starts all n peers: existing ones at the same time, then new ones one after the other.
-func (d *devCluster) startPeers(ctx, peersCtx context.Context, n int) error {
+// startPeers starts all peerCount peers: existing ones at the same time, then new ones one after the other.
+func (d *devCluster) startPeers(ctx, peersCtx context.Context, peerCount int) error {
 	var known, fresh []int
-	for i := 1; i <= n; i++ {
+	for i := 1; i <= peerCount; i++ {
 		if err := d.prepareData(i); err != nil {
 			return cli.Hint(err, "%s", otherDirHint)
 		}
@@ -256,12 +256,12 @@ func (d *devCluster) startPeers(ctx, peersCtx context.Context, n int) error {
 
 		// The first peer of a new drive creates the cluster. Every other new peer joins with a token.
 		if len(known) > 0 || i != fresh[0] {
-			from := 1
+			inviter := 1
 			if len(known) > 0 {
-				from = known[0]
+				inviter = known[0]
 			}
 			var err error
-			if token, err = d.createToken(ctx, from); err != nil {
+			if token, err = d.createToken(ctx, inviter); err != nil {
 				return err
 			}
 		}
@@ -439,8 +439,8 @@ func (d *devCluster) watchPeers(ctx context.Context) {
 
 // stop ends all mounts and processes of this directory, including those that were started separately. Mounts end first,
 // because dirty bytes can be placed while every peer still serves.
-func (d *devCluster) stop(n int, endAll func()) error {
-	peers := d.peerNumbers(n)
+func (d *devCluster) stop(peerCount int, endAll func()) error {
+	peers := d.peerNumbers(peerCount)
 	ctx, cancel := context.WithTimeout(context.Background(), devUnmountTimeout)
 	var work sync.WaitGroup
 	for _, i := range peers {
@@ -450,9 +450,9 @@ func (d *devCluster) stop(n int, endAll func()) error {
 	cancel()
 	d.detachMounts()
 
-	failed := make([]error, len(peers))
+	errs := make([]error, len(peers))
 	for k, i := range peers {
-		work.Go(func() { failed[k] = stopPeer(d.dataDir(i)) })
+		work.Go(func() { errs[k] = stopPeer(d.dataDir(i)) })
 	}
 	work.Wait()
 	endAll() // includes a peer that has not taken its lock yet, by which stopPeer finds it
@@ -465,7 +465,7 @@ func (d *devCluster) stop(n int, endAll func()) error {
 	for _, i := range peers {
 		d.removeMountPoint(i)
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }
 
 // peerNumbers returns the peers of the directory: those started here, and those of earlier starts with more peers.

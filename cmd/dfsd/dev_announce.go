@@ -22,11 +22,11 @@ import (
 	"dfs/net/clock"
 )
 
-// announce says how to use the n peers that have started. With withSample, it stores the sample on them.
-func (d *devCluster) announce(ctx context.Context, n int, started time.Time, withSample bool) {
+// announce says how to use the peerCount peers that have started. With withSample, it stores the sample on them.
+func (d *devCluster) announce(ctx context.Context, peerCount int, started time.Time, withSample bool) {
 	d.mu.Lock()
 	first := slices.Min(slices.Collect(maps.Keys(d.ended)))
-	allStarted := len(d.ended) == n
+	allStarted := len(d.ended) == peerCount
 	d.mu.Unlock()
 
 	var waitErr error
@@ -36,20 +36,20 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 		})
 	}
 
-	st, err := d.peerStatus(ctx, first)
+	status, err := d.peerStatus(ctx, first)
 	if err != nil {
 		return
 	}
-	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", st.Cluster.Name, cli.Count(len(st.Peers), "peer"),
-		st.Cluster.Health,
+	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", status.Cluster.Name, cli.Count(len(status.Peers), "peer"),
+		status.Cluster.Health,
 		time.Since(started).Seconds())
-	if waitErr != nil && st.Cluster.Reason != "" {
-		fmt.Fprintf(d.out, "note: %s\n", st.Cluster.Reason)
+	if waitErr != nil && status.Cluster.Reason != "" {
+		fmt.Fprintf(d.out, "note: %s\n", status.Cluster.Reason)
 	}
 
 	sidecars, cancel := context.WithTimeout(ctx, devPlaneTimeout) // they start after the daemons
 	defer cancel()
-	for i := 1; i <= n; i++ {
+	for i := 1; i <= peerCount; i++ {
 		st, err := d.peerStatus(ctx, i)
 		if err != nil {
 			continue
@@ -65,25 +65,25 @@ func (d *devCluster) announce(ctx context.Context, n int, started time.Time, wit
 	}
 
 	if withSample {
-		d.announceSample(ctx, first, n, st)
+		d.announceSample(ctx, first, peerCount, status)
 	}
 	if d.trust != nil {
 		d.noteTrust(ctx)
 	} else {
-		d.noteSandbox(ctx, first, n)
+		d.noteSandbox(ctx, first, peerCount)
 	}
-	if st.Self.Mount == "" {
+	if status.Self.Mount == "" {
 		d.announceFileCommands(first)
 	}
 
 	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.commandName("dfsctl"), d.displayDataDir(first))
 	d.announceDashboard(ctx, first)
-	ends := "stops"
+	effect := "stops"
 	if d.usesMounts {
-		ends = "unmounts and stops"
+		effect = "unmounts and stops"
 	}
-	fmt.Fprintf(d.out, "Ctrl-C %s everything. A killed peer starts again with: %s up --data %s\n", ends,
-		d.commandName("dfsd"), d.displayDataDir(min(2, n)))
+	fmt.Fprintf(d.out, "Ctrl-C %s everything. A killed peer starts again with: %s up --data %s\n", effect,
+		d.commandName("dfsd"), d.displayDataDir(min(2, peerCount)))
 }
 
 // peerStatus returns the status of peer i. It reports a peer that hangs; watchPeers reports those that have ended.
@@ -144,26 +144,26 @@ func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
 		return
 	}
 
-	again := fmt.Sprintf("%s dev --peers %d --dir %s", d.commandName("dfsd"), n, cli.ShellQuote(d.displayDir))
+	restartCommand := fmt.Sprintf("%s dev --peers %d --dir %s", d.commandName("dfsd"), n, cli.ShellQuote(d.displayDir))
 	if d.noMount {
-		again += " --no-mount"
+		restartCommand += " --no-mount"
 	}
-	fmt.Fprintf(d.out, "To run commands with less isolation, start again with: %s %s\n", again, flag)
+	fmt.Fprintf(d.out, "To run commands with less isolation, start again with: %s %s\n", restartCommand, flag)
 }
 
 // noteTrust says which part of the sandbox the user's tasks lack, if any.
 func (d *devCluster) noteTrust(ctx context.Context) {
 	runtimes, err := queryRuntimes(ctx, peerconf.Config{}, false)
-	if how := nativeRuntime(runtimes).Trusted; err == nil && how != "" {
-		fmt.Fprintf(d.out, "note: your own tasks run %s\n", how)
+	if isolation := nativeRuntime(runtimes).Trusted; err == nil && isolation != "" {
+		fmt.Fprintf(d.out, "note: your own tasks run %s\n", isolation)
 	}
 }
 
 // nativeRuntime returns the status of the runtime that runs commands.
 func nativeRuntime(runtimes []runtimeStatus) runtimeStatus {
-	for _, a := range runtimes {
-		if a.Runtime == "native" {
-			return a
+	for _, status := range runtimes {
+		if status.Runtime == "native" {
+			return status
 		}
 	}
 	return runtimeStatus{}

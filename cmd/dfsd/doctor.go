@@ -76,8 +76,8 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		}
 
 		problems := 0
-		for _, f := range results {
-			if !f.OK {
+		for _, result := range results {
+			if !result.OK {
 				problems++
 			}
 		}
@@ -151,12 +151,13 @@ func printFindings(out io.Writer, results []checkResult, problems int) {
 	default:
 		fmt.Fprintf(out, "%d problems\n", problems)
 	}
-	for _, f := range results {
-		if f.OK {
-			fmt.Fprintf(out, "  ok       %-8s %s\n", f.Name, cli.PrintableText(f.Note))
+	for _, result := range results {
+		if result.OK {
+			fmt.Fprintf(out, "  ok       %-8s %s\n", result.Name, cli.PrintableText(result.Note))
 		} else {
-			fmt.Fprintf(out, "  PROBLEM  %-8s %s\n           %-8s fix: %s\n", f.Name, cli.PrintableText(f.Problem), "",
-				cli.PrintableText(f.Fix))
+			fmt.Fprintf(out, "  PROBLEM  %-8s %s\n           %-8s fix: %s\n", result.Name,
+				cli.PrintableText(result.Problem), "",
+				cli.PrintableText(result.Fix))
 		}
 	}
 }
@@ -202,37 +203,38 @@ func examinePeer(ctx context.Context, cfg peerconf.Config) []checkResult {
 func checkPeer(ctx context.Context, data string) checkResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	st, err := admin.NewClient(data).Status(ctx)
+	status, err := admin.NewClient(data).Status(ctx)
 	unready := "it does not serve"
-	if st.Self.ReadsLastState {
+	if status.Self.ReadsLastState {
 		unready = "it can only read"
 	}
 
 	switch {
 	case err != nil:
 		return failedCheck("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
-	case st.Self.Unmounted:
+	case status.Self.Unmounted:
 		return failedCheck("peer", peerdir.RemountHint(data), "somebody has unmounted its drive")
-	case st.Self.Advice != "":
-		next := "start the machines that it waits for; " + st.Self.Advice
-		if st.Self.Next != "" {
-			next += "; if they are lost for good: " + st.Self.Next
+	case status.Self.Advice != "":
+		next := "start the machines that it waits for; " + status.Self.Advice
+		if status.Self.Next != "" {
+			next += "; if they are lost for good: " + status.Self.Next
 		}
-		return failedCheck("peer", next, "%s: %s", unready, st.Self.Reason)
-	case !st.Self.Ready:
-		return failedCheck("peer", cmp.Or(st.Self.Next,
+		return failedCheck("peer", next, "%s: %s", unready, status.Self.Reason)
+	case !status.Self.Ready:
+		return failedCheck("peer", cmp.Or(status.Self.Next,
 			"start the machines that it waits for; it serves once they answer"),
-			"%s: %s", unready, st.Self.Reason)
-	case slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.DiskTrouble != "" }):
-		return failedCheck("peer", "dfsctl disk list", "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
-	case st.Cluster.Health != admin.Healthy:
+			"%s: %s", unready, status.Self.Reason)
+	case slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool { return p.DiskTrouble != "" }):
+		return failedCheck("peer", "dfsctl disk list", "the cluster is %s: %s", status.Cluster.Health,
+			status.Cluster.Reason)
+	case status.Cluster.Health != admin.Healthy:
 		next := "start the machines that are missing, or dfsctl peer remove those that are gone for good"
-		if slices.ContainsFunc(st.Peers, func(p admin.PeerStatus) bool { return p.State == "draining" }) {
+		if slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool { return p.State == "draining" }) {
 			next += "; if a drain cannot end, add a peer, or dfsctl peer undrain"
 		}
-		return failedCheck("peer", next, "the cluster is %s: %s", st.Cluster.Health, st.Cluster.Reason)
+		return failedCheck("peer", next, "the cluster is %s: %s", status.Cluster.Health, status.Cluster.Reason)
 	}
-	return passedCheck("peer", "%s of cluster %s runs", st.Self.Name, st.Cluster.Name)
+	return passedCheck("peer", "%s of cluster %s runs", status.Self.Name, status.Cluster.Name)
 }
 
 // checkPeerClocks asks the running daemon whether the clocks of the peers agree.
@@ -254,24 +256,25 @@ func checkPeerClocks(ctx context.Context, data string) checkResult {
 func checkBeacons(ctx context.Context, data string) checkResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	doc, err := admin.NewClient(data).Nearby(ctx)
+	nearby, err := admin.NewClient(data).Nearby(ctx)
 	switch {
 	case err != nil:
 		return passedCheck("nearby", "unknown: %v", err)
-	case doc.Problem != "":
+	case nearby.Problem != "":
 		return failedCheck("nearby", "end the program that has UDP port 9050, or dfsd config set no-beacon true",
-			"no beacons: %s", doc.Problem)
-	case doc.Off:
+			"no beacons: %s", nearby.Problem)
+	case nearby.Off:
 		return passedCheck("nearby", "this peer uses no beacons")
-	case doc.Sent >= 6 && doc.Received == 0: // its own come back, unless something drops them
+	case nearby.Sent >= 6 && nearby.Received == 0: // its own come back, unless something drops them
 		fix := "open UDP port 9050 in the firewall"
 		if open := firewall.OpenPortsCommand("9050/udp"); open != "" {
 			fix += ": " + open
 		}
 		return failedCheck("nearby", fix,
-			"%d beacons were sent and none came back: machines nearby do not find each other by themselves", doc.Sent)
+			"%d beacons were sent and none came back: machines nearby do not find each other by themselves",
+			nearby.Sent)
 	}
-	return passedCheck("nearby", "%d other peers heard", len(doc.Peers))
+	return passedCheck("nearby", "%d other peers heard", len(nearby.Peers))
 }
 
 // checkData checks the data directory, or the place where it would be made.

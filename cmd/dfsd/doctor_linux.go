@@ -84,9 +84,9 @@ func missingKernelFeatures(release string) (missing []string) {
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
 		return nil
 	}
-	for _, n := range kernelFeatures {
-		if major < n.major || (major == n.major && minor < n.minor) {
-			missing = append(missing, n.description)
+	for _, feature := range kernelFeatures {
+		if major < feature.major || (major == feature.major && minor < feature.minor) {
+			missing = append(missing, feature.description)
 		}
 	}
 	return missing
@@ -194,13 +194,13 @@ const baseDescriptors = 1024
 // checkOpenFileLimit checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the
 // hard limit counts, because Go raises the soft one.
 func checkOpenFileLimit(cfg peerconf.Config) checkResult {
-	var r unix.Rlimit
+	var limit unix.Rlimit
 	if unix.Prlimit(pidlock.HolderToSignal(filepath.Join(cfg.Data, peerdir.ServeLock)), unix.RLIMIT_NOFILE, nil,
-		&r) != nil &&
-		unix.Getrlimit(unix.RLIMIT_NOFILE, &r) != nil {
+		&limit) != nil &&
+		unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
 		return passedCheck("files", "no limit known")
 	}
-	return evaluateFileLimit(cfg, r.Max)
+	return evaluateFileLimit(cfg, limit.Max)
 }
 
 func evaluateFileLimit(cfg peerconf.Config, limit uint64) checkResult {
@@ -230,8 +230,8 @@ func checkClock() checkResult {
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
 		return failedCheck("clock", "use a kernel that has CLOCK_BOOTTIME", "leases need it: %v", err)
 	}
-	var x unix.Timex
-	if state, err := unix.Adjtimex(&x); err == nil && state == unix.TIME_ERROR {
+	var timex unix.Timex
+	if state, err := unix.Adjtimex(&timex); err == nil && state == unix.TIME_ERROR {
 		return passedCheck("clock", "runs, but is not synchronized (install chrony if the times of files matter)")
 	}
 	return passedCheck("clock", "synchronized")

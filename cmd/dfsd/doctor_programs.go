@@ -72,9 +72,9 @@ func evaluateTrusted(runtimes []runtimeStatus) checkResult {
 	if commands.Fix != "" {
 		note += " (to allow them: " + commands.Fix + ")"
 	}
-	for _, a := range runtimes {
-		if a != commands && a.Missing != "" {
-			note += "; " + a.Missing
+	for _, status := range runtimes {
+		if status != commands && status.Missing != "" {
+			note += "; " + status.Missing
 		}
 	}
 	return passedCheck("programs", "%s", note)
@@ -83,9 +83,9 @@ func evaluateTrusted(runtimes []runtimeStatus) checkResult {
 func evaluateRuntimes(runtimes []runtimeStatus, system string) checkResult {
 	if system != "linux" { // the user cannot change what these systems lack
 		var works []string
-		for _, a := range runtimes {
-			if a.Missing == "" {
-				works = append(works, a.Runtime)
+		for _, status := range runtimes {
+			if status.Missing == "" {
+				works = append(works, status.Runtime)
 			}
 		}
 		return passedCheck("programs", "these run here: %s; a sandbox for commands and python3 needs Linux",
@@ -93,18 +93,19 @@ func evaluateRuntimes(runtimes []runtimeStatus, system string) checkResult {
 	}
 
 	note := "commands and python3 run in a sandbox"
-	for _, a := range runtimes {
+	for _, status := range runtimes {
 		switch {
-		case a.Missing == "":
-		case a.Runtime == "python3":
-			note = "commands run in a sandbox; " + a.Missing
+		case status.Missing == "":
+		case status.Runtime == "python3":
+			note = "commands run in a sandbox; " + status.Missing
 		default:
-			what := a.Runtime + " programs"
-			if a.Runtime == "native" {
-				what = "commands and python3 programs"
+			programs := status.Runtime + " programs"
+			if status.Runtime == "native" {
+				programs = "commands and python3 programs"
 			}
-			return failedCheck("programs", cmp.Or(a.Fix, "run them on other peers"), "%s do not run here: %s", what,
-				a.Missing)
+			return failedCheck("programs", cmp.Or(status.Fix, "run them on other peers"), "%s do not run here: %s",
+				programs,
+				status.Missing)
 		}
 	}
 	return passedCheck("programs", "%s", note)

@@ -70,8 +70,9 @@ var timeshiftExcludes = []string{"/home/*/**", "/root/**", "/mnt/*", "/media/*",
 
 // checkTimeshift reports the directories of a peer that a rollback of the system would take along.
 func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) []checkResult {
-	var t timeshiftConfig
-	if text, err := fs.ReadFile(root, "etc/timeshift/timeshift.json"); err != nil || json.Unmarshal(text, &t) != nil {
+	var timeshift timeshiftConfig
+	if text, err := fs.ReadFile(root, "etc/timeshift/timeshift.json"); err != nil ||
+		json.Unmarshal(text, &timeshift) != nil {
 		return nil
 	}
 
@@ -87,11 +88,11 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 
 	// A nested subvolume would be worse: a rollback leaves it in a snapshot, and Timeshift deletes it with that.
 	fix := "stop the peer, move the files into a new subvolume beside @, not inside it, and mount that in their place"
-	if t.Btrfs {
-		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !t.snapshotsDir(mounts, dir) })
+	if timeshift.Btrfs {
+		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !timeshift.snapshotsDir(mounts, dir) })
 	} else { // rsync also enters the drive itself
 		dirs = slices.DeleteFunc(append(dirs, cfg.Mount), func(dir string) bool {
-			return dir == "" || !t.copiesDir(dir)
+			return dir == "" || !timeshift.copiesDir(dir)
 		})
 		fix = "in Timeshift's settings, put at the top of the filters: " + strings.Join(dirs, "/*** and ") + "/***"
 	}

@@ -54,34 +54,34 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		}
 
 		client := admin.NewClient(data)
-		st, err := client.Status(c.Context())
+		status, err := client.Status(c.Context())
 		if err != nil {
 			unsent := withPutAsideHint(refuseUnsent(data), data)
 			return errorUnlessLeft(c, data, cmp.Or(unsent, cli.Hint(err, "%s", startOrFindHint(data))))
 		}
-		if st.Self.Removed {
+		if status.Self.Removed {
 			return cli.Hint(fault.New("leave", fault.Refused, "the drive has removed this machine already"),
 				"%s", datadir.PutAsideCommand(data))
 		}
 		if !*yes {
-			if err := checkCanLeave(c.Context(), client, st); err != nil {
+			if err := checkCanLeave(c.Context(), client, status); err != nil {
 				return err
 			}
 		}
 
 		err = cli.WithProgress(c.Context(), c.ErrOrStderr(),
-			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, st.Self.ID) },
+			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, status.Self.ID) },
 			func() error { return client.Leave(c.Context()) })
-		if !st.Self.Ready {
+		if !status.Self.Ready {
 			err = withPutAsideHint(err, data)
 		}
 		if err != nil {
 			return errorUnlessLeft(c, data, err)
 		}
 
-		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", st.Self.Name, st.Cluster.Name)
-		for _, b := range st.Backups {
-			if b.Peer == st.Self.Name && b.EverySeconds > 0 {
+		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", status.Self.Name, status.Cluster.Name)
+		for _, b := range status.Backups {
+			if b.Peer == status.Self.Name && b.EverySeconds > 0 {
 				fmt.Fprintf(c.ErrOrStderr(), "warning: backup %s stops; continue it on another machine, "+
 					"with dfsd setup or dfsctl backup run\n", b.ID)
 			}
@@ -119,25 +119,25 @@ func errorUnlessLeft(c *cobra.Command, data string, err error) error {
 
 // checkCanLeave refuses if this peer relays between others now, and one of them cannot be dialled from here: probably
 // no other machine can dial it either.
-func checkCanLeave(ctx context.Context, client *admin.Client, st admin.Status) error {
+func checkCanLeave(ctx context.Context, client *admin.Client, status admin.Status) error {
 	unreachable := func(p admin.PeerStatus) bool { return p.Link == "inbound" || p.Link == "relayed" }
-	if !slices.ContainsFunc(st.Peers, unreachable) {
+	if !slices.ContainsFunc(status.Peers, unreachable) {
 		return nil
 	}
 
 	var relayed []string
-	found := false
-	for _, p := range st.Peers {
-		if p.ID == st.Self.ID {
+	anyUnreachable := false
+	for _, p := range status.Peers {
+		if p.ID == status.Self.ID {
 			continue
 		}
-		if i, err := client.PeerInfo(ctx, p.ID); err == nil && i.RelayedNow > 0 {
+		if info, err := client.PeerInfo(ctx, p.ID); err == nil && info.RelayedNow > 0 {
 			relayed = append(relayed, p.Name)
-			found = found || unreachable(p)
+			anyUnreachable = anyUnreachable || unreachable(p)
 		}
 	}
 
-	if !found || len(relayed) < 2 {
+	if !anyUnreachable || len(relayed) < 2 {
 		return nil
 	}
 	return cli.Hint(fault.New("leave", fault.Refused,

@@ -51,8 +51,8 @@ func putAside(c *cobra.Command, data string, yes bool) error {
 		keepNames = append(keepNames, top)
 	}
 
-	_, name, _ := peerdir.Identity(data).Cluster() // an interrupted run may have moved it
-	old, err := datadir.PutAside(data, cmp.Or(name, "drive")+time.Now().Format("-20060102-150405"), keepNames)
+	_, clusterName, _ := peerdir.Identity(data).Cluster() // an interrupted run may have moved it
+	old, err := datadir.PutAside(data, cmp.Or(clusterName, "drive")+time.Now().Format("-20060102-150405"), keepNames)
 	if err != nil {
 		return err
 	}
@@ -79,8 +79,8 @@ func checkCanPutAside(c *cobra.Command, data string, yes bool) error {
 		return nil
 	}
 
-	u := client.UnsentFiles(c.Context())
-	fmt.Fprintln(c.OutOrStdout(), u.Describe(len(u.Paths)))
+	unsent := client.UnsentFiles(c.Context())
+	fmt.Fprintln(c.OutOrStdout(), unsent.Describe(len(unsent.Paths)))
 	return cli.Hint(fault.New("leave", fault.Refused, "nothing has changed yet; this machine's part of the drive "+
 		"would move to %s", filepath.Join(data, datadir.OldDrives)), "%s --yes", datadir.PutAsideCommand(data))
 }
@@ -91,10 +91,11 @@ func describeOldDrive(c *cobra.Command, old string) {
 		fmt.Fprintln(c.OutOrStdout(), cli.PrintableText(fmt.Sprintf(format, args...)))
 	}
 	printLine("The old drive and its settings are now in %s. Nothing was deleted.", old)
-	u, err := salvage.UnsentOfStopped(c.Context(), salvage.Options{Data: []string{old}, To: old + ".scratch",
-		Parts: node.StateParts(), Unlock: (&identityUnlocker{c: c}).unlock})
+	unsent, err := salvage.UnsentOfStopped(c.Context(), salvage.Options{Data: []string{old}, To: old + ".scratch",
+		Parts: node.StateParts(), Unlock: (&identityUnlocker{cmd: c}).unlock})
 	printLine("%s",
-		admin.UnsentFiles{Paths: u.Paths, Files: u.Files, Unsure: u.Unsure || err != nil}.Describe(len(u.Paths)))
+		admin.UnsentFiles{Paths: unsent.Paths, Files: unsent.Files,
+			Unsure: unsent.Unsure || err != nil}.Describe(len(unsent.Paths)))
 	printLine("To copy its files out: dfsd salvage %s --to DIR", cli.ShellQuote(old))
 	if locked, _ := peerdir.Identity(old).Locked(); locked {
 		printLine(

@@ -57,43 +57,43 @@ The peer must be stopped when its key is locked for the first time, and for --re
 				data)
 		}
 
-		l, err := newKeyLockChange(c, data)
+		change, err := newKeyLockChange(c, data)
 		if err != nil {
 			return err
 		}
-		defer l.release()
+		defer change.release()
 		if *remove {
-			return l.removeLock()
+			return change.removeLock()
 		}
-		return l.setSecret(*file, *only)
+		return change.setSecret(*file, *only)
 	}
 	return c
 }
 
 // keyLockChange is one change of an identity's lock.
 type keyLockChange struct {
-	c         *cobra.Command
-	data      string
-	dir       identity.Dir
-	locked    bool
-	cfg       peerconf.Config
-	heldLocks []*pidlock.Lock
-	prompter  *passphrasePrompter
-	current   unlockSecret // the present passphrase, if a pipe had it together with the new one
+	cmd         *cobra.Command
+	dataDir     string
+	identityDir identity.Dir
+	locked      bool
+	cfg         peerconf.Config
+	heldLocks   []*pidlock.Lock
+	prompter    *passphrasePrompter
+	current     unlockSecret // the present passphrase, if a pipe had it together with the new one
 }
 
 func newKeyLockChange(c *cobra.Command, data string) (*keyLockChange, error) {
-	l := &keyLockChange{c: c, data: data, dir: peerdir.Identity(data), prompter: newPrompter(c)}
+	l := &keyLockChange{cmd: c, dataDir: data, identityDir: peerdir.Identity(data), prompter: newPrompter(c)}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
-	l.locked, err = l.dir.Locked()
+	l.locked, err = l.identityDir.Locked()
 	if err != nil {
 		return nil, err
 	}
-	return l, l.takeLock(filepath.Join(l.dir.Path, "change.lock"), "dfsd lock, once the other one has ended")
+	return l, l.takeLock(filepath.Join(l.identityDir.Path, "change.lock"), "dfsd lock, once the other one has ended")
 }
 
 // takeLock takes a lock until the end of the change.
@@ -118,7 +118,8 @@ func (l *keyLockChange) release() {
 // requireStopped makes sure that no process runs the peer while the files change: it would not know their key.
 func (l *keyLockChange) requireStopped() error {
 	for _, name := range []string{peerconf.UpLock, peerdir.ServeLock} {
-		if err := l.takeLock(filepath.Join(l.data, name), "dfsd stop --data "+l.data+", then try again"); err != nil {
+		if err := l.takeLock(filepath.Join(l.dataDir, name),
+			"dfsd stop --data "+l.dataDir+", then try again"); err != nil {
 			return err
 		}
 	}
@@ -128,12 +129,12 @@ func (l *keyLockChange) requireStopped() error {
 // openKey finds the key of a locked identity: with the present passphrase if a pipe had it, or else with the key file
 // if that is there, or else it asks for the passphrase. It cannot ask a pipe that has ended.
 func (l *keyLockChange) openKey(pipeEnded bool) (slots keylock.Slots, err error) {
-	if slots, err = readKeySlots(l.dir); err != nil {
+	if slots, err = readKeySlots(l.identityDir); err != nil {
 		return slots, err
 	}
 	if l.current.kind == "" {
 		if s, err := configuredSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.kind != "" {
-			l.dir.Lock, err = s.open(slots)
+			l.identityDir.Lock, err = s.open(slots)
 			if err == nil {
 				return slots, nil
 			}
@@ -158,7 +159,7 @@ func (l *keyLockChange) openKey(pipeEnded bool) (slots keylock.Slots, err error)
 		}
 	}
 
-	l.dir.Lock, err = openIdentity(l.dir, l.current)
+	l.identityDir.Lock, err = openIdentity(l.identityDir, l.current)
 	return slots, err
 }
 
@@ -188,7 +189,7 @@ this peer stays off until somebody types "dfsd up --unlock". A key file avoids t
 // setSecret adds or changes a way to open the key, and locks the identity if it is not locked yet.
 func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 	if file == "" && (!l.locked || only) {
-		fmt.Fprint(l.c.ErrOrStderr(), noStartWarning)
+		fmt.Fprint(l.cmd.ErrOrStderr(), noStartWarning)
 	}
 	if !l.locked {
 		if err := l.requireStopped(); err != nil {
@@ -196,16 +197,16 @@ func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 		}
 	}
 
-	var s unlockSecret
+	var secret unlockSecret
 	if file != "" {
 		if file, err = filepath.Abs(file); err == nil {
 			err = checkKeyLocation(l.cfg, file, false)
 		}
 		if err == nil {
-			s, err = readKeyFile(file, "")
+			secret, err = readKeyFile(file, "")
 		}
 	} else if l.prompter.tty == nil {
-		s, err = l.readPipedPassphrase()
+		secret, err = l.readPipedPassphrase()
 	}
 	if err != nil {
 		return err
@@ -213,51 +214,51 @@ func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 
 	var slots keylock.Slots
 	if l.locked {
-		slots, err = l.openKey(s.kind == keylock.Passphrase)
+		slots, err = l.openKey(secret.kind == keylock.Passphrase)
 	} else {
-		l.dir.Lock = keylock.NewKey()
+		l.identityDir.Lock = keylock.NewKey()
 	}
-	if err == nil && s.kind == "" {
-		s, err = l.prompter.ask(newPassphrasePrompts...)
+	if err == nil && secret.kind == "" {
+		secret, err = l.prompter.ask(newPassphrasePrompts...)
 	}
 	l.prompter.restore()
 	if err != nil {
 		return err
 	}
 
-	summary := secretChangeText(slots, s)
+	summary := secretChangeText(slots, secret)
 	if only {
 		slots = keylock.Slots{}
 	}
-	slots = slots.With(l.dir.Lock, s.kind, s.text, keyLockCost, time.Now())
+	slots = slots.With(l.identityDir.Lock, secret.kind, secret.text, keyLockCost, time.Now())
 
 	// The slots are saved first: files that are encrypted with an unsaved key could never be opened.
-	if err := l.dir.SaveSlots(slots); err != nil {
+	if err := l.identityDir.SaveSlots(slots); err != nil {
 		return err
 	}
 	if !l.locked {
-		if err := l.dir.Relock(true); err != nil {
+		if err := l.identityDir.Relock(true); err != nil {
 			return err
 		}
 	}
 
-	if s.kind == keylock.KeyFile || only {
+	if secret.kind == keylock.KeyFile || only {
 		if err := l.rememberKeyFile(file); err != nil {
 			return err
 		}
 	}
 
-	fmt.Fprintf(l.c.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", summary,
-		l.dir.Path, secretKindsText(slots), peerconf.StartCommand(l.data))
+	fmt.Fprintf(l.cmd.OutOrStdout(), "%s: the private key in %s is locked with %s\nto start the peer: %s\n", summary,
+		l.identityDir.Path, secretKindsText(slots), peerconf.StartCommand(l.dataDir))
 	l.warnOfOldDrives()
 	return nil
 }
 
 // warnOfOldDrives names the drives that were put aside without a lock. They often have the same files.
 func (l *keyLockChange) warnOfOldDrives() {
-	for _, old := range datadir.OldDrivesIn(l.data) {
+	for _, old := range datadir.OldDrivesIn(l.dataDir) {
 		if locked, _ := peerdir.Identity(old).Locked(); !locked && peerdir.HasIdentity(old) {
-			fmt.Fprintf(l.c.ErrOrStderr(), "warning: a thief could still read the files of an old drive; "+
+			fmt.Fprintf(l.cmd.ErrOrStderr(), "warning: a thief could still read the files of an old drive; "+
 				"to lock that too: dfsd lock --data %s\n", cli.ShellQuote(old))
 		}
 	}
@@ -265,8 +266,8 @@ func (l *keyLockChange) warnOfOldDrives() {
 
 func (l *keyLockChange) removeLock() error {
 	if !l.locked {
-		return cli.Hint(fault.New("lock", fault.Invalid, "the private key in %s is not locked", l.dir.Path),
-			"dfsd lock --data %s", l.data)
+		return cli.Hint(fault.New("lock", fault.Invalid, "the private key in %s is not locked", l.identityDir.Path),
+			"dfsd lock --data %s", l.dataDir)
 	}
 	if err := l.requireStopped(); err != nil {
 		return err
@@ -276,20 +277,21 @@ func (l *keyLockChange) removeLock() error {
 	}
 
 	l.prompter.restore()
-	if err := l.dir.Relock(false); err != nil {
+	if err := l.identityDir.Relock(false); err != nil {
 		return err
 	}
 	if err := l.rememberKeyFile(""); err != nil {
 		return err
 	}
-	fmt.Fprintf(l.c.OutOrStdout(), "the private key in %s is not locked any more\n", cli.Printable(l.dir.Path))
+	fmt.Fprintf(l.cmd.OutOrStdout(), "the private key in %s is not locked any more\n",
+		cli.Printable(l.identityDir.Path))
 	return nil
 }
 
 // rememberKeyFile makes the next starts use a key file; "" means none.
 func (l *keyLockChange) rememberKeyFile(file string) error {
 	const name = "unlock-file"
-	flags, err := peerconf.RememberedFlags(l.data)
+	flags, err := peerconf.RememberedFlags(l.dataDir)
 	if err != nil {
 		return err
 	}
@@ -298,14 +300,14 @@ func (l *keyLockChange) rememberKeyFile(file string) error {
 	if file != "" {
 		flags[name] = file
 	}
-	if err := peerconf.RememberFlags(l.data, flags); err != nil {
+	if err := peerconf.RememberFlags(l.dataDir, flags); err != nil {
 		return err
 	}
 
 	// The environment and dfsd.toml override the remembered flags, and may still name another key file.
-	effective, _, err := peerconf.Resolve(l.data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	effective, _, err := peerconf.Resolve(l.dataDir, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil && effective.UnlockFile != file {
-		fmt.Fprintf(l.c.OutOrStdout(), "change %s in dfsd.toml or in the environment, which say %s\n", name,
+		fmt.Fprintf(l.cmd.OutOrStdout(), "change %s in dfsd.toml or in the environment, which say %s\n", name,
 			effective.UnlockFile)
 	}
 	return err

@@ -26,46 +26,46 @@ func compareLogins(ctx context.Context, data string) (admin.Logins, error) {
 
 // checkLogins asks the running daemon whether numbers mean the same people on all peers.
 func checkLogins(ctx context.Context, data string) checkResult {
-	doc, err := compareLogins(ctx, data)
+	logins, err := compareLogins(ctx, data)
 	switch {
 	case err != nil:
 		return passedCheck("logins", "unknown: %v", err)
-	case len(doc.Conflicts) > 0:
-		return failedCheck("logins", fixesText(doc.Fixes)+forgetText(doc.Conflicts), "%s", loginsText(doc))
+	case len(logins.Conflicts) > 0:
+		return failedCheck("logins", fixesText(logins.Fixes)+forgetText(logins.Conflicts), "%s", loginsText(logins))
 	}
-	return passedCheck("logins", "%s", cmp.Or(loginsText(doc), "names and numbers agree on all peers"))
+	return passedCheck("logins", "%s", cmp.Or(loginsText(logins), "names and numbers agree on all peers"))
 }
 
 // loginsWarning returns the lines about logins for a peer that has joined, or "" if all is well.
 func loginsWarning(ctx context.Context, data string) string {
-	doc, err := compareLogins(ctx, data)
-	switch text := cli.PrintableText(loginsText(doc)); {
+	logins, err := compareLogins(ctx, data)
+	switch text := cli.PrintableText(loginsText(logins)); {
 	case err != nil:
 		return "note: the logins were not compared with those of the other peers (dfsd doctor)\n"
-	case len(doc.Conflicts) > 0:
-		return fmt.Sprintf("warning: %s\nnext: %s\n", text, cli.PrintableText(fixesText(doc.Fixes)))
+	case len(logins.Conflicts) > 0:
+		return fmt.Sprintf("warning: %s\nnext: %s\n", text, cli.PrintableText(fixesText(logins.Fixes)))
 	case text != "":
 		return "note: " + text + "\n"
 	}
 	return ""
 }
 
-func loginsText(doc admin.Logins) string {
+func loginsText(logins admin.Logins) string {
 	var parts []string
-	for _, c := range doc.Conflicts[:min(len(doc.Conflicts), conflictsShownMax)] {
+	for _, c := range logins.Conflicts[:min(len(logins.Conflicts), conflictsShownMax)] {
 		parts = append(parts, c.Text)
 	}
-	if more := len(doc.Conflicts) - conflictsShownMax; more > 0 {
+	if more := len(logins.Conflicts) - conflictsShownMax; more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}
 
 	if len(parts) > 0 {
 		parts[0] = "files belong to numbers, but " + parts[0]
-	} else if doc.LockedOut != "" {
-		parts = append(parts, doc.LockedOut)
+	} else if logins.LockedOut != "" {
+		parts = append(parts, logins.LockedOut)
 	}
-	if len(doc.Unknown) > 0 {
-		parts = append(parts, "the logins of "+strings.Join(doc.Unknown, ", ")+
+	if len(logins.Unknown) > 0 {
+		parts = append(parts, "the logins of "+strings.Join(logins.Unknown, ", ")+
 			" are unknown; dfsd doctor compares them when all peers run and are updated")
 	}
 	return strings.Join(parts, "; ")

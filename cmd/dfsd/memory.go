@@ -49,24 +49,24 @@ func (h heapStats) memoryLimit() int64 { return max(heapLimitMin, h.live+h.headr
 // makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's
 // environment take precedence.
 func boundHeap(ctx context.Context, env peerconf.EnvLookup) {
-	_, ownGrowth := env("GOGC")
-	_, ownLimit := env("GOMEMLIMIT")
-	if !ownGrowth {
+	_, userSetGrowth := env("GOGC")
+	_, userSetLimit := env("GOMEMLIMIT")
+	if !userSetGrowth {
 		debug.SetGCPercent(heapGrowth)
 	}
-	if !ownLimit {
+	if !userSetLimit {
 		debug.SetMemoryLimit(heapLimitMin)
 	}
 
 	afterCollections(ctx, func() {
-		s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}}
-		metrics.Read(s)
-		h := heapStats{int64(s[0].Value.Uint64()), int64(s[1].Value.Uint64())}
-		if !ownGrowth {
-			debug.SetGCPercent(h.gcPercent())
+		samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}}
+		metrics.Read(samples)
+		stats := heapStats{int64(samples[0].Value.Uint64()), int64(samples[1].Value.Uint64())}
+		if !userSetGrowth {
+			debug.SetGCPercent(stats.gcPercent())
 		}
-		if !ownLimit {
-			debug.SetMemoryLimit(h.memoryLimit())
+		if !userSetLimit {
+			debug.SetMemoryLimit(stats.memoryLimit())
 		}
 	})
 }

@@ -167,17 +167,17 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 		return err
 	}
 
-	serves := make(chan error, 1)
+	ready := make(chan error, 1)
 	go func() {
 		_, err := supervisor.AwaitReady(ctx, admin.NewClient(data), os.Stderr, func(bool) {})
-		serves <- err
+		ready <- err
 	}()
 	select {
 	case err = <-ended:
 		cancel()
-		<-serves
+		<-ready
 		return err
-	case err = <-serves:
+	case err = <-ready:
 	}
 
 	switch current := liveMountPoint(data); {
@@ -201,8 +201,8 @@ func awaitMount(ctx context.Context, data string) string {
 	tick := time.NewTicker(upsocket.ReadyPollInterval)
 	defer tick.Stop()
 	for {
-		if at := liveMountPoint(data); at != "" {
-			return at
+		if point := liveMountPoint(data); point != "" {
+			return point
 		}
 		if st, err := client.Status(ctx); err == nil && (st.Self.Unmounted || st.Self.Mount == "") {
 			return ""
@@ -216,8 +216,8 @@ func awaitMount(ctx context.Context, data string) string {
 // liveMountPoint is mountPointOf without dead mounts. Before Linux 6.5 the mount of a crashed daemon stays beneath the
 // next one, and umount uncovers it.
 func liveMountPoint(data string) string {
-	if at := mountPointOf(data); at != "" && !mounttab.IsDead(at) {
-		return at
+	if point := mountPointOf(data); point != "" && !mounttab.IsDead(point) {
+		return point
 	}
 	return ""
 }

@@ -56,24 +56,24 @@ func describeClusters(peersSeen []discover.NearbyPeer) (lines []string) {
 	const namesMax = 8 // peers named for one cluster
 	peers := map[[16]byte][]string{}
 	var order []discover.NearbyPeer
-	for _, h := range peersSeen {
-		if peers[h.Cluster] == nil {
-			order = append(order, h)
+	for _, seen := range peersSeen {
+		if peers[seen.Cluster] == nil {
+			order = append(order, seen)
 		}
 		addr := ""
-		if i := slices.IndexFunc(h.At, func(a string) bool { return !strings.Contains(a, "%") }); i >= 0 {
-			addr = " (" + h.At[i] + ")" // people do not know their machines by link-local addresses
+		if i := slices.IndexFunc(seen.At, func(a string) bool { return !strings.Contains(a, "%") }); i >= 0 {
+			addr = " (" + seen.At[i] + ")" // people do not know their machines by link-local addresses
 		}
-		peers[h.Cluster] = append(peers[h.Cluster], cli.Printable(h.PeerName)+addr)
+		peers[seen.Cluster] = append(peers[seen.Cluster], cli.Printable(seen.PeerName)+addr)
 	}
 
-	for _, h := range order {
-		names := peers[h.Cluster]
+	for _, seen := range order {
+		names := peers[seen.Cluster]
 		more := ""
 		if len(names) > namesMax {
 			names, more = names[:namesMax], fmt.Sprintf(" and %d more", len(names)-namesMax)
 		}
-		lines = append(lines, cli.Printable(h.Name)+": "+strings.Join(names, ", ")+more)
+		lines = append(lines, cli.Printable(seen.Name)+": "+strings.Join(names, ", ")+more)
 	}
 	return lines
 }

@@ -31,11 +31,11 @@ type passphrasePrompter struct {
 }
 
 func newPrompter(c *cobra.Command) *passphrasePrompter {
-	d := &passphrasePrompter{ctx: c.Context(), in: c.InOrStdin(), out: c.ErrOrStderr()}
-	if f, ok := d.in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		d.tty = f
+	prompter := &passphrasePrompter{ctx: c.Context(), in: c.InOrStdin(), out: c.ErrOrStderr()}
+	if f, ok := prompter.in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		prompter.tty = f
 	}
-	return d
+	return prompter
 }
 
 // restore restores the terminal. It may be called again.

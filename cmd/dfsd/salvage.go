@@ -37,28 +37,28 @@ that list in DIR. The exit code is then 6.`,
 		Args: cobra.MinimumNArgs(1),
 	}
 
-	f := c.Flags()
-	to := peerconf.PathFlag(f, "to", "", "a new or empty directory for the files")
-	only := f.String("only", "", "copy only this directory of the drive, such as /photos")
-	from := peerconf.PathFlag(f, "metadata-from", "",
+	flags := c.Flags()
+	to := peerconf.PathFlag(flags, "to", "", "a new or empty directory for the files")
+	only := flags.String("only", "", "copy only this directory of the drive, such as /photos")
+	from := peerconf.PathFlag(flags, "metadata-from", "",
 		"use only the metadata of this DATA, or of a directory in its aside/")
-	prompts := f.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
-	files := f.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
-	trash := f.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
-	asJSON := f.Bool("json", false, "as JSON")
+	prompts := flags.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
+	files := flags.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
+	trash := flags.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
+	asJSON := flags.Bool("json", false, "as JSON")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *to == "" {
 			return fault.New("salvage", fault.Invalid, "--to is missing")
 		}
 
-		keys := &identityUnlocker{c: c, mayPrompt: *prompts}
+		unlocker := &identityUnlocker{cmd: c, mayPrompt: *prompts}
 		for _, file := range *files {
 			s, err := readKeyFile(file, "name the key file that the peer was locked with")
 			if err != nil {
 				return err
 			}
-			keys.secrets = append(keys.secrets, s)
+			unlocker.secrets = append(unlocker.secrets, s)
 		}
 
 		progress := &salvageProgress{out: c.ErrOrStderr()}
@@ -66,20 +66,21 @@ that list in DIR. The exit code is then 6.`,
 			progress.terminal = cli.IsTerminal(f)
 		}
 
-		local, _ := peerconf.ExistingData(f, os.LookupEnv) // salvage needs no peer here
-		r, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
-			Parts: node.StateParts(), Unlock: keys.unlock, Progress: progress.show, Trash: *trash, LocalPeer: local})
+		local, _ := peerconf.ExistingData(flags, os.LookupEnv) // salvage needs no peer here
+		report, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
+			Parts: node.StateParts(), Unlock: unlocker.unlock, Progress: progress.show, Trash: *trash,
+			LocalPeer: local})
 		progress.end()
 		if err != nil {
 			return err
 		}
 
 		if *asJSON {
-			err = json.NewEncoder(c.OutOrStdout()).Encode(r)
+			err = json.NewEncoder(c.OutOrStdout()).Encode(report)
 		} else {
-			printSalvageReport(c.OutOrStdout(), r, *to)
+			printSalvageReport(c.OutOrStdout(), report, *to)
 		}
-		if err == nil && !r.Whole() {
+		if err == nil && !report.Whole() {
 			err = cli.ExitError(cli.Degraded)
 		}
 		return err
@@ -87,43 +88,44 @@ that list in DIR. The exit code is then 6.`,
 	return c
 }
 
-func printSalvageReport(w io.Writer, r salvage.Report, to string) {
+func printSalvageReport(w io.Writer, report salvage.Report, to string) {
 	const lossesShown, rangesShown = 100, 3
 	result := "nothing is missing"
-	switch n := len(r.Missing); {
-	case len(r.OtherHistories) > 0:
+	switch n := len(report.Missing); {
+	case len(report.OtherHistories) > 0:
 		result = "the drive has another history, whose files are missing"
 	case n == 1:
 		result = "1 file is missing or partial"
 	case n > 1:
 		result = fmt.Sprintf("%d files are missing or partial", n)
-	case !r.Whole():
+	case !report.Whole():
 		result = "later changes may be missing"
 	}
 
-	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", countText(r.Files, "file", "files"),
-		countText(r.Directories, "directory", "directories"), cluster.FormatBytes(r.Bytes), cli.Printable(to), result)
-	if !r.Changed.IsZero() {
-		fmt.Fprintf(w, "the last change in them is from %s\n", r.Changed.Local().Format(time.DateTime))
+	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", countText(report.Files, "file", "files"),
+		countText(report.Directories, "directory", "directories"), cluster.FormatBytes(report.Bytes), cli.Printable(to),
+		result)
+	if !report.Changed.IsZero() {
+		fmt.Fprintf(w, "the last change in them is from %s\n", report.Changed.Local().Format(time.DateTime))
 	}
 
-	more := len(r.Missing) - lossesShown
-	r.Missing = r.Missing[:min(len(r.Missing), lossesShown)]
-	r.WriteList(w, rangesShown)
+	more := len(report.Missing) - lossesShown
+	report.Missing = report.Missing[:min(len(report.Missing), lossesShown)]
+	report.WriteList(w, rangesShown)
 	if more > 0 {
 		fmt.Fprintf(w, "and %d more files\n", more)
 	}
 
-	for _, note := range r.Notes {
+	for _, note := range report.Notes {
 		fmt.Fprintln(w, "note:", cli.PrintableText(note))
 	}
-	for _, s := range r.FarStates {
+	for _, s := range report.FarStates {
 		fmt.Fprintf(w, "the far copy also has the files as they were at %s: run again with another --to, and "+
 			"--only %s\n", s.Time.Local().Format(time.DateTime), s.Path)
 	}
-	if r.List != "" {
+	if report.List != "" {
 		fmt.Fprintf(w, "next: keep the data directories, and run again if you find others; the list is in %s\n",
-			cli.Printable(r.List))
+			cli.Printable(report.List))
 	}
 }
 
@@ -136,7 +138,7 @@ func countText(n int64, one, many string) string {
 
 // identityUnlocker opens the locked identities of several peers, which often have the same secret.
 type identityUnlocker struct {
-	c         *cobra.Command
+	cmd       *cobra.Command
 	mayPrompt bool
 	secrets   []unlockSecret
 }
@@ -156,7 +158,7 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 	if !u.mayPrompt {
 		return keylock.Key{}, fault.Locked
 	}
-	prompter := newPrompter(u.c)
+	prompter := newPrompter(u.cmd)
 	defer prompter.restore()
 	s, err := prompter.ask("passphrase of " + data + ": ")
 	if fault.KindOf(err) == fault.Invalid { // none was typed

@@ -46,7 +46,7 @@ func serveCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
-		link := holder.Dial()
+		holderLink := holder.Dial()
 		cfg, err := readServeConfig(c, *supervised, stop)
 		if err != nil {
 			return err
@@ -56,7 +56,7 @@ func serveCommand() *cobra.Command {
 		boundHeap(ctx, os.LookupEnv)
 		cfg.Version = cli.Version
 		cfg.KeepMount = *supervised
-		cfg.Holder = link
+		cfg.Holder = holderLink
 		cfg.OldKernel = os.Getenv("DFS_FORCE_OLD_KERNEL") == "1"
 		cfg.OldFiles = os.Getenv("DFS_FORCE_OLD_FILES") == "1"
 		if err := readTuning(&cfg, os.LookupEnv); err != nil {
@@ -130,7 +130,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	}
 
 	cfg.Opening = server.SetOpening
-	d, err := newDaemon(ctx, cfg, log)
+	daemon, err := newDaemon(ctx, cfg, log)
 	if err != nil {
 		server.Close()
 		if ctx.Err() != nil && errors.Is(err, segment.ErrStopped) {
@@ -146,15 +146,15 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	serverCtx, endServer := context.WithCancel(context.WithoutCancel(ctx))
 	serverEnded := make(chan error, 1)
 	go func() {
-		err := server.Run(serverCtx, d)
+		err := server.Run(serverCtx, daemon)
 		serverEnded <- err
 		end(err) // a failure is no request to unmount
 	}()
 
 	peerEnded := make(chan error, 1)
-	go func() { peerEnded <- d.Run(ctx) }()
+	go func() { peerEnded <- daemon.Run(ctx) }()
 
-	lastReport := startStopReports(ctx, d, cfg.Data, log)
+	lastReport := startStopReports(ctx, daemon, cfg.Data, log)
 	err = awaitPeerEnd(ctx, peerEnded, cfg, log)
 	if loss := lastReport(); err == nil && !cfg.KeepMount { // a supervisor reads the report, and restarts after errors
 		err = loss

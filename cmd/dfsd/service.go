@@ -172,7 +172,7 @@ func prepareService(c *cobra.Command, data, token, main string) (undo func() boo
 	}
 
 	known := peerconf.IsKnownPeer(data)
-	before, err := peerconf.RememberedFlags(data)
+	previousFlags, err := peerconf.RememberedFlags(data)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +184,7 @@ func prepareService(c *cobra.Command, data, token, main string) (undo func() boo
 
 	return func() bool {
 		if known {
-			return peerconf.RememberFlags(data, before) == nil
+			return peerconf.RememberFlags(data, previousFlags) == nil
 		}
 		if !peerdir.HasIdentity(data) { // otherwise the flags were good enough to create a peer
 			// the next install replaces both

@@ -76,7 +76,7 @@ func installService(c *cobra.Command, token string) error {
 		}
 	}
 
-	st, err := manager.startAndWait(c.Context(), verb, data, c.ErrOrStderr())
+	status, err := manager.startAndWait(c.Context(), verb, data, c.ErrOrStderr())
 	if err != nil {
 		reason := manager.Reason(c.Context(), began)
 		switch now, _ := manager.Properties(c.Context()); {
@@ -95,11 +95,11 @@ func installService(c *cobra.Command, token string) error {
 	}
 
 	fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n",
-		st.Self.Name, st.Cluster.Name, data)
-	if st.Self.Mount != "" {
-		fmt.Fprintf(c.OutOrStdout(), "mounted  %s\n", st.Self.Mount)
+		status.Self.Name, status.Cluster.Name, data)
+	if status.Self.Mount != "" {
+		fmt.Fprintf(c.OutOrStdout(), "mounted  %s\n", status.Self.Mount)
 	}
-	if st.Self.Ready {
+	if status.Self.Ready {
 		fmt.Fprint(c.OutOrStdout(), loginsWarning(c.Context(), data))
 	}
 	if !manager.Lingers() {
@@ -269,14 +269,14 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 
 	installed := props["LoadState"] == "loaded"
 	active := props["ActiveState"]
-	boot := isUnitEnabled(props)
+	startsAtBoot := isUnitEnabled(props)
 	if asJSON {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": installed,
 			"state":          active,
-			"starts_at_boot": boot, "unit": props["FragmentPath"]})
+			"starts_at_boot": startsAtBoot, "unit": props["FragmentPath"]})
 	} else if installed {
 		when := "starts with the machine"
-		if !boot {
+		if !startsAtBoot {
 			when = "does not start with the machine"
 		}
 		_, err = fmt.Fprintf(c.OutOrStdout(), "%s; %s (%s)\n", active, when, props["FragmentPath"])

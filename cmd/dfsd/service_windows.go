@@ -316,7 +316,7 @@ func removeService(c *cobra.Command) error {
 func serviceStatus(c *cobra.Command, asJSON bool) error {
 	return withService(c, func(_ *mgr.Mgr, s *mgr.Service) error {
 		state := "not installed"
-		boot := false
+		startsAtBoot := false
 		if s != nil {
 			st, err := s.Query()
 			if err != nil {
@@ -326,7 +326,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 			if err != nil {
 				return fault.WrapKind("service", fault.Other, err)
 			}
-			boot = cfg.StartType == mgr.StartAutomatic
+			startsAtBoot = cfg.StartType == mgr.StartAutomatic
 			state = map[svc.State]string{svc.Running: "active", svc.StartPending: "activating",
 				svc.StopPending: "deactivating"}[st.State]
 			state = cmp.Or(state, "inactive")
@@ -334,7 +334,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 
 		if asJSON {
 			if err := json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": s != nil,
-				"state": state, "starts_at_boot": boot, "unit": serviceName}); err != nil {
+				"state": state, "starts_at_boot": startsAtBoot, "unit": serviceName}); err != nil {
 				return err
 			}
 		} else {

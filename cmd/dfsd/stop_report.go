@@ -36,11 +36,11 @@ func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logg
 			_ = peerdir.StopReport(d.Remainder()).Save(data)
 		}
 
-		s := peerdir.StopReport(d.Remainder())
-		if err := s.Save(data); err != nil {
+		report := peerdir.StopReport(d.Remainder())
+		if err := report.Save(data); err != nil {
 			log.Warn("cannot record the outcome of the stop", "err", err)
 		}
-		final <- s
+		final <- report
 	}()
 
 	return func() error {
@@ -65,12 +65,12 @@ func unsealedError(data string) error {
 // printStopOutcome says which changes a stopped peer keeps for its next start. It returns an error if it may have lost
 // some.
 func printStopOutcome(out io.Writer, data string) error {
-	s, ok := peerdir.ReadStopReport(data)
-	if s.Sealed && s.UnsentText() != "" {
+	report, ok := peerdir.ReadStopReport(data)
+	if report.Sealed && report.UnsentText() != "" {
 		fmt.Fprintf(out, "note: %s are not sent yet; they are safe on this machine, and its next start sends them\n",
-			s.UnsentText())
+			report.UnsentText())
 	}
-	if err := s.LossError(data); err != nil || !ok || s.Sealed {
+	if err := report.LossError(data); err != nil || !ok || report.Sealed {
 		return err
 	}
 	return unsealedError(data)

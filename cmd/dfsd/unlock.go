@@ -38,73 +38,75 @@ type unlockSecret struct {
 // unlockIdentity returns the key of the identity in cfg.Data, or zero if it is not locked. With prompt it asks for a
 // passphrase; otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if
 // either was given.
-func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, fresh bool) (k keylock.Key, err error) {
-	d := peerdir.Identity(cfg.Data)
-	locked, err := d.Locked()
+func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, fresh bool) (key keylock.Key, err error) {
+	identityDir := peerdir.Identity(cfg.Data)
+	locked, err := identityDir.Locked()
 	if err != nil {
-		return k, err
+		return key, err
 	}
 
 	if !locked && fresh && datadir.HasPeerData(cfg.Data) {
-		return k, nil // the daemon reports the missing identity; new slots would replace those that open it
+		return key, nil // the daemon reports the missing identity; new slots would replace those that open it
 	}
 	if !locked && !fresh {
 		if prompt {
-			return k, cli.Hint(fault.New("unlock", fault.Invalid, "the private key in %s is not locked", d.Path),
-				"dfsd lock --data %s", cfg.Data)
+			return key,
+				cli.Hint(fault.New("unlock", fault.Invalid, "the private key in %s is not locked", identityDir.Path),
+					"dfsd lock --data %s", cfg.Data)
 		}
-		return k, nil
+		return key, nil
 	}
 
-	var s unlockSecret
+	var secret unlockSecret
 	prompter := newPrompter(c)
 	switch {
 	case prompt && locked:
-		s, err = prompter.ask("passphrase: ")
+		secret, err = prompter.ask("passphrase: ")
 	case prompt:
-		s, err = prompter.ask(newPassphrasePrompts...)
+		secret, err = prompter.ask(newPassphrasePrompts...)
 	default:
 		next := ""
 		if locked {
-			next = missingKeyFileHint(d, cfg.Data)
+			next = missingKeyFileHint(identityDir, cfg.Data)
 		}
-		s, err = configuredSecret(cfg.UnlockFile, next, os.LookupEnv)
+		secret, err = configuredSecret(cfg.UnlockFile, next, os.LookupEnv)
 	}
 	prompter.restore()
 
 	switch {
 	case err != nil:
-		return k, err
-	case locked && s.kind == "":
-		return k, cli.Hint(fault.New("unlock", fault.Refused,
-			"the private key in %s is locked, and no passphrase was given", d.Path),
+		return key, err
+	case locked && secret.kind == "":
+		return key, cli.Hint(fault.New("unlock", fault.Refused,
+			"the private key in %s is locked, and no passphrase was given", identityDir.Path),
 			"dfsd up --data %s --unlock; a service needs --unlock-file or the credential %s", cfg.Data, credentialName)
 	case locked:
-		d.Lock, err = openIdentity(d, s)
+		identityDir.Lock, err = openIdentity(identityDir, secret)
 		if err != nil {
-			return k, err
+			return key, err
 		}
-		return d.Lock, d.Relock(true) // an interrupted "dfsd lock" may have left a part
-	case s.kind == "":
-		return k, nil
+		return identityDir.Lock, identityDir.Relock(true) // an interrupted "dfsd lock" may have left a part
+	case secret.kind == "":
+		return key, nil
 	}
 
-	k = keylock.NewKey()
-	return k, d.SaveSlots(keylock.Slots{}.With(k, s.kind, s.text, keyLockCost, time.Now()))
+	key = keylock.NewKey()
+	return key, identityDir.SaveSlots(keylock.Slots{}.With(key, secret.kind, secret.text, keyLockCost, time.Now()))
 }
 
 // openIdentity returns the key of a locked identity.
-func openIdentity(d identity.Dir, s unlockSecret) (k keylock.Key, err error) {
-	slots, err := readKeySlots(d)
+func openIdentity(identityDir identity.Dir, secret unlockSecret) (key keylock.Key, err error) {
+	slots, err := readKeySlots(identityDir)
 	if err != nil {
-		return k, err
+		return key, err
 	}
-	if k, err = s.open(slots); err != nil {
-		return k, cli.Hint(fault.New("unlock", fault.Refused, "%s does not open the private key in %s, which is "+
-			"locked with %s", s.source, d.Path, secretKindsText(slots)), "try again. If nothing opens it any more: %s",
+	if key, err = secret.open(slots); err != nil {
+		return key, cli.Hint(fault.New("unlock", fault.Refused, "%s does not open the private key in %s, which is "+
+			"locked with %s", secret.source, identityDir.Path, secretKindsText(slots)),
+			"try again. If nothing opens it any more: %s",
 			startAnewHint)
 	}
-	return k, nil
+	return key, nil
 }
 
 // readKeySlots returns the slots of a locked identity.
@@ -132,8 +134,8 @@ const startAnewHint = "remove the peer (dfsctl peer remove, on another one), " +
 	"move its data directory away and join again"
 
 func secretKindsText(slots keylock.Slots) string {
-	if ways := slots.Methods(); len(ways) == 1 {
-		return fmt.Sprintf("a %s", ways[0])
+	if methods := slots.Methods(); len(methods) == 1 {
+		return fmt.Sprintf("a %s", methods[0])
 	}
 	return "a passphrase or a key file"
 }

@@ -135,7 +135,7 @@ func runUp(c *cobra.Command, token string) (err error) {
 	if !supervisor.AwaitAddresses(c.Context(), cfg, log) {
 		return nil
 	}
-	s, err := supervisor.New(c, cfg, storeChange, log)
+	sup, err := supervisor.New(c, cfg, storeChange, log)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func runUp(c *cobra.Command, token string) (err error) {
 	}
 
 	started(nil)
-	return s.Run(c.Context(), start)
+	return sup.Run(c.Context(), start)
 }
 
 // requireMountChoice returns an error if the user has given neither a mount point nor --no-mount.
@@ -225,14 +225,14 @@ func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
 func prepareStart(
 	c *cobra.Command, cfg peerconf.Config, token string, fresh bool, log *slog.Logger,
 ) (key keylock.Key, err error) {
-	asks, err := wantsUnlockPrompt(c)
+	prompt, err := wantsUnlockPrompt(c)
 	if err != nil {
 		return key, err
 	}
 	if err := checkKeyAtStart(cfg, fresh, token != "", log); err != nil {
 		return key, err
 	}
-	if key, err = unlockIdentity(c, cfg, asks, fresh); err != nil {
+	if key, err = unlockIdentity(c, cfg, prompt, fresh); err != nil {
 		return key, err
 	}
 

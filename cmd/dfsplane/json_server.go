@@ -22,11 +22,11 @@ const addressName = "plane.addr"
 // jsonServer serves the JSON protocol on an address.
 type jsonServer struct {
 	*control.Gate
-	data    string
-	listen  string // HOST:PORT, or "off"
-	log     *slog.Logger
-	addr    atomic.Pointer[string] // as really bound
-	changed func()                 // is called when addr has changed
+	data         string
+	listen       string // HOST:PORT, or "off"
+	log          *slog.Logger
+	addr         atomic.Pointer[string] // as really bound
+	onAddrChange func()                 // is called when addr has changed
 }
 
 // Addr returns the address on which the protocol is served, or "" if it is not served.
@@ -45,11 +45,11 @@ func (s *jsonServer) Run(ctx context.Context) error {
 			addr := l.Addr().String()
 			s.publishAddress(l.Addr().(*net.TCPAddr))
 			s.addr.Store(&addr)
-			s.changed()
+			s.onAddrChange()
 			err = s.Serve(ctx, l)
 			withdrawAddress(s.data)
 			s.addr.Store(nil)
-			s.changed()
+			s.onAddrChange()
 			reported = false
 		}
 

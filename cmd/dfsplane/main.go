@@ -89,15 +89,15 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
 		paths.Data = data
-		s := sidecarSettings{data: data, listen: *listen, open: *open, weaker: *weaker,
+		settings := sidecarSettings{data: data, listen: *listen, open: *open, weaker: *weaker,
 			taskGroup: *taskGroup, taskNetwork: *taskNetwork, paths: paths}
-		s.ids, err = people.ParseIDs(*users, *groups)
+		settings.ids, err = people.ParseIDs(*users, *groups)
 		if err != nil {
 			return err
 		}
 
 		if *locked {
-			if _, err := io.ReadFull(c.InOrStdin(), s.lockKey[:]); err != nil {
+			if _, err := io.ReadFull(c.InOrStdin(), settings.lockKey[:]); err != nil {
 				return fault.New("plane", fault.Invalid, "no key on standard input: %v", err)
 			}
 		}
@@ -111,7 +111,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		if err := peerconf.CheckOpen(*listen, *open); err != nil {
 			return err
 		}
-		return run(ctx, s)
+		return run(ctx, settings)
 	}
 
 	c.AddCommand(runtimesCommand(weaker))
@@ -144,8 +144,8 @@ type sidecarSettings struct {
 }
 
 // run serves until ctx ends.
-func run(ctx context.Context, c sidecarSettings) error {
-	data := c.data
+func run(ctx context.Context, settings sidecarSettings) error {
+	data := settings.data
 	// a killed sidecar may need a moment to release the lock
 	lockCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	lock, err := pidlock.TakeWithin(lockCtx, filepath.Join(data, lockName))
@@ -162,19 +162,20 @@ func run(ctx context.Context, c sidecarSettings) error {
 	}
 
 	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	tasks, err := runner.New(runner.Options{Weaker: c.weaker, Log: logger, Further: extraTaskPaths(c.paths, logger)})
+	tasks, err := runner.New(runner.Options{Weaker: settings.weaker, Log: logger,
+		Further: extraTaskPaths(settings.paths, logger)})
 	if err != nil {
 		return err
 	}
 
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
-	server := &jsonServer{data: data, listen: c.listen, log: logger}
-	server.Gate, err = service.NewGate(data, c.open, mount)
+	server := &jsonServer{data: data, listen: settings.listen, log: logger}
+	server.Gate, err = service.NewGate(data, settings.open, mount)
 	if err != nil {
 		return err
 	}
-	server.Lock = c.lockKey
+	server.Lock = settings.lockKey
 
 	deadline, err := newDeadline()
 	if err != nil {
@@ -200,15 +201,15 @@ func run(ctx context.Context, c sidecarSettings) error {
 		})
 	}
 
-	work := worker.New(worker.Options{
+	taskWorker := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
-		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: server.Addr, Logger: logger, IDs: c.ids,
+		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: server.Addr, Logger: logger, IDs: settings.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).ReportWhileIdle,
-		WholeSandbox: wholeSandbox, MemberNetwork: c.taskNetwork,
+		WholeSandbox: wholeSandbox, MemberNetwork: settings.taskNetwork,
 	})
 
-	server.changed = work.Changed
-	service.Work(work)
+	server.onAddrChange = taskWorker.Changed
+	service.Work(taskWorker)
 	service.UseDaemon(admin.NewClient(data))
 
 	mux := http.NewServeMux()
@@ -229,19 +230,19 @@ func run(ctx context.Context, c sidecarSettings) error {
 	}
 
 	// The service and the runner outlive the worker, because programs may use them while they end.
-	needed, release := context.WithCancel(context.WithoutCancel(ctx))
-	start(needed, service.Run)
-	start(needed, tasks.Run)
+	serviceCtx, release := context.WithCancel(context.WithoutCancel(ctx))
+	start(serviceCtx, service.Run)
+	start(serviceCtx, tasks.Run)
 	start(ctx, server.Run)
-	start(ctx, func(ctx context.Context) error { return watchMount(ctx, mount, work.Changed) })
+	start(ctx, func(ctx context.Context) error { return watchMount(ctx, mount, taskWorker.Changed) })
 	start(ctx, func(ctx context.Context) error {
 		defer release()
-		return work.Run(ctx)
+		return taskWorker.Run(ctx)
 	})
 
-	if c.taskGroup != "" {
+	if settings.taskGroup != "" {
 		parts.Go(func() {
-			if err := serveMembers(ctx, data, service.Members(c.taskGroup), logger); err != nil {
+			if err := serveMembers(ctx, data, service.Members(settings.taskGroup), logger); err != nil {
 				logger.Warn("the members of the task-group cannot run tasks", "err", err)
 			}
 		})

@@ -59,9 +59,9 @@ func entriesFor(path, trash, top string) (found []Entry) {
 			continue
 		}
 
-		at := filepath.Join(trash, "files", name, below)
-		if _, err := os.Lstat(at); err == nil {
-			found = append(found, Entry{at, info.ModTime()})
+		trashed := filepath.Join(trash, "files", name, below)
+		if _, err := os.Lstat(trashed); err == nil {
+			found = append(found, Entry{trashed, info.ModTime()})
 		}
 	}
 	return found

@@ -96,11 +96,11 @@ func bankResourceCmd() *cobra.Command {
 	c := &cobra.Command{Use: "resource NAME=TOTAL...", Short: "set the total of a resource",
 		Example: "  dfsctl bank resource cpu=8 memory=16G", Args: cobra.MinimumNArgs(1)}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := parseAmounts(args)
+		amounts, err := parseAmounts(args)
 		if err != nil {
 			return err
 		}
-		doc, err := callPlane[control.BankState](c, "bank/resource", control.BankAsk{Amounts: m})
+		doc, err := callPlane[control.BankState](c, "bank/resource", control.BankAsk{Amounts: amounts})
 		if err != nil {
 			return addBankHint(err)
 		}
@@ -122,12 +122,12 @@ everything the process holds is given back, with "bank release PROCESS --all"; w
 	pid := c.Flags().Int("pid", 0, "end the registration when this process ends")
 	caller := c.Flags().Bool("caller", false, "end the registration when the process that called dfsctl ends")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := parseAmounts(args[1:])
+		amounts, err := parseAmounts(args[1:])
 		if err != nil {
 			return err
 		}
 
-		req := control.BankAsk{Process: args[0], Amounts: m}
+		req := control.BankAsk{Process: args[0], Amounts: amounts}
 		if *caller {
 			*pid = os.Getppid()
 		}
@@ -154,22 +154,22 @@ func bankRequestCmd() *cobra.Command {
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	try := c.Flags().Bool("try", false, "do not wait")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := parseAmounts(args[1:])
+		amounts, err := parseAmounts(args[1:])
 		if err != nil {
 			return err
 		}
-		d, err := parseOptionalDuration(*timeout)
+		waitLimit, err := parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
 		}
 
 		doc, err := callPlane[control.BankDone](c, "bank/request",
-			control.BankAsk{Process: args[0], Amounts: m, Try: *try, Timeout: d})
+			control.BankAsk{Process: args[0], Amounts: amounts, Try: *try, Timeout: waitLimit})
 		if err != nil {
 			return addBankHint(err)
 		}
 		return cli.PrintResult(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "granted %s to %s\n", formatAmounts(m), args[0])
+			fmt.Fprintf(w, "granted %s to %s\n", formatAmounts(amounts), args[0])
 		})
 	}
 	return c
@@ -181,16 +181,16 @@ func bankReleaseCmd() *cobra.Command {
 	all := c.Flags().Bool("all", false, "give everything back, and end the registration")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		m, err := parseAmounts(args[1:])
+		amounts, err := parseAmounts(args[1:])
 		if err != nil {
 			return err
 		}
-		if *all == (len(m) > 0) {
+		if *all == (len(amounts) > 0) {
 			return fault.New("bank release", fault.Invalid, "name the resources to give back, or say --all")
 		}
 
 		doc, err := callPlane[control.BankDone](c, "bank/release",
-			control.BankAsk{Process: args[0], Amounts: m, All: *all})
+			control.BankAsk{Process: args[0], Amounts: amounts, All: *all})
 		if err != nil {
 			return addBankHint(err)
 		}

@@ -48,15 +48,15 @@ begins with / is a path on the drive.`,
 			in = f
 		}
 
-		b, err := x.readBatch(c, in)
+		batch, err := x.readBatch(c, in)
 		if err != nil {
 			return err
 		}
 
 		x.choosePeerByFile(c, args[0])
-		setBatchEnv(b.Tasks)
-		x.setScripts(c, b.Tasks)
-		return submitBatch(c, b, func(w io.Writer, d control.Submitted) {
+		setBatchEnv(batch.Tasks)
+		x.setScripts(c, batch.Tasks)
+		return submitBatch(c, batch, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
 			}
@@ -106,13 +106,13 @@ func (x *Commands) setScripts(c *cobra.Command, tasks []control.BatchTask) {
 }
 
 // readBatch reads all tasks. It reads each program file once.
-func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, err error) {
+func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (batch control.Batch, err error) {
 	text, err := io.ReadAll(in)
 	if err != nil {
-		return b, fault.WrapKind("task batch", fault.Other, err)
+		return batch, fault.WrapKind("task batch", fault.Other, err)
 	}
 
-	b.Programs = map[string][]byte{}
+	batch.Programs = map[string][]byte{}
 	var notes []string
 	err = forEachJSONObject(text, func(object json.RawMessage) error {
 		t, files, err := parseBatchTask(object)
@@ -120,14 +120,14 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 			return err
 		}
 
-		if t.File != "" && b.Programs[t.File] == nil {
-			b.Programs[t.File], err = readProgram(t.File)
+		if t.File != "" && batch.Programs[t.File] == nil {
+			batch.Programs[t.File], err = readProgram(t.File)
 			if err != nil {
 				return err
 			}
 		}
 		if t.File != "" {
-			t.Program = b.Programs[t.File]
+			t.Program = batch.Programs[t.File]
 			t.Name = t.File[strings.LastIndex(t.File, "/")+1:]
 		}
 
@@ -153,39 +153,40 @@ func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (b control.Batch, e
 		if t.File != "" {
 			t.Program = nil // the program is sent once, in Programs
 		}
-		b.Tasks = append(b.Tasks, t)
+		batch.Tasks = append(batch.Tasks, t)
 		return nil
 	})
 
-	for _, file := range slices.Sorted(maps.Keys(b.Programs)) {
+	for _, file := range slices.Sorted(maps.Keys(batch.Programs)) {
 		x.choosePeerByFile(c, file)
 	}
-	return b, err
+	return batch, err
 }
 
 // forEachJSONObject calls fn for each JSON value in text, and for each element of an array. Errors in the JSON text
 // name the line.
 func forEachJSONObject(text []byte, fn func(json.RawMessage) error) error {
-	d := json.NewDecoder(bytes.NewReader(text))
+	decoder := json.NewDecoder(bytes.NewReader(text))
 	line := func() int {
-		at := int(d.InputOffset())
-		rest := text[at:]
+		offset := int(decoder.InputOffset())
+		rest := text[offset:]
 		return 1 + bytes.Count(text[:len(text)-len(bytes.TrimLeft(rest, " \t\r\n,"))], []byte("\n"))
 	}
 
 	inArray := false
 	for {
-		if inArray && !d.More() {
+		if inArray && !decoder.More() {
 			inArray = false
-			if _, err := d.Token(); err != nil {
+			if _, err := decoder.Token(); err != nil {
 				return fault.New("task batch", fault.Invalid, "line %d: the array does not end", line())
 			}
 			continue
 		}
 
-		if next := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); !inArray && len(next) > 0 && next[0] == '[' {
+		if next := bytes.TrimLeft(text[decoder.InputOffset():], " \t\r\n"); !inArray && len(next) > 0 &&
+			next[0] == '[' {
 			inArray = true
-			if _, err := d.Token(); err != nil {
+			if _, err := decoder.Token(); err != nil {
 				return fault.WrapKind("task batch", fault.Invalid, err)
 			}
 			continue
@@ -193,7 +194,7 @@ func forEachJSONObject(text []byte, fn func(json.RawMessage) error) error {
 
 		lineNumber := line()
 		var object json.RawMessage
-		err := d.Decode(&object)
+		err := decoder.Decode(&object)
 		switch {
 		case errors.Is(err, io.EOF) && !inArray:
 			return nil

@@ -119,11 +119,11 @@ func (f batchField) requestValue(v json.RawMessage) (json.RawMessage, error) {
 		return v, nil
 	}
 
-	x, err := f.parse(string(text))
+	parsed, err := f.parse(string(text))
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(x)
+	return json.Marshal(parsed)
 }
 
 // parseBatchTask reads the description of a task. The flags name its files on this machine.

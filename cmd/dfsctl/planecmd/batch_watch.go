@@ -32,7 +32,7 @@ type batchResult struct {
 
 // batchWatcher collects the results of a batch as its tasks end, and shows the progress.
 type batchWatcher struct {
-	c             *cobra.Command
+	cmd           *cobra.Command
 	client        *control.Client
 	output        *outputViewer // nil: the output of the tasks is not shown
 	showProgress  func(string)
@@ -48,7 +48,7 @@ type batchWatcher struct {
 }
 
 func (x *Commands) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
-	b = &batchWatcher{c: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
+	b = &batchWatcher{cmd: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
 		counts: map[string]int{stateNotSubmitted: len(inputs)}}
 	for i, input := range inputs {
 		b.results[i] = batchResult{Input: bytetext.Text(input), State: stateNotSubmitted}
@@ -116,7 +116,7 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 
 	if doc.Running+len(doc.Tasks)+len(doc.Forgotten) == 0 && !b.explained {
 		b.explained = true
-		explainWait(b.c, b.client, ids[0])
+		explainWait(b.cmd, b.client, ids[0])
 	}
 	b.showProgress(fmt.Sprintf("%s, %d running", b.formatCounts("failed", "cancelled"), doc.Running))
 	return nil
@@ -125,7 +125,7 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 // report prints the whole output of an ended task, and names its input if it has failed.
 func (b *batchWatcher) report(t control.TaskInfo) (err error) {
 	if b.output != nil && t.Attempt > 0 {
-		if t, err = b.output.streamFrom(b.c, control.OutputAsk{ID: t.ID, Attempt: t.Attempt}); err != nil {
+		if t, err = b.output.streamFrom(b.cmd, control.OutputAsk{ID: t.ID, Attempt: t.Attempt}); err != nil {
 			return err
 		}
 	}
@@ -134,10 +134,10 @@ func (b *batchWatcher) report(t control.TaskInfo) (err error) {
 	r.ExitCode = new(exitCode(t))
 	b.setState(r, t.State)
 	if t.Error != "" && t.State != "cancelled" {
-		fmt.Fprintln(b.c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
+		fmt.Fprintln(b.cmd.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 	}
 	if t.State == "failed" {
-		fmt.Fprintf(b.c.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", cli.Printable(string(r.Input)), t.ID,
+		fmt.Fprintf(b.cmd.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", cli.Printable(string(r.Input)), t.ID,
 			*r.ExitCode)
 		if b.failure == nil {
 			b.failure = &t
@@ -160,8 +160,8 @@ func (b *batchWatcher) formatCounts(states ...string) string {
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clearProgress()
-	if cli.WantsJSON(b.c) {
-		return cli.PrintResult(b.c, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
+	if cli.WantsJSON(b.cmd) {
+		return cli.PrintResult(b.cmd, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
 			nil)
 	}
 	_, err := fmt.Fprintln(w, b.formatCounts("failed", "cancelled", stateUnknown, stateNotSubmitted))

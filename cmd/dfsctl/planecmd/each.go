@@ -37,7 +37,7 @@ type eachFlags struct {
 // eachRun is one "dfsctl run --each".
 type eachRun struct {
 	*Commands
-	c        *cobra.Command
+	cmd      *cobra.Command
 	typed    []string        // the program or command, as it was typed
 	req      control.TaskAsk // with placeholders
 	paths    taskFlags       // --input and --out, if they have placeholders
@@ -52,9 +52,9 @@ type eachRun struct {
 }
 
 // runEach runs a task for each input.
-func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, each eachFlags, detach bool) error {
-	e := &eachRun{Commands: x, c: c, signalCtx: c.Context(), waited: map[string]int{}}
-	if err := e.prepare(f, args, each.numbers); err != nil {
+func (x *Commands) runEach(c *cobra.Command, flags *taskFlags, args []string, each eachFlags, detach bool) error {
+	e := &eachRun{Commands: x, cmd: c, signalCtx: c.Context(), waited: map[string]int{}}
+	if err := e.prepare(flags, args, each.numbers); err != nil {
 		return runError(err)
 	}
 
@@ -68,7 +68,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, each e
 		return runError(e.detach())
 	}
 
-	b, err := x.newBatchWatcher(c, e.inputs)
+	watcher, err := x.newBatchWatcher(c, e.inputs)
 	if err != nil {
 		return runError(err)
 	}
@@ -77,14 +77,14 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, each e
 	if cli.WantsJSON(c) {
 		c.SetOut(c.ErrOrStderr())
 	}
-	b.output = &outputViewer{client: b.client, retryMissing: e.awaitOutput}
-	signalled, err := watchOrCancel(c, b.openIDs, func(i *interruptHandler) error {
-		return e.submitAll(b, i, int(each.jobs))
+	watcher.output = &outputViewer{client: watcher.client, retryMissing: e.awaitOutput}
+	signalled, err := watchOrCancel(c, watcher.openIDs, func(i *interruptHandler) error {
+		return e.submitAll(watcher, i, int(each.jobs))
 	})
 	c.SetOut(out)
-	err = cmp.Or(err, b.summarize(c.ErrOrStderr(), 0))
-	x.printTaskNotes(c, &e.req, b.output)
-	e.printRepeatCommand(b.results)
+	err = cmp.Or(err, watcher.summarize(c.ErrOrStderr(), 0))
+	x.printTaskNotes(c, &e.req, watcher.output)
+	e.printRepeatCommand(watcher.results)
 
 	if signalled || e.closed {
 		return exitWith(exitCancelled, err)
@@ -92,7 +92,7 @@ func (x *Commands) runEach(c *cobra.Command, f *taskFlags, args []string, each e
 	if e.lostOutput && err == nil {
 		err = cli.Hint(fault.New("run", fault.Other, "the output of some tasks is missing"), "dfsctl status")
 	}
-	return exitWith(b.exitCode(), err)
+	return exitWith(watcher.exitCode(), err)
 }
 
 // awaitOutput reports whether to ask again for the missing output of a task, whose peer may be restarting.
@@ -108,8 +108,8 @@ func (e *eachRun) awaitOutput(doc control.Output) bool {
 	return false
 }
 
-func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err error) {
-	e.typed, e.inputs, err = splitInputs(args, e.c.InOrStdin())
+func (e *eachRun) prepare(flags *taskFlags, args []string, numbers string) (err error) {
+	e.typed, e.inputs, err = splitInputs(args, e.cmd.InOrStdin())
 	if err != nil {
 		return err
 	}
@@ -119,26 +119,26 @@ func (e *eachRun) prepare(f *taskFlags, args []string, numbers string) (err erro
 		return err
 	}
 
-	paths := append([]string{f.out}, f.inputs...)
+	paths := append([]string{flags.out}, flags.inputs...)
 	if input, number := hasPlaceholders(paths...); input || number {
-		e.paths = taskFlags{out: f.out, inputs: f.inputs}
-		defer func() { f.out, f.inputs = e.paths.out, e.paths.inputs }()
-		f.out = ""
-		f.inputs = nil
+		e.paths = taskFlags{out: flags.out, inputs: flags.inputs}
+		defer func() { flags.out, flags.inputs = e.paths.out, e.paths.inputs }()
+		flags.out = ""
+		flags.inputs = nil
 	}
 
-	e.req, err = f.buildRequest(e.Commands, e.c, e.typed, e.c.ArgsLenAtDash() == 0)
+	e.req, err = flags.buildRequest(e.Commands, e.cmd, e.typed, e.cmd.ArgsLenAtDash() == 0)
 	if err != nil {
 		return err
 	}
 	if text := e.confidentialNote(e.typed[0], &e.req); text != "" {
-		fmt.Fprintln(e.c.ErrOrStderr(), text)
+		fmt.Fprintln(e.cmd.ErrOrStderr(), text)
 	}
 
 	words := slices.Concat(e.req.Command, paths)
 	_, e.numbered = hasPlaceholders(words...)
 	for _, text := range unsupportedFormWarnings(words) {
-		fmt.Fprintln(e.c.ErrOrStderr(), "warning:", text)
+		fmt.Fprintln(e.cmd.ErrOrStderr(), "warning:", text)
 	}
 	if input, number := hasPlaceholders(e.req.Command...); !input && !number {
 		e.req.Command = append(slices.Clip(e.req.Command), "{}")
@@ -161,7 +161,7 @@ func (e *eachRun) buildBatch(from, to int) (control.Batch, error) {
 		if e.paths.out != "" || len(e.paths.inputs) > 0 {
 			paths := taskFlags{out: expandPlaceholders([]string{e.paths.out}, input, number)[0],
 				inputs: expandPlaceholders(e.paths.inputs, input, number)}
-			if err := paths.setPaths(e.Commands, e.c, &t.TaskAsk); err != nil {
+			if err := paths.setPaths(e.Commands, e.cmd, &t.TaskAsk); err != nil {
 				return b, err
 			}
 		}
@@ -179,60 +179,60 @@ func (e *eachRun) detach() error {
 	if err != nil {
 		return err
 	}
-	return submitBatch(e.c, req, func(w io.Writer, d control.Submitted) {
+	return submitBatch(e.cmd, req, func(w io.Writer, d control.Submitted) {
 		if len(d.IDs) > 0 {
 			fmt.Fprintln(w, strings.Join(d.IDs, "\n"))
-			printNote(e.c, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
+			printNote(e.cmd, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
 		}
 	})
 }
 
 // submitAll submits tasks as others end, and returns when all have ended. After a refusal or a cancellation it submits
 // no more.
-func (e *eachRun) submitAll(b *batchWatcher, i *interruptHandler, jobs int) (refusal error) {
+func (e *eachRun) submitAll(watcher *batchWatcher, interrupts *interruptHandler, jobs int) (refusal error) {
 	window := min(cmp.Or(jobs, eachPendingMax), eachPendingMax)
 	detach := func() {}
 	defer func() { detach() }()
 
 	for next := 0; ; {
-		room := window - len(b.openIDs())
+		room := window - len(watcher.openIDs())
 
 		// Without --jobs, the window is refilled only when it is half empty, so that tasks go in few large batches.
-		worthIt := (room > 0 && jobs > 0) || room > window/2
-		if worthIt && next < len(e.inputs) && refusal == nil && !e.closed && b.counts["cancelled"] == 0 {
+		shouldSubmit := (room > 0 && jobs > 0) || room > window/2
+		if shouldSubmit && next < len(e.inputs) && refusal == nil && !e.closed && watcher.counts["cancelled"] == 0 {
 			from := next
 			next = min(next+room, len(e.inputs))
-			refusal = b.add(func() ([]string, error) { return e.submit(b.client, i, from, next) })
+			refusal = watcher.add(func() ([]string, error) { return e.submit(watcher.client, interrupts, from, next) })
 
 			// The new request is in place before the earlier one ends, so the tasks are watched at every moment.
 			earlier := detach
-			detach = attachTasks(e.c, b.openIDs())
+			detach = attachTasks(e.cmd, watcher.openIDs())
 			earlier()
 		}
 
-		if len(b.openIDs()) == 0 {
+		if len(watcher.openIDs()) == 0 {
 			return refusal
 		}
-		if err := b.collect(e.c.Context()); err != nil {
+		if err := watcher.collect(e.cmd.Context()); err != nil {
 			return err
 		}
 	}
 }
 
-func (e *eachRun) submit(client *control.Client, i *interruptHandler, from, to int) ([]string, error) {
+func (e *eachRun) submit(client *control.Client, interrupts *interruptHandler, from, to int) ([]string, error) {
 	req, err := e.buildBatch(from, to)
-	if err != nil || i.signalled() {
+	if err != nil || interrupts.signalled() {
 		return nil, err
 	}
 
 	var doc control.Submitted
-	err = client.Ask(e.c.Context(), "task/batch", req, &doc)
+	err = client.Ask(e.cmd.Context(), "task/batch", req, &doc)
 	e.closed = fault.KindOf(err) == fault.Stale
 	if e.closed {
 		return nil, nil
 	}
 	if from == 0 { // all parts have the same program
-		printLanguageNotes(e.c, doc)
+		printLanguageNotes(e.cmd, doc)
 	}
 	return doc.IDs, addPlaneHint(err)
 }
@@ -260,7 +260,7 @@ func (e *eachRun) dryRun() error {
 		planned[i] = plannedTask{bytetext.Text(input), e.numbers[i], t.Command, bytetext.Text(t.Out)}
 	}
 
-	return cli.PrintResult(e.c, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
+	return cli.PrintResult(e.cmd, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
 		for _, t := range planned {
 			var line []string
 			for _, word := range t.Command {

@@ -36,8 +36,8 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 	}
 
 	var list []byte
-	switch at := slices.IndexFunc(args, isSeparator); {
-	case at < 0:
+	switch sepIndex := slices.IndexFunc(args, isSeparator); {
+	case sepIndex < 0:
 		if f, ok := stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 			return nil, nil, usageError("--each needs inputs")
 		}
@@ -45,14 +45,14 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 		list, err = io.ReadAll(stdin)
 	case slices.ContainsFunc(args, isLinkSeparator):
 		return nil, nil, usageError("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
-	case at == 0 || slices.ContainsFunc(args[at+1:], isSeparator) ||
-		(args[at] == listFileSeparator && len(args) != at+2):
+	case sepIndex == 0 || slices.ContainsFunc(args[sepIndex+1:], isSeparator) ||
+		(args[sepIndex] == listFileSeparator && len(args) != sepIndex+2):
 		return nil, nil, usageError("--each takes one command and one list of inputs")
-	case args[at] == inputsSeparator:
-		return args[:at], args[at+1:], nil
+	case args[sepIndex] == inputsSeparator:
+		return args[:sepIndex], args[sepIndex+1:], nil
 	default:
-		command = args[:at]
-		list, err = os.ReadFile(args[at+1])
+		command = args[:sepIndex]
+		list, err = os.ReadFile(args[sepIndex+1])
 	}
 	return command, parseList(string(list)), fault.WrapKind("list of inputs", fault.Other, err)
 }

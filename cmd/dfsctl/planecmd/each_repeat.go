@@ -37,14 +37,14 @@ func (e *eachRun) printRepeatCommand(results []batchResult) {
 		}
 	}
 
-	if e.numbered || e.c.Flags().Changed("numbers") {
+	if e.numbered || e.cmd.Flags().Changed("numbers") {
 		text := formatNumbers(numbers)
 		if strings.Count(text, ",") >= retypedMax {
 			if file, err := writeTempFile("dfs-numbers-", text); err == nil {
 				text = "@" + file
 			}
 		}
-		_ = e.c.Flags().Set("numbers", text) // it takes any text
+		_ = e.cmd.Flags().Set("numbers", text) // it takes any text
 	}
 
 	dash := 1
@@ -52,7 +52,8 @@ func (e *eachRun) printRepeatCommand(results []batchResult) {
 		dash = 0
 	}
 	args := slices.Concat(e.typed[:dash], []string{"--"}, e.typed[dash:], tail)
-	fmt.Fprintln(e.c.ErrOrStderr(), "to repeat only the rest:", cli.CorrectedCommand(e.c, e.c.CommandPath(), args...))
+	fmt.Fprintln(e.cmd.ErrOrStderr(), "to repeat only the rest:",
+		cli.CorrectedCommand(e.cmd, e.cmd.CommandPath(), args...))
 }
 
 func writeTempFile(prefix, text string) (string, error) {

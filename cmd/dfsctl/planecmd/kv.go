@@ -36,9 +36,9 @@ it is lost when the daemon of that peer ends.`,
 // addPeerFlag adds --peer.
 func (x *Commands) addPeerFlag(c *cobra.Command) func() *string {
 	peer := c.Flags().String("peer", "", "use the memory of this peer, instead of the cluster's")
-	c.RegisterFlagCompletionFunc("peer", func(c *cobra.Command, _ []string, to string) ([]string,
+	c.RegisterFlagCompletionFunc("peer", func(c *cobra.Command, _ []string, prefix string) ([]string,
 		cobra.ShellCompDirective) {
-		return x.PeerNames(c, nil, to)
+		return x.PeerNames(c, nil, prefix)
 	})
 	return func() *string {
 		if c.Flags().Changed("peer") {
@@ -134,14 +134,14 @@ func (k keyLifetimeFlags) newTxn(peer *string) (t control.KVTxn, err error) {
 func (x *Commands) kvSetCmd() *cobra.Command {
 	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeKeys}
-	b := addKeyLifetimeFlags(c)
+	lifetime := addKeyLifetimeFlags(c)
 	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		v, err := readArgOrStdin(c, args[1], plane.ValueMax)
 		if err != nil {
 			return err
 		}
-		t, err := b.newTxn(peer())
+		t, err := lifetime.newTxn(peer())
 		if err != nil {
 			return err
 		}
@@ -194,7 +194,7 @@ func (x *Commands) kvCasCmd() *cobra.Command {
 
 	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
 	revision := c.Flags().Uint64("revision", 0, "only if it was last changed in this revision")
-	b := addKeyLifetimeFlags(c)
+	lifetime := addKeyLifetimeFlags(c)
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -202,7 +202,7 @@ func (x *Commands) kvCasCmd() *cobra.Command {
 		if (len(args) == 2) != (*absent || byRevision) || (*absent && byRevision) {
 			return fault.New("kv cas", fault.Invalid, "give the old value, or --absent, or --revision")
 		}
-		t, err := b.newTxn(peer())
+		t, err := lifetime.newTxn(peer())
 		if err != nil {
 			return err
 		}

@@ -29,11 +29,11 @@ The steps are atomic: nobody sees only some of them.
 	ifs := c.Flags().StringArray("if", nil, "a condition")
 	then := c.Flags().StringArray("then", nil, "a step if all conditions hold")
 	otherwise := c.Flags().StringArray("else", nil, "a step otherwise")
-	b := addKeyLifetimeFlags(c)
+	lifetime := addKeyLifetimeFlags(c)
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		t, err := b.newTxn(peer())
+		t, err := lifetime.newTxn(peer())
 		if err != nil {
 			return err
 		}
@@ -90,15 +90,15 @@ func runTxn(c *cobra.Command, t control.KVTxn) error {
 	return err
 }
 
-func parseEach[T any](texts []string, parse func(string) (T, error)) (all []T, err error) {
+func parseEach[T any](texts []string, parse func(string) (T, error)) (parsed []T, err error) {
 	for _, s := range texts {
 		v, err := parse(s)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, v)
+		parsed = append(parsed, v)
 	}
-	return all, nil
+	return parsed, nil
 }
 
 func parseStep(s string) (step control.KVStep, err error) {

@@ -201,22 +201,22 @@ in the check; the message then belongs to the process, and is given back when th
 }
 
 func receiveOne(c *cobra.Command, req control.QueueAsk, command []string, ack bool) error {
-	m, err := callPlane[control.Message](c, "queue/receive", req)
+	message, err := callPlane[control.Message](c, "queue/receive", req)
 	if err != nil {
 		return addQueueHint(err)
 	}
 
 	settle := func(verb string) error {
 		_, err := callPlaneUncancelled[control.Done](c, "queue/"+verb,
-			control.QueueAsk{Name: req.Name, Receipt: m.Receipt})
+			control.QueueAsk{Name: req.Name, Receipt: message.Receipt})
 		return addQueueHint(err)
 	}
 
 	if len(command) > 0 {
-		err := runCommand(c, command, bytes.NewReader(m.Raw()), fmt.Sprintf("DFS_MESSAGE=%d", m.Number))
+		err := runCommand(c, command, bytes.NewReader(message.Raw()), fmt.Sprintf("DFS_MESSAGE=%d", message.Number))
 		if err != nil {
-			if serr := settle("back"); serr != nil {
-				cli.PrintError(c.ErrOrStderr(), "dfsctl", serr)
+			if settleErr := settle("back"); settleErr != nil {
+				cli.PrintError(c.ErrOrStderr(), "dfsctl", settleErr)
 			}
 			return err
 		}
@@ -224,12 +224,12 @@ func receiveOne(c *cobra.Command, req control.QueueAsk, command []string, ack bo
 	}
 
 	if cli.WantsJSON(c) {
-		err = json.NewEncoder(c.OutOrStdout()).Encode(m)
+		err = json.NewEncoder(c.OutOrStdout()).Encode(message)
 	} else {
 		if !ack {
-			fmt.Fprintf(c.ErrOrStderr(), "receipt %d\n", m.Receipt)
+			fmt.Fprintf(c.ErrOrStderr(), "receipt %d\n", message.Receipt)
 		}
-		printRaw(c.OutOrStdout(), m.Raw())
+		printRaw(c.OutOrStdout(), message.Raw())
 	}
 	if err == nil && ack {
 		err = settle("ack")

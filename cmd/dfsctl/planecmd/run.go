@@ -90,8 +90,8 @@ with --dry-run it has input, number, command and out.`,
 		return err
 	})
 
-	f := &taskFlags{}
-	f.register(c)
+	flags := &taskFlags{}
+	flags.register(c)
 	_ = c.RegisterFlagCompletionFunc("peer", x.PeerNames) // fails only for an unknown flag
 	detach := c.Flags().Bool("detach", false, "print the task's id and end")
 	stdin := c.Flags().BoolP("stdin", "i", false, "send it standard input")
@@ -114,12 +114,12 @@ with --dry-run it has input, number, command and out.`,
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *each {
-			return x.runEach(c, f, args, eachOpts, *detach)
+			return x.runEach(c, flags, args, eachOpts, *detach)
 		} else if eachOpts != (eachFlags{}) {
 			return runError(fault.New("run", fault.Invalid, "--jobs, --numbers and --dry-run need --each"))
 		}
 
-		req, err := f.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)
+		req, err := flags.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)
 		if err != nil {
 			return runError(err)
 		}
@@ -148,8 +148,8 @@ with --dry-run it has input, number, command and out.`,
 		if req.Fed {
 			return x.showWithInput(c, doc.IDs, &req, termFD)
 		}
-		v := &outputViewer{explainAfter: explainWaitAfter}
-		return x.showTasks(c, doc.IDs, &req, v, v.stream)
+		viewer := &outputViewer{explainAfter: explainWaitAfter}
+		return x.showTasks(c, doc.IDs, &req, viewer, viewer.stream)
 	}
 	return c
 }
@@ -180,14 +180,14 @@ func (x *Commands) showWithInput(c *cobra.Command, ids []string, req *control.Ta
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)
-	v := &outputViewer{explainAfter: explainWaitAfter}
-	return x.showTasks(c, ids, req, v, func(c *cobra.Command, id string) (control.TaskInfo, error) {
-		a, err := sendInput(c, id, termFD, interrupt)
+	viewer := &outputViewer{explainAfter: explainWaitAfter}
+	return x.showTasks(c, ids, req, viewer, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+		sender, err := sendInput(c, id, termFD, interrupt)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
-		defer a.stop()
-		return v.stream(c, id) // ids has one entry: -i and -t exclude --array
+		defer sender.stop()
+		return viewer.stream(c, id) // ids has one entry: -i and -t exclude --array
 	})
 }
 

@@ -72,8 +72,8 @@ func isTaskCluster(c *cobra.Command, m mounttab.Mount) (bool, error) {
 // every peer, so it comes after the paths that the task must find on its drive.
 func (x *Commands) choosePeerByFile(c *cobra.Command, name string) {
 	mounts, err := x.Mounts()
-	abs, aerr := filepath.Abs(name)
-	if err != nil || aerr != nil {
+	abs, absErr := filepath.Abs(name)
+	if err != nil || absErr != nil {
 		return
 	}
 	if m, ok := mounttab.FirstOnPath(mounts, abs); ok {

@@ -248,14 +248,14 @@ var indexList = regexp.MustCompile(`,[1-9]`)
 
 // parseArray reads FIRST-LAST%N.
 func parseArray(text string) (*control.Array, error) {
-	span, at, bounded := strings.Cut(text, "%")
+	span, atOnce, bounded := strings.Cut(text, "%")
 	first, last, ok := strings.Cut(span, "-")
 	a := &control.Array{}
 	var errs [3]error
 	a.First, errs[0] = strconv.ParseUint(human.StripSeparators(first), 10, 32)
 	a.Last, errs[1] = strconv.ParseUint(human.StripSeparators(last), 10, 32)
 	if bounded {
-		a.AtOnce, errs[2] = strconv.ParseUint(human.StripSeparators(at), 10, 32)
+		a.AtOnce, errs[2] = strconv.ParseUint(human.StripSeparators(atOnce), 10, 32)
 	}
 
 	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || (bounded && a.AtOnce == 0) {

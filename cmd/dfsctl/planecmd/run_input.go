@@ -64,13 +64,13 @@ func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*inpu
 		return nil, err
 	}
 
-	a := &inputSender{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
+	sender := &inputSender{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
 		chunks: make(chan []byte, feedChunksMax), ended: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
-	a.cancel = cancel
-	go a.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
-	go a.send(ctx, id)
-	return a, nil
+	sender.cancel = cancel
+	go sender.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
+	go sender.send(ctx, id)
+	return sender, nil
 }
 
 // stop stops sending and restores the terminal.

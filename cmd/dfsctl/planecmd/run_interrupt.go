@@ -48,35 +48,35 @@ func watchOrCancel(
 	signal.Notify(closed, syscall.SIGPIPE)
 	defer signal.Stop(closed)
 
-	i := cancelOnInterrupt(c, ids)
-	err = watch(i)
-	if e := i.end(c); e != nil && err != nil {
-		err = e
+	handler := cancelOnInterrupt(c, ids)
+	err = watch(handler)
+	if cancelErr := handler.end(c); cancelErr != nil && err != nil {
+		err = cancelErr
 	}
 
-	if err != nil && !i.signalled() {
+	if err != nil && !handler.signalled() {
 		_ = cancelTasks(c, ids(), nil) // if this fails too, the user still needs to see the first error
 	}
-	return i.signalled(), err
+	return handler.signalled(), err
 }
 
 // cancelOnInterrupt gives c a context that no signal cancels. The caller must call end.
 func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interruptHandler {
-	i := &interruptHandler{parent: c.Context(), requested: make(chan struct{})}
-	i.ctx, i.cancel = context.WithCancel(context.WithoutCancel(i.parent))
-	c.SetContext(i.ctx)
+	handler := &interruptHandler{parent: c.Context(), requested: make(chan struct{})}
+	handler.ctx, handler.cancel = context.WithCancel(context.WithoutCancel(handler.parent))
+	c.SetContext(handler.ctx)
 
-	i.stop = context.AfterFunc(i.parent, func() {
-		defer close(i.requested)
-		var more sync.WaitGroup
-		defer more.Wait()
-		more.Go(func() { i.killOnSecondSignal(c, ids) })
-		i.err = cancelTasks(c, ids(), nil)
-		if i.err != nil {
-			i.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
+	handler.stop = context.AfterFunc(handler.parent, func() {
+		defer close(handler.requested)
+		var secondSignal sync.WaitGroup
+		defer secondSignal.Wait()
+		secondSignal.Go(func() { handler.killOnSecondSignal(c, ids) })
+		handler.err = cancelTasks(c, ids(), nil)
+		if handler.err != nil {
+			handler.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
 		}
 	})
-	return i
+	return handler
 }
 
 // killOnSecondSignal kills the tasks when another signal comes.
@@ -165,9 +165,9 @@ func cancelAll(ctx context.Context, client *control.Client, ids []string, grace 
 	// Sidecars up to 0.4.0 lack that verb. The last task comes first, so that it does not get the slot of another.
 	for _, id := range slices.Backward(ids) {
 		var doc control.TaskInfo
-		e := client.Ask(ctx, "task/cancel", control.TaskName{ID: id, Now: true, Grace: grace}, &doc)
-		if e != nil && fault.KindOf(e) != fault.Conflict {
-			err = addPlaneHint(e)
+		cancelErr := client.Ask(ctx, "task/cancel", control.TaskName{ID: id, Now: true, Grace: grace}, &doc)
+		if cancelErr != nil && fault.KindOf(cancelErr) != fault.Conflict {
+			err = addPlaneHint(cancelErr)
 		}
 	}
 	return err

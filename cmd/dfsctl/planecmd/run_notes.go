@@ -62,8 +62,8 @@ func unreadInputNote(in io.Reader) string {
 
 	unread := info.Mode()&fs.ModeNamedPipe != 0 && !isPipeDrained(f)
 	if info.Mode().IsRegular() {
-		at, err := f.Seek(0, io.SeekCurrent)
-		unread = err == nil && at < info.Size()
+		offset, err := f.Seek(0, io.SeekCurrent)
+		unread = err == nil && offset < info.Size()
 	}
 	if !unread {
 		return ""

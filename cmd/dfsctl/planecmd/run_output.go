@@ -59,12 +59,12 @@ func exitWith(code int, err error) error {
 }
 
 // endedTasksDoc returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
-func endedTasksDoc(ts []control.TaskInfo) any {
-	if len(ts) != 1 {
-		return control.Tasks{Schema: control.Schema, Tasks: ts}
+func endedTasksDoc(tasks []control.TaskInfo) any {
+	if len(tasks) != 1 {
+		return control.Tasks{Schema: control.Schema, Tasks: tasks}
 	}
-	ts[0].Schema = control.Schema
-	return ts[0]
+	tasks[0].Schema = control.Schema
+	return tasks[0]
 }
 
 // followTasks does the work of showTasks. It prints the output of each task until the task has ended, and returns the
@@ -212,8 +212,8 @@ func explainWait(c *cobra.Command, client *control.Client, id string) {
 }
 
 // writePieces writes each piece to the stream on which the task wrote it: standard output or standard error.
-func writePieces(c *cobra.Command, ps []worker.Piece) error {
-	for _, p := range ps {
+func writePieces(c *cobra.Command, pieces []worker.Piece) error {
+	for _, p := range pieces {
 		w := c.OutOrStdout()
 		if p.Stream == worker.Stderr {
 			w = c.ErrOrStderr()

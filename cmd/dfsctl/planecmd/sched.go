@@ -122,9 +122,9 @@ func addHistoryFlags(c *cobra.Command, f *control.TaskFilter, defaultLimit uint6
 
 // fetchStartedTasks returns the selected tasks that have run, and the given running ones, ordered by their start.
 func fetchStartedTasks(
-	c *cobra.Command, f control.TaskFilter, running ...control.TaskInfo,
+	c *cobra.Command, filter control.TaskFilter, running ...control.TaskInfo,
 ) ([]control.TaskInfo, error) {
-	f.Brief = true
+	filter.Brief = true
 	text, err := c.Flags().GetString("since")
 	if err != nil {
 		return nil, err
@@ -134,25 +134,25 @@ func fetchStartedTasks(
 		return nil, err
 	}
 
-	d, err := callPlane[control.Tasks](c, "task/history", f)
-	ts := slices.DeleteFunc(d.Tasks, func(t control.TaskInfo) bool {
+	history, err := callPlane[control.Tasks](c, "task/history", filter)
+	tasks := slices.DeleteFunc(history.Tasks, func(t control.TaskInfo) bool {
 		end := t.Submitted.Add(time.Duration(t.Turnaround * float64(time.Second)))
 		return t.Attempt == 0 || t.Execution == 0 || t.Of != "" || (since > 0 && time.Since(end) > since)
 	})
 	for _, t := range running { // it may have ended meanwhile
-		if !slices.ContainsFunc(ts, func(ended control.TaskInfo) bool { return ended.ID == t.ID }) {
-			ts = append(ts, t)
+		if !slices.ContainsFunc(tasks, func(ended control.TaskInfo) bool { return ended.ID == t.ID }) {
+			tasks = append(tasks, t)
 		}
 	}
-	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return cmp.Compare(startMillis(a), startMillis(b)) })
-	if err == nil && len(ts) == 0 {
+	slices.SortStableFunc(tasks, func(a, b control.TaskInfo) int { return cmp.Compare(startMillis(a), startMillis(b)) })
+	if err == nil && len(tasks) == 0 {
 		why := "no task has run yet"
-		if len(d.Tasks) > 0 {
+		if len(history.Tasks) > 0 {
 			why = "no task has run in this time"
 		}
 		err = cli.Hint(fault.New(c.CommandPath(), fault.NotExist, "%s", why), "dfsctl run")
 	}
-	return ts, err
+	return tasks, err
 }
 
 // startMillis returns the start of a task's last attempt in milliseconds.

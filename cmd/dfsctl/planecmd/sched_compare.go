@@ -31,8 +31,8 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		Args: cobra.NoArgs,
 	}
 
-	f := control.TaskFilter{}
-	svg := addHistoryFlags(c, &f, plane.TasksRemembered)
+	filter := control.TaskFilter{}
+	svg := addHistoryFlags(c, &filter, plane.TasksRemembered)
 	cpus := c.Flags().Int("cpus", 0, "CPUs that share the tasks (default: as many as the peers have slots)")
 	quantum := human.Duration.Flag(c.Flags(), "quantum", "",
 		"how long a turn is (default: as in the cluster; longer if there were too many turns)")
@@ -48,20 +48,20 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 			return fault.New(c.CommandPath(), fault.Invalid, "--cpus %d: 1 to %d", *cpus, cpu.MaxCPUs)
 		}
 
-		ts, err := fetchStartedTasks(c, f)
+		tasks, err := fetchStartedTasks(c, filter)
 		if err != nil {
 			return err
 		}
 
-		ps := workloadOf(ts)
-		opts, err := clusterSimOptions(c, f.Peer)
+		processes := workloadOf(tasks)
+		opts, err := clusterSimOptions(c, filter.Peer)
 		if err != nil {
 			return err
 		}
 		opts.CPUs = cmp.Or(*cpus, opts.CPUs)
-		opts = withQuantum(opts, cmp.Or(q.Milliseconds(), opts.Quantum), ps)
+		opts = withQuantum(opts, cmp.Or(q.Milliseconds(), opts.Quantum), processes)
 
-		results := compareTasks(ps, opts)
+		results := compareTasks(processes, opts)
 		doc, err := simcmd.NewComparison(results, opts)
 		if err != nil {
 			return fault.WrapKind(c.CommandPath(), fault.Invalid, err)
@@ -82,25 +82,25 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 }
 
 // compareTasks runs every discipline on processes with the priorities of tasks.
-func compareTasks(ps []cpu.Process, opts cpu.Options) cpu.Comparison {
+func compareTasks(processes []cpu.Process, opts cpu.Options) cpu.Comparison {
 	opts.Quantum = max(opts.Quantum, 1)
-	each := func(n discipline.Name) []cpu.Process { return withScaledPriorities(ps, n) }
+	each := func(n discipline.Name) []cpu.Process { return withScaledPriorities(processes, n) }
 	return cpu.CompareEach(each, opts)
 }
 
 // withScaledPriorities translates the priorities of tasks into tickets or nice values for the disciplines that need
 // them. Tasks of higher priority get a larger share of the CPU.
-func withScaledPriorities(ps []cpu.Process, n discipline.Name) []cpu.Process {
+func withScaledPriorities(processes []cpu.Process, n discipline.Name) []cpu.Process {
 	const ticketsMax, niceMax = 10_000, 19
 	var lowest, highest int64
-	for _, p := range ps {
+	for _, p := range processes {
 		lowest = min(lowest, int64(p.Priority))
 		highest = max(highest, int64(p.Priority))
 	}
 
-	ps = slices.Clone(ps)
-	for i := range ps {
-		v := int64(ps[i].Priority)
+	processes = slices.Clone(processes)
+	for i := range processes {
+		v := int64(processes[i].Priority)
 		switch n {
 		case discipline.Lottery, discipline.Stride:
 			// at least one, unless they are scaled
@@ -108,9 +108,9 @@ func withScaledPriorities(ps []cpu.Process, n discipline.Name) []cpu.Process {
 		case discipline.CFS, discipline.EEVDF:
 			v = -v * niceMax / max(niceMax, highest, -lowest)
 		}
-		ps[i].Priority = int(v)
+		processes[i].Priority = int(v)
 	}
-	return ps
+	return processes
 }
 
 // slicesMax is the approximate limit of simulated time slices.
@@ -118,27 +118,27 @@ const slicesMax = 20_000
 
 // workloadOf returns processes to simulate for tasks, in milliseconds. It leaves out times in which even a single CPU
 // would be idle, because it is idle then under every discipline.
-func workloadOf(ts []control.TaskInfo) (ps []cpu.Process) {
-	slices.SortStableFunc(ts, func(a, b control.TaskInfo) int { return a.Submitted.Compare(b.Submitted) })
-	first := ts[0].Submitted
-	var idle, done int64
-	for _, t := range ts {
+func workloadOf(tasks []control.TaskInfo) (processes []cpu.Process) {
+	slices.SortStableFunc(tasks, func(a, b control.TaskInfo) int { return a.Submitted.Compare(b.Submitted) })
+	first := tasks[0].Submitted
+	var idle, busyUntil int64
+	for _, t := range tasks {
 		p := cpu.Process{ID: t.ID, Arrival: t.Submitted.Sub(first).Milliseconds() - idle,
 			Bursts: []int64{max(1, int64(t.Execution*1000))}, Priority: int(t.Priority)}
-		if p.Arrival > done {
-			idle += p.Arrival - done
-			p.Arrival = done
+		if p.Arrival > busyUntil {
+			idle += p.Arrival - busyUntil
+			p.Arrival = busyUntil
 		}
-		done = max(done, p.Arrival) + p.Bursts[0]
-		ps = append(ps, p)
+		busyUntil = max(busyUntil, p.Arrival) + p.Bursts[0]
+		processes = append(processes, p)
 	}
-	return ps
+	return processes
 }
 
 // withQuantum sets the quantum. It is longer than the given one if there would be more than slicesMax turns.
-func withQuantum(opts cpu.Options, quantum int64, ps []cpu.Process) cpu.Options {
+func withQuantum(opts cpu.Options, quantum int64, processes []cpu.Process) cpu.Options {
 	var work int64
-	for _, p := range ps {
+	for _, p := range processes {
 		work += p.Bursts[0]
 	}
 	opts.Quantum = max(quantum, work/slicesMax)
@@ -196,15 +196,15 @@ func writeDisciplines(w io.Writer, c cpu.Comparison, opts cpu.Options) {
 
 // writeComparisonChart draws which task has which CPU, if these are few, and otherwise how many tasks wait.
 func writeComparisonChart(w io.Writer, c cpu.Comparison, cpus, width int) {
-	const name = 10 // characters before each row
-	ps := c.Entries[0].Result.Processes
-	if len(ps) > len(taskMarks) || cpus*len(c.Entries) > comparisonRowsMax {
-		writeWaitingChart(w, c, width-name)
+	const nameWidth = 10 // characters before each row
+	processes := c.Entries[0].Result.Processes
+	if len(processes) > len(taskMarks) || cpus*len(c.Entries) > comparisonRowsMax {
+		writeWaitingChart(w, c, width-nameWidth)
 		return
 	}
-	_ = c.WriteRows(w, width-name, func(i int) byte { return taskMarks[i] })
+	_ = c.WriteRows(w, width-nameWidth, func(i int) byte { return taskMarks[i] })
 	var legend []string
-	for i, p := range ps {
+	for i, p := range processes {
 		legend = append(legend, fmt.Sprintf("%c %s", taskMarks[i], cli.Printable(p.ID)))
 	}
 	writeWrapped(w, legend, width)

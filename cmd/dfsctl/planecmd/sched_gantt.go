@@ -38,19 +38,19 @@ type ganttChart struct {
 }
 
 // assignLanes puts tasks into as few rows as possible, so that tasks of one row did not run at the same time.
-func assignLanes(ts []control.TaskInfo) (lanes []ganttLane) {
-	first := startMillis(ts[0])
-	for _, t := range ts {
-		s := ganttBar{t.ID, t.Name, startMillis(t) - first, startMillis(t) - first + max(1, int64(t.Execution*1000)),
+func assignLanes(tasks []control.TaskInfo) (lanes []ganttLane) {
+	first := startMillis(tasks[0])
+	for _, t := range tasks {
+		bar := ganttBar{t.ID, t.Name, startMillis(t) - first, startMillis(t) - first + max(1, int64(t.Execution*1000)),
 			t.State == "running"}
 		i := slices.IndexFunc(lanes, func(l ganttLane) bool {
-			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= s.Start
+			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= bar.Start
 		})
 		if i < 0 {
 			i = len(lanes)
 			lanes = append(lanes, ganttLane{Peer: t.Peer})
 		}
-		lanes[i].Tasks = append(lanes[i].Tasks, s)
+		lanes[i].Tasks = append(lanes[i].Tasks, bar)
 	}
 	slices.SortStableFunc(lanes, func(a, b ganttLane) int { return cmp.Compare(a.Peer, b.Peer) })
 	return lanes
@@ -68,30 +68,30 @@ func schedGanttCmd() *cobra.Command {
 		Long: `gantt draws the newest tasks over time, a row for each task that a peer ran at the same time. Of many
 tasks it draws how many ran on each peer. The drawing is as wide as the terminal.`}
 
-	f := control.TaskFilter{}
-	svg := addHistoryFlags(c, &f, 30)
+	filter := control.TaskFilter{}
+	svg := addHistoryFlags(c, &filter, 30)
 	whole := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
 	live := c.Flags().Bool("running", false, "also draw the tasks that run now")
 	c.MarkFlagsMutuallyExclusive("all", "limit")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *whole {
-			f.Limit = plane.TasksRemembered
+			filter.Limit = plane.TasksRemembered
 		}
 
-		var ts []control.TaskInfo
+		var tasks []control.TaskInfo
 		var err error
 		if *live {
-			ts, err = runningTasks(c, f.Peer)
+			tasks, err = runningTasks(c, filter.Peer)
 		}
 		if err == nil {
-			ts, err = fetchStartedTasks(c, f, ts...)
+			tasks, err = fetchStartedTasks(c, filter, tasks...)
 		}
 		if err != nil {
 			return err
 		}
 
-		chart := assignLanes(ts)
+		chart := assignLanes(tasks)
 		if *svg != "" {
 			if err := simcmd.WritePicture(c, *svg, drawLanes(chart)); err != nil {
 				return err
@@ -143,12 +143,12 @@ func writeLanes(w io.Writer, lanes []ganttLane, chartWidth, width int) {
 	var legend []string
 	for _, l := range lanes {
 		row := []byte(strings.Repeat(".", chartWidth))
-		for _, s := range l.Tasks {
+		for _, bar := range l.Tasks {
 			mark := taskMarks[n]
 			n++
-			legend = append(legend, fmt.Sprintf("%c %s %s", mark, s.Task, shorten(cli.Printable(s.Name), nameMax)))
-			from := int(s.Start * wide / max(end, 1))
-			for i := from; i < min(chartWidth, max(from+1, int(s.End*wide/max(end, 1)))); i++ {
+			legend = append(legend, fmt.Sprintf("%c %s %s", mark, bar.Task, shorten(cli.Printable(bar.Name), nameMax)))
+			from := int(bar.Start * wide / max(end, 1))
+			for i := from; i < min(chartWidth, max(from+1, int(bar.End*wide/max(end, 1)))); i++ {
 				row[i] = mark
 			}
 		}
@@ -174,10 +174,10 @@ func writeLoads(w io.Writer, lanes []ganttLane, chartWidth int) {
 			peers = append(peers, &peerLoad{peer: l.Peer, curve: newSparkline(chartWidth, end)})
 		}
 		p := peers[len(peers)-1]
-		for _, s := range l.Tasks {
+		for _, bar := range l.Tasks {
 			p.tasks++
-			p.work += s.End - s.Start
-			p.curve.add(s.Start, s.End, 1)
+			p.work += bar.End - bar.Start
+			p.curve.add(bar.Start, bar.End, 1)
 		}
 		peak = max(peak, p.curve.peak())
 	}
@@ -229,13 +229,13 @@ func drawLanes(lanes []ganttLane) *draw.Picture {
 	p := &draw.Picture{Width: left + width + 20, Height: float64(top + height*len(lanes) + 30)}
 	p.Text(left, 24, "start", 15, draw.Ink, fmt.Sprintf("tasks by peer, %s in all",
 		time.Duration(end)*time.Millisecond))
-	at := func(t int64) float64 { return left + float64(t)/float64(max(end, 1))*width }
+	xOf := func(t int64) float64 { return left + float64(t)/float64(max(end, 1))*width }
 	n := 0
 	for i, l := range lanes {
 		y := float64(top + height*i)
 		p.Text(left-8, y+18, "end", 12, draw.Ink, l.Peer)
-		for _, s := range l.Tasks {
-			p.Box(at(s.Start), y, at(s.End)-at(s.Start), height-6, draw.Colour(n), s.Task+" "+s.Name)
+		for _, bar := range l.Tasks {
+			p.Box(xOf(bar.Start), y, xOf(bar.End)-xOf(bar.Start), height-6, draw.Colour(n), bar.Task+" "+bar.Name)
 			n++
 		}
 	}

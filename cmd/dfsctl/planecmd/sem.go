@@ -133,13 +133,13 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 	c.Flags().BoolVar(&req.Consume, "consume", false, "use the permit up, as a consumer does")
 	c.Flags().BoolVar(&req.Try, "try", false, "do not wait")
 	c.Flags().BoolVar(&req.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
-	h := addHoldFlags(c)
+	hold := addHoldFlags(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var err error
 		req.Name = args[0]
 		command := args[1:]
-		req.Hold, err = h.parse(len(command) > 0)
+		req.Hold, err = hold.parse(len(command) > 0)
 		if err != nil {
 			return err
 		}
@@ -151,28 +151,28 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 			return err
 		}
 
-		g, err := callPlane[control.Grant](c, "sem/wait", req)
+		grant, err := callPlane[control.Grant](c, "sem/wait", req)
 		if err != nil {
 			return addSemHint(err)
 		}
 
 		switch {
 		case req.Consume && len(command) == 0:
-			return cli.PrintResult(c, g, func(io.Writer) {})
+			return cli.PrintResult(c, grant, func(io.Writer) {})
 		case req.Consume:
-			return runCommand(c, command, nil, processVariable+"="+g.Process)
+			return runCommand(c, command, nil, processVariable+"="+grant.Process)
 		case len(command) == 0:
-			return cli.PrintResult(c, g, func(w io.Writer) { fmt.Fprintln(w, g.Token) })
+			return cli.PrintResult(c, grant, func(w io.Writer) { fmt.Fprintln(w, grant.Token) })
 		}
 
-		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", g.Token),
-			processVariable+"="+g.Process)
+		err = runCommand(c, command, nil, fmt.Sprintf("DFS_TOKEN=%d", grant.Token),
+			processVariable+"="+grant.Process)
 
 		// The permit goes back even after Ctrl-C, and whether or not the command has succeeded.
-		_, serr := callPlaneUncancelled[control.SemaphoreInfo](c, "sem/signal",
-			control.SemaphoreAsk{Name: req.Name, Token: g.Token})
-		if serr != nil && err == nil {
-			err = serr
+		_, signalErr := callPlaneUncancelled[control.SemaphoreInfo](c, "sem/signal",
+			control.SemaphoreAsk{Name: req.Name, Token: grant.Token})
+		if signalErr != nil && err == nil {
+			err = signalErr
 		}
 		return err
 	}

@@ -38,9 +38,9 @@ func formatSeconds(s float64) string {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond).String()
 }
 
-func writeTasks(w io.Writer, ts []control.TaskInfo) {
+func writeTasks(w io.Writer, tasks []control.TaskInfo) {
 	fmt.Fprintln(w, "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER")
-	for _, t := range ts {
+	for _, t := range tasks {
 		name := t.Name
 		if t.Confidential && name == "" {
 			name = "(confidential)"

@@ -25,15 +25,15 @@ func withBatchFlag(c *cobra.Command, runBatch func(*cobra.Command, control.Sibli
 		if !*batch {
 			return single(c, args)
 		}
-		all, err := callPlane[control.Siblings](c, "task/siblings", control.TaskName{ID: args[0]})
+		siblings, err := callPlane[control.Siblings](c, "task/siblings", control.TaskName{ID: args[0]})
 		if err != nil {
 			return err
 		}
-		if n := missingTaskCount(all); n > 0 {
+		if n := missingTaskCount(siblings); n > 0 {
 			printNote(c, fmt.Sprintf("%d of the batch's %d tasks have left the history, or were not submitted", n,
-				all.Size))
+				siblings.Size))
 		}
-		return runBatch(c, all)
+		return runBatch(c, siblings)
 	}
 	return c
 }
@@ -51,22 +51,22 @@ func idsAndInputs(batch control.Siblings) (ids, inputs []string) {
 // awaitBatch waits until all tasks have ended, and prints how.
 func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, batch control.Siblings) (*batchWatcher, error) {
 	ids, inputs := idsAndInputs(batch)
-	b, err := x.newBatchWatcher(c, inputs)
+	watcher, err := x.newBatchWatcher(c, inputs)
 	if err == nil {
-		err = b.add(func() ([]string, error) { return ids, nil })
+		err = watcher.add(func() ([]string, error) { return ids, nil })
 	}
-	for err == nil && len(b.openIDs()) > 0 {
-		err = b.collect(ctx)
+	for err == nil && len(watcher.openIDs()) > 0 {
+		err = watcher.collect(ctx)
 	}
 
 	if err != nil && ctx.Err() == context.DeadlineExceeded {
-		err = cli.Hint(fault.New("task wait", fault.Timeout, "%s", b.formatCounts("failed", "cancelled")),
+		err = cli.Hint(fault.New("task wait", fault.Timeout, "%s", watcher.formatCounts("failed", "cancelled")),
 			"dfsctl task list")
 	}
 	if err != nil {
 		return nil, err
 	}
-	return b, b.summarize(c.OutOrStdout(), missingTaskCount(batch))
+	return watcher, watcher.summarize(c.OutOrStdout(), missingTaskCount(batch))
 }
 
 func (x *Commands) waitBatch(c *cobra.Command, batch control.Siblings) error {
@@ -77,18 +77,18 @@ func (x *Commands) waitBatch(c *cobra.Command, batch control.Siblings) error {
 
 	ctx, cancel := context.WithTimeout(c.Context(), cmp.Or(waitLimit, control.Unlimited))
 	defer cancel()
-	b, err := x.awaitBatch(ctx, c, batch)
+	watcher, err := x.awaitBatch(ctx, c, batch)
 	if err != nil {
 		return err
 	}
 
-	if b.failure != nil {
-		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", b.failure.ID)
+	if watcher.failure != nil {
+		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", watcher.failure.ID)
 	}
 	if missingTaskCount(batch) > 0 { // they may have failed
-		return exitWith(cmp.Or(b.exitCode(), exitRunFailed), nil)
+		return exitWith(cmp.Or(watcher.exitCode(), exitRunFailed), nil)
 	}
-	return exitWith(b.exitCode(), nil)
+	return exitWith(watcher.exitCode(), nil)
 }
 
 func (x *Commands) cancelBatch(c *cobra.Command, batch control.Siblings) (err error) {

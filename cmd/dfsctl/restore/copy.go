@@ -58,17 +58,17 @@ func (c *copier) readError(e dirEntry, err error) error {
 }
 
 // copy copies a file or tree to a new name in the stage. Of a tree it copies only one path, unless that is empty.
-func (c *copier) copy(from, to dirEntry, only []string) error {
+func (c *copier) copy(from, to dirEntry, subpath []string) error {
 	if err := c.ctx.Err(); err != nil {
 		return err
 	}
 
-	a, err := attributesOf(from)
+	attrs, err := attributesOf(from)
 	if err != nil {
 		return c.readError(from, err)
 	}
 
-	first, linked := c.links[a.ino]
+	first, linked := c.links[attrs.ino]
 	if linked {
 		// A quota lies between the names.
 		if err = os.Link(first.sysPath(), to.sysPath()); oserr.Is(err, syscall.EXDEV) {
@@ -80,18 +80,18 @@ func (c *copier) copy(from, to dirEntry, only []string) error {
 	switch {
 	case linked:
 		err = to.wrapError(err)
-	case a.IsDir():
-		err = c.copyDir(from, to, only)
-	case a.Mode().IsRegular():
-		err = c.copyFile(from, to, a.Size())
-	case a.Mode()&fs.ModeSymlink != 0:
+	case attrs.IsDir():
+		err = c.copyDir(from, to, subpath)
+	case attrs.Mode().IsRegular():
+		err = c.copyFile(from, to, attrs.Size())
+	case attrs.Mode()&fs.ModeSymlink != 0:
 		var target string
 		if target, err = os.Readlink(from.sysPath()); err == nil {
 			err = os.Symlink(target, to.sysPath())
 		}
 		err = from.wrapError(err)
 	default:
-		if !c.noteUnset("special files", makeNode(to, a)) {
+		if !c.noteUnset("special files", makeNode(to, attrs)) {
 			return nil
 		}
 	}
@@ -104,18 +104,18 @@ func (c *copier) copy(from, to dirEntry, only []string) error {
 		return nil
 	}
 
-	if a.links > 1 && !a.IsDir() {
+	if attrs.links > 1 && !attrs.IsDir() {
 		below, err := filepath.Rel(c.stage.path, to.path())
 		if err != nil {
 			return err
 		}
-		c.links[a.ino] = dirEntry{c.stage, below}
+		c.links[attrs.ino] = dirEntry{c.stage, below}
 	}
 
-	if err := c.applyAttrs(to, a); err != nil || c.InPlace {
+	if err := c.applyAttrs(to, attrs); err != nil || c.InPlace {
 		return err
 	}
-	return checkNotShared(from, to, a)
+	return checkNotShared(from, to, attrs)
 }
 
 // countFile notes a restored file.
@@ -126,7 +126,7 @@ func (c *copier) countFile() {
 	}
 }
 
-func (c *copier) copyDir(from, to dirEntry, only []string) error {
+func (c *copier) copyDir(from, to dirEntry, subpath []string) error {
 	src, err := from.open()
 	if err != nil {
 		return c.readError(from, err)
@@ -143,8 +143,8 @@ func (c *copier) copyDir(from, to dirEntry, only []string) error {
 	defer dst.Close()
 
 	c.noteUnset("layouts", setLayout(to, layoutOf(from)))
-	if len(only) > 0 {
-		return c.copy(dirEntry{src, only[0]}, dirEntry{dst, only[0]}, only[1:])
+	if len(subpath) > 0 {
+		return c.copy(dirEntry{src, subpath[0]}, dirEntry{dst, subpath[0]}, subpath[1:])
 	}
 	return c.forEachName(src, func(name string) error { return c.copy(dirEntry{src, name}, dirEntry{dst, name}, nil) })
 }
@@ -229,7 +229,7 @@ func seek(f *os.File, to int64) error {
 }
 
 // applyAttrs gives e the attributes, as far as this user and the file system allow.
-func (c *copier) applyAttrs(e dirEntry, a fileAttrs) (fatal error) {
+func (c *copier) applyAttrs(e dirEntry, attrs fileAttrs) (fatal error) {
 	try := func(what string, err error) bool {
 		if oserr.Is(err, syscall.EIO, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
 			fatal = e.wrapError(err)
@@ -238,16 +238,16 @@ func (c *copier) applyAttrs(e dirEntry, a fileAttrs) (fatal error) {
 	}
 
 	const setIDs = 0o6000
-	if !try("owners", chown(e, a)) && !a.IsDir() {
-		a.mode &^= setIDs // the program would run with the rights of this user
+	if !try("owners", chown(e, attrs)) && !attrs.IsDir() {
+		attrs.mode &^= setIDs // the program would run with the rights of this user
 	}
-	for _, x := range a.xattrs { // after the owner, whose change removes capabilities
+	for _, x := range attrs.xattrs { // after the owner, whose change removes capabilities
 		try("extended attributes", setXattr(e, x))
 	}
-	if a.Mode()&fs.ModeSymlink == 0 {
-		try("modes", chmod(e, a))
+	if attrs.Mode()&fs.ModeSymlink == 0 {
+		try("modes", chmod(e, attrs))
 	}
-	try("times", setTimes(e, a))
+	try("times", setTimes(e, attrs))
 	return fatal
 }
 

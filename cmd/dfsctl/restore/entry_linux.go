@@ -164,16 +164,16 @@ func accessOf(e dirEntry) (acl.FilePerms, error) {
 	if err := unix.Lstat(e.sysPath(), &st); err != nil {
 		return acl.FilePerms{}, err
 	}
-	f := acl.FilePerms{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
+	perms := acl.FilePerms{UID: st.Uid, GID: st.Gid, Mode: st.Mode & 0o7777}
 
 	value, err := getXattr(e, meta.AccessACL)
 	if errors.Is(err, unix.ENODATA) || errors.Is(err, errors.ErrUnsupported) {
-		return f, nil
+		return perms, nil
 	}
 	if err == nil {
-		f.List, err = acl.Parse(value)
+		perms.List, err = acl.Parse(value)
 	}
-	return f, err
+	return perms, err
 }
 
 func getXattr(e dirEntry, name string) ([]byte, error) {

@@ -19,8 +19,8 @@ var ErrReaders = errors.New("more people could read it than before")
 // else can reach the copy yet. It judges by the rights that the copy really gets, since a shared folder overrules
 // modes.
 func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) error {
-	a, err := attributesOf(copied)
-	if err != nil || a.Mode()&fs.ModeSymlink != 0 { // a link opens nothing
+	attrs, err := attributesOf(copied)
+	if err != nil || attrs.Mode()&fs.ModeSymlink != 0 { // a link opens nothing
 		return copied.wrapError(err)
 	}
 	before, err := c.exposureOf(from, from.parent)
@@ -30,14 +30,14 @@ func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) err
 
 	for _, bits := range acl.Withdrawals {
 		if bits != 0 {
-			a.mode &^= bits
-			_ = chmod(copied, a) // the result is checked
+			attrs.mode &^= bits
+			_ = chmod(copied, attrs) // the result is checked
 		}
 		after, err := c.exposureOf(copied, into)
 		if err != nil {
 			return err
 		}
-		after.IsDir = a.IsDir()
+		after.IsDir = attrs.IsDir()
 		if !after.WiderThan(before, uint32(os.Geteuid())) {
 			c.withdrawnBits = bits
 			return nil
@@ -105,27 +105,27 @@ func (a fileAttrs) without(bits uint32) fileAttrs {
 
 // exposureOf returns the exposure that e has in a directory. In the drive, the directories above the mount point do not
 // count, because other machines have other ones.
-func (c *copier) exposureOf(e dirEntry, parent *openDir) (x acl.AccessPath, err error) {
-	x.File, err = accessOf(e)
+func (c *copier) exposureOf(e dirEntry, parent *openDir) (exposure acl.AccessPath, err error) {
+	exposure.File, err = accessOf(e)
 	if err != nil || runtime.GOOS != "linux" { // see accessOf
-		return x, e.wrapError(err)
+		return exposure, e.wrapError(err)
 	}
 	path, err := filepath.EvalSymlinks(parent.path)
 	if err != nil {
-		return x, err
+		return exposure, err
 	}
 	mount, _ := filepath.EvalSymlinks(c.Mount) // without one, all directories count
 
 	for {
 		d, err := openPath(path)
 		if err != nil {
-			return x, err
+			return exposure, err
 		}
 		access, err := accessOf(d.self())
 		d.Close()
-		x.Way = append(x.Way, access)
+		exposure.Way = append(exposure.Way, access)
 		if err != nil || path == mount || path == filepath.Dir(path) {
-			return x, d.self().wrapError(err)
+			return exposure, d.self().wrapError(err)
 		}
 		path = filepath.Dir(path)
 	}

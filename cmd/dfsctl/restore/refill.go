@@ -161,16 +161,16 @@ func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 	// A directory becomes a site of its own if it must stay: for its settings, for an excluded one below it, or to save
 	// room.
 	if c.isAboveExcluded(below) || (ok && earlier.IsDir() && present.IsDir() && (c.Sparing || c.isAnchored(present))) {
-		in := &refillSite{location: to, relPath: below, isInner: true}
+		inner := &refillSite{location: to, relPath: below, isInner: true}
 		s.keepNames[to.name] = true
-		err := c.prepare(in, from)
+		err := c.prepare(inner, from)
 		if err == nil {
 			c.countFile()
 		}
-		if in.openDir == nil || (err == nil && in.isUntouched()) {
-			in.closeAll()
+		if inner.openDir == nil || (err == nil && inner.isUntouched()) {
+			inner.closeAll()
 		} else {
-			s.inner = append(s.inner, in)
+			s.inner = append(s.inner, inner)
 		}
 		return err
 	} else if ok && c.spareIfUnchanged(from, to, earlier, present) {

@@ -108,9 +108,9 @@ func (c *copier) run(from, to string) error {
 		return err
 	}
 
-	var only []string // the way from a missing directory down to the source
-	for opts.InPlace && len(only) < opts.Depth && isMissing(filepath.Dir(to)) {
-		only = slices.Insert(only, 0, filepath.Base(from))
+	var subpath []string // the way from a missing directory down to the source
+	for opts.InPlace && len(subpath) < opts.Depth && isMissing(filepath.Dir(to)) {
+		subpath = slices.Insert(subpath, 0, filepath.Base(from))
 		from, to = filepath.Dir(from), filepath.Dir(to)
 	}
 
@@ -127,7 +127,8 @@ func (c *copier) run(from, to string) error {
 
 	fromEntry := dirEntry{src, filepath.Base(from)}
 	toEntry := dirEntry{dst, filepath.Base(to)}
-	if attrs, err := attributesOf(dirEntry{src, filepath.Join(fromEntry.name, filepath.Join(only...))}); err == nil &&
+	if attrs, err := attributesOf(dirEntry{src,
+		filepath.Join(fromEntry.name, filepath.Join(subpath...))}); err == nil &&
 		attrs.ino != 0 &&
 		opts.Ino != 0 && attrs.ino != opts.Ino {
 		return fromEntry.wrapError(ErrHidden)
@@ -137,7 +138,7 @@ func (c *copier) run(from, to string) error {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return toEntry.wrapError(err)
-	case present.IsDir() && source.IsDir() && only == nil:
+	case present.IsDir() && source.IsDir() && subpath == nil:
 		return c.refill(fromEntry, toEntry)
 	case !opts.InPlace:
 		return toEntry.wrapError(fs.ErrExist)
@@ -152,7 +153,7 @@ func (c *copier) run(from, to string) error {
 	c.Left.collectIn(dst.path)
 	return c.withStage(dst, func() error {
 		staged := dirEntry{c.stage, toEntry.name}
-		if err := c.copy(fromEntry, staged, only); err != nil {
+		if err := c.copy(fromEntry, staged, subpath); err != nil {
 			return err
 		}
 		if !opts.InPlace {

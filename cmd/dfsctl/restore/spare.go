@@ -78,12 +78,12 @@ func (c *copier) sameContents(from, to dirEntry, a fileAttrs) bool {
 
 	size := a.Size()
 	step := min(size, 1<<20)
-	x := make([]byte, step)
-	y := make([]byte, step)
-	for at := int64(0); at < size; at += step {
-		i, _ := earlier.ReadAt(x, at)
-		j, _ := present.ReadAt(y, at)
-		if int64(i) != min(step, size-at) || !bytes.Equal(x[:i], y[:j]) || c.ctx.Err() != nil {
+	earlierBuf := make([]byte, step)
+	presentBuf := make([]byte, step)
+	for offset := int64(0); offset < size; offset += step {
+		i, _ := earlier.ReadAt(earlierBuf, offset)
+		j, _ := present.ReadAt(presentBuf, offset)
+		if int64(i) != min(step, size-offset) || !bytes.Equal(earlierBuf[:i], presentBuf[:j]) || c.ctx.Err() != nil {
 			return false
 		}
 	}

@@ -79,7 +79,7 @@ func nonNil(v []string) []string {
 }
 
 func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
-	p, err := banker.ReadTrace(strings.NewReader(text))
+	problem, err := banker.ReadTrace(strings.NewReader(text))
 	if err != nil {
 		if facts, _ := banker.TableFacts(text); facts != nil {
 			err = fmt.Errorf("%w; for a table of Allocation and Request, use dfsctl sim deadlock", err)
@@ -87,18 +87,18 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	b, err := banker.New(p.Total)
+	bank, err := banker.New(problem.Total)
 	if err != nil {
 		return nil, err
 	}
-	if s := invalidStateSolution(p, b.Clone()); s != nil {
+	if s := invalidStateSolution(problem, bank.Clone()); s != nil {
 		return s, nil
 	}
 
 	doc := bankerResult{Schema: 1, Steps: []bankerStep{}}
 	var outcomes []string
-	for _, op := range p.Ops {
-		s := b.Do(op)
+	for _, op := range problem.Ops {
+		s := bank.Do(op)
 		if op.Verb == "process" && s.Err == nil {
 			continue // it belongs to the problem; only a refused registration is a step
 		}
@@ -106,31 +106,31 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		outcomes = append(outcomes, newBankerStep(s).Outcome)
 	}
 
-	order, safe := b.Safe()
+	order, safe := bank.Safe()
 	doc.Safe = &safe
 	doc.Sequence = nonNil(order)
-	doc.Available = b.Available()
+	doc.Available = bank.Available()
 	doc.Waiting = []string{}
-	for _, r := range b.Waiting() {
+	for _, r := range bank.Waiting() {
 		doc.Waiting = append(doc.Waiting, r.ID)
 	}
 
 	s := &solution{
-		notes:   lookalikeNotes("processes", p.Ops, func(op banker.Op) string { return op.ID }),
+		notes:   lookalikeNotes("processes", problem.Ops, func(op banker.Op) string { return op.ID }),
 		doc:     doc,
 		text:    func(w io.Writer) { writeBankerResult(w, doc) },
-		chart:   func(w io.Writer) { writeBankerTable(w, b) },
-		picture: func() *draw.Picture { return bankerPicture(b, doc) },
-		sheet:   func() *problemSheet { return bankerSheet(p) },
-		scenes:  func(f *animation) { bankerScenes(f, p) },
-		steps:   len(p.Ops),
+		chart:   func(w io.Writer) { writeBankerTable(w, bank) },
+		picture: func() *draw.Picture { return bankerPicture(bank, doc) },
+		sheet:   func() *problemSheet { return bankerSheet(problem) },
+		scenes:  func(anim *animation) { bankerScenes(anim, problem) },
+		steps:   len(problem.Ops),
 		step: func(w io.Writer, i int) {
-			b, err := banker.New(p.Total)
+			b, err := banker.New(problem.Total)
 			if err != nil {
 				return
 			}
 			var last banker.Step
-			for _, op := range p.Ops[:i+1] {
+			for _, op := range problem.Ops[:i+1] {
 				last = b.Do(op)
 			}
 			writeBankerStep(w, newBankerStep(last))
@@ -152,7 +152,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 			if !safe {
 				return strings.EqualFold(strings.TrimSpace(answer), "unsafe")
 			}
-			return b.Verify(splitAnswer(answer)) == nil
+			return bank.Verify(splitAnswer(answer)) == nil
 		}
 	}
 	return s, nil
@@ -250,11 +250,11 @@ func bankerPicture(b *banker.Bank, d bankerResult) *draw.Picture {
 	var rows [][]string
 	var fills []string
 	colours := map[string]int{}
-	for i, pr := range b.Processes() {
-		colours[pr.ID] = i
+	for i, process := range b.Processes() {
+		colours[process.ID] = i
 		if i < 100 {
-			rows = append(rows, []string{pr.ID, formatVector(pr.Allocated), formatVector(pr.Max),
-				formatVector(pr.Need())})
+			rows = append(rows, []string{process.ID, formatVector(process.Allocated), formatVector(process.Max),
+				formatVector(process.Need())})
 			fills = append(fills, draw.Colour(i))
 		}
 	}

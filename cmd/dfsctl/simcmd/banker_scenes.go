@@ -28,44 +28,44 @@ func bankerSheet(p banker.Problem) *problemSheet {
 
 // bankerScenes draws the first state and each operation. The first state, and the state that a request would make, go
 // through the safety algorithm one process at a time.
-func bankerScenes(f *animation, p banker.Problem) {
-	b, err := banker.New(p.Total)
-	if err != nil || f.tooMany(len(p.Total), "types of resources") {
+func bankerScenes(anim *animation, p banker.Problem) {
+	bank, err := banker.New(p.Total)
+	if err != nil || anim.tooMany(len(p.Total), "types of resources") {
 		return
 	}
 
 	first := 0
-	for first < len(p.Ops) && p.Ops[first].Verb == "process" && b.Do(p.Ops[first]).Err == nil {
+	for first < len(p.Ops) && p.Ops[first].Verb == "process" && bank.Do(p.Ops[first]).Err == nil {
 		first++
-		if f.tooMany(first, "processes") {
+		if anim.tooMany(first, "processes") {
 			return
 		}
 	}
 
-	verdict := safetyScenes(f, b, "the state at the start: is it safe?", 0)
-	f.add(verdict)
+	verdict := safetyScenes(anim, bank, "the state at the start: is it safe?", 0)
+	anim.add(verdict)
 
-	for i := first; i < len(p.Ops) && !f.full && !f.tooMany(len(b.Processes()), "processes"); i++ {
+	for i := first; i < len(p.Ops) && !anim.full && !anim.tooMany(len(bank.Processes()), "processes"); i++ {
 		op := p.Ops[i]
 		row := i + 2
 
 		// The copy is made before the operation, because a denied request leaves no trace in the bank.
-		tried := b.Pretend(op.ID, op.Amount)
-		step := b.Do(op)
+		tried := bank.Pretend(op.ID, op.Amount)
+		step := bank.Do(op)
 		if op.Verb == "request" && (step.Outcome == banker.Granted || step.Outcome == banker.Denied) {
 			text := fmt.Sprintf("%s requests %s: pretend to grant it, and check the state", op.ID,
 				formatVector(op.Amount))
-			if verdict := safetyScenes(f, tried, text, row); step.Outcome == banker.Denied {
-				f.add(verdict)
+			if verdict := safetyScenes(anim, tried, text, row); step.Outcome == banker.Denied {
+				anim.add(verdict)
 			}
 		}
 
-		s := bankScene(f, b, nil)
+		s := bankScene(anim, bank, nil)
 		s.Text = asOneLine(func(w io.Writer) { writeBankerStep(w, newBankerStep(step)) })
 		s.Row = row
 		s.Tone = cmp.Or(toneIf(step.Outcome == banker.Granted, toneGood),
 			toneIf(step.Outcome == banker.Waits, toneWarn), toneBad)
-		f.add(s)
+		anim.add(s)
 	}
 }
 
@@ -77,10 +77,10 @@ type finishTurn struct {
 
 // safetyScenes adds a scene with text, and one for each process that can finish. It returns the scene of the verdict.
 // row is that of the request which is checked, or 0.
-func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
+func safetyScenes(anim *animation, b *banker.Bank, text string, row int) labScene {
 	turns := []finishTurn{}
 	currentScene := func(text string) labScene {
-		s := bankScene(f, b, turns)
+		s := bankScene(anim, b, turns)
 		s.Text = text
 		s.Row = row
 		if row > 0 {
@@ -88,7 +88,7 @@ func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
 		}
 		return s
 	}
-	add := func(text string) { f.add(currentScene(text)) }
+	add := func(text string) { anim.add(currentScene(text)) }
 	add(text)
 
 	processes := b.Processes()
@@ -120,7 +120,7 @@ func safetyScenes(f *animation, b *banker.Bank, text string, row int) labScene {
 }
 
 // bankScene draws the matrices, and who has the units of each type. turns is nil outside of the safety algorithm.
-func bankScene(f *animation, b *banker.Bank, turns []finishTurn) labScene {
+func bankScene(anim *animation, b *banker.Bank, turns []finishTurn) labScene {
 	s := labScene{Grid: &sceneGrid{Heads: []string{"process", "allocation", "max", "need", "work after it"},
 		Rows: [][]sceneLabel{}}}
 	var ids []string
@@ -128,7 +128,7 @@ func bankScene(f *animation, b *banker.Bank, turns []finishTurn) labScene {
 	for _, p := range b.Processes() {
 		ids = append(ids, p.ID)
 		held = append(held, p.Allocated)
-		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.colouredLabel(p.ID), {Text: formatVector(p.Allocated)},
+		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{anim.colouredLabel(p.ID), {Text: formatVector(p.Allocated)},
 			{Text: formatVector(p.Max)},
 			{Text: formatVector(p.Need())}, turnMark(turns, p.ID)})
 	}
@@ -137,15 +137,15 @@ func bankScene(f *animation, b *banker.Bank, turns []finishTurn) labScene {
 	for k := range b.Total() {
 		types = append(types, fmt.Sprintf("R%d", k+1))
 	}
-	s.Lanes = unitLanes(f, types, b.Total(), ids, held, turns)
+	s.Lanes = unitLanes(anim, types, b.Total(), ids, held, turns)
 
-	waiting := f.newQueue("waiting")
+	waiting := anim.newQueue("waiting")
 	for _, r := range b.Waiting() {
-		m := f.colouredLabel(r.ID)
+		m := anim.colouredLabel(r.ID)
 		m.Note = "for " + formatVector(r.Want)
 		waiting.Items = append(waiting.Items, m)
 	}
-	s.Queues = append(workQueues(f, b.Available(), turns), waiting)
+	s.Queues = append(workQueues(anim, b.Available(), turns), waiting)
 	return s
 }
 
@@ -162,37 +162,38 @@ func turnMark(turns []finishTurn, id string) sceneLabel {
 }
 
 // workQueues shows what is available, and the processes that have had their turn.
-func workQueues(f *animation, available []int64, turns []finishTurn) []sceneQueue {
-	work := f.newQueue("work")
-	finished := f.newQueue("can finish")
+func workQueues(anim *animation, available []int64, turns []finishTurn) []sceneQueue {
+	work := anim.newQueue("work")
+	finished := anim.newQueue("can finish")
 	if turns != nil {
 		work.Items = []sceneLabel{{Text: formatVector(available)}}
 	}
 	for _, t := range turns {
 		work.Items[0] = sceneLabel{Text: formatVector(t.work), Tone: toneChanged}
-		finished.Items = append(finished.Items, f.colouredLabel(t.id))
+		finished.Items = append(finished.Items, anim.colouredLabel(t.id))
 	}
 	return []sceneQueue{{"available", []sceneLabel{{Text: formatVector(available)}}}, work, finished}
 }
 
 // unitLanes draws the units of each type of resource. Those of a process that has had its turn are faint.
 func unitLanes(
-	f *animation, types []string, total []int64, ids []string, held [][]int64, turns []finishTurn,
+	anim *animation, types []string, total []int64, ids []string, held [][]int64, turns []finishTurn,
 ) (lanes []sceneLane) {
 	for k, name := range types {
 		l := sceneLane{Name: name, Pieces: []lanePiece{}}
-		var at int64
+		var offset int64
 		for i, id := range ids {
 			if n := held[i][k]; n > 0 {
-				m := f.colouredLabel(id)
+				m := anim.colouredLabel(id)
 				m.Note = fmt.Sprint(n)
 				m.Tone = toneIf(turnMark(turns, id).Text != "", toneFaint)
-				l.Pieces = append(l.Pieces, lanePiece{m, at, at + n})
-				at = at + n
+				l.Pieces = append(l.Pieces, lanePiece{m, offset, offset + n})
+				offset = offset + n
 			}
 		}
-		if at < total[k] {
-			l.Pieces = append(l.Pieces, lanePiece{sceneLabel{"free", fmt.Sprint(total[k] - at), toneFaint, 0}, at,
+		if offset < total[k] {
+			l.Pieces = append(l.Pieces, lanePiece{sceneLabel{"free", fmt.Sprint(total[k] - offset), toneFaint, 0},
+				offset,
 				total[k]})
 		}
 		lanes = append(lanes, l)

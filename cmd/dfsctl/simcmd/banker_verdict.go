@@ -46,7 +46,7 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *solution {
 			return picture
 		},
 		sheet:    func() *problemSheet { return bankerSheet(p) },
-		scenes:   func(f *animation) { f.add(first) },
+		scenes:   func(anim *animation) { anim.add(first) },
 		steps:    1,
 		step:     func(w io.Writer, _ int) { text(w) },
 		question: "Is the state safe, unsafe, or an error?",

@@ -113,10 +113,11 @@ type classicMove struct {
 
 // play plays the problem to its end. If random is nil, the actors take turns.
 func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
-	s := p.newStage(p.actorCount, wrong)
-	o := s.Play(random, movesMax)
-	doc := classicResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{}, Deadlocked: nonNil(o.Blocked)}
-	for _, m := range s.Moves {
+	stage := p.newStage(p.actorCount, wrong)
+	outcome := stage.Play(random, movesMax)
+	doc := classicResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{},
+		Deadlocked: nonNil(outcome.Blocked)}
+	for _, m := range stage.Moves {
 		doc.Moves = append(doc.Moves, classicMove(m))
 	}
 
@@ -131,7 +132,7 @@ func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 				writeClassicMove(w, i, m)
 			}
 		},
-		scenes: func(f *animation) { classicScenes(f, p.describe(wrong), doc) },
+		scenes: func(anim *animation) { classicScenes(anim, p.describe(wrong), doc) },
 		steps:  len(doc.Moves),
 		step: func(w io.Writer, i int) {
 			writeClassicMove(w, i, doc.Moves[i])

@@ -6,7 +6,7 @@ import (
 )
 
 // classicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
-func classicScenes(f *animation, problem string, d classicResult) {
+func classicScenes(anim *animation, problem string, d classicResult) {
 	var actors, wanted []string
 	for _, m := range d.Moves[:min(len(d.Moves), scenesMax)] {
 		actors = appendUnique(actors, m.Who)
@@ -15,7 +15,7 @@ func classicScenes(f *animation, problem string, d classicResult) {
 		}
 	}
 
-	if f.tooMany(len(actors), "actors") {
+	if anim.tooMany(len(actors), "actors") {
 		return
 	}
 
@@ -33,11 +33,11 @@ func classicScenes(f *animation, problem string, d classicResult) {
 				move.Note = "waits"
 				move.Tone = toneWarn
 			}
-			s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{f.colouredLabel(who), move})
+			s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{anim.colouredLabel(who), move})
 		}
 
 		for _, what := range wanted {
-			s.Queues = append(s.Queues, f.newQueue("queue: "+strings.TrimPrefix(what, "wants "),
+			s.Queues = append(s.Queues, anim.newQueue("queue: "+strings.TrimPrefix(what, "wants "),
 				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return last[who] != what })...))
 		}
 
@@ -48,7 +48,7 @@ func classicScenes(f *animation, problem string, d classicResult) {
 				s.Tone = toneBad
 			}
 		}
-		if !f.add(s) {
+		if !anim.add(s) {
 			return
 		}
 	}

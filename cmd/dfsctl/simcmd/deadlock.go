@@ -103,7 +103,7 @@ func newDeadlockResult(g *waitfor.Graph) deadlockResult {
 	return d
 }
 
-func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
+func solveDeadlock(flags *pflag.FlagSet, text string) (*solution, error) {
 	facts, err := banker.TableFacts(text)
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		for _, l := range facts {
 			fmt.Fprintln(&plain, l)
 		}
-		return solveInstances(f, plain.String())
+		return solveInstances(flags, plain.String())
 	}
 
 	lines, err := waitfor.Lines(strings.NewReader(text))
@@ -125,7 +125,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 	if slices.ContainsFunc(lines, func(l trace.Line) bool {
 		return len(l.Words) == 4 || (len(l.Words) > 1 && l.Words[1] == "has")
 	}) {
-		return solveInstances(f, text)
+		return solveInstances(flags, text)
 	}
 
 	g, err := waitfor.ReadTrace(strings.NewReader(text))
@@ -134,8 +134,8 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	doc := newDeadlockResult(g)
-	if f.Changed("chase") {
-		initiator, _ := f.GetString("chase")
+	if flags.Changed("chase") {
+		initiator, _ := flags.GetString("chase")
 		doc.Chase, err = runChase(g, initiator)
 		if err != nil {
 			return nil, err
@@ -143,15 +143,15 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	show := writeDeadlockResult
-	if f.Changed("prevent") {
-		rule, _ := f.GetString("prevent")
+	if flags.Changed("prevent") {
+		rule, _ := flags.GetString("prevent")
 		doc.Prevention, err = runPrevention(g, rule)
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	dot, _ := f.GetBool("dot")
+	dot, _ := flags.GetBool("dot")
 	if dot {
 		show = func(w io.Writer, _ deadlockResult) { _ = g.WriteDOT(w) }
 	}
@@ -164,7 +164,7 @@ func solveDeadlock(f *pflag.FlagSet, text string) (*solution, error) {
 		chart:   func(w io.Writer) { writeWaitEdges(w, doc) },
 		picture: func() *draw.Picture { return g.SVG("wait-for graph") },
 		sheet:   func() *problemSheet { return deadlockSheet(lines) },
-		scenes:  func(f *animation) { deadlockScenes(f, lines, g, doc) },
+		scenes:  func(anim *animation) { deadlockScenes(anim, lines, g, doc) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			var part strings.Builder

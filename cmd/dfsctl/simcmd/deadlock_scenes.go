@@ -38,19 +38,19 @@ type graphLayout []graphVertex
 // stops when there are too many vertices to draw.
 func newGraphLayout(lines []trace.Line) (order graphLayout) {
 	next := map[graphVertex][]graphVertex{}
-	var all []graphVertex
+	var vertices []graphVertex
 	for _, l := range lines {
 		from := graphVertex{l.Words[0], false}
 		to := graphVertex{l.Words[2], true}
 		switch l.Words[1] {
 		case "has":
-			all = append(all, graphVertex{l.Words[0], true})
+			vertices = append(vertices, graphVertex{l.Words[0], true})
 			continue
 		case "holds":
 			from, to = to, from
 		}
 		next[from] = append(next[from], to)
-		all = append(all, from, to)
+		vertices = append(vertices, from, to)
 	}
 
 	var visit func(v graphVertex)
@@ -64,7 +64,7 @@ func newGraphLayout(lines []trace.Line) (order graphLayout) {
 		}
 	}
 
-	for _, v := range all {
+	for _, v := range vertices {
 		visit(v)
 	}
 	return order
@@ -100,13 +100,13 @@ func (l graphLayout) factEdge(process, verb, resource string, m sceneLabel) grap
 
 // deadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws the
 // requests under that rule instead.
-func deadlockScenes(f *animation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
+func deadlockScenes(anim *animation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
 	places := newGraphLayout(lines)
-	if f.tooMany(len(places), "processes and resources") {
+	if anim.tooMany(len(places), "processes and resources") {
 		return
 	}
 	if d.Prevention != nil {
-		preventionScenes(f, places, lines, last, d.Prevention)
+		preventionScenes(anim, places, lines, last, d.Prevention)
 		return
 	}
 
@@ -120,13 +120,13 @@ func deadlockScenes(f *animation, lines []trace.Line, last *waitfor.Graph, d dea
 		s := graphScene(places, g, l.Words[0], l.Words[2])
 		s.Text = strings.Join(l.Words, " ")
 		s.Row = i + 1
-		if !f.add(s) {
+		if !anim.add(s) {
 			return
 		}
 	}
 
 	if d.Chase != nil {
-		chaseScenes(f, places, g, d.Chase)
+		chaseScenes(anim, places, g, d.Chase)
 	}
 }
 
@@ -184,9 +184,9 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 	return slices.Contains(seen, to)
 }
 
-func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseResult) {
+func chaseScenes(anim *animation, places graphLayout, g *waitfor.Graph, c *chaseResult) {
 	circle := places.processes()
-	sent := f.newQueue("probes")
+	sent := anim.newQueue("probes")
 	for _, p := range c.Probes {
 		s := graphScene(places, g, "", "")
 		text := fmt.Sprintf("(%s, %s, %s)", p.Initiator, p.From, p.To)
@@ -198,7 +198,7 @@ func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseRes
 		s.Queues = []sceneQueue{{sent.Name, append(slices.Clone(sent.Items),
 			sceneLabel{Text: text, Tone: toneChanged})}}
 		sent.Items = append(sent.Items, sceneLabel{Text: text})
-		if !f.add(s) {
+		if !anim.add(s) {
 			return
 		}
 	}
@@ -209,10 +209,12 @@ func chaseScenes(f *animation, places graphLayout, g *waitfor.Graph, c *chaseRes
 	})
 	s.Tone = toneIf(c.Declared, toneBad)
 	s.Queues = []sceneQueue{sent}
-	f.add(s)
+	anim.add(s)
 }
 
-func preventionScenes(f *animation, places graphLayout, lines []trace.Line, last *waitfor.Graph, d *preventionResult) {
+func preventionScenes(
+	anim *animation, places graphLayout, lines []trace.Line, last *waitfor.Graph, d *preventionResult,
+) {
 	start := waitfor.NewGraph()
 	for _, p := range last.Processes() {
 		for _, r := range last.Held(p) {
@@ -220,8 +222,8 @@ func preventionScenes(f *animation, places graphLayout, lines []trace.Line, last
 		}
 	}
 
-	age := f.newQueue("oldest first")
-	rolledBack := f.newQueue("rolled back")
+	age := anim.newQueue("oldest first")
+	rolledBack := anim.newQueue("rolled back")
 	for _, p := range last.Processes() {
 		age.Items = append(age.Items, sceneLabel{Text: p})
 	}
@@ -229,7 +231,7 @@ func preventionScenes(f *animation, places graphLayout, lines []trace.Line, last
 	s := graphScene(places, start, "", "")
 	s.Text = d.Rule + ": nobody has made a request yet"
 	s.Queues = []sceneQueue{age, rolledBack}
-	f.add(s)
+	anim.add(s)
 
 	i := 0
 	last.WatchPrevention(preventionRules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
@@ -245,6 +247,6 @@ func preventionScenes(f *animation, places graphLayout, lines []trace.Line, last
 			return slices.Equal(l.Words, []string{m.Process, "wants", m.Resource})
 		})
 		i++
-		return f.add(s)
+		return anim.add(s)
 	})
 }

@@ -16,14 +16,14 @@ import (
 )
 
 // solveInstances detects deadlocks among resources with several instances.
-func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
-	s, err := banker.ReadSnapshot(strings.NewReader(text))
+func solveInstances(flags *pflag.FlagSet, text string) (*solution, error) {
+	snapshot, err := banker.ReadSnapshot(strings.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
 
 	for _, foreign := range []string{"dot", "chase", "prevent"} {
-		if f.Changed(foreign) {
+		if flags.Changed(foreign) {
 			return nil, fmt.Errorf("--%s is for resources of one instance: with several a cycle alone proves nothing",
 				foreign)
 		}
@@ -34,15 +34,15 @@ func solveInstances(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	doc, finish := newInstancesResult(s)
+	doc, finish := newInstancesResult(snapshot)
 	return &solution{
 		notes:   factNotes(lines),
 		doc:     doc,
 		text:    func(w io.Writer) { writeInstancesResult(w, doc, finish) },
-		chart:   func(w io.Writer) { writeInstancesTable(w, s) },
-		picture: func() *draw.Picture { return instancesPicture(s, doc, finish) },
+		chart:   func(w io.Writer) { writeInstancesTable(w, snapshot) },
+		picture: func() *draw.Picture { return instancesPicture(snapshot, doc, finish) },
 		sheet:   func() *problemSheet { return deadlockSheet(lines) },
-		scenes:  func(f *animation) { instancesScenes(f, lines, s) },
+		scenes:  func(anim *animation) { instancesScenes(anim, lines, snapshot) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			fmt.Fprintln(w, lines[i])
@@ -79,9 +79,9 @@ func newInstancesResult(s banker.Snapshot) (deadlockResult, []string) {
 			if want <= s.Available[k] {
 				continue
 			}
-			for _, o := range s.Holders {
-				if o.Allocated[k] > 0 && o.ID != h.ID {
-					d.Waits = append(d.Waits, waitEdge{h.ID, o.ID, s.Resources[k]})
+			for _, other := range s.Holders {
+				if other.Allocated[k] > 0 && other.ID != h.ID {
+					d.Waits = append(d.Waits, waitEdge{h.ID, other.ID, s.Resources[k]})
 				}
 			}
 		}

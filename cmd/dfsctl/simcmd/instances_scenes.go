@@ -12,9 +12,9 @@ import (
 
 // instancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
 // process finish at a time.
-func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
+func instancesScenes(anim *animation, lines []trace.Line, last banker.Snapshot) {
 	places := newGraphLayout(lines)
-	if f.tooMany(len(places), "processes and resources") {
+	if anim.tooMany(len(places), "processes and resources") {
 		return
 	}
 
@@ -23,10 +23,10 @@ func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
 		if err != nil || l.Words[1] == "has" {
 			continue
 		}
-		s := snapshotScene(f, places, snapshot, deadlockResult{}, nil, l)
+		s := snapshotScene(anim, places, snapshot, deadlockResult{}, nil, l)
 		s.Text = strings.Join(l.Words, " ")
 		s.Row = i + 1
-		if !f.add(s) {
+		if !anim.add(s) {
 			return
 		}
 	}
@@ -41,25 +41,26 @@ func instancesScenes(f *animation, lines []trace.Line, last banker.Snapshot) {
 			after[k] += n
 		}
 		turns = append(turns, finishTurn{id, after})
-		s := snapshotScene(f, places, last, deadlockResult{}, turns, trace.Line{})
+		s := snapshotScene(anim, places, last, deadlockResult{}, turns, trace.Line{})
 		s.Text = fmt.Sprintf("%s can finish: its request %s fits into work %s, and it gives back %s", id,
 			formatVector(h.Request), formatVector(work), formatVector(h.Allocated))
-		f.add(s)
+		anim.add(s)
 		work = after
 	}
 
-	s := snapshotScene(f, places, last, d, turns, trace.Line{})
+	s := snapshotScene(anim, places, last, d, turns, trace.Line{})
 	s.Text = asOneLine(func(w io.Writer) { writeInstancesResult(w, d, finish) })
 	s.Tone = toneGood
 	if len(d.Deadlocked) > 0 {
 		s.Tone = toneBad
 	}
-	f.add(s)
+	anim.add(s)
 }
 
 // snapshotScene draws a state. A process that has had its turn loses its edges, as in the reduction of a graph.
 func snapshotScene(
-	f *animation, places graphLayout, snapshot banker.Snapshot, d deadlockResult, turns []finishTurn, line trace.Line,
+	anim *animation, places graphLayout, snapshot banker.Snapshot, d deadlockResult, turns []finishTurn,
+	line trace.Line,
 ) labScene {
 	g := places.graph("resource allocation graph", func(v graphVertex) bool {
 		if v.resource {
@@ -74,7 +75,7 @@ func snapshotScene(
 	types := " (" + strings.Join(snapshot.Resources, " ") + ")"
 	matrices := &sceneGrid{Heads: []string{"process", "allocation" + types, "request" + types, "work after it"}}
 	for _, h := range snapshot.Holders {
-		row := []sceneLabel{f.colouredLabel(h.ID), {Text: formatVector(h.Allocated)},
+		row := []sceneLabel{anim.colouredLabel(h.ID), {Text: formatVector(h.Allocated)},
 			{Text: formatVector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), toneBad)},
 			turnMark(turns, h.ID)}
 		matrices.Rows = append(matrices.Rows, row)
@@ -97,5 +98,5 @@ func snapshotScene(
 			}
 		}
 	}
-	return labScene{Graphs: []sceneGraph{g}, Grid: matrices, Queues: workQueues(f, snapshot.Available, turns)}
+	return labScene{Graphs: []sceneGraph{g}, Grid: matrices, Queues: workQueues(anim, snapshot.Available, turns)}
 }

@@ -184,34 +184,34 @@ func (r *ipcResult) setState(s ipc.State, signal string) {
 }
 
 // parseIPCOptions reads the flags.
-func parseIPCOptions(f *pflag.FlagSet) (opts ipc.Options, signal string, err error) {
-	opts.Object, _ = f.GetString("object")
+func parseIPCOptions(flags *pflag.FlagSet) (opts ipc.Options, signal string, err error) {
+	opts.Object, _ = flags.GetString("object")
 	if !slices.Contains(simChoices["object"], opts.Object) {
 		return opts, "", fmt.Errorf("unknown object %q, want one of %v", opts.Object, simChoices["object"])
 	}
 
-	f.Visit(func(g *pflag.Flag) {
-		if owners, ok := ipcFlagObjects[g.Name]; ok && !slices.Contains(owners, opts.Object) {
-			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, opts.Object))
+	flags.Visit(func(flag *pflag.Flag) {
+		if owners, ok := ipcFlagObjects[flag.Name]; ok && !slices.Contains(owners, opts.Object) {
+			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", flag.Name, opts.Object))
 		}
 	})
 
-	signal, _ = f.GetString("signal")
+	signal, _ = flags.GetString("signal")
 	if !slices.Contains(simChoices["signal"], signal) {
 		err = cmp.Or(err, fmt.Errorf("--signal %s: mesa or hoare", signal))
 	}
 	opts.Signal = map[string]ipc.Discipline{"mesa": ipc.Mesa, "hoare": ipc.Hoare}[signal]
 
-	opts.Messages, _ = f.GetInt("messages")
-	opts.Bytes, _ = f.GetInt("bytes")
-	if (f.Changed("messages") && opts.Messages < 1) || (f.Changed("bytes") && opts.Bytes < 1) {
+	opts.Messages, _ = flags.GetInt("messages")
+	opts.Bytes, _ = flags.GetInt("bytes")
+	if (flags.Changed("messages") && opts.Messages < 1) || (flags.Changed("bytes") && opts.Bytes < 1) {
 		err = cmp.Or(err, fmt.Errorf("--messages %d and --bytes %d: at least 1", opts.Messages, opts.Bytes))
 	}
 	return opts, signal, err
 }
 
-func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
-	opts, signal, err := parseIPCOptions(f)
+func solveIPC(flags *pflag.FlagSet, text string) (*solution, error) {
+	opts, signal, err := parseIPCOptions(flags)
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +269,7 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 		},
 		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
 		sheet:   func() *problemSheet { return ipcSheet(opts.Object, calls) },
-		scenes:  func(f *animation) { ipcScenes(f, opts, calls, title) },
+		scenes:  func(anim *animation) { ipcScenes(anim, opts, calls, title) },
 		steps:   len(calls),
 		step: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above
@@ -285,17 +285,17 @@ func solveIPC(f *pflag.FlagSet, text string) (*solution, error) {
 
 func writeIPCResult(w io.Writer, title string, d ipcResult) {
 	waits := 0
-	errors := 0
+	failures := 0
 	for _, s := range d.Steps {
 		switch s.Outcome {
 		case "waits":
 			waits++
 		case "error":
-			errors++
+			failures++
 		}
 	}
 
-	fmt.Fprintf(w, "%s: %s, of which %d wait and %d fail\n", title, cli.Count(len(d.Steps), "call"), waits, errors)
+	fmt.Fprintf(w, "%s: %s, of which %d wait and %d fail\n", title, cli.Count(len(d.Steps), "call"), waits, failures)
 	for _, s := range d.Steps {
 		writeIPCStep(w, s)
 	}

@@ -48,7 +48,7 @@ func ipcSheet(object string, calls []ipc.Call) *problemSheet {
 }
 
 // ipcScenes draws the queues of the object before the first call and after each one.
-func ipcScenes(f *animation, opts ipc.Options, calls []ipc.Call, title string) {
+func ipcScenes(anim *animation, opts ipc.Options, calls []ipc.Call, title string) {
 	object, err := ipc.NewObject(opts)
 	if err != nil {
 		return
@@ -61,51 +61,51 @@ func ipcScenes(f *animation, opts ipc.Options, calls []ipc.Call, title string) {
 			conditions = appendUnique(conditions, c.Text)
 		}
 	}
-	if f.tooMany(max(len(processes), len(conditions)), "processes or conditions") {
+	if anim.tooMany(max(len(processes), len(conditions)), "processes or conditions") {
 		return
 	}
 
 	for _, who := range processes {
-		f.colouredLabel(who)
+		anim.colouredLabel(who)
 	}
 
-	received := f.newQueue("received")
+	received := anim.newQueue("received")
 	queues := func() []sceneQueue {
 		state := object.State()
 		if opts.Object == ipc.MonitorObject {
-			all := []sceneQueue{f.newQueue("entry queue", state.Entry...), f.newQueue("inside", state.Inside)}
+			list := []sceneQueue{anim.newQueue("entry queue", state.Entry...), anim.newQueue("inside", state.Inside)}
 			if opts.Signal == ipc.Hoare {
-				all = append(all, f.newQueue("signallers", state.Urgent...))
+				list = append(list, anim.newQueue("signallers", state.Urgent...))
 			}
 			for _, name := range conditions {
-				all = append(all, f.newQueue("condition "+name, state.Conditions[name]...))
+				list = append(list, anim.newQueue("condition "+name, state.Conditions[name]...))
 			}
-			return all
+			return list
 		}
 
-		messages := f.newQueue("messages")
+		messages := anim.newQueue("messages")
 		for _, m := range state.Messages {
 			messages.Items = append(messages.Items, newIPCMessage(opts.Object, m).sceneLabel())
 		}
-		return []sceneQueue{f.newQueue("wait to send", state.Senders...), messages,
-			f.newQueue("wait to receive", state.Receivers...), received}
+		return []sceneQueue{anim.newQueue("wait to send", state.Senders...), messages,
+			anim.newQueue("wait to receive", state.Receivers...), received}
 	}
 
 	receive := func(who string, m *ipcMessage) {
 		if m != nil {
 			received.Items = append(received.Items,
-				sceneLabel{Text: m.Text, Note: "by " + who, Hue: f.colouredLabel(who).Hue})
+				sceneLabel{Text: m.Text, Note: "by " + who, Hue: anim.colouredLabel(who).Hue})
 		}
 	}
 
-	f.add(labScene{Text: title + ": before the first call", Queues: queues()})
+	anim.add(labScene{Text: title + ": before the first call", Queues: queues()})
 	for i, c := range calls {
 		step := newIPCStep(opts.Object, object.Do(c))
 		receive(step.Who, step.Message)
 		for _, w := range step.Woken {
 			receive(w.Who, w.Message)
 		}
-		if !f.add(labScene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
+		if !anim.add(labScene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
 			Tone: map[string]colourTone{"waits": toneWarn, "error": toneBad}[step.Outcome]}) {
 			return
 		}

@@ -95,23 +95,23 @@ var fitAllocators = []alloc.Name{alloc.First, alloc.Best, alloc.Worst, alloc.Nex
 const slabAllocator alloc.Name = "slab"
 
 // allocatorFactory returns a function that makes a new allocator as the flags describe it.
-func allocatorFactory(f *pflag.FlagSet) (newAllocator func() alloc.Allocator, title string, err error) {
-	name, _ := f.GetString("fit")
+func allocatorFactory(flags *pflag.FlagSet) (newAllocator func() alloc.Allocator, title string, err error) {
+	name, _ := flags.GetString("fit")
 	fit := alloc.Name(name)
 	if known := append(slices.Clone(alloc.Names), slabAllocator); !slices.Contains(known, fit) {
 		return nil, "", fmt.Errorf("unknown fit %q, want one of %v", name, known)
 	}
 
-	f.Visit(func(g *pflag.Flag) {
-		if owners, ok := memFlagAllocators[g.Name]; ok && !slices.Contains(owners, fit) {
-			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, fit))
+	flags.Visit(func(flag *pflag.Flag) {
+		if owners, ok := memFlagAllocators[flag.Name]; ok && !slices.Contains(owners, fit) {
+			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", flag.Name, fit))
 		}
 	})
 	if err != nil {
 		return nil, "", err
 	}
 
-	size, _ := f.GetInt64("size")
+	size, _ := flags.GetInt64("size")
 	factory := func(build func() (alloc.Allocator, error), title string) (func() alloc.Allocator, string, error) {
 		// The first build only checks the flags, so that the later ones cannot fail.
 		_, err := build()
@@ -122,13 +122,13 @@ func allocatorFactory(f *pflag.FlagSet) (newAllocator func() alloc.Allocator, ti
 	case alloc.Buddy, alloc.TLSF:
 		return factory(func() (alloc.Allocator, error) { return alloc.New(fit, size) }, name)
 	case slabAllocator:
-		object, _ := f.GetInt64("object")
-		each, _ := f.GetInt("per-slab")
-		return factory(func() (alloc.Allocator, error) { return alloc.NewSlab(size, object, each) },
-			fmt.Sprintf("slabs of %d objects of %d", each, object))
+		object, _ := flags.GetInt64("object")
+		perSlab, _ := flags.GetInt("per-slab")
+		return factory(func() (alloc.Allocator, error) { return alloc.NewSlab(size, object, perSlab) },
+			fmt.Sprintf("slabs of %d objects of %d", perSlab, object))
 	}
 
-	regions, opts, err := parseRegions(f, size)
+	regions, opts, err := parseRegions(flags, size)
 	if err != nil {
 		return nil, "", err
 	}
@@ -144,21 +144,21 @@ func allocatorFactory(f *pflag.FlagSet) (newAllocator func() alloc.Allocator, ti
 }
 
 // parseRegions reads the flags of the fits.
-func parseRegions(f *pflag.FlagSet, size int64) (regions []int64, opts alloc.Options, err error) {
-	opts.Align, _ = f.GetInt64("align")
-	opts.Header, _ = f.GetInt64("header")
+func parseRegions(flags *pflag.FlagSet, size int64) (regions []int64, opts alloc.Options, err error) {
+	opts.Align, _ = flags.GetInt64("align")
+	opts.Header, _ = flags.GetInt64("header")
 	if opts.Align < 1 {
 		return nil, opts, fmt.Errorf("--align %d: a power of two", opts.Align)
 	}
 
-	if !f.Changed("holes") {
+	if !flags.Changed("holes") {
 		return []int64{size}, opts, nil
 	}
-	if f.Changed("size") {
+	if flags.Changed("size") {
 		return nil, opts, fmt.Errorf("--size and --holes exclude each other")
 	}
 
-	list, _ := f.GetString("holes")
+	list, _ := flags.GetString("holes")
 	for _, word := range holeSizes(list) {
 		n, err := strconv.ParseInt(trace.PlainSize(strings.TrimSpace(word)), 10, 64)
 		if err != nil {
@@ -169,8 +169,8 @@ func parseRegions(f *pflag.FlagSet, size int64) (regions []int64, opts alloc.Opt
 	return regions, opts, nil
 }
 
-func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
-	newAllocator, title, err := allocatorFactory(f)
+func solveMem(flags *pflag.FlagSet, text string) (*solution, error) {
+	newAllocator, title, err := allocatorFactory(flags)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 
-	holes, _ := f.GetString("holes")
+	holes, _ := flags.GetString("holes")
 	unit := smallestUnit(text + "\n" + holes)
 	replay := func(a alloc.Allocator) *alloc.Replay {
 		r := alloc.NewReplay(a)
@@ -189,7 +189,7 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 
 	memory := newAllocator()
 	r := replay(memory)
-	name, _ := f.GetString("fit")
+	name, _ := flags.GetString("fit")
 	doc := memResult{Schema: 1, Fit: name}
 	var addresses, inUnits []string
 	for _, op := range ops {
@@ -204,8 +204,8 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		}
 	}
 
-	st := r.Stats()
-	doc.Fragmentation = memFragmentation{st.External, st.Internal, st.LargestHole, st.Holes, st.Free}
+	stats := r.Stats()
+	doc.Fragmentation = memFragmentation{stats.External, stats.Internal, stats.LargestHole, stats.Holes, stats.Free}
 	if s, ok := memory.(*alloc.Slab); ok {
 		full, partial, empty := s.Lists()
 		doc.Slabs = &slabCounts{full, partial, empty}
@@ -220,9 +220,9 @@ func solveMem(f *pflag.FlagSet, text string) (*solution, error) {
 		chart:   func(w io.Writer) { writeMemChart(w, replay(newAllocator()), ops) },
 		picture: func() *draw.Picture { return alloc.SVG(replay(newAllocator()), ops, title) },
 		sheet:   func() *problemSheet { return memSheet(ops, unit) },
-		scenes: func(f *animation) {
-			f.LargestHole = unit.Text(st.LargestHole)
-			memScenes(f, replay(newAllocator()), ops, title)
+		scenes: func(anim *animation) {
+			anim.LargestHole = unit.Text(stats.LargestHole)
+			memScenes(anim, replay(newAllocator()), ops, title)
 		},
 		steps: len(ops),
 		step: func(w io.Writer, i int) {
@@ -278,9 +278,9 @@ func newMemStep(s alloc.Step) memStep {
 }
 
 func formatFreeMemory(r *alloc.Replay) string {
-	st := r.Stats()
-	return fmt.Sprintf("free %s in %s, the largest %s", r.Unit.Text(st.Free), cli.Count(st.Holes, "hole"),
-		r.Unit.Text(st.LargestHole))
+	stats := r.Stats()
+	return fmt.Sprintf("free %s in %s, the largest %s", r.Unit.Text(stats.Free), cli.Count(stats.Holes, "hole"),
+		r.Unit.Text(stats.LargestHole))
 }
 
 func writeMemStep(w io.Writer, r *alloc.Replay, s memStep) {

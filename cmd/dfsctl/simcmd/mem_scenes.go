@@ -21,20 +21,20 @@ func memSheet(ops []alloc.Op, unit alloc.Unit) *problemSheet {
 }
 
 // memScenes draws the empty memory, and the memory after each request.
-func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
+func memScenes(anim *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 	size := r.Unit.Text
 	add := func(s labScene, name, touched string) bool {
 		blocks := r.Blocks()
-		if f.tooMany(len(blocks)/2, "blocks and as many holes") {
+		if anim.tooMany(len(blocks)/2, "blocks and as many holes") {
 			return false
 		}
 
 		s.Memory = &sceneLane{Name: name}
-		holes := f.newQueue("holes")
+		holes := anim.newQueue("holes")
 		for _, b := range blocks {
 			m := sceneLabel{Text: size(b.Size), Tone: toneFaint}
 			if b.Used {
-				m = f.colouredLabel(b.Name)
+				m = anim.colouredLabel(b.Name)
 				m.Note = size(b.Size)
 				m.Tone = toneIf(b.Name == touched, toneChanged)
 				if b.Requested != b.Size {
@@ -46,12 +46,12 @@ func memScenes(f *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 			s.Memory.Pieces = append(s.Memory.Pieces, lanePiece{m, b.Start, b.End()})
 		}
 
-		f.labelEnds(*s.Memory, r.AddressText)
-		st := r.Stats()
+		anim.labelEnds(*s.Memory, r.AddressText)
+		stats := r.Stats()
 		s.Queues = []sceneQueue{holes}
 		s.Figures = fmt.Sprintf("%s; external fragmentation %.1f %%, internal %.1f %%",
-			formatFreeMemory(r), 100*st.External, 100*st.Internal)
-		return f.add(s)
+			formatFreeMemory(r), 100*stats.External, 100*stats.Internal)
+		return anim.add(s)
 	}
 
 	if !add(labScene{Text: title + ": nothing is allocated yet"}, "start", "") {

@@ -79,9 +79,9 @@ type pagingStep struct {
 	TLBHit    *bool  `json:"tlb_hit,omitempty"`
 }
 
-func solvePaging(f *pflag.FlagSet, text string) (_ *solution, err error) {
+func solvePaging(flags *pflag.FlagSet, text string) (_ *solution, err error) {
 	var p paging.Problem
-	if f.Changed("page-bytes") {
+	if flags.Changed("page-bytes") {
 		p.Refs, p.Notes, err = paging.ReadTraceNotes(strings.NewReader(text))
 	} else {
 		p, err = paging.ReadProblem(strings.NewReader(text))
@@ -89,27 +89,27 @@ func solvePaging(f *pflag.FlagSet, text string) (_ *solution, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := replacePages(f, p.Refs, p.Labels)
+	s, err := replacePages(flags, p.Refs, p.Labels)
 	if err != nil {
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikeNotes("pages", p.Labels, func(name string) string { return name })...)
-	s.sheet = func() *problemSheet { return pagingSheet(f, p) }
+	s.sheet = func() *problemSheet { return pagingSheet(flags, p) }
 	return s, nil
 }
 
-func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels) (*solution, error) {
-	policy, _ := f.GetString("policy")
-	frames, _ := f.GetInt("frames")
-	refs, err := pagesOf(f, addresses)
+func replacePages(flags *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels) (*solution, error) {
+	policy, _ := flags.GetString("policy")
+	frames, _ := flags.GetInt("frames")
+	refs, err := pagesOf(flags, addresses)
 	if err != nil {
 		return nil, err
 	}
 
 	if policy == "working-set" {
-		return solveWorkingSet(f, refs, labels)
+		return solveWorkingSet(flags, refs, labels)
 	}
-	if f.Changed("window") {
+	if flags.Changed("window") {
 		return nil, fmt.Errorf("--window does not apply to %s", policy)
 	}
 	if !slices.Contains(paging.Names, paging.Name(policy)) {
@@ -132,12 +132,12 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		doc.Steps = append(doc.Steps, p)
 	}
 
-	doc.Access, err = accessTime(f, r.Faults, len(refs))
+	doc.Access, err = accessTime(flags, r.Faults, len(refs))
 	if err != nil {
 		return nil, err
 	}
 
-	if n, _ := f.GetInt("curve"); f.Changed("curve") {
+	if n, _ := flags.GetInt("curve"); flags.Changed("curve") {
 		if n < 1 || n > 1000 {
 			return nil, fmt.Errorf("--curve %d: 1 to 1000", n)
 		}
@@ -150,9 +150,9 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 	title := fmt.Sprintf("%s, %s", policy, cli.Count(frames, "frame"))
 	chart := func(w io.Writer) { _ = r.WriteTable(w, chartWidth) }
 	var tlbs [][]paging.Mapping // after each of the first accesses
-	if f.Changed("page-bytes") {
-		all, err := translateAddresses(f, r, addresses, &doc, func(s *paging.Space) {
-			if f.Changed("scenes") && f.Changed("tlb") && len(tlbs) < scenesMax {
+	if flags.Changed("page-bytes") {
+		translations, err := translateAddresses(flags, r, addresses, &doc, func(s *paging.Space) {
+			if flags.Changed("scenes") && flags.Changed("tlb") && len(tlbs) < scenesMax {
 				tlbs = append(tlbs, s.TLB())
 			}
 		})
@@ -160,7 +160,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 			return nil, err
 		}
 		table := chart
-		chart = func(w io.Writer) { writeTranslations(w, all); table(w) }
+		chart = func(w io.Writer) { writeTranslations(w, translations); table(w) }
 	}
 
 	return &solution{
@@ -168,7 +168,7 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
 		chart:   chart,
 		picture: func() *draw.Picture { return r.SVG(title) },
-		scenes:  func(f *animation) { pagingScenes(f, refs, doc, tlbs, title) },
+		scenes:  func(anim *animation) { pagingScenes(anim, refs, doc, tlbs, title) },
 		steps:   len(r.Steps),
 		step: func(w io.Writer, i int) {
 			part := r
@@ -183,13 +183,13 @@ func replacePages(f *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels
 }
 
 // pagesOf returns the pages of the trace, or those of its addresses.
-func pagesOf(f *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error) {
-	if f.Changed("page-bytes") {
-		size, _ := f.GetInt64("page-bytes")
+func pagesOf(flags *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error) {
+	if flags.Changed("page-bytes") {
+		size, _ := flags.GetInt64("page-bytes")
 		return paging.Pages(addresses, size)
 	}
 	for _, needs := range []string{"levels", "tlb"} {
-		if f.Changed(needs) {
+		if flags.Changed(needs) {
 			return nil, fmt.Errorf("--%s needs --page-bytes: page numbers are not translated", needs)
 		}
 	}
@@ -197,24 +197,24 @@ func pagesOf(f *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error) {
 }
 
 // translateAddresses sends the addresses through TLB and tables, and adds the results to doc.
-func translateAddresses(f *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingResult,
+func translateAddresses(flags *pflag.FlagSet, r paging.Result, addresses []paging.Ref, doc *pagingResult,
 	observe func(*paging.Space)) ([]paging.Translated, error) {
-	size, _ := f.GetInt64("page-bytes")
-	tlb, _ := f.GetInt("tlb")
-	levels, err := levelBits(f, r)
+	size, _ := flags.GetInt64("page-bytes")
+	tlb, _ := flags.GetInt("tlb")
+	levels, err := levelBits(flags, r)
 	if err != nil {
 		return nil, err
 	}
 
-	all, space, err := r.WatchTranslation(addresses, size, levels, tlb, observe)
+	translations, space, err := r.WatchTranslation(addresses, size, levels, tlb, observe)
 	if err != nil {
 		return nil, err
 	}
 
 	doc.TLBHits = new(int)
 	doc.Tables = space.Tables()
-	for i := range all {
-		t := &all[i]
+	for i := range translations {
+		t := &translations[i]
 		doc.Steps[i].Logical = &t.Logical
 		doc.Steps[i].Physical = &t.Physical
 		doc.Steps[i].TLBHit = &t.TLBHit
@@ -224,15 +224,15 @@ func translateAddresses(f *pflag.FlagSet, r paging.Result, addresses []paging.Re
 		}
 	}
 
-	memory, _ := f.GetFloat64("memory-time")
-	fault, _ := f.GetFloat64("fault-time")
-	doc.Access = paging.MeanAccess(all, memory, fault)
-	return all, nil
+	memory, _ := flags.GetFloat64("memory-time")
+	fault, _ := flags.GetFloat64("fault-time")
+	doc.Access = paging.MeanAccess(translations, memory, fault)
+	return translations, nil
 }
 
 // levelBits reads --levels. Without the flag, one level has all pages of r.
-func levelBits(f *pflag.FlagSet, r paging.Result) (levels []int, err error) {
-	list, _ := f.GetString("levels")
+func levelBits(flags *pflag.FlagSet, r paging.Result) (levels []int, err error) {
+	list, _ := flags.GetString("levels")
 	if list == "" {
 		maxBits := 1
 		for _, s := range r.Steps {
@@ -251,10 +251,10 @@ func levelBits(f *pflag.FlagSet, r paging.Result) (levels []int, err error) {
 }
 
 // writeTranslations prints the translation of each address.
-func writeTranslations(out io.Writer, all []paging.Translated) {
+func writeTranslations(out io.Writer, translations []paging.Translated) {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "ADDRESS\tPAGE\tTABLES\tOFFSET\tTLB\tFRAME\tPHYSICAL\tACCESSES")
-	for _, t := range all {
+	for _, t := range translations {
 		found := "miss"
 		if t.Fault {
 			found = "fault"
@@ -268,9 +268,9 @@ func writeTranslations(out io.Writer, all []paging.Translated) {
 	_ = w.Flush()
 }
 
-func accessTime(f *pflag.FlagSet, faults, refs int) (float64, error) {
-	memory, _ := f.GetFloat64("memory-time")
-	fault, _ := f.GetFloat64("fault-time")
+func accessTime(flags *pflag.FlagSet, faults, refs int) (float64, error) {
+	memory, _ := flags.GetFloat64("memory-time")
+	fault, _ := flags.GetFloat64("fault-time")
 	if !(memory >= 0 && memory < 1e15 && fault >= 0 && fault < 1e15) {
 		return 0, fmt.Errorf("--memory-time %v and --fault-time %v: 0 to 1e15 ns", memory, fault)
 	}
@@ -327,10 +327,10 @@ func writePagingResult(w io.Writer, title string, d pagingResult) {
 	}
 }
 
-func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) (*solution, error) {
-	window, _ := f.GetInt("window")
+func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) (*solution, error) {
+	window, _ := flags.GetInt("window")
 	for _, foreign := range []string{"frames", "curve", "levels", "tlb"} {
-		if f.Changed(foreign) {
+		if flags.Changed(foreign) {
 			return nil, fmt.Errorf("--%s does not apply to working-set", foreign)
 		}
 	}
@@ -355,7 +355,7 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 		doc.Steps = append(doc.Steps, p)
 	}
 
-	doc.Access, err = accessTime(f, doc.Faults, len(refs))
+	doc.Access, err = accessTime(flags, doc.Faults, len(refs))
 	if err != nil {
 		return nil, err
 	}
@@ -366,7 +366,7 @@ func solveWorkingSet(f *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) 
 		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
 		chart:   func(w io.Writer) { writeWorkingSetTable(w, refs, labels, window, len(refs)) },
 		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
-		scenes:  func(f *animation) { workingSetScenes(f, steps, doc, window) },
+		scenes:  func(anim *animation) { workingSetScenes(anim, steps, doc, window) },
 		steps:   len(steps),
 		step: func(w io.Writer, i int) {
 			writePagingStep(w, doc.Steps[i], labels)

@@ -18,9 +18,9 @@ func formatReference(page string, write bool) string {
 	return page
 }
 
-func pagingSheet(f *pflag.FlagSet, p paging.Problem) *problemSheet {
+func pagingSheet(flags *pflag.FlagSet, p paging.Problem) *problemSheet {
 	s := &problemSheet{Columns: []sheetColumn{{Name: "pages"}}}
-	if f.Changed("page-bytes") {
+	if flags.Changed("page-bytes") {
 		s.Columns[0].Name = "addresses"
 	}
 	for _, r := range p.Refs[:min(len(p.Refs), sheetRowsMax+1)] {
@@ -54,16 +54,16 @@ var pagingLegends = map[paging.Name]string{
 }
 
 // pagingScenes draws the frames after each reference. tlbs has the TLB after each one, if there is a TLB.
-func pagingScenes(f *animation, refs []paging.Ref, d pagingResult, tlbs [][]paging.Mapping, title string) {
-	if f.tooMany(d.Frames, "frames") {
+func pagingScenes(anim *animation, refs []paging.Ref, d pagingResult, tlbs [][]paging.Mapping, title string) {
+	if anim.tooMany(d.Frames, "frames") {
 		return
 	}
 
-	f.Rows = []string{"page"}
+	anim.Rows = []string{"page"}
 	for frame := range d.Frames {
-		f.Rows = append(f.Rows, fmt.Sprintf("frame %d", frame))
+		anim.Rows = append(anim.Rows, fmt.Sprintf("frame %d", frame))
 	}
-	f.Rows = append(f.Rows, "fault")
+	anim.Rows = append(anim.Rows, "fault")
 
 	policy := paging.Name(d.Policy)
 	i := 0
@@ -86,7 +86,7 @@ func pagingScenes(f *animation, refs []paging.Ref, d pagingResult, tlbs [][]pagi
 			}
 		}
 		i++
-		return f.add(s)
+		return anim.add(s)
 	})
 }
 
@@ -143,12 +143,12 @@ func tlbQueue(entries []paging.Mapping, page int64) sceneQueue {
 }
 
 // workingSetScenes draws the set after each reference, in the order in which its pages came.
-func workingSetScenes(f *animation, steps []paging.WorkingSetStep, d pagingResult, window int) {
-	if f.tooMany(d.Frames, "frames") {
+func workingSetScenes(anim *animation, steps []paging.WorkingSetStep, d pagingResult, window int) {
+	if anim.tooMany(d.Frames, "frames") {
 		return
 	}
 
-	f.Rows = slices.Concat([]string{"page", "set"}, make([]string, d.Frames-1), []string{"fault"})
+	anim.Rows = slices.Concat([]string{"page", "set"}, make([]string, d.Frames-1), []string{"fault"})
 	var set []int64
 	faults := 0
 	for i, step := range steps {
@@ -166,11 +166,11 @@ func workingSetScenes(f *animation, steps []paging.WorkingSetStep, d pagingResul
 
 		s := referenceScene(d, i, cells, &faults)
 		s.Figures += "; the set has " + cli.Count(step.Size, "page")
-		s.Queues = []sceneQueue{f.newQueue("window")}
+		s.Queues = []sceneQueue{anim.newQueue("window")}
 		for _, before := range steps[max(0, i+1-window) : i+1] {
 			s.Queues[0].Items = append(s.Queues[0].Items, sceneLabel{Text: d.Labels.Text(before.Page)})
 		}
-		if !f.add(s) {
+		if !anim.add(s) {
 			return
 		}
 	}

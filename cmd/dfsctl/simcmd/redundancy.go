@@ -110,42 +110,45 @@ type redundancyEvent struct {
 	Text    string  `json:"text"`
 }
 
-func simulateRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyResult, err error) {
-	o, err := redundancyConfig(c, f)
+func simulateRedundancy(c *cobra.Command, flags *pflag.FlagSet) (doc redundancyResult, err error) {
+	config, err := redundancyConfig(c, flags)
 	if err != nil {
 		return doc, err
 	}
 
-	runs, _ := f.GetInt("runs")
+	runs, _ := flags.GetInt("runs")
 	if runs < 0 || runs > runsMax {
 		return doc, usageError(c, "--runs %d: 0 to %d", runs, runsMax)
 	}
 
-	r, err := redundancy.Run(o)
+	result, err := redundancy.Run(config)
 	if err != nil {
 		return doc, err
 	}
 
-	doc = redundancyResult{Schema: 1, Layout: o.Layout.String(), Years: o.Years, Seed: o.Seed, Peers: r.Peers,
-		Deaths: r.Deaths, Lost: r.Lost, Fill: minMeanMax{100 * r.Least, 100 * r.Mean, 100 * r.Most},
+	doc = redundancyResult{Schema: 1, Layout: config.Layout.String(), Years: config.Years, Seed: config.Seed,
+		Peers:  result.Peers,
+		Deaths: result.Deaths, Lost: result.Lost,
+		Fill:   minMeanMax{100 * result.Least, 100 * result.Mean, 100 * result.Most},
 		Events: []redundancyEvent{}}
-	doc.Traffic.Written = r.Traffic.Written
-	doc.Traffic.Converted = r.Traffic.Converted
-	doc.Traffic.Repaired = r.Traffic.Repaired
-	doc.Traffic.Rebalanced = r.Traffic.Balanced
-	if n := len(r.Repairs); n > 0 {
-		doc.Repair = &minMeanMax{Least: slices.Min(r.Repairs).Seconds(), Most: slices.Max(r.Repairs).Seconds()}
-		for _, d := range r.Repairs {
+	doc.Traffic.Written = result.Traffic.Written
+	doc.Traffic.Converted = result.Traffic.Converted
+	doc.Traffic.Repaired = result.Traffic.Repaired
+	doc.Traffic.Rebalanced = result.Traffic.Balanced
+	if n := len(result.Repairs); n > 0 {
+		doc.Repair = &minMeanMax{Least: slices.Min(result.Repairs).Seconds(),
+			Most: slices.Max(result.Repairs).Seconds()}
+		for _, d := range result.Repairs {
 			doc.Repair.Mean += d.Seconds() / float64(n)
 		}
 	}
 
-	for _, e := range r.Log {
+	for _, e := range result.Log {
 		doc.Events = append(doc.Events, redundancyEvent{e.At.Seconds(), e.Text})
 	}
 
-	if runs > 0 && o.Failures > 0 && o.Years > 0 {
-		odds, err := redundancy.Risk(o, runs)
+	if runs > 0 && config.Failures > 0 && config.Years > 0 {
+		odds, err := redundancy.Risk(config, runs)
 		if err != nil {
 			return doc, err
 		}
@@ -155,53 +158,54 @@ func simulateRedundancy(c *cobra.Command, f *pflag.FlagSet) (doc redundancyResul
 }
 
 // redundancyConfig reads the flags and the trace.
-func redundancyConfig(c *cobra.Command, f *pflag.FlagSet) (o redundancy.Config, err error) {
-	o.Peers, _ = f.GetInt("peers")
-	o.Years, _ = f.GetFloat64("years")
-	o.Failures, _ = f.GetFloat64("failures")
-	o.Fill, _ = f.GetFloat64("fill")
-	o.Zones, _ = f.GetInt("zones")
-	o.Seed, _ = f.GetUint64("seed")
-	o.Fill /= 100
-	o.Failures /= 100
+func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy.Config, err error) {
+	config.Peers, _ = flags.GetInt("peers")
+	config.Years, _ = flags.GetFloat64("years")
+	config.Failures, _ = flags.GetFloat64("failures")
+	config.Fill, _ = flags.GetFloat64("fill")
+	config.Zones, _ = flags.GetInt("zones")
+	config.Seed, _ = flags.GetUint64("seed")
+	config.Fill /= 100
+	config.Failures /= 100
 
-	if f.Changed("trace") {
-		if !f.Changed("years") && !f.Changed("failures") {
-			o.Years = 0
-			o.Failures = 0
+	if flags.Changed("trace") {
+		if !flags.Changed("years") && !flags.Changed("failures") {
+			config.Years = 0
+			config.Failures = 0
 		}
-		o.Steps, err = readSteps(c, f)
+		config.Steps, err = readSteps(c, flags)
 		if err != nil {
-			return o, err
+			return config, err
 		}
 	}
-	text := func(name string) string { s, _ := f.GetString(name); return s }
-	o.Layout, err = placement.ParseLayout(human.PlainLayout(text("layout")))
+	text := func(name string) string { s, _ := flags.GetString(name); return s }
+	config.Layout, err = placement.ParseLayout(human.PlainLayout(text("layout")))
 	if err != nil {
-		return o, err
+		return config, err
 	}
-	o.Capacity, err = human.ParseSize(text("capacity"))
+	config.Capacity, err = human.ParseSize(text("capacity"))
 	if err != nil {
-		return o, err
+		return config, err
 	}
-	o.Rate, err = human.ParseRate(text("rate"))
+	config.Rate, err = human.ParseRate(text("rate"))
 	if err != nil {
-		return o, err
+		return config, err
 	}
 
-	o.Grace = absence.Default
-	for name, to := range map[string]*time.Duration{"replace-after": &o.Replace, "repair-after": &o.Grace.Vanished,
-		"repair-after-stop": &o.Grace.Planned} {
+	config.Grace = absence.Default
+	for name, to := range map[string]*time.Duration{"replace-after": &config.Replace,
+		"repair-after":      &config.Grace.Vanished,
+		"repair-after-stop": &config.Grace.Planned} {
 		*to, err = human.ParseDuration(text(name))
 		if err != nil {
-			return o, err
+			return config, err
 		}
 	}
-	return o, nil
+	return config, nil
 }
 
-func readSteps(c *cobra.Command, f *pflag.FlagSet) (steps []redundancy.ScenarioEvent, err error) {
-	name, _ := f.GetString("trace")
+func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.ScenarioEvent, err error) {
+	name, _ := flags.GetString("trace")
 	problem := ""
 	if name == "-" {
 		problem, err = trace.Text(c.InOrStdin())

@@ -35,7 +35,7 @@ var (
 
 // eventLines returns the events of a trace as TIME VERB [PEER or SIZE].
 func eventLines(text string) ([]trace.Line, error) {
-	const at, verb, peer, size, either = 0, 1, 2, 3, 4
+	const timeColumn, verbColumn, peerColumn, sizeColumn, argColumn = 0, 1, 2, 3, 4
 	t, err := eventForm.ReadTable(strings.NewReader(text))
 	if err != nil {
 		return nil, err
@@ -45,29 +45,29 @@ func eventLines(text string) ([]trace.Line, error) {
 	}
 
 	for i, l := range t.Lines {
-		column := peer
-		event := strings.ToLower(l.Word(verb))
+		column := peerColumn
+		event := strings.ToLower(l.Word(verbColumn))
 		if slices.Contains([]string{"join", "write", "delete"}, event) {
-			column = size
+			column = sizeColumn
 		}
 		from := column
 		if l.Word(column) == "" {
-			from = either
+			from = argColumn
 		}
 
-		when, err := cellWithUnit(t.Header, l, at)
+		when, err := cellWithUnit(t.Header, l, timeColumn)
 		argument := l.Word(from)
-		if err == nil && column == size {
+		if err == nil && column == sizeColumn {
 			argument, err = cellWithUnit(t.Header, l, from)
 		}
 		if err != nil {
 			return nil, err
 		}
 
-		if column == size && t.Header.Word(size) == "" && !plainNumber.MatchString(l.Word(peer)) {
-			argument = cmp.Or(argument, l.Word(peer))
+		if column == sizeColumn && t.Header.Word(sizeColumn) == "" && !plainNumber.MatchString(l.Word(peerColumn)) {
+			argument = cmp.Or(argument, l.Word(peerColumn))
 		}
-		if argument == "" && event != "join" && t.Header.Word(column)+t.Header.Word(either) == "" {
+		if argument == "" && event != "join" && t.Header.Word(column)+t.Header.Word(argColumn) == "" {
 			return nil, t.Header.Missing(eventForm.Columns[column])
 		}
 

@@ -12,9 +12,9 @@ import (
 
 // The lab in the browser draws the scenes of this file, and knows no rule of any simulator. The page and this program
 // are built together, so the format is not released and its flag is hidden.
-func addScenesFlag(f *pflag.FlagSet) {
-	f.Bool("scenes", false, "with --json: add the problem's table and a scene for each step, for dfsctl lab")
-	_ = f.MarkHidden("scenes")
+func addScenesFlag(flags *pflag.FlagSet) {
+	flags.Bool("scenes", false, "with --json: add the problem's table and a scene for each step, for dfsctl lab")
+	_ = flags.MarkHidden("scenes")
 }
 
 // Limits of an animation: its scenes and their bytes, and the processes, frames or blocks in one scene.
@@ -192,7 +192,7 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 		Settings map[string]string `json:"settings"`       // with those of an exercise
 	}{animation: &animation{Scenes: []json.RawMessage{}, hues: map[string]int{}}, Settings: map[string]string{}}
 	lab.Places = map[int64]string{}
-	flags.Visit(func(g *pflag.Flag) { lab.Settings[g.Name] = g.Value.String() })
+	flags.Visit(func(flag *pflag.Flag) { lab.Settings[flag.Name] = flag.Value.String() })
 	if !flags.Changed("trace") {
 		lab.Text = withoutHints(text)
 	}
@@ -244,9 +244,9 @@ func joinWithCommas[T any](list []T) string {
 }
 
 // formatEach returns the text of each number.
-func formatEach(numbers []int64, text func(int64) string) (all []string) {
+func formatEach(numbers []int64, text func(int64) string) (texts []string) {
 	for _, n := range numbers {
-		all = append(all, text(n))
+		texts = append(texts, text(n))
 	}
-	return all
+	return texts
 }

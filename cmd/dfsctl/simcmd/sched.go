@@ -118,67 +118,68 @@ func newSchedResult(n discipline.Name, r cpu.Result) schedResult {
 }
 
 // parseSchedOptions reads the flags.
-func parseSchedOptions(f *pflag.FlagSet, d cpu.Decimals) (opts cpu.Options, err error) {
-	name, _ := f.GetString("discipline")
+func parseSchedOptions(flags *pflag.FlagSet, d cpu.Decimals) (opts cpu.Options, err error) {
+	name, _ := flags.GetString("discipline")
 	opts.Name = discipline.Name(name)
 	opts.Decimals = d
 	if !slices.Contains(discipline.Names, opts.Name) {
 		return opts, fmt.Errorf("unknown discipline %q, want one of %v", name, discipline.Names)
 	}
 
-	compare, _ := f.GetBool("compare")
-	f.Visit(func(g *pflag.Flag) {
-		if owners, ok := schedFlagDisciplines[g.Name]; ok && !compare && !slices.Contains(owners, opts.Name) {
-			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", g.Name, opts.Name))
+	compare, _ := flags.GetBool("compare")
+	flags.Visit(func(flag *pflag.Flag) {
+		if owners, ok := schedFlagDisciplines[flag.Name]; ok && !compare && !slices.Contains(owners, opts.Name) {
+			err = cmp.Or(err, fmt.Errorf("--%s does not apply to %s", flag.Name, opts.Name))
 		}
 	})
-	if f.Changed("seed") && (f.Changed("trace") || f.Changed("exercise")) && opts.Name != discipline.Lottery &&
+	if flags.Changed("seed") && (flags.Changed("trace") || flags.Changed("exercise")) &&
+		opts.Name != discipline.Lottery &&
 		!compare {
 		err = cmp.Or(err, fmt.Errorf("--seed applies to a given problem only with lottery, not with %s", opts.Name))
 	}
 
-	if (opts.Name != discipline.Priority && opts.Name != discipline.CFS) || f.Changed("quantum") {
-		opts.Quantum = flagTicks(f, "quantum", d)
+	if (opts.Name != discipline.Priority && opts.Name != discipline.CFS) || flags.Changed("quantum") {
+		opts.Quantum = flagTicks(flags, "quantum", d)
 	}
-	opts.LowerFirst, _ = f.GetBool("lower-first")
-	opts.Preemptive, _ = f.GetBool("preemptive")
-	opts.Aging = flagTicks(f, "aging", d)
-	opts.Levels, _ = f.GetInt("levels")
+	opts.LowerFirst, _ = flags.GetBool("lower-first")
+	opts.Preemptive, _ = flags.GetBool("preemptive")
+	opts.Aging = flagTicks(flags, "aging", d)
+	opts.Levels, _ = flags.GetInt("levels")
 	if opts.Levels < 1 {
 		err = cmp.Or(err, fmt.Errorf("--levels %d: at least 1", opts.Levels))
 	}
 
-	opts.Allotment = flagTicks(f, "allotment", d)
-	opts.Boost = flagTicks(f, "boost", d)
-	opts.Latency = flagTicks(f, "latency", d)
-	opts.Granularity = flagTicks(f, "granularity", d)
-	opts.Predict, _ = f.GetBool("predict")
-	opts.SwitchCost = flagTicks(f, "switch-cost", d)
-	opts.Seed, _ = f.GetUint64("seed")
-	opts.Trace, _ = f.GetBool("step")
+	opts.Allotment = flagTicks(flags, "allotment", d)
+	opts.Boost = flagTicks(flags, "boost", d)
+	opts.Latency = flagTicks(flags, "latency", d)
+	opts.Granularity = flagTicks(flags, "granularity", d)
+	opts.Predict, _ = flags.GetBool("predict")
+	opts.SwitchCost = flagTicks(flags, "switch-cost", d)
+	opts.Seed, _ = flags.GetUint64("seed")
+	opts.Trace, _ = flags.GetBool("step")
 	if opts.Trace && compare {
 		err = cmp.Or(err, fmt.Errorf("--step cannot be combined with --compare"))
 	}
 	return opts, err
 }
 
-func solveSched(f *pflag.FlagSet, text string) (*solution, error) {
-	least, err := flagDecimals(f)
+func solveSched(flags *pflag.FlagSet, text string) (*solution, error) {
+	minDecimals, err := flagDecimals(flags)
 	if err != nil {
 		return nil, err
 	}
-	p, err := cpu.ReadProblem(strings.NewReader(text), least)
+	p, err := cpu.ReadProblem(strings.NewReader(text), minDecimals)
 	if err != nil {
 		return nil, err
 	}
 
-	opts, err := parseSchedOptions(f, p.Decimals)
+	opts, err := parseSchedOptions(flags, p.Decimals)
 	if err != nil {
 		return nil, err
 	}
 
 	solve := solveOneDiscipline
-	if compare, _ := f.GetBool("compare"); compare {
+	if compare, _ := flags.GetBool("compare"); compare {
 		solve = compareSched
 	}
 	s, err := solve(p.Processes, opts)
@@ -210,7 +211,7 @@ func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*solution, e
 		picture: func() *draw.Picture { return r.SVG(title) },
 		steps:   len(r.Steps),
 		step:    func(w io.Writer, i int) { writeSchedStep(w, r, i) },
-		scenes:  func(f *animation) { schedScenes(f, processes, opts, r) },
+		scenes:  func(anim *animation) { schedScenes(anim, processes, opts, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),
@@ -235,14 +236,14 @@ func sameNumber(a, b string) bool {
 // schedTitle names the discipline with everything that decides the schedule, so that a quiz can be answered.
 func schedTitle(opts cpu.Options) string {
 	title := string(opts.Name)
-	number := func(what string, n int64) {
+	appendTime := func(what string, n int64) {
 		if n > 0 {
 			title += fmt.Sprintf(", %s %s", what, opts.Decimals.Text(n))
 		}
 	}
 
 	if slices.Contains(schedFlagDisciplines["quantum"], opts.Name) {
-		number("quantum", opts.Quantum)
+		appendTime("quantum", opts.Quantum)
 	}
 	switch opts.Name {
 	case discipline.Priority:
@@ -250,15 +251,15 @@ func schedTitle(opts cpu.Options) string {
 		if opts.Preemptive {
 			title += ", preemptive"
 		}
-		number("aging every", opts.Aging)
+		appendTime("aging every", opts.Aging)
 	case discipline.MLFQ:
 		title += fmt.Sprintf(", levels %d", opts.Levels)
-		number("allotment", cmp.Or(opts.Allotment, opts.Quantum))
-		number("boost every", opts.Boost)
+		appendTime("allotment", cmp.Or(opts.Allotment, opts.Quantum))
+		appendTime("boost every", opts.Boost)
 	case discipline.CFS:
 		if opts.Quantum == 0 {
-			number("latency", opts.Latency)
-			number("granularity", opts.Granularity)
+			appendTime("latency", opts.Latency)
+			appendTime("granularity", opts.Granularity)
 		}
 	case discipline.Lottery:
 		title += fmt.Sprintf(", seed %d", opts.Seed)
@@ -267,7 +268,7 @@ func schedTitle(opts cpu.Options) string {
 	if opts.Predict {
 		title += ", bursts predicted"
 	}
-	number("switch cost", opts.SwitchCost)
+	appendTime("switch cost", opts.SwitchCost)
 	return title
 }
 
@@ -343,9 +344,9 @@ func compareSched(processes []cpu.Process, opts cpu.Options) (*solution, error) 
 	for _, n := range names {
 		best = append(best, string(n))
 	}
-	of := ""
+	workload := ""
 	if opts.CPUs > 0 {
-		of = fmt.Sprintf("%d processes on %d CPUs, ", len(processes), opts.CPUs)
+		workload = fmt.Sprintf("%d processes on %d CPUs, ", len(processes), opts.CPUs)
 	}
 
 	return &solution{
@@ -353,7 +354,7 @@ func compareSched(processes []cpu.Process, opts cpu.Options) (*solution, error) 
 		text: func(w io.Writer) {
 			fmt.Fprintf(w, "least mean waiting: %.4g, by %s\n", waiting, strings.Join(best, ", "))
 			_ = c.WriteTable(w)
-			fmt.Fprintf(w, "%squantum %s where there is one\n", of, opts.Decimals.Text(opts.Quantum))
+			fmt.Fprintf(w, "%squantum %s where there is one\n", workload, opts.Decimals.Text(opts.Quantum))
 			for _, err := range c.Skipped {
 				fmt.Fprintf(w, "not run: %v\n", err)
 			}

@@ -32,21 +32,21 @@ func schedSheet(problem cpu.Problem) *problemSheet {
 }
 
 // schedScenes draws each decision of the scheduler. r is the result of the same processes and options.
-func schedScenes(f *animation, processes []cpu.Process, opts cpu.Options, r cpu.Result) {
-	if f.tooMany(len(processes), "processes") {
+func schedScenes(anim *animation, processes []cpu.Process, opts cpu.Options, r cpu.Result) {
+	if anim.tooMany(len(processes), "processes") {
 		return
 	}
 	index := map[string]int{}
 	for i, p := range processes {
 		index[p.ID] = i
-		f.colouredLabel(p.ID)
+		anim.colouredLabel(p.ID)
 	}
 
 	var last int64
 	_, _ = cpu.Watch(processes, opts, func(m cpu.Moment) bool { // it had no error for r
-		f.Places[m.Time] = opts.Decimals.Text(m.Time)
-		s := labScene{Text: fmt.Sprintf("t = %s: %s", f.Places[m.Time], m.Event), Time: &m.Time,
-			Queues: schedQueues(f, processes, index, opts, m), Grid: schedGrid(f, r, m)}
+		anim.Places[m.Time] = opts.Decimals.Text(m.Time)
+		s := labScene{Text: fmt.Sprintf("t = %s: %s", anim.Places[m.Time], m.Event), Time: &m.Time,
+			Queues: schedQueues(anim, processes, index, opts, m), Grid: schedGrid(anim, r, m)}
 		subject := strings.TrimPrefix(m.Event, "the slice of ")
 		for i, p := range processes { // the longest name wins: "A 2" before "A"
 			if strings.HasPrefix(subject, p.ID+" ") && (s.Row == 0 || len(p.ID) > len(processes[s.Row-1].ID)) {
@@ -54,12 +54,12 @@ func schedScenes(f *animation, processes []cpu.Process, opts cpu.Options, r cpu.
 			}
 		}
 		last = m.Time
-		return f.add(s)
+		return anim.add(s)
 	})
 
-	f.Chart = schedChart(f, processes, r, last)
-	for _, l := range f.Chart {
-		f.labelEnds(l, opts.Decimals.Text)
+	anim.Chart = schedChart(anim, processes, r, last)
+	for _, l := range anim.Chart {
+		anim.labelEnds(l, opts.Decimals.Text)
 	}
 }
 
@@ -77,28 +77,28 @@ func formatStanding(s discipline.Standing, d cpu.Decimals) string {
 
 // schedQueues returns the CPU, the ready queue or one for each level, and the processes that wait for I/O.
 func schedQueues(
-	f *animation, processes []cpu.Process, index map[string]int, opts cpu.Options, m cpu.Moment,
+	anim *animation, processes []cpu.Process, index map[string]int, opts cpu.Options, m cpu.Moment,
 ) []sceneQueue {
 	item := func(id string) sceneLabel {
-		it := f.colouredLabel(id)
+		label := anim.colouredLabel(id)
 		p := m.Processes[index[id]]
-		it.Note = opts.Decimals.Text(p.Left) + " left"
+		label.Note = opts.Decimals.Text(p.Left) + " left"
 		if p.Measure != "" && p.Measure != "level" && showsStanding(opts) {
-			it.Note = p.Measure + " " + formatStanding(p.Standing, opts.Decimals)
+			label.Note = p.Measure + " " + formatStanding(p.Standing, opts.Decimals)
 		}
-		return it
+		return label
 	}
 
-	onCPU := f.newQueue("running")
+	onCPU := anim.newQueue("running")
 	if m.Running != "" {
 		onCPU.Items = []sceneLabel{item(m.Running)}
 	}
 
-	ready := []sceneQueue{f.newQueue("ready")}
+	ready := []sceneQueue{anim.newQueue("ready")}
 	if opts.Name == discipline.MLFQ {
 		ready = nil
 		for level := range min(opts.Levels, 8) {
-			ready = append(ready, f.newQueue(fmt.Sprintf("level %d", level)))
+			ready = append(ready, anim.newQueue(fmt.Sprintf("level %d", level)))
 		}
 	}
 
@@ -108,17 +108,17 @@ func schedQueues(
 			level = int(m.Processes[index[id]].Value)
 		}
 		for len(ready) <= level {
-			ready = append(ready, f.newQueue(fmt.Sprintf("level %d", len(ready))))
+			ready = append(ready, anim.newQueue(fmt.Sprintf("level %d", len(ready))))
 		}
 		ready[level].Items = append(ready[level].Items, item(id))
 	}
 
 	queues := append([]sceneQueue{onCPU}, ready...)
 	if slices.ContainsFunc(processes, func(p cpu.Process) bool { return len(p.Bursts) > 1 }) {
-		away := f.newQueue("I/O")
+		away := anim.newQueue("I/O")
 		for i, p := range m.Processes {
 			if p.State == cpu.InIO {
-				away.Items = append(away.Items, f.colouredLabel(processes[i].ID))
+				away.Items = append(away.Items, anim.colouredLabel(processes[i].ID))
 			}
 		}
 		queues = append(queues, away)
@@ -127,7 +127,7 @@ func schedQueues(
 }
 
 // schedGrid lists the processes. The times of a process appear when it is done.
-func schedGrid(f *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
+func schedGrid(anim *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
 	g := &sceneGrid{Heads: []string{"process", "state", "left", "completion", "turnaround", "waiting", "response"}}
 	for i, p := range m.Processes {
 		t := r.Processes[i]
@@ -137,7 +137,7 @@ func schedGrid(f *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
 		if p.Measure == "level" {
 			state.Note = "level " + formatStanding(p.Standing, r.Decimals)
 		}
-		row := []sceneLabel{f.colouredLabel(t.ID), state, {Text: r.Decimals.Text(p.Left)}}
+		row := []sceneLabel{anim.colouredLabel(t.ID), state, {Text: r.Decimals.Text(p.Left)}}
 		for _, n := range []int64{t.Completion, t.Turnaround, t.Waiting, t.Response} {
 			row = append(row, sceneLabel{})
 			if p.State == cpu.Done {
@@ -153,19 +153,19 @@ var pauseLabels = map[cpu.Kind]sceneLabel{cpu.Idle: {Text: "idle", Tone: toneFai
 	cpu.Switch: {Text: "switch", Tone: toneWarn}}
 
 // schedChart returns the Gantt chart until the time end, and a lane for the I/O of each process that has any.
-func schedChart(f *animation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {
-	pieces := func(spans []cpu.Span, only string) (all []lanePiece) {
+func schedChart(anim *animation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {
+	pieces := func(spans []cpu.Span, only string) (list []lanePiece) {
 		for _, s := range spans {
 			if s.Start >= end || (only != "" && s.ID != only) {
 				continue
 			}
 			m := pauseLabels[s.Kind]
 			if s.ID != "" {
-				m = f.colouredLabel(s.ID)
+				m = anim.colouredLabel(s.ID)
 			}
-			all = append(all, lanePiece{m, s.Start, min(s.End, end)})
+			list = append(list, lanePiece{m, s.Start, min(s.End, end)})
 		}
-		return all
+		return list
 	}
 
 	chart := []sceneLane{{"CPU", append([]lanePiece{}, pieces(r.Gantt, "")...)}}

@@ -15,10 +15,10 @@ import (
 var timeFlags = []string{"quantum", "aging", "allotment", "boost", "latency", "granularity", "switch-cost"}
 
 // flagDecimals checks the timeFlags, and returns the most decimal places among them.
-func flagDecimals(f *pflag.FlagSet) (maxPlaces cpu.Decimals, err error) {
+func flagDecimals(flags *pflag.FlagSet) (maxPlaces cpu.Decimals, err error) {
 	for _, name := range timeFlags {
-		t, _ := f.GetFloat64(name)
-		if t == 0 && (!f.Changed(name) || name == "switch-cost") {
+		t, _ := flags.GetFloat64(name)
+		if t == 0 && (!flags.Changed(name) || name == "switch-cost") {
 			continue
 		}
 		_, places, _ := strings.Cut(strconv.FormatFloat(t, 'f', -1, 64), ".")
@@ -32,7 +32,7 @@ func flagDecimals(f *pflag.FlagSet) (maxPlaces cpu.Decimals, err error) {
 }
 
 // flagTicks returns one of the timeFlags in ticks.
-func flagTicks(f *pflag.FlagSet, name string, d cpu.Decimals) int64 {
-	t, _ := f.GetFloat64(name)
+func flagTicks(flags *pflag.FlagSet, name string, d cpu.Decimals) int64 {
+	t, _ := flags.GetFloat64(name)
 	return int64(math.Round(t * d.Unit()))
 }

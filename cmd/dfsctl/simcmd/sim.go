@@ -212,12 +212,12 @@ func readTraceFile(c *cobra.Command, name string) (string, error) {
 // applyExerciseFlags sets the flags of an exercise that the user did not set. The user may have chosen another
 // discipline, fit or policy than the exercise. Most of the exercise's flags would then be invalid, so they are left
 // out.
-func applyExerciseFlags(f *pflag.FlagSet, words []string) error {
+func applyExerciseFlags(flags *pflag.FlagSet, words []string) error {
 	algorithmFlags := []string{"--discipline", "--fit", "--policy", "--object"}
 	otherAlgorithm := false
 	for i, w := range words {
-		if slices.Contains(algorithmFlags, w) && f.Changed(w[2:]) {
-			chosen, _ := f.GetString(w[2:])
+		if slices.Contains(algorithmFlags, w) && flags.Changed(w[2:]) {
+			chosen, _ := flags.GetString(w[2:])
 			otherAlgorithm = i+1 < len(words) && chosen != words[i+1]
 		}
 	}
@@ -231,14 +231,14 @@ func applyExerciseFlags(f *pflag.FlagSet, words []string) error {
 			i++
 			value = words[i]
 		}
-		if f.Changed(name[2:]) || (otherAlgorithm && !slices.Contains(keep, name)) {
+		if flags.Changed(name[2:]) || (otherAlgorithm && !slices.Contains(keep, name)) {
 			continue
 		}
 		// The working-set policy has no fixed number of frames.
-		if policy, err := f.GetString("policy"); err == nil && policy == "working-set" && name != "--page-bytes" {
+		if policy, err := flags.GetString("policy"); err == nil && policy == "working-set" && name != "--page-bytes" {
 			continue
 		}
-		if err := f.Set(name[2:], value); err != nil {
+		if err := flags.Set(name[2:], value); err != nil {
 			return err
 		}
 	}

@@ -59,11 +59,11 @@ const stepTextsMax = 1000
 
 // stepTexts returns the text of each step, of the first steps if there are very many.
 func stepTexts(s *solution) []string {
-	all := []string{}
+	texts := []string{}
 	for i := range min(s.steps, stepTextsMax) {
 		var b strings.Builder
 		s.step(&b, i)
-		all = append(all, b.String())
+		texts = append(texts, b.String())
 	}
-	return all
+	return texts
 }

@@ -37,7 +37,7 @@ type addRun struct {
 	}
 }
 
-func addCmd(p ProgressFunc) *cobra.Command {
+func addCmd(progress ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add LOCAL DRIVE",
 		Short: "keep a folder of this machine equal to a folder in the mounted drive",
@@ -64,7 +64,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
 
-	c.RunE = withInvocation(p, func(c invocation, args []string) error {
+	c.RunE = withInvocation(progress, func(c invocation, args []string) error {
 		a.invocation = c
 		a.doc.Schema = admin.Schema
 		return a.run(args[0], args[1])

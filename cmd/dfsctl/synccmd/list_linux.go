@@ -49,19 +49,19 @@ func (c invocation) printReports(
 
 func isUnequal(r syncer.Report) bool { return r.State != synced.Equal }
 
-func (c invocation) settleAll(d syncer.PauseDecision, folders ...syncer.Folder) error {
-	return c.printReports(folders, true, func(f syncer.Folder) (syncer.Report, error) { return c.settle(f, d) })
+func (c invocation) settleAll(decision syncer.PauseDecision, folders ...syncer.Folder) error {
+	return c.printReports(folders, true, func(f syncer.Folder) (syncer.Report, error) { return c.settle(f, decision) })
 }
 
 // settle is Store.Settle with a line of progress.
-func (c invocation) settle(f syncer.Folder, d syncer.PauseDecision) (syncer.Report, error) {
+func (c invocation) settle(f syncer.Folder, decision syncer.PauseDecision) (syncer.Report, error) {
 	ctx, stop := context.WithCancel(c.Context())
 	var showing sync.WaitGroup
 	defer showing.Wait()
 	defer stop()
 	showing.Go(func() { c.showProgress(ctx, f) })
 
-	r, err := c.store.Settle(ctx, f, d)
+	r, err := c.store.Settle(ctx, f, decision)
 	if err == nil || ctx.Err() == nil {
 		return r, err
 	}

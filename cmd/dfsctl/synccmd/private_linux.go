@@ -141,19 +141,19 @@ type accessPlan struct {
 
 // planAccess gets the missing folder with the other one's mode, and the inner directories that are private only here.
 func (a *addRun) planAccess(f syncer.Folder, missing string, mode fs.FileMode, inner []string) (*accessPlan, error) {
-	p, err := newPrivacyCheck(a.Context(), f)
+	privacy, err := newPrivacyCheck(a.Context(), f)
 	if err != nil {
 		return nil, err
 	}
-	if a.private && (p.isShared(".") || (missing != f.Drive && !p.canMakePrivate("."))) {
+	if a.private && (privacy.isShared(".") || (missing != f.Drive && !privacy.canMakePrivate("."))) {
 		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", displayPath(f.Drive)),
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}
 
-	plan := &accessPlan{privacy: p}
-	local := p.localReaders(".")
-	drive := p.driveReaders(".")
-	switch gid := inheritedGroup(filepath.Dir(missing), missing == f.Drive && p.isShared(".")); {
+	plan := &accessPlan{privacy: privacy}
+	local := privacy.localReaders(".")
+	drive := privacy.driveReaders(".")
+	switch gid := inheritedGroup(filepath.Dir(missing), missing == f.Drive && privacy.isShared(".")); {
 	case missing == f.Local:
 		plan.mode = drive.Narrow(mode, gid)
 		local = local.Behind(plan.mode, gid, false)
@@ -164,7 +164,7 @@ func (a *addRun) planAccess(f syncer.Folder, missing string, mode fs.FileMode, i
 		} else if f.Open {
 			plan.mode = mode
 		}
-		if p.isShared(".") {
+		if privacy.isShared(".") {
 			plan.mode |= 0o070
 		}
 		drive = drive.Behind(plan.mode, gid, false)
@@ -174,7 +174,7 @@ func (a *addRun) planAccess(f syncer.Folder, missing string, mode fs.FileMode, i
 		plan.Close = []string{"."}
 		drive.Nobody = true
 	} else {
-		plan.Exposed = p.exposedDirs(inner)
+		plan.Exposed = privacy.exposedDirs(inner)
 	}
 	plan.Local = local.String()
 	plan.Drive = drive.String()
@@ -201,16 +201,16 @@ func (plan *accessPlan) print(w io.Writer) {
 
 // closeFolders closes the directories of the plan, and the exposed ones to which a person at a terminal consents.
 func (a *addRun) closeFolders(plan *accessPlan) error {
-	p := plan.privacy
+	privacy := plan.privacy
 	for _, e := range plan.Exposed {
 		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return syncer.Within(e.Path, dir) })
-		if !covered && p.canMakePrivate(e.Path) && a.canPrompt() &&
-			a.confirm("Close "+displayPath(filepath.Join(p.Drive, e.Path))+" to all other users?") {
+		if !covered && privacy.canMakePrivate(e.Path) && a.canPrompt() &&
+			a.confirm("Close "+displayPath(filepath.Join(privacy.Drive, e.Path))+" to all other users?") {
 			plan.Close = append(plan.Close, e.Path)
 		}
 	}
 	for _, dir := range plan.Close {
-		if err := p.makePrivate(a.Context(), dir); err != nil {
+		if err := privacy.makePrivate(a.Context(), dir); err != nil {
 			return err
 		}
 	}
@@ -218,16 +218,16 @@ func (a *addRun) closeFolders(plan *accessPlan) error {
 }
 
 func (p privacyCheck) makePrivate(ctx context.Context, dir string) error {
-	t, err := p.Options().Drive(ctx)
+	tree, err := p.Options().Drive(ctx)
 	if err != nil {
 		return err
 	}
-	defer t.Close()
-	info, err := t.Stat(dir)
+	defer tree.Close()
+	info, err := tree.Stat(dir)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(t.SetAttrs(dir, info.Perm&0o700, info.Mtime), t.Sync([]string{dir})[0])
+	return cmp.Or(tree.SetAttrs(dir, info.Perm&0o700, info.Mtime), tree.Sync([]string{dir})[0])
 }
 
 // changeAccess applies --private to a folder that is synced already.

@@ -53,43 +53,43 @@ func storeLine(store syncer.FolderStore) string {
 // ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
 func ensureService(ctx context.Context, store syncer.FolderStore, install bool) (unit, note string) {
 	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
-	s := syncService()
+	service := syncService()
 	if !install {
 		return "", "No service was installed. " + byHand
 	}
 
-	properties, err := s.Properties(ctx)
+	properties, err := service.Properties(ctx)
 	if pid := store.RunnerPID(); pid != 0 && strconv.Itoa(pid) != properties["MainPID"] {
 		return "", fmt.Sprintf("Process %d keeps both equal, but it is no service.\n%s", pid, byHand)
 	} else if err == nil && (pid == 0 || properties["UnitFileState"] != "enabled") {
-		err = installService(ctx, s, store)
+		err = installService(ctx, service, store)
 	}
 
 	switch {
 	case err != nil:
 		return "", fmt.Sprintf("No service runs (%s).\n%s", strings.TrimPrefix(fault.Text(err), "service: "), byHand)
-	case s.User:
-		return s.Unit, s.Unit + " keeps both equal while you are logged in, also after a reboot.\n" +
+	case service.User:
+		return service.Unit, service.Unit + " keeps both equal while you are logged in, also after a reboot.\n" +
 			"To keep it running after you log out, type once: loginctl enable-linger"
 	}
-	return s.Unit, s.Unit + " keeps both equal, also after a reboot."
+	return service.Unit, service.Unit + " keeps both equal, also after a reboot."
 }
 
 // installedFor returns the unit's file, and whether it exists for this store or for another one.
-func installedFor(s systemd.Service, store syncer.FolderStore) (file string, this, other bool, err error) {
-	dir, err := s.UnitDir()
+func installedFor(service systemd.Service, store syncer.FolderStore) (file string, this, other bool, err error) {
+	dir, err := service.UnitDir()
 	if err != nil {
 		return "", false, false, err
 	}
-	file = filepath.Join(dir, s.Unit)
+	file = filepath.Join(dir, service.Unit)
 	text, _ := os.ReadFile(file) // an unreadable one cannot be replaced either
 	this = strings.Contains(string(text), storeLine(store)+"\n")
 	return file, this, len(text) > 0 && !this, nil
 }
 
-func installService(ctx context.Context, s systemd.Service, store syncer.FolderStore) error {
+func installService(ctx context.Context, service systemd.Service, store syncer.FolderStore) error {
 	program, exeErr := os.Executable()
-	file, _, other, err := installedFor(s, store)
+	file, _, other, err := installedFor(service, store)
 	if err = cmp.Or(err, exeErr); err != nil {
 		return err
 	}
@@ -101,9 +101,9 @@ func installService(ctx context.Context, s systemd.Service, store syncer.FolderS
 	umask := unix.Umask(0o077)
 	unix.Umask(umask)
 	began := time.Now()
-	if err = s.Install(ctx, file, fmt.Sprintf(unitTemplate, systemd.QuoteWord(program), storeLine(store),
+	if err = service.Install(ctx, file, fmt.Sprintf(unitTemplate, systemd.QuoteWord(program), storeLine(store),
 		umask)); err != nil {
-		return cmp.Or(s.Reason(ctx, began), err)
+		return cmp.Or(service.Reason(ctx, began), err)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 type ProgressFunc func(io.Writer) (show func(text string), remove func())
 
 // Command returns dfsctl sync.
-func Command(p ProgressFunc) *cobra.Command {
+func Command(progress ProgressFunc) *cobra.Command {
 	return withSubcommands(&cobra.Command{Use: "sync",
-		Short: "keep a local folder equal to one on the drive, to work without a network"}, p)
+		Short: "keep a local folder equal to one on the drive, to work without a network"}, progress)
 }

@@ -22,8 +22,8 @@ import (
 	"dfs/net/fault"
 )
 
-func withSubcommands(c *cobra.Command, p ProgressFunc) *cobra.Command {
-	return cli.Group(c, addCmd(p), listCmd(p), runCmd(p), resumeCmd(p), removeCmd(p))
+func withSubcommands(c *cobra.Command, progress ProgressFunc) *cobra.Command {
+	return cli.Group(c, addCmd(progress), listCmd(progress), runCmd(progress), resumeCmd(progress), removeCmd(progress))
 }
 
 // invocation is one run of a command.
@@ -33,13 +33,15 @@ type invocation struct {
 	progress ProgressFunc
 }
 
-func withInvocation(p ProgressFunc, run func(c invocation, args []string) error) func(*cobra.Command, []string) error {
+func withInvocation(
+	progress ProgressFunc, run func(c invocation, args []string) error,
+) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		store, err := syncer.UserStore()
 		if err != nil {
 			return err
 		}
-		return run(invocation{c, store, p}, args)
+		return run(invocation{c, store, progress}, args)
 	}
 }
 
@@ -59,19 +61,19 @@ func DrivePathOf(local string) string {
 }
 
 // ReadOverview returns the state of this user's folders.
-func ReadOverview(ctx context.Context) (s FolderOverview) {
+func ReadOverview(ctx context.Context) (overview FolderOverview) {
 	store, err := syncer.UserStore()
 	if err != nil { // without a home there are none
-		return s
+		return overview
 	}
 	folders, err := store.Folders()
 	if err != nil && !errors.Is(err, fs.ErrPermission) { // after su, HOME may be that of another user
-		s.Problem = err.Error()
+		overview.Problem = err.Error()
 	}
 	for _, f := range folders {
-		s.Folders = append(s.Folders, store.Report(ctx, f))
+		overview.Folders = append(overview.Folders, store.Report(ctx, f))
 	}
-	return s
+	return overview
 }
 
 // findFolder returns the folder that has dir as one of its sides.
@@ -90,7 +92,7 @@ func (c invocation) findFolder(dir string) (syncer.Folder, error) {
 		cli.Hint(fault.New("sync", fault.NotExist, "%q is not a synced folder of this user", dir), "dfsctl sync list"))
 }
 
-func listCmd(p ProgressFunc) *cobra.Command {
+func listCmd(progress ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "your synced folders, with their unsent files and conflicts",
@@ -107,7 +109,7 @@ func listCmd(p ProgressFunc) *cobra.Command {
 
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
-	c.RunE = withInvocation(p, func(c invocation, args []string) error {
+	c.RunE = withInvocation(progress, func(c invocation, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -138,14 +140,14 @@ func listCmd(p ProgressFunc) *cobra.Command {
 	return c
 }
 
-func runCmd(p ProgressFunc) *cobra.Command {
+func runCmd(progress ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "keep your synced folders equal without systemd; Ctrl-C ends it",
 		Args:  cobra.NoArgs,
 	}
 	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
-	c.RunE = withInvocation(p, func(c invocation, _ []string) error {
+	c.RunE = withInvocation(progress, func(c invocation, _ []string) error {
 		if *once {
 			folders, readErr := c.store.Folders()
 			return cmp.Or(readErr, c.settleAll(syncer.NoDecision, folders...))
@@ -159,7 +161,7 @@ func runCmd(p ProgressFunc) *cobra.Command {
 	return c
 }
 
-func resumeCmd(p ProgressFunc) *cobra.Command {
+func resumeCmd(progress ProgressFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resume DIR",
 		Short: "let a paused folder go on, with --keep or --delete",
@@ -171,7 +173,7 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 
 	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
 	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
-	c.RunE = withInvocation(p, func(c invocation, args []string) error {
+	c.RunE = withInvocation(progress, func(c invocation, args []string) error {
 		if *keep == *remove {
 			return cli.Hint(fault.New("sync resume", fault.Invalid, "give either --keep or --delete"),
 				"dfsctl sync resume %s --keep, which removes nothing", cli.ShellQuote(args[0]))
@@ -189,12 +191,12 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 	return c
 }
 
-func removeCmd(p ProgressFunc) *cobra.Command {
+func removeCmd(progress ProgressFunc) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove DIR",
 		Short: "stop syncing a folder; your files stay on both sides",
 		Args:  cobra.ExactArgs(1),
-		RunE:  withInvocation(p, invocation.remove),
+		RunE:  withInvocation(progress, invocation.remove),
 	}
 }
 

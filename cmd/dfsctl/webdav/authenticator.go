@@ -59,9 +59,9 @@ type clientRecord struct {
 }
 
 func newAuthenticator(password string) *authenticator {
-	g := newLockedAuthenticator()
-	g.setPassword(password)
-	return g
+	auth := newLockedAuthenticator()
+	auth.setPassword(password)
+	return auth
 }
 
 // newLockedAuthenticator returns an authenticator that refuses all passwords until it learns the right one.
@@ -80,16 +80,16 @@ func (a *authenticator) needsPassword(from netip.Addr, password string, now time
 	sum := passwordDigest(password)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s := a.sources[from]
-	return a.sum == [sha256.Size]byte{} && a.waitTime(s, now) == 0 && !slices.Contains(s.lastWrong[:], sum)
+	client := a.sources[from]
+	return a.sum == [sha256.Size]byte{} && a.waitTime(client, now) == 0 && !slices.Contains(client.lastWrong[:], sum)
 }
 
 // waitTime returns the time until a source may try again. The caller holds mu.
-func (a *authenticator) waitTime(s clientRecord, now time.Time) time.Duration {
-	if s.known {
-		return perAddressLimit.waitTime(s.forgiven, now)
+func (a *authenticator) waitTime(client clientRecord, now time.Time) time.Duration {
+	if client.known {
+		return perAddressLimit.waitTime(client.forgiven, now)
 	}
-	return max(perAddressLimit.waitTime(s.forgiven, now), strangersLimit.waitTime(a.strangersForgiven, now))
+	return max(perAddressLimit.waitTime(client.forgiven, now), strangersLimit.waitTime(a.strangersForgiven, now))
 }
 
 // passwordDigest is the same for composed and decomposed accents, because devices differ in which they send.
@@ -107,21 +107,22 @@ func (a *authenticator) check(
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	s, seen := a.sources[from]
-	wait = a.waitTime(s, now)
+	client, seen := a.sources[from]
+	wait = a.waitTime(client, now)
 	switch {
 	case wait > 0:
 		return false, false, wait
 	case ofLogin || subtle.ConstantTimeCompare(sum[:], a.sum[:]) == 1:
 		ok = true
-		s.known = true
-	case slices.Contains(s.lastWrong[:], sum): // devices that repeat old passwords must not lock out their household
+		client.known = true
+	case slices.Contains(client.lastWrong[:], sum):
+		// devices that repeat old passwords must not lock out their household
 		return false, false, 0
 	default:
-		copy(s.lastWrong[1:], s.lastWrong[:])
-		s.lastWrong[0] = sum
-		s.forgiven = perAddressLimit.charge(s.forgiven, now)
-		if !s.known {
+		copy(client.lastWrong[1:], client.lastWrong[:])
+		client.lastWrong[0] = sum
+		client.forgiven = perAddressLimit.charge(client.forgiven, now)
+		if !client.known {
 			a.strangersForgiven = strangersLimit.charge(a.strangersForgiven, now)
 		}
 	}
@@ -134,15 +135,15 @@ func (a *authenticator) check(
 			clear(a.sources)
 		}
 	}
-	a.sources[from] = s
+	a.sources[from] = client
 	return ok, !ok, 0
 }
 
 // clientAddress returns the address by which a client is counted. For IPv6 that is its network, all of which it can
 // use.
 func clientAddress(remote string) netip.Addr {
-	at, _ := netip.ParseAddrPort(remote)
-	ip := at.Addr().Unmap()
+	addrPort, _ := netip.ParseAddrPort(remote)
+	ip := addrPort.Addr().Unmap()
 	if ip.Is6() {
 		network, _ := ip.Prefix(64)
 		return network.Addr()

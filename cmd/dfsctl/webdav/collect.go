@@ -88,8 +88,8 @@ func (q *request) admitUpload(size int64) (*meteredBody, error) {
 		return nil, statusError{http.StatusForbidden,
 			"this link takes no folders, hidden files, or odd or very long names"}
 	}
-	m := &meteredBody{used: q.budgets.usedBytes(q.row), limit: q.row.Limit}
-	return m, m.reserve(max(size, access.FileCostMin))
+	meter := &meteredBody{used: q.budgets.usedBytes(q.row), limit: q.row.Limit}
+	return meter, meter.reserve(max(size, access.FileCostMin))
 }
 
 // putAtUploadLink is PUT at an upload link. Its answer does not depend on the names in the folder, so it ignores
@@ -100,23 +100,23 @@ func (q *request) putAtUploadLink() error {
 	}
 
 	want, _ := q.announcedSize()
-	m, err := q.admitUpload(max(want, q.r.ContentLength))
+	meter, err := q.admitUpload(max(want, q.r.ContentLength))
 	if err != nil {
 		return err
 	}
-	defer m.release()
+	defer meter.release()
 
-	m.body = q.r.Body
-	d, err := q.newDraft(q.name, 0o666)
+	meter.body = q.r.Body
+	draft, err := q.newDraft(q.name, 0o666)
 	if err != nil {
 		return err
 	}
-	defer d.discard()
+	defer draft.discard()
 
-	if _, err := q.receive(d, m); err != nil {
+	if _, err := q.receive(draft, meter); err != nil {
 		return err
 	}
-	if err := q.commitUpload(d, m); err != nil {
+	if err := q.commitUpload(draft, meter); err != nil {
 		return err
 	}
 
@@ -125,16 +125,16 @@ func (q *request) putAtUploadLink() error {
 }
 
 // commitUpload charges a complete upload to its link, and gives it a free name.
-func (q *request) commitUpload(d *draftFile, m *meteredBody) (err error) {
-	if err := d.Sync(); err != nil {
+func (q *request) commitUpload(draft *draftFile, meter *meteredBody) (err error) {
+	if err := draft.Sync(); err != nil {
 		return err
 	}
-	if err := q.charge(m.taken); err != nil { // first, so that no crash lets a link exceed its limit
+	if err := q.charge(meter.taken); err != nil { // first, so that no crash lets a link exceed its limit
 		return err
 	}
 	// After an error of the drive the file may have its name, so only a refusal gives the bytes back.
-	if err = q.publishUnderFreeName(d); err == nil || statusOf(err) >= 500 || q.charge(-m.taken) != nil {
-		m.taken = 0
+	if err = q.publishUnderFreeName(draft); err == nil || statusOf(err) >= 500 || q.charge(-meter.taken) != nil {
+		meter.taken = 0
 	}
 	return err
 }

@@ -82,15 +82,15 @@ func parseIf(text string) (lists []ifList, err error) {
 }
 
 // lockTokens returns the lock tokens that the client has shown.
-func (q *request) lockTokens() (all []string) {
+func (q *request) lockTokens() (tokens []string) {
 	for _, list := range q.ifLists {
 		for _, c := range list.conditions {
 			if c.token != "" && !c.not {
-				all = append(all, c.token)
+				tokens = append(tokens, c.token)
 			}
 		}
 	}
-	return all
+	return tokens
 }
 
 // statVisible returns the file or folder with this name, or nil if there is none.

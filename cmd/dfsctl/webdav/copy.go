@@ -21,24 +21,24 @@ func (q *request) copy() error {
 		return badRequest("a copy has the depth 0 or infinity")
 	}
 
-	t, err := q.checkTransfer(to)
+	transfer, err := q.checkTransfer(to)
 	if err != nil {
 		return err
 	}
 
 	var commit func(replace bool) error
-	if t.source.IsDir() {
-		staged, end, err := q.stage(to)
+	if transfer.source.IsDir() {
+		staged, cleanup, err := q.stage(to)
 		if err != nil {
 			return err
 		}
-		defer end()
+		defer cleanup()
 		if err := q.copyDir(q.name, staged, depth == infinity); err != nil {
 			return err
 		}
 		commit = func(replace bool) error { return q.rename(staged, to, replace) }
 	} else {
-		d, err := q.newDraft(to, t.source.Mode().Perm())
+		d, err := q.newDraft(to, transfer.source.Mode().Perm())
 		if err != nil {
 			return err
 		}
@@ -56,11 +56,11 @@ func (q *request) copy() error {
 	defer release()
 
 	// The names were not held during the copy, so the conditions are checked again.
-	if t, err = q.checkTransfer(to); err != nil {
+	if transfer, err = q.checkTransfer(to); err != nil {
 		return err
 	}
-	if err = q.finishTransfer(t, commit); err == nil {
-		q.answerCreated(t.target != nil)
+	if err = q.finishTransfer(transfer, commit); err == nil {
+		q.answerCreated(transfer.target != nil)
 	}
 	return err
 }

@@ -53,8 +53,8 @@ func (l *linkAuthenticators) forLink(link access.Credential, rows access.Grants)
 
 // requirePassword returns nil only if the visitor of a protected link has given its password. Programs send it with
 // each request. Browsers send it once from a form, and get a cookie.
-func (q *request) requirePassword(g *linkAuthenticator, link access.Credential, secret string) error {
-	try := func(password string) error { return q.tryPassword(g, link, secret, strings.TrimSpace(password)) }
+func (q *request) requirePassword(auth *linkAuthenticator, link access.Credential, secret string) error {
+	try := func(password string) error { return q.tryPassword(auth, link, secret, strings.TrimSpace(password)) }
 	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
 		crossOriginGuard.Check(q.r) == nil {
 		typed, _ := filepage.PostedPassword(q.r)
@@ -86,19 +86,19 @@ func (q *request) requirePassword(g *linkAuthenticator, link access.Credential, 
 	return q.challenge("dfs link " + link.Name)
 }
 
-func (q *request) tryPassword(g *linkAuthenticator, link access.Credential, secret, password string) error {
+func (q *request) tryPassword(auth *linkAuthenticator, link access.Credential, secret, password string) error {
 	if password == "" {
 		return errWrongPassword
 	}
 
-	g.turn <- struct{}{}
+	auth.turn <- struct{}{}
 	from := clientAddress(q.r.RemoteAddr)
 	now := q.opts.Now()
-	if g.needsPassword(from, password, now) && link.MatchesPassword(secret, password) {
-		g.setPassword(password)
+	if auth.needsPassword(from, password, now) && link.MatchesPassword(secret, password) {
+		auth.setPassword(password)
 	}
-	ok, fresh, wait := g.check(from, password, false, now)
-	<-g.turn
+	ok, fresh, wait := auth.check(from, password, false, now)
+	<-auth.turn
 
 	switch {
 	case ok:

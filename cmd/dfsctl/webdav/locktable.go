@@ -40,13 +40,13 @@ type lockTable struct {
 func (t *lockTable) covering(name string, now time.Time) (locks []davLock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for at := name; ; at = path.Dir(at) {
-		for _, l := range t.byName[at] {
+	for ancestor := name; ; ancestor = path.Dir(ancestor) {
+		for _, l := range t.byName[ancestor] {
 			if l.covers(name) && l.expires.After(now) {
 				locks = append(locks, l)
 			}
 		}
-		if at == "." {
+		if ancestor == "." {
 			return locks
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"dfs/net/clock"
 )
 
-const bareFilesMax = 1 << 16
+const noPropertyCacheMax = 1 << 16
 
 // fileVersion names a file with its attributes at one time.
 type fileVersion struct {
@@ -40,7 +40,7 @@ func (c *noPropertyCache) has(info fs.FileInfo, now time.Time) bool {
 func (c *noPropertyCache) add(info fs.FileInfo, asked time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.settled == nil || len(c.settled) >= bareFilesMax {
+	if c.settled == nil || len(c.settled) >= noPropertyCacheMax {
 		c.settled = map[fileVersion]bool{}
 	}
 	v := versionOf(info)

@@ -33,16 +33,16 @@ type propfindQuery struct {
 }
 
 func parsePropfind(propfind *xmlElement) (propfindQuery, error) {
-	f := propfindQuery{all: propfind == nil || propfind.child("allprop") != nil,
+	query := propfindQuery{all: propfind == nil || propfind.child("allprop") != nil,
 		namesOnly: propfind.child("propname") != nil}
-	f.all = f.all || f.namesOnly
-	if !f.all && propfind.child("prop") == nil {
-		return f, badRequest("the propfind asks for nothing")
+	query.all = query.all || query.namesOnly
+	if !query.all && propfind.child("prop") == nil {
+		return query, badRequest("the propfind asks for nothing")
 	}
 	for _, e := range cmp.Or(propfind.child("prop"), propfind.child("include")).elements() {
-		f.names = append(f.names, e.name)
+		query.names = append(query.names, e.name)
 	}
-	return f, nil
+	return query, nil
 }
 
 func (q *request) propfind() error {
@@ -137,8 +137,8 @@ func (q *request) describeEntry(e listEntry, wanted propfindQuery) (string, erro
 		if name.Space == davNamespace {
 			text, ok = q.computedProperty(name.Local, e)
 			text = formatTag(name, "", text)
-		} else if at := propertyIndex(stored, name); at >= 0 {
-			text = stored[at].xml
+		} else if index := propertyIndex(stored, name); index >= 0 {
+			text = stored[index].xml
 			ok = true
 		}
 		switch {

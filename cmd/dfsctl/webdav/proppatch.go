@@ -128,14 +128,14 @@ func (q *request) proppatch() error {
 	}
 
 	defer q.noProperties.remove(info)
-	p := propertyPatch{stored: decodeProperties(before)}
-	p.apply(update)
-	stats := propstat(http.StatusOK, p.accepted)
-	if p.refused != "" { // all or nothing
-		stats = propstat(http.StatusForbidden, p.refused) + propstat(http.StatusFailedDependency, p.accepted)
-	} else if p.accepted == "" {
+	patch := propertyPatch{stored: decodeProperties(before)}
+	patch.apply(update)
+	stats := propstat(http.StatusOK, patch.accepted)
+	if patch.refused != "" { // all or nothing
+		stats = propstat(http.StatusForbidden, patch.refused) + propstat(http.StatusFailedDependency, patch.accepted)
+	} else if patch.accepted == "" {
 		return badRequest("the propertyupdate changes nothing")
-	} else if err := q.storeProperties(f, p, len(before) > 0); err != nil {
+	} else if err := q.storeProperties(f, patch, len(before) > 0); err != nil {
 		return err
 	}
 
@@ -143,9 +143,9 @@ func (q *request) proppatch() error {
 		href(q.clientName, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
 }
 
-func (q *request) storeProperties(f *os.File, p propertyPatch, hadProperties bool) error {
-	if text := encodeProperties(p.stored); hadProperties || len(p.stored) > 0 {
-		if len(text) > propertiesMax || len(decodeProperties(text)) != len(p.stored) {
+func (q *request) storeProperties(f *os.File, patch propertyPatch, hadProperties bool) error {
+	if text := encodeProperties(patch.stored); hadProperties || len(patch.stored) > 0 {
+		if len(text) > propertiesMax || len(decodeProperties(text)) != len(patch.stored) {
 			return statusError{http.StatusInsufficientStorage, "the file has too many properties"}
 		}
 		// Explorer takes a refusal for a failed upload, so a system without attributes drops the properties.
@@ -154,8 +154,8 @@ func (q *request) storeProperties(f *os.File, p propertyPatch, hadProperties boo
 		}
 	}
 	var err error
-	if p.modified != nil {
-		err = q.root.Chtimes(q.name, time.Time{}, *p.modified)
+	if patch.modified != nil {
+		err = q.root.Chtimes(q.name, time.Time{}, *patch.modified)
 	}
 	return cmp.Or(err, syncOpen(f))
 }

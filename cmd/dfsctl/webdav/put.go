@@ -28,21 +28,21 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draftFile, error) {
 	}
 	defer dir.Close()
 
-	d := &draftFile{}
-	d.File, err = drafts.CreateUnnamed(dir, perm)
+	draft := &draftFile{}
+	draft.File, err = drafts.CreateUnnamed(dir, perm)
 	if !errors.Is(err, errors.ErrUnsupported) {
-		return d, err
+		return draft, err
 	}
 
-	d.staged, d.cleanup, err = q.stage(name)
+	draft.staged, draft.cleanup, err = q.stage(name)
 	if err != nil {
 		return nil, err
 	}
-	d.File, err = q.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	draft.File, err = q.root.OpenFile(draft.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
-		d.cleanup()
+		draft.cleanup()
 	}
-	return d, err
+	return draft, err
 }
 
 // discard closes the draft. It is gone unless it was published.
@@ -55,12 +55,12 @@ func (d *draftFile) discard() {
 
 // publish gives a synced draft its name, and syncs that. Without replace, it fails with fs.ErrExist if the name is
 // taken.
-func (q *request) publish(d *draftFile, name string, replace bool) error {
-	if d.staged != "" {
-		if err := d.Close(); err != nil { // Windows renames no open files
+func (q *request) publish(draft *draftFile, name string, replace bool) error {
+	if draft.staged != "" {
+		if err := draft.Close(); err != nil { // Windows renames no open files
 			return err
 		}
-		return q.rename(d.staged, name, replace)
+		return q.rename(draft.staged, name, replace)
 	}
 
 	dir, err := q.openDir(path.Dir(name))
@@ -69,20 +69,20 @@ func (q *request) publish(d *draftFile, name string, replace bool) error {
 	}
 	defer dir.Close()
 	if !replace {
-		if err := drafts.Link(d.File, dir, path.Base(name)); err != nil {
+		if err := drafts.Link(draft.File, dir, path.Base(name)); err != nil {
 			return err
 		}
 		return syncOpen(dir)
 	}
 
-	d.staged, d.cleanup, err = q.stage(name)
+	draft.staged, draft.cleanup, err = q.stage(name)
 	if err != nil { // a link cannot replace a name
 		return err
 	}
-	if err := drafts.Link(d.File, dir, path.Base(d.staged)); err != nil {
+	if err := drafts.Link(draft.File, dir, path.Base(draft.staged)); err != nil {
 		return err
 	}
-	return q.rename(d.staged, name, true)
+	return q.rename(draft.staged, name, true)
 }
 
 // checkPut checks all conditions of an upload, and returns the file that it replaces, or nil.
@@ -151,17 +151,17 @@ func (q *request) put() error {
 		return err
 	}
 
-	d, err := q.newDraft(q.name, 0o666)
+	draft, err := q.newDraft(q.name, 0o666)
 	if err != nil {
 		return err
 	}
-	defer d.discard()
-	dated, err := q.receive(d, q.r.Body)
+	defer draft.discard()
+	dated, err := q.receive(draft, q.r.Body)
 	if err != nil {
 		return err
 	}
 
-	info, replaced, err := q.commitWithRetry(d)
+	info, replaced, err := q.commitWithRetry(draft)
 	if err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (q *request) commitWithRetry(d *draftFile) (info fs.FileInfo, replaced bool
 }
 
 // commit checks the conditions again, and lets a complete upload take the place of the old file.
-func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err error) {
+func (q *request) commit(draft *draftFile) (info fs.FileInfo, replaced bool, err error) {
 	release, err := q.lockNames(q.name)
 	if err != nil {
 		return nil, false, err
@@ -213,7 +213,7 @@ func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err err
 				return nil, false, err
 			}
 		}
-		if err := drafts.Inherit(d.File, old, oldInfo); err != nil {
+		if err := drafts.Inherit(draft.File, old, oldInfo); err != nil {
 			return nil, false, err
 		}
 		if !renamesOpenFiles {
@@ -221,10 +221,10 @@ func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err err
 		}
 	}
 
-	if err := d.Sync(); err != nil {
+	if err := draft.Sync(); err != nil {
 		return nil, false, err
 	}
-	if info, err = d.Stat(); err != nil {
+	if info, err = draft.Stat(); err != nil {
 		return nil, false, err
 	}
 	if replaced { // the sync may have taken long, and programs on the mount do not take turns
@@ -233,7 +233,7 @@ func (q *request) commit(d *draftFile) (info fs.FileInfo, replaced bool, err err
 		}
 	}
 
-	if err := q.publish(d, q.name, replaced); err != nil {
+	if err := q.publish(draft, q.name, replaced); err != nil {
 		return nil, false, err
 	}
 	// The new name has changed the ctime. If a program has changed the file already, the client gets the outdated tag.

@@ -121,31 +121,31 @@ func (q *request) resumeUpload() error {
 	}
 
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", query.Get("upload"), q.clientName, size))
-	u, leave := q.uploads.acquire(q.row.Hash, key, q.opts.Now)
+	upload, leave := q.uploads.acquire(q.row.Hash, key, q.opts.Now)
 	defer leave()
 	since, _ := strconv.ParseInt(query.Get("since"), 10, 64)
-	p := &uploadPart{u, offset, since}
+	part := &uploadPart{upload, offset, since}
 	if query.Has("cancel") {
-		if err := p.runStep(func() error { return errCancelled }); err != nil {
+		if err := part.runStep(func() error { return errCancelled }); err != nil {
 			q.w.WriteHeader(http.StatusNoContent)
 			return nil
 		}
 	}
-	if err := p.runStep(func() error { return q.beginUpload(u, size) }); err != nil {
+	if err := part.runStep(func() error { return q.beginUpload(upload, size) }); err != nil {
 		return err
 	}
-	if _, err := copyInChunks(p, io.LimitReader(q.r.Body, size-offset)); err != nil && !errors.Is(err, errGap) {
+	if _, err := copyInChunks(part, io.LimitReader(q.r.Body, size-offset)); err != nil && !errors.Is(err, errGap) {
 		return err
 	}
 
 	status := http.StatusCreated
-	err := p.runStep(func() error {
-		if u.draft != nil && u.received == size {
-			return q.finishUpload(u)
+	err := part.runStep(func() error {
+		if upload.draft != nil && upload.received == size {
+			return q.finishUpload(upload)
 		}
 		status = http.StatusAccepted
-		q.w.Header().Set("Upload-Offset", fmt.Sprint(u.received))
-		q.w.Header().Set("Upload-Crc32", fmt.Sprint(u.sum))
+		q.w.Header().Set("Upload-Offset", fmt.Sprint(upload.received))
+		q.w.Header().Set("Upload-Crc32", fmt.Sprint(upload.sum))
 		return nil
 	})
 	if err == nil {

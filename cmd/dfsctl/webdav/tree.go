@@ -148,49 +148,51 @@ func (q *request) destination() (string, error) {
 }
 
 // checkTransfer checks all conditions of a COPY or MOVE, except the locks of the source.
-func (q *request) checkTransfer(to string) (t copyOrMove, err error) {
-	t.to = to
-	t.source, err = q.statExisting()
+func (q *request) checkTransfer(to string) (transfer copyOrMove, err error) {
+	transfer.to = to
+	transfer.source, err = q.statExisting()
 	if err != nil {
-		return t, err
+		return transfer, err
 	}
-	t.target, err = q.statVisible(to)
+	transfer.target, err = q.statVisible(to)
 	if err != nil {
-		return t, err
+		return transfer, err
 	}
 
-	targetInSource, err := q.liesBelow(to, t.source)
+	targetInSource, err := q.liesBelow(to, transfer.source)
 	if err != nil {
-		return t, asMissingParent(err)
+		return transfer, asMissingParent(err)
 	}
 	sourceInTarget := false
-	if t.target != nil {
-		sourceInTarget, err = q.liesBelow(q.name, t.target)
-		if err == nil && !sourceInTarget && t.source.IsDir() { // the source may be a link to a folder in the target
-			sourceInTarget, err = q.liesBelow(q.name+"/.", t.target)
+	if transfer.target != nil {
+		sourceInTarget, err = q.liesBelow(q.name, transfer.target)
+		// The source may be a link to a folder in the target.
+		if err == nil && !sourceInTarget && transfer.source.IsDir() {
+			sourceInTarget, err = q.liesBelow(q.name+"/.", transfer.target)
 		}
 		if err != nil {
-			return t, err
+			return transfer, err
 		}
 	}
 
 	switch overwrite := strings.ToUpper(q.r.Header.Get("Overwrite")); {
-	case targetInSource || sourceInTarget || (t.target != nil && os.SameFile(t.source, t.target)):
-		return t, statusError{http.StatusForbidden, "source and destination are the same, or one contains the other"}
+	case targetInSource || sourceInTarget || (transfer.target != nil && os.SameFile(transfer.source, transfer.target)):
+		return transfer, statusError{http.StatusForbidden,
+			"source and destination are the same, or one contains the other"}
 	case overwrite != "" && overwrite != "T" && overwrite != "F":
-		return t, badRequest("the header Overwrite must be T or F")
-	case overwrite == "F" && t.target != nil:
-		return t, statusError{http.StatusPreconditionFailed, "the destination exists"}
+		return transfer, badRequest("the header Overwrite must be T or F")
+	case overwrite == "F" && transfer.target != nil:
+		return transfer, statusError{http.StatusPreconditionFailed, "the destination exists"}
 	}
-	return t, q.checkUnlocked(to, t.target == nil || t.target.IsDir())
+	return transfer, q.checkUnlocked(to, transfer.target == nil || transfer.target.IsDir())
 }
 
 // liesBelow reports whether dir is a folder above name. Names alone do not tell, because links can be on the way.
 func (q *request) liesBelow(name string, dir fs.FileInfo) (bool, error) {
 	top, err := q.root.Stat(".")
-	for at := path.Dir(name); err == nil && dir.IsDir(); at += "/.." {
+	for ancestor := path.Dir(name); err == nil && dir.IsDir(); ancestor += "/.." {
 		var info fs.FileInfo
-		if info, err = q.root.Stat(at); err == nil && (os.SameFile(info, dir) || os.SameFile(info, top)) {
+		if info, err = q.root.Stat(ancestor); err == nil && (os.SameFile(info, dir) || os.SameFile(info, top)) {
 			return os.SameFile(info, dir), nil
 		}
 	}
@@ -226,34 +228,34 @@ func (q *request) move() error {
 	}
 	defer release()
 
-	t, err := q.checkTransfer(to)
+	transfer, err := q.checkTransfer(to)
 	if err != nil {
 		return err
 	}
-	if t.source.IsDir() && q.depth() != infinity {
+	if transfer.source.IsDir() && q.depth() != infinity {
 		return badRequest("a folder can only be moved with all that is in it")
 	}
 	if err := q.checkUnlocked(q.name, true); err != nil {
 		return err
 	}
 
-	if err = q.moveByRename(t); oserr.Is(err, syscall.EXDEV) {
-		err = q.moveByCopy(t)
+	if err = q.moveByRename(transfer); oserr.Is(err, syscall.EXDEV) {
+		err = q.moveByCopy(transfer)
 	}
 	if err == nil {
 		q.locks.removeTree(q.fromTop(q.name))
-		q.answerCreated(t.target != nil)
+		q.answerCreated(transfer.target != nil)
 	}
 	return err
 }
 
 // moveByCopy crosses the border of a quota or of a shared folder.
 func (q *request) moveByCopy(t copyOrMove) error {
-	staged, end, err := q.stage(t.to)
+	staged, cleanup, err := q.stage(t.to)
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer cleanup()
 	err = carry.Move(q.r.Context(), q.root, q.name, staged, func() error {
 		t, err := q.checkTransfer(t.to) // the copy may have taken long
 		if err != nil {

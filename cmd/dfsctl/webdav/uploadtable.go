@@ -38,23 +38,23 @@ func (t *uploadTable) acquire(
 		t.byVisitor = map[string][]*uploadTableEntry{}
 	}
 
-	all := t.byVisitor[visitor]
+	entries := t.byVisitor[visitor]
 	u := &uploadTableEntry{key: key}
 	same := func(other *uploadTableEntry) bool { return other.key == key }
-	if i := slices.IndexFunc(all, same); i >= 0 {
-		u = all[i]
+	if i := slices.IndexFunc(entries, same); i >= 0 {
+		u = entries[i]
 	} else {
-		t.byVisitor[visitor] = append(all, u)
+		t.byVisitor[visitor] = append(entries, u)
 	}
 
 	u.requests++
 	return &u.resumableUpload, func() {
-		at := now()
+		leftAt := now()
 		t.mu.Lock()
 		u.requests = u.requests - 1
-		u.lastUsed = at
+		u.lastUsed = leftAt
 		t.byVisitor[visitor] = append(slices.DeleteFunc(t.byVisitor[visitor], same), u)
-		dropped := t.trim(visitor, at)
+		dropped := t.trim(visitor, leftAt)
 		t.mu.Unlock()
 		releaseAll(dropped)
 	}
@@ -73,12 +73,12 @@ func (t *uploadTable) expire(now time.Time) {
 
 // trim removes a visitor's uploads that are beyond the limits, and returns them.
 func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*uploadTableEntry) {
-	all := t.byVisitor[visitor]
+	entries := t.byVisitor[visitor]
 	paused := 0
 	ended := 0
 
 	// The most recently used uploads come first, so the limits drop those that have waited longest.
-	for i, u := range slices.Backward(all) {
+	for i, u := range slices.Backward(entries) {
 		if u.requests > 0 {
 			continue
 		}
@@ -95,12 +95,12 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*uploadTabl
 		*count++
 		if *count > limit || now.Sub(u.lastUsed) > retention {
 			dropped = append(dropped, u)
-			all = slices.Delete(all, i, i+1)
+			entries = slices.Delete(entries, i, i+1)
 		}
 	}
 
-	t.byVisitor[visitor] = all
-	if len(all) == 0 {
+	t.byVisitor[visitor] = entries
+	if len(entries) == 0 {
 		delete(t.byVisitor, visitor)
 	}
 	return dropped

@@ -18,10 +18,10 @@ import (
 
 // Bounds of restarting.
 const (
-	backoffMin  = 200 * time.Millisecond
-	backoffMax  = 5 * time.Second
-	steadyAfter = time.Minute             // after running this long, a process is restarted with backoffMin again
-	KillAfter   = 9500 * time.Millisecond // time between the request to end and the kill
+	backoffMin        = 200 * time.Millisecond
+	backoffMax        = 5 * time.Second
+	backoffResetAfter = time.Minute             // after running this long, a process is restarted with backoffMin again
+	KillAfter         = 9500 * time.Millisecond // time between the request to end and the kill
 )
 
 // AgainCode is the exit code of a daemon that must be restarted at once, whether it has served or not.
@@ -70,7 +70,7 @@ func (p Process) Run(ctx context.Context, log *slog.Logger) (int, error) {
 			return code, err
 		}
 
-		if time.Since(started) > steadyAfter {
+		if time.Since(started) > backoffResetAfter {
 			backoff = backoffMin
 		}
 		if p.Crashed != nil {

@@ -50,7 +50,7 @@ func probeDisk(data string) string {
 // NotifyEnded tells the hook that the peer has ended by itself.
 func (h *Hook) NotifyEnded(ctx context.Context, code int, served bool) {
 	if h.target != "" {
-		h.notifyEnd(ctx, probeDisk(h.data), fmt.Sprintf("it has ended with exit code %d", code), served)
+		h.notifyEnd(ctx, probeDisk(h.dataDir), fmt.Sprintf("it has ended with exit code %d", code), served)
 	}
 }
 
@@ -79,7 +79,7 @@ func makeMarkerDir(dir string) error {
 // endMarkerPath returns the file whose mtime says when the hook last heard of such an end, or "". It lies outside the
 // data directory, whose disk may be dead or full.
 func (h *Hook) endMarkerPath(trouble string) string {
-	sum := sha256.Sum256([]byte(trouble + h.data))
+	sum := sha256.Sum256([]byte(trouble + h.dataDir))
 	name := fmt.Sprintf("%x.failed", sum[:8])
 	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
 		return filepath.Join(dir, "dfs", name)

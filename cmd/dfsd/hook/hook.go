@@ -49,19 +49,19 @@ const majorityAway = "majority away"
 type Hook struct {
 	target          string // a command or an http address; "": there is no hook
 	name            string // of this peer; "": that of the machine
-	data            string
+	dataDir         string
 	log             *slog.Logger
 	fetchEvents     func(ctx context.Context, after uint64) (admin.Events, error)
 	fetchSentAlerts func(ctx context.Context) (admin.SentAlerts, error)
 	grace           time.Duration // how long a majority must be away before the hook is called
 	retryDelay      time.Duration // pause between two tries
-	settle          time.Duration // see predates
+	settleTime      time.Duration // see predates
 	began           time.Time     // before the daemon's start
 
-	outage  majorityOutage
-	retries alertQueue
-	state   atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first poll
-	looping atomic.Bool               // a crash loop is still to be reported
+	outage       majorityOutage
+	retries      alertQueue
+	state        atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first poll
+	crashLoopDue atomic.Bool               // a crash loop is still to be reported
 
 	mu        sync.Mutex
 	claimed   []admin.Event // see claim
@@ -72,9 +72,9 @@ type Hook struct {
 // New returns the hook of a peer. Without the setting on-event it does nothing.
 func New(cfg peerconf.Config, log *slog.Logger) *Hook {
 	client := admin.NewClient(cfg.Data)
-	return &Hook{target: cfg.OnEvent, name: cfg.Name, data: cfg.Data, log: log, began: time.Now(),
+	return &Hook{target: cfg.OnEvent, name: cfg.Name, dataDir: cfg.Data, log: log, began: time.Now(),
 		fetchEvents: client.Events, fetchSentAlerts: client.SentAlerts, grace: cfg.RepairAfter,
-		retryDelay: callRetryDelay, settle: settleTime}
+		retryDelay: callRetryDelay, settleTime: settleTime}
 }
 
 // majorityOutage is the newest loss of the majority that this peer has reported.
@@ -159,7 +159,7 @@ func (h *Hook) deliverNewEvents(ctx context.Context) error {
 // predates reports whether e happened before the hook was set. A peer that starts or joins learns the drive's earlier
 // events only after the first poll. Times count only for a short while, so that a wrong clock cannot silence the hook.
 func (h *Hook) predates(e admin.Event, state hookState) bool {
-	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < h.settle
+	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < h.settleTime
 }
 
 // checkOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
@@ -185,37 +185,37 @@ func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.T
 
 // loadState returns the state, and takes up the waiting events of the last run. An unreadable file counts as none,
 // because it must not silence the hook.
-func (h *Hook) loadState() (m hookState, known bool) {
+func (h *Hook) loadState() (state hookState, known bool) {
 	if cached := h.state.Load(); cached != nil {
 		return *cached, true
 	}
-	if m, known = readStateFile(h.data); !known {
-		return m, false
+	if state, known = readStateFile(h.dataDir); !known {
+		return state, false
 	}
-	h.state.Store(&hookState{Told: m.Told, Set: m.Set, Receipts: m.Receipts})
-	for _, a := range m.Waiting {
+	h.state.Store(&hookState{Told: state.Told, Set: state.Set, Receipts: state.Receipts})
+	for _, a := range state.Waiting {
 		h.retries.add(a)
 	}
-	return m, true
+	return state, true
 }
 
-func readStateFile(data string) (m hookState, known bool) {
+func readStateFile(data string) (state hookState, known bool) {
 	text, err := os.ReadFile(filepath.Join(data, hookFile))
-	if err != nil || json.Unmarshal(text, &m) != nil {
+	if err != nil || json.Unmarshal(text, &state) != nil {
 		return hookState{}, false
 	}
-	return m, true
+	return state, true
 }
 
-func (h *Hook) saveState(m hookState) error {
-	m.Schema = 1
-	m.Waiting = h.retries.takeSnapshot()
-	h.state.Store(&m)
-	text, err := json.Marshal(m)
+func (h *Hook) saveState(state hookState) error {
+	state.Schema = 1
+	state.Waiting = h.retries.takeSnapshot()
+	h.state.Store(&state)
+	text, err := json.Marshal(state)
 	if err != nil {
 		return err
 	}
-	return disk.Replace(h.data, hookFile, append(text, '\n'))
+	return disk.Replace(h.dataDir, hookFile, append(text, '\n'))
 }
 
 // notify calls the hook, and repeats the call if it fails. It reports whether a call has succeeded. Otherwise a
@@ -247,10 +247,10 @@ func eventText(e admin.Event) string {
 }
 
 // call calls the hook once. The output of a command goes to out, which may be nil.
-func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
-	e.Peer = cmp.Or(e.Peer, h.peerName()) // only the log adds the name
-	e.Text = eventText(e)
-	text, err := json.Marshal(e)
+func (h *Hook) call(ctx context.Context, event admin.Event, out io.Writer) error {
+	event.Peer = cmp.Or(event.Peer, h.peerName()) // only the log adds the name
+	event.Text = eventText(event)
+	text, err := json.Marshal(event)
 	if err != nil {
 		return err
 	}
@@ -259,30 +259,31 @@ func (h *Hook) call(ctx context.Context, e admin.Event, out io.Writer) error {
 	defer cancel()
 
 	if !strings.HasPrefix(h.target, "http://") && !strings.HasPrefix(h.target, "https://") {
-		c := exec.CommandContext(ctx, "/bin/sh", "-c", h.target)
+		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", h.target)
 		if runtime.GOOS == "windows" {
-			c = exec.CommandContext(ctx, "cmd", "/C", h.target)
+			cmd = exec.CommandContext(ctx, "cmd", "/C", h.target)
 		}
-		c.Stdin = bytes.NewReader(text)
-		c.Stdout = out
-		c.Stderr = out
+		cmd.Stdin = bytes.NewReader(text)
+		cmd.Stdout = out
+		cmd.Stderr = out
 
-		message := e.Peer + ": " + e.Text // a person may see nothing else
-		c.Env = append(os.Environ(), "DFS_EVENT_KIND="+e.Kind, "DFS_EVENT_TEXT="+message, "DFS_EVENT_PEER="+e.Peer,
-			"DFS_EVENT_SEVERITY="+e.Severity)
-		c.WaitDelay = time.Second
-		if err := c.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) { // it may leave a child behind
+		message := event.Peer + ": " + event.Text // a person may see nothing else
+		cmd.Env = append(os.Environ(), "DFS_EVENT_KIND="+event.Kind, "DFS_EVENT_TEXT="+message,
+			"DFS_EVENT_PEER="+event.Peer,
+			"DFS_EVENT_SEVERITY="+event.Severity)
+		cmd.WaitDelay = time.Second
+		if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) { // it may leave a child behind
 			return cmp.Or(ctx.Err(), err)
 		}
 		return nil
 	}
 
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, h.target, bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.target, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}
-	r.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(r)
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return cmp.Or(errors.Unwrap(err), err) // without the address, which may be a secret
 	}

@@ -41,7 +41,7 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 	look := func(want ...string) {
 		t.Helper()
 		x := h()
-		x.data = data
+		x.dataDir = data
 		if err := x.deliverNewEvents(t.Context()); err != nil || !slices.Equal(got, want) {
 			t.Errorf("told of %v, want %v, %v", got, want, err)
 		}
@@ -70,7 +70,7 @@ func listening(t *testing.T, events *[]admin.Event) (h *Hook, kinds func() []str
 		got = append(got, e.Kind)
 	}))
 	t.Cleanup(server.Close)
-	h = &Hook{target: server.URL, data: t.TempDir(), log: slog.New(slog.DiscardHandler), grace: 10 * time.Minute,
+	h = &Hook{target: server.URL, dataDir: t.TempDir(), log: slog.New(slog.DiscardHandler), grace: 10 * time.Minute,
 		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
 	return h, func() []string {
 		mu.Lock()
@@ -83,7 +83,7 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	var all []admin.Event
 	h, kinds := listening(t, &all)
 	h.began = time.Now()
-	h.settle = time.Hour
+	h.settleTime = time.Hour
 	look := func(more ...admin.Event) {
 		all = append(all, more...)
 		if err := h.deliverNewEvents(t.Context()); err != nil {
@@ -95,7 +95,7 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	h.state.Store(nil) // as after a restart
 	look(admin.Event{Number: 1, Kind: "old", Time: yesterday})
 	look(admin.Event{Number: 2, Kind: "old", Time: yesterday}, admin.Event{Number: 3, Kind: "start", Time: h.began})
-	h.settle = 0
+	h.settleTime = 0
 	look(admin.Event{Number: 4, Kind: "slow clock", Time: yesterday})
 	if want := []string{"start", "slow clock"}; !slices.Equal(kinds(), want) {
 		t.Errorf("called for %q, want %q", kinds(), want)

@@ -62,7 +62,7 @@ func passOneEvent(t *testing.T, targets []string) {
 			sent := admin.SentAlerts{Ahead: ahead}
 			for i, other := range hooks {
 				if i > 0 || time.Since(began) < turnDelay/2 {
-					sent.Receipts = append(sent.Receipts, Receipts(other.data)...)
+					sent.Receipts = append(sent.Receipts, Receipts(other.dataDir)...)
 				}
 			}
 			return sent, nil

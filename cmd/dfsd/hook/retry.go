@@ -32,7 +32,7 @@ type pendingAlert struct {
 // alertQueue is the list of waiting events, the oldest first.
 type alertQueue struct {
 	mu      sync.Mutex
-	list    []*pendingAlert
+	alerts  []*pendingAlert
 	unsaved bool
 }
 
@@ -42,20 +42,20 @@ func (q *alertQueue) add(a pendingAlert) {
 	defer q.mu.Unlock()
 	a.pause = retryDelayMin
 	a.due = time.Now().Add(retryDelayMin)
-	q.list = append(q.list, &a)
+	q.alerts = append(q.alerts, &a)
 	q.unsaved = true
-	if len(q.list) > alertsMax {
-		i := slices.IndexFunc(q.list, func(b *pendingAlert) bool {
+	if len(q.alerts) > alertsMax {
+		i := slices.IndexFunc(q.alerts, func(b *pendingAlert) bool {
 			return b.Event.Severity != admin.SeverityError || b == &a
 		})
-		q.list = slices.Delete(q.list, i, i+1)
+		q.alerts = slices.Delete(q.alerts, i, i+1)
 	}
 }
 
 func (q *alertQueue) dueAlerts() []*pendingAlert {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(q.list), func(a *pendingAlert) bool { return time.Now().Before(a.due) })
+	return slices.DeleteFunc(slices.Clone(q.alerts), func(a *pendingAlert) bool { return time.Now().Before(a.due) })
 }
 
 // recordAttempt records a call, and reports whether it was the last one.
@@ -67,7 +67,7 @@ func (q *alertQueue) recordAttempt(a *pendingAlert, arrived bool) (last bool) {
 	q.unsaved = true
 	a.due = time.Now().Add(a.pause)
 	if last = arrived || a.Retries >= retriesMax; last {
-		q.list = slices.DeleteFunc(q.list, func(b *pendingAlert) bool { return b == a })
+		q.alerts = slices.DeleteFunc(q.alerts, func(b *pendingAlert) bool { return b == a })
 	}
 	return last
 }
@@ -79,14 +79,14 @@ func (q *alertQueue) hasUnsaved() bool {
 }
 
 // takeSnapshot returns the list for hookFile.
-func (q *alertQueue) takeSnapshot() (all []pendingAlert) {
+func (q *alertQueue) takeSnapshot() (alerts []pendingAlert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, a := range q.list {
-		all = append(all, *a)
+	for _, a := range q.alerts {
+		alerts = append(alerts, *a)
 	}
 	q.unsaved = false
-	return all
+	return alerts
 }
 
 // retryLoop repeats failed calls until ctx ends. It delays no new event, and never waits for the data directory.
@@ -107,8 +107,8 @@ func (h *Hook) retryLoop(ctx context.Context) {
 
 // saveAlerts writes hookFile if the waiting events have changed.
 func (h *Hook) saveAlerts() error {
-	if mark := h.state.Load(); mark != nil && h.retries.hasUnsaved() {
-		return h.saveState(*mark)
+	if state := h.state.Load(); state != nil && h.retries.hasUnsaved() {
+		return h.saveState(*state)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ const (
 // notifyFailure tells the hook of a failure of this peer, and reports whether that has succeeded.
 func (h *Hook) notifyFailure(ctx context.Context, text string) bool {
 	return h.target != "" && h.notify(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
-		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + h.data})
+		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + h.dataDir})
 }
 
 func (h *Hook) peerName() string {
@@ -47,7 +47,7 @@ func (h *Hook) RecordCrash() {
 	h.crashes = h.crashes + 1
 	h.lastCrash = time.Now()
 	if h.crashes == loopCrashes {
-		h.looping.Store(true)
+		h.crashLoopDue.Store(true)
 	}
 }
 
@@ -72,7 +72,7 @@ func (h *Hook) watchDaemon(ctx context.Context) {
 			limit = silentAfter
 			waiting = h.notifyStuckEvents(ctx, events, waiting)
 		case <-tick.C:
-			if h.looping.Swap(false) {
+			if h.crashLoopDue.Swap(false) {
 				h.notifyFailure(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again",
 					loopCrashes))
 			}
@@ -107,9 +107,9 @@ func (h *Hook) notifyStuckEvents(
 		if e.Kind != "disk" || (e.Number != 0 && (state == nil || e.Number <= state.Told)) {
 			continue
 		}
-		at := e.Time.UnixNano()
-		waiting[at] = before[at] + pollInterval
-		if waiting[at] == stuckAfter && h.claim(e) {
+		eventTime := e.Time.UnixNano()
+		waiting[eventTime] = before[eventTime] + pollInterval
+		if waiting[eventTime] == stuckAfter && h.claim(e) {
 			h.notify(ctx, e)
 		}
 	}

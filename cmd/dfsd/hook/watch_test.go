@@ -23,7 +23,7 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		out := filepath.Join(t.TempDir(), "out")
 		var doc atomic.Pointer[admin.Events] // nil: the daemon hangs
-		h := &Hook{target: `echo "$DFS_EVENT_TEXT" >> ` + out, data: t.TempDir(), log: slog.New(slog.DiscardHandler),
+		h := &Hook{target: `echo "$DFS_EVENT_TEXT" >> ` + out, dataDir: t.TempDir(), log: slog.New(slog.DiscardHandler),
 			fetchEvents: func(ctx context.Context, _ uint64) (admin.Events, error) {
 				if d := doc.Load(); d != nil {
 					return admin.Events{Events: slices.Clone(d.Events)}, nil
@@ -65,7 +65,7 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 func TestHookGoesOnWithoutItsFile(t *testing.T) {
 	var all []admin.Event
 	h, kinds := listening(t, &all)
-	if err := os.Mkdir(filepath.Join(h.data, hookFile), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(h.dataDir, hookFile), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for i, kind := range []string{"old", "a", "b"} {

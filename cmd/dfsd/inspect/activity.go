@@ -37,16 +37,16 @@ func (o *Observer) RecordActivity(ctx context.Context) error {
 type activityCounters struct{ read, written, sent, received, operations uint64 }
 
 func (o *Observer) readCounters() activityCounters {
-	f := o.Mounted.Figures()
-	c := activityCounters{read: f.Read, written: f.Wrote}
-	for _, k := range f.Kinds {
-		c.operations += k.Count()
+	stats := o.Mounted.Figures()
+	counters := activityCounters{read: stats.Read, written: stats.Wrote}
+	for _, k := range stats.Kinds {
+		counters.operations += k.Count()
 	}
 	for _, link := range o.Net.TrafficStats() {
-		c.sent = c.sent + link.Sent
-		c.received = c.received + link.Received
+		counters.sent = counters.sent + link.Sent
+		counters.received = counters.received + link.Received
 	}
-	return c
+	return counters
 }
 
 // addDelta adds the growth from prev to now. A counter that has fallen adds nothing.
@@ -97,15 +97,15 @@ func (a *activityHistory) add(now time.Time, c activityCounters, space admin.Spa
 
 	for length, ring := range map[time.Duration][]activityBucket{hourStep: a.hour[:], dayStep: a.day[:]} {
 		start := began.Truncate(length)
-		s := bucketAt(ring, length, start)
+		bucket := bucketAt(ring, length, start)
 
 		// The bucket may still hold a step from the ring's previous round.
-		if !s.start.Equal(start) {
-			*s = activityBucket{start: start}
+		if !bucket.start.Equal(start) {
+			*bucket = activityBucket{start: start}
 		}
-		s.covered = s.covered + passed
-		s.space = space
-		s.sums.addDelta(prev, c)
+		bucket.covered = bucket.covered + passed
+		bucket.space = space
+		bucket.sums.addDelta(prev, c)
 	}
 }
 
@@ -125,14 +125,14 @@ func (a *activityHistory) report(now time.Time, day bool) admin.Activity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for start := doc.From; start.Before(to); start = start.Add(length) {
-		s := bucketAt(ring, length, start)
-		if !s.start.Equal(start) {
+		bucket := bucketAt(ring, length, start)
+		if !bucket.start.Equal(start) {
 			continue
 		}
-		mean := func(sum uint64) float64 { return float64(sum) / s.covered.Seconds() }
-		doc.Steps = append(doc.Steps, admin.ActivityStep{Start: start, Read: mean(s.sums.read),
-			Written: mean(s.sums.written), Sent: mean(s.sums.sent), Received: mean(s.sums.received),
-			Operations: mean(s.sums.operations), SpaceStatus: s.space})
+		mean := func(sum uint64) float64 { return float64(sum) / bucket.covered.Seconds() }
+		doc.Steps = append(doc.Steps, admin.ActivityStep{Start: start, Read: mean(bucket.sums.read),
+			Written: mean(bucket.sums.written), Sent: mean(bucket.sums.sent), Received: mean(bucket.sums.received),
+			Operations: mean(bucket.sums.operations), SpaceStatus: bucket.space})
 	}
 	return doc
 }

@@ -74,20 +74,21 @@ func (a *Auditor) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case e := <-a.queue:
-			for try := 0; try < auditTries && !a.proposeNotice(ctx, e) && clock.Sleep(ctx, auditRetryDelay); try++ {
+		case notice := <-a.queue:
+			for try := 0; try < auditTries && !a.proposeNotice(ctx, notice) &&
+				clock.Sleep(ctx, auditRetryDelay); try++ {
 			}
 		}
 	}
 }
 
-func (a *Auditor) proposeNotice(ctx context.Context, e state.Notice) bool {
+func (a *Auditor) proposeNotice(ctx context.Context, notice state.Notice) bool {
 	if a.store.Machine.Level() < level.Roles {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
-	_, err := a.store.Propose(ctx, state.AddNotice{Notice: e})
+	_, err := a.store.Propose(ctx, state.AddNotice{Notice: notice})
 	return err == nil
 }
 
@@ -99,11 +100,11 @@ func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 		return err
 	})
 	doc.Acts = []admin.Act{}
-	for _, e := range notices {
-		act := decodeAct(e.Text)
-		act.Time = time.Unix(0, e.Time).UTC()
-		if _, found := a.roster.Member(e.Peer); found || act.Peer == "" { // else it was removed
-			act.Peer = a.roster.NameOf(e.Peer)
+	for _, notice := range notices {
+		act := decodeAct(notice.Text)
+		act.Time = time.Unix(0, notice.Time).UTC()
+		if _, found := a.roster.Member(notice.Peer); found || act.Peer == "" { // else it was removed
+			act.Peer = a.roster.NameOf(notice.Peer)
 		}
 		doc.Acts = append(doc.Acts, act)
 	}
@@ -176,6 +177,6 @@ func truncateText(s string, limit int) string {
 
 // decodeAct is the inverse of encodeAct.
 func decodeAct(text string) admin.Act {
-	f := append(strings.Split(text, "\t"), "", "", "", "", "")
-	return admin.Act{Who: f[0], What: f[1], On: f[2], Result: f[3], Peer: f[4]}
+	fields := append(strings.Split(text, "\t"), "", "", "", "", "")
+	return admin.Act{Who: fields[0], What: fields[1], On: fields[2], Result: fields[3], Peer: fields[4]}
 }

@@ -36,11 +36,11 @@ func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) driveUser {
 
 // toDriveIDs returns a user of this machine with the numbers of the drive.
 func toDriveIDs(ids people.IDs, c admin.Caller) admin.Caller {
-	d := admin.Caller{UID: ids.Users.Drive(c.UID)}
+	mapped := admin.Caller{UID: ids.Users.Drive(c.UID)}
 	for _, g := range c.Groups {
-		d.Groups = append(d.Groups, ids.Groups.Drive(g))
+		mapped.Groups = append(mapped.Groups, ids.Groups.Drive(g))
 	}
-	return d
+	return mapped
 }
 
 // newDriveUser returns c as a user of a machine with this role.
@@ -57,22 +57,22 @@ func newDriveUser(c admin.Caller, role cluster.Role) driveUser {
 }
 
 // hasRights reports whether u has all rights of want.
-func (u driveUser) hasRights(f acl.FilePerms, want uint32) bool {
-	return u.UID == 0 || f.May(u.Subject, want)
+func (u driveUser) hasRights(perms acl.FilePerms, want uint32) bool {
+	return u.UID == 0 || perms.May(u.Subject, want)
 }
 
 // canAccess is hasRights for an inode of v.
-func (u driveUser) canAccess(v *meta.FullView, n meta.Inode, want uint32) (bool, error) {
+func (u driveUser) canAccess(v *meta.FullView, inode meta.Inode, want uint32) (bool, error) {
 	if u.UID == 0 {
 		return true, nil
 	}
-	f, err := v.Access(n)
+	f, err := v.Access(inode)
 	return err == nil && u.hasRights(f, want), err
 }
 
-// checkAccess returns fault.Permission unless u has all rights of want to n, the inode of path.
-func (u driveUser) checkAccess(v *meta.FullView, n meta.Inode, want uint32, path string) error {
-	ok, err := u.canAccess(v, n, want)
+// checkAccess returns fault.Permission unless u has all rights of want to inode, the inode of path.
+func (u driveUser) checkAccess(v *meta.FullView, inode meta.Inode, want uint32, path string) error {
+	ok, err := u.canAccess(v, inode, want)
 	if err == nil && !ok {
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
 	}

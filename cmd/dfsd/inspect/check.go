@@ -35,31 +35,33 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 		return err
 	}
 
-	return in.checker().Fsck(ctx, path, top, quick, func(r check.FsckReport) error {
-		doc := admin.Fsck{Path: path, Files: r.Files, Extents: r.Extents, Bytes: r.Bytes, Bad: r.Bad,
-			DamagedFiles: r.DamagedFiles}
-		for _, f := range r.Damaged {
+	return in.checker().Fsck(ctx, path, top, quick, func(report check.FsckReport) error {
+		doc := admin.Fsck{Path: path, Files: report.Files, Extents: report.Extents, Bytes: report.Bytes,
+			Bad:          report.Bad,
+			DamagedFiles: report.DamagedFiles}
+		for _, f := range report.Damaged {
 			file := admin.DamagedFile{Path: f.Path, Ino: uint64(f.Ino), InTrash: f.InTrash}
 			for _, lost := range f.Ranges {
 				file.Ranges = append(file.Ranges, admin.DamagedRange(lost))
 			}
 			doc.Damaged = append(doc.Damaged, file)
 		}
-		return send(admin.FsckPart{Fsck: doc, Continues: r.Continues, Checked: r.Checked, Total: r.Total})
+		return send(admin.FsckPart{Fsck: doc, Continues: report.Continues, Checked: report.Checked,
+			Total: report.Total})
 	})
 }
 
-// markSafeExtents says which extents of w are safe. m has the same extents.
+// markSafeExtents says which extents of where are safe. extents has the same extents.
 func (in *Inspector) markSafeExtents(
-	ctx context.Context, v *meta.FullView, w *admin.Where, layout placement.Layout, m extent.Map,
+	ctx context.Context, v *meta.FullView, where *admin.Where, layout placement.Layout, extents extent.Map,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(whereLogsTimeout))
 	defer cancel()
-	state := func(n, k int) *string { return &w.Extents[n].Replicas[k].State }
-	for n, why := range in.checker().UnsafeReasons(ctx, v, layout, m, state) {
-		w.Extents[n].Safe = why == ""
-		if why != "" && w.Unsafe == "" {
-			w.Unsafe = fmt.Sprintf("the extent at %d %s", m[n].Off, why)
+	state := func(n, k int) *string { return &where.Extents[n].Replicas[k].State }
+	for n, why := range in.checker().UnsafeReasons(ctx, v, layout, extents, state) {
+		where.Extents[n].Safe = why == ""
+		if why != "" && where.Unsafe == "" {
+			where.Unsafe = fmt.Sprintf("the extent at %d %s", extents[n].Off, why)
 		}
 	}
 }

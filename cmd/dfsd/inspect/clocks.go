@@ -184,17 +184,17 @@ func describeClocks(v cluster.View, offsets map[cluster.PeerID]time.Duration) st
 	}
 
 	var notes []string
-	var wrong []time.Duration
+	var skews []time.Duration
 	for _, p := range v.Peers {
 		if offset := offsets[p.ID]; offset.Abs() > clock.SkewMax {
-			wrong = append(wrong, offset)
+			skews = append(skews, offset)
 			note := fmt.Sprintf("the clock of %s is %s that of %s", p.Name, offsetText(offset), self.Name)
 			notes = append(notes, note)
 		}
 	}
 
-	if len(wrong) > 1 && len(wrong) == len(offsets) && slices.Max(wrong) <= slices.Min(wrong)+clock.SkewMax {
-		return fmt.Sprintf("the clock of %s is %s those of the other peers", self.Name, offsetText(-wrong[0]))
+	if len(skews) > 1 && len(skews) == len(offsets) && slices.Max(skews) <= slices.Min(skews)+clock.SkewMax {
+		return fmt.Sprintf("the clock of %s is %s those of the other peers", self.Name, offsetText(-skews[0]))
 	}
 	if more := len(notes) - clocksNamedMax; more > 0 {
 		notes = append(notes[:clocksNamedMax], fmt.Sprintf("and %d more", more))

@@ -20,9 +20,9 @@ func (o *Observer) desktopsNote(v cluster.View) string {
 }
 
 // zoneAdvice advises one zone for the desktops, if they can hold all copies of a file and that zone would prevent it.
-func zoneAdvice(v cluster.View, l placement.Layout) string {
+func zoneAdvice(v cluster.View, layout placement.Layout) string {
 	servers, desktops := serversAndDesktops(v)
-	if len(servers) == 0 || l.IsStriped() || !canHoldAll(desktops, servers, l) {
+	if len(servers) == 0 || layout.IsStriped() || !canHoldAll(desktops, servers, layout) {
 		return ""
 	}
 
@@ -38,7 +38,7 @@ func zoneAdvice(v cluster.View, l placement.Layout) string {
 			names = append(names, m.Name)
 		}
 	}
-	if canHoldAll(desktops, servers, l) {
+	if canHoldAll(desktops, servers, layout) {
 		return ""
 	}
 
@@ -73,10 +73,10 @@ func serversAndDesktops(v cluster.View) (servers, desktops []cluster.Member) {
 }
 
 // canHoldAll reports whether a file would count as safe with copies only on the desktops.
-func canHoldAll(desktops, servers []cluster.Member, l placement.Layout) bool {
+func canHoldAll(desktops, servers []cluster.Member, layout placement.Layout) bool {
 	var ids []cluster.PeerID
 	for _, m := range desktops {
 		ids = append(ids, m.ID)
 	}
-	return placement.NewSafetyJudge(slices.Concat(servers, desktops)).Verdict(l.Goal(), ids).Safe()
+	return placement.NewSafetyJudge(slices.Concat(servers, desktops)).Verdict(layout.Goal(), ids).Safe()
 }

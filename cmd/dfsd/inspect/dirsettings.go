@@ -28,9 +28,9 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 			return err
 		}
 
-		d := descent.Walker{List: v.Entries}
+		walker := descent.Walker{List: v.Entries}
 		above := []placement.Layout{}
-		_, err = d.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
+		_, err = walker.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
 			if e.Inode.Type != meta.Dir {
 				return true, nil
 			}
@@ -39,20 +39,20 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 				return false, err
 			}
 
-			s := own[dir.Ino]
-			depth := d.Depth()
+			settings := own[dir.Ino]
+			depth := walker.Depth()
 
 			// A layout is listed only where it differs from that of the parent.
 			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
-				s.Layout = dir.Layout.String()
+				settings.Layout = dir.Layout.String()
 			}
 			if dir.Shared == dir.Ino {
-				s.SharedBy = new(in.IDs.Groups.Here(dir.GID))
+				settings.SharedBy = new(in.IDs.Groups.Here(dir.GID))
 			}
 
-			if s != (admin.DirSettings{}) {
-				s.Path = admin.Path(d.Path(e.Name))
-				doc.Directories = append(doc.Directories, s)
+			if settings != (admin.DirSettings{}) {
+				settings.Path = admin.Path(walker.Path(e.Name))
+				doc.Directories = append(doc.Directories, settings)
 			}
 			return !onlyTop, fault.WrapKind("settings", fault.Canceled, ctx.Err())
 		})

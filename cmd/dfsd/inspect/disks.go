@@ -41,11 +41,11 @@ func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, 
 }
 
 // DescribeDisk returns a disk in the form of package admin.
-func DescribeDisk(i disks.DiskInfo) admin.Disk {
-	return admin.Disk{ID: i.ID, Path: i.Path, Data: i.First, State: string(i.State), Problem: i.Problem,
-		Shares: i.Shares, StoredBytes: i.Stored, CapacityBytes: i.Capacity, LimitBytes: i.Limit,
-		MovedBytes: i.Removed, Since: i.Since.UTC(), RepairAt: i.RepairAt.UTC(), Rebuilding: i.Rebuilds,
-		Copied: i.Copied}
+func DescribeDisk(info disks.DiskInfo) admin.Disk {
+	return admin.Disk{ID: info.ID, Path: info.Path, Data: info.First, State: string(info.State), Problem: info.Problem,
+		Shares: info.Shares, StoredBytes: info.Stored, CapacityBytes: info.Capacity, LimitBytes: info.Limit,
+		MovedBytes: info.Removed, Since: info.Since.UTC(), RepairAt: info.RepairAt.UTC(), Rebuilding: info.Rebuilds,
+		Copied: info.Copied}
 }
 
 func (o *Observer) localDisks() (list []admin.Disk) {
@@ -73,19 +73,20 @@ func (o *Observer) Disks(ctx context.Context, localOnly bool) (admin.Disks, erro
 	peers := slices.DeleteFunc(o.Roster.View().Peers, func(p cluster.Peer) bool {
 		return localOnly || p.ID == o.ID.ID()
 	})
-	all := make([]admin.PeerDisks, len(peers))
+	perPeer := make([]admin.PeerDisks, len(peers))
 	var wg sync.WaitGroup
 	for i, p := range peers {
-		wg.Go(func() { all[i] = o.queryPeerDisks(ctx, p) })
+		wg.Go(func() { perPeer[i] = o.queryPeerDisks(ctx, p) })
 	}
 	wg.Wait()
 
 	self, _ := o.Roster.Member(o.ID.ID())
-	all = append(all, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name), Disks: o.localDisks()})
-	slices.SortFunc(all, func(a, b admin.PeerDisks) int {
+	perPeer = append(perPeer, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name),
+		Disks: o.localDisks()})
+	slices.SortFunc(perPeer, func(a, b admin.PeerDisks) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Peer, b.Peer))
 	})
-	return admin.Disks{Peers: all}, nil
+	return admin.Disks{Peers: perPeer}, nil
 }
 
 func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.PeerDisks {
@@ -144,17 +145,17 @@ func (o *Observer) RaiseCapacity(_ context.Context, bytes int64) error {
 
 // RemoveDisk implements admin.Node.
 func (o *Observer) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
-	i, err := o.Upkeep.Blocks.Find(req.Path)
+	info, err := o.Upkeep.Blocks.Find(req.Path)
 	if err == nil {
-		err = o.Upkeep.RemoveDisk(ctx, i, req.ForceLost)
+		err = o.Upkeep.RemoveDisk(ctx, info, req.ForceLost)
 	}
 	if err != nil {
 		return admin.Disk{}, err
 	}
-	if now, err := o.Upkeep.Blocks.Find(i.ID); err == nil {
+	if now, err := o.Upkeep.Blocks.Find(info.ID); err == nil {
 		return DescribeDisk(now), nil
 	}
-	return admin.Disk{ID: i.ID, Path: i.Path, State: admin.DiskRemoved, Problem: i.Problem}, nil
+	return admin.Disk{ID: info.ID, Path: info.Path, State: admin.DiskRemoved, Problem: info.Problem}, nil
 }
 
 // diskMetrics returns the metrics of this peer's disks.

@@ -65,28 +65,28 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 
 // Progress returns the progress according to the log.
 func (e *Encrypter) Progress() admin.Encryption {
-	s := admin.Encryption{Remains: []string{}}
+	status := admin.Encryption{Remains: []string{}}
 	run, keys, err := e.Jobs.Encryption()
 	if err != nil {
-		return s
+		return status
 	}
 
-	s.DataKey = uint32(keys)
-	s.Running = run.IsRunning()
-	s.DoneBytes = run.Done
-	s.LeftBytes = max(0, run.Left)
-	s.Began = timeOrNil(run.Began)
-	s.Ended = timeOrNil(run.Ended)
-	s.Note = run.Note
+	status.DataKey = uint32(keys)
+	status.Running = run.IsRunning()
+	status.DoneBytes = run.Done
+	status.LeftBytes = max(0, run.Left)
+	status.Began = timeOrNil(run.Began)
+	status.Ended = timeOrNil(run.Ended)
+	status.Note = run.Note
 	if took := time.Since(time.Unix(0, run.Began)); run.IsRunning() && run.Done > 0 && took > 0 {
 		seconds := took.Seconds() / float64(run.Done) * float64(run.Left)
-		s.SecondsLeft = &seconds
+		status.SecondsLeft = &seconds
 	} else if run.IsRunning() && run.Left > 0 && e.Rate > 0 {
 		seconds := float64(run.Left) / float64(e.Rate)
-		s.SecondsLeft = &seconds
+		status.SecondsLeft = &seconds
 	}
 	if run.Began == 0 {
-		return s
+		return status
 	}
 
 	var absences map[cluster.PeerID]state.Absence
@@ -102,23 +102,23 @@ func (e *Encrypter) Progress() admin.Encryption {
 		if !mayHavePlain(run, p.Secrecy, away, time.Now().UnixNano()) {
 			continue
 		}
-		s.Remains = append(s.Remains, p.Name)
+		status.Remains = append(status.Remains, p.Name)
 		if away != 0 {
-			s.Away = append(s.Away, p.Name)
+			status.Away = append(status.Away, p.Name)
 		} else if p.Secrecy.Has(cluster.PlainState) {
-			s.Restart = append(s.Restart, p.Name)
+			status.Restart = append(status.Restart, p.Name)
 		}
 	}
-	return s
+	return status
 }
 
-// mayHavePlain reports whether a peer's disk may still have plain data. s is its last report, and away the time since
-// which it is absent, or 0.
-func mayHavePlain(run state.EncryptionProgress, s cluster.Secrecy, away, now int64) bool {
+// mayHavePlain reports whether a peer's disk may still have plain data. secrecy is its last report, and away the time
+// since which it is absent, or 0.
+func mayHavePlain(run state.EncryptionProgress, secrecy cluster.Secrecy, away, now int64) bool {
 	switch {
-	case s.Has(cluster.PlainLeft):
+	case secrecy.Has(cluster.PlainLeft):
 		return true
-	case s.Has(cluster.SecrecyReported): // the report may be older than the run
+	case secrecy.Has(cluster.SecrecyReported): // the report may be older than the run
 		return run.Done > 0 && run.Ended > 0 && now-run.Ended < int64(plainReportDelay)
 	}
 	return run.IsRunning() || cmp.Or(away, now)-run.Ended < int64(plainRemovalDelay)

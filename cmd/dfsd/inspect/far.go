@@ -18,45 +18,46 @@ func (o *Observer) farStatus(p cluster.Peer) *admin.FarStatus {
 		return nil
 	}
 	safety := o.Store.Safety()
-	s := &admin.FarStatus{BytesPerSecond: p.CopyLater, BehindBytes: safety.Late[p.ID].Bytes(),
+	status := &admin.FarStatus{BytesPerSecond: p.CopyLater, BehindBytes: safety.Late[p.ID].Bytes(),
 		ExcludedBytes: safety.KeptNear.Bytes()}
-	s.Full = s.BehindBytes > 0 && placement.LacksRoom(&p, min(s.BehindBytes, blockstore.MaxBlocks*blockstore.Size))
-	if s.BehindBytes > 0 && p.BehindSince != 0 {
-		s.BehindSince = new(time.Unix(0, p.BehindSince).UTC())
+	status.Full = status.BehindBytes > 0 && placement.LacksRoom(&p,
+		min(status.BehindBytes, blockstore.MaxBlocks*blockstore.Size))
+	if status.BehindBytes > 0 && p.BehindSince != 0 {
+		status.BehindSince = new(time.Unix(0, p.BehindSince).UTC())
 	}
-	o.describeFarState(s, p)
-	return s
+	o.describeFarState(status, p)
+	return status
 }
 
 // describeFarState sets the time of the whole state that a far peer has, or the reason why it has none.
-func (o *Observer) describeFarState(s *admin.FarStatus, p cluster.Peer) {
+func (o *Observer) describeFarState(status *admin.FarStatus, p cluster.Peer) {
 	v := o.Store.FullView(0)
 	defer v.Close()
 
-	f, err := v.FarStates()
-	h := o.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
-	switch held := f.NewestOn(p.ID); {
+	states, err := v.FarStates()
+	hints := o.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
+	switch held := states.NewestOn(p.ID); {
 	case err != nil:
-		s.NoState = "the metadata cannot be read here"
-	case held != nil && (h.Bad > 0 || (h.Surveying && h.DiskTrouble != "")):
-		s.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
+		status.NoState = "the metadata cannot be read here"
+	case held != nil && (hints.Bad > 0 || (hints.Surveying && hints.DiskTrouble != "")):
+		status.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
 	case held != nil && held.IsCompleteOn(p.ID):
-		s.State = new(held.TakenAt())
-		s.StateCurrent = f.Current && held == f.Newest()
+		status.State = new(held.TakenAt())
+		status.StateCurrent = states.Current && held == states.Newest()
 	case held != nil:
-		s.NoState = "its last one may have gaps, after lost copies or a change of a layout"
+		status.NoState = "its last one may have gaps, after lost copies or a change of a layout"
 	case o.Store.Machine.Level() < level.Programs:
-		s.NoState = "all peers must be updated first"
-	case s.Full:
-		s.NoState = "it is too full for the first one"
+		status.NoState = "all peers must be updated first"
+	case status.Full:
+		status.NoState = "it is too full for the first one"
 	case !p.Available():
-		s.NoState = "it is away, and has not got the first one"
+		status.NoState = "it is away, and has not got the first one"
 	case hasLostFarData(v, o.Roster.View()):
-		s.NoState = "lost bytes hold it up; dfsctl fsck names the files"
-	case len(f.List) == 0 && f.Last != 0:
-		s.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
+		status.NoState = "lost bytes hold it up; dfsctl fsck names the files"
+	case len(states.List) == 0 && states.Last != 0:
+		status.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
 	default:
-		s.NoState = "the first one is still being copied"
+		status.NoState = "the first one is still being copied"
 	}
 }
 
@@ -89,9 +90,9 @@ func farTrouble(peers []admin.PeerStatus) string {
 	return ""
 }
 
-// staysNear reports whether there are far peers, and data with the layout w will not be on them in the end.
-func (in *Inspector) staysNear(j *placement.SafetyJudge, w placement.Layout) bool {
-	becomesStripes := w.IsStriped() && int(w.Data)+int(w.Parity) <= j.MemberCount()
+// staysNear reports whether there are far peers, and data with the layout layout will not be on them in the end.
+func (in *Inspector) staysNear(judge *placement.SafetyJudge, layout placement.Layout) bool {
+	becomesStripes := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= judge.MemberCount()
 	stripesStay := in.Machine.Level() < level.Programs
-	return len(j.FarMembers()) > 0 && ((becomesStripes && stripesStay) || len(j.FarFor(w.Goal())) == 0)
+	return len(judge.FarMembers()) > 0 && ((becomesStripes && stripesStay) || len(judge.FarFor(layout.Goal())) == 0)
 }

@@ -22,19 +22,19 @@ func (s *Snapshotter) DropFarState(ctx context.Context, req admin.DropStateAsk) 
 		return doc, err
 	}
 
-	var f meta.FarStates
+	var states meta.FarStates
 	var risk string
 	silent, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
 	if err == nil {
-		f, risk, err = s.farStatesAndRisk(ctx, silent)
+		states, risk, err = s.farStatesAndRisk(ctx, silent)
 	}
 	if err != nil {
 		return doc, err
 	}
 
-	doc, ops := planDrop(f, p.ID, s.Roster.View())
+	doc, ops := planDrop(states, p.ID, s.Roster.View())
 	switch {
-	case f.NewestOn(p.ID) == nil:
+	case states.NewestOn(p.ID) == nil:
 		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier state of the drive", p.Name),
 			"dfsctl status")
 	case risk != "" && !req.Force:
@@ -58,9 +58,9 @@ func (s *Snapshotter) DropFarState(ctx context.Context, req admin.DropStateAsk) 
 
 // planDrop returns the ops that free a peer of its states. One that no peer has yet goes too, because it may hold
 // deleted files. Far peers share their states, so others may lose theirs.
-func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc admin.StateDropped, ops []meta.Op) {
+func planDrop(states meta.FarStates, id cluster.PeerID, members cluster.View) (doc admin.StateDropped, ops []meta.Op) {
 	var left meta.FarStates
-	for _, s := range f.List {
+	for _, s := range states.List {
 		switch {
 		case slices.Contains(s.Holders, id):
 			doc.State = s.TakenAt()
@@ -72,7 +72,7 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 		}
 	}
 	for _, p := range members.Peers {
-		if f.NewestOn(p.ID) != nil && left.NewestOn(p.ID) == nil {
+		if states.NewestOn(p.ID) != nil && left.NewestOn(p.ID) == nil {
 			doc.Peers = append(doc.Peers, p.Name)
 		}
 	}
@@ -81,7 +81,9 @@ func planDrop(f meta.FarStates, id cluster.PeerID, members cluster.View) (doc ad
 
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
 // that have answered, and that vouch for all their copies.
-func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f meta.FarStates, _ string, _ error) {
+func (s *Snapshotter) farStatesAndRisk(
+	ctx context.Context, silent []string,
+) (states meta.FarStates, _ string, _ error) {
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
 	var sound []cluster.PeerID
 	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {
@@ -94,14 +96,14 @@ func (s *Snapshotter) farStatesAndRisk(ctx context.Context, silent []string) (f 
 
 	v, err := s.Store.NewestFullView()
 	if err != nil {
-		return f, "", err
+		return states, "", err
 	}
 	defer v.Close()
-	if f, err = v.FarStates(); err != nil {
-		return f, "", err
+	if states, err = v.FarStates(); err != nil {
+		return states, "", err
 	}
 	if lacking, err := v.Unreadable(sound); err != nil || lacking.Blocks == 0 {
-		return f, "", err
+		return states, "", err
 	}
-	return f, "some data at home is unreadable, or not checked yet", nil
+	return states, "some data at home is unreadable, or not checked yet", nil
 }

@@ -30,9 +30,9 @@ type dataRisk struct {
 
 // assessDataRisk reads the histogram and the reports of the members in v.
 func assessDataRisk(
-	s *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
-) (e dataRisk, err error) {
-	var sure, maybe []cluster.PeerID
+	store *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
+) (risk dataRisk, err error) {
+	var serving, notDead []cluster.PeerID
 	var lacking string // a peer that lacks a disk
 	var missed int64   // unreadable bytes that such peers have noticed
 
@@ -41,42 +41,42 @@ func assessDataRisk(
 			continue
 		}
 		if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
-			e.upperBounds = true
+			risk.upperBounds = true
 			lacking = p.Name
 			missed = missed + h.Unreadable
 			continue
 		}
-		maybe = append(maybe, p.ID)
+		notDead = append(notDead, p.ID)
 		if isServing(&p) {
-			sure = append(sure, p.ID)
+			serving = append(serving, p.ID)
 		}
-		e.unreadable += hints[p.ID].Unreadable
+		risk.unreadable += hints[p.ID].Unreadable
 		if h := hints[p.ID]; h.Bad > 0 {
-			e.counting = e.counting || (h.Damaged > 0 && h.Bad > h.Damaged)
-			e.uncertainty = p.Name + " has rotten or missing copies"
+			risk.counting = risk.counting || (h.Damaged > 0 && h.Bad > h.Damaged)
+			risk.uncertainty = p.Name + " has rotten or missing copies"
 		}
 	}
 
-	if e.upperBounds {
-		e.uncertainty = lacking + " is without one of its disks"
+	if risk.upperBounds {
+		risk.uncertainty = lacking + " is without one of its disks"
 	}
-	if names := SurveyingPeers(members, hints); e.uncertainty == "" && len(names) > 0 {
-		e.uncertainty = names[0] + " has not checked its copies yet"
+	if names := SurveyingPeers(members, hints); risk.uncertainty == "" && len(names) > 0 {
+		risk.uncertainty = names[0] + " has not checked its copies yet"
 	}
-	e.uncertainty = cmp.Or(e.uncertainty, check.UnverifiedDisk(members, hints))
+	risk.uncertainty = cmp.Or(risk.uncertainty, check.UnverifiedDisk(members, hints))
 
-	v := s.FullView(0)
+	v := store.FullView(0)
 	defer v.Close()
-	x, err := s.Census.Exposure(v, sure, maybe)
+	exposure, err := store.Census.Exposure(v, serving, notDead)
 	if err != nil {
-		return e, err
+		return risk, err
 	}
 
-	e.damaged = e.unreadable+missed > 0
-	e.stranded = x.Stranded.Blocks > 0
-	e.soleCopies = x.Sole
-	e.unreadable += max(missed, x.Gone.Bytes())
-	return e, nil
+	risk.damaged = risk.unreadable+missed > 0
+	risk.stranded = exposure.Stranded.Blocks > 0
+	risk.soleCopies = exposure.Sole
+	risk.unreadable += max(missed, exposure.Gone.Bytes())
+	return risk, nil
 }
 
 // isServing reports whether a peer can serve reads and vote now.
@@ -84,9 +84,9 @@ func isServing(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stal
 
 // forgetEmptySurveys returns hints in which only peers with replicas survey their stores. A new peer cannot lack any.
 func forgetEmptySurveys(
-	s *drive.MetaStore, hints map[cluster.PeerID]roster.PeerHints,
+	store *drive.MetaStore, hints map[cluster.PeerID]roster.PeerHints,
 ) map[cluster.PeerID]roster.PeerHints {
-	v := s.FullView(0)
+	v := store.FullView(0)
 	defer v.Close()
 	hints = maps.Clone(hints)
 	for id, h := range hints {

@@ -75,22 +75,22 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	}
 
 	rule, text, err := trash.CutRule(top.Ino, text)
-	w := top.Layout
+	layout := top.Layout
 	if err == nil && (rule == nil || text != "") {
-		w, err = w.With(text)
+		layout, err = layout.With(text)
 	}
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
 
 	judge := placement.JudgeOf(in.Roster.View())
-	p := layoutCost(w, judge.MemberCount())
-	if far := len(judge.FarMembers()); !in.staysNear(judge, w) {
-		p.Space = p.Space + float64(far)
-		p.Failures = p.Failures + far
+	plan := layoutCost(layout, judge.MemberCount())
+	if far := len(judge.FarMembers()); !in.staysNear(judge, layout) {
+		plan.Space = plan.Space + float64(far)
+		plan.Failures = plan.Failures + far
 	}
-	p.Path = path
-	p.Layout = in.describeLayout(w)
+	plan.Path = path
+	plan.Layout = in.describeLayout(layout)
 
 	var files []meta.Ino
 	unlisted, err := in.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
@@ -99,41 +99,41 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 		}
 	})
 	if err != nil {
-		return p, err
+		return plan, err
 	}
 	if unlisted > 0 {
-		p.Layout.Note = strings.TrimPrefix(fmt.Sprintf("%s; you may not list %d of the directories, so their "+
-			"contents are left out", p.Layout.Note, unlisted), "; ")
+		plan.Layout.Note = strings.TrimPrefix(fmt.Sprintf("%s; you may not list %d of the directories, so their "+
+			"contents are left out", plan.Layout.Note, unlisted), "; ")
 	}
 
 	v, err := in.Store.NewestFullView()
 	if err != nil {
-		return p, err
+		return plan, err
 	}
 	defer v.Close()
 	for _, ino := range files {
 		bytes, stored, err := fileUsage(ctx, v, ino)
 		if err = ignoreNotExist(err); err != nil {
-			return p, err
+			return plan, err
 		}
-		p.Files++
-		p.Bytes += bytes
-		p.Now += stored
+		plan.Files++
+		plan.Bytes += bytes
+		plan.Now += stored
 	}
 
-	p.Then = int64(p.Space * float64(p.Bytes))
-	return p, nil
+	plan.Then = int64(plan.Space * float64(plan.Bytes))
+	return plan, nil
 }
 
 // fileUsage returns the number of a file's data bytes without holes, and the disk space of its replicas and its part of
 // stripes.
 func fileUsage(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stored int64, err error) {
 	for off := int64(0); ; {
-		m, err := v.ExtentsFrom(ino, off, wherePage)
-		if err != nil || len(m) == 0 {
+		extents, err := v.ExtentsFrom(ino, off, wherePage)
+		if err != nil || len(extents) == 0 {
 			return bytes, stored, err
 		}
-		for _, e := range m {
+		for _, e := range extents {
 			if e.Inline != "" { // no layout changes what it takes
 				continue
 			}
@@ -141,23 +141,23 @@ func fileUsage(ctx context.Context, v *meta.FullView, ino meta.Ino) (bytes, stor
 			bytes += n
 			stored += n * int64(len(e.Location.Peers)) / int64(max(1, e.Location.Data))
 		}
-		off = m[len(m)-1].End()
+		off = extents[len(extents)-1].End()
 		if ctx.Err() != nil {
 			return 0, 0, fault.WrapKind("layout", fault.Canceled, ctx.Err())
 		}
 	}
 }
 
-// layoutCost returns the cost of w for each byte in a cluster with this number of peers.
-func layoutCost(w placement.Layout, members int) admin.LayoutPlan {
-	copies := max(1, min(placement.TargetCopies(w, members), members))
+// layoutCost returns the cost of layout for each byte in a cluster with this number of peers.
+func layoutCost(layout placement.Layout, members int) admin.LayoutPlan {
+	copies := max(1, min(placement.TargetCopies(layout, members), members))
 	// too few peers for a stripe, so the data stays replicated
-	if !w.IsStriped() || int(w.Data)+int(w.Parity) > members {
+	if !layout.IsStriped() || int(layout.Data)+int(layout.Parity) > members {
 		return admin.LayoutPlan{Space: float64(copies), Failures: copies - 1, Repair: 1}
 	}
-	k := float64(w.Data)
-	m := float64(w.Parity)
-	return admin.LayoutPlan{Space: (k + m) / k, Failures: int(w.Parity), Repair: k}
+	k := float64(layout.Data)
+	m := float64(layout.Parity)
+	return admin.LayoutPlan{Space: (k + m) / k, Failures: int(layout.Parity), Repair: k}
 }
 
 // lookupDir returns the inode that a path names, which must be a directory.
@@ -206,19 +206,19 @@ func (in *Inspector) walkBelow(
 			more = len(list) == 256
 			for _, d := range list {
 				after = d.Cursor
-				i, seen := linked[d.Inode.Ino]
+				inode, seen := linked[d.Inode.Ino]
 				if !seen {
-					i = d.Inode
+					inode = d.Inode
 				}
 				switch {
-				case i.Type == meta.Dir:
-					todo = append(todo, i.Ino)
-				case seen || i.Nlink > 1:
-					i.Nlink = max(i.Nlink, 1) - 1
-					linked[i.Ino] = i
+				case inode.Type == meta.Dir:
+					todo = append(todo, inode.Ino)
+				case seen || inode.Nlink > 1:
+					inode.Nlink = max(inode.Nlink, 1) - 1
+					linked[inode.Ino] = inode
 					continue
 				}
-				fn(i, false)
+				fn(inode, false)
 			}
 		}
 	}
@@ -231,8 +231,8 @@ func (in *Inspector) walkBelow(
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.
-func (in *Inspector) changeLayout(ctx context.Context, ino meta.Ino, w placement.Layout) error {
-	set := meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w}
+func (in *Inspector) changeLayout(ctx context.Context, ino meta.Ino, layout placement.Layout) error {
+	set := meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: layout}
 	_, err := in.setAttr(ctx, set)
 	return err
 }

@@ -71,81 +71,81 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 
 func (in *Inspector) locksOf(
 	ctx context.Context, v *meta.FullView, ino meta.Ino, silent silentSessions,
-) (f admin.LockedFile, err error) {
-	f = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
-	t, err := v.Locks(ino)
+) (file admin.LockedFile, err error) {
+	file = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
+	table, err := v.Locks(ino)
 	if err == nil && in.FS != nil {
-		t, err = in.resolveReservations(ctx, ino, t, silent)
+		table, err = in.resolveReservations(ctx, ino, table, silent)
 	}
 	if err != nil {
-		return f, err
+		return file, err
 	}
 
 	err = in.Store.ReadFacts(func(facts state.View) error {
-		for _, l := range t.Held {
+		for _, l := range table.Held {
 			x, err := describeLock(facts, l)
 			if err != nil {
 				return err
 			}
-			f.Held = append(f.Held, x)
+			file.Held = append(file.Held, x)
 		}
-		for _, w := range t.Waits {
+		for _, w := range table.Waits {
 			x, err := describeLock(facts, w.Lock)
 			if err != nil {
 				return err
 			}
-			f.Waiting = append(f.Waiting, x)
+			file.Waiting = append(file.Waiting, x)
 		}
 		return nil
 	})
-	return f, err
+	return file, err
 }
 
 // resolveReservations returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
 // reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into the log.
 func (in *Inspector) resolveReservations(
-	ctx context.Context, ino meta.Ino, t lock.Table, silent silentSessions,
+	ctx context.Context, ino meta.Ino, table lock.Table, silent silentSessions,
 ) (lock.Table, error) {
 	for range reservationTries {
-		i := slices.IndexFunc(t.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
+		i := slices.IndexFunc(table.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
 		if i < 0 {
-			return t, nil
+			return table, nil
 		}
-		if session := t.Held[i].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
+		if session := table.Held[i].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
 			recallCtx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(reservationTimeout))
 			silent[session] = in.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()
 		}
 		var err error
-		if t, err = in.FS.Locks().Table(ino); err != nil {
-			return t, err
+		if table, err = in.FS.Locks().Table(ino); err != nil {
+			return table, err
 		}
 	}
-	return t, nil // that machine does not answer: it is shown with all that it reserved
+	return table, nil // that machine does not answer: it is shown with all that it reserved
 }
 
 // SessionText returns a session's number as people see it.
 func SessionText(id uint64) string { return fmt.Sprintf("%x", id) }
 
 func describeLock(facts state.View, l lock.Lock) (admin.Lock, error) {
-	x := admin.Lock{Kind: admin.LockRange, Mode: admin.LockShared, Offset: l.From, PID: l.PID,
+	doc := admin.Lock{Kind: admin.LockRange, Mode: admin.LockShared, Offset: l.From, PID: l.PID,
 		Session: SessionText(l.Owner.Session)}
 	if l.Whole {
-		x.Kind = admin.LockWhole
+		doc.Kind = admin.LockWhole
 	}
 	if l.Write {
-		x.Mode = admin.LockExcl
+		doc.Mode = admin.LockExcl
 	}
 	if l.End != lock.EndOfAll {
-		x.Length = l.End - l.From
+		doc.Length = l.End - l.From
 	}
 
 	s, err := facts.Session(l.Owner.Session)
 	switch {
 	case err == nil:
-		x.Peer = s.Peer.String()
+		doc.Peer = s.Peer.String()
 	case errors.Is(err, fault.NotExist):
 		err = nil
 	}
-	return x, err
+	return doc, err
 }

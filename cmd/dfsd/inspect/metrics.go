@@ -14,26 +14,28 @@ import (
 
 // Metrics implements admin.Node.
 func (o *Observer) Metrics() []admin.Metric {
-	st := o.Store.Group.Status()
-	u := o.Store.Usage()
-	b := o.Upkeep.Blocks.Usage()
+	logStatus := o.Store.Group.Status()
+	usage := o.Store.Usage()
+	storeUsage := o.Upkeep.Blocks.Usage()
 	out := []admin.Metric{
-		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(st.Term)},
-		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(st.Applied)},
-		{Name: "dfs_raft_commit_index", Help: "Newest log index known to be committed.", Value: float64(st.Commit)},
-		{Name: "dfs_raft_first_index", Help: "Oldest log index kept here.", Value: float64(st.First)},
+		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(logStatus.Term)},
+		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(logStatus.Applied)},
+		{Name: "dfs_raft_commit_index", Help: "Newest log index known to be committed.",
+			Value: float64(logStatus.Commit)},
+		{Name: "dfs_raft_first_index", Help: "Oldest log index kept here.", Value: float64(logStatus.First)},
 		{Name: "dfs_raft_released_index", Help: "Log index up to which every mount has acknowledged changes.",
-			Value: float64(st.Released.Prefix)},
-		{Name: "dfs_inodes", Help: "Inodes of the drive.", Value: float64(u.Inodes)},
+			Value: float64(logStatus.Released.Prefix)},
+		{Name: "dfs_inodes", Help: "Inodes of the drive.", Value: float64(usage.Inodes)},
 		{Name: "dfs_file_bytes", Help: "Bytes of file data, copies not counted.",
-			Value: float64(u.Blocks) * blockstore.Size},
-		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(u.Extents)},
+			Value: float64(usage.Blocks) * blockstore.Size},
+		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(usage.Extents)},
 		{Name: "dfs_below_target_bytes", Help: "Another name for dfs_bytes_below_target; prefer that one.",
 			Value: float64(o.Store.UnderReplicatedBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
 			Counter: true, Value: float64(o.Rewrites.Defragmented())},
-		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.", Value: float64(b.Live)},
-		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(b.Disk)},
+		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.",
+			Value: float64(storeUsage.Live)},
+		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(storeUsage.Disk)},
 	}
 
 	out = append(out, scrubService{o.Upkeep}.replicaMetrics()...)
@@ -76,20 +78,20 @@ func peerLabels(id cluster.PeerID, name string) []admin.MetricLabel {
 }
 
 // mountMetrics returns the metrics of the requests that programs have made.
-func mountMetrics(f mount.Stats) []admin.Metric {
+func mountMetrics(stats mount.Stats) []admin.Metric {
 	out := []admin.Metric{
 		{Name: "dfs_mount_read_bytes_total",
 			Help:    "Bytes that programs have read from this mount, kernel caches not counted.",
-			Counter: true, Value: float64(f.Read)},
+			Counter: true, Value: float64(stats.Read)},
 		{Name: "dfs_mount_written_bytes_total", Help: "Bytes that programs have written to this mount.", Counter: true,
-			Value: float64(f.Wrote)},
+			Value: float64(stats.Wrote)},
 	}
 	for i, errno := range mount.FailureErrnos {
 		out = append(out, admin.Metric{Name: "dfs_mount_errors_total",
 			Help: "Requests of programs that failed because of the drive, not by their own fault.", Counter: true,
-			Labels: []admin.MetricLabel{{Name: "error", Value: errorName(errno)}}, Value: float64(f.Failed[i])})
+			Labels: []admin.MetricLabel{{Name: "error", Value: errorName(errno)}}, Value: float64(stats.Failed[i])})
 	}
-	for _, k := range f.Kinds {
+	for _, k := range stats.Kinds {
 		out = append(out, admin.Metric{Name: "dfs_mount_request_seconds",
 			Help:   "Time until a request of the kernel was answered.",
 			Labels: []admin.MetricLabel{{Name: "request", Value: k.Name}},
@@ -99,15 +101,15 @@ func mountMetrics(f mount.Stats) []admin.Metric {
 }
 
 // histogram returns the figures in the form of the metrics, where each class includes the faster ones.
-func histogram(f latency.Stats) *admin.DurationHistogram {
-	t := &admin.DurationHistogram{Sum: f.Spent.Seconds(), Upto: map[float64]uint64{}}
-	for i, n := range f.Slots {
-		t.Count += n
+func histogram(stats latency.Stats) *admin.DurationHistogram {
+	hist := &admin.DurationHistogram{Sum: stats.Spent.Seconds(), Upto: map[float64]uint64{}}
+	for i, n := range stats.Slots {
+		hist.Count += n
 		if i < len(latency.BucketBounds) {
-			t.Upto[latency.BucketBounds[i].Seconds()] = t.Count
+			hist.Upto[latency.BucketBounds[i].Seconds()] = hist.Count
 		}
 	}
-	return t
+	return hist
 }
 
 // errorName returns the name of an error as programs know it.

@@ -110,9 +110,9 @@ func (in *Inspector) withInodeAs(
 			return err
 		}
 
-		ino, err := resolvePath(searchCheckedView{v, who}, path, in.isOwnDelegation)
-		if err == nil && (ino.DelegatedTo == 0 || in.isOwnDelegation(ino)) {
-			err = fn(v, ino)
+		inode, err := resolvePath(searchCheckedView{v, who}, path, in.isOwnDelegation)
+		if err == nil && (inode.DelegatedTo == 0 || in.isOwnDelegation(inode)) {
+			err = fn(v, inode)
 			v.Close()
 			return err
 		}
@@ -126,7 +126,7 @@ func (in *Inspector) withInodeAs(
 		}
 
 		if err == nil {
-			err = in.recallDelegation(ctx, ino)
+			err = in.recallDelegation(ctx, inode)
 		}
 		if err != nil {
 			return err
@@ -187,27 +187,28 @@ func (in *Inspector) requireQuorum(op string) error {
 }
 
 // Stat implements admin.Node.
-func (in *Inspector) Stat(ctx context.Context, path string) (s admin.FileStat, err error) {
+func (in *Inspector) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
-		extents, err := v.ExtentCount(i.Ino)
+	err = in.WithInode(ctx, path, func(v *meta.FullView, inode meta.Inode) error {
+		extents, err := v.ExtentCount(inode.Ino)
 		if err != nil {
 			return err
 		}
-		blocks, err := v.Blocks(i)
+		blocks, err := v.Blocks(inode)
 		if err != nil {
 			return err
 		}
-		s = admin.FileStat{
+		stat = admin.FileStat{
 			Extents: extents,
-			Path:    path, Ino: uint64(i.Ino), Type: typeText[i.Type], Mode: fmt.Sprintf("%04o", i.Mode),
-			UID: in.IDs.Users.Here(i.UID), GID: in.IDs.Groups.Here(i.GID), Nlink: i.Nlink, Size: i.Size, Blocks: blocks,
-			Mtime: time.Unix(0, int64(i.Mtime)).UTC(), Ctime: time.Unix(0, int64(i.Ctime)).UTC(),
-			Changed: i.Changed, Written: i.DataGen, Layout: in.describeLayout(i.Layout),
+			Path:    path, Ino: uint64(inode.Ino), Type: typeText[inode.Type], Mode: fmt.Sprintf("%04o", inode.Mode),
+			UID: in.IDs.Users.Here(inode.UID), GID: in.IDs.Groups.Here(inode.GID), Nlink: inode.Nlink, Size: inode.Size,
+			Blocks: blocks,
+			Mtime:  time.Unix(0, int64(inode.Mtime)).UTC(), Ctime: time.Unix(0, int64(inode.Ctime)).UTC(),
+			Changed: inode.Changed, Written: inode.DataGen, Layout: in.describeLayout(inode.Layout),
 		}
 		return nil
 	})
-	return s, err
+	return stat, err
 }
 
 var typeText = map[meta.InodeType]string{
@@ -216,38 +217,39 @@ var typeText = map[meta.InodeType]string{
 }
 
 // describeLayout describes a requested layout, and what it means with the present number of members that store.
-func (in *Inspector) describeLayout(w placement.Layout) admin.Layout {
+func (in *Inspector) describeLayout(layout placement.Layout) admin.Layout {
 	return admin.Layout{
-		Note:       in.unfulfilledNote(w),
-		Copies:     placement.TargetCopies(w, len(in.Roster.Storing())),
-		UnitBlocks: int(w.Unit()),
-		Policy:     string(w.PolicyName()),
-		Zones:      int(w.Zones),
-		Data:       max(int(w.Data), 1),
-		Parity:     int(w.Parity),
-		Text:       w.String(),
+		Note:       in.unfulfilledNote(layout),
+		Copies:     placement.TargetCopies(layout, len(in.Roster.Storing())),
+		UnitBlocks: int(layout.Unit()),
+		Policy:     string(layout.PolicyName()),
+		Zones:      int(layout.Zones),
+		Data:       max(int(layout.Data), 1),
+		Parity:     int(layout.Parity),
+		Text:       layout.String(),
 	}
 }
 
 // unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
-func (in *Inspector) unfulfilledNote(w placement.Layout) string {
+func (in *Inspector) unfulfilledNote(layout placement.Layout) string {
 	judge := placement.JudgeOf(in.Roster.View())
 	near := judge.MemberCount()
 	far := len(judge.FarMembers())
 	var notes []string
-	if in.staysNear(judge, w) {
+	if in.staysNear(judge, layout) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
-	if want := int(w.Copies); want > near+far {
+	if want := int(layout.Copies); want > near+far {
 		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
 			peerCount(near+far), near+far, want))
 	}
-	if want := int(w.Data) + int(w.Parity); w.IsStriped() && want > near {
+	if want := int(layout.Data) + int(layout.Parity); layout.IsStriped() && want > near {
 		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
 			peerCount(near), want))
 	}
-	if want, zones := int(w.Zones), placement.JudgeOf(placement.TreatFarAsNear(in.Roster.View())).ZoneCount(); want >
+	if want, zones := int(layout.Zones),
+		placement.JudgeOf(placement.TreatFarAsNear(in.Roster.View())).ZoneCount(); want >
 		zones {
 		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
 			zones, want))
@@ -282,24 +284,24 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	var oldRedundancy placement.Redundancy
 	rest := text
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err := in.withInodeAs(ctx, who, path, func(_ *meta.FullView, i meta.Inode) (err error) {
-		if err := who.checkOwner("layout set", path, i.UID); err != nil {
+	err := in.withInodeAs(ctx, who, path, func(_ *meta.FullView, inode meta.Inode) (err error) {
+		if err := who.checkOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
-		if i.Ino.InSnapshot() {
+		if inode.Ino.InSnapshot() {
 			return fault.Advise(fault.New("layout set", fault.ReadOnly, "%q lies in a snapshot", path),
 				"the same command with the path that it has outside of %s", meta.SnapshotsName)
 		}
-		if i.Type != meta.Dir {
+		if inode.Type != meta.Dir {
 			return fault.New(path, fault.NotDir,
 				"a layout is a directory's, for the files in it")
 		}
 
-		set = meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
-		oldRedundancy = i.Layout.Redundancy()
-		set.Layout = i.Layout
-		if rule, rest, err = trash.CutRule(i.Ino, text); err == nil && (rule == nil || rest != "") {
-			set.Layout, err = i.Layout.With(rest)
+		set = meta.SetAttr{Ino: inode.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
+		oldRedundancy = inode.Layout.Redundancy()
+		set.Layout = inode.Layout
+		if rule, rest, err = trash.CutRule(inode.Ino, text); err == nil && (rule == nil || rest != "") {
+			set.Layout, err = inode.Layout.With(rest)
 		}
 		return err
 	})
@@ -314,21 +316,21 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 		return admin.Layout{}, err
 	}
 
-	l := in.describeLayout(set.Layout)
+	layout := in.describeLayout(set.Layout)
 	v := in.Store.FullView(0)
 	defer v.Close()
 	if dir, statErr := v.Stat(set.Ino); statErr == nil {
-		err = addTrashRule(&l, v, dir)
+		err = addTrashRule(&layout, v, dir)
 	}
-	if rule != nil && !strings.Contains(l.Text, "trash=") {
-		l.Text += ",trash=" + l.Trash
+	if rule != nil && !strings.Contains(layout.Text, "trash=") {
+		layout.Text += ",trash=" + layout.Trash
 	}
 	if oldRedundancy != set.Layout.Redundancy() && in.Machine.Level() < level.Relayouts {
-		l.Note = strings.TrimPrefix(l.Note+
+		layout.Note = strings.TrimPrefix(layout.Note+
 			"; some peers run an older dfs: what is there already keeps its layout until "+
 			"dfsctl layout convert", "; ")
 	}
-	return l, err
+	return layout, err
 }
 
 // Where returns all pages of WhereFrom. It makes every peer read its replicas of every extent.
@@ -365,35 +367,36 @@ func (q *peerQuery) add(id blockstore.ID, piece pieceQuery) {
 }
 
 // WhereFrom implements admin.Node.
-func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w admin.Where, err error) {
+func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
-		if i.Type == meta.Dir {
+	err = in.WithInode(ctx, path, func(v *meta.FullView, inode meta.Inode) error {
+		if inode.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}
-		w = admin.Where{Path: path, Ino: uint64(i.Ino), Size: i.Size, Layout: in.describeLayout(i.Layout),
+		where = admin.Where{Path: path, Ino: uint64(inode.Ino), Size: inode.Size,
+			Layout:  in.describeLayout(inode.Layout),
 			Extents: []admin.Extent{}}
-		m, err := v.ExtentsFrom(i.Ino, from, wherePage+1)
+		extents, err := v.ExtentsFrom(inode.Ino, from, wherePage+1)
 		if err != nil {
 			return err
 		}
-		if len(m) > wherePage {
-			w.Next = m[wherePage].Off
-			m = m[:wherePage]
+		if len(extents) > wherePage {
+			where.Next = extents[wherePage].Off
+			extents = extents[:wherePage]
 		}
 
 		peers := map[cluster.PeerID]*peerQuery{}
 		members := in.Roster.View()
-		for n, e := range m {
-			e = check.WithoutReplaced(e, i.Layout, &members)
-			m[n] = e
-			x := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
+		for n, e := range extents {
+			e = check.WithoutReplaced(e, inode.Layout, &members)
+			extents[n] = e
+			described := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
 			if e.Inline != "" {
-				x.Replicas = in.inlineReplicas()
+				described.Replicas = in.inlineReplicas()
 			}
 			if e.Location.IsStriped() {
-				x.Data = int(e.Location.Data)
+				described.Data = int(e.Location.Data)
 			}
 
 			for k, p := range e.Location.Peers {
@@ -404,18 +407,18 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 				if peers[p] == nil {
 					peers[p] = &peerQuery{pieces: map[blockstore.ID][]pieceQuery{}}
 				}
-				peers[p].add(id, pieceQuery{e.Span, &x.Replicas[k]})
+				peers[p].add(id, pieceQuery{e.Span, &described.Replicas[k]})
 			}
-			w.Extents = append(w.Extents, x)
+			where.Extents = append(where.Extents, described)
 		}
 
 		var wg sync.WaitGroup
-		for p, a := range peers {
+		for p, query := range peers {
 			wg.Go(func() {
 				name := p.String()
-				for n, has := range in.examineExtents(ctx, p, a.extents) {
-					for _, piece := range a.pieces[a.extents[n]] {
-						*piece.answer = admin.Replica{Peer: name, State: check.StateOf(has, piece.span)}
+				for n, reply := range in.examineExtents(ctx, p, query.extents) {
+					for _, piece := range query.pieces[query.extents[n]] {
+						*piece.answer = admin.Replica{Peer: name, State: check.StateOf(reply, piece.span)}
 					}
 				}
 			})
@@ -425,10 +428,10 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 			return err
 		}
 
-		in.markSafeExtents(ctx, v, &w, i.Layout, m)
+		in.markSafeExtents(ctx, v, &where, inode.Layout, extents)
 		return nil
 	})
-	return w, err
+	return where, err
 }
 
 // examineExtents asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
@@ -436,9 +439,9 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (w 
 func (in *Inspector) examineExtents(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.ExamineReply {
 	results := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
-		some, err := in.Upkeep.ExamineManyAt(ctx, p, ids[done:])
+		replies, err := in.Upkeep.ExamineManyAt(ctx, p, ids[done:])
 		if err == nil {
-			done += copy(results[done:], some)
+			done += copy(results[done:], replies)
 			failures = 0
 			continue
 		}

@@ -24,35 +24,37 @@ const personFile = "person" // the last result of FindPerson
 // If an admin is away and no other has the account, the groups of the last call count.
 func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.DriveUser, error) {
 	answers := l.queryAdmins(ctx, name)
-	r, err := l.userNamed(name)
-	p := mount.DriveUser{UID: r.Number}
-	f := l.Register
+	record, err := l.userNamed(name)
+	person := mount.DriveUser{UID: record.Number}
+	register := l.Register
 	for _, a := range answers {
-		if err == nil && a != nil && a.Person != nil && a.Person.UID == p.UID {
-			p.Groups = append(p.Groups, a.Person.Groups...)
+		if err == nil && a != nil && a.Person != nil && a.Person.UID == person.UID {
+			person.Groups = append(person.Groups, a.Person.Groups...)
 		}
 	}
 
 	// The answers are saved if they are conclusive: they name groups, or every admin has answered.
-	if len(p.Groups) > 0 || !slices.Contains(answers, nil) {
-		text, _ := json.Marshal(p) // numbers cannot fail
-		if err := disk.Replace(f.Dir, personFile, f.Cipher.Seal(nil, text, []byte(personFile))); err != nil {
-			f.Log.Warn("cannot keep the groups for --mount-as", "err", err)
+	if len(person.Groups) > 0 || !slices.Contains(answers, nil) {
+		text, _ := json.Marshal(person) // numbers cannot fail
+		if err := disk.Replace(register.Dir, personFile,
+			register.Cipher.Seal(nil, text, []byte(personFile))); err != nil {
+			register.Log.Warn("cannot keep the groups for --mount-as", "err", err)
 		}
 	} else {
-		sealed, _ := os.ReadFile(filepath.Join(f.Dir, personFile)) // after any failure, p has no groups
-		if text, err := f.Cipher.Open(nil, sealed, []byte(personFile)); err != nil || json.Unmarshal(text, &p) != nil {
-			p.Groups = nil
+		sealed, _ := os.ReadFile(filepath.Join(register.Dir, personFile)) // after any failure, person has no groups
+		if text, err := register.Cipher.Open(nil, sealed, []byte(personFile)); err != nil ||
+			json.Unmarshal(text, &person) != nil {
+			person.Groups = nil
 		}
 	}
 
-	if err == nil && (p.UID != r.Number || len(p.Groups) == 0) {
+	if err == nil && (person.UID != record.Number || len(person.Groups) == 0) {
 		err = fault.New("mount-as", fault.NotExist, "no admin's machine has told the groups of %s", name)
 	}
 	if err != nil {
 		return nil, fault.Advise(err, `see dfsctl people list on a running admin, or give numbers: "1000:1000,100"`)
 	}
-	return &p, nil
+	return &person, nil
 }
 
 // queryAdmins returns the answers of the other admins by rank, with nil for a missing one.
@@ -98,21 +100,21 @@ func (l *LoginExchange) userNamed(name string) (people.NumberRecord, error) {
 
 // localPerson returns a user of the register with the groups of this machine, except root's. nil: there is no account.
 func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.DriveUser {
-	r, err := l.userNamed(name)
+	record, err := l.userNamed(name)
 	if err != nil {
 		return nil
 	}
-	account, err := user.Lookup(r.AccountOn(people.MachineLogins{Logins: own}))
+	account, err := user.Lookup(record.AccountOn(people.MachineLogins{Logins: own}))
 	if err != nil {
 		return nil
 	}
 
-	p := &mount.DriveUser{UID: r.Number}
+	person := &mount.DriveUser{UID: record.Number}
 	extraGroups, _ := nss.GroupIDs(account) // the first group is enough for a mount
 	for _, text := range append([]string{account.Gid}, extraGroups...) {
 		if n, err := strconv.ParseUint(text, 10, 32); err == nil && n != 0 {
-			p.Groups = append(p.Groups, l.IDs.Groups.Drive(uint32(n)))
+			person.Groups = append(person.Groups, l.IDs.Groups.Drive(uint32(n)))
 		}
 	}
-	return p
+	return person
 }

@@ -50,15 +50,15 @@ func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
 func (p *Pinner) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) {
 	who := admin.CallerOf(ctx)
 	pinPath := path.Join("/", string(req.Path))
-	owner := !who.IsOrdinary()
+	isPrivileged := !who.IsOrdinary()
 	match := func(q pin.Pin) bool {
-		return (req.Path == "" || q.Path == pinPath) && (q.UID == who.UID || (owner && req.Do != admin.PinAdd))
+		return (req.Path == "" || q.Path == pinPath) && (q.UID == who.UID || (isPrivileged && req.Do != admin.PinAdd))
 	}
 
 	var err error
 	switch {
 	case req.Do == admin.PinList:
-	case req.Do == admin.PinCheck && owner:
+	case req.Do == admin.PinCheck && isPrivileged:
 		p.Cache.ReverifyAll()
 	case req.Do == admin.PinCheck:
 		err = fault.Advise(fault.New("pin", fault.Permission, "a check reads the pins of all users"),
@@ -79,7 +79,7 @@ func (p *Pinner) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) 
 	return p.describe(ctx, match)
 }
 
-func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
+func (p *Pinner) add(ctx context.Context, newPin pin.Pin) error {
 	switch {
 	case p.Mounted.FS == nil:
 		return fault.Advise(fault.New("pin", fault.Refused, "this peer has no mount that could read the files"),
@@ -94,12 +94,12 @@ func (p *Pinner) add(ctx context.Context, q pin.Pin) error {
 	if err != nil {
 		return err
 	}
-	_, err = pin.FindRoot(v, p.Files.PinRights(q), q.Path)
+	_, err = pin.FindRoot(v, p.Files.PinRights(newPin), newPin.Path)
 	v.Close()
 	if err != nil {
 		return err
 	}
-	return p.Pins.Add(ctx, q)
+	return p.Pins.Add(ctx, newPin)
 }
 
 // pinCatchUpTimeout limits the wait for the other peers. Pins must be listed also if the network has just gone.
@@ -130,14 +130,14 @@ func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.
 		doc.Note = p.catchUp(ctx)
 	}
 
-	u := p.Cache.Usage()
-	doc.Cache = admin.CacheUsage{SizeBytes: u.Size, UsedBytes: u.Used, PinnedBytes: u.Held}
+	usage := p.Cache.Usage()
+	doc.Cache = admin.CacheUsage{SizeBytes: usage.Size, UsedBytes: usage.Used, PinnedBytes: usage.Held}
 	for _, s := range list {
-		one := admin.Pin{Path: admin.Path(s.Path), UID: s.UID, State: string(s.State), Files: s.Files,
+		described := admin.Pin{Path: admin.Path(s.Path), UID: s.UID, State: string(s.State), Files: s.Files,
 			FilesHere: s.FilesHere, Bytes: s.Bytes, BytesHere: s.BytesHere, Unreadable: s.Denied,
 			NoRoom: errors.Is(s.Problem, fault.NoSpace)}
-		one.Problem, one.Next = pinProblem(s, u.Size)
-		doc.Pins = append(doc.Pins, one)
+		described.Problem, described.Next = pinProblem(s, usage.Size)
+		doc.Pins = append(doc.Pins, described)
 	}
 	return doc, err
 }
@@ -171,9 +171,9 @@ func pinProblem(s pin.Status, size int64) (text, next string) {
 
 // metrics returns none for a peer without a cache and without pins.
 func (p *Pinner) metrics() []admin.Metric {
-	u := p.Cache.Usage()
+	usage := p.Cache.Usage()
 	pins, pending := p.Pins.Counts()
-	if u.Size == 0 && pins == 0 {
+	if usage.Size == 0 && pins == 0 {
 		return nil
 	}
 
@@ -185,14 +185,14 @@ func (p *Pinner) metrics() []admin.Metric {
 	}
 
 	return []admin.Metric{
-		gauge("dfs_cache_size_bytes", "Limit of the cache.", u.Size),
-		gauge("dfs_cache_used_bytes", "Bytes that the files of the cache take.", u.Used),
-		gauge("dfs_cache_pinned_bytes", "Those of them that pins hold.", u.Held),
-		counter("dfs_cache_hit_bytes_total", "Bytes read from the cache.", u.Hit),
-		counter("dfs_cache_missed_bytes_total", "Bytes that the mount had to read from other peers.", u.Missed),
-		counter("dfs_cache_evicted_bytes_total", "Bytes dropped to make room.", u.Evicted),
-		counter("dfs_cache_read_errors_total", "Files of the cache that were damaged or unreadable.", u.Damaged),
-		counter("dfs_cache_write_errors_total", "Files of the cache that could not be written.", u.Failed),
+		gauge("dfs_cache_size_bytes", "Limit of the cache.", usage.Size),
+		gauge("dfs_cache_used_bytes", "Bytes that the files of the cache take.", usage.Used),
+		gauge("dfs_cache_pinned_bytes", "Those of them that pins hold.", usage.Held),
+		counter("dfs_cache_hit_bytes_total", "Bytes read from the cache.", usage.Hit),
+		counter("dfs_cache_missed_bytes_total", "Bytes that the mount had to read from other peers.", usage.Missed),
+		counter("dfs_cache_evicted_bytes_total", "Bytes dropped to make room.", usage.Evicted),
+		counter("dfs_cache_read_errors_total", "Files of the cache that were damaged or unreadable.", usage.Damaged),
+		counter("dfs_cache_write_errors_total", "Files of the cache that could not be written.", usage.Failed),
 		gauge("dfs_pins", "Pins on this peer.", pins),
 		gauge("dfs_pin_pending_files", "Pinned files that must still be examined, checked or fetched.", pending),
 	}

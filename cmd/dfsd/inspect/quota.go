@@ -13,19 +13,19 @@ import (
 )
 
 // Quotas implements admin.Node.
-func (in *Inspector) Quotas(ctx context.Context, path string) (d admin.DirQuotas, err error) {
+func (in *Inspector) Quotas(ctx context.Context, path string) (doc admin.DirQuotas, err error) {
 	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) (err error) {
 		if path == "" {
-			d, err = allQuotas(v)
+			doc, err = allQuotas(v)
 			return err
 		}
 		list, err := v.QuotasOf(i)
 		if err == nil {
-			d, err = describeQuotas(v, list)
+			doc, err = describeQuotas(v, list)
 		}
 		return err
 	})
-	return d, err
+	return doc, err
 }
 
 func allQuotas(v *meta.FullView) (admin.DirQuotas, error) {
@@ -38,23 +38,23 @@ func allQuotas(v *meta.FullView) (admin.DirQuotas, error) {
 	return d, err
 }
 
-func describeQuotas(v *meta.FullView, list []meta.Quota) (d admin.DirQuotas, err error) {
+func describeQuotas(v *meta.FullView, list []meta.Quota) (doc admin.DirQuotas, err error) {
 	dirs := make([]meta.Ino, len(list))
 	for i, q := range list {
 		dirs[i] = q.Dir
 	}
 	paths, err := v.Paths(dirs...)
 	if err != nil {
-		return d, err
+		return doc, err
 	}
-	d.Directories = make([]admin.DirQuota, len(list))
+	doc.Directories = make([]admin.DirQuota, len(list))
 	for i, q := range list {
-		d.Directories[i] = admin.DirQuota{Path: admin.Path(paths[i]), Ino: uint64(q.Dir), Bytes: q.Bytes,
+		doc.Directories[i] = admin.DirQuota{Path: admin.Path(paths[i]), Ino: uint64(q.Dir), Bytes: q.Bytes,
 			Files: q.Files, MaxBytes: quotaLimit(q.MaxBytes), MaxFiles: quotaLimit(q.MaxFiles), Full: isQuotaFull(q)}
 	}
 	uncounted, err := v.Uncounted(0, 1)
-	d.Counting = len(uncounted) > 0
-	return d, err
+	doc.Counting = len(uncounted) > 0
+	return doc, err
 }
 
 func quotaLimit(n int64) *int64 {
@@ -83,7 +83,7 @@ func countFullQuotas(s *drive.MetaStore) int {
 }
 
 // SetQuota implements admin.Node.
-func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLimits) (admin.DirQuotas, error) {
+func (in *Inspector) SetQuota(ctx context.Context, path string, limits admin.QuotaLimits) (admin.DirQuotas, error) {
 	if in.Machine.Level() < level.Safety {
 		return admin.DirQuotas{}, fault.Advise(fault.New("quota", fault.Unsupported,
 			"some peers run an older dfs, and all peers must be updated for quotas on directories"),
@@ -91,11 +91,11 @@ func (in *Inspector) SetQuota(ctx context.Context, path string, l admin.QuotaLim
 	}
 
 	op := meta.SetQuota{MaxBytes: meta.SameLimit, MaxFiles: meta.SameLimit}
-	if l.Bytes != nil {
-		op.MaxBytes = *l.Bytes
+	if limits.Bytes != nil {
+		op.MaxBytes = *limits.Bytes
 	}
-	if l.Files != nil {
-		op.MaxFiles = *l.Files
+	if limits.Files != nil {
+		op.MaxFiles = *limits.Files
 	}
 
 	err := in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {

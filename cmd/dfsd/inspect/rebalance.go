@@ -21,7 +21,7 @@ type Balancer struct {
 }
 
 // Rebalance implements admin.Node.
-func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalance, err error) {
+func (b *Balancer) Rebalance(ctx context.Context, verb string) (doc admin.Rebalance, err error) {
 	switch verb {
 	case admin.RebalanceStatus, admin.RebalancePlan:
 	case admin.RebalanceStart:
@@ -32,27 +32,27 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 		err = fault.New("rebalance", fault.Invalid, "%q: plan, start, status or stop", verb)
 	}
 	if err != nil {
-		return r, err
+		return doc, err
 	}
 
 	plan, err := b.Jobs.BalancePlan()
 	if err != nil {
-		return r, err
+		return doc, err
 	}
-	r.Balancing = b.Progress()
-	r.ApartPercent = 100 * plan.Spread()
+	doc.Balancing = b.Progress()
+	doc.ApartPercent = 100 * plan.Spread()
 	members := b.Jobs.Peers()
 
 	if verb == admin.RebalancePlan {
-		r.LeftBytes = 0
-		r.Moves, err = b.preview(ctx, plan, members)
+		doc.LeftBytes = 0
+		doc.Moves, err = b.preview(ctx, plan, members)
 		if err != nil {
-			return r, err
+			return doc, err
 		}
-		for _, m := range r.Moves {
-			r.LeftBytes += m.Bytes
+		for _, m := range doc.Moves {
+			doc.LeftBytes += m.Bytes
 		}
-		r.SecondsLeft = b.Jobs.SecondsToMove(r.LeftBytes)
+		doc.SecondsLeft = b.Jobs.SecondsToMove(doc.LeftBytes)
 	}
 
 	for _, p := range members.Peers {
@@ -63,10 +63,10 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (r admin.Rebalanc
 			StoredBytes: p.Stored, ThenBytes: plan.Stored(p.ID)}
 		row.FillPercent = percent(row.StoredBytes, p.Capacity)
 		row.ThenPercent = percent(row.ThenBytes, p.Capacity)
-		r.Peers = append(r.Peers, row)
+		doc.Peers = append(doc.Peers, row)
 	}
-	slices.SortFunc(r.Peers, func(x, y admin.RebalancePeer) int { return cmp.Compare(x.Name, y.Name) })
-	return r, nil
+	slices.SortFunc(doc.Peers, func(x, y admin.RebalancePeer) int { return cmp.Compare(x.Name, y.Name) })
+	return doc, nil
 }
 
 func percent(part, whole int64) float64 { return 100 * float64(part) / float64(max(1, whole)) }
@@ -104,31 +104,31 @@ func (b *Balancer) preview(
 }
 
 // Progress returns the progress of balancing according to the log.
-func (b *Balancer) Progress() (s admin.Balancing) {
+func (b *Balancer) Progress() (status admin.Balancing) {
 	run, err := b.Jobs.Balancing()
-	s.State = admin.BalancingIdle
+	status.State = admin.BalancingIdle
 	if err != nil {
-		return s
+		return status
 	}
 
-	s.MovedBytes = run.Moved
-	s.LeftBytes = run.Left
-	s.Note = run.Note
-	s.Began = timeOrNil(run.Began)
-	s.Ended = timeOrNil(run.Ended)
+	status.MovedBytes = run.Moved
+	status.LeftBytes = run.Left
+	status.Note = run.Note
+	status.Began = timeOrNil(run.Began)
+	status.Ended = timeOrNil(run.Ended)
 	switch {
 	case run.Held:
-		s.State = admin.BalancingStopped
-		s.LeftBytes = 0
+		status.State = admin.BalancingStopped
+		status.LeftBytes = 0
 	case run.IsRunning() && b.Store.Safety().Repairable.Extents > 0:
-		s.State = admin.BalancingWaits
+		status.State = admin.BalancingWaits
 	case run.IsRunning() || run.Wanted:
-		s.State = admin.BalancingRuns
+		status.State = admin.BalancingRuns
 	}
 	if run.IsRunning() && !run.Held {
-		s.SecondsLeft = b.Jobs.SecondsToMove(run.Left)
+		status.SecondsLeft = b.Jobs.SecondsToMove(run.Left)
 	}
-	return s
+	return status
 }
 
 func timeOrNil(ns int64) *time.Time {

@@ -108,22 +108,24 @@ func (s scrubService) scrubLocal(verb string) (admin.ScrubPeer, error) {
 		return admin.ScrubPeer{}, fault.New("scrub", fault.Invalid, "%q: start, status or pause", verb)
 	}
 
-	st := s.Scrubber.State()
+	state := s.Scrubber.State()
 	doc := admin.ScrubPeer{
-		Peer: s.ID.ID().String(), State: "idle", Fast: st.Fast, Looked: st.Looked, Total: st.Total, Extents: st.Extents,
-		Found: st.Found, Passes: st.Passes, Began: st.Began, Ended: st.Ended, Health: s.healthOfReplicas(),
-		Hours: s.Scrubber.Burst.Hours.String(),
+		Peer: s.ID.ID().String(), State: "idle", Fast: state.Fast, Looked: state.Looked, Total: state.Total,
+		Extents: state.Extents,
+		Found:   state.Found, Passes: state.Passes, Began: state.Began, Ended: state.Ended,
+		Health: s.healthOfReplicas(),
+		Hours:  s.Scrubber.Burst.Hours.String(),
 	}
 	if m, ok := s.Roster.Member(s.ID.ID()); ok {
 		doc.Name = m.Name
 	}
 
 	switch {
-	case st.Paused:
+	case state.Paused:
 		doc.State = "paused"
-	case st.Running:
+	case state.Running:
 		doc.State = "running"
-		rate, left, resumes := s.Scrubber.Forecast(st)
+		rate, left, resumes := s.Scrubber.Forecast(state)
 		doc.Rate = rate
 		doc.ETA = int64(left / time.Second)
 		doc.Resumes = resumes
@@ -139,25 +141,28 @@ func (s scrubService) healthOfReplicas() admin.Health {
 
 // replicaMetrics returns the numbers of replicas as metrics.
 func (s scrubService) replicaMetrics() []admin.Metric {
-	h := s.Healer.Stats()
-	st := s.Scrubber.State()
+	healing := s.Healer.Stats()
+	scrub := s.Scrubber.State()
 	kind := func(k string) []admin.MetricLabel { return []admin.MetricLabel{{Name: "kind", Value: k}} }
 	const found = "Replicas in this peer's store found bad."
 	return []admin.Metric{
-		{Name: "dfs_bad_replicas_total", Help: found, Counter: true, Labels: kind("rotten"), Value: float64(h.Rotten)},
+		{Name: "dfs_bad_replicas_total", Help: found, Counter: true, Labels: kind("rotten"),
+			Value: float64(healing.Rotten)},
 		{Name: "dfs_bad_replicas_total", Help: found, Counter: true, Labels: kind("missing"),
-			Value: float64(h.Missing)},
+			Value: float64(healing.Missing)},
 		{Name: "dfs_healed_replicas_total", Help: "Replicas in this peer's store made whole again.", Counter: true,
-			Value: float64(h.Healed)},
+			Value: float64(healing.Healed)},
 		{Name: "dfs_retired_replicas_total", Help: "Bad replicas given up here and made elsewhere.", Counter: true,
-			Value: float64(h.Retired)},
-		{Name: "dfs_bad_replicas", Help: "Replicas in this peer's store that are bad now.", Value: float64(h.Waiting)},
-		{Name: "dfs_damaged_replicas", Help: "Of those, without a good replica anywhere.", Value: float64(h.Damaged)},
-		{Name: "dfs_scrubbed_bytes", Help: "Bytes verified in this pass of the scrub.", Value: float64(st.Looked)},
-		{Name: "dfs_scrub_passes", Help: "Whole passes of the scrub, ever.", Value: float64(st.Passes)},
+			Value: float64(healing.Retired)},
+		{Name: "dfs_bad_replicas", Help: "Replicas in this peer's store that are bad now.",
+			Value: float64(healing.Waiting)},
+		{Name: "dfs_damaged_replicas", Help: "Of those, without a good replica anywhere.",
+			Value: float64(healing.Damaged)},
+		{Name: "dfs_scrubbed_bytes", Help: "Bytes verified in this pass of the scrub.", Value: float64(scrub.Looked)},
+		{Name: "dfs_scrub_passes", Help: "Whole passes of the scrub, ever.", Value: float64(scrub.Passes)},
 		{Name: "dfs_scrub_last_end_timestamp_seconds",
 			Help:  "When this peer had last read and verified all that it keeps.",
-			Value: float64(max(0, st.Ended.Unix()))},
+			Value: float64(max(0, scrub.Ended.Unix()))},
 		{Name: "dfs_certificate_end_timestamp_seconds", Help: "Until when this peer's certificate is valid.",
 			Value: float64(s.ID.Certificate().Leaf.NotAfter.Unix())},
 	}

@@ -70,8 +70,8 @@ func (in *Inspector) describeFolder(v *meta.FullView, f meta.SharedFolder) (admi
 
 // shareOperation is one call of Share.
 type shareOperation struct {
-	in  *Inspector
-	doc admin.Sharing
+	inspector *Inspector
+	doc       admin.Sharing
 	sharing.FolderConversion
 }
 
@@ -83,36 +83,36 @@ func (in *Inspector) Share(ctx context.Context, path string, req admin.ShareAsk)
 			"dfsctl status names them")
 	}
 
-	s := shareOperation{in: in,
+	op := shareOperation{inspector: in,
 		FolderConversion: sharing.FolderConversion{Newest: in.Store.NewestFullView, Apply: in.applyUndelegated}}
 	if _, err := in.Flushes.FlushAll(ctx); err != nil {
-		return s.doc, err
+		return op.doc, err
 	}
 
 	in.catchUp(ctx)
 	err := in.WithInode(ctx, path, func(v *meta.FullView, dir meta.Inode) error {
-		if err := s.prepare(v, dir, path, req); err != nil {
+		if err := op.prepare(v, dir, path, req); err != nil {
 			return err
 		}
-		f, err := s.Survey(ctx, v, admin.SharingPaths)
-		s.doc.Changed = f.Changed
-		s.doc.Private = f.Private.Count
-		s.doc.Linked = f.Linked.Count
-		s.doc.PrivatePaths = pathsOf(f.Private)
-		s.doc.LinkedPaths = pathsOf(f.Linked)
+		survey, err := op.Survey(ctx, v, admin.SharingPaths)
+		op.doc.Changed = survey.Changed
+		op.doc.Private = survey.Private.Count
+		op.doc.Linked = survey.Linked.Count
+		op.doc.PrivatePaths = pathsOf(survey.Private)
+		op.doc.LinkedPaths = pathsOf(survey.Linked)
 		return err
 	})
-	if err != nil || req.DryRun || (s.doc.Private > 0 && !req.Yes) {
-		return s.doc, err
+	if err != nil || req.DryRun || (op.doc.Private > 0 && !req.Yes) {
+		return op.doc, err
 	}
 
-	end, err := s.Run(ctx)
+	end, err := op.Run(ctx)
 	if err != nil {
-		return s.doc, fault.Advise(err, "the same command again")
+		return op.doc, fault.Advise(err, "the same command again")
 	}
-	s.doc.Done = true
-	s.doc.State = stageText[end]
-	return s.doc, nil
+	op.doc.Done = true
+	op.doc.State = stageText[end]
+	return op.doc, nil
 }
 
 func pathsOf(s sharing.PathSample) []admin.Path {
@@ -133,21 +133,21 @@ func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, 
 			"name a folder in the drive")
 	}
 
-	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.in.IDs.Groups.Drive(req.GID)}
+	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.inspector.IDs.Groups.Drive(req.GID)}
 	if req.Remove {
 		s.Top.Shared = 0
 		s.Top.GID = dir.GID
 	}
 
-	all, err := s.in.sharedFolders(v)
+	folders, err := s.inspector.sharedFolders(v)
 	if err == nil {
-		s.doc.SharedFolder, err = s.in.describeFolder(v, meta.SharedFolder{Dir: dir.Ino, GID: s.Top.GID})
+		s.doc.SharedFolder, err = s.inspector.describeFolder(v, meta.SharedFolder{Dir: dir.Ino, GID: s.Top.GID})
 	}
 	if err != nil {
 		return err
 	}
 	inside := func(a, b admin.Path) bool { return strings.HasPrefix(string(a), string(b)+"/") }
-	for _, f := range all {
+	for _, f := range folders {
 		switch {
 		case f.Ino == s.doc.Ino:
 			s.doc.State = f.State

@@ -32,16 +32,16 @@ func describeShortened(v *meta.FullView, who driveUser, files []meta.Inode) (s a
 		if len(s.Files) == shortenedNamedMax || (who.UID != 0 && who.UID != n.UID) {
 			continue
 		}
-		if at := pathOrNumber(v, n.Ino); who.mayKnow(v, n, at) {
-			s.Files = append(s.Files, admin.Path(at))
+		if filePath := pathOrNumber(v, n.Ino); who.mayKnow(v, n, filePath) {
+			s.Files = append(s.Files, admin.Path(filePath))
 		}
 	}
 	return s
 }
 
 func pathOrNumber(v *meta.FullView, ino meta.Ino) string {
-	at, _ := v.Path(ino)
-	return cmp.Or(at, fmt.Sprintf("/(inode %d)", ino))
+	filePath, _ := v.Path(ino)
+	return cmp.Or(filePath, fmt.Sprintf("/(inode %d)", ino))
 }
 
 // AcceptShortened implements admin.Node.
@@ -55,17 +55,17 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 	var seenIndex uint64
 	doc.Files = []admin.Path{}
 	_, err = o.Snapshotter.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
-		named, err := resolvePath(c.v, top, func(meta.Inode) bool { return true })
-		files, listErr := o.Upkeep.CutFiles(c.v)
+		named, err := resolvePath(c.view, top, func(meta.Inode) bool { return true })
+		files, listErr := o.Upkeep.CutFiles(c.view)
 		for _, n := range files {
-			at := pathOrNumber(c.v, n.Ino)
-			if _, below := relativePath(path.Clean(top), at); below || n.Ino == named.Ino {
+			filePath := pathOrNumber(c.view, n.Ino)
+			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == named.Ino {
 				inos = append(inos, n.Ino)
-				doc.Files = append(doc.Files, admin.Path(at))
+				doc.Files = append(doc.Files, admin.Path(filePath))
 			}
 		}
 		doc.Count = len(inos)
-		seenIndex = c.v.Index()
+		seenIndex = c.view.Index()
 		return cmp.Or(err, listErr)
 	})
 

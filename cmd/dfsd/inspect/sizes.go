@@ -58,8 +58,8 @@ func resolveFollowing(v *meta.FullView, who driveUser, at string) (meta.Inode, e
 
 // sizeCounter adds up the entries of one directory.
 type sizeCounter struct {
-	v       *meta.FullView
-	who     driveUser
+	view    *meta.FullView
+	user    driveUser
 	entries []admin.SizedEntry // Path is only the name
 	dirs    []pendingInode     // not listed yet
 	files   []pendingInode     // not read yet
@@ -74,30 +74,30 @@ type pendingInode struct {
 
 func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, top int) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
-	s := sizeCounter{v: v, who: who, linked: map[meta.Ino]bool{}}
+	counter := sizeCounter{view: v, user: who, linked: map[meta.Ino]bool{}}
 	n, err := resolveFollowing(v, who, at)
 	if err != nil {
 		return doc, err
 	}
 	if n.Type != meta.Dir {
-		return doc, s.countFile(&doc.Size, n)
+		return doc, counter.countFile(&doc.Size, n)
 	}
 	if err := who.checkAccess(v, n, mayList, at); err != nil {
 		return doc, err
 	}
 
-	err = s.listDir(ctx, pendingInode{n.Ino, -1})
-	for err == nil && len(s.dirs) > 0 {
-		dir := s.dirs[len(s.dirs)-1]
-		s.dirs = s.dirs[:len(s.dirs)-1]
-		err = s.enterDir(ctx, dir)
+	err = counter.listDir(ctx, pendingInode{n.Ino, -1})
+	for err == nil && len(counter.dirs) > 0 {
+		dir := counter.dirs[len(counter.dirs)-1]
+		counter.dirs = counter.dirs[:len(counter.dirs)-1]
+		err = counter.enterDir(ctx, dir)
 	}
-	if err = cmp.Or(err, s.readFiles()); err != nil {
+	if err = cmp.Or(err, counter.readFiles()); err != nil {
 		return doc, err
 	}
 
 	doc.Directories = 1
-	for _, e := range s.entries {
+	for _, e := range counter.entries {
 		doc.Bytes = saturatingAdd(doc.Bytes, e.Bytes)
 		doc.Used = saturatingAdd(doc.Used, e.Used)
 		doc.Files = doc.Files + e.Files
@@ -105,17 +105,17 @@ func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, to
 		doc.Unlisted = doc.Unlisted + e.Unlisted
 	}
 
-	slices.SortFunc(s.entries, func(a, b admin.SizedEntry) int {
+	slices.SortFunc(counter.entries, func(a, b admin.SizedEntry) int {
 		if c := cmp.Or(cmp.Compare(b.Used, a.Used), cmp.Compare(b.Bytes, a.Bytes)); c != 0 {
 			return c
 		}
 		return cmp.Compare(a.Path, b.Path)
 	})
-	for _, e := range s.entries[:min(top, len(s.entries))] {
+	for _, e := range counter.entries[:min(top, len(counter.entries))] {
 		e.Path = path.Join(at, e.Path)
 		doc.Entries = append(doc.Entries, e)
 	}
-	doc.More = len(s.entries) - len(doc.Entries)
+	doc.More = len(counter.entries) - len(doc.Entries)
 	return doc, nil
 }
 
@@ -124,13 +124,13 @@ func saturatingAdd(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 
 // enterDir counts a directory, and lists it if the user may.
 func (s *sizeCounter) enterDir(ctx context.Context, dir pendingInode) error {
-	n, err := s.v.Stat(dir.ino)
+	n, err := s.view.Stat(dir.ino)
 	if err != nil {
 		return err
 	}
 	e := &s.entries[dir.entry]
 	e.Directories++
-	if ok, err := s.who.canAccess(s.v, n, mayList); !ok {
+	if ok, err := s.user.canAccess(s.view, n, mayList); !ok {
 		e.Unlisted++
 		return err
 	}
@@ -146,7 +146,7 @@ func (s *sizeCounter) listDir(ctx context.Context, dir pendingInode) error {
 		if ctx.Err() != nil {
 			return fault.WrapKind("du", fault.Canceled, ctx.Err())
 		}
-		list, err := s.v.Entries(dir.ino, after, sizesPage)
+		list, err := s.view.Entries(dir.ino, after, sizesPage)
 		for i := range list {
 			d := &list[i]
 			f := pendingInode{d.Inode.Ino, dir.entry}
@@ -172,17 +172,17 @@ func (s *sizeCounter) listDir(ctx context.Context, dir pendingInode) error {
 }
 
 // readFiles counts the noted files.
-func (s *sizeCounter) readFiles() (failed error) {
+func (s *sizeCounter) readFiles() (firstErr error) {
 	slices.SortFunc(s.files, func(a, b pendingInode) int { return cmp.Or(cmp.Compare(a.ino, b.ino), a.entry-b.entry) })
 	inos := make([]meta.Ino, len(s.files))
 	for i, f := range s.files {
 		inos[i] = f.ino
 	}
-	err := s.v.StatEach(inos, func(i int, n meta.Inode) {
-		failed = cmp.Or(failed, s.countFile(&s.entries[s.files[i].entry].Size, n))
+	err := s.view.StatEach(inos, func(i int, n meta.Inode) {
+		firstErr = cmp.Or(firstErr, s.countFile(&s.entries[s.files[i].entry].Size, n))
 	})
 	s.files = s.files[:0]
-	return cmp.Or(err, failed)
+	return cmp.Or(err, firstErr)
 }
 
 // countFile adds a file to a size, unless it was counted under another name.
@@ -193,7 +193,7 @@ func (s *sizeCounter) countFile(to *admin.Size, n meta.Inode) error {
 		}
 		s.linked[n.Ino] = true
 	}
-	blocks, err := s.v.Blocks(n)
+	blocks, err := s.view.Blocks(n)
 	to.Files++
 	to.Bytes = saturatingAdd(to.Bytes, n.Size)
 	to.Used = saturatingAdd(to.Used, int64(blocks)*blockstore.Size)

@@ -116,8 +116,8 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 	}
 
 	taken, err := s.Taker.Take(ctx, func(v *meta.FullView) (meta.TakeSnapshot, error) {
-		top, at, err := snapshotTop(op, v, who, dir)
-		return meta.TakeSnapshot{Dir: top, Name: name, Path: at, Replace: replace, Owner: who.UID}, err
+		top, dirPath, err := snapshotTop(op, v, who, dir)
+		return meta.TakeSnapshot{Dir: top, Name: name, Path: dirPath, Replace: replace, Owner: who.UID}, err
 	})
 
 	switch {
@@ -147,13 +147,13 @@ func liveDirectory(op string, v *meta.FullView, who driveUser, dir string) (meta
 		return n, "", fault.Advise(fault.New(op, fault.NotDir, "%q: a snapshot is a directory's", dir),
 			"the same command with the directory of that file")
 	}
-	at, err := v.Path(n.Ino)
-	return n, cmp.Or(at, path.Clean(dir)), err
+	dirPath, err := v.Path(n.Ino)
+	return n, cmp.Or(dirPath, path.Clean(dir)), err
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
 func snapshotTop(op string, v *meta.FullView, who driveUser, dir string) (meta.Ino, string, error) {
-	n, at, err := liveDirectory(op, v, who, dir)
+	n, dirPath, err := liveDirectory(op, v, who, dir)
 	if err != nil {
 		return 0, "", err
 	}
@@ -164,7 +164,7 @@ func snapshotTop(op string, v *meta.FullView, who driveUser, dir string) (meta.I
 		return 0, "", fault.Advise(fault.New(op, fault.Refused, "%q has an entry %s, which would hide its snapshots",
 			dir, meta.SnapshotsName), "rename that entry")
 	}
-	return n.Ino, at, nil
+	return n.Ino, dirPath, nil
 }
 
 func errInSnapshot(op, path string) error {
@@ -183,31 +183,31 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 		func(c *snapshotCatalog) error {
 			own, err := c.snapshotsOfDir(dir)
 			for _, name := range names {
-				var one catalogEntry
+				var entry catalogEntry
 				if err == nil {
-					one, err = c.pickByName(own, dir, name)
+					entry, err = c.pickByName(own, dir, name)
 				}
 				if err == nil {
-					err = c.who.checkOwner(c.op, name, one.Owner)
+					err = c.user.checkOwner(c.op, name, entry.Owner)
 				}
-				if err == nil && !slices.Contains(toDelete, one.Snapshot) {
-					toDelete = append(toDelete, one.Snapshot)
-					doc.Snapshots = append(doc.Snapshots, one.doc)
+				if err == nil && !slices.Contains(toDelete, entry.Snapshot) {
+					toDelete = append(toDelete, entry.Snapshot)
+					doc.Snapshots = append(doc.Snapshots, entry.doc)
 				}
 			}
 
 			if err != nil || !dryRun {
 				return err
 			}
-			freed, inTrash, err := trash.FreedBy(ctx, c.v, toDelete)
+			freed, inTrash, err := trash.FreedBy(ctx, c.view, toDelete)
 			doc.FreedBytes = &freed
 			doc.TrashBytes = inTrash
 			return err
 		})
 
-	for _, x := range toDelete {
+	for _, snap := range toDelete {
 		if err == nil && !dryRun {
-			err = ignoreNotExist(s.Taker.Remove(ctx, x, time.Now()))
+			err = ignoreNotExist(s.Taker.Remove(ctx, snap, time.Now()))
 		}
 	}
 	return doc, err
@@ -226,25 +226,25 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 
 	var ops []meta.SnapshotSchedule
 	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
-		top, at, topErr := snapshotTop(op, c.v, c.who, dir)
+		top, dirPath, topErr := snapshotTop(op, c.view, c.user, dir)
 		if topErr == nil {
 			schedule.Dir = top
-			schedule.Path = at
+			schedule.Path = dirPath
 			schedule.Time = meta.Time(time.Now().UnixNano())
 			ops = append(ops, schedule)
 		}
 
-		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(at, path.Clean(dir))), Keep: schedule.Text()}
+		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(dirPath, path.Clean(dir))), Keep: schedule.Text()}
 		if schedule.Keep == (meta.SnapshotRetention{}) && topErr == nil {
-			applying, _, err := c.applyingSchedules(at)
+			applying, _, err := c.applyingSchedules(dirPath)
 			if err != nil {
 				return err
 			}
 			doc.Above = slices.DeleteFunc(applying, func(s admin.SnapshotSchedule) bool { return s.Dir == doc.Dir })
 		}
 
-		all, err := c.v.Schedules()
-		for _, old := range all { // a directory that was at this path has no further use for its schedule
+		schedules, err := c.view.Schedules()
+		for _, old := range schedules { // a directory that was at this path has no further use for its schedule
 			location, err := c.locationOf(old.Dir, old.Path)
 			if err != nil {
 				return err

@@ -24,8 +24,8 @@ import (
 // was taken, because the directory may have been renamed or removed since.
 type snapshotCatalog struct {
 	op          string
-	v           *meta.FullView
-	who         driveUser
+	view        *meta.FullView
+	user        driveUser
 	visible     []catalogEntry // the oldest first
 	unreachable []catalogEntry // those that the user took, and cannot reach any more
 	locations   map[meta.Ino]dirLocation
@@ -36,8 +36,8 @@ type catalogEntry struct {
 	meta.Snapshot
 	doc admin.Snapshot
 
-	below string // the path of the inode, relative to the top
-	inode meta.Inode
+	relPath string // the path of the inode, relative to the top
+	inode   meta.Inode
 }
 
 // dirLocation is where a directory with snapshots or a schedule is.
@@ -48,84 +48,87 @@ type dirLocation struct {
 }
 
 func newCatalog(op string, v *meta.FullView, who driveUser, users *people.Map) (*snapshotCatalog, error) {
-	c := &snapshotCatalog{op: op, v: v, who: who, locations: map[meta.Ino]dirLocation{}}
+	c := &snapshotCatalog{op: op, view: v, user: who, locations: map[meta.Ino]dirLocation{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
-		p, err := c.locationOf(s.Dir, s.Path)
+		location, err := c.locationOf(s.Dir, s.Path)
 		if err != nil {
 			return nil, err
 		}
-		if !p.visible && s.Owner == who.UID { // its owner must be able to delete it, but need not learn where it is now
-			p.path = s.Path
+		// Its owner must be able to delete it, but need not learn where it is now.
+		if !location.visible && s.Owner == who.UID {
+			location.path = s.Path
 		}
-		if one := (catalogEntry{Snapshot: s, doc: describeSnapshot(s, p.path, p.gone, users)}); p.visible {
-			one.doc.Excluded, err = c.excludedPaths(s)
+		if entry := (catalogEntry{Snapshot: s,
+			doc: describeSnapshot(s, location.path, location.gone, users)}); location.visible {
+			entry.doc.Excluded, err = c.excludedPaths(s)
 			if err != nil {
 				return nil, err
 			}
-			c.visible = append(c.visible, one)
+			c.visible = append(c.visible, entry)
 		} else if s.Owner == who.UID {
-			c.unreachable = append(c.unreachable, one)
+			c.unreachable = append(c.unreachable, entry)
 		}
 	}
 	return c, err
 }
 
 func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map) admin.Snapshot {
-	shelf := path.Join(dir, meta.SnapshotsName)
+	snapshotsDir := path.Join(dir, meta.SnapshotsName)
 	if gone {
-		shelf = "/" + meta.RemovedSnapshotsName(s.Dir)
+		snapshotsDir = "/" + meta.RemovedSnapshotsName(s.Dir)
 	}
 	return admin.Snapshot{ID: snapshot.ID(s), Name: s.Name, Dir: admin.Path(dir), Gone: gone,
-		At: admin.Path(path.Join(shelf, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(), Scheduled: s.Scheduled,
-		Owner: users.Here(s.Owner)}
+		At: admin.Path(path.Join(snapshotsDir, s.Name)), Time: time.Unix(0, int64(s.Time)).UTC(),
+		Scheduled: s.Scheduled,
+		Owner:     users.Here(s.Owner)}
 }
 
 // locationOf returns where a directory is that once had the recorded path.
-func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (p dirLocation, err error) {
-	p, known := c.locations[dir]
+func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (location dirLocation, err error) {
+	location, known := c.locations[dir]
 	if !known {
-		if p, err = c.locate(dir); err != nil {
-			return p, err
+		if location, err = c.locate(dir); err != nil {
+			return location, err
 		}
-		c.locations[dir] = p
+		c.locations[dir] = location
 	}
-	p.path = cmp.Or(p.path, recorded)
-	return p, nil
+	location.path = cmp.Or(location.path, recorded)
+	return location, nil
 }
 
-func (c *snapshotCatalog) locate(dir meta.Ino) (p dirLocation, err error) {
-	p.gone, err = snapshot.IsRemoved(c.v, dir)
+func (c *snapshotCatalog) locate(dir meta.Ino) (location dirLocation, err error) {
+	location.gone, err = snapshot.IsRemoved(c.view, dir)
 	if err != nil {
-		return p, err
+		return location, err
 	}
 	route := "/" + meta.RemovedSnapshotsName(dir)
-	if !p.gone {
-		paths, err := c.v.Paths(dir)
+	if !location.gone {
+		paths, err := c.view.Paths(dir)
 		if err != nil {
-			return p, err
+			return location, err
 		}
-		p.path = paths[0]
+		location.path = paths[0]
 		route = paths[0]
 	}
-	p.visible = c.who.UID == 0
-	if p.visible || route == "" {
-		return p, nil
+	location.visible = c.user.UID == 0
+	if location.visible || route == "" {
+		return location, nil
 	}
 	n, err := c.descend(meta.Root, route)
 	if err == nil && n.Ino != 0 {
-		p.visible, err = c.who.canAccess(c.v, n, acl.MaySearch)
+		location.visible, err = c.user.canAccess(c.view, n, acl.MaySearch)
 	}
-	return p, err
+	return location, err
 }
 
 // descend returns the inode at a path below a directory. Its number is 0 if there is none that the user may see. It
 // follows no symbolic link, because that could lead out of a snapshot.
 func (c *snapshotCatalog) descend(top meta.Ino, below string) (meta.Inode, error) {
-	n, err := c.v.Stat(top)
+	n, err := c.view.Stat(top)
 	for name := range strings.FieldsFuncSeq(below, func(r rune) bool { return r == '/' }) {
 		if err == nil {
-			n, err = searchCheckedView{c.v, c.who}.Lookup(n.Ino, name)
+			n, err = searchCheckedView{c.view, c.user}.Lookup(n.Ino, name)
 		}
 	}
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.Permission) {
@@ -151,19 +154,19 @@ func relativePath(dir, at string) (string, bool) {
 
 // snapshotsWithPath returns the snapshots that have a clean path, with its inodes.
 func (c *snapshotCatalog) snapshotsWithPath(at string) (list []catalogEntry, err error) {
-	for _, f := range c.visible {
-		for _, dir := range []string{string(f.doc.Dir), f.Path} {
+	for _, entry := range c.visible {
+		for _, dir := range []string{string(entry.doc.Dir), entry.Path} {
 			var covers bool
-			f.below, covers = relativePath(dir, at)
+			entry.relPath, covers = relativePath(dir, at)
 			if !covers {
 				continue
 			}
-			f.inode, err = c.descend(f.Root(), f.below)
+			entry.inode, err = c.descend(entry.Root(), entry.relPath)
 			if err != nil {
 				return nil, err
 			}
-			if f.inode.Ino != 0 {
-				list = append(list, f)
+			if entry.inode.Ino != 0 {
+				list = append(list, entry)
 				break
 			}
 		}
@@ -220,10 +223,10 @@ func (c *snapshotCatalog) find(at, name string) (catalogEntry, error) {
 	return c.pickByName(list, at, name)
 }
 
-// missingPathError says why f, which the user knows under this name, lacks a path.
-func (c *snapshotCatalog) missingPathError(f catalogEntry, at, name string) error {
-	for _, below := range f.doc.Excluded {
-		if dir := path.Join(string(f.doc.Dir), string(below)); isAtOrBelow(dir, at) {
+// missingPathError says why entry, which the user knows under this name, lacks a path.
+func (c *snapshotCatalog) missingPathError(entry catalogEntry, at, name string) error {
+	for _, below := range entry.doc.Excluded {
+		if dir := path.Join(string(entry.doc.Dir), string(below)); isAtOrBelow(dir, at) {
 			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
 		}
 	}
@@ -231,7 +234,7 @@ func (c *snapshotCatalog) missingPathError(f catalogEntry, at, name string) erro
 }
 
 func (f catalogEntry) version() admin.Version {
-	return admin.Version{Snapshot: f.doc, At: admin.Path(path.Join(string(f.doc.At), f.below)),
+	return admin.Version{Snapshot: f.doc, At: admin.Path(path.Join(string(f.doc.At), f.relPath)),
 		Ino: f.inode.ShownIno(), Type: typeText[f.inode.Type], Size: f.inode.Size,
 		Mtime: time.Unix(0, int64(f.inode.Mtime)).UTC()}
 }

@@ -26,18 +26,18 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 		return doc, err
 	}
 
-	var n meta.Inode
-	var at string
+	var inode meta.Inode
+	var dirPath string
 	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) (err error) {
-		n, at, err = liveDirectory(op, c.v, c.who, dir)
+		inode, dirPath, err = liveDirectory(op, c.view, c.user, dir)
 		return err
 	})
 	if err == nil {
-		_, err = s.Store.Apply(ctx, meta.ExcludeFromSnapshots{Dir: n.Ino, Undo: undo})
+		_, err = s.Store.Apply(ctx, meta.ExcludeFromSnapshots{Dir: inode.Ino, Undo: undo})
 	}
 
 	switch {
-	case errors.Is(err, fault.Invalid) && n.Ino == meta.Root:
+	case errors.Is(err, fault.Invalid) && inode.Ino == meta.Root:
 		return doc, fault.Advise(err, "give a directory below it, or use dfsctl snapshot schedule DIR off")
 	case errors.Is(err, fault.TooBig):
 		return doc, fault.Advise(err, "dfsctl snapshot include some, and exclude one directory above them")
@@ -45,14 +45,14 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 		return doc, err
 	}
 
-	doc = admin.SnapshotExclusion{Dir: admin.Path(at), Excluded: !undo}
+	doc = admin.SnapshotExclusion{Dir: admin.Path(dirPath), Excluded: !undo}
 	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
-		having, err := c.snapshotsWithPath(at)
+		having, err := c.snapshotsWithPath(dirPath)
 		if err != nil {
 			return err
 		}
 		doc.Snapshots = len(having)
-		doc.Schedules, doc.Within, err = c.applyingSchedules(at)
+		doc.Schedules, doc.Within, err = c.applyingSchedules(dirPath)
 		return err
 	})
 	return doc, err
@@ -85,7 +85,7 @@ func isAtOrBelow(dir, at string) bool {
 
 // exclusions returns the sorted paths of the excluded directories at, above and below a path.
 func (c *snapshotCatalog) exclusions(at string) (list []admin.Path, err error) {
-	dirs, err := c.v.Exclusions()
+	dirs, err := c.view.Exclusions()
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (c *snapshotCatalog) exclusions(at string) (list []admin.Path, err error) {
 
 // presentPaths returns the masked paths of those directories that still have one.
 func (c *snapshotCatalog) presentPaths(dirs []meta.Ino) (list []string, err error) {
-	paths, err := c.v.Paths(dirs...)
+	paths, err := c.view.Paths(dirs...)
 	for _, at := range paths {
 		if at != "" {
 			list = append(list, "/"+c.maskPath(meta.Root, at[1:]))
@@ -112,12 +112,12 @@ func (c *snapshotCatalog) presentPaths(dirs []meta.Ino) (list []string, err erro
 
 // maskPath returns a path below top, with "..." in place of the part that the user may not see.
 func (c *snapshotCatalog) maskPath(top meta.Ino, below string) string {
-	if c.who.UID == 0 {
+	if c.user.UID == 0 {
 		return below
 	}
 	seen := ""
 	for name := range strings.SplitSeq(below, "/") {
-		n, err := searchCheckedView{c.v, c.who}.Lookup(top, name)
+		n, err := searchCheckedView{c.view, c.user}.Lookup(top, name)
 		if err != nil && !errors.Is(err, fault.NotExist) { // a snapshot lacks the last name
 			return path.Join(seen, "...")
 		}
@@ -129,7 +129,7 @@ func (c *snapshotCatalog) maskPath(top meta.Ino, below string) string {
 
 // excludedPaths returns the masked paths of the directories that a snapshot leaves out, relative to its top.
 func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err error) {
-	paths, err := c.v.ExcludedPaths(s)
+	paths, err := c.view.ExcludedPaths(s)
 	for _, below := range paths {
 		list = append(list, admin.Path(c.maskPath(s.Root(), below)))
 	}
@@ -137,10 +137,10 @@ func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err
 	return slices.Compact(list), err
 }
 
-// keptOnRestore returns admin.Version.Excluded for f, which was found under the path at. These are the directories that
-// f leaves out, wherever they are now, and those that have taken their places.
-func (c *snapshotCatalog) keptOnRestore(f catalogEntry, at string) (list []admin.Path, err error) {
-	paths, err := c.presentPaths(f.Excluded())
+// keptOnRestore returns admin.Version.Excluded for entry, which was found under the path at. These are the directories
+// that entry leaves out, wherever they are now, and those that have taken their places.
+func (c *snapshotCatalog) keptOnRestore(entry catalogEntry, at string) (list []admin.Path, err error) {
+	paths, err := c.presentPaths(entry.Excluded())
 	if err != nil {
 		return nil, err
 	}
@@ -153,8 +153,8 @@ func (c *snapshotCatalog) keptOnRestore(f catalogEntry, at string) (list []admin
 		}
 	}
 
-	for _, dir := range f.doc.Excluded {
-		if below, ok := relativePath("/"+f.below, "/"+string(dir)); ok {
+	for _, dir := range entry.doc.Excluded {
+		if below, ok := relativePath("/"+entry.relPath, "/"+string(dir)); ok {
 			n, err := c.descend(meta.Root, path.Join(at, below))
 			if err != nil {
 				return nil, err
@@ -176,7 +176,7 @@ func (s *Snapshotter) excludedStatus(ctx context.Context) []admin.Path {
 		return nil
 	}
 	defer v.Close()
-	c := snapshotCatalog{v: v, who: actorOf(ctx, s.IDs, s.Roster.Role())}
+	c := snapshotCatalog{view: v, user: actorOf(ctx, s.IDs, s.Roster.Role())}
 	list, _ := c.exclusions("/")
 	return list
 }

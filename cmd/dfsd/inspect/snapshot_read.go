@@ -86,7 +86,7 @@ func (c *snapshotCatalog) list(at string) (doc admin.Snapshots, err error) {
 // schedules returns the schedules of a path, and of the directories above and below it.
 func (c *snapshotCatalog) schedules(at string) ([]admin.SnapshotSchedule, error) {
 	list := []admin.SnapshotSchedule{}
-	all, err := c.v.Schedules()
+	all, err := c.view.Schedules()
 	for _, s := range all {
 		p, err := c.locationOf(s.Dir, s.Path)
 		if err != nil {
@@ -116,7 +116,7 @@ func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc 
 		if err != nil || now.Type != meta.Dir {
 			return nil // a restore in place finds no directory to keep either
 		}
-		dirs, err := c.v.SettingsBelow(now.Ino)
+		dirs, err := c.view.SettingsBelow(now.Ino)
 		for _, dir := range dirs {
 			doc.Anchored = append(doc.Anchored, uint64(dir))
 		}
@@ -126,33 +126,33 @@ func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc 
 }
 
 // DiffSnapshots implements admin.Node.
-func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, a, b string, after *admin.Path) (
+func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, fromName, toName string, after *admin.Path) (
 	doc admin.SnapshotDiff, err error,
 ) {
 	missed, err := s.readAsCaller(ctx, "snapshot diff", func(c *snapshotCatalog) (err error) {
-		doc, err = c.diff(ctx, path.Clean("/"+at), a, b, (*string)(after))
+		doc, err = c.diff(ctx, path.Clean("/"+at), fromName, toName, (*string)(after))
 		return err
 	})
 	doc.Missed = []string{}
-	if b == "" {
+	if toName == "" {
 		doc.Missed = missed
 	}
 	return doc, err
 }
 
 func (c *snapshotCatalog) diff(
-	ctx context.Context, at, a, b string, after *string,
+	ctx context.Context, at, fromName, toName string, after *string,
 ) (doc admin.SnapshotDiff, err error) {
-	from, err := c.find(at, a)
+	from, err := c.find(at, fromName)
 	if err != nil {
 		return doc, err
 	}
 
 	doc = admin.SnapshotDiff{Path: admin.Path(at), From: from.doc, Changes: []admin.Difference{}}
 	var to catalogEntry
-	if b == "" {
+	if toName == "" {
 		to.inode, err = c.liveInode(at)
-	} else if to, err = c.find(at, b); err == nil {
+	} else if to, err = c.find(at, toName); err == nil {
 		doc.To = &to.doc
 	}
 	if err != nil {
@@ -160,8 +160,8 @@ func (c *snapshotCatalog) diff(
 	}
 
 	budget := diffPage
-	run := snapshot.TreeComparison{View: c.v, Excluded: append(from.Excluded(), to.Excluded()...),
-		MayList: func(n meta.Inode) (bool, error) { return c.who.canAccess(c.v, n, mayList) },
+	comparison := snapshot.TreeComparison{View: c.view, Excluded: append(from.Excluded(), to.Excluded()...),
+		MayList: func(n meta.Inode) (bool, error) { return c.user.canAccess(c.view, n, mayList) },
 		Found: func(d snapshot.Difference) bool {
 			doc.More = budget <= 0
 			if !doc.More {
@@ -171,6 +171,6 @@ func (c *snapshotCatalog) diff(
 			}
 			return !doc.More
 		}}
-	err = run.Run(ctx, from.inode, to.inode, after)
+	err = comparison.Run(ctx, from.inode, to.inode, after)
 	return doc, err
 }

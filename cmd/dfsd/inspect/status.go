@@ -72,37 +72,38 @@ type Observer struct {
 func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	o.RefreshHints(ctx)
 	clocks := o.Clocks.describeSkew(ctx, o.Roster.View()) // it may wait, so it comes before all that must be current
-	v := o.Roster.View()
-	g := o.Store.Group.Status()
+	view := o.Roster.View()
+	logStatus := o.Store.Group.Status()
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
 	hints := forgetEmptySurveys(o.Store, o.Roster.AllHints())
 	safety := o.Store.Safety()
 
-	members := len(v.Peers)
-	votersTarget, _ := voters.Target(v.Peers)
-	for _, p := range v.Peers {
+	members := len(view.Peers)
+	votersTarget, _ := voters.Target(view.Peers)
+	for _, p := range view.Peers {
 		if p.State == cluster.Dead || p.NoStore {
 			members--
 		}
 	}
 
-	s := admin.Status{
+	status := admin.Status{
 		Cluster: admin.ClusterStatus{
 			ID:           o.ID.Cluster.String(),
 			Name:         o.ID.Name,
 			Epoch:        o.ID.Epoch.String(),
-			Term:         g.Term,
+			Term:         logStatus.Term,
 			Copies:       o.Store.RootCopies(members),
-			Voters:       len(g.Voters),
-			VoteAdvice:   o.voteAdvice(v),
+			Voters:       len(logStatus.Voters),
+			VoteAdvice:   o.voteAdvice(view),
 			VotersTarget: votersTarget,
-			Index:        g.Applied,
+			Index:        logStatus.Applied,
 			FormatLevel:  o.Store.Machine.Level(),
 			FormatReason: o.Levels.HeldBack(),
-			Full:         o.isFull(v),
+			Full:         o.isFull(view),
 			ClockProblem: clocks,
-			Note: joinNotes(o.roomNote(v), o.Logins.statusNote(v), describeSharedMachines(v), similarZones(v),
-				o.desktopsNote(v)),
+			Note: joinNotes(o.roomNote(view), o.Logins.statusNote(view), describeSharedMachines(view),
+				similarZones(view),
+				o.desktopsNote(view)),
 		},
 		Self: admin.SelfStatus{
 			ID:     o.ID.ID().String(),
@@ -113,7 +114,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 			Plane:  o.Plane.Worker.Address(),
 
 			Disks:          o.localDisks(),
-			CatchUpPercent: member.CatchUpPercent(g.CatchUp),
+			CatchUpPercent: member.CatchUpPercent(logStatus.CatchUp),
 		},
 		Repair: admin.RepairStatus{
 			ExtentsBelowTarget: safety.Below.Extents,
@@ -124,127 +125,128 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		},
 	}
 
-	s.Cluster.Note = joinNotes(s.Cluster.Note, asideNote(o.Data.Path))
+	status.Cluster.Note = joinNotes(status.Cluster.Note, asideNote(o.Data.Path))
 	if number, _, err := o.Keys.Current(); err == nil {
-		s.Cluster.DataKey = number.Generation()
+		status.Cluster.DataKey = number.Generation()
 	}
 	bad, damaged := o.Roster.BadReplicas()
-	s.Repair.BadReplicas = int(bad)
-	s.Repair.DamagedReplicas = int(damaged)
+	status.Repair.BadReplicas = int(bad)
+	status.Repair.DamagedReplicas = int(damaged)
 
 	if o.Mounted.FS != nil {
 		f := o.Mounted.Figures()
-		s.Self.ReadBytes = f.Read
-		s.Self.WrittenBytes = f.Wrote
-		s.PendingBytes = o.Mounted.FS.DirtyBytes()
+		status.Self.ReadBytes = f.Read
+		status.Self.WrittenBytes = f.Wrote
+		status.PendingBytes = o.Mounted.FS.DirtyBytes()
 	}
 	if m := o.Mounted; m.Echoes() {
-		s.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
+		status.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
 			Gaps: m.Echoed.Gaps.Load(), LastGap: m.Echoed.LastGap.Load()}
 	}
-	if !g.Leader.IsZero() {
-		s.Cluster.Leader = g.Leader.String()
-		s.Cluster.SlowMount = slowMount(v, g, hints[g.Leader])
+	if !logStatus.Leader.IsZero() {
+		status.Cluster.Leader = logStatus.Leader.String()
+		status.Cluster.SlowMount = slowMount(view, logStatus, hints[logStatus.Leader])
 	}
 
-	divided := placement.WithSharedRoomDivided(v)
-	for i, p := range v.Peers {
+	divided := placement.WithSharedRoomDivided(view)
+	for i, p := range view.Peers {
 		if p.ID == o.ID.ID() {
-			s.Self.Name = p.Name
+			status.Self.Name = p.Name
 		}
-		one := o.peerStatus(p)
-		one.OverlapBytes = divided.Peers[i].Reserve - p.Reserve
-		one.RepairDone = p.State == cluster.Dead && !p.NoStore && one.Far == nil && safety.Below.Extents == 0
-		s.Peers = append(s.Peers, one)
+		peerStatus := o.peerStatus(p)
+		peerStatus.OverlapBytes = divided.Peers[i].Reserve - p.Reserve
+		peerStatus.RepairDone = p.State == cluster.Dead && !p.NoStore && peerStatus.Far == nil &&
+			safety.Below.Extents == 0
+		status.Peers = append(status.Peers, peerStatus)
 	}
-	o.Absences.Describe(s.Peers)
+	o.Absences.Describe(status.Peers)
 
-	s.Repair.DoneBytes, s.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
-	s.Space = o.spaceStatus()
-	s.Trash = o.trashStatus(v)
-	s.Rebalance = o.Balancer.Progress()
-	s.Backups = o.Registry.BackupStatus()
-	s.Restores = o.unfinishedRestores(ctx)
-	s.Encryption = o.Encrypter.Progress()
-	s.Snapshots = o.Snapshotter.SnapshotStatus()
-	s.Snapshots.Excluded = o.Snapshotter.excludedStatus(ctx)
-	s.Shortened = o.shortenedStatus(ctx)
-	s.FailedSaves = o.failedSavesStatus(ctx)
+	status.Repair.DoneBytes, status.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
+	status.Space = o.spaceStatus()
+	status.Trash = o.trashStatus(view)
+	status.Rebalance = o.Balancer.Progress()
+	status.Backups = o.Registry.BackupStatus()
+	status.Restores = o.unfinishedRestores(ctx)
+	status.Encryption = o.Encrypter.Progress()
+	status.Snapshots = o.Snapshotter.SnapshotStatus()
+	status.Snapshots.Excluded = o.Snapshotter.excludedStatus(ctx)
+	status.Shortened = o.shortenedStatus(ctx)
+	status.FailedSaves = o.failedSavesStatus(ctx)
 
 	stuck := localStuckFiles(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
 	for _, at := range stuck.paths {
-		s.StuckFiles = append(s.StuckFiles, admin.Path(at))
+		status.StuckFiles = append(status.StuckFiles, admin.Path(at))
 	}
-	s.FullQuotas = countFullQuotas(o.Store)
+	status.FullQuotas = countFullQuotas(o.Store)
 
-	s.Self.Ready, s.Self.Reason = o.Ready()
+	status.Self.Ready, status.Self.Reason = o.Ready()
 	var err error
-	s.Cluster.Losses, err = o.Store.Losses()
-	if err != nil && s.Self.Ready {
-		return s, err
+	status.Cluster.Losses, err = o.Store.Losses()
+	if err != nil && status.Self.Ready {
+		return status, err
 	}
-	s.Self.Unmounted = o.Mounted.Unmounted.Load()
-	s.Self.Resting = o.Mounted.Driver.IsIdle()
-	if !s.Self.Ready {
-		s.Self.Reason = cmp.Or(o.Epochs.RemovalText(), o.Epochs.RecoveredWithout(), s.Self.Reason)
-		s.Self.Next = o.Epochs.Advice()
-		s.Self.Advice = o.Members.AddressAdvice()
-		s.Self.Meanwhile = o.meanwhileAdvice(v)
-		s.Self.Removed = o.Epochs.CannotRejoin()
+	status.Self.Unmounted = o.Mounted.Unmounted.Load()
+	status.Self.Resting = o.Mounted.Driver.IsIdle()
+	if !status.Self.Ready {
+		status.Self.Reason = cmp.Or(o.Epochs.RemovalText(), o.Epochs.RecoveredWithout(), status.Self.Reason)
+		status.Self.Next = o.Epochs.Advice()
+		status.Self.Advice = o.Members.AddressAdvice()
+		status.Self.Meanwhile = o.meanwhileAdvice(view)
+		status.Self.Removed = o.Epochs.CannotRejoin()
 		if o.Mounted.ReadsLastState() && o.Epochs.HeldBack() == "" {
-			s.Self.ReadsLastState = true
-			s.Self.LastChange = o.Store.Group.Tail().Written
+			status.Self.ReadsLastState = true
+			status.Self.LastChange = o.Store.Group.Tail().Written
 		}
 	}
-	if s.Self.Removed { // the return of other machines would not help
-		s.Self.Advice = ""
-		s.Self.Meanwhile = ""
+	if status.Self.Removed { // the return of other machines would not help
+		status.Self.Advice = ""
+		status.Self.Meanwhile = ""
 	}
 
-	s.Cluster.Health, s.Cluster.Reason = overallHealth(v, s, o.Epochs.OtherEpochProblems())
+	status.Cluster.Health, status.Cluster.Reason = overallHealth(view, status, o.Epochs.OtherEpochProblems())
 	uncopied := o.Upkeep.Checkpoints.CopyProblem()
-	switch names, unready := SurveyingPeers(v, hints), o.Absences.UnreadyHeir(); {
-	case s.Cluster.Health != admin.Healthy:
+	switch names, unready := SurveyingPeers(view, hints), o.Absences.UnreadyHeir(); {
+	case status.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
-		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = names[0] + " is checking its copies after a start"
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = names[0] + " is checking its copies after a start"
 	case o.Upkeep.Checkpoints.Problem() != nil && members == 1:
-		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = "the metadata has no second copy: " + datadir.RootCause(o.Upkeep.Checkpoints.Problem())
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = "the metadata has no second copy: " + datadir.RootCause(o.Upkeep.Checkpoints.Problem())
 	case uncopied != nil && members == 1:
-		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = uncopied.Error()
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = uncopied.Error()
 	case unready != "":
-		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = unready + " is starting or stopping"
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = unready + " is starting or stopping"
 	case safety.Moving:
-		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = "moved files are getting the layouts of their directories"
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = "moved files are getting the layouts of their directories"
 	}
 
 	if why := o.Members.ExplainRefusal(); why != "" {
-		s.Cluster.Reason = why
+		status.Cluster.Reason = why
 	}
-	if s.Cluster.Health == admin.Unavailable {
-		return s, nil
+	if status.Cluster.Health == admin.Unavailable {
+		return status, nil
 	}
 
 	degrade := func(problem string) {
-		s.Cluster.Health = admin.Degraded
-		s.Cluster.Reason = strings.TrimPrefix(s.Cluster.Reason+"; "+problem, "; ")
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = strings.TrimPrefix(status.Cluster.Reason+"; "+problem, "; ")
 	}
 
-	s.Cluster.Unverified = check.UnverifiedDisk(v, hints)
-	if s.Cluster.Unverified != "" {
-		degrade(s.Cluster.Unverified)
+	status.Cluster.Unverified = check.UnverifiedDisk(view, hints)
+	if status.Cluster.Unverified != "" {
+		degrade(status.Cluster.Unverified)
 	}
 	if problem, names := o.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
 		if !admin.CallerOf(ctx).IsOrdinary() {
-			s.HiddenFiles = names
+			status.HiddenFiles = names
 		}
 	}
-	if problem := cmp.Or(stuck.describe(nil), remoteStuckNote(v)); problem != "" {
+	if problem := cmp.Or(stuck.describe(nil), remoteStuckNote(view)); problem != "" {
 		degrade(problem)
 	}
 	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {
@@ -254,7 +256,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		degrade(o.Data.RollbackAdvice(rolledBack))
 	}
 
-	return s, o.addForecast(&s, v, hints)
+	return status, o.addForecast(&status, view, hints)
 }
 
 // meanwhileAdvice says how to get at the files if this peer does not serve because most voters are silent.
@@ -287,20 +289,20 @@ func (o *Observer) meanwhileAdvice(v cluster.View) string {
 
 // addForecast adds to s what cannot be read now, and what the next failure would cost.
 func (o *Observer) addForecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.PeerHints) error {
-	e, err := assessDataRisk(o.Store, v, hints)
+	risk, err := assessDataRisk(o.Store, v, hints)
 	if err != nil {
 		return err
 	}
-	s.Repair.UnreadableBytes = e.unreadable
-	s.Cluster.Unreadable = e.headline()
-	if e.unreadable > 0 {
+	s.Repair.UnreadableBytes = risk.unreadable
+	s.Cluster.Unreadable = risk.headline()
+	if risk.unreadable > 0 {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
 
-	s.Cluster.NextFailure = e.describeNextFailure(v)
-	s.Repair.Uncounted = e.upperBounds
-	s.Self.IfStopped = o.describeStopCost(v, e)
+	s.Cluster.NextFailure = risk.describeNextFailure(v)
+	s.Repair.Uncounted = risk.upperBounds
+	s.Self.IfStopped = o.describeStopCost(v, risk)
 	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
@@ -335,25 +337,25 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 }
 
 // PeerInfo implements admin.Node.
-func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, err error) {
+func (o *Observer) PeerInfo(ctx context.Context, who string) (info admin.PeerInfo, err error) {
 	o.RefreshHints(ctx)
 	p, err := o.Roster.Find("peer info", who)
 	if err != nil {
-		return i, err
+		return info, err
 	}
 	effect, _, err := o.Holdings.EffectOfRemoval(p.ID)
 	if err != nil {
-		return i, err
+		return info, err
 	}
 
-	g := o.Store.Group.Status()
-	i = admin.PeerInfo{
+	logStatus := o.Store.Group.Status()
+	info = admin.PeerInfo{
 		PeerStatus:  o.peerStatus(p),
 		Addrs:       o.Addresses.Of(p.ID),
 		Host:        p.Host,
 		Joined:      p.Joined,
-		Leader:      p.ID == g.Leader,
-		Lease:       slices.Contains(g.Holders, p.ID),
+		Leader:      p.ID == logStatus.Leader,
+		Lease:       slices.Contains(logStatus.Holders, p.ID),
 		RTTNS:       int64(o.Net.RTT(p.ID)),
 		HeldExtents: effect.Held.Extents,
 		HeldBytes:   int64(effect.Held.Blocks) * blockstore.Size,
@@ -361,13 +363,13 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (i admin.PeerInfo, 
 		OnlyBytes:   int64(effect.Only.Blocks) * blockstore.Size,
 	}
 
-	i.Relayed, i.RelayedNow = relayedFor(o.Net, p.ID)
-	if m, ok := g.Match[p.ID]; ok {
-		i.Log = m.Match
-		i.Behind = max(g.Last, m.Match) - m.Match
-		i.Batched = m.Batched
+	info.Relayed, info.RelayedNow = relayedFor(o.Net, p.ID)
+	if m, ok := logStatus.Match[p.ID]; ok {
+		info.Log = m.Match
+		info.Behind = max(logStatus.Last, m.Match) - m.Match
+		info.Batched = m.Batched
 	}
-	return i, nil
+	return info, nil
 }
 
 // Ready reports whether this peer serves reads and writes now, and otherwise the reason.
@@ -377,25 +379,25 @@ func (o *Observer) Ready() (bool, string) {
 	}
 
 	v := o.Roster.View()
-	g := o.Store.Group.Status()
+	logStatus := o.Store.Group.Status()
 	if !o.Started.Load() {
 		if why := o.Epochs.HeldBack(); why != "" {
 			return false, why
 		}
-		if why := o.OwnLog.WaitsFor(g); why != "" {
+		if why := o.OwnLog.WaitsFor(logStatus); why != "" {
 			return false, why
 		}
-		if text := member.CatchUpText(g.CatchUp); text != "" {
+		if text := member.CatchUpText(logStatus.CatchUp); text != "" {
 			return false, text
 		}
-		if g.Leader.IsZero() && (len(g.Voters) > 0 || o.Net.UnreachedFor() > member.FirstCallTimeout) {
+		if logStatus.Leader.IsZero() && (len(logStatus.Voters) > 0 || o.Net.UnreachedFor() > member.FirstCallTimeout) {
 			return false, "starting: " + o.Members.ExplainNoQuorum(v)
 		}
 		return false, "starting"
 	}
 
 	if o.Mounted.Config.Mount == "" {
-		if p := v.Find(g.Leader); p == nil || p.Seen == cluster.Dead {
+		if p := v.Find(logStatus.Leader); p == nil || p.Seen == cluster.Dead {
 			return false, o.Members.ExplainNoQuorum(v)
 		}
 		return true, ""
@@ -413,8 +415,8 @@ func (o *Observer) Ready() (bool, string) {
 	return true, ""
 }
 
-// overallHealth summarises a status, with the worst reason first. strangers describes members of other epochs.
-func overallHealth(v cluster.View, s admin.Status, strangers map[cluster.PeerID]string) (health, reason string) {
+// overallHealth summarises a status, with the worst reason first. epochProblems describes members of other epochs.
+func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.PeerID]string) (health, reason string) {
 	if !s.Self.Ready {
 		return admin.Unavailable, s.Self.Reason
 	}
@@ -422,10 +424,10 @@ func overallHealth(v cluster.View, s admin.Status, strangers map[cluster.PeerID]
 		return admin.Unavailable, member.ExplainNoQuorum(v)
 	}
 
-	var away []string
+	var problems []string
 	for _, p := range v.Peers {
-		if text := strangers[p.ID]; text != "" {
-			away = append(away, text)
+		if text := epochProblems[p.ID]; text != "" {
+			problems = append(problems, text)
 			continue
 		}
 		if p.Optional() && p.State != cluster.Lost && (p.Seen != cluster.Alive || p.Trouble == "") {
@@ -434,26 +436,26 @@ func overallHealth(v cluster.View, s admin.Status, strangers map[cluster.PeerID]
 		switch st := roster.StateOf(p); st {
 		case cluster.Alive, cluster.Draining:
 			if p.Seen == cluster.Dead {
-				away = append(away, p.Name+" is away")
+				problems = append(problems, p.Name+" is away")
 			} else if p.Trouble != "" {
-				away = append(away, p.Name+": "+p.Trouble)
+				problems = append(problems, p.Name+": "+p.Trouble)
 			}
 		case cluster.Lost: // it is removed once nothing depends on it
-			away = append(away, p.Name+" is leaving")
+			problems = append(problems, p.Name+" is leaving")
 		default:
-			away = append(away, p.Name+" is "+admin.StateText(st.String()))
+			problems = append(problems, p.Name+" is "+admin.StateText(st.String()))
 		}
 	}
 
 	for _, p := range s.Peers {
 		if p.DiskTrouble != "" {
-			away = append(away, p.Name+": "+p.DiskTrouble)
+			problems = append(problems, p.Name+": "+p.DiskTrouble)
 		}
 	}
 
 	switch _, standIns := voters.Target(v.Peers); {
-	case len(away) > 0:
-		return admin.Degraded, strings.Join(away, ", ")
+	case len(problems) > 0:
+		return admin.Degraded, strings.Join(problems, ", ")
 	case len(v.Peers) > 0 && check.CountStoring(&v) == 0:
 		return admin.Degraded, "all peers run with --no-store, so no data can be written"
 	case len(standIns) > 0:

@@ -23,26 +23,26 @@ type stuckFiles struct {
 }
 
 // localStuckFiles returns those at or below top.
-func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who driveUser, top string) (s stuckFiles) {
+func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who driveUser, top string) (stuck stuckFiles) {
 	if mount == nil || !mount.AnyStuck() {
-		return s
+		return stuck
 	}
 	v := store.FullView(0)
 	defer v.Close()
 	for _, f := range mount.StuckFiles() {
-		at := pathOrNumber(v, f.Ino)
-		if top != "/" && !strings.HasPrefix(at+"/", top+"/") {
+		filePath := pathOrNumber(v, f.Ino)
+		if top != "/" && !strings.HasPrefix(filePath+"/", top+"/") {
 			continue
 		}
-		s.count++
-		if st, _ := v.Stat(f.Ino); len(s.paths) < stuckNamedMax && who.mayKnow(v, st, at) {
-			s.paths = append(s.paths, at)
+		stuck.count++
+		if st, _ := v.Stat(f.Ino); len(stuck.paths) < stuckNamedMax && who.mayKnow(v, st, filePath) {
+			stuck.paths = append(stuck.paths, filePath)
 		}
 		if !errors.Is(f.Err, fault.NoSpace) {
-			s.cause = fault.KindOf(f.Err)
+			stuck.cause = fault.KindOf(f.Err)
 		}
 	}
-	return s
+	return stuck
 }
 
 // describe returns a sentence that names only the given paths, or "" if no file is stuck.

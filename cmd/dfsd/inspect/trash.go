@@ -33,11 +33,11 @@ func (in *Inspector) withTrash(ctx context.Context, fn func(*meta.FullView, *tra
 		return err
 	}
 	defer v.Close()
-	b, err := trash.Open(ctx, v, in.callerOf(ctx).Subject)
+	userTrash, err := trash.Open(ctx, v, in.callerOf(ctx).Subject)
 	if err != nil {
 		return err
 	}
-	return fn(v, b)
+	return fn(v, userTrash)
 }
 
 func cleanPath(p admin.Path) string { return path.Clean("/" + string(p)) }
@@ -47,63 +47,64 @@ func timeOf(t meta.Time) time.Time { return time.Unix(0, int64(t)).UTC() }
 func metaNow() meta.Time { return meta.Time(time.Now().UnixNano()) }
 
 // trashBytes returns the bytes that only the trash keeps of an inode.
-func trashBytes(st meta.Inode) int64 {
-	if !st.InTrash() {
+func trashBytes(inode meta.Inode) int64 {
+	if !inode.InTrash() {
 		return 0
 	}
-	return int64(st.Blocks) * blockstore.Size
+	return int64(inode.Blocks) * blockstore.Size
 }
 
 // ListTrash implements admin.Node.
-func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (l admin.TrashList, err error) {
-	l = admin.TrashList{Path: cleanPath(req.Path), Entries: []admin.TrashEntry{}}
+func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
+	list = admin.TrashList{Path: cleanPath(req.Path), Entries: []admin.TrashEntry{}}
 	if req.Limit <= 0 || req.Limit > admin.TrashPage {
 		req.Limit = admin.TrashPage
 	}
 
 	before, err := trash.ParseID(req.Before)
 	if err != nil {
-		return l, err
+		return list, err
 	}
 
-	err = in.withTrash(ctx, func(v *meta.FullView, b *trash.UserView) error {
-		found, err := b.List(ctx, trash.ListQuery{Path: l.Path, Shallow: req.Shallow, Before: before, Limit: req.Limit,
+	err = in.withTrash(ctx, func(v *meta.FullView, userTrash *trash.UserView) error {
+		found, err := userTrash.List(ctx, trash.ListQuery{Path: list.Path, Shallow: req.Shallow, Before: before,
+			Limit: req.Limit,
 			Brief: req.Brief})
 		if err != nil {
 			return err
 		}
-		l.Total = found.Total
-		l.Temporary = found.Temporary
-		l.Older = found.Older
-		l.More = found.More
-		if err := in.describeDirectory(ctx, v, &l); err != nil {
+		list.Total = found.Total
+		list.Temporary = found.Temporary
+		list.Older = found.Older
+		list.More = found.More
+		if err := in.describeDirectory(ctx, v, &list); err != nil {
 			return err
 		}
 
 		counted := map[meta.Ino]bool{}
 		budget := listBytesMax
 		for _, item := range found.Rows {
-			st, err := v.Stat(item.Ino)
+			inode, err := v.Stat(item.Ino)
 			budget -= len(item.Path)
-			if err != nil || (budget < 0 && len(l.Entries) > 0) {
-				l.More = true
+			if err != nil || (budget < 0 && len(list.Entries) > 0) {
+				list.More = true
 				return err
 			}
 
-			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: st.Size,
-				UID: in.IDs.Users.Here(st.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
+			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: inode.Size,
+				UID: in.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
 				Replaced: item.Replaced(), Older: item.Older}
-			l.Entries = append(l.Entries, e)
+			list.Entries = append(list.Entries, e)
 
 			// A file with several removed names takes its space only once.
 			if !counted[item.Ino] {
 				counted[item.Ino] = true
-				l.Bytes = l.Bytes + trashBytes(st)
+				list.Bytes = list.Bytes + trashBytes(inode)
 			}
 		}
 		return nil
 	})
-	return l, err
+	return list, err
 }
 
 // listBytesMax limits the paths in one list, so that it fits into an answer.
@@ -111,9 +112,9 @@ const listBytesMax = 4 << 20
 
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
-func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, l *admin.TrashList) error {
-	dir, err := resolvePath(searchCheckedView{v, in.callerOf(ctx)}, l.Path, func(meta.Inode) bool { return true })
-	if err != nil && l.Total+l.Temporary == 0 {
+func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, list *admin.TrashList) error {
+	dir, err := resolvePath(searchCheckedView{v, in.callerOf(ctx)}, list.Path, func(meta.Inode) bool { return true })
+	if err != nil && list.Total+list.Temporary == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
 	}
 	if err != nil || dir.Type != meta.Dir {
@@ -121,13 +122,13 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, l 
 	}
 	retention, _, err := v.TrashRule(dir)
 	shortest, belowErr := v.LeastRetentionBelow(dir)
-	l.Keep = trash.FormatRetention(retention)
-	l.KeepLeast = trash.FormatRetention(shortest)
+	list.Keep = trash.FormatRetention(retention)
+	list.KeepLeast = trash.FormatRetention(shortest)
 	return errors.Join(err, belowErr)
 }
 
 // RestoreTrash implements admin.Node.
-func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (r admin.Restored, err error) {
+func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
 	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
 	if req.To != "" {
 		query.To = cleanPath(req.To)
@@ -137,50 +138,51 @@ func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (r ad
 	}
 
 	var plan trash.RestorePlan
-	if err := in.withTrash(ctx, func(_ *meta.FullView, b *trash.UserView) (err error) {
-		plan, err = b.PlanRestore(ctx, query)
+	if err := in.withTrash(ctx, func(_ *meta.FullView, userTrash *trash.UserView) (err error) {
+		plan, err = userTrash.PlanRestore(ctx, query)
 		return err
 	}); err != nil {
-		return r, err
+		return result, err
 	}
 
-	r = admin.Restored{Path: plan.Path, Earlier: plan.Earlier, Missing: plan.Missing, Examples: []admin.SkippedName{}}
+	result = admin.Restored{Path: plan.Path, Earlier: plan.Earlier, Missing: plan.Missing,
+		Examples: []admin.SkippedName{}}
 	for _, left := range plan.Left {
 		if left.Cause == fault.Exist {
-			r.Skip(left.Path, admin.SkippedExists)
+			result.Skip(left.Path, admin.SkippedExists)
 		} else {
-			r.Skip(left.Path, admin.SkippedDenied)
+			result.Skip(left.Path, admin.SkippedDenied)
 		}
 	}
 
 	if plan.Narrowing != nil {
 		if err := in.narrowMode(ctx, *plan.Narrowing); err != nil {
-			return r, fault.Advise(err, "the same command again")
+			return result, fault.Advise(err, "the same command again")
 		}
-		r.Narrowed = true
+		result.Narrowed = true
 	}
 
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
 		names, size, err := in.restoreSteps(ctx, steps)
 		if err != nil {
 			next := "the same command again"
-			if r.Files+r.Directories > 0 {
-				next = fmt.Sprintf("a part is back; for the rest, restore %q", r.Path)
+			if result.Files+result.Directories > 0 {
+				next = fmt.Sprintf("a part is back; for the rest, restore %q", result.Path)
 			}
 			if errors.Is(err, fault.Quota) {
-				err = fault.New("restore", fault.Quota, "%q does not fit into its quota", r.Path)
+				err = fault.New("restore", fault.Quota, "%q does not fit into its quota", result.Path)
 				next = "make room, or raise the limit that dfsctl quota list shows; then " + next
 			}
-			return r, fault.Advise(err, "%s", next)
+			return result, fault.Advise(err, "%s", next)
 		}
 
 		if names == len(steps) {
-			countAllRestored(&r, steps, size)
-		} else if err := in.countRestored(&r, steps); err != nil {
-			return r, err
+			countAllRestored(&result, steps, size)
+		} else if err := in.countRestored(&result, steps); err != nil {
+			return result, err
 		}
 	}
-	return r, nil
+	return result, nil
 }
 
 // narrowMode changes the mode of an inode in the trash.
@@ -223,16 +225,16 @@ func (in *Inspector) restoreSteps(ctx context.Context, steps []trash.RestoreStep
 func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
 	for len(inos) > 0 {
 		v := in.Store.FullView(0)
-		st, err := v.Stat(inos[0])
+		inode, err := v.Stat(inos[0])
 		v.Close()
 		switch {
-		case err != nil || st.DelegatedTo == 0:
+		case err != nil || inode.DelegatedTo == 0:
 			inos = inos[1:]
 			err = ignoreNotExist(err)
-		case in.isOwnDelegation(st):
-			err = in.FS.AnswerRecall(ctx, st.Ino)
+		case in.isOwnDelegation(inode):
+			err = in.FS.AnswerRecall(ctx, inode.Ino)
 		default:
-			err = in.recallDelegation(ctx, st)
+			err = in.recallDelegation(ctx, inode)
 		}
 		if err != nil {
 			return err
@@ -258,59 +260,59 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 	v := in.Store.FullView(0)
 	defer v.Close()
 	for _, s := range steps {
-		st, err := v.Lookup(s.To.Dir, s.To.Name)
+		inode, err := v.Lookup(s.To.Dir, s.To.Name)
 		switch {
 		case ignoreNotExist(err) != nil:
 			return err
-		case err != nil || st.Ino != s.Ino:
+		case err != nil || inode.Ino != s.Ino:
 			r.Skip(s.Path, admin.SkippedChanged)
 			if st, err := v.Stat(s.Ino); ignoreNotExist(err) == nil && st.IsOrphan() { // dropped since the plan
 				r.Missing++
 			}
-		case st.Type == meta.Dir:
+		case inode.Type == meta.Dir:
 			r.Directories++
 		default:
 			r.Files = r.Files + 1
-			r.Bytes = r.Bytes + st.Size
+			r.Bytes = r.Bytes + inode.Size
 		}
 	}
 	return nil
 }
 
 // EmptyTrash implements admin.Node.
-func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (e admin.Emptied, err error) {
-	e.Path = cleanPath(req.Path)
+func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
+	result.Path = cleanPath(req.Path)
 	var drop []meta.TrashEntry
-	err = in.withTrash(ctx, func(v *meta.FullView, b *trash.UserView) error {
-		plan, err := b.PlanEmpty(ctx, e.Path)
+	err = in.withTrash(ctx, func(v *meta.FullView, userTrash *trash.UserView) error {
+		plan, err := userTrash.PlanEmpty(ctx, result.Path)
 		if err != nil {
 			return err
 		}
 		drop = plan.Drop
-		e.Left = plan.Left
-		e.Held, err = in.describeHeld(ctx, v, plan.Held)
+		result.Left = plan.Left
+		result.Held, err = in.describeHeld(ctx, v, plan.Held)
 
 		counted := map[meta.Ino]bool{}
 		inFarState := v.InFarStates()
 		for i := 0; i < len(drop) && err == nil; i++ {
-			var st meta.Inode
-			if st, err = v.Stat(drop[i].Ino); !counted[st.Ino] {
-				counted[st.Ino] = true
-				e.Bytes = e.Bytes + trashBytes(st)
-				if inFarState(st) {
-					e.FarBytes += trashBytes(st)
+			var inode meta.Inode
+			if inode, err = v.Stat(drop[i].Ino); !counted[inode.Ino] {
+				counted[inode.Ino] = true
+				result.Bytes = result.Bytes + trashBytes(inode)
+				if inFarState(inode) {
+					result.FarBytes += trashBytes(inode)
 				}
 			}
 		}
 		return err
 	})
 
-	e.Entries = len(drop)
+	result.Entries = len(drop)
 	if err != nil || !req.Yes {
-		return e, err
+		return result, err
 	}
-	e.Done = true
-	return e, trash.ProposeFunc(in.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
+	result.Done = true
+	return result, trash.ProposeFunc(in.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
 }
 
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
@@ -338,24 +340,25 @@ func (in *Inspector) setTrashRule(ctx context.Context, set meta.SetTrash) (err e
 }
 
 // trashStatus describes the trash. It is empty while the state cannot be read.
-func (o *Observer) trashStatus(members cluster.View) (s admin.TrashStatus) {
+func (o *Observer) trashStatus(members cluster.View) (status admin.TrashStatus) {
 	v := o.Store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	t, terr := v.Trash()
 	retention, _, rerr := v.TrashRule(root)
 	if errors.Join(err, terr, rerr) != nil {
-		return s
+		return status
 	}
-	s = admin.TrashStatus{Keep: trash.FormatRetention(retention), Entries: t.Entries, Bytes: o.Store.TrashSize.Bytes(t)}
-	s.LimitBytes = o.Store.TrashSize.Limit(members, v, root.Layout)
+	status = admin.TrashStatus{Keep: trash.FormatRetention(retention), Entries: t.Entries,
+		Bytes: o.Store.TrashSize.Bytes(t)}
+	status.LimitBytes = o.Store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
-		s.OverLimit = new(timeOf(t.OverLimitAt))
+		status.OverLimit = new(timeOf(t.OverLimitAt))
 	}
 	if t.GaveWayAt != 0 {
-		s.GaveWay = new(timeOf(t.GaveWayAt))
+		status.GaveWay = new(timeOf(t.GaveWayAt))
 	}
-	return s
+	return status
 }
 
 func (o *Observer) trashMetrics() []admin.Metric {

@@ -132,19 +132,21 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 // EvictSession implements admin.Node.
 func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
-	all, err := in.Sessions(ctx)
+	matches, err := in.Sessions(ctx)
 	if err != nil {
 		return s, err
 	}
-	all.Sessions = slices.DeleteFunc(all.Sessions, func(s admin.Session) bool { return !strings.HasPrefix(s.ID, id) })
+	matches.Sessions = slices.DeleteFunc(matches.Sessions, func(s admin.Session) bool {
+		return !strings.HasPrefix(s.ID, id)
+	})
 	switch {
-	case len(all.Sessions) == 0 || id == "":
+	case len(matches.Sessions) == 0 || id == "":
 		return s, fault.Advise(fault.New(op, fault.NotExist, "no session %q", id), "dfsctl session list")
-	case len(all.Sessions) > 1:
+	case len(matches.Sessions) > 1:
 		return s, fault.New(op, fault.Invalid, "%q begins several ids; say more of it", id)
 	}
 
-	s = all.Sessions[0]
+	s = matches.Sessions[0]
 	if s.State == cluster.Alive.String() && !yes {
 		err := fault.New(op, fault.Refused,
 			"its peer is alive: programs there would lose %d locks, and what they wrote under them and have not "+
@@ -169,17 +171,17 @@ func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 		return doc, statelog.ErrFetching
 	}
 
-	all, err := state.NewView(r).Sessions()
+	sessions, err := state.NewView(r).Sessions()
 	if err != nil {
 		return doc, err
 	}
 
 	view := in.Roster.View()
-	for _, s := range all {
-		x := admin.Session{ID: SessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
+	for _, s := range sessions {
+		described := admin.Session{ID: SessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
 		for _, p := range view.Peers {
 			if p.ID == s.Peer {
-				x.State = p.Seen.String()
+				described.State = p.Seen.String()
 			}
 		}
 
@@ -188,9 +190,9 @@ func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 		if err := errors.Join(delegatedErr, locksErr); err != nil {
 			return doc, fault.Wrap("sessions", err)
 		}
-		x.Alone = len(delegated)
-		x.Locks = locks
-		doc.Sessions = append(doc.Sessions, x)
+		described.Alone = len(delegated)
+		described.Locks = locks
+		doc.Sessions = append(doc.Sessions, described)
 	}
 	slices.SortFunc(doc.Sessions,
 		func(a, b admin.Session) int { return cmp.Or(cmp.Compare(a.Peer, b.Peer), a.Since.Compare(b.Since)) })

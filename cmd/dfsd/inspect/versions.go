@@ -30,26 +30,26 @@ func (in *Inspector) withHistory(ctx context.Context, req admin.VersionAsk, fn h
 	defer v.Close()
 
 	who := in.callerOf(ctx)
-	c, err := newCatalog("versions", v, who, in.IDs.Users)
+	catalog, err := newCatalog("versions", v, who, in.IDs.Users)
 	if err != nil {
 		return err
 	}
 
-	h := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
-	h.Within = path.Dir(cleanPath(req.Path))
-	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), h.Within) {
-		h.Within = cleanPath(req.Within)
+	history := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
+	history.Within = path.Dir(cleanPath(req.Path))
+	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), history.Within) {
+		history.Within = cleanPath(req.Within)
 	}
 	if groups := toDriveIDs(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
-		h.GID = groups[0]
+		history.GID = groups[0]
 	}
 
-	for _, s := range c.visible {
+	for _, s := range catalog.visible {
 		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
-			h.Snapshots = append(h.Snapshots, versions.Snapshot{Snapshot: s.Snapshot, Top: top})
+			history.Snapshots = append(history.Snapshots, versions.Snapshot{Snapshot: s.Snapshot, Top: top})
 		}
 	}
-	return fn(h)
+	return fn(history)
 }
 
 // withFlushedHistory is withHistory in a state with all saves that any mount has answered.
@@ -94,7 +94,7 @@ func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.
 		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
 			doc.Versions = append(doc.Versions, describeVersion(v))
 		}
-		c := snapshotCatalog{v: h.View, who: driveUser{h.Who}}
+		c := snapshotCatalog{view: h.View, user: driveUser{h.Who}}
 		doc.LeftOut, err = c.exclusions(string(doc.Path))
 		return err
 	})
@@ -103,25 +103,25 @@ func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.
 
 // Sources implements admin.Node.
 func (in *Inspector) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
-	var s versions.RestoreSources
+	var sources versions.RestoreSources
 	err = in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
-		s, err = h.Sources(ctx, cleanPath(req.Path))
+		sources, err = h.Sources(ctx, cleanPath(req.Path))
 		return err
 	})
 
-	last := s.Last()
-	doc = admin.Sources{Type: typeText[cmp.Or(s.Present.Type, last.Type)], Missing: s.Present.Ino == 0,
-		Move: describeMove(s.Move), Journal: s.Journal}
+	last := sources.Last()
+	doc = admin.Sources{Type: typeText[cmp.Or(sources.Present.Type, last.Type)], Missing: sources.Present.Ino == 0,
+		Move: describeMove(sources.Move), Journal: sources.Journal}
 	if last.Entry != nil {
 		doc.Trash = new(describeVersion(last))
-		doc.Trash.Replaced = timeOf(cmp.Or(s.RemovalBegan, last.Replaced))
+		doc.Trash.Replaced = timeOf(cmp.Or(sources.RemovalBegan, last.Replaced))
 	}
-	if v := s.InSnapshot; v.Ino != 0 {
+	if v := sources.InSnapshot; v.Ino != 0 {
 		doc.Snapshot = new(describeVersion(v))
 		doc.Taken = timeOf(v.Snapshot.Time)
-		doc.PathThen = admin.Path(s.PathThen)
+		doc.PathThen = admin.Path(sources.PathThen)
 	}
-	for _, c := range s.Changes {
+	for _, c := range sources.Changes {
 		doc.Changes = append(doc.Changes, admin.FolderChange{Began: timeOf(c.Began), Removal: c.Removal,
 			Count: c.Count, Example: admin.Path(c.Example), Joined: c.Joined})
 	}
@@ -166,8 +166,8 @@ func (in *Inspector) RestoreVersions(ctx context.Context, req admin.VersionAsk) 
 	if err != nil {
 		return none, err
 	}
-	r := in.newRestorer()
-	if err := r.Review(ctx, plan); err != nil {
+	restorer := in.newRestorer()
+	if err := restorer.Review(ctx, plan); err != nil {
 		return none, err
 	}
 
@@ -181,7 +181,7 @@ func (in *Inspector) RestoreVersions(ctx context.Context, req admin.VersionAsk) 
 	if !req.DryRun && len(plan.Steps) > 0 {
 		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
 		defer in.Flushes.Mounted.Driver.ForgetAll()
-		err = r.Run(ctx, plan)
+		err = restorer.Run(ctx, plan)
 	}
 
 	describePlan(&doc, plan)

@@ -24,7 +24,7 @@ func (o *Observer) voteAdvice(v cluster.View) string {
 }
 
 // describeStopCost says what a stop of this peer would cost the others, or returns "".
-func (o *Observer) describeStopCost(v cluster.View, e dataRisk) string {
+func (o *Observer) describeStopCost(v cluster.View, risk dataRisk) string {
 	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && isServing(&p) }) {
 		voting := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
 		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(voting) == 1 && voting[0].ID == v.Self {
@@ -48,8 +48,8 @@ func (o *Observer) describeStopCost(v cluster.View, e dataRisk) string {
 	if self := v.Find(v.Self); self != nil && self.Voter && others <= voterCount/2 && !o.Absences.HasHeir() {
 		costs = append(costs, "the drive stops on the other machines")
 	}
-	if only := e.soleCopies[v.Self].Bytes(); only > 0 {
-		costs = append(costs, e.amountText(only)+" cannot be read elsewhere")
+	if only := risk.soleCopies[v.Self].Bytes(); only > 0 {
+		costs = append(costs, risk.amountText(only)+" cannot be read elsewhere")
 	}
 	if len(costs) == 0 {
 		return ""

@@ -92,12 +92,12 @@ func (in *Inspector) beginWatch(ctx context.Context, who driveUser, req admin.Wa
 		return req, fault.New("watch", fault.Invalid, "the log has no index %d yet: it ends at %d", req.From, v.Index())
 	}
 
-	at, err := watchedPath(v, who, string(req.Path))
+	resolved, err := watchedPath(v, who, string(req.Path))
 	if errors.Is(err, fault.NotExist) && req.From > 0 { // its removal may be among the events
-		at = path.Join("/", string(req.Path))
+		resolved = path.Join("/", string(req.Path))
 		err = nil
 	}
-	req.Path = admin.Path(at)
+	req.Path = admin.Path(resolved)
 	if req.From == 0 {
 		req.From = v.Index() + 1
 	}
@@ -107,22 +107,22 @@ func (in *Inspector) beginWatch(ctx context.Context, who driveUser, req admin.Wa
 // watchedPath returns a path without symbolic links, if the user may watch it.
 func watchedPath(v *meta.FullView, who driveUser, requested string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
-	at := requested
+	current := requested
 	for range linksMax + 1 {
-		n, err := resolveFollowing(v, who, at)
+		n, err := resolveFollowing(v, who, current)
 		switch {
 		case err != nil:
 			return "", err
 		case n.Ino.InSnapshot():
 			return "", inSnapshot
 		case n.Type == meta.Dir:
-			if err := who.checkAccess(v, n, mayList, at); err != nil {
+			if err := who.checkAccess(v, n, mayList, current); err != nil {
 				return "", err
 			}
 			return v.Path(n.Ino)
 		}
 
-		dir, name := path.Split(at) // a file may have further names, which the user must not learn
+		dir, name := path.Split(current) // a file may have further names, which the user must not learn
 		d, err := resolveFollowing(v, who, dir)
 		if err != nil {
 			return "", err
@@ -137,7 +137,7 @@ func watchedPath(v *meta.FullView, who driveUser, requested string) (string, err
 		if err != nil || link.Type != meta.Symlink {
 			return path.Join(dir, name), err
 		}
-		at = dir + "/" + link.Target
+		current = dir + "/" + link.Target
 	}
 	return "", fault.New("watch", fault.Loop, "%q leads through more than %d symbolic links", requested, linksMax)
 }

@@ -40,7 +40,7 @@ type announcer struct {
 
 func (n *Node) newAnnouncer() *announcer {
 	return &announcer{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
-		levels: n.levels, location: n.location, membership: n.Membership, blocks: n.upkeep.Blocks.Identity(),
+		levels: n.levels, location: n.ownAddrs, membership: n.Membership, blocks: n.upkeep.Blocks.Identity(),
 		mounted: n.mounted}
 }
 
@@ -61,7 +61,7 @@ func (a *announcer) announce(ctx context.Context) error {
 		}
 	}
 
-	m, ok := a.roster.Member(a.id.ID())
+	self, ok := a.roster.Member(a.id.ID())
 	if !ok {
 		return a.membership.RemovedError()
 	}
@@ -71,40 +71,40 @@ func (a *announcer) announce(ctx context.Context) error {
 			return err
 		}
 	}
-	if a.cfg.Vote != m.Vote {
+	if a.cfg.Vote != self.Vote {
 		if err := member.AwaitVote(ctx, a.levels); err != nil {
 			return err
 		}
 	}
 	// A far peer must start also when the near ones have changed, or are lost.
-	if a.cfg.CopyLater > 0 && (m.CopyLater == 0 || m.Zone != a.cfg.Zone) {
+	if a.cfg.CopyLater > 0 && (self.CopyLater == 0 || self.Zone != a.cfg.Zone) {
 		if err := member.CheckCopyLater(ctx, a.levels, a.cfg.Zone); err != nil {
 			return err
 		}
 	}
 
 	addrs := a.location.Addrs()
-	set := state.SetMember{ID: m.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone,
+	set := state.SetMember{ID: self.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone,
 		Host: a.cfg.Machine.ID, Name: a.cfg.Name, NoStore: a.cfg.NoStore, CopyLater: a.cfg.CopyLater, Vote: a.cfg.Vote}
 	if a.store.Machine.Level() >= level.Addresses {
 		set.Others = addrs[1:]
 	}
 
-	for _, f := range []struct {
+	for _, field := range []struct {
 		bit     uint32
 		changed bool
 	}{
-		{state.SetAddr, set.Addr != m.Addr || !slices.Equal(set.Others, m.Others)},
-		{state.SetCapacity, set.Capacity != m.Capacity},
-		{state.SetNoStore, set.NoStore != m.NoStore},
-		{state.SetCopyLater, set.CopyLater != m.CopyLater},
-		{state.SetVote, set.Vote != m.Vote},
-		{state.SetZone, set.Zone != m.Zone},
-		{state.SetHost, set.Host != m.Host},
-		{state.SetName, set.Name != "" && set.Name != m.Name},
+		{state.SetAddr, set.Addr != self.Addr || !slices.Equal(set.Others, self.Others)},
+		{state.SetCapacity, set.Capacity != self.Capacity},
+		{state.SetNoStore, set.NoStore != self.NoStore},
+		{state.SetCopyLater, set.CopyLater != self.CopyLater},
+		{state.SetVote, set.Vote != self.Vote},
+		{state.SetZone, set.Zone != self.Zone},
+		{state.SetHost, set.Host != self.Host},
+		{state.SetName, set.Name != "" && set.Name != self.Name},
 	} {
-		if f.changed {
-			set.Mask |= f.bit
+		if field.changed {
+			set.Mask |= field.bit
 		}
 	}
 	if set.Mask == 0 {

@@ -136,7 +136,7 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 	}
 
 	n.net = transport
-	n.location = roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log)
+	n.ownAddrs = roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log)
 	_, err = n.net.ListenOn(n.port.Streams)
 	return err
 }

@@ -24,15 +24,15 @@ type leaderDuties struct {
 	repairer *repair.Repairer
 	jobs     *job.Runner
 
-	leading *atomic.Bool
-	lapsed  chan struct{} // capacity 1: the lease of some mount has certainly ended
+	leading     *atomic.Bool
+	leaseLapsed chan struct{} // capacity 1: the lease of some mount has certainly ended
 
 	members *member.LeaderDuties
 	mounts  *drive.LeaderDuties
 }
 
 func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
-	l := &leaderDuties{log: n.log, repairer: repairer, leading: &n.leading, lapsed: make(chan struct{}, 1)}
+	l := &leaderDuties{log: n.log, repairer: repairer, leading: &n.leading, leaseLapsed: make(chan struct{}, 1)}
 	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
 		v := n.store.FullView(0)
 		defer v.Close()
@@ -57,7 +57,7 @@ func (l *leaderDuties) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-l.lapsed: // others wait for the delegations of such a mount
+		case <-l.leaseLapsed: // others wait for the delegations of such a mount
 			if l.leading.Load() {
 				l.mounts.EndDelegations(ctx, l.repairer)
 			}
@@ -82,7 +82,7 @@ func (l *leaderDuties) run(ctx context.Context) error {
 }
 
 // onLeaseLapse is called when the lease of some mount has certainly ended.
-func (l *leaderDuties) onLeaseLapse() { clock.Wake(l.lapsed) }
+func (l *leaderDuties) onLeaseLapse() { clock.Wake(l.leaseLapsed) }
 
 // roundTimeout limits the short tasks.
 const roundTimeout = 5 * time.Second

@@ -139,17 +139,17 @@ type Node struct {
 	session       statelog.Session
 
 	// Others.
-	port          *peer.Listeners
-	net           *peer.Net
-	location      *roster.OwnAddresses
-	roster        *roster.Roster
-	levels        *roster.LevelTracker
-	presence      *member.PresenceReporter
-	introductions *member.NewcomerExchange
-	epochs        *recovery.EpochManager
-	absences      *member.AbsenceTracker
-	records       *member.RecordUpdater
-	sharer        *events.Sharer
+	port        *peer.Listeners
+	net         *peer.Net
+	ownAddrs    *roster.OwnAddresses
+	roster      *roster.Roster
+	levels      *roster.LevelTracker
+	presence    *member.PresenceReporter
+	newcomers   *member.NewcomerExchange
+	epochs      *recovery.EpochManager
+	absences    *member.AbsenceTracker
+	records     *member.RecordUpdater
+	eventSharer *events.Sharer
 
 	// The log and the state.
 	ownLog      *recovery.LogRepairer
@@ -159,18 +159,18 @@ type Node struct {
 	subscriber  *drive.LogSubscriber
 	logs        *drive.LogReplicaWaiter
 	plane       *planehost.Host
-	lead        *leaderDuties
+	leader      *leaderDuties
 
 	// Data.
-	keys     *crypt.KeyRing
-	pool     *pool.Pool
-	upkeep   *upkeep.StoreMaintainer
-	cache    *cache.Cache
-	early    *drive.EarlyMount
-	mounted  *drive.Mount
-	demand   *drive.DemandCounter
-	repairs  *repair.Jobs
-	rewrites *rewrite.Jobs
+	keys       *crypt.KeyRing
+	pool       *pool.Pool
+	upkeep     *upkeep.StoreMaintainer
+	cache      *cache.Cache
+	earlyMount *drive.EarlyMount
+	mounted    *drive.Mount
+	demand     *drive.DemandCounter
+	repairs    *repair.Jobs
+	rewrites   *rewrite.Jobs
 
 	adminNode
 

@@ -45,7 +45,7 @@ func (n *Node) open(ctx context.Context) error {
 	// The drive appears now, because the next steps may take long after a power cut.
 	mount := n.cfg.mountConfig()
 	mount.Identity = fmt.Sprintf("%x %x", n.id.Cluster[:], n.id.Epoch.ID[:])
-	n.early, err = drive.MountEarly(ctx, mount, n.roster, n.log)
+	n.earlyMount, err = drive.MountEarly(ctx, mount, n.roster, n.log)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (n *Node) subscribe() {
 	n.store.Recent.Reset(n.store.Machine.Applied())
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
-		repair.OrphanSubscriber{Repairer: n.lead.repairer, Leading: n.leading.Load},
+		repair.OrphanSubscriber{Repairer: n.leader.repairer, Leading: n.leading.Load},
 		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes, n.Clocks,
 	} {
 		n.store.Machine.Subscribe(s)
@@ -114,7 +114,7 @@ func (n *Node) subscribe() {
 
 // servePeerRequests answers requests of other peers, except those for the log and blocks.
 func (n *Node) servePeerRequests() {
-	may := roster.RoleChecker{Roster: n.roster}
+	roles := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.mounted.ServeRecall)
 	n.net.Serve(message.KindFlush, message.KindFlush, n.Snapshotter.Flushes.Serve)
 	n.net.Serve(stall.KindProbe, stall.KindProbe, n.data.Stalls.Serve)
@@ -124,21 +124,21 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(upkeep.KindGain, upkeep.KindGain, n.upkeep.ServeGain)
 	n.net.Serve(upkeep.KindLocate, upkeep.KindLocate, n.upkeep.ServeLocate)
 	n.net.Serve(upkeep.KindStanding, upkeep.KindStanding, n.upkeep.ServeStanding)
-	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Guarded(may.RequireAdmin, n.upkeep.ServeAdopt))
-	n.net.Serve(member.KindReadmit, member.KindReadmit, n.lead.members.ServeReadmit)
+	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Guarded(roles.RequireAdmin, n.upkeep.ServeAdopt))
+	n.net.Serve(member.KindReadmit, member.KindReadmit, n.leader.members.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
-	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.introductions.Serve)
-	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Guarded(may.RequireAdmin, n.ServeScrub))
-	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Guarded(may.RequireAdmin, n.upkeep.ServePull))
+	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.newcomers.Serve)
+	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Guarded(roles.RequireAdmin, n.ServeScrub))
+	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Guarded(roles.RequireAdmin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSendChanges, member.KindSendChanges,
-		roster.Guarded(may.RequireAdmin, n.Membership.ServeSendChanges))
+		roster.Guarded(roles.RequireAdmin, n.Membership.ServeSendChanges))
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
 	n.net.Serve(inspect.KindClock, inspect.KindClock, n.Clocks.ServeClock)
 	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)
-	n.net.Serve(inspect.KindReceipts, inspect.KindReceipts, roster.Guarded(may.RequireAdmin, n.ServeReceipts))
+	n.net.Serve(inspect.KindReceipts, inspect.KindReceipts, roster.Guarded(roles.RequireAdmin, n.ServeReceipts))
 	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
 	n.net.Serve(inspect.KindWriters, inspect.KindWriters, n.ServeWriters)
-	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Guarded(may.RequireWriter, n.plane.ServeLocal))
+	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Guarded(roles.RequireWriter, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)
 	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)
 }
@@ -155,8 +155,8 @@ func (n *Node) abandon() error {
 		errs = append(errs, n.net.Run(canceled))
 	}
 	errs = append(errs, n.close())
-	if n.early != nil {
-		errs = append(errs, n.early.RemoveMount(n.cfg.KeepMount))
+	if n.earlyMount != nil {
+		errs = append(errs, n.earlyMount.RemoveMount(n.cfg.KeepMount))
 	}
 	return errors.Join(errs...)
 }

@@ -13,7 +13,7 @@ import (
 
 // openAdmin creates the parts that answer requests, and the host of the control plane.
 func (n *Node) openAdmin() (err error) {
-	addresses := roster.AddressBook{Own: n.location, Roster: n.roster, Net: n.net}
+	addresses := roster.AddressBook{Own: n.ownAddrs, Roster: n.roster, Net: n.net}
 	n.BeaconService = member.NewBeaconService(n.id, n.cfg.name(), addresses, n.cfg.Trackers, n.cfg.NoBeacon)
 	n.Admitter = &member.Admitter{ID: n.id, State: n.store.Client, Roster: n.roster, Members: n.Membership,
 		Levels: n.levels, Net: n.net, Addresses: addresses}

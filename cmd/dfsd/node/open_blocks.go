@@ -35,10 +35,10 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	may := roster.RoleChecker{Roster: n.roster}
+	roles := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindBlock, wire.KindRecall-1,
-		remote.Guard(remote.WithChains(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), may.RequireWriter,
-			may.RequireAdmin))
+		remote.Guard(remote.WithChains(remote.Handler(n.upkeep.Blocks), n.net, n.reachesDirectly), roles.RequireWriter,
+			roles.RequireAdmin))
 	return nil
 }
 

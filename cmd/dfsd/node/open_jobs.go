@@ -29,16 +29,17 @@ func (n *Node) openJobs() {
 		History:      &n.store.History,
 	})
 
-	n.lead = n.newLeaderDuties(repairer)
-	c := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
+	n.leader = n.newLeaderDuties(repairer)
+	hooks := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
-		Sessions: n.store.Sessions, Reports: n.lead.mounts.ReportsOnOpenFiles, Unseen: n.lead.mounts.Unseen,
+		Sessions: n.store.Sessions, Reports: n.leader.mounts.ReportsOnOpenFiles, Unseen: n.leader.mounts.Unseen,
 		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
-	n.repairs = repair.NewJobs(repairer, c)
+	n.repairs = repair.NewJobs(repairer, hooks)
 
 	n.demand = &drive.DemandCounter{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
-		ClusterHooks: c, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.ReadFacts, Propose: n.store.Propose,
+		ClusterHooks: hooks, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.ReadFacts,
+		Propose:      n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})
@@ -50,12 +51,12 @@ func (n *Node) openJobs() {
 }
 
 func (n *Node) runJobs(ctx context.Context) error {
-	n.lead.jobs.Run(ctx, slices.Concat(n.Registry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(), n.snapshotJobs())...)
+	n.leader.jobs.Run(ctx, slices.Concat(n.Registry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(), n.snapshotJobs())...)
 	return nil
 }
 
 // JobWork returns how much each job has worked in this daemon.
-func (n *Node) JobWork() map[string]int64 { return n.lead.jobs.WorkCounts() }
+func (n *Node) JobWork() map[string]int64 { return n.leader.jobs.WorkCounts() }
 
 func (n *Node) applyForJob(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := n.store.Apply(ctx, op)

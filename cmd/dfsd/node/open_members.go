@@ -22,8 +22,8 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.levels = &roster.LevelTracker{Roster: n.roster, Now: facts.Machine}
 	n.keys = member.NewRing(n.id, facts)
 	n.keys.AvoidAES = n.roster.AnyLacksAES
-	n.introductions = &member.NewcomerExchange{Self: self, Net: n.net, State: facts, Roster: n.roster}
-	n.sharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
+	n.newcomers = &member.NewcomerExchange{Self: self, Net: n.net, State: facts, Roster: n.roster}
+	n.eventSharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
 		Events: n.events, Paths: events.PathStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
 
 	holdings := &drive.DataHoldings{Store: n.store, Roster: n.roster}
@@ -39,9 +39,9 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 
 	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
-		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.location, Net: n.net,
+		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
 		Holdings: holdings, Removed: lateBinding{n}.removedErr,
-		WaitsFor: n.ownLog.WaitsFor, Early: n.early.CheckWritable, Redone: n.early.Replayed,
+		WaitsFor: n.ownLog.WaitsFor, Early: n.earlyMount.CheckWritable, Redone: n.earlyMount.Replayed,
 		Verifier: lateBinding{n}, HeldBack: lateBinding{n}.heldBack, Flush: lateBinding{n}.flush,
 		GiveUp: lateBinding{n}.giveUp,
 	})
@@ -98,7 +98,7 @@ func (n *Node) openGossip() error {
 
 	n.presence = &member.PresenceReporter{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
-		Roster: n.roster, Location: n.location, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
+		Roster: n.roster, Location: n.ownAddrs, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
 		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk, Round: n.runRound,
 		Trash: n.upkeep.RoomOfTrash,
 	}

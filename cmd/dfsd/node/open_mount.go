@@ -16,16 +16,17 @@ func (n *Node) openMount() (err error) {
 	n.logs = &drive.LogReplicaWaiter{Log: n.store.Group, Members: n.roster.View, TailOf: n.epochs.TailOf,
 		Silent: n.net.IsSilent, Loaded: n.net.IsLoaded, CutOff: n.store.CutOff.Err, Stretch: n.net.ScaleTimeout}
 
-	p := drive.MountDeps{
-		Config: n.cfg.mountConfig(), Early: n.early, ID: n.id, Data: n.data, Log: n.log, Events: n.events, Net: n.net,
+	deps := drive.MountDeps{
+		Config: n.cfg.mountConfig(), Early: n.earlyMount, ID: n.id, Data: n.data, Log: n.log, Events: n.events,
+		Net:    n.net,
 		Roster: n.roster, Members: n.Membership, Store: n.store, Logs: n.logs, Pool: n.pool, Started: &n.started,
 		Recalls: &drive.Recaller{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
 	}
 	if n.cfg.Cache > 0 {
-		p.Cache = n.cache
+		deps.Cache = n.cache
 	}
 
-	n.mounted, err = drive.OpenMount(p, vfs.Options{
+	n.mounted, err = drive.OpenMount(deps, vfs.Options{
 		Now:          n.cfg.Machine.Now,
 		Committing:   n.cfg.Machine.Committing,
 		Fragmented:   lateBinding{n}.fragmented,

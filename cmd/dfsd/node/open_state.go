@@ -44,10 +44,10 @@ func (n *Node) openState() (err error) {
 		}
 	}
 
-	var rot *recovery.CorruptLogError
-	if errors.As(err, &rot) {
+	var corruptLog *recovery.CorruptLogError
+	if errors.As(err, &corruptLog) {
 		if err = n.withBareState(func(m *state.Machine) error {
-			return n.ownLog.HandleCorruption(m, rot.Err)
+			return n.ownLog.HandleCorruption(m, corruptLog.Err)
 		}); err == nil {
 			err = n.tryOpenState(true)
 		}
@@ -127,7 +127,7 @@ func (n *Node) logOptions() raft.Options {
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	files := n.logOptions()
 	links := linkDelays{n.net, m}
-	rests := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
+	idlePolicy := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
 		May: lateBinding{n}.mayStandBy}
 
 	group, err := raft.Open(lateBinding{n}.followLog(raft.Options{
@@ -152,7 +152,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		DiskNearlyFull: n.data.IsLowOnSpace,
 		Far:            links.isFar,
 		Delays:         links,
-		Rests:          rests,
+		Rests:          idlePolicy,
 		StoresNothing:  func() bool { return n.cfg.NoStore && n.roster.StoresNothing() },
 		Lost:           n.ownLog.Lost.Load(),
 		Readmit:        n.ownLog.RequestReadmission,

@@ -69,33 +69,34 @@ func (n *Node) rebuildState(cause error) error {
 	}
 
 	log, err := raft.SummarizeLog(n.logOptions())
-	rotten := errors.Is(err, fault.Corrupt)
-	if err != nil && !rotten {
+	logCorrupt := errors.Is(err, fault.Corrupt)
+	if err != nil && !logCorrupt {
 		return n.data.AdviseUnreadable("log", err)
 	}
 
 	path := checkpoint.Path(n.data.PartPath(datadir.CheckpointDir))
-	head, unfit := checkpoint.Verify(path, n.data.Cipher)
+	head, checkpointErr := checkpoint.Verify(path, n.data.Cipher)
 	alone := (len(log.Peers) <= 1 && datadir.WasOnlyMember(n.data.Path)) ||
 		(len(log.Peers) == 1 && len(n.data.ReadPeers()) == 0)
-	switch kind := fault.KindOf(unfit); {
+	switch kind := fault.KindOf(checkpointErr); {
 	case kind == fault.NotExist, kind == fault.Corrupt, kind == fault.Refused, kind == fault.Unsupported:
-	case unfit != nil:
-		return n.data.AdviseUnreadable(datadir.CheckpointDir, unfit)
+	case checkpointErr != nil:
+		return n.data.AdviseUnreadable(datadir.CheckpointDir, checkpointErr)
 	case head.Owner != checkpointOwner(n.id):
-		unfit = fault.New("checkpoint", fault.Conflict, "it belongs to %s", head.Owner)
-	case !rotten && (head.Index+1 < log.First || (alone && head.Index > log.Last)):
-		unfit = fault.New("checkpoint", fault.Conflict, "it is of entry %d, and the log has entries %d to %d",
+		checkpointErr = fault.New("checkpoint", fault.Conflict, "it belongs to %s", head.Owner)
+	case !logCorrupt && (head.Index+1 < log.First || (alone && head.Index > log.Last)):
+		checkpointErr = fault.New("checkpoint", fault.Conflict, "it is of entry %d, and the log has entries %d to %d",
 			head.Index, log.First, log.Last)
 	}
 
 	// Without a checkpoint and without other peers, only a log that still begins at entry 1 can rebuild the state.
-	if wholeLog := log.First == 1 && log.Last > 0 && head.Index <= log.Last; unfit != nil && alone && !wholeLog {
+	if wholeLog := log.First == 1 && log.Last > 0 && head.Index <= log.Last; checkpointErr != nil && alone &&
+		!wholeLog {
 		return n.data.BeyondRepairError(
 			"the state cannot be used (%v), nor can its second copy (%v), and no other peer "+
-				"has the metadata", cause, unfit)
+				"has the metadata", cause, checkpointErr)
 	}
-	if cause == errNoState && unfit != nil {
+	if cause == errNoState && checkpointErr != nil {
 		return nil // as on a peer that has just joined
 	}
 
@@ -108,8 +109,9 @@ func (n *Node) rebuildState(cause error) error {
 		n.events.Add("state damaged", "it was put aside, and is rebuilt")
 	}
 
-	if unfit != nil {
-		n.log.Warn("the checkpoint cannot be used; the state comes from the log or from another peer", "err", unfit)
+	if checkpointErr != nil {
+		n.log.Warn("the checkpoint cannot be used; the state comes from the log or from another peer", "err",
+			checkpointErr)
 		return nil
 	}
 	n.log.Warn("the state is rebuilt from the checkpoint", "index", head.Index)

@@ -53,7 +53,7 @@ func (n *Node) waits() (w cluster.Waits) {
 
 // runRound renews this daemon's session, does the regular checks, and reports to the leader.
 func (n *Node) runRound(ctx context.Context) error {
-	if err := n.mounted.RenewSessionIfEnded(ctx, n.lead.repairer.SetSession); err != nil {
+	if err := n.mounted.RenewSessionIfEnded(ctx, n.leader.repairer.SetSession); err != nil {
 		return err
 	}
 	n.mounted.Watch()

@@ -47,15 +47,15 @@ func (n *Node) runToEnd(ctx context.Context) error {
 		err = nil // it was stopped while it waited for the others
 	}
 
-	var misfit *datadir.PartMismatchError
-	if err != nil && !errors.As(err, &misfit) {
+	var mismatch *datadir.PartMismatchError
+	if err != nil && !errors.As(err, &mismatch) {
 		if gone := n.data.CheckInPlace(); gone != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
 			err = gone
 		}
 	}
 
-	if errors.As(err, &misfit) {
+	if errors.As(err, &mismatch) {
 		// Open files cannot be flushed any more: closing them would take forever, and could damage newer data.
 		n.presence.Gossip.Close()
 		return err
@@ -76,7 +76,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	links := stage.New(ctx, fail) // needs nothing
 	defer links.End()
 	links.Run("transport", n.net.Run)
-	links.Run("addresses", func(ctx context.Context) error { return n.location.Run(ctx, n.cfg.Machine.FollowAddrs) })
+	links.Run("addresses", func(ctx context.Context) error { return n.ownAddrs.Run(ctx, n.cfg.Machine.FollowAddrs) })
 	links.Run("beacons", n.BeaconService.Run)
 	links.Run("gossip", n.presence.Gossip.Run)
 	links.Run("block store", n.upkeep.Blocks.Run)
@@ -92,13 +92,13 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	log.Run("histories", n.epochs.Histories.Run)
 	log.Run("rejoin", n.epochs.Follow)
 	log.Run("cache", n.mounted.Driver.Run)
-	log.Run("newcomers", n.introductions.Run)
+	log.Run("newcomers", n.newcomers.Run)
 
 	chores := stage.New(ctx, fail) // needs the log
 	defer chores.End()
 	chores.Run("presence", n.presence.Run)
 	chores.Run("records", n.records.Run)
-	chores.Run("leader's chores", n.lead.run)
+	chores.Run("leader's chores", n.leader.run)
 	chores.Run("jobs", n.runJobs)
 	chores.Run("busiest leads", func(ctx context.Context) error {
 		next := &member.LeaderCandidates{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
@@ -106,7 +106,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	})
 	chores.Run("audit", n.Auditor.Run)
 	chores.Run("activity", n.Observer.RecordActivity)
-	chores.Run("events for all", n.sharer.Run)
+	chores.Run("events for all", n.eventSharer.Run)
 	chores.Run("absences", n.absences.Run)
 	chores.Run("suspensions", n.watchSleep)
 	chores.Run("stalled disks", n.data.Stalls.Run)

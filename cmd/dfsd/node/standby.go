@@ -7,7 +7,7 @@ import (
 
 // mayStandBy implements raft.IdlePolicy.Standby. Pins and watchers must follow each change within a second.
 func (l lateBinding) mayStandBy() (may, eager bool) {
-	n := l.n
+	n := l.node
 	pins, pending := n.Pinner.Pins.Counts()
 	return pending == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs && n.roster.IsDispensable(),
 		pins > 0 || n.IsWatched() || n.mounted.Echoes()
@@ -15,11 +15,11 @@ func (l lateBinding) mayStandBy() (may, eager bool) {
 
 // setStandby passes the log's decision on to the timers and to gossip.
 func (l lateBinding) setStandby(on bool) {
-	l.n.standby.Set(on)
-	l.n.presence.Gossip.SetStandby(on)
+	l.node.standby.Set(on)
+	l.node.presence.Gossip.SetStandby(on)
 }
 
 // linkOnStandby reports whether either end of the link to a peer is on standby.
 func (l lateBinding) linkOnStandby(id cluster.PeerID) bool {
-	return l.n.standby.On() || l.n.presence.Gossip.OnStandby(id)
+	return l.node.standby.On() || l.node.presence.Gossip.OnStandby(id)
 }

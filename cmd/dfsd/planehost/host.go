@@ -55,7 +55,7 @@ type Host struct {
 	local *plane.Local
 	armed chan struct{} // capacity 1: an alarm was added
 
-	slowest func() time.Duration // the measured delay of the cluster
+	slowestDelay func() time.Duration // the measured delay of the cluster
 
 	Worker  workerReport
 	sidecar *control.Client // this machine's sidecar
@@ -102,7 +102,7 @@ var (
 func New(parts Deps) (*Host, error) {
 	p := &Host{Deps: parts, local: plane.NewLocal(), sidecar: control.NewClient(parts.Data.Path),
 		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), freshAt: clock.Boot(),
-		slowest: parts.Net.SlowestDelay}
+		slowestDelay: parts.Net.SlowestDelay}
 	return p, p.readAlarms()
 }
 
@@ -139,21 +139,21 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 func (p *Host) Applied(a state.AppliedEntry) {
 	p.wakeRecorder()
 	for _, c := range a.Changes {
-		what, ok := c.What.(*plane.Change)
+		change, ok := c.What.(*plane.Change)
 		if !ok {
 			continue
 		}
 		p.mu.Lock()
-		for _, id := range what.Disarmed {
+		for _, id := range change.Disarmed {
 			delete(p.alarms, id)
 		}
-		for _, x := range what.Armed {
-			p.alarms[x.ID] = armedAlarm{x, clock.Boot()}
+		for _, alarm := range change.Armed {
+			p.alarms[alarm.ID] = armedAlarm{alarm, clock.Boot()}
 			clock.Wake(p.armed)
 		}
 		p.mu.Unlock()
-		if len(what.Topics) > 0 {
-			p.hub.Publish(what.Topics)
+		if len(change.Topics) > 0 {
+			p.hub.Publish(change.Topics)
 		}
 	}
 }
@@ -175,8 +175,8 @@ func (p *Host) readAlarms() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.alarms = map[uint64]armedAlarm{}
-	for _, x := range alarms {
-		p.alarms[x.ID] = armedAlarm{x, clock.Boot()}
+	for _, alarm := range alarms {
+		p.alarms[alarm.ID] = armedAlarm{alarm, clock.Boot()}
 		clock.Wake(p.armed)
 	}
 	return err

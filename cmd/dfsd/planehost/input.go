@@ -17,7 +17,8 @@ const (
 // describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
 	err = p.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
-		s := localityScan{v: v, held: map[cluster.PeerID]uint64{}, names: inputNamesMax, extents: inputExtentsMax}
+		s := localityScan{view: v, held: map[cluster.PeerID]uint64{}, namesLeft: inputNamesMax,
+			extentsLeft: inputExtentsMax}
 		err := s.scan(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
 		for id, blocks := range s.held {
@@ -33,29 +34,29 @@ func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, 
 
 // localityScan adds up which peers have the blocks of files.
 type localityScan struct {
-	v              *meta.FullView
-	blocks         uint64
-	held           map[cluster.PeerID]uint64
-	names, extents int // number of names that it may still examine
+	view                   *meta.FullView
+	blocks                 uint64
+	held                   map[cluster.PeerID]uint64
+	namesLeft, extentsLeft int // number of names that it may still examine
 }
 
 // scan examines a file, or the contents of a directory, nearest first.
 func (s *localityScan) scan(i meta.Inode) error {
-	for todo := []meta.Inode{i}; len(todo) > 0 && s.extents > 0; todo = todo[1:] {
+	for todo := []meta.Inode{i}; len(todo) > 0 && s.extentsLeft > 0; todo = todo[1:] {
 		switch i := todo[0]; i.Type {
 		case meta.File:
 			if err := s.scanFile(i.Ino); err != nil {
 				return err
 			}
 		case meta.Dir:
-			if s.names == 0 {
+			if s.namesLeft == 0 {
 				continue
 			}
-			entries, err := s.v.List(i.Ino, 0, s.names)
+			entries, err := s.view.List(i.Ino, 0, s.namesLeft)
 			if err != nil {
 				return err
 			}
-			s.names -= len(entries)
+			s.namesLeft -= len(entries)
 			for _, e := range entries {
 				todo = append(todo, e.Inode)
 			}
@@ -65,9 +66,9 @@ func (s *localityScan) scan(i meta.Inode) error {
 }
 
 func (s *localityScan) scanFile(ino meta.Ino) error {
-	m, err := s.v.ExtentsFrom(ino, 0, s.extents)
-	s.extents -= len(m)
-	for _, e := range m {
+	extents, err := s.view.ExtentsFrom(ino, 0, s.extentsLeft)
+	s.extentsLeft -= len(extents)
+	for _, e := range extents {
 		if e.Inline != "" { // every peer has it
 			continue
 		}

@@ -19,22 +19,22 @@ func (p *Host) Metrics() []admin.Metric {
 	}
 
 	v := plane.NewView(r)
-	s, err := v.Schedule()
+	schedule, err := v.Schedule()
 	if err != nil {
 		return nil
 	}
 
 	var out []admin.Metric
-	state := func(name, help, state string, counter bool, n uint64) {
+	addByState := func(name, help, state string, counter bool, n uint64) {
 		out = append(out, admin.Metric{Name: name, Help: help, Counter: counter,
 			Labels: []admin.MetricLabel{{Name: "state", Value: state}}, Value: float64(n)})
 	}
 	const now, ended = "Tasks that wait or run now.", "Tasks that have ended."
-	state("dfs_tasks", now, "pending", false, s.Pending)
-	state("dfs_tasks", now, "running", false, s.Running)
-	state("dfs_tasks_total", ended, "done", true, s.Done)
-	state("dfs_tasks_total", ended, "failed", true, s.Failed)
-	state("dfs_tasks_total", ended, "cancelled", true, s.Canceled)
+	addByState("dfs_tasks", now, "pending", false, schedule.Pending)
+	addByState("dfs_tasks", now, "running", false, schedule.Running)
+	addByState("dfs_tasks_total", ended, "done", true, schedule.Done)
+	addByState("dfs_tasks_total", ended, "failed", true, schedule.Failed)
+	addByState("dfs_tasks_total", ended, "cancelled", true, schedule.Canceled)
 
 	queues, _ := v.Queues() // without them the rest still counts
 	for _, q := range queues[:min(len(queues), queueSeriesMax)] {

@@ -19,7 +19,7 @@ const (
 
 // scaleTimeout lengthens a time of a session. These times are made for twice the usual delay.
 func (p *Host) scaleTimeout(d time.Duration) time.Duration {
-	return min(latency.ScaleTimeout(d, p.slowest()/2), plane.TTLMax)
+	return min(latency.ScaleTimeout(d, p.slowestDelay()/2), plane.TTLMax)
 }
 
 // isMachineSession reports whether id is a session that a machine renews.
@@ -48,9 +48,9 @@ func (p *Host) adaptToDelay(op plane.Op) plane.Op {
 }
 
 // awaitsRenewal reports whether an expired alarm belongs to a machine's session whose renewal may still be on its way.
-// This peer has led without a pause for the time "led". Ending a session later is always safe.
-func (p *Host) awaitsRenewal(a armedAlarm, now, led time.Duration) bool {
+// This peer has led without a pause for the time "leadingFor". Ending a session later is always safe.
+func (p *Host) awaitsRenewal(a armedAlarm, now, leadingFor time.Duration) bool {
 	overdue := now - a.since - time.Duration(a.After)
-	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || led < p.scaleTimeout(renewalGrace)) &&
+	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || leadingFor < p.scaleTimeout(renewalGrace)) &&
 		p.isMachineSession(a.ID)
 }

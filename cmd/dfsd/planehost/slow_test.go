@@ -29,7 +29,7 @@ func hostWithSession(t *testing.T, format uint32, delay time.Duration, home stri
 		}
 	}
 	p = &Host{Deps: Deps{State: &statelog.Client{Machine: l.Machine()}}}
-	p.slowest = func() time.Duration { return delay }
+	p.slowestDelay = func() time.Duration { return delay }
 	if err := p.readAlarms(); err != nil || len(p.alarms) != 1 {
 		t.Fatalf("%d alarms (%v)", len(p.alarms), err)
 	}

@@ -49,21 +49,21 @@ func (p *Host) ReportWhileIdle(ctx context.Context, w plane.Report) error {
 func (p *Host) workerReports() (reports []plane.Report) {
 	hints := p.Roster.AllHints()
 	for _, m := range p.Roster.View().Peers {
-		w := hints[m.ID].Work
+		work := hints[m.ID].Work
 		if m.ID == p.ID.ID() {
-			gossiped := w.Busy // to the other peers, whose plans should agree with this peer's
-			w = p.Worker.Work()
-			w.Busy = gossiped
+			gossiped := work.Busy // to the other peers, whose plans should agree with this peer's
+			work = p.Worker.Work()
+			work.Busy = gossiped
 		}
 		if m.State == cluster.Draining {
-			w.Room = 0
+			work.Room = 0
 		}
 		if m.Role != cluster.Admin {
-			w.Runtimes |= plane.RootSquashed
+			work.Runtimes |= plane.RootSquashed
 		}
 		reports = append(reports, plane.Report{Peer: m.Name, Available: m.Available() && m.State == cluster.Alive &&
-			w.Slots > 0 && m.Role <= cluster.User,
-			Slots: w.Slots, Capacity: w.Room, OtherLoad: w.Busy, Memory: w.Memory, Runtimes: w.Runtimes})
+			work.Slots > 0 && m.Role <= cluster.User,
+			Slots: work.Slots, Capacity: work.Room, OtherLoad: work.Busy, Memory: work.Memory, Runtimes: work.Runtimes})
 	}
 	slices.SortFunc(reports, func(a, b plane.Report) int { return cmp.Compare(a.Peer, b.Peer) })
 	return reports

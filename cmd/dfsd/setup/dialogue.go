@@ -27,7 +27,7 @@ type dialogue struct {
 	tty         *os.File // nil: nobody is asked
 	dryRun      bool
 	flags       map[*question]string
-	used        map[*question]bool
+	usedFlags   map[*question]bool
 }
 
 var _ answerer = (*dialogue)(nil)
@@ -35,7 +35,7 @@ var _ answerer = (*dialogue)(nil)
 // newDialogue parses all flags, so that a wrong one stops setup before its first change.
 func newDialogue(c *cobra.Command) (*dialogue, error) {
 	d := &dialogue{ctx: c.Context(), out: c.OutOrStdout(), errOut: c.ErrOrStderr(), flags: map[*question]string{},
-		used: map[*question]bool{}}
+		usedFlags: map[*question]bool{}}
 	d.dryRun, _ = c.Flags().GetBool("dry-run")
 	unattended, _ := c.Flags().GetBool("yes")
 	if in, ok := c.InOrStdin().(*os.File); ok && cli.IsTerminal(in) && !unattended {
@@ -90,7 +90,7 @@ func readSecret(name string, in io.Reader) (string, error) {
 func (d *dialogue) isInteractive() bool { return d.tty != nil }
 
 func (d *dialogue) flagAnswer(q *question) string {
-	d.used[q] = true
+	d.usedFlags[q] = true
 	return d.flags[q]
 }
 
@@ -189,7 +189,7 @@ func (d *dialogue) confirm() error {
 
 func (d *dialogue) warnOfUnusedFlags() {
 	for _, q := range questions {
-		if d.flags[q] != "" && !d.used[q] {
+		if d.flags[q] != "" && !d.usedFlags[q] {
 			fmt.Fprintf(d.errOut, "note: --%s had no effect, because its question does not arise here\n", q.flag)
 		}
 	}

@@ -10,22 +10,23 @@ import (
 // A directory service, such as LDAP, need not list its users and groups. So setup looks up the names that it is given.
 
 // findPerson returns an account that /etc/passwd lacks.
-func (s *machineState) findPerson(name string) (a localAccount, ok bool) {
+func (s *machineState) findPerson(name string) (account localAccount, ok bool) {
 	if !s.hasDirectory {
-		return a, false
+		return account, false
 	}
 	u, err := nss.Lookup(name)
 	if err != nil {
-		return a, false
+		return account, false
 	}
-	a = localAccount{name: u.Username, folder: u.Username, uid: parseID(u.Uid), gid: parseID(u.Gid), unlisted: true}
+	account = localAccount{name: u.Username, folder: u.Username, uid: parseID(u.Uid), gid: parseID(u.Gid),
+		unlisted: true}
 	gids, _ := nss.GroupIDs(u) // at worst, setup adds the person to a group again
 	for _, gid := range gids {
-		a.groups = append(a.groups, parseID(gid))
+		account.groups = append(account.groups, parseID(gid))
 	}
 	const firstPerson, nobody = 1000, 65534
-	return a, a.uid >= firstPerson && a.uid != nobody && !strings.HasPrefix(a.folder, ".") &&
-		!strings.Contains(a.folder, "/")
+	return account, account.uid >= firstPerson && account.uid != nobody && !strings.HasPrefix(account.folder, ".") &&
+		!strings.Contains(account.folder, "/")
 }
 
 // findGroup returns the number of a group.

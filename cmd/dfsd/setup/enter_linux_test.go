@@ -19,7 +19,7 @@ import (
 // play returns the screen and the first plan of a person who types some lines, and then only Enter.
 func play(t *testing.T, s machineState, flags map[*question]string, typed ...string) (*planner, string) {
 	var out strings.Builder
-	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flags: flags, used: map[*question]bool{},
+	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flags: flags, usedFlags: map[*question]bool{},
 		tty: typing(t, typed)})
 	steps, err := p.plan(s)
 	return p, fmt.Sprint(&out, steps, err)
@@ -59,7 +59,7 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 		"a desktop is off":   {away(no, admin.BackupGood), ""},
 		"for too long":       {away(no, admin.BackupOverdue), run},
 		"it was reinstalled": {func(s *machineState) { away(no, admin.BackupGood)(s); s.host = "server.home" }, run},
-		"the disk is empty":  {func(s *machineState) { left(s); s.inUse = noRuns }, ""},
+		"the disk is empty":  {func(s *machineState) { left(s); s.repositoryInUse = noRuns }, ""},
 		"on a laptop":        {func(s *machineState) { left(s); s.settings["no-store"] = yes }, ""},
 	} {
 		for _, joins := range []string{"", yes} {
@@ -84,13 +84,13 @@ func TestEnterGoesOnWithKeptData(t *testing.T) {
 		{"/media/ann/disk/a", "", "nothing"},
 	} {
 		s := settled()
-		s.member = false
+		s.isMember = false
 		s.running = false
 		s.data = "nothing"
 		s.oldDataDirs = strings.Fields(c.kept)
 		p, screen := play(t, s, nil, strings.Fields(c.typed)...)
 		got := p.data
-		if p.creates {
+		if p.createsDrive {
 			got = "new"
 		}
 		if got != c.want {
@@ -138,13 +138,13 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 		}
 	}
 	s := settled()
-	s.member = false
+	s.isMember = false
 	s.running = false
 	s.data = ""
 	s.oldDataDirs = []string{"/media/ann/stick"}
-	s.untrusted = s.oldDataDirs
+	s.untrustedDirs = s.oldDataDirs
 	for _, typed := range []string{"", s.oldDataDirs[0]} {
-		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.data != typed || p.creates {
+		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.data != typed || p.createsDrive {
 			t.Errorf("after %q:\n%s", typed, screen)
 		}
 	}

@@ -17,32 +17,32 @@ const interruptTimeout = 30 * time.Second
 
 // execute runs steps until one fails.
 func execute(ctx context.Context, d *dialogue, steps []planStep) error {
-	for i, s := range steps {
-		if i == 0 || s.reason != steps[i-1].reason {
-			d.printLine("\n# %s", s.reason)
+	for i, step := range steps {
+		if i == 0 || step.reason != steps[i-1].reason {
+			d.printLine("\n# %s", step.reason)
 		}
 
-		d.printLine("$ %s", s)
-		cmd := exec.CommandContext(ctx, findProgram(s.args[0]), s.args[1:]...)
+		d.printLine("$ %s", step)
+		cmd := exec.CommandContext(ctx, findProgram(step.args[0]), step.args[1:]...)
 		cmd.Stdout = d.out
 		cmd.Stderr = d.errOut
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 		cmd.WaitDelay = interruptTimeout
-		if s.secret != "" {
-			cmd.Stdin = strings.NewReader(s.secret + "\n")
-		} else if s.readsTerminal && d.isInteractive() {
+		if step.secret != "" {
+			cmd.Stdin = strings.NewReader(step.secret + "\n")
+		} else if step.readsTerminal && d.isInteractive() {
 			cmd.Stdin = d.tty
 		}
 		// A backup names its drive, and restic's variables may be relative.
-		if s.args[0] == "dfsctl" && !s.readsTerminal {
+		if step.args[0] == "dfsctl" && !step.readsTerminal {
 			cmd.Dir = "/" // inside another drive, dfsctl would choose that one
 		}
 
 		switch err := cmd.Run(); {
 		case err != nil && !clock.Sleep(ctx, time.Second): // Ctrl-C may have reached the command first
 			return stoppedError("interrupted", exitInterrupted)
-		case err != nil && !s.optional:
-			return fmt.Errorf("setup: stopped at \"%s\": %v", s, err)
+		case err != nil && !step.optional:
+			return fmt.Errorf("setup: stopped at \"%s\": %v", step, err)
 		}
 	}
 	return nil

@@ -33,7 +33,7 @@ func typing(t *testing.T, lines []string) *os.File {
 
 func TestMachinesAndTheirLoss(t *testing.T) {
 	fresh := func(s *machineState) {
-		s.member = false
+		s.isMember = false
 		s.running = false
 		s.lingers = true
 		s.data = "/var/lib/dfs"
@@ -86,8 +86,8 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		}
 		checkEnter(t, name, s)
 		var out strings.Builder
-		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}}
-		if !s.member {
+		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}}
+		if !s.isMember {
 			d.flags = map[*question]string{tokenQuestion: "SECRET"}
 		}
 		if c.typed != script {
@@ -149,9 +149,9 @@ func TestOnlyBadNewsAndTestsRing(t *testing.T) {
 func TestALaptopPromisesNoReportOfTheServer(t *testing.T) {
 	for kind, want := range map[string]string{laptop: "does not report a dead server", sometimesOff: "each reports"} {
 		var out strings.Builder
-		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
-		p.joins = true
-		p.kind = kind
+		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, tty: typing(t, nil)})
+		p.joinsDrive = true
+		p.machineKind = kind
 		p.planAlert()
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %s", kind, &out)

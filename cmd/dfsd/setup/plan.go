@@ -55,15 +55,15 @@ type planner struct {
 	needsReread bool  // the steps change the state on which the next topic depends
 	err         error // the first one; later questions are not asked
 
-	creates, joins bool // in this run; otherwise all defaults are the present values
-	people         []localAccount
-	group          string   // of the shared folder; "": none
-	completes      bool     // the people get the folders and the membership that they lack
-	unmapped       bool     // accounts of this machine have wrong numbers on the drive
-	kind           string   // of this machine; "": not yet asked
-	lost           []string // the members that the user has given up
-	rejoining      []string // the others that answer, during a recovery
-	answers        map[*question]string
+	createsDrive, joinsDrive bool // in this run; otherwise all defaults are the present values
+	people                   []localAccount
+	group                    string   // of the shared folder; "": none
+	completesPeople          bool     // the people get the folders and the membership that they lack
+	unmapped                 bool     // accounts of this machine have wrong numbers on the drive
+	machineKind              string   // of this machine; "": not yet asked
+	lostPeers                []string // the members that the user has given up
+	rejoining                []string // the others that answer, during a recovery
+	answers                  map[*question]string
 
 	switchesDrive bool   // this run puts an old drive aside, and keeps its data directory
 	oldMount      string // of that drive
@@ -99,7 +99,7 @@ func (p *planner) ask(q prompt) (text string, explicit bool) {
 	if p.err != nil {
 		return "", false
 	}
-	if explicit || p.creates || p.joins {
+	if explicit || p.createsDrive || p.joinsDrive {
 		p.answers[q.question] = text
 	}
 	return text, explicit
@@ -107,7 +107,7 @@ func (p *planner) ask(q prompt) (text string, explicit bool) {
 
 // adoptsChoices reports whether this run takes the drive's choices as they are, because it only adds or replaces a
 // machine.
-func (p *planner) adoptsChoices() bool { return p.joins || len(p.lost) > 0 }
+func (p *planner) adoptsChoices() bool { return p.joinsDrive || len(p.lostPeers) > 0 }
 
 // askUnlessKnown is ask, but takes the default if the drive knows the answer, and no flag gives another.
 func (p *planner) askUnlessKnown(known bool, q prompt) (text string, explicit bool) {
@@ -138,7 +138,7 @@ func (p *planner) drivePath(name string) string { return path.Join(p.mount, name
 
 // requireProgram returns an error if a program is not installed.
 func (p *planner) requireProgram(program string) error {
-	if slices.Contains(p.missing, program) {
+	if slices.Contains(p.missingPrograms, program) {
 		return invalidError("this needs the package %s; answer none, install it, and run setup again", program)
 	}
 	return nil
@@ -148,7 +148,7 @@ func (p *planner) requireProgram(program string) error {
 // find an existing drive, and so have other defaults.
 func (p *planner) resumeCommand() string {
 	args := slices.Concat([]string{"dfsd", "setup"}, p.dataFlag)
-	if p.root {
+	if p.isRoot {
 		args = slices.Insert(args, 0, "sudo")
 	}
 	for _, q := range questions {

@@ -43,7 +43,7 @@ func (s *machineState) readOldDrive(ctx context.Context, client *admin.Client) {
 
 // planStandstill precedes all topics, because they need a drive that works.
 func (p *planner) planStandstill() {
-	stopped := p.recovery != nil || (p.member && !p.running)
+	stopped := p.recovery != nil || (p.isMember && !p.running)
 	switch {
 	case p.removed:
 		p.printLine("\nThis machine is no longer a member of its drive. It can join anew.")

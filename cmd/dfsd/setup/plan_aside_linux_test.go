@@ -26,7 +26,7 @@ func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
 			s.unsent = &admin.UnsentFiles{Paths: []string{"/ann/letter"}, Files: 1}
 			c.change(&s)
 			var out strings.Builder
-			d := &dialogue{ctx: t.Context(), out: &out, flags: c.flags, used: map[*question]bool{}}
+			d := &dialogue{ctx: t.Context(), out: &out, flags: c.flags, usedFlags: map[*question]bool{}}
 			if typed != "--yes" {
 				d.tty = typing(t, strings.Split(typed, ","))
 			}

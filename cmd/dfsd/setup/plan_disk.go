@@ -75,7 +75,7 @@ func (s *machineState) readDataDirChoices() {
 	s.checkData = checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
 	s.oldDataDirs = findOldDataDirs(mounts, "/srv")
-	s.untrusted = slices.DeleteFunc(slices.Clone(s.oldDataDirs), func(data string) bool {
+	s.untrustedDirs = slices.DeleteFunc(slices.Clone(s.oldDataDirs), func(data string) bool {
 		return !mayBePlanted(mounts, data)
 	})
 	for _, point := range furtherDisks(mounts, peerconf.ResolveMountPoint(s.data)) {
@@ -111,17 +111,17 @@ func (p *planner) chooseDisk() {
 	if len(p.dataDirChoices) == 1 && p.checkData(usual, false) == nil {
 		return
 	}
-	for _, x := range p.dataDirChoices {
-		text += fmt.Sprintf("  %s (%s free)\n", x.data, cluster.FormatBytes(x.free))
-		if err := p.checkData(x.data, false); err != nil { // it may have the drive that the user takes for lost
+	for _, choice := range p.dataDirChoices {
+		text += fmt.Sprintf("  %s (%s free)\n", choice.data, cluster.FormatBytes(choice.free))
+		if err := p.checkData(choice.data, false); err != nil { // it may have the drive that the user takes for lost
 			text += "    " + strings.TrimPrefix(fault.Text(err), "setup: ") + "\n"
 		}
 	}
 
 	p.ask(prompt{diskQuestion, text + "Where should this machine store the data?", usual, func(data string) error {
 		p.data = data
-		if slices.ContainsFunc(p.dataDirChoices, func(x dataDirChoice) bool {
-			return x.data == filepath.Join(data, dataFolder)
+		if slices.ContainsFunc(p.dataDirChoices, func(choice dataDirChoice) bool {
+			return choice.data == filepath.Join(data, dataFolder)
 		}) {
 			p.data = filepath.Join(data, dataFolder)
 		}

@@ -47,10 +47,11 @@ func (s machineState) currentKind() string {
 
 // chooseKind reports whether the answer was explicit. A script changes votes and storing only by its flags.
 func (p *planner) chooseKind(usual string) (explicit bool) {
-	p.kind = keep
+	p.machineKind = keep
 	if p.flagAnswer(kindQuestion) != "" || p.isInteractive() {
-		p.kind, explicit = p.ask(prompt{kindQuestion, "The machines that are always on keep the drive going for the " +
-			"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
+		p.machineKind, explicit = p.ask(prompt{kindQuestion,
+			"The machines that are always on keep the drive going for the " +
+				"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
 	}
 	return explicit
 }
@@ -58,22 +59,22 @@ func (p *planner) chooseKind(usual string) (explicit bool) {
 // kindFlags asks a new machine for its kind, and returns the flags of its first start. So a machine that may go off
 // never holds a vote that the others need, even if setup ends early.
 func (p *planner) kindFlags() []string {
-	if p.joins {
+	if p.joinsDrive {
 		p.chooseKind(sometimesOff)
 	} else {
 		p.chooseKind(alwaysOn)
 	}
 	flags := []string{"--vote", no}
 	switch {
-	case p.kind == keep:
+	case p.machineKind == keep:
 		return nil
-	case p.kind == alwaysOn && p.settings["zone"] == "":
+	case p.machineKind == alwaysOn && p.settings["zone"] == "":
 		flags = []string{"--vote", yes, "--zone", p.host}
-	case p.kind == alwaysOn:
+	case p.machineKind == alwaysOn:
 		flags = []string{"--vote", yes}
-	case p.kind == sometimesOff && p.creates:
+	case p.machineKind == sometimesOff && p.createsDrive:
 		flags = []string{"--vote", "spare"}
-	case p.kind == laptop && p.joins:
+	case p.machineKind == laptop && p.joinsDrive:
 		return append(flags, "--no-store")
 	}
 	if p.joining && human.IsOn(p.settings["no-store"]) { // from an earlier answer
@@ -88,29 +89,29 @@ func (p *planner) planKind() {
 	if !p.running || self.Far != nil {
 		return
 	}
-	if p.kind == "" && len(p.lost) > 0 && p.currentKind() != keep && p.flagAnswer(kindQuestion) == "" {
+	if p.machineKind == "" && len(p.lostPeers) > 0 && p.currentKind() != keep && p.flagAnswer(kindQuestion) == "" {
 		return
 	}
-	if (p.kind == "" && !p.chooseKind(p.currentKind())) || p.kind == keep {
+	if (p.machineKind == "" && !p.chooseKind(p.currentKind())) || p.machineKind == keep {
 		return
 	}
 
 	vote := no
 	stores := true
 	zone := self.Zone
-	if p.kind == alwaysOn {
+	if p.machineKind == alwaysOn {
 		// a witness stays one
 		vote = yes
 		stores = !self.NoStore || self.Vote != yes
-	} else if p.kind == laptop {
+	} else if p.machineKind == laptop {
 		stores = p.laptopStores()
 	} else if p.flagAnswer(spareQuestion) != no && (self.Vote == "spare" || len(p.otherPeers(countsAsVoter)) == 0) {
 		vote = "spare"
 	}
 
-	if p.kind == alwaysOn && zone == "" {
+	if p.machineKind == alwaysOn && zone == "" {
 		zone = p.host
-	} else if p.kind != alwaysOn && self.Vote == yes && zone == p.host {
+	} else if p.machineKind != alwaysOn && self.Vote == yes && zone == p.host {
 		p.addStep("share a zone with the machines that go off", "dfsd", "config", "unset", "zone")
 	}
 
@@ -132,7 +133,7 @@ func (p *planner) planKind() {
 
 // planWindows offers the setting inotify on the machines at which people sit.
 func (p *planner) planWindows() {
-	personal := (p.kind == sometimesOff || p.kind == laptop) && len(p.lost) == 0
+	personal := (p.machineKind == sometimesOff || p.machineKind == laptop) && len(p.lostPeers) == 0
 	if p.mount == "" || (!personal && p.flagAnswer(windowsQuestion) == "") {
 		return
 	}
@@ -150,7 +151,7 @@ func (p *planner) planWindows() {
 
 // planReadable offers when-cut-off read to a new desktop with copies. During an outage, a lock can prevent that change.
 func (p *planner) planReadable() {
-	newDesktop := p.joins && p.kind == sometimesOff
+	newDesktop := p.joinsDrive && p.machineKind == sometimesOff
 	if p.mount == "" || (!newDesktop && p.flagAnswer(readableQuestion) == "") {
 		return
 	}
@@ -174,7 +175,7 @@ func (p *planner) laptopStores() bool {
 	case others == 0:
 		return true
 	case others < max(usualCopies, p.status.Cluster.Copies):
-		return p.askYesNo(storeQuestion, switchText(p.joins || !p.self().NoStore),
+		return p.askYesNo(storeQuestion, switchText(p.joinsDrive || !p.self().NoStore),
 			"Without this machine, files have fewer copies: only %d."+question, others)
 	case !p.self().NoStore:
 		return p.askYesNo(storeQuestion, yes, "Without this machine, no folder can have more than %d copies or shards."+
@@ -183,16 +184,16 @@ func (p *planner) laptopStores() bool {
 	return p.flagAnswer(storeQuestion) == yes
 }
 
-func storesAtOnce(x admin.PeerStatus) bool { return !x.NoStore && x.Far == nil }
+func storesAtOnce(peer admin.PeerStatus) bool { return !peer.NoStore && peer.Far == nil }
 
-func countsAsVoter(x admin.PeerStatus) bool {
-	return x.Role == "admin" && (x.Vote == yes || (x.Vote == "auto" && storesAtOnce(x)))
+func countsAsVoter(peer admin.PeerStatus) bool {
+	return peer.Role == "admin" && (peer.Vote == yes || (peer.Vote == "auto" && storesAtOnce(peer)))
 }
 
 // otherPeers returns the other members that match, without those that the user has given up.
 func (p *planner) otherPeers(match func(admin.PeerStatus) bool) []admin.PeerStatus {
-	return slices.DeleteFunc(slices.Clone(p.status.Peers), func(x admin.PeerStatus) bool {
-		return x.ID == p.status.Self.ID || slices.Contains(p.lost, x.Name) || !match(x)
+	return slices.DeleteFunc(slices.Clone(p.status.Peers), func(peer admin.PeerStatus) bool {
+		return peer.ID == p.status.Self.ID || slices.Contains(p.lostPeers, peer.Name) || !match(peer)
 	})
 }
 
@@ -201,13 +202,13 @@ func (p *planner) otherPeers(match func(admin.PeerStatus) bool) []admin.PeerStat
 func (s machineState) undeclaredPeers() (names []string) {
 	storing := 0
 	declared := false
-	for _, x := range s.status.Peers {
-		if storesAtOnce(x) {
+	for _, peer := range s.status.Peers {
+		if storesAtOnce(peer) {
 			storing++
 		}
-		declared = declared || x.Vote != "auto"
-		if x.Vote == "auto" && countsAsVoter(x) {
-			names = append(names, x.Name)
+		declared = declared || peer.Vote != "auto"
+		if peer.Vote == "auto" && countsAsVoter(peer) {
+			names = append(names, peer.Name)
 		}
 	}
 	if storing <= usualCopies || !declared {

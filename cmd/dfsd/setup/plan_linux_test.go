@@ -12,9 +12,10 @@ import (
 
 // settled is the desktop of a family whose setup is complete, with other values than the usual ones.
 func settled() machineState {
-	s := machineState{root: true, mount: "/dfs", member: true, running: true, hasPassword: true, snapshots: "weekly=9",
-		settings: map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
-		shared:   &sharedGroup{"home", 3000},
+	s := machineState{isRoot: true, mount: "/dfs", isMember: true, running: true, hasPassword: true,
+		snapshotSchedule: "weekly=9",
+		settings:         map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
+		shared:           &sharedGroup{"home", 3000},
 		folders: map[string]folderInfo{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
 			trashFolder: {isDir: true}, ".Trash/1000": {uid: 1000}},
 		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
@@ -68,13 +69,13 @@ func TestPlans(t *testing.T) {
 		"a new backup removes nothing": {nil, flags{backupQuestion: "/my disk"},
 			"dfsctl backup run /dfs --to '/my disk' --every 24h --at 03:00 --keep forever"},
 		"no restic": {func(s *machineState) {
-			s.missing = []string{"restic"}
+			s.missingPrograms = []string{"restic"}
 		}, flags{backupQuestion: "/b"}, "error: restic"},
 		"a new alert": {nil, flags{alertQuestion: "call SECRET"}, "dfsd config set on-event -; dfsctl events test"},
 		"switching off": {nil, flags{spareQuestion: no, tasksQuestion: no, alertQuestion: none, backupQuestion: none},
 			"dfsd config set vote auto; dfsd config unset task-group; dfsd config unset on-event"},
 		"a token": {func(s *machineState) {
-			s.member = false
+			s.isMember = false
 			s.running = false
 			s.lingers = true
 		},
@@ -86,7 +87,7 @@ func TestPlans(t *testing.T) {
 		}
 		checkEnter(t, name, s)
 
-		p := newPlanner(&dialogue{out: io.Discard, flags: c.flags, used: map[*question]bool{}})
+		p := newPlanner(&dialogue{out: io.Discard, flags: c.flags, usedFlags: map[*question]bool{}})
 		steps, err := p.plan(s)
 		var commands []string
 		for _, s := range steps {
@@ -107,7 +108,7 @@ func TestPlans(t *testing.T) {
 func TestPlansNameTheirCosts(t *testing.T) {
 	var out strings.Builder
 	s := settled()
-	d := &dialogue{out: &out, flags: map[*question]string{backupKeepQuestion: "3"}, used: map[*question]bool{}}
+	d := &dialogue{out: &out, flags: map[*question]string{backupKeepQuestion: "3"}, usedFlags: map[*question]bool{}}
 	s.folders["ann"] = folderInfo{true, 1000, 1000, true}
 	steps, err := newPlanner(d).plan(s)
 	d.showPlan(steps, true)

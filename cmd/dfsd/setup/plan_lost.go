@@ -29,9 +29,9 @@ var (
 // awaitDrive reads the status once the drive works. It returns earlier, and sets s.recovery, if a person must decide on
 // a recovery or a rejoin.
 func (s *machineState) awaitDrive(ctx context.Context, client *admin.Client) (err error) {
-	follows := false // the daemon restarts, because it rejoins by itself
+	rejoinsByItself := false // the daemon restarts, because it rejoins by itself
 	for began := time.Now(); ; {
-		unready := client.Wait(ctx, "ready", "", compareAfter)
+		readyErr := client.Wait(ctx, "ready", "", compareAfter)
 		s.status, err = client.Status(ctx)
 		if s.status.Self.Removed {
 			return nil
@@ -43,18 +43,18 @@ func (s *machineState) awaitDrive(ctx context.Context, client *admin.Client) (er
 			s.rejoin = &rejoin
 			return nil
 		}
-		if unready == nil {
+		if readyErr == nil {
 			return err
 		}
 
-		follows = follows || rejoin.Recovered
+		rejoinsByItself = rejoinsByItself || rejoin.Recovered
 		next := s.status.Self.Next
 		overdue := time.Since(began) >= suspectAfter
 		switch r, err := client.Recover(ctx, false); {
-		case err != nil || follows:
+		case err != nil || rejoinsByItself:
 		case r.Rival != "" || len(r.Different) > 0:
 			if overdue {
-				return cli.Hint(unready, "%s", cmp.Or(next, "dfsctl status"))
+				return cli.Hint(readyErr, "%s", cmp.Or(next, "dfsctl status"))
 			}
 		case len(s.missingVoters(r)) > 0 && (r.Newest != "" || (overdue && r.Refused == "" && !r.Unread)):
 			s.recovery = &r
@@ -63,32 +63,32 @@ func (s *machineState) awaitDrive(ctx context.Context, client *admin.Client) (er
 			next = r.Next
 		}
 
-		failed := fault.KindOf(unready) != fault.Timeout && overdue && !follows
+		failed := fault.KindOf(readyErr) != fault.Timeout && overdue && !rejoinsByItself
 		if failed || time.Since(began) > readyTimeout || !clock.Sleep(ctx, pollInterval) {
-			return cli.Hint(unready, "%s; run setup again when the drive works", cmp.Or(next, "dfsctl status"))
+			return cli.Hint(readyErr, "%s; run setup again when the drive works", cmp.Or(next, "dfsctl status"))
 		}
 	}
 }
 
 func (s machineState) missingVoters(r admin.Recovery) (names []string) {
-	for _, x := range s.status.Peers {
-		if x.Voter && slices.Contains(r.Unreachable, x.Name) {
-			names = append(names, x.Name)
+	for _, peer := range s.status.Peers {
+		if peer.Voter && slices.Contains(r.Unreachable, peer.Name) {
+			names = append(names, peer.Name)
 		}
 	}
 	return names
 }
 
 // mayBeLost reports whether a machine is away that keeps the drive going. Without a server, the spares do that.
-func mayBeLost(x admin.PeerStatus) bool {
-	return x.State == cluster.Dead.String() && (countsAsVoter(x) || x.Vote == "spare")
+func mayBeLost(peer admin.PeerStatus) bool {
+	return peer.State == cluster.Dead.String() && (countsAsVoter(peer) || peer.Vote == "spare")
 }
 
 // readAbsent previews the removal of each machine that may be lost.
 func (s *machineState) readAbsent(ctx context.Context, client *admin.Client) error {
-	for _, x := range s.status.Peers {
-		if x.ID != s.status.Self.ID && mayBeLost(x) {
-			r, err := client.RemovePeer(ctx, admin.RemoveAsk{Peer: x.ID, DryRun: true})
+	for _, peer := range s.status.Peers {
+		if peer.ID != s.status.Self.ID && mayBeLost(peer) {
+			r, err := client.RemovePeer(ctx, admin.RemoveAsk{Peer: peer.ID, DryRun: true})
 			if err != nil {
 				return err
 			}
@@ -105,7 +105,7 @@ func (p *planner) planRecovery() {
 		return
 	}
 
-	r := p.recovery
+	recovery := p.recovery
 	missing := p.missingVoters(*p.recovery)
 	names := strings.Join(missing, " and ")
 	refuse := func(next string) {
@@ -114,20 +114,20 @@ func (p *planner) planRecovery() {
 	}
 
 	p.printLine("\nThe drive has stopped. First try to start %s, and check the network: then nothing is lost.", names)
-	if newest := p.otherPeers(func(x admin.PeerStatus) bool { return x.Name == r.Newest }); len(newest) > 0 {
-		x := newest[0]
+	if newest := p.otherPeers(func(x admin.PeerStatus) bool { return x.Name == recovery.Newest }); len(newest) > 0 {
+		peer := newest[0]
 		p.printLine("%s has the newest state of the drive, so a recovery must begin there. Leave this machine on.",
-			x.Name)
-		if x.Role == "admin" {
-			refuse("run dfsd setup on " + x.Name)
+			peer.Name)
+		if peer.Role == "admin" {
+			refuse("run dfsd setup on " + peer.Name)
 		} else {
-			refuse("run dfsctl cluster recover on " + x.Name + ", and then dfsd setup here")
+			refuse("run dfsctl cluster recover on " + peer.Name + ", and then dfsd setup here")
 		}
 		return
 	}
 
 	if p.self().Role != "admin" || !slices.ContainsFunc(p.status.Peers, func(x admin.PeerStatus) bool {
-		return !x.NoStore && !slices.Contains(r.Unreachable, x.Name)
+		return !x.NoStore && !slices.Contains(recovery.Unreachable, x.Name)
 	}) {
 		p.printLine("This machine cannot recover it alone. If another one has survived, run setup there.")
 		if !p.offerAside() {
@@ -137,23 +137,23 @@ func (p *planner) planRecovery() {
 	}
 
 	since := "this machine last heard of them"
-	if r.Written != nil {
-		since = r.Written.Local().Format(time.DateTime)
+	if recovery.Written != nil {
+		since = recovery.Written.Local().Format(time.DateTime)
 	}
-	if len(r.Survivors) > 0 {
+	if len(recovery.Survivors) > 0 {
 		p.printLine("No other machine that answers has a newer state of the drive.")
 	}
 	p.printLine("This machine can restart the drive. Changes that others have made since %s would be lost.", since)
-	if text := r.Warning(); text != "" {
+	if text := recovery.Warning(); text != "" {
 		p.printLine("%s.", text)
 	}
-	p.printLoss(r.LostBytes, r.Files)
+	p.printLoss(recovery.LostBytes, recovery.Files)
 	p.printBackupNote()
-	for _, x := range p.otherPeers(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
-		if slices.Contains(r.Unreachable, x.Name) {
-			p.printLine("%s does not answer either. Start it first, because it may have newer changes.", x.Name)
+	for _, peer := range p.otherPeers(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
+		if slices.Contains(recovery.Unreachable, peer.Name) {
+			p.printLine("%s does not answer either. Start it first, because it may have newer changes.", peer.Name)
 		} else {
-			p.rejoining = append(p.rejoining, x.Name)
+			p.rejoining = append(p.rejoining, peer.Name)
 		}
 	}
 
@@ -172,11 +172,11 @@ func (p *planner) planRecovery() {
 
 // planAbsent finds a lost machine beside a drive that works, as with three voters or after an interrupted recovery.
 func (p *planner) planAbsent() {
-	for _, r := range p.absent {
-		if p.isInteractive() && !p.joins && !slices.Contains(p.lost, r.Name) {
-			p.printLine("\n%s is away. First try to start it, and check the network.", r.Name)
-			p.printLoss(r.LostBytes, r.Files)
-			p.askGiveUp(r.Name)
+	for _, removal := range p.absent {
+		if p.isInteractive() && !p.joinsDrive && !slices.Contains(p.lostPeers, removal.Name) {
+			p.printLine("\n%s is away. First try to start it, and check the network.", removal.Name)
+			p.printLoss(removal.LostBytes, removal.Files)
+			p.askGiveUp(removal.Name)
 		}
 	}
 }
@@ -208,35 +208,36 @@ func (p *planner) askGiveUp(name string) bool {
 	if !typed || text != name {
 		return false
 	}
-	p.lost = append(p.lost, name)
+	p.lostPeers = append(p.lostPeers, name)
 	return true
 }
 
 // planRemoval is the last topic, because a member can still rejoin.
 func (p *planner) planRemoval() {
 	atRisk := slices.DeleteFunc(slices.Clone(p.absent), func(r admin.Removal) bool {
-		return r.LostBytes == 0 || !slices.Contains(p.lost, r.Name)
+		return r.LostBytes == 0 || !slices.Contains(p.lostPeers, r.Name)
 	})
 	if !p.askGiveUpSurvivors(atRisk) {
 		return
 	}
 
-	for _, r := range atRisk {
+	for _, removal := range atRisk {
 		p.printLine("\nNo surviving machine has %s of the data that was on %s, as in:",
-			cluster.FormatBytes(r.LostBytes), r.Name)
-		for _, name := range r.Files {
+			cluster.FormatBytes(removal.LostBytes), removal.Name)
+		for _, name := range removal.Files {
 			p.printLine("  %s", cli.Printable(name))
 		}
 		if !p.askYesNo(lostFilesQuestion, no,
 			"They can return only from the lost disks, or a backup.\nGive these files up?") {
-			p.printLine("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost", r.Name,
-				r.Name)
+			p.printLine("%s stays a member. To give the files up later: dfsctl peer remove %s --force-lost",
+				removal.Name,
+				removal.Name)
 			p.printLine("A new machine can join meanwhile.")
 			return
 		}
 	}
 
-	for _, name := range p.lost {
+	for _, name := range p.lostPeers {
 		p.printLine(
 			"\nOnly %s had its phone logins and links, its Samba shares, its synced folders' settings, its alert,\n"+
 				"and its backups' passwords and rules. They cannot return: set them up again on the new machine.", name)
@@ -252,16 +253,16 @@ func (p *planner) planRemoval() {
 
 // askGiveUpSurvivors reports whether the user has given up each absent machine that may have the data at risk.
 func (p *planner) askGiveUpSurvivors(atRisk []admin.Removal) bool {
-	for _, r := range atRisk {
-		for _, name := range r.Survivors {
-			if slices.Contains(p.lost, name) {
+	for _, removal := range atRisk {
+		for _, name := range removal.Survivors {
+			if slices.Contains(p.lostPeers, name) {
 				continue
 			}
 			p.printLine("\nSome files of %s cannot be read yet. %s may have them, but is off or has not rejoined.",
-				r.Name, name)
+				removal.Name, name)
 			if !p.askGiveUp(name) {
 				p.printLine("Start %s, and run \"dfsd setup\" there. Then run it here again, to remove %s.", name,
-					r.Name)
+					removal.Name)
 				return false
 			}
 		}

@@ -44,7 +44,7 @@ func TestPlansOfSurvivors(t *testing.T) {
 	}
 	removal := func(survivors ...string) func(*planner) {
 		return func(p *planner) {
-			p.lost = []string{"server"}
+			p.lostPeers = []string{"server"}
 			p.absent = []admin.Removal{{Name: "server", LostBytes: 1, Files: []string{"/photo"}, Survivors: survivors}}
 			p.planRemoval()
 		}

@@ -14,16 +14,16 @@ import (
 
 // planUnfinishedJoin stops a service that still tries to join. Its success would outdate the next plan.
 func (p *planner) planUnfinishedJoin() {
-	if p.joining && p.enabled && !p.member {
+	if p.joining && p.serviceEnabled && !p.isMember {
 		p.steps = append(p.steps, planStep{reason: "end the earlier attempt to join",
 			args: []string{"dfsd", "service", "remove"}}) // it takes no --data
-		p.joins = true
+		p.joinsDrive = true
 		p.needsReread = true
 	}
 }
 
 func (p *planner) planService() {
-	if p.member {
+	if p.isMember {
 		if !p.running {
 			p.installService("start the peer, now and with the machine", "")
 			p.needsReread = true
@@ -32,13 +32,14 @@ func (p *planner) planService() {
 		return
 	}
 
-	p.joins = p.switchesDrive || p.flagAnswer(tokenQuestion) != "" || p.askYesNo(joinQuestion, switchText(p.joining),
-		"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
-			"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
-			"Does the drive exist on another machine already?")
-	p.creates = !p.joins
-	p.needsReread = p.joins
-	if p.joins && !p.switchesDrive {
+	p.joinsDrive = p.switchesDrive || p.flagAnswer(tokenQuestion) != "" ||
+		p.askYesNo(joinQuestion, switchText(p.joining),
+			"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
+				"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
+				"Does the drive exist on another machine already?")
+	p.createsDrive = !p.joinsDrive
+	p.needsReread = p.joinsDrive
+	if p.joinsDrive && !p.switchesDrive {
 		p.askForToken()
 	}
 
@@ -50,7 +51,7 @@ func (p *planner) planService() {
 		func(point string) error { return p.checkMount(p.data, point) }})
 	flags = append([]string{"--mount", p.mount}, flags...)
 
-	if p.joins {
+	if p.joinsDrive {
 		p.installService("join with the token, and store data in "+p.data, p.token, append([]string{"-"}, flags...)...)
 		return
 	}
@@ -68,7 +69,7 @@ func (p *planner) askForToken() {
 }
 
 func (p *planner) installService(reason, token string, args ...string) {
-	if !p.lingers && !p.member {
+	if !p.lingers && !p.isMember {
 		// Without a name, loginctl takes the owner of the session, who is somebody else after su or sudo.
 		p.addStep("keep the peer running when you log out", "loginctl", "enable-linger", p.user).optional = true
 	}
@@ -80,7 +81,7 @@ func (p *planner) installService(reason, token string, args ...string) {
 
 // checkSameDrive lets a member repeat the flags of its first run, and refuses those that it cannot fulfil.
 func (p *planner) checkSameDrive() {
-	p.joins = p.flagAnswer(joinQuestion) == yes || p.flagAnswer(tokenQuestion) != "" || p.joins
+	p.joinsDrive = p.flagAnswer(joinQuestion) == yes || p.flagAnswer(tokenQuestion) != "" || p.joinsDrive
 	if p.hasForeignToken() {
 		p.err = cli.Hint(errOtherDrive, "leave the token out, or see dfsd leave --help")
 	}
@@ -102,14 +103,15 @@ func (p *planner) planVote() {
 	switch wanted := p.flagAnswer(spareQuestion) == yes; {
 	case wanted && !spare:
 		p.addStep("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
-	case spare && !wanted && (p.answers[kindQuestion] == "" || p.kind == keep): // otherwise planKind has set the vote
+	case spare && !wanted && (p.answers[kindQuestion] == "" || p.machineKind == keep):
+		// otherwise planKind has set the vote
 		p.addStep("no longer take the vote", "dfsd", "config", "set", "vote", "auto")
 	}
 }
 
 func (p *planner) planInvitation() {
-	usual := switchText(p.creates || len(p.lost) > 0)
-	if p.canAdminister() && !p.joins && p.askYesNo(inviteQuestion, usual, "Will another machine join?") {
+	usual := switchText(p.createsDrive || len(p.lostPeers) > 0)
+	if p.canAdminister() && !p.joinsDrive && p.askYesNo(inviteQuestion, usual, "Will another machine join?") {
 		p.addStep("print a secret token for dfsd setup on that machine", "dfsctl", "token", "create", "--uses", "1")
 	}
 }

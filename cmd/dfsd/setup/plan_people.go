@@ -60,7 +60,7 @@ func (p *planner) planNumbers() {
 // neither answer is harmless.
 func (p *planner) usualTranslation() string {
 	switch {
-	case p.joins:
+	case p.joinsDrive:
 		return ""
 	case !p.isInteractive():
 		return no
@@ -80,12 +80,12 @@ func (p *planner) planPeople() {
 	}
 
 	var loginNames, defaults []string
-	for _, a := range p.accounts {
-		if a.canLogIn {
-			loginNames = append(loginNames, a.name)
+	for _, account := range p.accounts {
+		if account.canLogIn {
+			loginNames = append(loginNames, account.name)
 		}
-		if (p.creates && a.canLogIn) || p.folders[a.folder].isDir {
-			defaults = append(defaults, a.name)
+		if (p.createsDrive && account.canLogIn) || p.folders[account.folder].isDir {
+			defaults = append(defaults, account.name)
 		}
 	}
 	list := func(names []string) string { return cmp.Or(strings.Join(names, ","), none) }
@@ -93,7 +93,7 @@ func (p *planner) planPeople() {
 	_, explicit := p.askUnlessKnown(known, prompt{peopleQuestion,
 		"Accounts of this machine: " + list(loginNames) + ".\nWho gets a private folder?", list(defaults),
 		p.choosePeople})
-	p.completes = explicit || p.creates || p.joins
+	p.completesPeople = explicit || p.createsDrive || p.joinsDrive
 	if len(p.people) > 0 {
 		p.planGroup()
 	}
@@ -136,7 +136,7 @@ func (p *planner) planGroup() {
 		if p.shared.name != "" && p.checkGroup(p.shared.name) == nil {
 			fallback = p.shared.name
 		}
-	} else if p.creates && len(p.people) > 1 {
+	} else if p.createsDrive && len(p.people) > 1 {
 		fallback = usualGroup
 	}
 
@@ -147,20 +147,20 @@ func (p *planner) planGroup() {
 	}
 
 	actualGID, exists := p.findGroup(name)
-	p.completes = p.completes || explicit
+	p.completesPeople = p.completesPeople || explicit
 	if name == none || p.err != nil {
 		return
 	}
 
 	var newcomers []localAccount
-	for _, a := range p.people {
-		isMember := exists && slices.Contains(a.groups, actualGID)
-		if !isMember && (p.completes || p.askAdmit(a, name)) {
-			newcomers = append(newcomers, a)
+	for _, account := range p.people {
+		isMember := exists && slices.Contains(account.groups, actualGID)
+		if !isMember && (p.completesPeople || p.askAdmit(account, name)) {
+			newcomers = append(newcomers, account)
 		}
 	}
-	p.completes = p.completes || len(newcomers) > 0
-	if !exists && !p.completes {
+	p.completesPeople = p.completesPeople || len(newcomers) > 0
+	if !exists && !p.completesPeople {
 		p.printLine("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
 		return
 	}
@@ -216,21 +216,21 @@ func (p *planner) planFolders() {
 	if len(p.people) == 0 || p.unmapped {
 		return
 	}
-	for _, a := range p.people {
-		if a.unlisted && p.folders != nil {
-			p.err = cmp.Or(p.err, p.statFolders(append(a.trashFolders(), a.folder)))
+	for _, account := range p.people {
+		if account.unlisted && p.folders != nil {
+			p.err = cmp.Or(p.err, p.statFolders(append(account.trashFolders(), account.folder)))
 		}
-		dir := p.drivePath(a.folder)
-		switch f, exists := p.folders[a.folder]; {
+		dir := p.drivePath(account.folder)
+		switch f, exists := p.folders[account.folder]; {
 		case !exists:
-			p.addPrivateFolder("create the private folders", a, dir)
+			p.addPrivateFolder("create the private folders", account, dir)
 		case !f.isDir:
 			p.printLine("%s is no folder, and stays as it is.", dir)
-		case f.uid != a.uid && p.askYesNo(ownersQuestion, no, "%s belongs to user %d. Give it to %s?", dir, f.uid,
-			a.name):
-			p.addStep("change the owner of the folder, but not of its files", "chown", "-h", a.name+":", dir)
+		case f.uid != account.uid && p.askYesNo(ownersQuestion, no, "%s belongs to user %d. Give it to %s?", dir, f.uid,
+			account.name):
+			p.addStep("change the owner of the folder, but not of its files", "chown", "-h", account.name+":", dir)
 		}
-		if p.folders[a.folder].open {
+		if p.folders[account.folder].open {
 			p.printLine("%s is not private: others may enter it. To close it: chmod 700 %s", dir, cli.ShellQuote(dir))
 		}
 	}
@@ -249,27 +249,29 @@ func (p *planner) addPrivateFolder(reason string, a localAccount, dir string) {
 // another machine.
 func (p *planner) planTrash() {
 	const why = "let the desktop's trash work"
-	if _, exists := p.folders[trashFolder]; !exists && p.completes {
+	if _, exists := p.folders[trashFolder]; !exists && p.completesPeople {
 		p.addStep(why, "mkdir", "-m", "1777", p.drivePath(trashFolder))
 	} else if !exists {
 		p.printLine("The desktop's trash needs %s. To create it: dfsd setup --people NAMES", p.drivePath(trashFolder))
 	}
-	if !p.completes {
+	if !p.completesPeople {
 		return
 	}
 
-	for _, a := range p.people {
-		names := a.trashFolders()
+	for _, account := range p.people {
+		names := account.trashFolders()
 		first, hasFirst := p.folders[names[0]]
 		second, hasSecond := p.folders[names[1]]
 		switch {
-		case first.uid == a.uid, second.uid == a.uid:
+		case first.uid == account.uid, second.uid == account.uid:
 		case !hasFirst: // not as root, because everybody can put a link there meanwhile
-			p.addStep(why, "runuser", "-u", a.name, "--", "mkdir", "-m", "700", p.drivePath(names[0])).optional = true
+			p.addStep(why, "runuser", "-u", account.name, "--", "mkdir", "-m", "700",
+				p.drivePath(names[0])).optional = true
 		case !hasSecond:
-			p.addPrivateFolder(why, a, p.drivePath(names[1]))
+			p.addPrivateFolder(why, account, p.drivePath(names[1]))
 		default:
-			p.printLine("The desktop's trash will not work for %s: two other people have the number %d.", a.name, a.uid)
+			p.printLine("The desktop's trash will not work for %s: two other people have the number %d.", account.name,
+				account.uid)
 		}
 	}
 }
@@ -289,17 +291,17 @@ func (p *planner) planSharedFolder() {
 }
 
 func (p *planner) planTasks() {
-	if p.group == "" || p.unmapped || (len(p.lost) > 0 && p.flagAnswer(tasksQuestion) == "") {
+	if p.group == "" || p.unmapped || (len(p.lostPeers) > 0 && p.flagAnswer(tasksQuestion) == "") {
 		return
 	}
 	current := p.settings["task-group"]
 	gid, exists := p.findGroup(p.group)
-	may := current == p.group || (exists && current == fmt.Sprint(gid))
-	switch wanted := p.askYesNo(tasksQuestion, switchText(may),
+	allowed := current == p.group || (exists && current == fmt.Sprint(gid))
+	switch wanted := p.askYesNo(tasksQuestion, switchText(allowed),
 		"May they run programs on the other machines, as tasks?"); {
-	case wanted && !may:
+	case wanted && !allowed:
 		p.addStep("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.group)
-	case may && !wanted:
+	case allowed && !wanted:
 		p.addStep("let only root run tasks", "dfsd", "config", "unset", "task-group")
 	}
 }

@@ -37,7 +37,7 @@ func TestALaterAccount(t *testing.T) {
 		}
 		checkEnter(t, name, s)
 		var out strings.Builder
-		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}}
+		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}}
 		if c.typed != script {
 			d.tty = typing(t, strings.Split(c.typed, ","))
 		}

@@ -27,20 +27,20 @@ func (s *machineState) readUnguarded(ctx context.Context, client *admin.Client) 
 	return err
 }
 
-func numberInUse(x admin.Person) bool {
-	if x.Kind == people.Group {
-		_, err := nss.LookupGroupID(fmt.Sprint(x.Number))
+func numberInUse(person admin.Person) bool {
+	if person.Kind == people.Group {
+		_, err := nss.LookupGroupID(fmt.Sprint(person.Number))
 		return err == nil
 	}
-	_, err := nss.LookupID(fmt.Sprint(x.Number))
+	_, err := nss.LookupID(fmt.Sprint(person.Number))
 	return err == nil
 }
 
 // rememberedGroup returns the drive's name for a group that this machine lacks, as after a reinstall, or "".
 func (s machineState) rememberedGroup(gid uint32) string {
-	for _, x := range s.unguarded {
-		if x.Kind == people.Group && x.Number == gid {
-			return x.Name
+	for _, person := range s.unguarded {
+		if person.Kind == people.Group && person.Number == gid {
+			return person.Name
 		}
 	}
 	return ""
@@ -60,15 +60,15 @@ func (p *planner) planPlaceholders() {
 	if p.unmapped { // a map would change the numbers
 		return
 	}
-	for _, x := range p.unguarded {
-		why := "keep the number of the " + string(x.Kind) + " " + x.Name + " from new accounts"
-		number := fmt.Sprint(x.Number)
-		name := people.Placeholder(x.Number)
-		if x.Kind == people.User {
-			why += "; if " + x.Name + " gets an account here, run setup again"
-			p.addStep(why, "useradd", "-M", "-N", "-d", "/nonexistent", "-s", "/usr/sbin/nologin", "-c", x.Name,
+	for _, person := range p.unguarded {
+		why := "keep the number of the " + string(person.Kind) + " " + person.Name + " from new accounts"
+		number := fmt.Sprint(person.Number)
+		name := people.Placeholder(person.Number)
+		if person.Kind == people.User {
+			why += "; if " + person.Name + " gets an account here, run setup again"
+			p.addStep(why, "useradd", "-M", "-N", "-d", "/nonexistent", "-s", "/usr/sbin/nologin", "-c", person.Name,
 				"-u", number, name).optional = true
-		} else if p.isOtherGroupsGID(x.Number) {
+		} else if p.isOtherGroupsGID(person.Number) {
 			p.addStep(why, "groupadd", "-g", number, name).optional = true
 		}
 	}

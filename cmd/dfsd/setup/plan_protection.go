@@ -14,10 +14,10 @@ func (p *planner) planSnapshots() {
 	if !p.canAdminister() {
 		return
 	}
-	current := cmp.Or(p.snapshots, off)
+	current := cmp.Or(p.snapshotSchedule, off)
 	fallback := current
 	text := "Snapshots bring back files that were overwritten."
-	if p.creates {
+	if p.createsDrive {
 		fallback = defaultSnapshots
 	} else if current == off {
 		text += ` "yes" takes ` + defaultSnapshots + "."
@@ -26,7 +26,7 @@ func (p *planner) planSnapshots() {
 	wanted, _ := p.askUnlessKnown(true, prompt{snapshotsQuestion, text + "\nHow many snapshots should be kept?",
 		fallback, nil})
 	if wanted == yes {
-		wanted = cmp.Or(p.snapshots, defaultSnapshots)
+		wanted = cmp.Or(p.snapshotSchedule, defaultSnapshots)
 	}
 
 	why := "take snapshots, and delete the scheduled ones beyond these numbers"
@@ -42,17 +42,17 @@ func (p *planner) planAlert() {
 	current := peerconf.HookTarget(p.settings["on-event"])
 	fallback := keep
 	text := "This machine has an alert. Another web address or command replaces it."
-	if current == "" && p.joins && (p.kind == laptop || p.self().Optional()) {
+	if current == "" && p.joinsDrive && (p.machineKind == laptop || p.self().Optional()) {
 		fallback = none
 		text = "Give the same address or command as on the other machine, to hear of failures here.\n" +
 			"A machine without copies does not report a dead server, because it may be away itself."
-	} else if current == "" && p.joins {
+	} else if current == "" && p.joinsDrive {
 		fallback = none
 		text = "Give the same address or command as on the other machine, so that each reports the other."
 	} else if current == "" {
 		fallback = none
 		text = "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret " +
-			"topic, such as\n" + p.ntfy + ", and paste its address on each machine. A command works too."
+			"topic, such as\n" + p.ntfyAddress + ", and paste its address on each machine. A command works too."
 	}
 
 	wanted, _ := p.ask(prompt{alertQuestion, text + "\nWhere should alerts go?", fallback, func(command string) error {
@@ -102,7 +102,7 @@ func (p *planner) planBackup() {
 	}
 
 	offered := current
-	stopped := p.stoppedBackups(p.lost...)
+	stopped := p.stoppedBackups(p.lostPeers...)
 	for _, b := range stopped {
 		var continues bool
 		if text, continues = p.describeStopped(b); continues {
@@ -111,19 +111,19 @@ func (p *planner) planBackup() {
 		}
 	}
 
-	to, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stopped) == 0,
+	repository, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stopped) == 0,
 		prompt{backupQuestion, text + "\nWhere should this machine's backup go?", offered, check})
-	if p.err == nil && current != none && to != current {
+	if p.err == nil && current != none && repository != current {
 		p.printLine("The backup to %s goes on. \"dfsctl backup remove\" ends it.", current)
 	}
-	i := slices.IndexFunc(p.backups, func(b admin.Backup) bool { return b.Here && string(b.Repository) == to })
+	i := slices.IndexFunc(p.backups, func(b admin.Backup) bool { return b.Here && string(b.Repository) == repository })
 	if i >= 0 {
 		p.changeBackup(p.backups[i])
-	} else if to != none {
-		p.addBackup(to)
+	} else if repository != none {
+		p.addBackup(repository)
 	}
-	if to != none && p.err == nil {
-		p.retireSchedules(to)
+	if repository != none && p.err == nil {
+		p.retireSchedules(repository)
 	}
 }
 
@@ -135,8 +135,8 @@ func (p *planner) askRules(at, runs string) (string, string) {
 	return at, runs
 }
 
-func (p *planner) addBackup(to string) {
-	if p.offerRestore(to, func() { p.addBackup(to) }) {
+func (p *planner) addBackup(repository string) {
+	if p.offerRestore(repository, func() { p.addBackup(repository) }) {
 		return
 	}
 	fallback := forever
@@ -145,7 +145,8 @@ func (p *planner) addBackup(to string) {
 	}
 
 	at, runs := p.askRules("03:00", fallback)
-	args := []string{"dfsctl", "backup", "run", p.mount, "--to", to, "--every", "24h", "--at", at, "--keep", runs}
+	args := []string{"dfsctl", "backup", "run", p.mount, "--to", repository, "--every", "24h", "--at", at, "--keep",
+		runs}
 	args = append(args, p.missingFlag()...)
 	if file := p.flagAnswer(passwordQuestion); file != "" {
 		args = append(args, "--password-file", file)

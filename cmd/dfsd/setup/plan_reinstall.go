@@ -102,7 +102,7 @@ func (p *planner) planOldDataDir() {
 	p.printLine("\nThis machine has the data of a drive already, as after a reinstall:")
 	for _, data := range p.oldDataDirs {
 		p.printLine("  %s", cli.Printable(data))
-		if slices.Contains(p.untrusted, data) {
+		if slices.Contains(p.untrustedDirs, data) {
 			p.printLine(
 				"    Another user may have put it there. Use it only if you know it: its settings can run commands.")
 		}
@@ -117,7 +117,7 @@ func (p *planner) planOldDataDir() {
 	}
 
 	fallback := ""
-	if len(p.oldDataDirs) == 1 && len(p.untrusted) == 0 { // of several, one may be an outdated copy
+	if len(p.oldDataDirs) == 1 && len(p.untrustedDirs) == 0 { // of several, one may be an outdated copy
 		fallback = p.oldDataDirs[0]
 	}
 	data, _ := p.ask(prompt{keptDataQuestion,
@@ -143,7 +143,8 @@ func (p *planner) checkOldDataDir(data string) error {
 
 // isNamesake reports whether an absent member has the name that this machine asked for. It may be this machine before
 // a reinstall.
-func (s machineState) isNamesake(x admin.PeerStatus) bool {
+func (s machineState) isNamesake(peer admin.PeerStatus) bool {
 	host, _, _ := strings.Cut(s.host, ".")
-	return x.ID != s.status.Self.ID && x.Name == cmp.Or(s.settings["name"], host) && x.State != cluster.Alive.String()
+	return peer.ID != s.status.Self.ID && peer.Name == cmp.Or(s.settings["name"], host) &&
+		peer.State != cluster.Alive.String()
 }

@@ -20,26 +20,26 @@ var rejoinQuestion = &question{parse: parseSwitch}
 
 // planRejoin precedes all topics on a survivor that does not rejoin by itself.
 func (p *planner) planRejoin() {
-	r := p.rejoin
-	by := strings.Join(p.rejoin.By, " and ")
-	p.printLine("\nThe drive was recovered, and goes on with %s.", by)
-	p.printLine("This machine has not rejoined it, because %s.", r.Obstacle)
+	rejoin := p.rejoin
+	recoverers := strings.Join(p.rejoin.By, " and ")
+	p.printLine("\nThe drive was recovered, and goes on with %s.", recoverers)
+	p.printLine("This machine has not rejoined it, because %s.", rejoin.Obstacle)
 
 	fallback := yes
-	if r.Doubt != "" {
+	if rejoin.Doubt != "" {
 		fallback = no
-		if r.Doubt != r.Obstacle {
-			p.printLine("Also, %s.", r.Doubt)
+		if rejoin.Doubt != rejoin.Obstacle {
+			p.printLine("Also, %s.", rejoin.Doubt)
 		}
 	}
 
-	if r.HasOwnChanges() || r.HasUnsent() {
+	if rejoin.HasOwnChanges() || rejoin.HasUnsent() {
 		fallback = no
-		if r.Since != nil {
-			p.printLine("Its own changes begin at %s.", r.Since.Local().Format(time.DateTime))
+		if rejoin.Since != nil {
+			p.printLine("Its own changes begin at %s.", rejoin.Since.Local().Format(time.DateTime))
 		}
-		if len(r.Open) > 0 {
-			p.printLine("%s", r.OpenWarning())
+		if len(rejoin.Open) > 0 {
+			p.printLine("%s", rejoin.OpenWarning())
 		}
 		p.printLine(
 			"Files that only this machine has will not be on the drive. To keep them, answer no, and first run:")
@@ -53,7 +53,7 @@ func (p *planner) planRejoin() {
 	if p.status.Self.Ready {
 		fallback = no
 		p.printLine("The old drive still works here. To keep that one, run \"dfsctl cluster rejoin --epoch %s\" on %s.",
-			r.Epoch, by)
+			rejoin.Epoch, recoverers)
 	}
 
 	if !p.isInteractive() || !p.askYesNo(rejoinQuestion, fallback, "Rejoin the drive?") {
@@ -76,9 +76,9 @@ func (r stateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []st
 	client := admin.NewClient(r.data)
 	for len(names) > 0 && clock.Sleep(ctx, pollInterval) {
 		status, _ := client.Status(ctx) // the next readState reports a lasting error
-		for _, x := range status.Peers {
-			if i := slices.Index(names, x.Name); i >= 0 && x.State == cluster.Alive.String() {
-				d.printLine("%s has rejoined.", x.Name)
+		for _, peer := range status.Peers {
+			if i := slices.Index(names, peer.Name); i >= 0 && peer.State == cluster.Alive.String() {
+				d.printLine("%s has rejoined.", peer.Name)
 				names = slices.Delete(names, i, i+1)
 			}
 		}

@@ -14,13 +14,13 @@ var restoreQuestion = &question{"restore", parseSwitch, "yes or no: restore the 
 
 // restoreState is the part of the state that decides about a restore.
 type restoreState struct {
-	content backup.TargetContent                  // of the drive
-	inUse   func(repository string) (bool, error) // nil: none is
+	content         backup.TargetContent                  // of the drive
+	repositoryInUse func(repository string) (bool, error) // nil: none is
 }
 
 func (s *machineState) readRestorable(ctx context.Context) {
-	s.inUse = func(repository string) (bool, error) { return backup.Repository(repository).InUse(ctx) }
-	if !s.member {
+	s.repositoryInUse = func(repository string) (bool, error) { return backup.Repository(repository).InUse(ctx) }
+	if !s.isMember {
 		s.content = backup.NoFiles
 	} else if s.running && s.status.Self.Ready && s.canAdminister() {
 		s.content = backup.ContentOf(s.mount)
@@ -59,7 +59,7 @@ func (p *planner) printBackupNote() {
 // hasLostMachine reports whether the drive has outlived a machine, so that a backup may have files that it lacks.
 func (p *planner) hasLostMachine() bool {
 	recovered := p.status.Cluster.Epoch != "" && p.status.Cluster.Epoch != "0"
-	return recovered || len(p.lost) > 0 || slices.ContainsFunc(p.backups, p.isOrphanedBackup)
+	return recovered || len(p.lostPeers) > 0 || slices.ContainsFunc(p.backups, p.isOrphanedBackup)
 }
 
 // missingFlag answers the first run's offer of the files that only the backup has, unless a person will.
@@ -79,7 +79,8 @@ func (p *planner) missingFlag() []string {
 // offerRestore reports whether the first backup to a repository must wait for a restore. It then plans the
 // restore, and makes backUp a later topic.
 func (p *planner) offerRestore(repository string, backUp func()) bool {
-	if p.err != nil || p.inUse == nil || p.answers[restoreQuestion] == no || p.flagAnswer(restoreQuestion) == no {
+	if p.err != nil || p.repositoryInUse == nil || p.answers[restoreQuestion] == no ||
+		p.flagAnswer(restoreQuestion) == no {
 		return false
 	}
 
@@ -89,7 +90,7 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 	}
 
 	text := repository + " has earlier backups."
-	switch used, err := p.inUse(repository); {
+	switch used, err := p.repositoryInUse(repository); {
 	case err != nil:
 		text = repository + " may have earlier backups, but cannot be read: " + fault.Text(err)
 	case !used && wanted:

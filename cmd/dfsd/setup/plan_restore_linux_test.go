@@ -31,7 +31,7 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		s := settled()
 		s.backups = nil
 		s.restoreState = restoreState{c.content, func(string) (bool, error) { return c.used, c.err }}
-		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
+		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
 			flags: map[*question]string{backupQuestion: "/old", restoreQuestion: c.answer,
 				peopleQuestion: "bob"}}).plan(s)
 		got := fmt.Sprint(steps)
@@ -50,7 +50,7 @@ func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 		s.status.Cluster.Epoch = "1-abc"
 		s.backups = nil
 		s.restoreState = restoreState{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
-		steps, err := newPlanner(&dialogue{out: io.Discard, used: map[*question]bool{},
+		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
 			flags: map[*question]string{backupQuestion: "/old", restoreQuestion: answer}}).plan(s)
 		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {
 			t.Errorf("--restore %q: %v, %v", answer, steps, err)

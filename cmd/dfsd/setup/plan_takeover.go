@@ -22,8 +22,9 @@ func (s machineState) lacksMachine(b admin.Backup) bool {
 	if b.Here || i < 0 {
 		return !b.Here
 	}
-	x := s.status.Peers[i]
-	return mayBeLost(x) || s.isNamesake(x) || (x.State == cluster.Dead.String() && b.State == admin.BackupOverdue)
+	peer := s.status.Peers[i]
+	return mayBeLost(peer) || s.isNamesake(peer) ||
+		(peer.State == cluster.Dead.String() && b.State == admin.BackupOverdue)
 }
 
 // stoppedBackups returns the backups to repositories that no machine serves now, apart from the lost ones.
@@ -37,17 +38,18 @@ func (s machineState) stoppedBackups(lost ...string) []admin.Backup {
 
 // describeStopped returns the text that offers a stopped backup, and whether Enter should continue it here.
 func (p *planner) describeStopped(b admin.Backup) (text string, isDefault bool) {
-	to := string(b.Repository)
+	repository := string(b.Repository)
 	cause := b.Peer + " is away"
 	if p.isOrphanedBackup(b) {
 		cause = "its machine is gone"
 	}
-	text = "Nobody makes the backup to " + to + " now, because " + cause + ".\n" +
+	text = "Nobody makes the backup to " + repository + " now, because " + cause + ".\n" +
 		"With its password a machine can continue it, and restore the files that only the backup has."
-	if !p.isInteractive() || p.kind == laptop || len(p.lost) > 0 { // after a loss, the new machine is the usual heir
+		// After a loss, the new machine is the usual heir.
+	if !p.isInteractive() || p.machineKind == laptop || len(p.lostPeers) > 0 {
 		return text, false
 	}
-	if err := p.checkRunsReachable(to); err != nil {
+	if err := p.checkRunsReachable(repository); err != nil {
 		return text + "\nThis machine cannot do that yet (" + fault.Text(err) + ").", false
 	}
 	return text, true
@@ -55,25 +57,25 @@ func (p *planner) describeStopped(b admin.Backup) (text string, isDefault bool) 
 
 // checkRunsReachable returns an error unless this machine finds the runs of a repository. A new one at that path lacks
 // them.
-func (p *planner) checkRunsReachable(to string) error {
-	if err := p.checkRepository(to); err != nil {
+func (p *planner) checkRunsReachable(repository string) error {
+	if err := p.checkRepository(repository); err != nil {
 		return err
 	}
-	used, err := p.inUse(to)
+	used, err := p.repositoryInUse(repository)
 	if err == nil && !used {
-		return fault.New("backup", fault.NotExist, "%s has no runs here; is its disk mounted?", to)
+		return fault.New("backup", fault.NotExist, "%s has no runs here; is its disk mounted?", repository)
 	}
 	return err
 }
 
-func (p *planner) checkRepository(to string) error {
-	return cmp.Or(p.requireProgram("restic"), p.checkBackup(backup.Repository(to), p.mount, p.data))
+func (p *planner) checkRepository(repository string) error {
+	return cmp.Or(p.requireProgram("restic"), p.checkBackup(backup.Repository(repository), p.mount, p.data))
 }
 
 // retireSchedules follows the choice of this machine's repository. A member keeps its schedule, because it may return.
-func (p *planner) retireSchedules(to string) {
+func (p *planner) retireSchedules(repository string) {
 	for _, b := range p.backups {
-		switch continued := string(b.Repository) == to; {
+		switch continued := string(b.Repository) == repository; {
 		case continued && p.isOrphanedBackup(b):
 			p.addStep("forget the former machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
 		case continued && p.lacksMachine(b):

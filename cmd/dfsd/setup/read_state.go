@@ -42,12 +42,12 @@ type stateReader struct {
 
 // readState reads the state. It fails if a part is unknown, because the planner would take that part for absent.
 func (r stateReader) readState(ctx context.Context) (s machineState, err error) {
-	s = machineState{root: !r.service.User, data: r.data, member: peerdir.HasIdentity(r.data),
-		ntfy: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
-	s.running = s.member && peerdir.IsRunning(r.data)
+	s = machineState{isRoot: !r.service.User, data: r.data, isMember: peerdir.HasIdentity(r.data),
+		ntfyAddress: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
+	s.running = s.isMember && peerdir.IsRunning(r.data)
 	s.cluster, _, _ = peerdir.Identity(r.data).Cluster() // an unknown one matches no token
 	s.readEnvironment()
-	if !s.member && !r.named {
+	if !s.isMember && !r.named {
 		s.readDataDirChoices()
 	}
 	if err := r.readService(ctx, &s); err != nil {
@@ -71,14 +71,14 @@ func (s *machineState) readEnvironment() {
 	if me, err := user.Current(); err == nil {
 		s.user = me.Username
 	}
-	usual := peerconf.IsDefaultData(s.data) || (s.root && !s.member && s.data == admin.MachineData)
+	usual := peerconf.IsDefaultData(s.data) || (s.isRoot && !s.isMember && s.data == admin.MachineData)
 	if !usual || os.Getenv("DFS_DATA") != "" {
 		s.dataFlag = []string{"--data", s.data}
 	}
 
 	for _, program := range []string{"curl", "restic"} {
 		if _, err := exec.LookPath(program); err != nil {
-			s.missing = append(s.missing, program)
+			s.missingPrograms = append(s.missingPrograms, program)
 		}
 	}
 	for _, suffix := range []string{"", "_FILE", "_COMMAND"} {
@@ -91,8 +91,8 @@ func (r stateReader) readService(ctx context.Context, s *machineState) error {
 	unit, err := r.service.Properties(ctx)
 	start := peerconf.StartCommand(r.data)
 	enabled := strings.HasPrefix(unit["UnitFileState"], "enabled")
-	own := strings.Contains(start, "systemctl")
-	s.enabled = enabled && own
+	isOwnService := strings.Contains(start, "systemctl")
+	s.serviceEnabled = enabled && isOwnService
 	s.lingers = r.service.Lingers()
 
 	switch {
@@ -101,14 +101,14 @@ func (r stateReader) readService(ctx context.Context, s *machineState) error {
 	case err != nil:
 	case strings.HasSuffix(start, " --unlock"):
 		err = fault.New("setup", fault.Refused, "the peer does not run, and needs its passphrase")
-	case !own && (enabled || unit["ActiveState"] == "active"):
+	case !isOwnService && (enabled || unit["ActiveState"] == "active"):
 		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", r.data)
 		other, _ := peerconf.ExistingData(new(pflag.FlagSet), os.LookupEnv)
 		if other != "" && peerconf.HasNoPeer(other) && strings.Contains(peerconf.StartCommand(other), "systemctl") {
 			return cli.Hint(err, "mount the disk of %s; if that is lost for good: dfsd service remove", other)
 		}
 	}
-	if !s.member {
+	if !s.isMember {
 		start += " --mount DIR (or dfsd join)"
 	}
 	return cli.Hint(err, "%s; then dfsd setup in another terminal", start)
@@ -141,7 +141,7 @@ func (s *machineState) readDataDirectory() error {
 	}
 	s.checkMount = func(data, point string) error { return peerconf.CheckMount(data, point, false) }
 	s.mount = cfg.Mount
-	if s.mount == "" && !s.member {
+	if s.mount == "" && !s.isMember {
 		s.mount = s.freeMount()
 	}
 
@@ -157,7 +157,7 @@ func (s *machineState) readDataDirectory() error {
 // freeMount returns a usual mount point that hides no files, or "".
 func (s *machineState) freeMount() string {
 	point := "/dfs"
-	if !s.root {
+	if !s.isRoot {
 		point, _ = expandHome(peerconf.FreeMountPoint())
 	}
 	if !filepath.IsAbs(point) || s.checkMount(s.data, point) != nil {
@@ -219,7 +219,7 @@ func (s *machineState) readSchedules(ctx context.Context, client *admin.Client) 
 	}
 	for _, schedule := range snapshots.Schedules {
 		if schedule.Dir == "/" {
-			s.snapshots = schedule.Keep
+			s.snapshotSchedule = schedule.Keep
 		}
 	}
 	doc, err := client.Backups(ctx)
@@ -280,25 +280,25 @@ func parseAccounts(logins []people.Login, users, groups string) (accounts []loca
 	gids = map[string]uint32{}
 	groupsOf := map[string][]uint32{}
 	for line := range strings.Lines(groups) {
-		if f := strings.Split(strings.TrimSpace(line), ":"); len(f) == 4 {
-			gid, _ := strconv.ParseUint(f[2], 10, 32) // 0 is never offered
-			gids[f[0]] = uint32(gid)
-			for name := range strings.SplitSeq(f[3], ",") {
+		if fields := strings.Split(strings.TrimSpace(line), ":"); len(fields) == 4 {
+			gid, _ := strconv.ParseUint(fields[2], 10, 32) // 0 is never offered
+			gids[fields[0]] = uint32(gid)
+			for name := range strings.SplitSeq(fields[3], ",") {
 				groupsOf[name] = append(groupsOf[name], uint32(gid))
 			}
 		}
 	}
 
 	for line := range strings.Lines(users) {
-		f := strings.Split(strings.TrimSpace(line), ":")
-		i := slices.IndexFunc(logins, func(l people.Login) bool { return l.Name == f[0] })
-		if len(f) != 7 || i < 0 {
+		fields := strings.Split(strings.TrimSpace(line), ":")
+		i := slices.IndexFunc(logins, func(l people.Login) bool { return l.Name == fields[0] })
+		if len(fields) != 7 || i < 0 {
 			continue
 		}
-		gid, _ := strconv.ParseUint(f[3], 10, 32) // a private folder gives its group no rights
-		a := localAccount{name: f[0], folder: f[0], uid: logins[i].Here, gid: uint32(gid),
-			groups:   append(groupsOf[f[0]], uint32(gid)),
-			canLogIn: !slices.Contains([]string{"nologin", "false"}, filepath.Base(f[6]))}
+		gid, _ := strconv.ParseUint(fields[3], 10, 32) // a private folder gives its group no rights
+		a := localAccount{name: fields[0], folder: fields[0], uid: logins[i].Here, gid: uint32(gid),
+			groups:   append(groupsOf[fields[0]], uint32(gid)),
+			canLogIn: !slices.Contains([]string{"nologin", "false"}, filepath.Base(fields[6]))}
 		if alias := logins[i].Alias; strings.Trim(alias, ".") != "" {
 			a.folder = alias
 		}

@@ -27,7 +27,8 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 		s.status.Peers[1].Vote = "spare"
 		s.restoreState = restoreState{backup.NoFiles, func(string) (bool, error) { return true, nil }}
 		var out strings.Builder
-		d := &dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, flags: c.flags, tty: typing(t, nil)}
+		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, flags: c.flags,
+			tty: typing(t, nil)}
 		p := newPlanner(d)
 		if steps, err := p.plan(s); err != nil || fmt.Sprint(steps) != c.want {
 			t.Errorf("%v, %v; want %s", steps, err, c.want)
@@ -50,7 +51,7 @@ func TestWhichAbsentMachinesMayBeLost(t *testing.T) {
 // The server's system was installed anew, and its data disk is whole.
 func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	var out strings.Builder
-	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, used: map[*question]bool{}, tty: typing(t, nil)})
+	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, tty: typing(t, nil)})
 	p.data = "/var/lib/dfs"
 	p.dataDirChoices = []dataDirChoice{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {

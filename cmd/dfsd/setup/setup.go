@@ -64,7 +64,7 @@ runs the plan.`,
 	return c
 }
 
-func run(ctx context.Context, d *dialogue, m stateReader) error {
+func run(ctx context.Context, d *dialogue, reader stateReader) error {
 	p := newPlanner(d)
 	changed := false
 	if d.isInteractive() {
@@ -72,21 +72,22 @@ func run(ctx context.Context, d *dialogue, m stateReader) error {
 	}
 
 	for {
-		s, err := m.readState(ctx)
+		state, err := reader.readState(ctx)
 		if err != nil {
 			return err
 		}
-		if s.recovery != nil && changed { // the voters were there a moment ago
-			return cli.Hint(fault.New("setup", fault.Unreachable, "the drive has stopped: %s", s.status.Self.Reason),
+		if state.recovery != nil && changed { // the voters were there a moment ago
+			return cli.Hint(fault.New("setup", fault.Unreachable, "the drive has stopped: %s",
+				state.status.Self.Reason),
 				"dfsctl status; when the drive works: %s", p.resumeCommand())
 		}
-		if p.isDone() && s.recovery == nil {
-			d.printSummary(s, changed)
+		if p.isDone() && state.recovery == nil {
+			d.printSummary(state, changed)
 			return nil
 		}
 
-		steps, err := p.plan(s)
-		m.data = p.data
+		steps, err := p.plan(state)
+		reader.data = p.data
 		if err == nil && len(steps) > 0 {
 			d.showPlan(steps, p.isDone())
 			if d.dryRun {
@@ -104,7 +105,7 @@ func run(ctx context.Context, d *dialogue, m stateReader) error {
 			return err
 		}
 
-		m.awaitSurvivors(ctx, d, p.rejoining)
+		reader.awaitSurvivors(ctx, d, p.rejoining)
 		p.rejoining = nil
 	}
 }

@@ -16,7 +16,7 @@ const (
 
 // machineState is all that the planner knows. Numbers of users and groups are those of this machine.
 type machineState struct {
-	root     bool     // root runs setup
+	isRoot   bool     // root runs setup
 	user     string   // the name or number of the account that does
 	data     string   // the data directory
 	dataFlag []string // names it for other commands; nil if they find it by themselves
@@ -26,21 +26,21 @@ type machineState struct {
 	dataDirChoices []dataDirChoice // for the data of a new peer, the usual one first; nil: the user has named one
 	oldDataDirs    []string        // with dataDirChoices: the data directories of members that do not run
 
-	untrusted []string // those of oldDataDirs that another user may have planted
+	untrustedDirs []string // those of oldDataDirs that another user may have planted
 
 	checkMount  func(data, point string) error // for a new peer
 	checkData   func(data string, typed bool) error
 	checkBackup func(to backup.Repository, own ...string) error
 
-	cluster         identity.ClusterID
-	member, running bool
-	joining         bool     // an earlier run has left a token
-	enabled         bool     // the service starts by itself
-	lingers         bool     // also without a login
-	variables       []string // names of the DFS_* variables that `dfsd service install` would store
-	missing         []string // programs that are not installed
-	hasPassword     bool     // restic's variables have one
-	ntfy            string   // a new secret address for alerts
+	cluster           identity.ClusterID
+	isMember, running bool
+	joining           bool     // an earlier run has left a token
+	serviceEnabled    bool     // the service starts by itself
+	lingers           bool     // also without a login
+	variables         []string // names of the DFS_* variables that `dfsd service install` would store
+	missingPrograms   []string // programs that are not installed
+	hasPassword       bool     // restic's variables have one
+	ntfyAddress       string   // a new secret address for alerts
 
 	restoreState
 	oldDriveState
@@ -51,17 +51,17 @@ type machineState struct {
 	hasDirectory bool // further names may be looked up; see directory.go
 
 	// The rest is known only while the peer runs.
-	status    admin.Status
-	settings  map[string]string
-	logins    admin.Logins
-	unguarded []admin.Person        // no account of this machine has their numbers
-	folders   map[string]folderInfo // those that setup would create
-	shared    *sharedGroup          // nil: sharedFolder is not shared
-	snapshots string                // the schedule of the whole drive; "": none
-	backups   []admin.Backup        // the schedules of the whole drive, of all peers
-	absent    []admin.Removal       // previews for the machines that should be on, and are away
-	recovery  *admin.Recovery       // not nil: the drive lacks its voters, and only the status is known
-	rejoin    *admin.Rejoin         // with recovery: another machine has recovered it, and a person must decide
+	status           admin.Status
+	settings         map[string]string
+	logins           admin.Logins
+	unguarded        []admin.Person        // no account of this machine has their numbers
+	folders          map[string]folderInfo // those that setup would create
+	shared           *sharedGroup          // nil: sharedFolder is not shared
+	snapshotSchedule string                // the schedule of the whole drive; "": none
+	backups          []admin.Backup        // the schedules of the whole drive, of all peers
+	absent           []admin.Removal       // previews for the machines that should be on, and are away
+	recovery         *admin.Recovery       // not nil: the drive lacks its voters, and only the status is known
+	rejoin           *admin.Rejoin         // with recovery: another machine has recovered it, and a person must decide
 }
 
 type localAccount struct {
@@ -104,4 +104,4 @@ func (s machineState) canAdminister() bool {
 }
 
 // isMultiUser reports whether other accounts than the peer's own can use the drive.
-func (s machineState) isMultiUser() bool { return s.root && (!s.running || s.status.Self.ByRoot) }
+func (s machineState) isMultiUser() bool { return s.isRoot && (!s.running || s.status.Self.ByRoot) }

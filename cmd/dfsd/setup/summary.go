@@ -43,8 +43,8 @@ func (d *dialogue) warnOfGaps(s machineState) {
 	}
 	storing := slices.DeleteFunc(slices.Clone(s.status.Peers), func(x admin.PeerStatus) bool { return x.NoStore })
 	warn(len(storing) == 1, "all files are on one machine; run dfsd setup on a second one")
-	warn(!s.enabled, "the peer does not start with the machine; dfsd service install changes that")
-	warn(s.enabled && !s.lingers, "the peer ends when you log out; loginctl enable-linger %s changes that, and "+
+	warn(!s.serviceEnabled, "the peer does not start with the machine; dfsd service install changes that")
+	warn(s.serviceEnabled && !s.lingers, "the peer ends when you log out; loginctl enable-linger %s changes that, and "+
 		"needs sudo on some systems", s.user)
 	warn(len(s.logins.Conflicts) > 0, "accounts have different numbers on the machines, so people may get "+
 		"each other's files (dfsd doctor)")
@@ -56,9 +56,9 @@ func (d *dialogue) warnOfGaps(s machineState) {
 	for _, peer := range s.undeclaredPeers() {
 		warn(true, "the drive does not know whether %s is always on; run dfsd setup there", peer)
 	}
-	for _, x := range s.status.Peers {
-		warn(s.isNamesake(x), "this machine is %s, because %s is still a member; if that was this machine before a "+
-			"reinstall: dfsctl peer remove %[2]s", s.status.Self.Name, x.Name)
+	for _, peer := range s.status.Peers {
+		warn(s.isNamesake(peer), "this machine is %s, because %s is still a member; if that was this machine before a "+
+			"reinstall: dfsctl peer remove %[2]s", s.status.Self.Name, peer.Name)
 	}
 	for _, b := range s.stoppedBackups() {
 		warn(true, "nobody makes the backup to %s now; to continue it, run dfsd setup on a machine that reaches it",
@@ -66,7 +66,7 @@ func (d *dialogue) warnOfGaps(s machineState) {
 	}
 
 	warn(peerconf.HookTarget(s.settings["on-event"]) == "", "this machine sends no alerts")
-	warn(s.canAdminister() && s.snapshots == "", "the drive has no schedule for snapshots")
+	warn(s.canAdminister() && s.snapshotSchedule == "", "the drive has no schedule for snapshots")
 	warn(s.canAdminister() && len(s.backups) == 0, "the drive has no regular backup")
 	warn(slices.ContainsFunc(s.backups, func(b admin.Backup) bool { return b.State != admin.BackupGood }),
 		"a backup is unfinished, overdue or has failed (dfsctl backup list)")

@@ -23,15 +23,15 @@ const (
 // before the network is online. After addressTimeout the start goes on, and reports the error. It returns false if ctx
 // has ended. Call it before New.
 func AwaitAddresses(ctx context.Context, cfg peerconf.Config, log *slog.Logger) bool {
-	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
-	if m == "" {
+	socket := notifySocket(os.Getenv("NOTIFY_SOCKET"))
+	if socket == "" {
 		return true
 	}
 	waitCtx, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
 	if err := CheckAddresses(waitCtx, cfg); err != nil {
 		log.Warn("waiting for the network", "err", err)
-		m.notify("STATUS=waiting for the network: " + fault.Text(err))
+		socket.notify("STATUS=waiting for the network: " + fault.Text(err))
 		for err != nil && clock.Sleep(waitCtx, addressPollInterval) {
 			err = CheckAddresses(waitCtx, cfg)
 		}

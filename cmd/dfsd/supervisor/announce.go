@@ -24,7 +24,7 @@ import (
 func (s *Supervisor) announce(ctx context.Context) {
 	client := admin.NewClient(s.cfg.Data)
 	member := s.token == ""
-	st, err := AwaitReady(ctx, client, s.out, func(answers bool) {
+	status, err := AwaitReady(ctx, client, s.out, func(answers bool) {
 		s.answered.Store(s.answered.Load() || answers)
 		// Store the flags as soon as the peer is a member; it may be killed.
 		if !member && peerdir.HasIdentity(s.cfg.Data) {
@@ -38,19 +38,20 @@ func (s *Supervisor) announce(ctx context.Context) {
 
 	s.ready.Store(true)
 	if !s.reloaded {
-		s.rememberStart(st)
+		s.rememberStart(status)
 	}
 	close(s.served)
 
 	switch {
 	case s.token != "":
-		s.printJoined(ctx, client, st)
+		s.printJoined(ctx, client, status)
 	case s.fresh:
-		s.printCreated(ctx, client, st)
+		s.printCreated(ctx, client, status)
 	default:
-		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", st.Self.Name, st.Cluster.Name, cli.Count(len(st.Peers),
-			"peer"))
-		io.WriteString(s.out, s.mountSummary(st))
+		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", status.Self.Name, status.Cluster.Name,
+			cli.Count(len(status.Peers),
+				"peer"))
+		io.WriteString(s.out, s.mountSummary(status))
 	}
 }
 
@@ -103,8 +104,8 @@ func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, before
 	}
 }
 
-func (s *Supervisor) printCreated(ctx context.Context, client *admin.Client, st admin.Status) {
-	copies := "copies 1 until a second peer joins" // not from st, which may already list a second peer
+func (s *Supervisor) printCreated(ctx context.Context, client *admin.Client, status admin.Status) {
+	copies := "copies 1 until a second peer joins" // not from status, which may already list a second peer
 	if s.cfg.NoStore {
 		copies = "no room for data until a peer joins that stores"
 	} else if s.cfg.Copies == 1 {
@@ -113,7 +114,7 @@ func (s *Supervisor) printCreated(ctx context.Context, client *admin.Client, st 
 		copies = fmt.Sprintf("1 of %d copies until more join", s.cfg.Copies)
 	}
 	// The log goes to the same terminal. One write and empty lines keep its records out of this text.
-	text := fmt.Sprintf("created cluster %s (1 peer, %s)\n", st.Cluster.Name, copies) + s.mountSummary(st) +
+	text := fmt.Sprintf("created cluster %s (1 peer, %s)\n", status.Cluster.Name, copies) + s.mountSummary(status) +
 		s.invitation(ctx, client)
 	if sharesLog(s.out) {
 		text = "\n" + text
@@ -155,30 +156,30 @@ func (s *Supervisor) mountForOthers() string {
 	return s.cfg.Mount
 }
 
-func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, st admin.Status) {
-	line := fmt.Sprintf("joined %s as %s", st.Cluster.Name, st.Self.Name)
-	if below := st.Repair.BytesBelowTarget; below > 0 && st.Cluster.Copies > 1 && !s.cfg.NoStore &&
+func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, status admin.Status) {
+	line := fmt.Sprintf("joined %s as %s", status.Cluster.Name, status.Self.Name)
+	if below := status.Repair.BytesBelowTarget; below > 0 && status.Cluster.Copies > 1 && !s.cfg.NoStore &&
 		s.cfg.CopyLater == 0 {
-		line += fmt.Sprintf("; raising copies %d -> %d for %s", st.Cluster.Copies-1, st.Cluster.Copies,
+		line += fmt.Sprintf("; raising copies %d -> %d for %s", status.Cluster.Copies-1, status.Cluster.Copies,
 			cluster.FormatBytes(below))
 	}
 
 	fmt.Fprintln(s.out, line)
-	io.WriteString(s.out, s.mountSummary(st))
+	io.WriteString(s.out, s.mountSummary(status))
 	io.WriteString(s.out, s.joinWarning(ctx, s.cfg.Data))
-	if st.Cluster.VoteAdvice != "" {
-		fmt.Fprintln(s.out, st.Cluster.VoteAdvice)
+	if status.Cluster.VoteAdvice != "" {
+		fmt.Fprintln(s.out, status.Cluster.VoteAdvice)
 	}
 	if s.cfg.NoStore || s.cfg.CopyLater > 0 {
 		return
 	}
-	storing := slices.DeleteFunc(st.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
-	if need, room := roomForCopies(st, storing); need > room {
+	storing := slices.DeleteFunc(status.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
+	if need, room := roomForCopies(status, storing); need > room {
 		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
 			"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
 			"dfsd config set no-store true\n", cluster.FormatBytes(need), cluster.FormatBytes(room))
 	}
-	if len(storing) == 2 && st.Cluster.FormatLevel < level.Homes { // --vote does not work yet
+	if len(storing) == 2 && status.Cluster.FormatLevel < level.Homes { // --vote does not work yet
 		for _, p := range storing {
 			if p.Voter && !slices.ContainsFunc(storing, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
 				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third storing peer removes this limit.\n",
@@ -187,7 +188,7 @@ func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, st a
 		}
 	}
 
-	if below := st.Repair.BytesBelowTarget; below > 0 && cli.IsTerminal(os.Stderr) {
+	if below := status.Repair.BytesBelowTarget; below > 0 && cli.IsTerminal(os.Stderr) {
 		showCopyProgress(ctx, os.Stderr, client, below)
 	}
 }
@@ -217,13 +218,13 @@ func freeRoomOf(p admin.PeerStatus) int64 {
 }
 
 // mountSummary tells where the drive is mounted and where the status page is.
-func (s *Supervisor) mountSummary(st admin.Status) (lines string) {
+func (s *Supervisor) mountSummary(status admin.Status) (lines string) {
 	var parts []string
-	if st.Self.Mount != "" {
-		parts = append(parts, "mounted  "+st.Self.Mount)
+	if status.Self.Mount != "" {
+		parts = append(parts, "mounted  "+status.Self.Mount)
 	}
-	if st.Self.HTTP != "" {
-		parts = append(parts, "status page http://"+st.Self.HTTP+"/")
+	if status.Self.HTTP != "" {
+		parts = append(parts, "status page http://"+status.Self.HTTP+"/")
 	}
 	if len(parts) > 0 {
 		lines = strings.Join(parts, "      ") + "\n"
@@ -231,7 +232,7 @@ func (s *Supervisor) mountSummary(st admin.Status) (lines string) {
 	if s.cfg.NoStore {
 		lines += "this peer stores nothing; to change that: " + s.howToSet("no-store", "false") + "\n"
 	}
-	if s.cfg.Vote == cluster.VoteSpare && st.Cluster.VotersTarget == 1 {
+	if s.cfg.Vote == cluster.VoteSpare && status.Cluster.VotersTarget == 1 {
 		lines += "this peer is a spare: the machine that went off last must come on first\n"
 	}
 	if s.cfg.CopyLater > 0 {

@@ -62,9 +62,9 @@ func BackupCommand() *cobra.Command {
 
 // backupStarter starts the backups of this peer when their schedules want it.
 type backupStarter struct {
-	self   string // this program
-	client *admin.Client
-	log    *slog.Logger
+	executable string // this program
+	client     *admin.Client
+	log        *slog.Logger
 
 	busy sync.Map // ids of the backups that run, or pause after a run
 	runs sync.WaitGroup
@@ -141,7 +141,7 @@ func (s *backupStarter) dueBackups(ctx context.Context) (due []admin.Backup) {
 }
 
 func (s *backupStarter) runBackup(ctx context.Context, id string) {
-	p := child.Process{Name: "backup", Path: s.self, Args: []string{backupCommandName, s.client.Data(), id},
+	p := child.Process{Name: "backup", Path: s.executable, Args: []string{backupCommandName, s.client.Data(), id},
 		Out: os.Stderr}
 	if code, err := p.RunOnce(ctx); ctx.Err() == nil && (code != 0 || err != nil) {
 		s.log.Warn("a scheduled backup has failed", "backup", id, "code", code, "err", err,

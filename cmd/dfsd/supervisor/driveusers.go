@@ -14,7 +14,7 @@ const sidecarStopTimeout = 4500 * time.Millisecond
 // driveClients are the processes of a supervisor that use the drive: the sidecar and backups. They end before the
 // daemon.
 type driveClients struct {
-	s *Supervisor
+	supervisor *Supervisor
 
 	mu       sync.Mutex
 	stop     context.CancelFunc
@@ -31,7 +31,7 @@ func (c *driveClients) start() {
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := c.s
+	s := c.supervisor
 	earlier := c.ended
 	ended := make(chan struct{})
 	c.stop = stop
@@ -47,7 +47,7 @@ func (c *driveClients) start() {
 		if cfg := s.daemonSettings(); cfg.Plane != "off" {
 			sidecar.Go(func() { s.sidecarProcess(cfg).Run(ctx, s.log) })
 		}
-		(&backupStarter{self: s.executable, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
+		(&backupStarter{executable: s.executable, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
 	}()
 }
 

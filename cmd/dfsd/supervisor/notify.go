@@ -24,17 +24,17 @@ type notifySocket string
 
 // takeNotifySocket returns the manager of this process. Child processes do not inherit it.
 func takeNotifySocket() notifySocket {
-	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
+	socket := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	os.Unsetenv("NOTIFY_SOCKET")
-	return m
+	return socket
 }
 
 func (s notifySocket) notify(state string) { systemd.Notify(string(s), state) }
 
 // BoundBoot reports the start as complete after bootTimeout, whatever it waits for: a disk, a key, or the majority.
 func BoundBoot() (stop func() bool) {
-	m := notifySocket(os.Getenv("NOTIFY_SOCKET"))
-	return time.AfterFunc(bootTimeout, func() { m.notify("READY=1") }).Stop
+	socket := notifySocket(os.Getenv("NOTIFY_SOCKET"))
+	return time.AfterFunc(bootTimeout, func() { socket.notify("READY=1") }).Stop
 }
 
 // reportStatus keeps the unit's status text up to date until ctx ends. It reports the start as complete when served is

@@ -45,7 +45,8 @@ type reloadVerdict struct {
 func (r *reloader) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	question, err := json.Marshal(reloadCheckRequest{r.s.daemonSettings(), r.s.holder.Format(), drive.Protocol()})
+	question, err := json.Marshal(reloadCheckRequest{r.supervisor.daemonSettings(), r.supervisor.holder.Format(),
+		drive.Protocol()})
 	if err != nil {
 		return err
 	}
@@ -54,17 +55,17 @@ func (r *reloader) check(ctx context.Context) error {
 	cmd.Stdin = bytes.NewReader(question)
 	answer, err := cmd.Output()
 
-	var v reloadVerdict
+	var verdict reloadVerdict
 	switch {
 	case cmd.ProcessState.ExitCode() == cli.Usage:
 		return fault.New("reload", fault.Unsupported, "the installed version is too old to take over")
-	case err != nil || json.Unmarshal(answer, &v) != nil:
+	case err != nil || json.Unmarshal(answer, &verdict) != nil:
 		return cli.Hint(fault.New("reload", fault.Other, "%s does not work (%v)", r.program(), err),
 			"install dfs again")
-	case v.Restart:
-		return fault.New("reload", fault.Unsupported, "%s", v.Refusal)
-	case v.Refusal != "":
-		return cli.Hint(fault.New("reload", fault.Invalid, "%s", v.Refusal), "%s", v.Next)
+	case verdict.Restart:
+		return fault.New("reload", fault.Unsupported, "%s", verdict.Refusal)
+	case verdict.Refusal != "":
+		return cli.Hint(fault.New("reload", fault.Invalid, "%s", verdict.Refusal), "%s", verdict.Next)
 	}
 	return nil
 }
@@ -78,11 +79,11 @@ func ReloadCheckCommands() []*cobra.Command {
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
 			return fault.WrapKind(checkCommandName, fault.Invalid, err)
 		}
-		var v reloadVerdict
+		var verdict reloadVerdict
 		if err := running.evaluate(c); err != nil {
-			v = reloadVerdict{reloadCause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
+			verdict = reloadVerdict{reloadCause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
 		}
-		return json.NewEncoder(c.OutOrStdout()).Encode(v)
+		return json.NewEncoder(c.OutOrStdout()).Encode(verdict)
 	}
 	return []*cobra.Command{c}
 }
@@ -94,8 +95,8 @@ func (r reloadCheckRequest) evaluate(c *cobra.Command) error {
 		return err
 	}
 
-	same := ledger.Readable(r.Ledger) && drive.SpeaksProtocol(r.Protocol)
-	if !same && old.Mount != "" {
+	compatible := ledger.Readable(r.Ledger) && drive.SpeaksProtocol(r.Protocol)
+	if !compatible && old.Mount != "" {
 		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")
 	}
 	if _, err := New(c, cfg, nil, slog.New(slog.DiscardHandler)); err != nil {

@@ -55,10 +55,10 @@ type reloadHandover struct {
 
 // reloader is the part of a supervisor that answers `dfsd reload`.
 type reloader struct {
-	s     *Supervisor
-	path  string         // see startedAs
-	flags []string       // the settings on the command line
-	from  reloadHandover // of the reload that has started this program; zero: none has
+	supervisor *Supervisor
+	path       string         // see startedAs
+	flags      []string       // the settings on the command line
+	from       reloadHandover // of the reload that has started this program; zero: none has
 
 	next        atomic.Pointer[upsocket.ReloadRequest]
 	edits       peerconf.FileEdits                    // that next puts into effect; written before next
@@ -67,7 +67,7 @@ type reloader struct {
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {
-	r := &reloader{s: s, path: startedAs(), flags: []string{"--data", s.cfg.Data}}
+	r := &reloader{supervisor: s, path: startedAs(), flags: []string{"--data", s.cfg.Data}}
 	c.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
@@ -85,14 +85,14 @@ func newReloader(s *Supervisor, c *cobra.Command) *reloader {
 // addRoutes adds the verbs of a reload. ctx is that of the supervisor.
 func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 	handle(mux, "reload", func(_ context.Context, req upsocket.ReloadRequest) (upsocket.ReloadRequest, error) {
-		r.s.reloadMu.Lock()
-		defer r.s.reloadMu.Unlock()
-		err := r.s.checkCanReload(ctx)
+		r.supervisor.reloadMu.Lock()
+		defer r.supervisor.reloadMu.Unlock()
+		err := r.supervisor.checkCanReload(ctx)
 		if err == nil {
 			err = r.begin(ctx, req, nil)
 		}
 		if err != nil {
-			err = r.s.refusalError(err)
+			err = r.supervisor.refusalError(err)
 		}
 		return req, err
 	})
@@ -105,8 +105,8 @@ func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 
 // begin takes the first three steps, and stops the supervisor. The caller holds s.reloadMu.
 func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits peerconf.FileEdits) error {
-	s := r.s
-	users := r.s.clients
+	s := r.supervisor
+	clients := r.supervisor.clients
 	if err := r.check(ctx); err != nil {
 		return err
 	}
@@ -115,9 +115,9 @@ func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits 
 	}
 
 	// If the reload is refused from here on, the clients run again. After their final end, start does nothing.
-	defer users.start()
+	defer clients.start()
 	select {
-	case <-users.end(false):
+	case <-clients.end(false):
 	case <-time.After(child.KillAfter + time.Second):
 		return fault.New("reload", fault.Busy, "a task or a backup does not end")
 	}
@@ -125,7 +125,7 @@ func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits 
 		return err
 	}
 
-	users.end(true)
+	clients.end(true)
 	s.log.Info("reloading")
 	r.edits = edits
 	r.next.Store(&req)
@@ -138,20 +138,20 @@ func (r *reloader) isDue() bool { return r.next.Load() != nil }
 
 // execute replaces this program. All other processes of the peer have ended. It returns only after an error.
 func (r *reloader) execute() error {
-	s := r.s
-	b := reloadHandover{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lockKey,
+	s := r.supervisor
+	handover := reloadHandover{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lockKey,
 		Lock: int(s.dataLock.File().Fd()), Pin: s.pin,
 		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
 	if s.reloaded && !s.ready.Load() && r.revertCause.Load() == nil { // no daemon has accepted these settings yet
-		b.Config = r.from.Config
-		b.Values = r.from.Values
-		b.Edits = append(r.from.Edits, r.edits...)
+		handover.Config = r.from.Config
+		handover.Values = r.from.Values
+		handover.Edits = append(r.from.Edits, r.edits...)
 	}
-	defer b.Mount.Close()
+	defer handover.Mount.Close()
 
 	// A successful exec does not return. After a failure this program executes itself again, and passes the reason on.
-	b.Failure = r.execWithHandover(b.Program, b).Error()
-	return fault.WrapKind("reload", fault.Other, r.execWithHandover("/proc/self/exe", b))
+	handover.Failure = r.execWithHandover(handover.Program, handover).Error()
+	return fault.WrapKind("reload", fault.Other, r.execWithHandover("/proc/self/exe", handover))
 }
 
 // startedAs returns the path by which this program was started. An update may change the target of a link there.
@@ -165,26 +165,26 @@ func startedAs() string {
 }
 
 // program returns the installed program.
-func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.s.executable) }
+func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.supervisor.executable) }
 
-func (r *reloader) execWithHandover(program string, b reloadHandover) error {
+func (r *reloader) execWithHandover(program string, handover reloadHandover) error {
 	fd, err := unix.MemfdCreate("dfs-baton", 0)
 	if err != nil {
 		return err
 	}
 	f := os.NewFile(uintptr(fd), "baton")
 	defer f.Close()
-	err = json.NewEncoder(f).Encode(b)
+	err = json.NewEncoder(f).Encode(handover)
 	_, seekErr := f.Seek(0, 0)
-	if err := errors.Join(err, seekErr, b.setFlags(0)); err != nil {
+	if err := errors.Join(err, seekErr, handover.setFlags(0)); err != nil {
 		return err
 	}
 
 	env := append(os.Environ(), fmt.Sprint(handoverVariable, "=", fd))
-	if r.s.notifier != "" {
-		env = append(env, "NOTIFY_SOCKET="+string(r.s.notifier))
+	if r.supervisor.notifier != "" {
+		env = append(env, "NOTIFY_SOCKET="+string(r.supervisor.notifier))
 	}
-	return syscall.Exec(program, append([]string{b.Program, "up"}, r.flags...), env)
+	return syscall.Exec(program, append([]string{handover.Program, "up"}, r.flags...), env)
 }
 
 // setFlags sets or clears FD_CLOEXEC on the descriptors of h.
@@ -206,21 +206,21 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (isReload bool, err error
 	}
 
 	os.Unsetenv(handoverVariable)
-	var b reloadHandover
+	var handover reloadHandover
 	f := os.NewFile(uintptr(fd), "baton")
-	if err := errors.Join(json.NewDecoder(f).Decode(&b), f.Close()); err != nil {
+	if err := errors.Join(json.NewDecoder(f).Decode(&handover), f.Close()); err != nil {
 		return true, fault.WrapKind("reload", fault.Other, err)
 	}
-	if err := b.setFlags(unix.FD_CLOEXEC); err != nil {
+	if err := handover.setFlags(unix.FD_CLOEXEC); err != nil {
 		return true, fault.WrapKind("reload", fault.Other, err)
 	}
 
-	cfg, err := reloadedSettings(c, b.Config)
+	cfg, err := reloadedSettings(c, handover.Config)
 	if err != nil { // they have changed since the check
-		b.Failure = cmp.Or(b.Failure, fault.Text(err))
+		handover.Failure = cmp.Or(handover.Failure, fault.Text(err))
 	}
-	if b.Failure != "" {
-		cfg = b.Config
+	if handover.Failure != "" {
+		cfg = handover.Config
 	}
 
 	s, err := New(c, cfg, store, cli.NewLog(cfg.LogLevel))
@@ -228,17 +228,17 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (isReload bool, err error
 		return true, err
 	}
 
-	s.dataLock = pidlock.HeldLock(os.NewFile(uintptr(b.Lock), peerconf.UpLock))
+	s.dataLock = pidlock.HeldLock(os.NewFile(uintptr(handover.Lock), peerconf.UpLock))
 	defer s.dataLock.Release()
-	s.lockKey = b.Key
+	s.lockKey = handover.Key
 	s.reloaded = true
-	s.reloader.from = b
-	if b.Failure != "" {
-		s.reloader.useOldSettings(upsocket.StartFailure{Why: b.Failure})
+	s.reloader.from = handover
+	if handover.Failure != "" {
+		s.reloader.useOldSettings(upsocket.StartFailure{Why: handover.Failure})
 	}
-	s.pin = b.Pin
+	s.pin = handover.Pin
 	s.answered.Store(true)
-	s.holder.Adopt(b.Mount)
+	s.holder.Adopt(handover.Mount)
 
 	for _, warning := range cfg.Warnings(false) {
 		s.log.Warn(warning)
@@ -248,43 +248,43 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (isReload bool, err error
 
 // revertSettings gives the daemon the settings from before the reload, once. It reports whether it did.
 func (r *reloader) revertSettings() bool {
-	if !r.s.reloaded || r.revertCause.Load() != nil {
+	if !r.supervisor.reloaded || r.revertCause.Load() != nil {
 		return false
 	}
-	r.s.log.Error("the daemon has not started after the reload; it gets the old settings")
+	r.supervisor.log.Error("the daemon has not started after the reload; it gets the old settings")
 	r.useOldSettings(*cmp.Or(r.failure.Load(),
 		&upsocket.StartFailure{Why: "the new daemon has failed, and logged why"}))
-	r.s.clients.end(false) // the sidecar must have the daemon's maps of users
-	r.s.clients.start()
+	r.supervisor.clients.end(false) // the sidecar must have the daemon's maps of users
+	r.supervisor.clients.start()
 	return true
 }
 
 func (r *reloader) useOldSettings(f upsocket.StartFailure) {
-	err := r.s.undoEdits(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
+	err := r.supervisor.undoEdits(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
 	r.revertCause.Store(&err)
-	r.s.mu.Lock()
-	defer r.s.mu.Unlock()
-	r.s.settings = r.from.Config
-	r.s.values = r.from.Values
+	r.supervisor.mu.Lock()
+	defer r.supervisor.mu.Unlock()
+	r.supervisor.settings = r.from.Config
+	r.supervisor.values = r.from.Values
 }
 
 // awaitOutcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
 func (r *reloader) awaitOutcome(
 	ctx context.Context, req upsocket.ReloadRequest,
 ) (outcome upsocket.ReloadOutcome, err error) {
-	if next := r.next.Load(); !r.s.reloaded || (next != nil && *next == req) {
+	if next := r.next.Load(); !r.supervisor.reloaded || (next != nil && *next == req) {
 		return outcome, fault.New("reload", fault.NotExist, "the peer has not been reloaded")
 	}
 	select {
-	case <-r.s.served:
+	case <-r.supervisor.served:
 	case <-time.After(defaultStartTimeout):
 	case <-ctx.Done():
 		return outcome, fault.New("reload", fault.Unreachable, "the peer is stopping")
 	}
 	if why := r.revertCause.Load(); why != nil {
-		err = r.s.refusalError(*why)
+		err = r.supervisor.refusalError(*why)
 	}
-	if r.s.holder.Dropped() {
+	if r.supervisor.holder.Dropped() {
 		what := "the peer has been reloaded"
 		if why := r.revertCause.Load(); why != nil {
 			what = reloadCause(*why) + "; the peer has its old settings"
@@ -292,5 +292,5 @@ func (r *reloader) awaitOutcome(
 		err = cli.Hint(fault.New("reload", fault.Other, "%s, but its mount has ended, and open files give errors",
 			what), "restart the programs that were using the drive; the peer's log has the cause")
 	}
-	return upsocket.ReloadOutcome{Version: cli.Version, Serves: r.s.ready.Load()}, err
+	return upsocket.ReloadOutcome{Version: cli.Version, Serves: r.supervisor.ready.Load()}, err
 }

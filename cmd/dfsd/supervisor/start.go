@@ -42,7 +42,7 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 
 	data := s.cfg.Data
 	known := peerconf.IsKnownPeer(data)
-	before, err := peerconf.RememberedFlags(data)
+	previousFlags, err := peerconf.RememberedFlags(data)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 	switch {
 	case known && errors.As(err, &refused) && !s.ready.Load():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
-		if rerr := peerconf.RememberFlags(data, before); rerr != nil {
+		if rerr := peerconf.RememberFlags(data, previousFlags); rerr != nil {
 			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
 		}
 	case !known && !peerdir.HasIdentity(data): // no peer was created

@@ -118,16 +118,16 @@ func SidecarBeside(self string) string {
 
 // run returns when all processes have ended. The sidecar and backups are told to end first, because they use the drive.
 func (s *Supervisor) run(parent context.Context) error {
-	h := hook.New(s.cfg, s.log)
+	eventHook := hook.New(s.cfg, s.log)
 	ctx, stop := context.WithCancel(parent)
 	defer stop()
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
 
-	users := &driveClients{s: s}
-	s.clients = users
+	clients := &driveClients{supervisor: s}
+	s.clients = clients
 	s.stop = stop
-	users.start()
+	clients.start()
 
 	killCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
@@ -136,7 +136,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(child.KillAfter, kill)
 		select {
-		case <-users.end(true):
+		case <-clients.end(true):
 		case <-time.After(sidecarStopTimeout):
 		}
 		release()
@@ -144,13 +144,13 @@ func (s *Supervisor) run(parent context.Context) error {
 
 	var parts sync.WaitGroup
 	parts.Go(func() { s.notifier.reportStatus(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
-	parts.Go(func() { h.Run(ctx) })
+	parts.Go(func() { eventHook.Run(ctx) })
 	parts.Go(func() { s.findMembers(ctx) })
 	parts.Go(func() { s.announce(ctx) })
 
 	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
 	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
-	parts.Go(func() { s.serveSocket(ctx, listening, h) })
+	parts.Go(func() { s.serveSocket(ctx, listening, eventHook) })
 	reloads := func() bool { return s.reloader.isDue() && parent.Err() == nil }
 	context.AfterFunc(ctx, func() {
 		if !reloads() {
@@ -163,7 +163,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
 	daemon := s.daemonProcess()
 	daemon.Late = killCtx
-	daemon.Crashed = h.RecordCrash
+	daemon.Crashed = eventHook.RecordCrash
 	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.IsDead(s.cfg.Mount))
 	peerdir.RemoveStopReport(s.cfg.Data)
 
@@ -192,11 +192,11 @@ func (s *Supervisor) run(parent context.Context) error {
 	var notifying sync.WaitGroup // beside the rest, which may wait for the disk
 	defer notifying.Wait()
 	if err != nil && (!s.fresh || s.answered.Load()) {
-		notifying.Go(func() { h.NotifyEnded(parent, cli.ExitCode(err), s.ready.Load()) })
+		notifying.Go(func() { eventHook.NotifyEnded(parent, cli.ExitCode(err), s.ready.Load()) })
 	}
 
 	parts.Wait()
-	<-users.end(true)
+	<-clients.end(true)
 	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
 	s.endMount(err != nil && (inherited || s.ready.Load() || peerdir.DiskIsDead(s.cfg.Data)))
 	if err == nil {

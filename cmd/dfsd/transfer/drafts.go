@@ -51,15 +51,15 @@ func (s *FileService) endDraft(ctx context.Context, files *vfs.FS, dir meta.Ino,
 // removeDraft also empties the draft, so that it takes no room in the trash. It does that only after the removal, which
 // proves that no rename with an unknown outcome can publish the draft any more.
 func removeDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) error {
-	e, err := files.Lookup(ctx, dir, name, nil)
-	if err != nil || e.Inode.Ino == 0 {
+	entry, err := files.Lookup(ctx, dir, name, nil)
+	if err != nil || entry.Inode.Ino == 0 {
 		return err
 	}
 	if err := files.Unlink(ctx, dir, name); err != nil {
 		return err
 	}
-	if left, err := files.Getattr(ctx, e.Inode.Ino); err == nil && left.Inode.Nlink == 0 {
-		_, _ = files.Setattr(ctx, e.Inode.Ino, meta.SetAttr{Mask: meta.SetSize, Time: now()}) // it may be gone
+	if left, err := files.Getattr(ctx, entry.Inode.Ino); err == nil && left.Inode.Nlink == 0 {
+		_, _ = files.Setattr(ctx, entry.Inode.Ino, meta.SetAttr{Mask: meta.SetSize, Time: now()}) // it may be gone
 	}
 	return nil
 }

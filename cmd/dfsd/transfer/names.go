@@ -10,23 +10,23 @@ import (
 
 // RemoveFile implements admin.Node.
 func (s *FileService) RemoveFile(ctx context.Context, file string) error {
-	return s.changeName(ctx, file, func(ctx context.Context, t requestFS, dir meta.Ino, name string) error {
-		e, err := t.Lookup(ctx, dir, name, nil)
+	return s.changeName(ctx, file, func(ctx context.Context, files requestFS, dir meta.Ino, name string) error {
+		e, err := files.Lookup(ctx, dir, name, nil)
 		switch {
 		case err != nil:
 			return err
 		case e.Inode.Type == meta.Dir:
-			return t.Rmdir(ctx, dir, name)
+			return files.Rmdir(ctx, dir, name)
 		}
-		return t.Unlink(ctx, dir, name)
+		return files.Unlink(ctx, dir, name)
 	})
 }
 
 // MakePrivateDir implements admin.Node.
 func (s *FileService) MakePrivateDir(ctx context.Context, file string) error {
 	user := s.userOf(ctx)
-	return s.changeName(ctx, file, func(ctx context.Context, t requestFS, dir meta.Ino, name string) error {
-		_, err := t.Mkdir(ctx, user, dir, name, 0o700, nil)
+	return s.changeName(ctx, file, func(ctx context.Context, files requestFS, dir meta.Ino, name string) error {
+		_, err := files.Mkdir(ctx, user, dir, name, 0o700, nil)
 		return err
 	})
 }
@@ -39,12 +39,12 @@ func (s *FileService) changeName(
 	if name == "" {
 		return fault.New("path", fault.Refused, "%q is the whole drive", file)
 	}
-	err := s.withRequestFS(ctx, func(ctx context.Context, t requestFS) error {
-		dir, err := t.resolvePath(ctx, parent, nil)
+	err := s.withRequestFS(ctx, func(ctx context.Context, files requestFS) error {
+		dir, err := files.resolvePath(ctx, parent, nil)
 		if err != nil {
 			return err
 		}
-		return change(ctx, t, dir.Ino, name)
+		return change(ctx, files, dir.Ino, name)
 	})
 	return withPath(file, err)
 }

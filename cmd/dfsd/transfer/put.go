@@ -25,15 +25,15 @@ func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin
 		return fault.New("path", fault.IsDir, "%q", req.Path)
 	}
 
-	err := s.withCheckedFS(ctx, req, func(ctx context.Context, t requestFS) error {
+	err := s.withCheckedFS(ctx, req, func(ctx context.Context, files requestFS) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
-		s.sweepDrafts(ctx, t.FS)
-		dir, err := t.resolvePath(ctx, parent, &u.user)
+		s.sweepDrafts(ctx, files.FS)
+		dir, err := files.resolvePath(ctx, parent, &u.user)
 		if err != nil {
 			return err
 		}
 
-		u.requestFS = t
+		u.requestFS = files
 		u.dir = dir.Ino
 		u.name = name
 		if _, err := u.existingFile(ctx); err != nil { // before the bytes travel
@@ -44,7 +44,7 @@ func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin
 		if err != nil {
 			return err
 		}
-		defer s.endDraft(t.lifetime, t.FS, dir.Ino, u.draft)
+		defer s.endDraft(files.lifetime, files.FS, dir.Ino, u.draft)
 		return u.store(ctx, from)
 	})
 	return withPath(string(req.Path), err)
@@ -92,12 +92,12 @@ func (u *upload) existingFile(ctx context.Context) (meta.Inode, error) {
 
 func (u *upload) store(ctx context.Context, from io.Reader) error {
 	// If a client could interrupt this call, the draft might appear after its removal.
-	e, err := u.Mknod(u.lifetime, u.user, u.dir, u.draft, meta.File, 0o600, 0, nil)
+	entry, err := u.Mknod(u.lifetime, u.user, u.dir, u.draft, meta.File, 0o600, 0, nil)
 	if err != nil {
 		return err
 	}
 
-	open, err := u.Open(ctx, e.Inode.Ino, vfs.OpenMode{Write: true})
+	open, err := u.Open(ctx, entry.Inode.Ino, vfs.OpenMode{Write: true})
 	if err != nil {
 		return err
 	}
@@ -109,9 +109,9 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 		return err
 	}
 
-	err = u.publish(ctx, e.Inode.Ino)
+	err = u.publish(ctx, entry.Inode.Ino)
 	if errors.Is(err, fault.Exist) { // another writer has just created the name
-		err = u.publish(ctx, e.Inode.Ino)
+		err = u.publish(ctx, entry.Inode.Ino)
 	}
 	if err != nil {
 		return err

@@ -21,26 +21,26 @@ func (s *FileService) GetFile(
 	ctx context.Context, req admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
 	name := string(req.Path)
-	return s.withCheckedFS(ctx, req, func(ctx context.Context, t requestFS) error {
+	return s.withCheckedFS(ctx, req, func(ctx context.Context, files requestFS) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
-		st, err := t.resolvePath(ctx, name, nil)
+		inode, err := files.resolvePath(ctx, name, nil)
 		if err != nil {
 			return err
 		}
 
-		open, err := t.openToRead(ctx, name, st)
+		open, err := files.openToRead(ctx, name, inode)
 		if err != nil {
 			return err
 		}
-		defer t.Release(open.Handle)
-		if err := found(entryOf(path.Base(name), st)); err != nil {
+		defer files.Release(open.Handle)
+		if err := found(entryOf(path.Base(name), inode)); err != nil {
 			return err
 		}
 
 		buffer := make([]byte, pieceBytes)
-		for off := int64(0); off < st.Size; off += pieceBytes {
-			piece := buffer[:min(pieceBytes, st.Size-off)]
-			if err := t.readPiece(ctx, st.Ino, open.Handle, off, piece); err != nil {
+		for off := int64(0); off < inode.Size; off += pieceBytes {
+			piece := buffer[:min(pieceBytes, inode.Size-off)]
+			if err := files.readPiece(ctx, inode.Ino, open.Handle, off, piece); err != nil {
 				return err
 			}
 			if _, err := to.Write(piece); err != nil {
@@ -51,14 +51,14 @@ func (s *FileService) GetFile(
 	})
 }
 
-func (f requestFS) openToRead(ctx context.Context, name string, st meta.Inode) (vfs.OpenResult, error) {
-	if err := checkRegularFile(name, st); err != nil {
+func (f requestFS) openToRead(ctx context.Context, name string, inode meta.Inode) (vfs.OpenResult, error) {
+	if err := checkRegularFile(name, inode); err != nil {
 		return vfs.OpenResult{}, err
 	}
-	if err := f.checkRights(ctx, st.Ino, mayRead); err != nil {
+	if err := f.checkRights(ctx, inode.Ino, mayRead); err != nil {
 		return vfs.OpenResult{}, err
 	}
-	return f.Open(ctx, st.Ino, vfs.OpenMode{Read: true, NoAtime: true})
+	return f.Open(ctx, inode.Ino, vfs.OpenMode{Read: true, NoAtime: true})
 }
 
 var errChanged = fault.Advise(
@@ -83,16 +83,16 @@ func (f requestFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, of
 
 // ListFiles implements admin.Node.
 func (s *FileService) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
-	err = s.withRequestFS(ctx, func(ctx context.Context, t requestFS) error {
-		st, err := t.resolvePath(ctx, name, nil)
+	err = s.withRequestFS(ctx, func(ctx context.Context, files requestFS) error {
+		inode, err := files.resolvePath(ctx, name, nil)
 		if err != nil {
 			return err
 		}
-		if st.Type != meta.Dir {
-			entries = append(entries, entryOf(path.Base(name), st))
+		if inode.Type != meta.Dir {
+			entries = append(entries, entryOf(path.Base(name), inode))
 			return nil
 		}
-		entries, err = t.listDir(ctx, st.Ino)
+		entries, err = files.listDir(ctx, inode.Ino)
 		return err
 	})
 	return entries, err
@@ -110,16 +110,16 @@ func (f requestFS) listDir(ctx context.Context, dir meta.Ino) (entries []admin.F
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
-		for _, l := range page {
-			after = l.Cursor
-			if !l.Full { // another mount has newer attributes
-				l.Entry, err = f.Lookup(ctx, dir, l.Name, nil)
+		for _, listed := range page {
+			after = listed.Cursor
+			if !listed.Full { // another mount has newer attributes
+				listed.Entry, err = f.Lookup(ctx, dir, listed.Name, nil)
 				if err != nil {
 					return nil, err
 				}
 			}
-			if l.Inode.Ino != 0 {
-				entries = append(entries, entryOf(l.Name, l.Inode))
+			if listed.Inode.Ino != 0 {
+				entries = append(entries, entryOf(listed.Name, listed.Inode))
 			}
 		}
 	}
@@ -131,7 +131,7 @@ var typeBits = map[meta.InodeType]fs.FileMode{
 	meta.CharDev: fs.ModeDevice | fs.ModeCharDevice, meta.BlockDev: fs.ModeDevice,
 }
 
-func entryOf(name string, st meta.Inode) admin.FileEntry {
-	return admin.FileEntry{Name: bytetext.Text(name), Mode: typeBits[st.Type] | fs.FileMode(st.Mode).Perm(),
-		Size: st.Size, Mtime: time.Unix(0, int64(st.Mtime)).UTC()}
+func entryOf(name string, inode meta.Inode) admin.FileEntry {
+	return admin.FileEntry{Name: bytetext.Text(name), Mode: typeBits[inode.Type] | fs.FileMode(inode.Mode).Perm(),
+		Size: inode.Size, Mtime: time.Unix(0, int64(inode.Mtime)).UTC()}
 }

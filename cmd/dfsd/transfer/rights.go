@@ -34,9 +34,9 @@ func (s *FileService) withCheckedFS(
 		return errNotServing
 	}
 
-	return s.withRequestFS(request, func(ctx context.Context, t requestFS) error {
-		t.limitedTo = s.subjectOf(request)
-		return fn(ctx, t)
+	return s.withRequestFS(request, func(ctx context.Context, files requestFS) error {
+		files.limitedTo = s.subjectOf(request)
+		return fn(ctx, files)
 	})
 }
 
@@ -60,15 +60,15 @@ func (f requestFS) checkRights(ctx context.Context, ino meta.Ino, need uint32) e
 		return nil
 	}
 
-	st, list, err := f.Access(ctx, ino)
+	inode, list, err := f.Access(ctx, ino)
 	if err != nil {
 		return err
 	}
-	if st.Mode&0o070 == 0 { // Linux ignores an ACL with an empty mask
+	if inode.Mode&0o070 == 0 { // Linux ignores an ACL with an empty mask
 		list = nil
 	}
 
-	file := acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
+	file := acl.FilePerms{UID: inode.UID, GID: inode.GID, Mode: inode.Mode, List: list}
 	if !file.May(*f.limitedTo, need) {
 		return errDenied
 	}

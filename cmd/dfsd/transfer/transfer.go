@@ -35,9 +35,9 @@ type FileService struct {
 
 // New returns the FileService of a peer.
 func New(d *drive.Mount) *FileService {
-	k := &FileService{drive: d, slots: semaphore.NewWeighted(requestsMax)}
-	k.lifetime, k.cancel = context.WithCancelCause(context.Background())
-	return k
+	service := &FileService{drive: d, slots: semaphore.NewWeighted(requestsMax)}
+	service.lifetime, service.cancel = context.WithCancelCause(context.Background())
+	return service
 }
 
 var errNotServing = fault.Advise(fault.New("file", fault.Unreachable, "this peer is starting or stopping"),

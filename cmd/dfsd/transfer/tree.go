@@ -92,9 +92,9 @@ func (f requestFS) resolveName(
 	return e.Inode, err
 }
 
-// checkRegularFile returns an error unless st is a regular file.
-func checkRegularFile(path string, st meta.Inode) error {
-	switch st.Type {
+// checkRegularFile returns an error unless inode is a regular file.
+func checkRegularFile(path string, inode meta.Inode) error {
+	switch inode.Type {
 	case meta.File:
 		return nil
 	case meta.Dir:

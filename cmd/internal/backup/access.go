@@ -145,12 +145,12 @@ func ReadPassword(ctx context.Context, file string) (password []byte, err error)
 			return nil, fault.WrapKind("password file", fault.Invalid, err)
 		}
 	case command != "":
-		c := exec.CommandContext(ctx, "/bin/sh", "-c", command)
+		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 		if runtime.GOOS == "windows" {
-			c = exec.CommandContext(ctx, "cmd", "/C", command)
+			cmd = exec.CommandContext(ctx, "cmd", "/C", command)
 		}
-		c.Stderr = os.Stderr
-		if password, err = c.Output(); err != nil {
+		cmd.Stderr = os.Stderr
+		if password, err = cmd.Output(); err != nil {
 			return nil, fault.WrapKind("RESTIC_PASSWORD_COMMAND", fault.Invalid, err)
 		}
 	case os.Getenv("RESTIC_PASSWORD") != "":

@@ -24,15 +24,15 @@ func attributesOf(dir *os.File) (*dirAttributes, error) {
 		err = nil
 	}
 	err = errors.Join(err, unix.Stat(procPath, &st))
-	a := &dirAttributes{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(),
+	attrs := &dirAttributes{Mode: st.Mode & 0o7777, UID: int(st.Uid), GID: int(st.Gid), Mtime: st.Mtim.Nano(),
 		Xattrs: map[string][]byte{}}
 	for name := range strings.SplitSeq(string(buf[:max(n, 0)]), "\x00") {
 		if err == nil && (meta.IsACL(name) || strings.HasPrefix(name, "user.")) {
 			n, err = unix.Getxattr(procPath, name, buf)
-			a.Xattrs[name] = append([]byte{}, buf[:max(n, 0)]...)
+			attrs.Xattrs[name] = append([]byte{}, buf[:max(n, 0)]...)
 		}
 	}
-	return a, fault.WrapKind(cli.Printable(dir.Name()), fault.Other, err)
+	return attrs, fault.WrapKind(cli.Printable(dir.Name()), fault.Other, err)
 }
 
 // closeToOthers gives a directory to this user alone, and removes the ACL that new files would inherit.

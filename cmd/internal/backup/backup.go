@@ -133,7 +133,7 @@ type backupRun struct {
 	failedCheck  bool // the last run has ended with causeCheck
 	waitsForRepo bool // the repository may need some time to appear
 	newSchedule  bool // there was no schedule before this run
-	tool         *resticRunner
+	restic       *resticRunner
 	matched      map[string]bool // the readings of patterns that have matched in the survey
 	record       runRecord       // of this run, once it is complete
 }
@@ -146,16 +146,16 @@ var errRemoved = fault.Advise(fault.New("backup", fault.Canceled, "it was remove
 
 // Run makes one backup. The cluster learns of a new backup only once its repository is open, so a mistyped command
 // leaves no failure in the status. An interrupted run is not recorded either, but a killed one is.
-func Run(ctx context.Context, j Job) (_ Result, err error) {
-	r := &backupRun{Job: j, matched: map[string]bool{}}
+func Run(ctx context.Context, job Job) (_ Result, err error) {
+	r := &backupRun{Job: job, matched: map[string]bool{}}
 	if r.Note == nil {
 		r.Note = func(string) {}
 	}
 
-	if err := checkOwner(j.Client.Data()); err != nil {
+	if err := checkOwner(job.Client.Data()); err != nil {
 		return r.result, err
 	}
-	r.status, err = j.Client.Status(ctx)
+	r.status, err = job.Client.Status(ctx)
 	if err != nil {
 		return r.result, err
 	}
@@ -163,22 +163,22 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 		return r.result, err
 	}
 
-	r.result = Result{Schema: admin.Schema, ID: backups.ID(r.status.Self.ID, j.Dir, string(j.Repository)),
-		Path: admin.Path(j.Dir), Repository: admin.Path(j.Repository)}
+	r.result = Result{Schema: admin.Schema, ID: backups.ID(r.status.Self.ID, job.Dir, string(job.Repository)),
+		Path: admin.Path(job.Dir), Repository: admin.Path(job.Repository)}
 	unlock, err := r.lock(ctx)
 	if err != nil {
 		return r.result, err
 	}
 	defer unlock()
 
-	_ = reportUnfinished(ctx, j.Client, r.result.ID) // a trouble with the peer also stops this run, which explains it
-	all, err := j.Client.Backups(ctx)
+	_ = reportUnfinished(ctx, job.Client, r.result.ID) // a trouble with the peer also stops this run, which explains it
+	listing, err := job.Client.Backups(ctx)
 	if err != nil {
 		return r.result, err
 	}
 
-	own, known := Find(all, r.result.ID)
-	if j.IfDue && !IsDue(own) {
+	own, known := Find(listing, r.result.ID)
+	if job.IfDue && !IsDue(own) {
 		return r.result, nil
 	}
 	if err := cmp.Or(r.planSchedule(own), r.planExclude(known)); err != nil {
@@ -188,14 +188,14 @@ func Run(ctx context.Context, j Job) (_ Result, err error) {
 	r.recorded.Store(known)
 	r.result.EverySeconds = own.EverySeconds
 	r.failedCheck = own.Failures > 0 && own.Cause == causeCheck
-	r.waitsForRepo = j.IfDue && own.Cause != causeOpen && own.Cause != causeMissing
-	used := slices.ContainsFunc(all.Backups, func(b admin.Backup) bool {
-		return b.Here && Repository(b.Repository) == j.Repository
+	r.waitsForRepo = job.IfDue && own.Cause != causeOpen && own.Cause != causeMissing
+	used := slices.ContainsFunc(listing.Backups, func(b admin.Backup) bool {
+		return b.Here && Repository(b.Repository) == job.Repository
 	})
 
 	err = r.whileReporting(ctx, func(ctx context.Context) error {
 		err := r.backUp(ctx, used)
-		if causeOf(err) == causeFull && r.tool != nil {
+		if causeOf(err) == causeFull && r.restic != nil {
 			return r.afterFullDisk(ctx, err)
 		}
 		return err
@@ -306,11 +306,11 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	}
 
 	r.warnOfPasswordFile(ctx)
-	tool, err := r.awaitRepository(ctx, used)
+	restic, err := r.awaitRepository(ctx, used)
 	if err != nil {
 		return err
 	}
-	r.tool = tool
+	r.restic = restic
 
 	if err := r.takeOver(ctx); err != nil {
 		return err
@@ -336,9 +336,9 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	}
 	settings, settingsErr := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
 
-	tool.exclude = excludeFlags(snap.dir.Name(), r.resticPatterns())
+	restic.exclude = excludeFlags(snap.dir.Name(), r.resticPatterns())
 	began := time.Now()
-	sum, err := tool.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
+	summary, err := restic.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
 		r.progress.Store(&p)
 		if r.Progress != nil {
 			r.Progress(p)
@@ -348,31 +348,31 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 		err = errors.Join(withCause(causeIncomplete, r.checkUnchanged(ctx, snap)), r.Repository.checkPresent())
 	}
 	if err != nil {
-		tool.markIncomplete(ctx, sum.Snapshot)
+		restic.markIncomplete(ctx, summary.Snapshot)
 		return err
 	}
 	if settingsErr != nil {
 		return withCause(causeSettings, fault.Wrap(causeSettings, settingsErr))
 	}
 
-	settings.Snapshot = sum.Snapshot
-	settings.Empty = sum.empty
-	r.record = runRecord{Snapshot: sum.Snapshot, Files: sum.Files, Bytes: sum.Bytes, Resumed: r.Resume}
-	r.record.Settings, err = tool.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began)
+	settings.Snapshot = summary.Snapshot
+	settings.Empty = summary.empty
+	r.record = runRecord{Snapshot: summary.Snapshot, Files: summary.Files, Bytes: summary.Bytes, Resumed: r.Resume}
+	r.record.Settings, err = restic.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began)
 	if err != nil {
 		return err
 	}
 
-	if err := r.checkIfDue(ctx, tool); err != nil {
+	if err := r.checkIfDue(ctx, restic); err != nil {
 		return err
 	}
 
-	r.result.Snapshot = sum.Snapshot
+	r.result.Snapshot = summary.Snapshot
 	r.result.Taken = snap.Time
-	r.result.AddedBytes = sum.Added
-	r.result.Files = sum.Files
-	r.result.Bytes = sum.Bytes
-	r.result.FilesRead = sum.New + sum.Changed
+	r.result.AddedBytes = summary.Added
+	r.result.Files = summary.Files
+	r.result.Bytes = summary.Bytes
+	r.result.FilesRead = summary.New + summary.Changed
 	return nil
 }
 
@@ -393,10 +393,10 @@ func (r *backupRun) awaitRepository(ctx context.Context, used bool) (*resticRunn
 	interval := time.Duration(r.result.EverySeconds * float64(time.Second))
 	end := time.Now().Add(min(appearTimeout, interval))
 	for {
-		tool, err := r.openRepository(ctx, used)
+		restic, err := r.openRepository(ctx, used)
 		absent := causeOf(err) == causeOpen || causeOf(err) == causeMissing
 		if !r.waitsForRepo || !absent || time.Until(end) < appearPollInterval || !clock.Sleep(ctx, appearPollInterval) {
-			return tool, err
+			return restic, err
 		}
 	}
 }
@@ -423,21 +423,21 @@ func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunne
 		return nil, err
 	}
 	scheduled := r.IfDue || (r.Every != nil && *r.Every > 0)
-	tool, err := newRestic(r.Repository, access, filepath.Join(r.stateDir(), "cache"), scheduled, r.Note)
+	restic, err := newRestic(r.Repository, access, filepath.Join(r.stateDir(), "cache"), scheduled, r.Note)
 	if err != nil {
 		return nil, err
 	}
 
 	// A known backup needs a separate test only before its secrets are stored, or to wait for the network.
 	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.waitsForRepo && !r.Repository.isLocal())) {
-		err = tool.open(ctx)
+		err = restic.open(ctx)
 		missing = mayCreate && !r.Repository.isLocal() && causeOf(err) == causeMissing
 	}
 	if !missing {
-		return tool, err
+		return restic, err
 	}
 
-	if err := tool.create(ctx); err != nil {
+	if err := restic.create(ctx); err != nil {
 		return nil, err
 	}
 	r.result.Created = true
@@ -445,13 +445,13 @@ func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunne
 	if r.Repository.isLocal() && onSameDisk(string(r.Repository), r.Client.Data()) {
 		r.Note("the repository is on the same disk as this peer's data, and would be lost with that disk")
 	}
-	return tool, nil
+	return restic, nil
 }
 
 func causeOf(err error) string {
-	var f *runError
-	if errors.As(err, &f) {
-		return f.cause
+	var runErr *runError
+	if errors.As(err, &runErr) {
+		return runErr.cause
 	}
 	return ""
 }

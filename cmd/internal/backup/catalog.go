@@ -65,9 +65,9 @@ func (s resticSnapshot) String() string {
 // readJSON decodes the output of a command that only reads the repository.
 func (r *resticRunner) readJSON(ctx context.Context, doc any, args ...string) error {
 	var text bytes.Buffer
-	once := *r
-	once.rawStdout = &text
-	if _, err := once.call(ctx, nil, nil, append(args, "--no-lock", "--quiet", "--json")...); err != nil {
+	variant := *r
+	variant.rawStdout = &text
+	if _, err := variant.call(ctx, nil, nil, append(args, "--no-lock", "--quiet", "--json")...); err != nil {
 		return err
 	}
 	return fault.WrapKind("restic "+args[0], fault.Other, json.Unmarshal(text.Bytes(), doc))
@@ -77,7 +77,7 @@ func (r *resticRunner) readJSON(ctx context.Context, doc any, args ...string) er
 // are nearest in time, or none.
 func (r *resticRunner) settingsOf(
 	ctx context.Context, snapshots []resticSnapshot, files resticSnapshot,
-) (s savedSettings, sameRun bool, err error) {
+) (settings savedSettings, sameRun bool, err error) {
 	snapshots = slices.DeleteFunc(slices.Clone(snapshots), func(s resticSnapshot) bool {
 		return !s.hasTag(settingsTag) || s.backupID() != files.backupID()
 	})
@@ -87,21 +87,21 @@ func (r *resticRunner) settingsOf(
 
 	const triesMax = 3 // the times are rounded, so another run may be nearer
 	for i, near := range snapshots[:min(len(snapshots), triesMax)] {
-		var got savedSettings
-		if err := r.readJSON(ctx, &got, "dump", near.ID, "/"+settingsFile(files.backupID())); err != nil {
-			return s, false, err
+		var candidate savedSettings
+		if err := r.readJSON(ctx, &candidate, "dump", near.ID, "/"+settingsFile(files.backupID())); err != nil {
+			return settings, false, err
 		}
-		if err := got.check(); err != nil {
-			return s, false, err
+		if err := candidate.check(); err != nil {
+			return settings, false, err
 		}
-		if strings.HasPrefix(files.ID, got.Snapshot) || strings.HasPrefix(files.Original, got.Snapshot) {
-			return got, true, nil
+		if strings.HasPrefix(files.ID, candidate.Snapshot) || strings.HasPrefix(files.Original, candidate.Snapshot) {
+			return candidate, true, nil
 		}
 		if i == 0 {
-			s = got
+			settings = candidate
 		}
 	}
-	return s, false, nil
+	return settings, false, nil
 }
 
 // readSources gives each snapshot the source that the newest run of its backup names. It skips the backup own.

@@ -23,7 +23,7 @@ const (
 
 // checkIfDue checks the repository of a schedule once a week. After a failure each run checks it, so that no run calls
 // the backup good before it is repaired.
-func (r *backupRun) checkIfDue(ctx context.Context, tool *resticRunner) error {
+func (r *backupRun) checkIfDue(ctx context.Context, restic *resticRunner) error {
 	name := r.result.ID + checkedSuffix
 	last, err := os.Stat(filepath.Join(r.stateDir(), name))
 	recent := err == nil && time.Since(last.ModTime()).Abs() < checkInterval
@@ -32,7 +32,7 @@ func (r *backupRun) checkIfDue(ctx context.Context, tool *resticRunner) error {
 	}
 	if !r.result.Created {
 		r.Note("checking the repository")
-		if err := tool.check(ctx); err != nil {
+		if err := restic.check(ctx); err != nil {
 			return err
 		}
 	}

@@ -64,18 +64,18 @@ func (r *backupRun) pruneLeftovers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var snapshots []resticSnapshot
-	if err := r.tool.readJSON(ctx, &snapshots, "snapshots"); err != nil {
+	if err := r.restic.readJSON(ctx, &snapshots, "snapshots"); err != nil {
 		return err
 	}
-	r.tool.readSources(ctx, snapshots, r.result.ID)
+	r.restic.readSources(ctx, snapshots, r.result.ID)
 	if slices.ContainsFunc(snapshots, func(s resticSnapshot) bool {
 		return s.backupID() != r.result.ID && s.source != r.source()
 	}) {
 		return fault.New("prune", fault.Refused, "the repository also has other backups")
 	}
-	if err := r.tool.check(ctx); err != nil {
+	if err := r.restic.check(ctx); err != nil {
 		return err
 	}
-	_, err := r.tool.callLocking(ctx, nil, nil, "prune", "--max-repack-size=0")
+	_, err := r.restic.callLocking(ctx, nil, nil, "prune", "--max-repack-size=0")
 	return err
 }

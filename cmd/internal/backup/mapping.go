@@ -40,14 +40,14 @@ type ownerMapping struct {
 	local        accountIndex
 	ownDrive     bool // the backup is one of this drive
 	rows         []MappedOwner
-	to           map[ownerID]uint32
+	newNumbers   map[ownerID]uint32
 	assigned     map[ownerID]bool // the values of to
 }
 
 // newOwnerMapping decides about the people of a backup, and about the other owners that it is known to have.
 func newOwnerMapping(saved namedOwners, owners []ownerID, local accountIndex, ownDrive bool) *ownerMapping {
 	m := &ownerMapping{saved: saved, drive: local.nameOwners(), local: local, ownDrive: ownDrive,
-		to: map[ownerID]uint32{}, assigned: map[ownerID]bool{}}
+		newNumbers: map[ownerID]uint32{}, assigned: map[ownerID]bool{}}
 
 	for _, p := range saved {
 		owners = append(owners, p.ownerID)
@@ -126,7 +126,7 @@ func (m *ownerMapping) unclaimedNumber(o ownerID) uint32 {
 	return o.Number
 }
 
-func (m *ownerMapping) isUndecided(o ownerID) bool { return !o.isFixed() && m.to[o] == 0 }
+func (m *ownerMapping) isUndecided(o ownerID) bool { return !o.isFixed() && m.newNumbers[o] == 0 }
 
 func (m *ownerMapping) changesNumbers() bool {
 	return slices.ContainsFunc(m.rows, func(row MappedOwner) bool { return row.From != row.To })
@@ -134,7 +134,7 @@ func (m *ownerMapping) changesNumbers() bool {
 
 func (m *ownerMapping) add(row MappedOwner) {
 	m.rows = append(m.rows, row)
-	m.to[ownerID{row.Kind, row.From}] = row.To
+	m.newNumbers[ownerID{row.Kind, row.From}] = row.To
 	m.assigned[ownerID{row.Kind, row.To}] = true
 }
 
@@ -150,7 +150,7 @@ func (m *ownerMapping) translate(o ownerID) uint32 {
 		}
 		m.add(row)
 	}
-	return m.to[o]
+	return m.newNumbers[o]
 }
 
 // decide returns the row of an owner. To is 0 if it needs an unused number.
@@ -175,20 +175,20 @@ func (m *ownerMapping) decide(o ownerID) MappedOwner {
 }
 
 // localNumber returns the number that a person has here, or 0.
-func (m *ownerMapping) localNumber(p namedOwner) (_ uint32, reason string) {
-	inBackup := m.saved.numbers(p.Kind, p.Name)
-	onDrive := m.drive.numbers(p.Kind, p.Name)
-	account := p.Name
+func (m *ownerMapping) localNumber(owner namedOwner) (_ uint32, reason string) {
+	inBackup := m.saved.numbers(owner.Kind, owner.Name)
+	onDrive := m.drive.numbers(owner.Kind, owner.Name)
+	account := owner.Name
 	for _, known := range m.local.drive {
-		if known.Kind == p.Kind && known.Name == p.Name {
+		if known.Kind == owner.Kind && known.Name == owner.Name {
 			account = cmp.Or(known.Account, account)
 		}
 	}
 
-	to := ownerID{p.Kind, m.local.numberOf(p.Kind, account)}
+	to := ownerID{owner.Kind, m.local.numberOf(owner.Kind, account)}
 	switch {
 	case len(inBackup) > 1 && slices.Equal(inBackup, onDrive): // the backup's own drive
-		to = p.ownerID
+		to = owner.ownerID
 	case len(inBackup) > 1:
 		return 0, reasonAmbiguous
 	case to.Number == 0 && len(onDrive) == 0:

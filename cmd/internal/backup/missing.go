@@ -30,22 +30,22 @@ type damagedFiles struct {
 
 // findDamage asks the peers' indexes, and so reads no file.
 func findDamage(ctx context.Context, c *admin.Client, dir string) (damagedFiles, error) {
-	d := damagedFiles{paths: map[string]bool{}, inodes: map[uint64]bool{}}
+	damage := damagedFiles{paths: map[string]bool{}, inodes: map[uint64]bool{}}
 	err := c.FsckParts(ctx, dir, true, func(part admin.FsckPart) error {
 		for _, f := range part.Damaged {
-			d.found = true
+			damage.found = true
 			if f.Name != nil {
 				f.Path = string(f.Name)
 			}
 			if !f.InTrash {
-				d.paths[asListed(path.Join("/", strings.TrimPrefix(f.Path, dir)))] = true
-				d.inodes[f.Ino] = true
-				d.live = d.live || !strings.Contains(f.Path+"/", "/"+meta.SnapshotsName+"/")
+				damage.paths[asListed(path.Join("/", strings.TrimPrefix(f.Path, dir)))] = true
+				damage.inodes[f.Ino] = true
+				damage.live = damage.live || !strings.Contains(f.Path+"/", "/"+meta.SnapshotsName+"/")
 			}
 		}
 		return nil
 	})
-	return d, err
+	return damage, err
 }
 
 // dirComparison walks a directory along the listing of a run, in which each folder precedes its contents.
@@ -57,14 +57,14 @@ type dirComparison struct {
 
 // comparedFolder is a folder that both the run and the directory have.
 type comparedFolder struct {
-	listed string            // its path in the run, with a final slash
-	at     string            // its path in the mount
-	names  map[string]string // those not yet compared, by their listed form
+	listed    string            // its path in the run, with a final slash
+	mountPath string            // its path in the mount
+	names     map[string]string // those not yet compared, by their listed form
 }
 
 // findMissing compares a run with the directory at top.
-func (r *resticRunner) findMissing(ctx context.Context, id, top string, d damagedFiles) (*missingFiles, error) {
-	c := dirComparison{damage: d}
+func (r *resticRunner) findMissing(ctx context.Context, id, top string, damage damagedFiles) (*missingFiles, error) {
+	c := dirComparison{damage: damage}
 	visitErr := c.enter("/", top)
 	err := r.list(ctx, func(e resticEntry) {
 		if visitErr == nil {
@@ -84,33 +84,33 @@ func (c *dirComparison) enter(listed, at string) error {
 	return ignoreAbsent(err)
 }
 
-func (c *dirComparison) visit(e resticEntry) error {
-	for len(c.open) > 1 && !strings.HasPrefix(e.Path, c.open[len(c.open)-1].listed) {
+func (c *dirComparison) visit(entry resticEntry) error {
+	for len(c.open) > 1 && !strings.HasPrefix(entry.Path, c.open[len(c.open)-1].listed) {
 		c.open = c.open[:len(c.open)-1]
 	}
 
 	folder := c.open[len(c.open)-1]
-	parent, listed := path.Split(e.Path)
+	parent, listed := path.Split(entry.Path)
 	if parent != folder.listed { // a folder above it is missing
-		c.count(e)
+		c.count(entry)
 		return nil
 	}
 
 	if name, found := folder.names[listed]; found {
 		delete(folder.names, listed)
-		at := filepath.Join(folder.at, name)
+		at := filepath.Join(folder.mountPath, name)
 		switch info, err := os.Lstat(at); {
 		case ignoreAbsent(err) != nil:
 			return err
-		case err == nil && info.IsDir() && e.Type == "dir":
-			return c.enter(e.Path+"/", at)
-		case err == nil && e.sameAs(info) && !c.damage.paths[e.Path] && !c.damage.inodes[linkedInode(info)]:
+		case err == nil && info.IsDir() && entry.Type == "dir":
+			return c.enter(entry.Path+"/", at)
+		case err == nil && entry.sameAs(info) && !c.damage.paths[entry.Path] && !c.damage.inodes[linkedInode(info)]:
 			return nil
 		}
 	}
 
-	c.paths = append(c.paths, e.Path)
-	c.count(e)
+	c.paths = append(c.paths, entry.Path)
+	c.count(entry)
 	return nil
 }
 

@@ -99,18 +99,18 @@ type resticOutput struct {
 
 // readMessage takes a line of standard output.
 func (o *resticOutput) readMessage(line []byte) {
-	var m resticMessage
-	if json.Unmarshal(line, &m) != nil {
+	var msg resticMessage
+	if json.Unmarshal(line, &msg) != nil {
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
-	case m.Type == "summary":
-		o.summary = m.resticSummary
-	case m.Type == "status" && o.progress != nil:
-		o.progress(admin.BackupProgress{FilesDone: m.FilesDone, Files: max(m.TotalFiles, m.FilesDone),
-			BytesDone: m.BytesDone, Bytes: max(m.TotalBytes, m.BytesDone), SecondsLeft: m.SecondsLeft})
+	case msg.Type == "summary":
+		o.summary = msg.resticSummary
+	case msg.Type == "status" && o.progress != nil:
+		o.progress(admin.BackupProgress{FilesDone: msg.FilesDone, Files: max(msg.TotalFiles, msg.FilesDone),
+			BytesDone: msg.BytesDone, Bytes: max(msg.TotalBytes, msg.BytesDone), SecondsLeft: msg.SecondsLeft})
 	}
 }
 
@@ -119,21 +119,22 @@ func (o *resticOutput) readError(line []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	var m resticMessage
-	_ = json.Unmarshal(line, &m) // the field error has another form in each version
+	var msg resticMessage
+	_ = json.Unmarshal(line, &msg) // the field error has another form in each version
 	text := string(line)
-	switch m.Type {
+	switch msg.Type {
 	case "error":
-		if m.During != "archival" { // the count of the files meets the same errors
+		if msg.During != "archival" { // the count of the files meets the same errors
 			return
 		}
 		o.unread++
 		if len(o.unreadNames) < namesMax {
-			o.unreadNames = append(o.unreadNames, o.clean(strings.TrimSuffix(m.Item+" ("+m.Error.Message+")", " ()")))
+			o.unreadNames = append(o.unreadNames,
+				o.clean(strings.TrimSuffix(msg.Item+" ("+msg.Error.Message+")", " ()")))
 		}
 		return
 	case "exit_error":
-		text = strings.ReplaceAll(m.Message, "\n", " ")
+		text = strings.ReplaceAll(msg.Message, "\n", " ")
 	}
 
 	text = o.clean(text)

@@ -109,14 +109,14 @@ func (r *restoreRun) translateTree(ctx context.Context, path string, seen map[ui
 	return fault.WrapKind(cli.Printable(path), fault.Other, r.translateFile(path, f))
 }
 
-func (r *restoreRun) translateFile(path string, f fileRights) error {
-	set, err := changedACLs(f.xattrs, r.mapping.translate)
+func (r *restoreRun) translateFile(path string, rights fileRights) error {
+	newXattrs, err := changedACLs(rights.xattrs, r.mapping.translate)
 	if err != nil {
 		return err
 	}
 
-	uid := f.uid
-	gid := f.gid
+	uid := rights.uid
+	gid := rights.gid
 	root := os.Geteuid() == 0
 	if root {
 		uid = int(r.mapping.translate(userOf(uid)))
@@ -127,24 +127,25 @@ func (r *restoreRun) translateFile(path string, f fileRights) error {
 		gid = unknownGroup
 	}
 
-	if uid != f.uid || gid != f.gid {
-		before := f.Sys().(*syscall.Stat_t).Mode & 0o7777
+	if uid != rights.uid || gid != rights.gid {
+		before := rights.Sys().(*syscall.Stat_t).Mode & 0o7777
 		mode := before
 		if err = os.Lchown(path, uid, gid); !root && (err != nil || gid == unknownGroup) {
-			maps.Copy(f.xattrs, set)
-			set, mode, err = f.xattrs, forAnyGroup(mode, f.xattrs), os.Lchown(path, uid, os.Getegid())
+			maps.Copy(rights.xattrs, newXattrs)
+			newXattrs, mode, err = rights.xattrs, forAnyGroup(mode, rights.xattrs), os.Lchown(path, uid, os.Getegid())
 		}
 
 		// chown clears the setuid and setgid bits, so the mode is set again.
-		if err == nil && f.Mode()&fs.ModeSymlink == 0 && (mode != before || mode&(unix.S_ISUID|unix.S_ISGID) != 0) {
+		if err == nil && rights.Mode()&fs.ModeSymlink == 0 &&
+			(mode != before || mode&(unix.S_ISUID|unix.S_ISGID) != 0) {
 			err = unix.Chmod(path, mode)
 		}
-		if value, ok := f.xattrs[meta.Capability]; ok {
-			set[meta.Capability] = value
+		if value, ok := rights.xattrs[meta.Capability]; ok {
+			newXattrs[meta.Capability] = value
 		}
 	}
 
-	for name, value := range set {
+	for name, value := range newXattrs {
 		err = errors.Join(err, unix.Lsetxattr(path, name, value, 0))
 	}
 	return err

@@ -28,7 +28,7 @@ func TestHardLinkIsTranslatedOnce(t *testing.T) {
 	if !hasACL && !hasOwner {
 		t.Skip("needs root or ACLs")
 	}
-	r := restoreRun{mapping: &ownerMapping{to: map[ownerID]uint32{userOf(ann): bob, userOf(bob): ann}}}
+	r := restoreRun{mapping: &ownerMapping{newNumbers: map[ownerID]uint32{userOf(ann): bob, userOf(bob): ann}}}
 	if err := r.translateBelow(t.Context(), dir, map[uint64]bool{}); err != nil {
 		t.Fatal(err)
 	}

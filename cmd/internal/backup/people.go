@@ -98,17 +98,17 @@ func (a accountIndex) nameOwners(owners ...ownerID) namedOwners {
 	for _, p := range a.drive {
 		owners = append(owners, ownerID{p.Kind, p.Number})
 	}
-	all := namedOwners{}
+	named := namedOwners{}
 	seen := map[ownerID]bool{}
 	for _, o := range owners {
 		if !seen[o] {
 			seen[o] = true
 			for _, name := range a.names(o) {
-				all = append(all, namedOwner{o, name})
+				named = append(named, namedOwner{o, name})
 			}
 		}
 	}
-	return all
+	return named
 }
 
 // readPeople returns the names for a backup. A directory service cannot be listed, so it is asked for the owners.
@@ -119,8 +119,8 @@ func (r *backupRun) readPeople(ctx context.Context, owners []ownerID) (namedOwne
 			owners = append(owners, ownerID{k, l.Here})
 		}
 	}
-	c, err := readAccountIndex(ctx, r.Client)
-	return c.nameOwners(owners...), err
+	accounts, err := readAccountIndex(ctx, r.Client)
+	return accounts.nameOwners(owners...), err
 }
 
 func accountName(o ownerID) string {

@@ -77,16 +77,17 @@ func FindProgram(stored string) (string, error) {
 // newRestic returns a restic whose cache is in the given directory, unless the user has chosen one. A service may have
 // no home directory. scheduled says that the run belongs to a schedule, or sets one.
 func newRestic(
-	r Repository, a admin.BackupAccess, cache string, scheduled bool, note func(string),
+	repository Repository, access admin.BackupAccess, cache string, scheduled bool, note func(string),
 ) (_ *resticRunner, err error) {
-	a.Program, err = FindProgram(a.Program)
+	access.Program, err = FindProgram(access.Program)
 	if err != nil {
 		return nil, err
 	}
-	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, resticEnv(a.Env, os.Environ(), scheduled),
-		[]string{"RESTIC_REPOSITORY=" + r.withLogin(a.Env), "RESTIC_PASSWORD=" + string(a.Password),
+	env := slices.Concat([]string{"RESTIC_CACHE_DIR=" + cache}, resticEnv(access.Env, os.Environ(), scheduled),
+		[]string{"RESTIC_REPOSITORY=" + repository.withLogin(access.Env), "RESTIC_PASSWORD=" + string(access.Password),
 			"RESTIC_PROGRESS_FPS=2"})
-	return &resticRunner{repository: r, access: a, env: env, note: note, stallMax: stallMax, fullMax: fullMax}, nil
+	return &resticRunner{repository: repository, access: access, env: env, note: note, stallMax: stallMax,
+		fullMax: fullMax}, nil
 }
 
 // open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
@@ -95,13 +96,13 @@ func (r *resticRunner) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	var retries []string
-	once := *r
-	once.note = func(retry string) {
+	variant := *r
+	variant.note = func(retry string) {
 		if retries = append(retries, retry); len(retries) == openTries {
 			cancel()
 		}
 	}
-	out, err := once.call(ctx, nil, nil, "cat", "config", "--no-lock")
+	out, err := variant.call(ctx, nil, nil, "cat", "config", "--no-lock")
 	if err != nil && len(retries) >= openTries {
 		_, answer, _ := strings.Cut(retries[openTries-1], retryText)
 		_, answer, _ = strings.Cut(answer, ": ")
@@ -210,29 +211,29 @@ func (r *resticRunner) call(
 	stdout := &lineWriter{onLine: out.readMessage}
 	stderr := &lineWriter{onLine: out.readError}
 
-	c := exec.CommandContext(ctx, r.access.Program, append(r.certificateFlags(), args...)...)
-	c.Env = slices.Clone(r.env)
-	c.Stdout = stdout
-	c.Stderr = stderr
+	cmd := exec.CommandContext(ctx, r.access.Program, append(r.certificateFlags(), args...)...)
+	cmd.Env = slices.Clone(r.env)
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
 	if r.input != nil {
-		c.Stdin = bytes.NewReader(r.input)
+		cmd.Stdin = bytes.NewReader(r.input)
 	}
 	if r.rawStdout != nil {
-		c.Stdout = r.rawStdout
+		cmd.Stdout = r.rawStdout
 	}
 	if dir != nil {
-		c.Dir = mounttab.PathOfOpen(dir)
-		c.Env = append(c.Env, "PWD="+dir.Name())
+		cmd.Dir = mounttab.PathOfOpen(dir)
+		cmd.Env = append(cmd.Env, "PWD="+dir.Name())
 	}
 
-	c.WaitDelay = interruptTimeout
-	c.SysProcAttr = endWithParent(r.companion != nil)
+	cmd.WaitDelay = interruptTimeout
+	cmd.SysProcAttr = endWithParent(r.companion != nil)
 	if runtime.GOOS != "windows" {
-		c.Cancel = func() error { return c.Process.Signal(os.Interrupt) }
+		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	}
 
 	runtime.LockOSThread() // the kernel signals restic when the thread that started it ends
-	err := r.run(ctx, c)
+	err := r.run(ctx, cmd)
 	runtime.UnlockOSThread()
 
 	stdout.flush()
@@ -254,8 +255,8 @@ func (r *resticRunner) call(
 	return out, withCause(causeProgram, fault.WrapKind("start restic", fault.Other, err))
 }
 
-func (r *resticRunner) run(ctx context.Context, c *exec.Cmd) error {
-	if err := c.Start(); err != nil {
+func (r *resticRunner) run(ctx context.Context, cmd *exec.Cmd) error {
+	if err := cmd.Start(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -263,9 +264,9 @@ func (r *resticRunner) run(ctx context.Context, c *exec.Cmd) error {
 	defer companion.Wait()
 	defer cancel()
 	if r.companion != nil {
-		companion.Go(func() { r.companion(ctx, c.Process) })
+		companion.Go(func() { r.companion(ctx, cmd.Process) })
 	}
-	return c.Wait()
+	return cmd.Wait()
 }
 
 // explainExit returns the error for an exit code and the last messages of restic.
@@ -273,7 +274,7 @@ func (r *resticRunner) explainExit(code int, stderr string, out *resticOutput) e
 	has := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(stderr, s) })
 	}
-	because := func(cause string, kind fault.Kind, next string) error {
+	failure := func(cause string, kind fault.Kind, next string) error {
 		return withCause(cause, cli.Hint(fault.WrapKind("restic", kind, errors.New(stderr)), "%s", next))
 	}
 
@@ -290,20 +291,20 @@ func (r *resticRunner) explainExit(code int, stderr string, out *resticOutput) e
 		return withCause(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
 			r.repository), "give the password with which the repository was created"))
 	case code == exitLocked || has("already locked"):
-		return because(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
+		return failure(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
 	case full && has("restic-temp-pack-", "restic-check-cache-"):
-		return because(causeScratch, fault.NoSpace, "make room there, or repeat the command with another TMPDIR")
+		return failure(causeScratch, fault.NoSpace, "make room there, or repeat the command with another TMPDIR")
 	case full && cache != "" && has(cache+string(filepath.Separator)):
-		return because(causeScratch, fault.NoSpace, "make room there, or choose another RESTIC_CACHE_DIR")
+		return failure(causeScratch, fault.NoSpace, "make room there, or choose another RESTIC_CACHE_DIR")
 	case full:
-		return because(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
+		return failure(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
 	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
 	case code == exitMissing || (has("unable to open config file") && has(missingTexts...)):
 		return r.repository.missingError("")
 	case unopened && strings.HasPrefix(string(r.repository), "sftp:"):
-		return because(causeOpen, fault.Other, "check the address; a schedule needs an SSH key without a passphrase")
+		return failure(causeOpen, fault.Other, "check the address; a schedule needs an SSH key without a passphrase")
 	case unopened:
-		return because(causeOpen, fault.Other, "check the address, the rights, and keys such as AWS_ACCESS_KEY_ID")
+		return failure(causeOpen, fault.Other, "check the address, the rights, and keys such as AWS_ACCESS_KEY_ID")
 	}
-	return because(causeOther, fault.Other, "remove that cause, and try again; restic check tests the repository")
+	return failure(causeOther, fault.Other, "remove that cause, and try again; restic check tests the repository")
 }

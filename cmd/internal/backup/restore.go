@@ -80,15 +80,15 @@ func newRestoreRun(j RestoreJob, st admin.Status) *restoreRun {
 }
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
-func Restore(ctx context.Context, j RestoreJob) (doc RestoreResult, err error) {
-	if j.Confirm && j.Ask == nil {
+func Restore(ctx context.Context, job RestoreJob) (doc RestoreResult, err error) {
+	if job.Confirm && job.Ask == nil {
 		return doc, fault.New(opRestore, fault.Invalid, "--confirm needs a terminal")
 	}
 
-	if err := checkOwner(j.Client.Data()); err != nil {
+	if err := checkOwner(job.Client.Data()); err != nil {
 		return doc, err
 	}
-	st, err := j.Client.Status(ctx)
+	st, err := job.Client.Status(ctx)
 	if err == nil {
 		err = checkPeer(st)
 	}
@@ -96,47 +96,47 @@ func Restore(ctx context.Context, j RestoreJob) (doc RestoreResult, err error) {
 		return doc, err
 	}
 
-	r := newRestoreRun(j, st)
+	r := newRestoreRun(job, st)
 	if err := r.checkTarget(); err != nil {
 		return doc, err
 	}
 
-	tool, files, err := r.findSnapshot(ctx)
+	restic, files, err := r.findSnapshot(ctx)
 	if causeOf(err) == causeMissing {
-		return doc, cli.Hint(fault.New(opRestore, fault.NotExist, "no repository is at %s", j.Repository),
+		return doc, cli.Hint(fault.New(opRestore, fault.NotExist, "no repository is at %s", job.Repository),
 			"check --from, and mount its disk")
 	} else if err != nil {
 		return doc, err
 	}
 
 	sum := cmp.Or(files.Size, &runSize{})
-	if j.MissingFrom == "" {
-		err = r.restore(ctx, tool, files)
-	} else if err = r.restoreMissing(ctx, tool, files); err == nil {
+	if job.MissingFrom == "" {
+		err = r.restore(ctx, restic, files)
+	} else if err = r.restoreMissing(ctx, restic, files); err == nil {
 		sum = &r.missing.runSize
 	}
 
-	return RestoreResult{Schema: admin.Schema, Path: admin.Path(j.Dir), Snapshot: files.ID, Taken: files.Time,
+	return RestoreResult{Schema: admin.Schema, Path: admin.Path(job.Dir), Snapshot: files.ID, Taken: files.Time,
 		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
 		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &ownerMapping{}).rows, Options: r.Options}, err
 }
 
 // restore decides on the owners, and fills the directory.
-func (r *restoreRun) restore(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) restore(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	if r.missing != nil {
 		if err := r.checkRoom(ctx); err != nil {
 			return err
 		}
 	}
-	if err := r.planOwners(ctx, tool, files); err != nil {
+	if err := r.planOwners(ctx, restic, files); err != nil {
 		return err
 	}
 	if byNames := r.mapping != nil && r.sameRun && os.Geteuid() == 0; r.Confirm || (hasOwners && !byNames) {
-		if err := r.confirmOwners(ctx, tool, files); err != nil {
+		if err := r.confirmOwners(ctx, restic, files); err != nil {
 			return err
 		}
 	}
-	return r.fillTarget(ctx, tool, files)
+	return r.fillTarget(ctx, restic, files)
 }
 
 // checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
@@ -175,30 +175,30 @@ func (r *restoreRun) commandLine(files resticSnapshot) string {
 }
 
 // findSnapshot opens the repository, chooses the files, and reads their settings.
-func (r *restoreRun) findSnapshot(ctx context.Context) (tool *resticRunner, files resticSnapshot, err error) {
+func (r *restoreRun) findSnapshot(ctx context.Context) (restic *resticRunner, files resticSnapshot, err error) {
 	if err := r.Repository.checkPresent(); err != nil {
 		return nil, files, err
 	}
 
 	access, err := r.Access(ctx)
 	if err == nil {
-		tool, err = newRestic(r.Repository, access, filepath.Join(stateDirOf(r.Client), "cache"), false, r.Note)
+		restic, err = newRestic(r.Repository, access, filepath.Join(stateDirOf(r.Client), "cache"), false, r.Note)
 	}
 	if err == nil && !r.Repository.isLocal() {
-		err = tool.open(ctx)
+		err = restic.open(ctx)
 	}
 
 	var snapshots []resticSnapshot
 	if err == nil {
-		err = tool.readJSON(ctx, &snapshots, "snapshots")
+		err = restic.readJSON(ctx, &snapshots, "snapshots")
 	}
 	if err == nil {
 		if slices.ContainsFunc(snapshots, func(s resticSnapshot) bool {
 			return s.backupID() != snapshots[0].backupID()
 		}) {
-			tool.readSources(ctx, snapshots, "")
+			restic.readSources(ctx, snapshots, "")
 		}
-		files, err = r.chooseRun(ctx, snapshots, func(s *resticSnapshot) { tool.measure(ctx, s) })
+		files, err = r.chooseRun(ctx, snapshots, func(s *resticSnapshot) { restic.measure(ctx, s) })
 	}
 	if err != nil {
 		return nil, files, err
@@ -213,7 +213,7 @@ func (r *restoreRun) findSnapshot(ctx context.Context) (tool *resticRunner, file
 		}
 	}
 
-	r.savedSettings, r.sameRun, err = tool.settingsOf(ctx, snapshots, files)
+	r.savedSettings, r.sameRun, err = restic.settingsOf(ctx, snapshots, files)
 	switch {
 	case err != nil:
 		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.WithoutAdvice(err)),
@@ -223,13 +223,13 @@ func (r *restoreRun) findSnapshot(ctx context.Context) (tool *resticRunner, file
 	case !r.sameRun:
 		r.Note("the settings of this run are not in the repository, so those of the nearest run are used")
 	}
-	return tool, files, err
+	return restic, files, err
 }
 
 // fillTarget does the work. Until it is complete, the directory is closed to other users: they must not see files that
 // the top's mode protects, nor lay links for restic. Layouts come first, so that files are stored in the right way.
 // Quotas come last, because a directory may have been over its limit.
-func (r *restoreRun) fillTarget(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	unlock, err := r.lock()
 	if err != nil {
 		return err
@@ -241,7 +241,7 @@ func (r *restoreRun) fillTarget(ctx context.Context, tool *resticRunner, files r
 		return fault.WrapKind(opRestore, fault.Other, err)
 	}
 	defer dir.Close()
-	before, err := attributesOf(dir)
+	oldAttrs, err := attributesOf(dir)
 	if err = errors.Join(err, r.keepChosenSettings(ctx)); err != nil {
 		return err
 	}
@@ -249,7 +249,7 @@ func (r *restoreRun) fillTarget(ctx context.Context, tool *resticRunner, files r
 	if r.resumed != "" {
 		err = r.checkResumed(ctx, files)
 	} else if err = r.claimTarget(dir); err != nil {
-		err = errors.Join(err, before.applyTo(dir))
+		err = errors.Join(err, oldAttrs.applyTo(dir))
 	}
 	if err != nil {
 		return err
@@ -261,7 +261,7 @@ func (r *restoreRun) fillTarget(ctx context.Context, tool *resticRunner, files r
 		r.Note("dfsctl status will not show this restore: " + fault.Text(err))
 	}
 	err = withIncompleteMark(ctx, markPath(r.target(), files.ID), func() error {
-		if err := r.restoreFiles(ctx, tool, files); err != nil {
+		if err := r.restoreFiles(ctx, restic, files); err != nil {
 			return r.warnOfOwners(err)
 		}
 		return r.warnOfOwners(r.restoreOwners(ctx))
@@ -284,7 +284,7 @@ func (r *restoreRun) fillTarget(ctx context.Context, tool *resticRunner, files r
 	r.renameTrashes()
 	r.noteFailure(".", "the patterns of --exclude", writePatterns(stateDirOf(r.Client),
 		backups.ID(r.self.ID, r.Dir, string(r.Repository))+restoredSuffix, r.Exclude))
-	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, before).applyTo(dir))
+	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, oldAttrs).applyTo(dir))
 	r.restoreSharing(ctx)
 	if r.failures > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
@@ -320,7 +320,7 @@ func (r *restoreRun) checkResumed(ctx context.Context, files resticSnapshot) err
 }
 
 // restoreFiles does the part of the work that needs the mark.
-func (r *restoreRun) restoreFiles(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) restoreFiles(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	if r.resumed != "" {
 		r.Note("resuming the interrupted restore; a restic older than 0.17 fetches the finished files again")
 		if err := reopenRemains(r.target()); err != nil {
@@ -335,14 +335,14 @@ func (r *restoreRun) restoreFiles(ctx context.Context, tool *resticRunner, files
 	}
 
 	if r.sameRun {
-		r.dropExcluded(ctx, tool, files)
+		r.dropExcluded(ctx, restic, files)
 		r.restoreLayouts(ctx)
 		if r.Empty {
 			return ctx.Err()
 		}
 	}
 
-	err := r.copyFiles(ctx, tool, files)
+	err := r.copyFiles(ctx, restic, files)
 	if !r.sameRun {
 		r.restoreLayouts(ctx)
 	}
@@ -364,14 +364,14 @@ func (r *restoreRun) lock() (unlock func(), err error) {
 }
 
 // copyFiles runs restic. The progress comes from the mount, because restic reports none before 0.16.
-func (r *restoreRun) copyFiles(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) copyFiles(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
 	defer cancel()
 
 	var outputMu sync.Mutex
-	tool.note = func(text string) {
+	restic.note = func(text string) {
 		outputMu.Lock()
 		defer outputMu.Unlock()
 		r.Note(text)
@@ -389,20 +389,20 @@ func (r *restoreRun) copyFiles(ctx context.Context, tool *resticRunner, files re
 
 	if r.hasStripedLayout(ctx) {
 		if r.resumed != "" {
-			r.makeRoom(ctx, tool.note)
+			r.makeRoom(ctx, restic.note)
 		}
-		tool.companion = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, tool.note) }
+		restic.companion = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, restic.note) }
 	}
 	if r.unreadable {
-		tool.note("only root may read some of the files, so restic does not read the result again to verify it")
+		restic.note("only root may read some of the files, so restic does not read the result again to verify it")
 	}
 
 	args := []string{"restore", "--no-lock", fmt.Sprint("--verify=", !r.unreadable), "--target=" + r.target(), files.ID}
 	restore := func(flags ...string) error {
 		args := slices.Concat(args, flags)
-		out, err := tool.call(ctx, nil, nil, append(args, "--sparse")...)
+		out, err := restic.call(ctx, nil, nil, append(args, "--sparse")...)
 		if err != nil && strings.Contains(out.stderrTail(), "unknown flag: --sparse") { // before 0.15
-			_, err = tool.call(ctx, nil, nil, args...)
+			_, err = restic.call(ctx, nil, nil, args...)
 		}
 		return err
 	}

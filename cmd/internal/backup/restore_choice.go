@@ -54,14 +54,14 @@ func asListed(path string) string { return string([]rune(path)) }
 
 // list visits all entries of a snapshot, or those of some directories.
 func (r *resticRunner) list(ctx context.Context, visit func(resticEntry), id string, dirs ...string) error {
-	once := *r
-	once.rawStdout = &lineWriter{onLine: func(line []byte) {
+	variant := *r
+	variant.rawStdout = &lineWriter{onLine: func(line []byte) {
 		var e resticEntry
 		if json.Unmarshal(line, &e) == nil && e.Type != "" {
 			visit(e)
 		}
 	}}
-	_, err := once.call(ctx, nil, nil, append([]string{"ls", "--no-lock", "--json", id}, dirs...)...)
+	_, err := variant.call(ctx, nil, nil, append([]string{"ls", "--no-lock", "--json", id}, dirs...)...)
 	return err
 }
 
@@ -99,10 +99,10 @@ func newestFirst(a, b resticSnapshot) int { return b.Time.Compare(a.Time) }
 
 // sampleRuns measures and returns some runs of one backup: the recent ones, older ones at doubling distances, the
 // oldest, and the last one before a loss. lost says that the newest has at most half the files of another.
-func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (some []resticSnapshot, lost bool) {
+func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (sampled []resticSnapshot, lost bool) {
 	larger := func(i int) bool {
 		measure(&runs[i])
-		some = append(some, runs[i])
+		sampled = append(sampled, runs[i])
 		return runs[0].Size.isAtMostHalfOf(runs[i].Size)
 	}
 	for last, i := -1, 0; last < i; {
@@ -123,7 +123,7 @@ func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (some []re
 		}
 		i = min(i, len(runs)-1)
 	}
-	return some, lost
+	return sampled, lost
 }
 
 // compareRuns returns the runs to choose from, and a reason if the first one may be the wrong one.
@@ -144,8 +144,8 @@ func compareRuns(
 		}
 		ids = slices.Compact(ids) // an id that is left twice has run beside another, perhaps on a split drive
 		several = several || len(slices.Compact(slices.Sorted(slices.Values(ids)))) < len(ids)
-		some, lost := sampleRuns(runs, measure)
-		shown = append(shown, some...)
+		sampled, lost := sampleRuns(runs, measure)
+		shown = append(shown, sampled...)
 		if lost {
 			doubt = "the newest run has lost half of its files or more"
 		}

@@ -90,7 +90,7 @@ func withIncompleteMark(ctx context.Context, mark string, work func() error) err
 func checkRemains(mark, mount string, shortened map[string]bool) error {
 	dir := filepath.Dir(mark)
 	top, err := os.Stat(dir)
-	left, markErr := os.Lstat(mark)
+	markInfo, markErr := os.Lstat(mark)
 	if err = errors.Join(err, markErr); err != nil {
 		return fault.WrapKind(opRestore, fault.Other, err)
 	}
@@ -109,10 +109,10 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 		}
 
 		info, err := e.Info()
-		if err == nil && shortened[path] && !info.ModTime().After(left.ModTime()) {
+		if err == nil && shortened[path] && !info.ModTime().After(markInfo.ModTime()) {
 			return nil
 		}
-		if err == nil && changeTime(info).After(left.ModTime()) {
+		if err == nil && changeTime(info).After(markInfo.ModTime()) {
 			return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s was changed after the restore stopped",
 				cli.Printable(path)), "move it out of %s, and repeat the command", cli.ShellQuote(dir))
 		}

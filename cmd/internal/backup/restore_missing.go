@@ -20,7 +20,7 @@ import (
 )
 
 // restoreMissing is restore for a job with MissingFrom.
-func (r *restoreRun) restoreMissing(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) restoreMissing(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	if isWithin(r.MissingFrom, r.Dir) {
 		return cli.Hint(fault.New(opRestore, fault.Invalid, "the missing files need a folder of their own"),
 			"give a new directory")
@@ -32,10 +32,10 @@ func (r *restoreRun) restoreMissing(ctx context.Context, tool *resticRunner, fil
 	if err != nil {
 		return err
 	}
-	if anyMissing, err := r.planMissing(ctx, tool, files, damaged); err != nil || !anyMissing {
+	if anyMissing, err := r.planMissing(ctx, restic, files, damaged); err != nil || !anyMissing {
 		return err
 	}
-	return r.restore(ctx, tool, files)
+	return r.restore(ctx, restic, files)
 }
 
 // checkCompared refuses a MissingFrom above or below the directory of the run, in which all files would seem missing.
@@ -53,11 +53,11 @@ func (r *restoreRun) checkCompared(files resticSnapshot) error {
 // planMissing limits the restore to the files that MissingFrom lacks, and names their size. It reports whether there
 // is work to do.
 func (r *restoreRun) planMissing(
-	ctx context.Context, tool *resticRunner, files resticSnapshot, d damagedFiles,
+	ctx context.Context, restic *resticRunner, files resticSnapshot, damage damagedFiles,
 ) (_ bool, err error) {
 	top := filepath.Join(r.self.Mount, r.MissingFrom)
 	r.Note("comparing the backup with " + cli.Printable(top))
-	r.missing, err = tool.findMissing(ctx, files.ID, top, d)
+	r.missing, err = restic.findMissing(ctx, files.ID, top, damage)
 	if err != nil {
 		return false, err
 	}

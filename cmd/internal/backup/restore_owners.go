@@ -16,7 +16,7 @@ import (
 )
 
 // confirmOwners shows who would get the top of a run, and asks if that is wanted.
-func (r *restoreRun) confirmOwners(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) confirmOwners(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	var top []resticEntry
 	if r.Top != nil {
 		top = append(top, resticEntry{Type: "dir", UID: r.Top.UID, GID: r.Top.GID, Mode: fs.FileMode(r.Top.Mode)})
@@ -27,7 +27,7 @@ func (r *restoreRun) confirmOwners(ctx context.Context, tool *resticRunner, file
 			e.GID = int(r.mapping.translate(groupOf(e.GID)))
 			top = append(top, e)
 		}
-		if err := tool.list(ctx, add, files.ID, "/"); err != nil && r.Confirm { // otherwise the restore reports it
+		if err := restic.list(ctx, add, files.ID, "/"); err != nil && r.Confirm { // otherwise the restore reports it
 			return err
 		}
 	}

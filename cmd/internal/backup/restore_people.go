@@ -23,7 +23,7 @@ import (
 const unknownGroup = -1 // chown leaves the group as it is
 
 // planOwners decides on the mapping, translates the settings, and shows the result. It changes nothing on the drive.
-func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	root := os.Geteuid() == 0
 	if (r.People == nil && root) || !hasOwners {
 		return nil
@@ -31,7 +31,7 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 
 	owners := map[ownerID]bool{}
 	// Damage must not stop a restore. The owners that this list lacks are added when their files are met.
-	_ = tool.list(ctx, func(e resticEntry) {
+	_ = restic.list(ctx, func(e resticEntry) {
 		owners[userOf(e.UID)] = true
 		owners[groupOf(e.GID)] = true
 		if root {
@@ -52,49 +52,49 @@ func (r *restoreRun) planOwners(ctx context.Context, tool *resticRunner, files r
 		return err
 	}
 
-	m := newOwnerMapping(r.People, slices.Collect(maps.Keys(owners)), local, files.isOfDrive(r.drive, r.Source))
+	mapping := newOwnerMapping(r.People, slices.Collect(maps.Keys(owners)), local, files.isOfDrive(r.drive, r.Source))
 	for _, d := range r.Directories {
 		if d.SharedBy != nil {
-			*d.SharedBy = m.translate(ownerID{people.Group, *d.SharedBy})
+			*d.SharedBy = mapping.translate(ownerID{people.Group, *d.SharedBy})
 		}
 	}
 	if top := r.Top; top != nil {
-		top.UID = int(m.translate(userOf(top.UID)))
-		top.GID = int(m.translate(groupOf(top.GID)))
-		changed, err := changedACLs(top.Xattrs, m.translate)
+		top.UID = int(mapping.translate(userOf(top.UID)))
+		top.GID = int(mapping.translate(groupOf(top.GID)))
+		changed, err := changedACLs(top.Xattrs, mapping.translate)
 		if err != nil {
 			return fault.WrapKind("the ACL of the top directory", fault.Invalid, err)
 		}
 		maps.Copy(top.Xattrs, changed)
 	}
 
-	r.mapping = m
-	if m.ownDrive && !m.changesNumbers() {
+	r.mapping = mapping
+	if mapping.ownDrive && !mapping.changesNumbers() {
 		r.Note("This is the backup's own drive, so the owners keep their numbers.")
-	} else if len(m.rows) > 0 {
-		r.Note("Files return to the same names:\n" + m.formatRows(m.rows))
+	} else if len(mapping.rows) > 0 {
+		r.Note("Files return to the same names:\n" + mapping.formatRows(mapping.rows))
 	}
 	return nil
 }
 
 // restoreOwners must follow a complete run of restic, which gives all files the backup's numbers again.
 func (r *restoreRun) restoreOwners(ctx context.Context) error {
-	m := cmp.Or(r.mapping, &ownerMapping{})
+	mapping := cmp.Or(r.mapping, &ownerMapping{})
 	if (r.mapping == nil && os.Geteuid() == 0) || !hasOwners {
 		return nil
 	}
 
-	shown := len(m.rows)
+	shown := len(mapping.rows)
 	r.Note("setting owners and ACLs")
 	if err := r.translateBelow(ctx, r.target(), map[uint64]bool{}); err != nil {
 		return err
 	}
-	if len(m.rows) > shown {
-		r.Note("The files have further numbers:\n" + m.formatRows(m.rows[shown:]))
+	if len(mapping.rows) > shown {
+		r.Note("The files have further numbers:\n" + mapping.formatRows(mapping.rows[shown:]))
 	}
 
 	var unused []admin.Person
-	for _, row := range m.rows {
+	for _, row := range mapping.rows {
 		if row.registerAs != "" {
 			unused = append(unused, admin.Person{Kind: row.Kind, Name: row.registerAs, Number: row.To})
 		}

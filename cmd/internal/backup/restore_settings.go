@@ -53,7 +53,7 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 
 // dropExcluded drops the settings of directories that the run has left out, because nothing would give these their
 // owners. A damaged run keeps all its settings.
-func (r *restoreRun) dropExcluded(ctx context.Context, tool *resticRunner, files resticSnapshot) {
+func (r *restoreRun) dropExcluded(ctx context.Context, restic *resticRunner, files resticSnapshot) {
 	if len(r.Exclude) == 0 {
 		return
 	}
@@ -62,7 +62,7 @@ func (r *restoreRun) dropExcluded(ctx context.Context, tool *resticRunner, files
 	for _, d := range r.Directories {
 		absent[listed(d)] = d.Path != "."
 	}
-	if tool.list(ctx, func(e resticEntry) { delete(absent, e.Path) }, files.ID) == nil {
+	if restic.list(ctx, func(e resticEntry) { delete(absent, e.Path) }, files.ID) == nil {
 		r.Directories = slices.DeleteFunc(r.Directories, func(d admin.DirSettings) bool { return absent[listed(d)] })
 	}
 }
@@ -74,8 +74,8 @@ func (r *restoreRun) restoreLayouts(ctx context.Context) {
 		if ctx.Err() != nil {
 			return true
 		}
-		at := path.Join(r.Dir, string(d.Path))
-		dir, _, err := mounttab.OpenInDrive(r.self.Mount, at, r.sameRun)
+		dirPath := path.Join(r.Dir, string(d.Path))
+		dir, _, err := mounttab.OpenInDrive(r.self.Mount, dirPath, r.sameRun)
 		if err != nil {
 			if r.sameRun || !isNoDirectory(err) {
 				r.noteFailure(d.Path, "its settings", err)
@@ -84,7 +84,7 @@ func (r *restoreRun) restoreLayouts(ctx context.Context) {
 		}
 		dir.Close()
 		if d.Layout != "" {
-			r.noteFailure(d.Path, "the layout "+d.Layout, r.restoreLayout(ctx, at, d.Layout))
+			r.noteFailure(d.Path, "the layout "+d.Layout, r.restoreLayout(ctx, dirPath, d.Layout))
 		}
 		return false
 	})
@@ -116,9 +116,9 @@ func (r *restoreRun) restoreLayout(ctx context.Context, at, text string) error {
 // restoreLimits sets trash times, quotas and schedules. Exclusions come first, because a schedule begins at once.
 func (r *restoreRun) restoreLimits(ctx context.Context) {
 	for _, d := range r.Directories {
-		at := path.Join(r.Dir, string(d.Path))
-		if d.Excluded && at != "/" && ctx.Err() == nil {
-			_, err := r.Client.ExcludeFromSchedules(ctx, at, false)
+		dirPath := path.Join(r.Dir, string(d.Path))
+		if d.Excluded && dirPath != "/" && ctx.Err() == nil {
+			_, err := r.Client.ExcludeFromSchedules(ctx, dirPath, false)
 			r.noteFailure(d.Path, "excluded from schedules", err)
 		}
 	}
@@ -127,17 +127,17 @@ func (r *restoreRun) restoreLimits(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		at := path.Join(r.Dir, string(d.Path))
+		dirPath := path.Join(r.Dir, string(d.Path))
 		if d.Trash != "" {
-			_, err := r.Client.SetLayout(ctx, at, "trash="+d.Trash)
+			_, err := r.Client.SetLayout(ctx, dirPath, "trash="+d.Trash)
 			r.noteFailure(d.Path, "the trash time "+d.Trash, err)
 		}
 		if d.Quota != (admin.QuotaLimits{}) {
-			_, err := r.Client.SetQuota(ctx, at, d.Quota)
+			_, err := r.Client.SetQuota(ctx, dirPath, d.Quota)
 			r.noteFailure(d.Path, "the quota "+d.Quota.String(), err)
 		}
 		if d.Schedule != "" {
-			_, err := r.Client.ScheduleSnapshots(ctx, at, d.Schedule)
+			_, err := r.Client.ScheduleSnapshots(ctx, dirPath, d.Schedule)
 			r.noteFailure(d.Path, "the schedule "+d.Schedule, err)
 		}
 	}

@@ -26,8 +26,8 @@ const (
 func (r *restoreRun) hasStripedLayout(ctx context.Context) bool {
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	return err != nil || slices.ContainsFunc(tree.Directories, func(d admin.DirSettings) bool {
-		w, err := placement.ParseLayout(d.Layout)
-		return err == nil && w.IsStriped()
+		layout, err := placement.ParseLayout(d.Layout)
+		return err == nil && layout.IsStriped()
 	})
 }
 
@@ -68,17 +68,17 @@ func (r *restoreRun) awaitRound(ctx context.Context) bool {
 // makeRoom converts the restored files, and waits for the room. Errors are only noted: the rest may fit anyway.
 func (r *restoreRun) makeRoom(ctx context.Context, note func(string)) {
 	note("converting the restored files to stripes, to make room for the rest")
-	c, err := r.Client.ApplyLayouts(ctx, r.Dir)
-	for err == nil && c.Running && clock.Sleep(ctx, time.Second/4) {
-		c, err = r.Client.Conversion(ctx, r.Dir)
+	conversion, err := r.Client.ApplyLayouts(ctx, r.Dir)
+	for err == nil && conversion.Running && clock.Sleep(ctx, time.Second/4) {
+		conversion, err = r.Client.Conversion(ctx, r.Dir)
 	}
 	if err != nil {
-		c.Note = fault.Text(err)
+		conversion.Note = fault.Text(err)
 	}
-	if c.Note != "" && (err != nil || c.Left > 0) && ctx.Err() == nil {
-		note("some files stay as copies: " + c.Note)
+	if conversion.Note != "" && (err != nil || conversion.Left > 0) && ctx.Err() == nil {
+		note("some files stay as copies: " + conversion.Note)
 	}
-	for free := int64(-1); c.Bytes > 0; clock.Sleep(ctx, freedAfter) {
+	for free := int64(-1); conversion.Bytes > 0; clock.Sleep(ctx, freedAfter) {
 		st, err := r.Client.Status(ctx)
 		if err != nil || st.Space == nil || st.Space.FreeBytes <= free+free/roundShare {
 			return

@@ -51,15 +51,15 @@ func removeEmptyFolders(dir *os.File, depth int) error {
 	if depth == 0 {
 		return nil
 	}
-	at := mounttab.PathOfOpen(dir)
-	entries, err := os.ReadDir(at)
+	dirPath := mounttab.PathOfOpen(dir)
+	entries, err := os.ReadDir(dirPath)
 	for _, e := range entries {
-		sub, _, err := mounttab.OpenInDrive(at, e.Name(), false)
+		sub, _, err := mounttab.OpenInDrive(dirPath, e.Name(), false)
 		if err == nil {
 			err = errors.Join(removeEmptyFolders(sub, depth-1), sub.Close())
 		}
 		if err == nil {
-			err = syscall.Rmdir(filepath.Join(at, e.Name()))
+			err = syscall.Rmdir(filepath.Join(dirPath, e.Name()))
 		}
 		if err != nil {
 			return err
@@ -78,9 +78,9 @@ func (r Repository) InUse(ctx context.Context) (bool, error) {
 		return len(runs) > 0, err
 	}
 	access := admin.BackupAccess{Password: []byte("does it exist?"), Env: StorageEnv(nil, os.Environ())}
-	tool, err := newRestic(r, access, "", true, func(string) {})
+	restic, err := newRestic(r, access, "", true, func(string) {})
 	if err == nil {
-		err = tool.open(ctx)
+		err = restic.open(ctx)
 	}
 	if cause := causeOf(err); cause == causeMissing || cause == causePassword {
 		return cause == causePassword, nil

@@ -134,7 +134,7 @@ func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var snapshots []resticSnapshot
-	if err := r.tool.readJSON(ctx, &snapshots, "snapshots"); err != nil {
+	if err := r.restic.readJSON(ctx, &snapshots, "snapshots"); err != nil {
 		return err
 	}
 
@@ -144,7 +144,7 @@ func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
 	}
 
 	r.Note("checking the repository, to remove " + cli.Count(len(old), "old run"))
-	if err := r.tool.check(ctx); err != nil { // an old run may be the only sound one
+	if err := r.restic.check(ctx); err != nil { // an old run may be the only sound one
 		return err
 	}
 
@@ -157,7 +157,7 @@ func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
 		return err
 	}
 
-	_, err := r.tool.callLocking(ctx, nil, nil, "prune")
+	_, err := r.restic.callLocking(ctx, nil, nil, "prune")
 	return cmp.Or(refused, err)
 }
 
@@ -165,14 +165,14 @@ func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
 // storage refuses, restic ends with 0, 1 or 3, depending on its version.
 func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []string) (gone []runRecord, err error) {
 	var out *resticOutput
-	for some := range slices.Chunk(ids, 2*forgetBatchMax) {
-		if out, err = r.tool.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, some...)...); err != nil {
+	for batch := range slices.Chunk(ids, 2*forgetBatchMax) {
+		if out, err = r.restic.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, batch...)...); err != nil {
 			break
 		}
 	}
 
 	var left []resticSnapshot
-	if err := r.tool.readJSON(ctx, &left, "snapshots"); err != nil {
+	if err := r.restic.readJSON(ctx, &left, "snapshots"); err != nil {
 		return nil, err
 	}
 	gone = slices.DeleteFunc(slices.Clone(old), func(run runRecord) bool {

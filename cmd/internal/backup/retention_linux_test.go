@@ -31,7 +31,8 @@ esac`
 		t.Fatal(err)
 	}
 	note := func(string) {}
-	r := &backupRun{Job: Job{Note: note}, tool: &resticRunner{access: admin.BackupAccess{Program: program}, note: note}}
+	r := &backupRun{Job: Job{Note: note},
+		restic: &resticRunner{access: admin.BackupAccess{Program: program}, note: note}}
 	r.result.ID = "ab"
 	r.result.Keep = 1
 	if err := r.removeOldRuns(t.Context(), runs); causeOf(err) != causeCheck {

@@ -70,7 +70,7 @@ func (r *backupRun) storeSchedule(ctx context.Context) error {
 	plan := admin.BackupPlan{Path: r.result.Path, Repository: r.result.Repository, Rules: r.result.BackupRules}
 	if r.Every != nil && *r.Every > 0 {
 		plan.Every = *r.Every
-		plan.Access = r.tool.access
+		plan.Access = r.restic.access
 	}
 	b, err := r.Client.SetBackup(ctx, plan)
 	if err != nil {

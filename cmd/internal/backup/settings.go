@@ -64,17 +64,17 @@ func settingsFile(id string) string { return snapshotName(id) + ".json" }
 // readSettings returns the present settings of the directories in a new snapshot.
 func (r *backupRun) readSettings(
 	ctx context.Context, snap sourceSnapshot, owners map[ownerID]bool,
-) (s savedSettings, err error) {
-	s = savedSettings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
+) (settings savedSettings, err error) {
+	settings = savedSettings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
 		Taken: snap.Time, Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	if errors.Is(err, fault.Unsupported) {
 		r.Note("this peer runs an older dfsd, so the backup lacks layouts, trash times, quotas and schedules")
 	} else if err != nil {
-		return s, err
+		return settings, err
 	}
 
-	s.Directories = slices.DeleteFunc(tree.Directories, func(d admin.DirSettings) bool {
+	settings.Directories = slices.DeleteFunc(tree.Directories, func(d admin.DirSettings) bool {
 		dir, _, err := mounttab.OpenInDrive(mounttab.PathOfOpen(snap.dir), string(d.Path), false)
 		if err == nil {
 			dir.Close()
@@ -83,13 +83,13 @@ func (r *backupRun) readSettings(
 	})
 
 	if hasOwners {
-		s.People, err = r.readPeople(ctx, slices.Collect(maps.Keys(owners)))
+		settings.People, err = r.readPeople(ctx, slices.Collect(maps.Keys(owners)))
 		if err != nil {
-			return s, err
+			return settings, err
 		}
 	}
-	s.Top, err = attributesOf(snap.dir)
-	return s, err
+	settings.Top, err = attributesOf(snap.dir)
+	return settings, err
 }
 
 func isNoDirectory(err error) bool {
@@ -103,16 +103,16 @@ func (r *resticRunner) saveSettings(
 ) (_ string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.stallMax)
 	defer cancel()
-	once := *r
+	variant := *r
 	if runtime.GOOS != "windows" { // restic reads a local time, which can be ambiguous
-		once.env = append(slices.Clone(r.env), "TZ=UTC")
+		variant.env = append(slices.Clone(r.env), "TZ=UTC")
 		began = began.UTC()
 	}
-	once.input, err = json.MarshalIndent(s, "", "  ")
+	variant.input, err = json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return "", err
 	}
-	out, err := once.callLocking(ctx, nil, nil, "backup", "--json", "--force", "--host="+host, "--tag="+settingsTag,
+	out, err := variant.callLocking(ctx, nil, nil, "backup", "--json", "--force", "--host="+host, "--tag="+settingsTag,
 		"--time="+began.Format(time.DateTime), "--stdin", "--stdin-filename="+settingsFile(id))
 	return out.summary.Snapshot, err
 }

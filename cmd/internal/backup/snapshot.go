@@ -80,9 +80,9 @@ func (r *backupRun) takeSnapshot(ctx context.Context) (s sourceSnapshot, err err
 		r.Note("an older snapshot of this backup is left: " + fault.Text(err))
 	}
 
-	shelf := path.Join(top, meta.SnapshotsName)
+	snapshotsDir := path.Join(top, meta.SnapshotsName)
 	below := strings.TrimPrefix(r.Dir, top)
-	dir, ino, err := mounttab.OpenInDrive(r.status.Self.Mount, path.Join(shelf, name, below), false)
+	dir, ino, err := mounttab.OpenInDrive(r.status.Self.Mount, path.Join(snapshotsDir, name, below), false)
 	if err == nil && (ino == 0 || meta.Ino(ino).InSnapshot()) {
 		return sourceSnapshot{taken.Snapshot, dir}, nil
 	}
@@ -91,14 +91,15 @@ func (r *backupRun) takeSnapshot(ctx context.Context) (s sourceSnapshot, err err
 	} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
 		return s, fault.WrapKind("backup", fault.Other, err)
 	}
-	return s, cli.Hint(fault.New("backup", fault.Conflict, "a real entry %s hides the snapshots", cli.Printable(shelf)),
+	return s, cli.Hint(fault.New("backup", fault.Conflict, "a real entry %s hides the snapshots",
+		cli.Printable(snapshotsDir)),
 		"rename it")
 }
 
 // checkUnchanged returns an error if somebody has replaced or deleted the snapshot.
 func (r *backupRun) checkUnchanged(ctx context.Context, s sourceSnapshot) error {
 	all, err := r.Client.Snapshots(ctx, "/")
-	if err != nil || slices.ContainsFunc(all.Snapshots, func(x admin.Snapshot) bool { return x.ID == s.ID }) {
+	if err != nil || slices.ContainsFunc(all.Snapshots, func(snap admin.Snapshot) bool { return snap.ID == s.ID }) {
 		return err
 	}
 	return cli.Hint(fault.New("backup", fault.Conflict, "its snapshot was deleted while restic read it"), "try again")

@@ -13,17 +13,17 @@ import (
 // scanSnapshot collects the owners in a directory of the snapshot, and refuses incomplete restores. It leaves errors of
 // reading to restic.
 func (r *backupRun) scanSnapshot(ctx context.Context, snap sourceSnapshot, dir string, owners map[ownerID]bool) error {
-	at := mounttab.PathOfOpen(snap.dir) + dir
-	addOwners(at, owners)
-	entries, _ := os.ReadDir(at)
-	if markedSnapshot(entries) != "" && ContentOf(at) == Unfinished {
+	openPath := mounttab.PathOfOpen(snap.dir) + dir
+	addOwners(openPath, owners)
+	entries, _ := os.ReadDir(openPath)
+	if markedSnapshot(entries) != "" && ContentOf(openPath) == Unfinished {
 		return restoringError(filepath.Join(r.status.Self.Mount, r.Dir, dir))
 	}
 	for _, e := range entries {
 		if ctx.Err() != nil || r.isExcluded(dir+e.Name()) {
 			continue
 		} else if !e.IsDir() {
-			addOwners(at+e.Name(), owners)
+			addOwners(openPath+e.Name(), owners)
 		} else if err := r.scanSnapshot(ctx, snap, dir+e.Name()+"/", owners); err != nil {
 			return err
 		}

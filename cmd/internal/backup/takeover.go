@@ -48,17 +48,17 @@ func (r *backupRun) takeOver(ctx context.Context) error {
 func (r *backupRun) onlyWarns() bool { return r.RestoreMissing == nil && r.Ask == nil }
 
 func (r *backupRun) offerMissing(ctx context.Context) error {
-	tool := *r.tool // a restore changes it
+	restic := *r.restic // a restore changes it
 	records, err := r.Client.Backups(ctx)
 	if err != nil {
 		return err
 	}
 
 	var snapshots []resticSnapshot
-	if err := tool.readJSON(ctx, &snapshots, "snapshots"); err != nil {
+	if err := restic.readJSON(ctx, &snapshots, "snapshots"); err != nil {
 		return err
 	}
-	tool.readSources(ctx, snapshots, "")
+	restic.readSources(ctx, snapshots, "")
 	files, found := r.newestRun(snapshots, records)
 	if !found {
 		return nil
@@ -72,7 +72,7 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 
 	restore := newRestoreRun(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
-	restore.savedSettings, restore.sameRun, err = tool.settingsOf(ctx, snapshots, files)
+	restore.savedSettings, restore.sameRun, err = restic.settingsOf(ctx, snapshots, files)
 	if err != nil {
 		return err
 	}
@@ -86,17 +86,18 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 
 	record, _ := Find(records, files.backupID())
 	good := restore.sameRun && record.LastGood != nil && record.LastGood.Equal(restore.Taken)
-	newer := r.wasRecovered() && !good && !failedSince(record, files)
-	if !newer && !r.mayHaveLostFiles(ctx, files, damaged) && r.status.Shortened.Count == 0 && restore.resumed == "" {
+	mayBeNewer := r.wasRecovered() && !good && !failedSince(record, files)
+	if !mayBeNewer && !r.mayHaveLostFiles(ctx, files, damaged) && r.status.Shortened.Count == 0 &&
+		restore.resumed == "" {
 		return nil
 	}
 
 	if files.hasTag(incompleteTag) {
 		r.Note("The newest backup lacks the files that it could not read. An earlier one may have them.")
 	}
-	anyMissing, err := restore.planMissing(ctx, &tool, files, damaged)
+	anyMissing, err := restore.planMissing(ctx, &restic, files, damaged)
 	if anyMissing {
-		err = r.restoreIfAgreed(ctx, restore, &tool, files)
+		err = r.restoreIfAgreed(ctx, restore, &restic, files)
 	}
 	if err != nil {
 		return err
@@ -111,11 +112,11 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 
 // mayHaveLostFiles reports whether a run may have files that the drive cannot read. Snapshots and the trash keep such
 // files long after their removal, so for a run of this backup its own snapshot decides.
-func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, d damagedFiles) bool {
-	if !d.found {
+func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, damage damagedFiles) bool {
+	if !damage.found {
 		return false
 	}
-	if d.live || files.backupID() != r.result.ID {
+	if damage.live || files.backupID() != r.result.ID {
 		return true
 	}
 	own, err := findDamage(ctx, r.Client, filepath.ToSlash(strings.TrimPrefix(files.Paths[0], r.status.Self.Mount)))
@@ -123,7 +124,7 @@ func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, 
 }
 
 func (r *backupRun) restoreIfAgreed(
-	ctx context.Context, restore *restoreRun, tool *resticRunner, files resticSnapshot,
+	ctx context.Context, restore *restoreRun, restic *resticRunner, files resticSnapshot,
 ) (err error) {
 	agreed := r.RestoreMissing != nil
 	if !agreed && r.Ask != nil {
@@ -135,7 +136,7 @@ func (r *backupRun) restoreIfAgreed(
 		r.Note("They stay in the backup. To get them: dfsctl " + restore.commandLine(files))
 		return nil
 	}
-	if err := restore.restore(ctx, tool, files); err != nil {
+	if err := restore.restore(ctx, restic, files); err != nil {
 		return err
 	}
 	r.result.Restored = admin.Path(restore.Dir)

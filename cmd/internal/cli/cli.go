@@ -69,15 +69,15 @@ func (c *codedError) Unwrap() error { return c.error }
 
 // ExitCode returns the exit code of err.
 func ExitCode(err error) int {
-	var c ExitError
-	var own *codedError
+	var exit ExitError
+	var coded *codedError
 	switch {
 	case err == nil:
 		return OK
-	case errors.As(err, &own):
-		return own.code
-	case errors.As(err, &c):
-		return int(c)
+	case errors.As(err, &coded):
+		return coded.code
+	case errors.As(err, &exit):
+		return int(exit)
 	}
 	if code, ok := exitCodes[fault.KindOf(err)]; ok {
 		return code
@@ -91,8 +91,8 @@ func Hint(err error, format string, args ...any) error { return fault.Advise(err
 // PrintError prints err for people, first the cause and last one next step. It prints nothing for a Code.
 // args are the user's arguments, which err may repeat.
 func PrintError(w io.Writer, program string, err error, args ...string) {
-	var c ExitError
-	if err == nil || errors.As(err, &c) {
+	var exit ExitError
+	if err == nil || errors.As(err, &exit) {
 		return
 	}
 	cause := strings.TrimPrefix(fault.Text(err), program+": ") // errors of the program itself begin with this word
@@ -154,8 +154,8 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	trackStart(root, &started)
 	ran, err := root.ExecuteContextC(ctx)
 	if err != nil && !started && fault.KindOf(err) == fault.Other {
-		var c ExitError
-		if !errors.As(err, &c) {
+		var exit ExitError
+		if !errors.As(err, &exit) {
 			err = Hint(AsUsage(err), "%s --help", ran.CommandPath())
 		}
 	}

@@ -32,28 +32,28 @@ func WithProgress(ctx context.Context, w io.Writer, line func(context.Context) s
 
 // LeavingLine says what the removal of a peer waits for, or returns "" if that is unknown.
 func LeavingLine(ctx context.Context, client *admin.Client, peer string) string {
-	st, err := client.Status(ctx)
+	status, err := client.Status(ctx)
 	if err != nil {
 		return ""
 	}
 
-	d, err := client.DrainPeer(ctx, admin.Drain{Peer: peer, Look: true})
+	drain, err := client.DrainPeer(ctx, admin.Drain{Peer: peer, Look: true})
 	switch {
 	case err != nil:
 		return ""
-	case d.State != cluster.Lost.String():
+	case drain.State != cluster.Lost.String():
 		return "waiting for the other peers"
-	case d.Verification != nil && !d.Verification.Done:
-		return d.Verification.Text()
-	case d.CopyBytes == 0:
+	case drain.Verification != nil && !drain.Verification.Done:
+		return drain.Verification.Text()
+	case drain.CopyBytes == 0:
 		return "everything is copied; waiting for the other peers to take over"
 	}
 
-	line := "copying to other peers: " + cluster.FormatBytes(d.CopyBytes) + " left"
-	if s := st.Repair.SecondsLeft; s != nil {
+	line := "copying to other peers: " + cluster.FormatBytes(drain.CopyBytes) + " left"
+	if s := status.Repair.SecondsLeft; s != nil {
 		line += ", " + time.Duration(*s*float64(time.Second)).Round(time.Second).String()
 	}
-	for _, p := range st.Peers {
+	for _, p := range status.Peers {
 		if p.State == "dead" && !p.Optional() {
 			line += "; " + p.Name + " cannot be reached"
 		}

@@ -14,11 +14,11 @@ import (
 func unknownCommandError(c *cobra.Command, word string, args ...string) error {
 	err := fault.New(c.Name(), fault.Invalid, "unknown command %q", word)
 	word = strings.ToLower(word)
-	meant := func(sub *cobra.Command) error {
+	suggest := func(sub *cobra.Command) error {
 		return Hint(err, "%s", CorrectedCommand(c, sub.CommandPath(), args...))
 	}
 	if sub := findSubcommand(c, word); sub != nil {
-		return meant(sub)
+		return suggest(sub)
 	}
 
 	if !c.HasParent() {
@@ -31,19 +31,19 @@ func unknownCommandError(c *cobra.Command, word string, args ...string) error {
 	}
 
 	if sub := findSynonym(c, word); sub != nil {
-		return meant(sub)
+		return suggest(sub)
 	}
 
 	switch owners := findWithoutNoun(c, word); {
 	case len(owners) == 1:
-		return meant(owners[0])
+		return suggest(owners[0])
 	case len(owners) == 2:
 		return Hint(err, "%s, or %s", owners[0].CommandPath(), owners[1].CommandPath())
 	case len(owners) == 3:
 		return Hint(err, "%s, %s, or %s", owners[0].CommandPath(), owners[1].CommandPath(), owners[2].CommandPath())
 	case len(owners) == 0:
 		if sub := findMistyped(c, word); sub != nil {
-			return meant(sub)
+			return suggest(sub)
 		}
 	}
 	return Hint(err, "%s --help", c.CommandPath())
@@ -143,15 +143,15 @@ func findMistyped(c *cobra.Command, word string) (best *cobra.Command) {
 	bestDistance := 0
 	for _, sub := range c.Commands() {
 		name := sub.Name()
-		n := EditDistance(word, name)
+		distance := EditDistance(word, name)
 		sameFirst := word[0] == name[0]
-		near := (n == 1 && (sameFirst || len(word) > 4)) || (n == 2 && sameFirst && len(word) > 5)
+		near := (distance == 1 && (sameFirst || len(word) > 4)) || (distance == 2 && sameFirst && len(word) > 5)
 		if !sub.IsAvailableCommand() || (!near && !strings.HasPrefix(name, word)) {
 			continue
 		}
-		if best == nil || n < bestDistance {
+		if best == nil || distance < bestDistance {
 			best = sub
-			bestDistance = n
+			bestDistance = distance
 		}
 	}
 	return best

@@ -128,11 +128,11 @@ func (s *Server) runCommandAt(ctx context.Context, name string, args ...string) 
 		return "", err
 	}
 	args[slices.Index(args, "{}")] = full
-	a := s.runCommand(ctx, args, "")
-	if a.Code != 0 {
-		return "", filepage.BadRequestError(a.Err)
+	result := s.runCommand(ctx, args, "")
+	if result.Code != 0 {
+		return "", filepage.BadRequestError(result.Err)
 	}
-	return a.Out, nil
+	return result.Out, nil
 }
 
 // escapePath writes a path that begins with a slash as in a link.

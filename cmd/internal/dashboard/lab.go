@@ -104,48 +104,48 @@ func handleText(w http.ResponseWriter, r *http.Request) {
 
 // handleLab runs a simulator of dfsctl.
 func (s *Server) handleLab(w http.ResponseWriter, r *http.Request) {
-	var p labRequest
-	if !readJSON(w, r, &p) {
+	var req labRequest
+	if !readJSON(w, r, &req) {
 		return
 	}
-	args, wrong := p.args()
-	if wrong != "" {
-		http.Error(w, wrong, http.StatusBadRequest)
+	args, argProblem := req.args()
+	if argProblem != "" {
+		http.Error(w, argProblem, http.StatusBadRequest)
 		return
 	}
 
 	ctx, cancel := context.WithTimeout(r.Context(), 30*time.Second)
 	defer cancel()
 	problem := ""
-	if p.Trace != nil {
-		problem = *p.Trace
+	if req.Trace != nil {
+		problem = *req.Trace
 	}
 
-	a := labResponse{Line: append([]string{"dfsctl"}, args...)}
-	more := []string{"--json"}
-	if p.Kind != "list" {
-		more = append(more, "--scenes")
+	response := labResponse{Line: append([]string{"dfsctl"}, args...)}
+	extraArgs := []string{"--json"}
+	if req.Kind != "list" {
+		extraArgs = append(extraArgs, "--scenes")
 	}
-	if p.Quiz || p.Answer != nil {
-		more = append(more, "--quiz")
+	if req.Quiz || req.Answer != nil {
+		extraArgs = append(extraArgs, "--quiz")
 	}
-	if p.Answer != nil {
-		more = append(more, "--answer="+*p.Answer)
-	}
-
-	whole := !p.OnlyScenes && p.Kind != "list" && p.Kind != "classic" && !p.Quiz && p.Answer == nil
-	if whole && p.Flags["compare"] == "" {
-		more = append(more, "--step")
+	if req.Answer != nil {
+		extraArgs = append(extraArgs, "--answer="+*req.Answer)
 	}
 
-	got := s.runCommand(ctx, append(slices.Clone(args), more...), problem)
-	a.Code = got.Code
-	a.Err = got.Err
-	if got.Code == 0 && json.Valid([]byte(got.Out)) {
-		a.Result = json.RawMessage(got.Out)
+	withPicture := !req.OnlyScenes && req.Kind != "list" && req.Kind != "classic" && !req.Quiz && req.Answer == nil
+	if withPicture && req.Flags["compare"] == "" {
+		extraArgs = append(extraArgs, "--step")
 	}
-	if whole && got.Code == 0 {
-		a.Picture = s.runCommand(ctx, append(args, "--svg=-"), problem).Out
+
+	result := s.runCommand(ctx, append(slices.Clone(args), extraArgs...), problem)
+	response.Code = result.Code
+	response.Err = result.Err
+	if result.Code == 0 && json.Valid([]byte(result.Out)) {
+		response.Result = json.RawMessage(result.Out)
 	}
-	writeJSON(w, a)
+	if withPicture && result.Code == 0 {
+		response.Picture = s.runCommand(ctx, append(args, "--svg=-"), problem).Out
+	}
+	writeJSON(w, response)
 }

@@ -50,10 +50,10 @@ const (
 
 // feedCache asks for each document at most once a second, however many pages watch it.
 type feedCache struct {
-	s    *Server
-	seed maphash.Seed
-	mu   sync.Mutex
-	docs map[feedTopic]*cachedFeed
+	server *Server
+	seed   maphash.Seed
+	mu     sync.Mutex
+	docs   map[feedTopic]*cachedFeed
 }
 
 // feedTopic is a document: its name, and for some of them a part to which it is limited.
@@ -69,7 +69,7 @@ type cachedFeed struct {
 }
 
 func newFeedCache(s *Server) *feedCache {
-	return &feedCache{s: s, seed: maphash.MakeSeed(), docs: map[feedTopic]*cachedFeed{}}
+	return &feedCache{server: s, seed: maphash.MakeSeed(), docs: map[feedTopic]*cachedFeed{}}
 }
 
 // parseTopic reads a document as a page names it: NAME, keys:PREFIX or directory:PATH, the last written as in a link.
@@ -82,58 +82,58 @@ func parseTopic(text string) (t feedTopic, ok bool) {
 }
 
 // feedFor returns the state of a document, and drops documents that no page shows any more.
-func (f *feedCache) feedFor(t feedTopic) *cachedFeed {
+func (f *feedCache) feedFor(topic feedTopic) *cachedFeed {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(f.docs, func(_ feedTopic, d *cachedFeed) bool { return now.Sub(d.lastUsed) > forgetAfter })
-	d := f.docs[t]
-	if d == nil {
-		d = &cachedFeed{}
-		f.docs[t] = d
+	feed := f.docs[topic]
+	if feed == nil {
+		feed = &cachedFeed{}
+		f.docs[topic] = feed
 	}
-	d.lastUsed = now
-	return d
+	feed.lastUsed = now
+	return feed
 }
 
 // get returns the newest document and a number that changes with it.
-func (f *feedCache) get(ctx context.Context, t feedTopic) (commandResult, uint64) {
-	d := f.feedFor(t)
+func (f *feedCache) get(ctx context.Context, topic feedTopic) (commandResult, uint64) {
+	feed := f.feedFor(topic)
 
 	// The mutex stays locked during the command, so that other pages wait for its result instead of running it too.
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	feed.mu.Lock()
+	defer feed.mu.Unlock()
 	began := time.Now()
-	if began.Before(d.next) {
-		return d.answer, d.sum
+	if began.Before(feed.next) {
+		return feed.answer, feed.sum
 	}
 
 	bounded, cancel := context.WithTimeout(ctx, silentAfter)
 	defer cancel()
-	a := f.fetch(bounded, t)
+	result := f.fetch(bounded, topic)
 	switch {
 	case ctx.Err() != nil: // the page was closed, which says nothing about the cluster
-		return d.answer, d.sum
+		return feed.answer, feed.sum
 	case bounded.Err() != nil:
-		a = commandResult{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
+		result = commandResult{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
 	}
 
 	took := time.Since(began)
-	d.answer = a
-	d.sum = maphash.String(f.seed, fmt.Sprint(a.Code, a.Out, a.Err))
-	d.next = began.Add(max(freshFor, took+min(pauseFactor*took, pauseMax)))
-	return d.answer, d.sum
+	feed.answer = result
+	feed.sum = maphash.String(f.seed, fmt.Sprint(result.Code, result.Out, result.Err))
+	feed.next = began.Add(max(freshFor, took+min(pauseFactor*took, pauseMax)))
+	return feed.answer, feed.sum
 }
 
-func (f *feedCache) fetch(ctx context.Context, t feedTopic) commandResult {
-	if t.name == directoryDoc {
-		return f.s.dirVersion(t.filter)
+func (f *feedCache) fetch(ctx context.Context, topic feedTopic) commandResult {
+	if topic.name == directoryDoc {
+		return f.server.dirVersion(topic.filter)
 	}
-	args := append(slices.Clone(documentCommands[t.name]), "--json")
-	if t.filter != "" {
-		args = append(args, "--", t.filter)
+	args := append(slices.Clone(documentCommands[topic.name]), "--json")
+	if topic.filter != "" {
+		args = append(args, "--", topic.filter)
 	}
-	return f.s.runCommand(ctx, args, "")
+	return f.server.runCommand(ctx, args, "")
 }
 
 // feedUpdate is a document that has changed.
@@ -143,12 +143,12 @@ type feedUpdate struct {
 }
 
 // watch sends the document now and whenever it has changed, until ctx ends.
-func (f *feedCache) watch(ctx context.Context, t feedTopic, to chan<- feedUpdate) {
+func (f *feedCache) watch(ctx context.Context, topic feedTopic, to chan<- feedUpdate) {
 	for last, first := uint64(0), true; ; first = false {
-		if a, sum := f.get(ctx, t); first || sum != last {
+		if a, sum := f.get(ctx, topic); first || sum != last {
 			last = sum
 			select {
-			case to <- feedUpdate{t.name, a}:
+			case to <- feedUpdate{topic.name, a}:
 			case <-ctx.Done():
 			}
 		}
@@ -187,8 +187,8 @@ func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-ctx.Done():
 			return
-		case n := <-changed:
-			err = out.send(n.name, n.commandResult)
+		case update := <-changed:
+			err = out.send(update.name, update.commandResult)
 		case <-beat.C:
 			err = out.send("beat", nil)
 		}
@@ -200,8 +200,8 @@ func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 
 // eventStream sends events to a browser, in the format of server-sent events.
 type eventStream struct {
-	w io.Writer
-	c *http.ResponseController
+	w          io.Writer
+	controller *http.ResponseController
 }
 
 func newEventStream(w http.ResponseWriter) *eventStream {
@@ -213,11 +213,11 @@ func (s *eventStream) send(event string, doc any) error {
 	text, err := json.Marshal(doc)
 	if err == nil {
 		// a page that has stopped reading does not hold a command for ever
-		_ = s.c.SetWriteDeadline(time.Now().Add(30 * time.Second))
+		_ = s.controller.SetWriteDeadline(time.Now().Add(30 * time.Second))
 		_, err = fmt.Fprintf(s.w, "event: %s\ndata: %s\n\n", event, text)
 	}
 	if err == nil {
-		err = s.c.Flush()
+		err = s.controller.Flush()
 	}
 	return err
 }

@@ -54,21 +54,21 @@ func (s *Server) NewLoginLink() string {
 func (d *loginStore) redeemLink(key, password, needed string) (secret string, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	k := sha256.Sum256([]byte(key))
-	l := d.links[k]
-	if l == nil || time.Now().After(l.expires) {
+	keyHash := sha256.Sum256([]byte(key))
+	link := d.links[keyHash]
+	if link == nil || time.Now().After(link.expires) {
 		return "", false
 	}
 
 	if subtle.ConstantTimeCompare([]byte(password), []byte(needed)) != 1 && needed != "" {
-		l.misses++
-		if l.misses >= missesMax {
-			delete(d.links, k)
+		link.misses++
+		if link.misses >= missesMax {
+			delete(d.links, keyHash)
 		}
 		return "", true
 	}
 
-	delete(d.links, k)
+	delete(d.links, keyHash)
 	if len(d.sessions) >= sessionsMax {
 		var oldest [32]byte
 		for id, since := range d.sessions {
@@ -94,13 +94,13 @@ func (d *loginStore) hasSession(secret string) bool {
 // cookieName returns the name of the session's cookie. The name contains the port, because a browser sends a cookie to
 // all ports of a machine, and two dashboards must not overwrite each other's cookie.
 func cookieName(r *http.Request) string {
-	port := "dfs"
+	name := "dfs"
 	if a, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
 		if _, p, err := net.SplitHostPort(a.String()); err == nil {
-			port += p
+			name += p
 		}
 	}
-	return port
+	return name
 }
 
 var loginTemplate = template.Must(template.New("door").Parse(`<!doctype html>
@@ -124,10 +124,10 @@ type loginPage struct {
 	Form        bool
 }
 
-func showLoginPage(w http.ResponseWriter, code int, d loginPage) {
+func showLoginPage(w http.ResponseWriter, code int, page loginPage) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(code)
-	_ = loginTemplate.Execute(w, d)
+	_ = loginTemplate.Execute(w, page)
 }
 
 // handleLogin starts a session for a browser that opens a link. From another machine the password is needed too.

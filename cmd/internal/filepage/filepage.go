@@ -105,7 +105,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		method = http.MethodGet
 	}
 
-	q := &pageRequest{Handler: h, Scope: s, w: w, r: r, name: CleanRelative(name)}
+	req := &pageRequest{Handler: h, Scope: s, w: w, r: r, name: CleanRelative(name)}
 	route, known := routes[method+" "+first]
 	switch {
 	case !below && first != "" && method == http.MethodGet:
@@ -121,12 +121,12 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		past := first == "earlier" || first == "saves" || first == "save" ||
 			(first == "trash" && method == http.MethodPost)
 		if s.canList() && !past {
-			q.name = Respell(s.Root, q.name)
+			req.name = Respell(s.Root, req.name)
 		}
 
-		err := s.admit(q.name)
+		err := s.admit(req.name)
 		if err == nil {
-			err = route.handle(q)
+			err = route.handle(req)
 		}
 		if err != nil {
 			WriteError(w, err)

@@ -87,15 +87,15 @@ type dirIndex struct {
 
 type indexRow struct{ Name, Href, Size, Time string }
 
-func (pr *pageRequest) readIndex() (x dirIndex, err error) {
+func (pr *pageRequest) readIndex() (index dirIndex, err error) {
 	dir, err := pr.openDir(pr.name)
 	if err != nil {
-		return x, err
+		return index, err
 	}
 	defer dir.Close()
-	var l dirListing
-	err = pr.readPage(dir, &l, indexPageSize)
-	for _, e := range l.Entries {
+	var listing dirListing
+	err = pr.readPage(dir, &listing, indexPageSize)
+	for _, e := range listing.Entries {
 		row := indexRow{Name: e.Name, Href: pr.href(e.Path), Time: e.Time.UTC().Format(time.RFC3339)}
 		if e.Dir {
 			row.Name = row.Name + "/"
@@ -103,10 +103,10 @@ func (pr *pageRequest) readIndex() (x dirIndex, err error) {
 		} else {
 			row.Size = cluster.FormatBytes(e.Size)
 		}
-		x.Rows = append(x.Rows, row)
+		index.Rows = append(index.Rows, row)
 	}
-	x.More = template.URL(strings.ReplaceAll(l.More, "+", "%20"))
-	return x, err
+	index.More = template.URL(strings.ReplaceAll(listing.More, "+", "%20"))
+	return index, err
 }
 
 // noEntities escapes the characters that HTML would write as entities, which simple scripts do not decode.

@@ -30,7 +30,7 @@ type driveLocation struct {
 }
 
 // locate finds a name in the drive. The last element of the name is followed only with follow.
-func (pr *pageRequest) locate(follow bool) (p driveLocation, err error) {
+func (pr *pageRequest) locate(follow bool) (loc driveLocation, err error) {
 	dir := pr.name
 	base := ""
 	if !follow {
@@ -38,21 +38,21 @@ func (pr *pageRequest) locate(follow bool) (p driveLocation, err error) {
 		base = path.Base(pr.name)
 	}
 	if dir, err = Resolve(pr.Root, dir); err != nil {
-		return p, err
+		return loc, err
 	}
 
 	top, err := pathOf(pr.Root)
 	if err != nil {
-		return p, err
+		return loc, err
 	}
 
 	mounts, err := peerconf.Drives()
 	if err != nil {
-		return p, err
+		return loc, err
 	}
 	m, inside, ok := mounttab.Containing(mounts, top)
 	if !ok {
-		return p, errors.New("the folder is not on a mounted drive")
+		return loc, errors.New("the folder is not on a mounted drive")
 	}
 
 	inside, err = m.Locate(inside)
@@ -94,34 +94,36 @@ const trashEntriesMax = 2000 // entries of the trash that are read at once
 // listTrash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
 // With ?brief it only counts temporary files and older versions.
 func (pr *pageRequest) listTrash() error {
-	p, err := pr.locate(true)
+	loc, err := pr.locate(true)
 	if err != nil {
 		return err
 	}
 
-	req := admin.TrashAsk{Path: admin.Path(p.path), Limit: trashEntriesMax, Brief: pr.r.URL.Query().Has("brief")}
+	req := admin.TrashAsk{Path: admin.Path(loc.path), Limit: trashEntriesMax, Brief: pr.r.URL.Query().Has("brief")}
 	if pr.r.URL.Query().Has("rules") {
 		req.Limit = 1
 		req.Shallow = true
 	}
 
-	l, err := p.client.ListTrash(pr.r.Context(), req)
-	if err == nil && l.More && !req.Shallow { // one large removal must not hide those of the directory itself
+	list, err := loc.client.ListTrash(pr.r.Context(), req)
+	if err == nil && list.More && !req.Shallow { // one large removal must not hide those of the directory itself
 		var own admin.TrashList
 		req.Shallow = true
-		req.Before = l.Entries[len(l.Entries)-1].ID
-		own, err = p.client.ListTrash(pr.r.Context(), req)
-		l.Entries = append(l.Entries, own.Entries...)
+		req.Before = list.Entries[len(list.Entries)-1].ID
+		own, err = loc.client.ListTrash(pr.r.Context(), req)
+		list.Entries = append(list.Entries, own.Entries...)
 	}
 
 	if errors.Is(err, fault.Unsupported) { // the cluster has peers without a trash
-		l.Keep = "off"
-		l.KeepLeast = "off"
+		list.Keep = "off"
+		list.KeepLeast = "off"
 	} else if err != nil {
 		return err
 	}
-	return pr.sendJSON(map[string]any{"keep": l.Keep, "keep_least": l.KeepLeast, "more": l.More, "total": l.Total,
-		"hidden_temporary": l.Temporary, "hidden_versions": l.Older, "entries": pr.foldTrashEntries(p.path, l.Entries)})
+	return pr.sendJSON(map[string]any{"keep": list.Keep, "keep_least": list.KeepLeast, "more": list.More,
+		"total":            list.Total,
+		"hidden_temporary": list.Temporary, "hidden_versions": list.Older,
+		"entries": pr.foldTrashEntries(loc.path, list.Entries)})
 }
 
 // foldTrashEntries folds entries into their removed directories. The newest entry is first, so a directory precedes its
@@ -188,18 +190,18 @@ func (pr *pageRequest) restoreRemoved() error {
 	if pr.name == "." {
 		return errTop
 	}
-	p, err := pr.locate(false)
+	loc, err := pr.locate(false)
 	if err != nil {
 		return err
 	}
 
-	req := admin.TrashAsk{Path: admin.Path(p.path), ID: pr.query("id")}
-	req.To, err = pr.targetPath(p)
+	req := admin.TrashAsk{Path: admin.Path(loc.path), ID: pr.query("id")}
+	req.To, err = pr.targetPath(loc)
 	if err != nil {
 		return err
 	}
 
-	r, err := p.client.RestoreTrash(pr.r.Context(), req)
+	restored, err := loc.client.RestoreTrash(pr.r.Context(), req)
 	if errors.Is(err, fault.Permission) && req.To != "" && pr.restoreSave() == nil { // a closed copy may be possible
 		return nil
 	}
@@ -207,20 +209,21 @@ func (pr *pageRequest) restoreRemoved() error {
 		return err
 	}
 
-	if r.Files+r.Directories == 0 && len(r.Examples) > 0 {
-		if r.Examples[0].Cause == admin.SkippedDenied {
+	if restored.Files+restored.Directories == 0 && len(restored.Examples) > 0 {
+		if restored.Examples[0].Cause == admin.SkippedDenied {
 			return fs.ErrPermission
 		}
 		return fs.ErrExist
 	}
 
-	o := restoreOutcome{Incomplete: r.Missing+r.Skipped > 0}
-	o.noteIf(true, "Restored %s.", cli.Printable(path.Base(r.Path)))
-	o.noteIf(r.Narrowed, "Only those who could read it before may read it now.")
-	o.noteIf(r.Skipped > 0, "Not restored: %s, taken or not yours.", cli.Count(r.Skipped, "name"))
-	o.noteIf(r.Earlier > 0, "Left in the trash: %s removed earlier.", cli.Count(r.Earlier, "name"))
-	o.noteIf(r.Missing > 0, "The trash had already dropped %s; look in the snapshots.", cli.Count(r.Missing, "name"))
-	return pr.sendJSON(o)
+	outcome := restoreOutcome{Incomplete: restored.Missing+restored.Skipped > 0}
+	outcome.noteIf(true, "Restored %s.", cli.Printable(path.Base(restored.Path)))
+	outcome.noteIf(restored.Narrowed, "Only those who could read it before may read it now.")
+	outcome.noteIf(restored.Skipped > 0, "Not restored: %s, taken or not yours.", cli.Count(restored.Skipped, "name"))
+	outcome.noteIf(restored.Earlier > 0, "Left in the trash: %s removed earlier.", cli.Count(restored.Earlier, "name"))
+	outcome.noteIf(restored.Missing > 0, "The trash had already dropped %s; look in the snapshots.",
+		cli.Count(restored.Missing, "name"))
+	return pr.sendJSON(outcome)
 }
 
 // snapshotVersion is a file or a folder in a snapshot. For a folder, Time is that of the snapshot.
@@ -233,11 +236,11 @@ type snapshotVersion struct {
 
 // listVersions sends the snapshots that have a folder, or the differing versions of a file. The newest is first.
 func (pr *pageRequest) listVersions() error {
-	p, err := pr.locate(true)
+	loc, err := pr.locate(true)
 	if err != nil {
 		return err
 	}
-	doc, err := p.client.Snapshots(pr.r.Context(), p.path)
+	doc, err := loc.client.Snapshots(pr.r.Context(), loc.path)
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
@@ -246,7 +249,7 @@ func (pr *pageRequest) listVersions() error {
 		list = append(list, snapshotVersion{v.Snapshot.ID, cli.Printable(v.Snapshot.Name), v.Mtime, v.Size})
 	}
 	for _, s := range doc.Snapshots {
-		if _, has := relativeTo(string(s.Dir), p.path); has && !doc.File {
+		if _, has := relativeTo(string(s.Dir), loc.path); has && !doc.File {
 			list = append(list, snapshotVersion{s.ID, cli.Printable(s.Name), s.Time, 0})
 		}
 	}
@@ -255,34 +258,34 @@ func (pr *pageRequest) listVersions() error {
 }
 
 // findVersion finds the request's name in ?snapshot. That may be the snapshot of a directory above the scope.
-func (pr *pageRequest) findVersion(follow bool) (p driveLocation, v admin.Version, err error) {
-	if p, err = pr.locate(follow); err == nil && p.point == "" {
+func (pr *pageRequest) findVersion(follow bool) (loc driveLocation, version admin.Version, err error) {
+	if loc, err = pr.locate(follow); err == nil && loc.point == "" {
 		err = errors.New("only a part of the drive is mounted here; use dfsctl snapshot restore on another machine")
 	}
 	if err == nil {
-		v, err = p.client.FindInSnapshot(pr.r.Context(), p.path, pr.query("snapshot"))
+		version, err = loc.client.FindInSnapshot(pr.r.Context(), loc.path, pr.query("snapshot"))
 	}
-	return p, v, err
+	return loc, version, err
 }
 
 // sendFromSnapshot sends a file as it is in ?snapshot, or the list of a folder with paths that are relative to it.
 func (pr *pageRequest) sendFromSnapshot() error {
-	p, v, err := pr.findVersion(true)
+	loc, version, err := pr.findVersion(true)
 	if err != nil {
 		return err
 	}
 
-	dir := string(v.At)
+	dir := string(version.At)
 	past := &pageRequest{Handler: pr.Handler, Scope: Scope{History: true}, w: pr.w, r: pr.r, name: "."}
 	send := past.list
-	if v.Type != "directory" {
+	if version.Type != "directory" {
 		past.name = path.Base(dir)
 		past.File = path.Base(dir)
 		dir = path.Dir(dir)
 		send = past.download
 	}
 
-	f, _, err := mounttab.OpenInDrive(p.point, dir, false)
+	f, _, err := mounttab.OpenInDrive(loc.point, dir, false)
 	if err != nil {
 		return err
 	}
@@ -303,29 +306,33 @@ func (pr *pageRequest) restoreVersion() error {
 	if pr.name == "." {
 		return errTop
 	}
-	p, v, err := pr.findVersion(false)
+	loc, version, err := pr.findVersion(false)
 	if err != nil {
 		return err
 	}
-	local := func(name string) string { return filepath.Join(p.point+string(filepath.Separator), name) }
-	r, err := restore.Run(pr.r.Context(), local(string(v.At)), local(p.path), restore.Options{InPlace: true,
-		Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"), Mount: p.point, Ino: v.Ino, Anchored: v.Anchored,
-		Excluded: v.Excluded})
-	if err != nil && r.Aside == "" {
+	local := func(name string) string { return filepath.Join(loc.point+string(filepath.Separator), name) }
+	restored, err := restore.Run(pr.r.Context(), local(string(version.At)), local(loc.path),
+		restore.Options{InPlace: true,
+			Depth: strings.Count(string(version.At[len(version.Snapshot.At):]), "/"), Mount: loc.point,
+			Ino:      version.Ino,
+			Anchored: version.Anchored,
+			Excluded: version.Excluded})
+	if err != nil && restored.Aside == "" {
 		return err
 	}
 
-	o := restoreOutcome{Incomplete: err != nil || r.Unreadable > 0}
-	o.noteIf(err == nil, "Restored %s.", cli.Printable(path.Base(pr.name)))
+	outcome := restoreOutcome{Incomplete: err != nil || restored.Unreadable > 0}
+	outcome.noteIf(err == nil, "Restored %s.", cli.Printable(path.Base(pr.name)))
 	if err != nil {
-		o.noteIf(true, "The restore has failed: %s.", errorText(err))
+		outcome.noteIf(true, "The restore has failed: %s.", errorText(err))
 	}
-	for _, aside := range slices.Concat([]string{r.Aside}, r.AsideToo, r.Displaced) {
-		name, _ := relativeTo(filepath.ToSlash(local(path.Dir(p.path))), filepath.ToSlash(aside))
-		o.noteIf(aside != "", "The version that was there is now %s.", cli.Printable(name))
+	for _, aside := range slices.Concat([]string{restored.Aside}, restored.AsideToo, restored.Displaced) {
+		name, _ := relativeTo(filepath.ToSlash(local(path.Dir(loc.path))), filepath.ToSlash(aside))
+		outcome.noteIf(aside != "", "The version that was there is now %s.", cli.Printable(name))
 	}
-	o.noteIf(len(r.LeftAlone) > 0, "Folders that the snapshot leaves out stay as they are.")
-	o.noteIf(r.Unreadable > 0, "Left out: %s that you may not read.", cli.Count(r.Unreadable, "file"))
-	o.noteIf(len(r.Unset) > 0, "Some owners or other attributes could not be restored.")
-	return pr.sendJSON(o)
+	outcome.noteIf(len(restored.LeftAlone) > 0, "Folders that the snapshot leaves out stay as they are.")
+	outcome.noteIf(restored.Unreadable > 0, "Left out: %s that you may not read.",
+		cli.Count(restored.Unreadable, "file"))
+	outcome.noteIf(len(restored.Unset) > 0, "Some owners or other attributes could not be restored.")
+	return pr.sendJSON(outcome)
 }

@@ -43,48 +43,48 @@ type dirListing struct {
 }
 
 // describeEntry returns the entry of a name in the directory parent. ok is false if the scope has no such name.
-func (s Scope) describeEntry(parent *os.Root, name string) (e dirEntry, ok bool) {
+func (s Scope) describeEntry(parent *os.Root, name string) (entry dirEntry, ok bool) {
 	base := path.Base(name)
-	e = dirEntry{Name: cli.Printable(base), Path: escapePath(name), Kind: "other"}
+	entry = dirEntry{Name: cli.Printable(base), Path: escapePath(name), Kind: "other"}
 	info, err := parent.Lstat(base)
 	if err != nil {
-		return e, !errors.Is(err, fs.ErrNotExist)
+		return entry, !errors.Is(err, fs.ErrNotExist)
 	}
 
-	e.Size = info.Size()
-	e.Time = info.ModTime()
+	entry.Size = info.Size()
+	entry.Time = info.ModTime()
 	switch {
 	case info.IsDir():
-		e.Kind = "dir"
-		e.Dir = true
+		entry.Kind = "dir"
+		entry.Dir = true
 	case info.Mode().IsRegular():
-		e.Kind = "file"
-		e.File = true
+		entry.Kind = "file"
+		entry.File = true
 	case info.Mode()&fs.ModeSymlink != 0:
-		e.Kind = "link"
+		entry.Kind = "link"
 		if s.Dashboard {
 			target, _ := parent.Readlink(base)
-			e.Target = cli.Printable(target)
+			entry.Target = cli.Printable(target)
 		}
 		if to, err := s.Root.Stat(name); err == nil && s.admit(name) == nil {
-			e.Dir = to.IsDir()
-			e.File = to.Mode().IsRegular()
+			entry.Dir = to.IsDir()
+			entry.File = to.Mode().IsRegular()
 			info = to
 			if !s.Dashboard { // as in WebDAV, a link appears as its target
-				e.Size = to.Size()
-				e.Time = to.ModTime()
+				entry.Size = to.Size()
+				entry.Time = to.ModTime()
 			}
 		}
 	}
 
-	if e.File && !isAppleDouble(base) {
-		e.Shows, _, _ = strings.Cut(s.inlineType(name), "/")
+	if entry.File && !isAppleDouble(base) {
+		entry.Shows, _, _ = strings.Cut(s.inlineType(name), "/")
 	}
-	if e.Shows != "" {
+	if entry.Shows != "" {
 		times := changeStamp(info)
-		e.Version = strconv.FormatUint(uint64((times[0]*31+times[1])*31+info.Size()), 36)
+		entry.Version = strconv.FormatUint(uint64((times[0]*31+times[1])*31+info.Size()), 36)
 	}
-	return e, s.Dashboard || e.Dir || e.File
+	return entry, s.Dashboard || entry.Dir || entry.File
 }
 
 // isAppleDouble reports whether a Mac keeps the attributes of another file under this name. "._a.jpg" is no photo.
@@ -114,14 +114,14 @@ func (pr *pageRequest) sendListing(dir string, fn func(parent *os.Root, l *dirLi
 		return err
 	}
 	defer parent.Close()
-	l := dirListing{Entries: []dirEntry{}}
+	listing := dirListing{Entries: []dirEntry{}}
 	if pr.Dashboard {
-		l.Full = filepath.Join(pr.Root.Name(), filepath.FromSlash(dir))
+		listing.Full = filepath.Join(pr.Root.Name(), filepath.FromSlash(dir))
 	}
-	if err := fn(parent, &l); err != nil {
+	if err := fn(parent, &listing); err != nil {
 		return err
 	}
-	return pr.sendJSON(l)
+	return pr.sendJSON(listing)
 }
 
 // list sends one page of the names in a directory, in the order ?sort.
@@ -130,21 +130,21 @@ func (pr *pageRequest) list() error {
 }
 
 // readPage fills a listing with at most limit names behind ?after.
-func (pr *pageRequest) readPage(dir *os.Root, l *dirListing, limit int) error {
+func (pr *pageRequest) readPage(dir *os.Root, listing *dirListing, limit int) error {
 	after := sortKey(pr.query("after"))
 	view := listView{pr.query("find"), sortOrder(pr.query("sort")), Scope{History: pr.History, Dashboard: pr.Dashboard}}
 	sorted, err := pr.windows.windowAfter(pr.r.Context(), dir, view, after, pr.sortLimit)
 	if err != nil {
 		return err
 	}
-	ranks, more, _ := sorted.page(after, limit)
-	l.Total = sorted.total
+	keys, more, _ := sorted.page(after, limit)
+	listing.Total = sorted.total
 	if more {
-		l.More = "after=" + url.QueryEscape(string(ranks[len(ranks)-1]))
+		listing.More = "after=" + url.QueryEscape(string(keys[len(keys)-1]))
 	}
-	for _, r := range ranks {
-		if e, ok := pr.describeEntry(dir, path.Join(pr.name, r.name())); ok {
-			l.Entries = append(l.Entries, e)
+	for _, key := range keys {
+		if e, ok := pr.describeEntry(dir, path.Join(pr.name, key.name())); ok {
+			listing.Entries = append(listing.Entries, e)
 		}
 	}
 	return nil

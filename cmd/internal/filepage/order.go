@@ -58,8 +58,8 @@ func (o sortOrder) key(e dirEntry) sortKey {
 	case o == "largest":
 		key = ^uint64(e.Size)
 	}
-	r := nameKey(e.Name, e.Dir)
-	return r[:1] + sortKey(binary.BigEndian.AppendUint64(nil, key)) + r[1:]
+	byName := nameKey(e.Name, e.Dir)
+	return byName[:1] + sortKey(binary.BigEndian.AppendUint64(nil, key)) + byName[1:]
 }
 
 // listView selects and sorts the names of a directory.
@@ -97,11 +97,11 @@ type sortedWindow struct {
 }
 
 // readWindow reads a whole directory, and keeps the first names of a view that sort behind after.
-func readWindow(ctx context.Context, root *os.Root, v listView, after sortKey, limit int) (*sortedWindow, error) {
-	w := &sortedWindow{view: v, after: after}
-	matches := newMatcher(v.find)
+func readWindow(ctx context.Context, root *os.Root, view listView, after sortKey, limit int) (*sortedWindow, error) {
+	w := &sortedWindow{view: view, after: after}
+	matches := newMatcher(view.find)
 	scanned := 0
-	cut := func() {
+	trim := func() {
 		slices.Sort(w.keys)
 		if len(w.keys) > limit {
 			w.keys = w.keys[:limit]
@@ -111,14 +111,14 @@ func readWindow(ctx context.Context, root *os.Root, v listView, after sortKey, l
 
 	err := readNames(root, func(name string, dir bool) bool {
 		scanned++
-		if matches(name) && !v.scope.hides(name) {
+		if matches(name) && !view.scope.hides(name) {
 			w.total++
 
 			// Once the window has been trimmed, a key behind its last one cannot belong to it.
-			if r := v.key(root, name, dir); r > after && (!w.more || r < w.keys[limit-1]) {
-				w.keys = append(w.keys, r)
+			if key := view.key(root, name, dir); key > after && (!w.more || key < w.keys[limit-1]) {
+				w.keys = append(w.keys, key)
 				if len(w.keys) == 2*limit {
-					cut()
+					trim()
 				}
 			}
 		}
@@ -128,7 +128,7 @@ func readWindow(ctx context.Context, root *os.Root, v listView, after sortKey, l
 	if err == nil {
 		err = ctx.Err()
 	}
-	cut()
+	trim()
 	w.large = scanned > limit
 	return w, err
 }
@@ -156,17 +156,17 @@ type windowCache struct {
 
 // windowAfter returns a window that has the page behind after.
 func (c *windowCache) windowAfter(
-	ctx context.Context, root *os.Root, v listView, after sortKey, limit int,
+	ctx context.Context, root *os.Root, view listView, after sortKey, limit int,
 ) (*sortedWindow, error) {
 	dir, err := root.Stat(".")
 	if err != nil {
 		return nil, err
 	}
-	if w := c.find(dir, v, after); w != nil {
+	if w := c.find(dir, view, after); w != nil {
 		return w, nil
 	}
 	began := time.Now()
-	w, err := readWindow(ctx, root, v, after, limit)
+	w, err := readWindow(ctx, root, view, after, limit)
 	if err == nil && w.large {
 		w.dir = dir
 		w.expires = time.Now().Add(max(windowLifetime, 20*time.Since(began)))

@@ -19,41 +19,41 @@ func (l driveLocation) versionRequest(id string) admin.VersionAsk {
 
 // listSaves sends the list of `dfsctl versions`: the earlier contents of a file, from the trash and from snapshots.
 func (pr *pageRequest) listSaves() error {
-	p, err := pr.locate(false)
+	loc, err := pr.locate(false)
 	if err != nil {
 		return err
 	}
-	l, err := p.client.Versions(pr.r.Context(), p.versionRequest(""))
+	list, err := loc.client.Versions(pr.r.Context(), loc.versionRequest(""))
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.IsDir) {
-		l.Versions = []admin.FileVersion{}
+		list.Versions = []admin.FileVersion{}
 	} else if err != nil {
 		return err
 	}
-	for i, v := range l.Versions {
-		l.Versions[i].Snapshot = cli.Printable(v.Snapshot)
+	for i, v := range list.Versions {
+		list.Versions[i].Snapshot = cli.Printable(v.Snapshot)
 	}
-	return pr.sendJSON(map[string]any{"versions": l.Versions, "total": l.Total})
+	return pr.sendJSON(map[string]any{"versions": list.Versions, "total": list.Total})
 }
 
 // locateSave returns the daemon, and the request for the version ?id of a file.
-func (pr *pageRequest) locateSave() (p driveLocation, req admin.VersionAsk, err error) {
+func (pr *pageRequest) locateSave() (loc driveLocation, req admin.VersionAsk, err error) {
 	if info, err := pr.Root.Lstat(pr.name); err == nil && info.IsDir() {
-		return p, req, BadRequestError("only files have versions")
+		return loc, req, BadRequestError("only files have versions")
 	}
 	if pr.query("id") == "" {
-		return p, req, BadRequestError("the id of the version is missing")
+		return loc, req, BadRequestError("the id of the version is missing")
 	}
-	p, err = pr.locate(false)
-	return p, p.versionRequest(pr.query("id")), err
+	loc, err = pr.locate(false)
+	return loc, loc.versionRequest(pr.query("id")), err
 }
 
 // downloadSave sends the version ?id of a file, or a part of it.
 func (pr *pageRequest) downloadSave() error {
-	p, req, err := pr.locateSave()
+	loc, req, err := pr.locateSave()
 	if err != nil {
 		return err
 	}
-	contents, v, err := admin.OpenVersion(pr.r.Context(), p.client, req)
+	contents, v, err := admin.OpenVersion(pr.r.Context(), loc.client, req)
 	if err != nil {
 		return err
 	}
@@ -70,32 +70,32 @@ func (e irreplaceableError) Unwrap() error { return fs.ErrExist }
 
 // restoreSave gives a file the contents of its version ?id. With ?as they get that name, in the same directory.
 func (pr *pageRequest) restoreSave() error {
-	p, req, err := pr.locateSave()
+	loc, req, err := pr.locateSave()
 	if err != nil {
 		return err
 	}
-	req.To, err = pr.targetPath(p)
+	req.To, err = pr.targetPath(loc)
 	if err != nil {
 		return err
 	}
 
-	r, err := p.client.RestoreVersions(pr.r.Context(), req)
+	restored, err := loc.client.RestoreVersions(pr.r.Context(), req)
 	switch {
 	case errors.Is(err, fault.Refused):
 		return irreplaceableError("Not restored: " + fault.Text(err) + ".")
 	case err != nil:
 		return err
-	case len(r.Skips) > 0:
-		return irreplaceableError("Not restored: " + r.Skips[0].Reason + ".")
+	case len(restored.Skips) > 0:
+		return irreplaceableError("Not restored: " + restored.Skips[0].Reason + ".")
 	}
 	base := func(p admin.Path) string { return cli.Printable(path.Base(string(p))) }
-	var o restoreOutcome
-	o.noteIf(len(r.Files) == 0, "%s has these contents already.", base(req.Path))
-	for _, f := range r.Files {
-		o.noteIf(true, "Restored %s.", base(f.Path))
-		o.noteIf(f.Aside != "", "The version that was there is now %s.", base(f.Aside))
-		o.noteIf(f.Aside == "" && !f.New, "The version that was there is now in the list.")
-		o.noteIf(f.Narrowed, "Only those who could read this version may read the file now.")
+	var outcome restoreOutcome
+	outcome.noteIf(len(restored.Files) == 0, "%s has these contents already.", base(req.Path))
+	for _, f := range restored.Files {
+		outcome.noteIf(true, "Restored %s.", base(f.Path))
+		outcome.noteIf(f.Aside != "", "The version that was there is now %s.", base(f.Aside))
+		outcome.noteIf(f.Aside == "" && !f.New, "The version that was there is now in the list.")
+		outcome.noteIf(f.Narrowed, "Only those who could read this version may read the file now.")
 	}
-	return pr.sendJSON(o)
+	return pr.sendJSON(outcome)
 }

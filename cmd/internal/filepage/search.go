@@ -40,8 +40,9 @@ func (pr *pageRequest) search() error {
 	ctx, cancel := context.WithTimeout(pr.r.Context(), searchTimeout)
 	defer cancel()
 	return pr.sendListing(pr.name, func(_ *os.Root, l *dirListing) error {
-		f := nameSearch{Scope: pr.Scope, matches: newMatcher(pr.query("find")), namesLeft: pr.searchLimit, listing: l}
-		err := f.walk(ctx, pr.name)
+		search := nameSearch{Scope: pr.Scope, matches: newMatcher(pr.query("find")), namesLeft: pr.searchLimit,
+			listing: l}
+		err := search.walk(ctx, pr.name)
 		if o := sortOrder(pr.query("sort")); !o.isByName() {
 			slices.SortFunc(l.Entries, func(a, b dirEntry) int { return cmp.Compare(o.key(a), o.key(b)) })
 		}
@@ -90,7 +91,7 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 	defer root.Close()
 
 	var found []sortKey
-	waited := len(s.pending)
+	pendingBefore := len(s.pending)
 	err = readNames(root, func(name string, isDir bool) bool {
 		if s.shouldStop(ctx) {
 			return false
@@ -113,12 +114,12 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 		}
 		return true
 	})
-	slices.SortFunc(s.pending[waited:], func(a, b string) int {
+	slices.SortFunc(s.pending[pendingBefore:], func(a, b string) int {
 		return cmp.Compare(nameKey(a, true), nameKey(b, true))
 	})
 	slices.Sort(found)
-	for _, r := range found {
-		if e, ok := s.describeEntry(root, path.Join(dir, r.name())); ok {
+	for _, key := range found {
+		if e, ok := s.describeEntry(root, path.Join(dir, key.name())); ok {
 			s.listing.Entries = append(s.listing.Entries, e)
 		}
 	}

@@ -67,15 +67,15 @@ func (pr *pageRequest) sendZip() error {
 	}
 
 	out := bufio.NewWriterSize(pr.w, zipChunk)
-	a := zipStream{q: pr, writer: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
+	archive := zipStream{req: pr, writer: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
 	// Readers that stream cannot find the end of a stored file whose size follows it.
 	plain, _ := flate.NewWriter(nil, flate.NoCompression)
-	a.writer.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
+	archive.writer.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
 		plain.Reset(w)
 		return plain, nil
 	})
 
-	if a.write(outermost(names)) != nil || out.Flush() != nil {
+	if archive.write(outermost(names)) != nil || out.Flush() != nil {
 		panic(http.ErrAbortHandler) // so that the browser does not take a part for the whole
 	}
 	return nil
@@ -96,7 +96,7 @@ func outermost(names []string) (kept []string) {
 
 // zipStream is a zip file that is being sent.
 type zipStream struct {
-	q         *pageRequest
+	req       *pageRequest
 	writer    *zip.Writer
 	top       string // the name of the request's folder in it
 	buffer    []byte
@@ -107,7 +107,7 @@ type zipStream struct {
 
 func (s *zipStream) write(names []string) (err error) {
 	if names == nil {
-		err = s.addBelow(s.q.name)
+		err = s.addBelow(s.req.name)
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
 		err = s.add(names[i])
@@ -126,7 +126,7 @@ func (s *zipStream) write(names []string) (err error) {
 
 // add adds a file or a tree. It notes the names that it may not read, and those that are no files.
 func (s *zipStream) add(name string) error {
-	if base := path.Base(name); s.q.hides(base) || cluster.IsStaged(base) {
+	if base := path.Base(name); s.req.hides(base) || cluster.IsStaged(base) {
 		return nil
 	}
 
@@ -136,7 +136,7 @@ func (s *zipStream) add(name string) error {
 		return errors.New("too many names")
 	}
 
-	info, err := s.q.Root.Lstat(name)
+	info, err := s.req.Root.Lstat(name)
 	if err == nil && info.IsDir() {
 		if _, err = s.create(name+"/", info); err == nil {
 			err = s.addBelow(name)
@@ -147,11 +147,11 @@ func (s *zipStream) add(name string) error {
 	}
 
 	if err == nil && !info.Mode().IsRegular() {
-		target, statErr := s.q.Root.Stat(name)
-		statErr = cmp.Or(s.q.admit(name), statErr)
+		target, statErr := s.req.Root.Stat(name)
+		statErr = cmp.Or(s.req.admit(name), statErr)
 		unlisted := errors.Is(statErr, fs.ErrPermission) || errors.Is(statErr, fs.ErrNotExist) ||
 			(statErr == nil && !target.IsDir() && !target.Mode().IsRegular())
-		if unlisted && s.q.ReadOnly { // a guest learns no names that the lists hide
+		if unlisted && s.req.ReadOnly { // a guest learns no names that the lists hide
 			return nil
 		}
 		if statErr != nil || !target.Mode().IsRegular() {
@@ -166,11 +166,11 @@ func (s *zipStream) add(name string) error {
 		fmt.Fprintf(&s.missing, "%s: %s\r\n", cli.Printable(s.pathOf(name)), errorText(err))
 		err = nil
 	}
-	return cmp.Or(err, s.q.r.Context().Err())
+	return cmp.Or(err, s.req.r.Context().Err())
 }
 
 func (s *zipStream) addBelow(dir string) error {
-	root, err := s.q.openDir(dir)
+	root, err := s.req.openDir(dir)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (s *zipStream) addBelow(dir string) error {
 }
 
 func (s *zipStream) addFile(name string) error {
-	f, info, err := s.q.openFile(name)
+	f, info, err := s.req.openFile(name)
 	if err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (s *zipStream) addFile(name string) error {
 
 // pathOf returns the path of a name in the archive. On Windows, a backslash could lead out of the unpacked folder.
 func (s *zipStream) pathOf(name string) string {
-	return strings.ReplaceAll(s.top+"/"+strings.TrimPrefix(name, s.q.name+"/"), `\`, "%5C")
+	return strings.ReplaceAll(s.top+"/"+strings.TrimPrefix(name, s.req.name+"/"), `\`, "%5C")
 }
 
 func (s *zipStream) create(name string, info fs.FileInfo) (io.Writer, error) {

@@ -22,18 +22,18 @@ var (
 // the texts of EndOf. A day, minute or second stands for its last moment, but a time with a zone is exact. The error is
 // fault.Invalid.
 func ParsePast(text string, now time.Time) (time.Time, error) {
-	at, ok := exactTime(text, now)
+	moment, ok := exactTime(text, now)
 	if !ok {
-		at, ok = calendarTime(NormalizeWord(text), now)
+		moment, ok = calendarTime(NormalizeWord(text), now)
 	}
 	switch {
 	case strings.Trim(text, " 0123456789") == "" || !ok: // a number may be an hour, or minutes
-		return at, fault.New("time", fault.Invalid, "%q is no time", text)
-	case at.Sub(now) > time.Minute:
-		return at, fault.New("time", fault.Invalid, "%q means %s, which is in the future", text,
-			at.Format(time.DateTime))
+		return moment, fault.New("time", fault.Invalid, "%q is no time", text)
+	case moment.Sub(now) > time.Minute:
+		return moment, fault.New("time", fault.Invalid, "%q means %s, which is in the future", text,
+			moment.Format(time.DateTime))
 	}
-	return at, nil
+	return moment, nil
 }
 
 func exactTime(text string, now time.Time) (time.Time, bool) {

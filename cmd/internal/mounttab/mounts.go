@@ -40,13 +40,13 @@ func ParseMounts(table []byte) []Mount {
 // latest one counts, as in the kernel. path must be absolute and clean. Locate returns the path within the drive.
 func Containing(mounts []Mount, path string) (m Mount, below string, ok bool) {
 	path = NormalizePath(path)
-	for _, c := range mounts {
-		rest, within := strings.CutPrefix(path, strings.TrimSuffix(c.Point, "/"))
-		if !within || (rest != "" && rest[0] != '/') || (ok && len(c.Point) < len(m.Point)) {
+	for _, candidate := range mounts {
+		rest, within := strings.CutPrefix(path, strings.TrimSuffix(candidate.Point, "/"))
+		if !within || (rest != "" && rest[0] != '/') || (ok && len(candidate.Point) < len(m.Point)) {
 			continue
 		}
 		rest = cmp.Or(rest, "/")
-		m = c
+		m = candidate
 		below = rest
 		ok = true
 	}

@@ -12,23 +12,23 @@ const linksMax = 40
 // FirstOnPath returns the first of the mounts that opening path would enter, also by way of symbolic links. It touches
 // nothing in these mounts, whose daemons may hang. path must be absolute.
 func FirstOnPath(mounts []Mount, path string) (Mount, bool) {
-	at, rest := splitRoot(path)
+	current, rest := splitRoot(path)
 	for links := 0; len(rest) > 0 && links <= linksMax; {
-		next := filepath.Join(at, rest[0])
+		next := filepath.Join(current, rest[0])
 		if m, _, ok := Containing(mounts, next); ok {
 			return m, true
 		}
 		rest = rest[1:]
 		target, err := os.Readlink(next)
 		if err != nil {
-			at = next
+			current = next
 			continue
 		}
 		links++
 		root, names := splitRoot(target)
 		rest = append(names, rest...)
 		if filepath.IsAbs(target) {
-			at = root
+			current = root
 		}
 	}
 	return Mount{}, false

@@ -96,7 +96,7 @@ type settingDef struct {
 	isSwitch                 bool            // a switch
 	isList                   bool            // its flag may be repeated
 	kind                     human.ValueKind // of its value, unless it is a switch
-	zero                     string          // the meaning of 0, for answers
+	zeroMeaning              string          // the meaning of 0, for answers
 	set                      func(c *Config, text string) error
 }
 
@@ -118,18 +118,18 @@ var settings = []settingDef{
 		set: setTrackers},
 	{name: "no-beacon", isSwitch: true, usage: "do not announce this peer on the local network, nor listen for others",
 		set: boolSetter(func(c *Config) *bool { return &c.NoBeacon })},
-	{name: "capacity", kind: human.Size.WithSynonyms("0", "auto"), zero: "the free space",
+	{name: "capacity", kind: human.Size.WithSynonyms("0", "auto"), zeroMeaning: "the free space",
 		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
 		set:   setCapacity},
 	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
 	{name: "no-store", isSwitch: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
 		set: boolSetter(func(c *Config) *bool { return &c.NoStore })},
-	{name: "cache", defaultText: "0", kind: human.Size.OrOff("off"), zero: "off",
+	{name: "cache", defaultText: "0", kind: human.Size.OrOff("off"), zeroMeaning: "off",
 		usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
 		set:   setCache},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
-	{name: "copy-later", defaultText: "0", kind: human.Rate.OrOff("off"), zero: "off",
+	{name: "copy-later", defaultText: "0", kind: human.Rate.OrOff("off"), zeroMeaning: "off",
 		set:   setCopyLater,
 		usage: "get copies in the background, at these bytes per second, such as 1M; for a peer in another building"},
 	{name: "vote", defaultText: "auto", kind: human.Keyword.OrOff("no").OrOn("yes"),
@@ -170,7 +170,7 @@ var settings = []settingDef{
 		usage: "tell file managers and media servers of other machines' changes: off, watched or all"},
 	{name: "when-cut-off", defaultText: "fail", kind: human.Keyword,
 		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
-	{name: "cut-off-after", defaultText: "15s", kind: human.Duration, zero: "15 seconds",
+	{name: "cut-off-after", defaultText: "15s", kind: human.Duration, zeroMeaning: "15 seconds",
 		usage: "how long file operations wait for the cluster before --when-cut-off applies; 0 means 15s",
 		set:   setCutOffAfter},
 	{name: "repair-after", defaultText: "10m", kind: human.Duration,
@@ -179,7 +179,7 @@ var settings = []settingDef{
 	{name: "repair-after-stop", defaultText: "24h", kind: human.Duration,
 		usage: "the same for a peer that was stopped or is suspended",
 		set:   durationSetter(func(c *Config) *time.Duration { return &c.StoppedFor })},
-	{name: "repair-rate", defaultText: "100M", kind: human.Rate.OrNoLimit("0"), zero: "no limit",
+	{name: "repair-rate", defaultText: "100M", kind: human.Rate.OrNoLimit("0"), zeroMeaning: "no limit",
 		usage: "bytes per second for repair and for moving data; 0: no limit",
 		set:   setRate},
 	{name: "rebalance-after", defaultText: "10m", kind: human.Duration,
@@ -292,22 +292,22 @@ func setCutOffAfter(c *Config, s string) (err error) {
 }
 
 // AddFlags puts the settings and --data onto a command.
-func AddFlags(f *pflag.FlagSet) {
-	f.SetNormalizeFunc(human.FlagName)
-	f.String(
+func AddFlags(flags *pflag.FlagSet) {
+	flags.SetNormalizeFunc(human.FlagName)
+	flags.String(
 		"data", "", "directory of this peer's state (default: that of the service, or the user's; for root "+
 			"/var/lib/dfs, if it is there)")
 	for _, s := range settings {
 		if s.isSwitch {
-			f.Bool(s.name, false, s.usage)
-			human.Switch.ApplyTo(f, s.name)
+			flags.Bool(s.name, false, s.usage)
+			human.Switch.ApplyTo(flags, s.name)
 		} else if s.isList {
-			f.Var(new(commaList), s.name, s.usage)
-			s.kind.ApplyTo(f, s.name)
+			flags.Var(new(commaList), s.name, s.usage)
+			s.kind.ApplyTo(flags, s.name)
 		} else if s.name == "disk" {
-			f.StringArray(s.name, nil, s.usage)
+			flags.StringArray(s.name, nil, s.usage)
 		} else {
-			s.kind.Flag(f, s.name, s.defaultText, s.usage)
+			s.kind.Flag(flags, s.name, s.defaultText, s.usage)
 		}
 	}
 }
@@ -320,9 +320,9 @@ func envName(name string) string {
 }
 
 // ResolveData returns the data directory, absolute: flag, DFS_DATA, the user's dfsd.toml, the default.
-func ResolveData(f *pflag.FlagSet, env EnvLookup) (string, error) {
+func ResolveData(flags *pflag.FlagSet, env EnvLookup) (string, error) {
 	dir := ""
-	if flag := f.Lookup("data"); flag != nil && flag.Changed {
+	if flag := flags.Lookup("data"); flag != nil && flag.Changed {
 		dir = flag.Value.String()
 	} else if v, ok := env(envName("data")); ok && v != "" {
 		dir = v
@@ -346,8 +346,8 @@ func ResolveData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 
 // Resolve returns the configuration of the peer in data, and the settings to remember for later starts: those given by
 // flag or variable now, and earlier ones that these do not overrule.
-func Resolve(data string, f *pflag.FlagSet, env EnvLookup) (Config, map[string]string, error) {
-	sources, err := ReadSources(data, f, env)
+func Resolve(data string, flags *pflag.FlagSet, env EnvLookup) (Config, map[string]string, error) {
+	sources, err := ReadSources(data, flags, env)
 	if err != nil {
 		return Config{Data: data}, nil, err
 	}

@@ -42,38 +42,39 @@ func (ch SettingsChange) Names() []string {
 
 // ParseChange reads pairs of name and value. Relative paths begin in the current directory.
 func ParseChange(args []string) (SettingsChange, error) {
-	ch := SettingsChange{Set: map[string]string{}}
-	f := pflag.NewFlagSet("", pflag.ContinueOnError)
-	AddFlags(f)
+	change := SettingsChange{Set: map[string]string{}}
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	AddFlags(flags)
 	for len(args) > 0 {
 		args = append(strings.SplitN(args[0], "=", 2), args[1:]...) // NAME=VALUE, as in layouts and quotas
-		s, err := settingNamed(human.SettingName(args[0]))
+		setting, err := settingNamed(human.SettingName(args[0]))
 		if err != nil {
-			return ch, err
+			return change, err
 		}
 
-		if len(args) == 1 || (args[1] == "" && (s.defaultText != "" || s.isSwitch)) {
-			return ch, cli.Hint(fault.New(s.name, fault.Invalid, "the value is missing"),
-				"add it; for the default: dfsd config unset %s", s.name)
+		if len(args) == 1 || (args[1] == "" && (setting.defaultText != "" || setting.isSwitch)) {
+			return change, cli.Hint(fault.New(setting.name, fault.Invalid, "the value is missing"),
+				"add it; for the default: dfsd config unset %s", setting.name)
 		}
 
 		var text string
-		text, args = s.kind.CutValue(args[1:])
+		text, args = setting.kind.CutValue(args[1:])
 		switch {
 		case !utf8.ValidString(text):
-			return ch, fault.New(s.name, fault.Invalid, "the value is not UTF-8")
-		case f.Changed(s.name) && !s.isList && s.name != "disk":
-			return ch, fault.New(s.name, fault.Invalid, "it takes only one value")
-		case f.Set(s.name, text) != nil: // only switches check their value here
-			return ch, human.SwitchError(s.name, text)
+			return change, fault.New(setting.name, fault.Invalid, "the value is not UTF-8")
+		case flags.Changed(setting.name) && !setting.isList && setting.name != "disk":
+			return change, fault.New(setting.name, fault.Invalid, "it takes only one value")
+		case flags.Set(setting.name, text) != nil: // only switches check their value here
+			return change, human.SwitchError(setting.name, text)
 		}
 
-		ch.Set[s.name], err = absolutePaths(s.name, f.Lookup(s.name).Value.String(), f)
+		change.Set[setting.name], err = absolutePaths(setting.name, flags.Lookup(setting.name).Value.String(), flags)
 		if err != nil {
-			return ch, err
+			return change, err
 		}
 	}
-	return ch, cmp.Or(ambiguousPair(people.User, ch.Set["map-user"]), ambiguousPair(people.Group, ch.Set["map-group"]))
+	return change, cmp.Or(ambiguousPair(people.User, change.Set["map-user"]),
+		ambiguousPair(people.Group, change.Set["map-group"]))
 }
 
 // SettingInWords says how a setting understands a valid text: "6m" is "6 minutes". Texts without a unit stay.
@@ -81,8 +82,8 @@ func SettingInWords(name, text string) string {
 	s, _ := settingNamed(name)
 	text = s.normalize(text)
 	switch {
-	case text == "0" && s.zero != "":
-		return "0 (" + s.zero + ")"
+	case text == "0" && s.zeroMeaning != "":
+		return "0 (" + s.zeroMeaning + ")"
 	case s.kind.InWords(text) != "":
 		return s.kind.InWords(text)
 	}
@@ -93,10 +94,10 @@ func SettingInWords(name, text string) string {
 //
 // A value goes into the peer's dfsd.toml if a dfsd.toml has the setting, and otherwise into flagsFile. The user's
 // dfsd.toml stays as it is, because other peers may read it.
-func (src *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
-	replaceNamesByIDs(ch.Set)
-	for _, name := range ch.Names() {
-		if err := src.checkChange(name, ch); err != nil {
+func (src *SettingSources) Apply(change SettingsChange) (FileEdits, error) {
+	replaceNamesByIDs(change.Set)
+	for _, name := range change.Names() {
+		if err := src.checkChange(name, change); err != nil {
 			return nil, err
 		}
 	}
@@ -110,9 +111,9 @@ func (src *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
 		return nil, err
 	}
 
-	delete(src.stored, supersededBy(ch.Set))
-	for _, name := range ch.Names() {
-		text, set := ch.Set[name]
+	delete(src.stored, supersededBy(change.Set))
+	for _, name := range change.Names() {
+		text, set := change.Set[name]
 		_, inFile := src.file[name]
 		_, inUser := src.user[name]
 		switch {
@@ -135,28 +136,28 @@ func (src *SettingSources) Apply(ch SettingsChange) (FileEdits, error) {
 }
 
 // checkChange checks one setting of a change by itself.
-func (src *SettingSources) checkChange(name string, ch SettingsChange) error {
-	s, err := settingNamed(name)
+func (src *SettingSources) checkChange(name string, change SettingsChange) error {
+	setting, err := settingNamed(name)
 	if err != nil {
 		return err
 	}
 
-	text, set := ch.Set[name]
-	by := src.givenBy[name]
-	if set && by != "" && text == src.toRemember()[name] {
-		by = ""
+	text, set := change.Set[name]
+	overriddenBy := src.givenBy[name]
+	if set && overriddenBy != "" && text == src.toRemember()[name] {
+		overriddenBy = ""
 	} else if set && name == supersededBy(src.given) {
-		by = src.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
+		overriddenBy = src.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
 	}
 
-	switch current, _ := src.value(s); {
+	switch current, _ := src.value(setting); {
 	case OnlyAtCreation(name):
 		return cli.Hint(fault.New(name, fault.Refused, "only the creation of a cluster reads this setting"), "%s",
 			creationOnly[name])
-	case by != "":
+	case overriddenBy != "":
 		return cli.Hint(fault.New(name, fault.Refused, "the peer was started with %s, which overrides a stored value",
-			by),
-			"dfsd stop, this command again, and a start without %s", by)
+			overriddenBy),
+			"dfsd stop, this command again, and a start without %s", overriddenBy)
 	case !set && current.Source == FromFile && current.Where != src.filePath:
 		return cli.Hint(fault.New(name, fault.Refused, "%s sets it for all peers of this user", current.Where),
 			"delete its line there, then dfsd reload")
@@ -167,7 +168,7 @@ func (src *SettingSources) checkChange(name string, ch SettingsChange) error {
 	}
 
 	c := Config{Data: src.data}
-	if err := s.set(&c, s.normalize(text)); err != nil {
+	if err := setting.set(&c, setting.normalize(text)); err != nil {
 		if strings.HasPrefix(fault.Text(err), name+": ") {
 			return err
 		}

@@ -37,7 +37,7 @@ type SettingSources struct {
 }
 
 // ReadSources reads the settings of the peer in data.
-func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSources, err error) {
+func ReadSources(data string, flags *pflag.FlagSet, env EnvLookup) (_ *SettingSources, err error) {
 	src := &SettingSources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
 	src.user, err = readUserFile()
 	if err != nil {
@@ -65,14 +65,14 @@ func ReadSources(data string, f *pflag.FlagSet, env EnvLookup) (_ *SettingSource
 	for _, s := range settings {
 		text, given := env(envName(s.name))
 		by := envName(s.name)
-		if f.Changed(s.name) {
-			text = f.Lookup(s.name).Value.String()
+		if flags.Changed(s.name) {
+			text = flags.Lookup(s.name).Value.String()
 			given = true
 			by = "--" + s.name
 		}
 		if given {
 			src.givenBy[s.name] = by
-			src.given[s.name], err = absolutePaths(s.name, s.normalize(text), f)
+			src.given[s.name], err = absolutePaths(s.name, s.normalize(text), flags)
 			if err != nil {
 				return nil, fault.Wrap(by, err)
 			}

@@ -19,17 +19,17 @@ import (
 )
 
 // ParseDisk reads DIR or DIR:SIZE. A relative DIR lies in base, or in the current directory if base is "".
-func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
+func ParseDisk(text, base string) (spec admin.DiskAsk, err error) {
 	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
-		return d, fault.New("disk", fault.Invalid, "%q is not printable UTF-8", text)
+		return spec, fault.New("disk", fault.Invalid, "%q is not printable UTF-8", text)
 	}
 
 	dir, size := splitDisk(text, runtime.GOOS == "windows")
 	if size != "" {
-		d.Bytes, err = human.ParseSize(size)
+		spec.Bytes, err = human.ParseSize(size)
 		if err != nil {
 			if _, statErr := os.Stat(text); statErr != nil {
-				return d, err
+				return spec, err
 			}
 			dir = text // its name has a colon
 		}
@@ -37,20 +37,20 @@ func ParseDisk(text, base string) (d admin.DiskAsk, err error) {
 
 	switch {
 	case dir == "":
-		return d, fault.New("disk", fault.Invalid, "%q: write DIR or DIR:SIZE", text)
-	case d.Bytes > 0 && d.Bytes < 1<<20:
-		return d, cli.Hint(fault.New("disk", fault.Invalid, "a size of %d bytes is less than 1 MiB", d.Bytes),
+		return spec, fault.New("disk", fault.Invalid, "%q: write DIR or DIR:SIZE", text)
+	case spec.Bytes > 0 && spec.Bytes < 1<<20:
+		return spec, cli.Hint(fault.New("disk", fault.Invalid, "a size of %d bytes is less than 1 MiB", spec.Bytes),
 			"give it a unit, such as %s:200G", dir)
 	}
 
 	if dir, err = expandHome(dir); err != nil {
-		return d, err
+		return spec, err
 	}
 	if base != "" && !filepath.IsAbs(dir) {
 		dir = filepath.Join(base, dir)
 	}
-	d.Path, err = filepath.Abs(dir)
-	return d, fault.WrapKind("disk", fault.Invalid, err)
+	spec.Path, err = filepath.Abs(dir)
+	return spec, fault.WrapKind("disk", fault.Invalid, err)
 }
 
 // splitDisk cuts the size off DIR:SIZE. With letters, the colon of a drive letter belongs to DIR, and a letter alone

@@ -16,7 +16,7 @@ import (
 
 // Lock is held by one process at a time and released when that process ends for any reason. The file contains the
 // holder's process id.
-type Lock struct{ f *os.File }
+type Lock struct{ file *os.File }
 
 // Take locks path, and creates the file if necessary. fault.Busy names the holder.
 func Take(path string) (*Lock, error) {
@@ -54,13 +54,13 @@ func TakeWithin(ctx context.Context, path string) (*Lock, error) {
 }
 
 // File returns the locked file. A program that inherits it has the lock, and passes it to HeldLock.
-func (l *Lock) File() *os.File { return l.f }
+func (l *Lock) File() *os.File { return l.file }
 
 // HeldLock returns the Lock of such a file.
 func HeldLock(f *os.File) *Lock { return &Lock{f} }
 
 // Release releases the lock. The file stays.
-func (l *Lock) Release() { l.f.Close() }
+func (l *Lock) Release() { l.file.Close() }
 
 // Holder returns the process that holds the lock at path, or 0 if none does.
 func Holder(path string) int {

@@ -37,13 +37,13 @@ func init() {
 	if len(os.Args) == 0 || os.Args[0] != decoderName {
 		return
 	}
-	var o decodeOptions
+	var opts decodeOptions
 	err := confine()
 	if err == nil && len(os.Args) > 1 { // a server from before an update gives none
-		_, err = fmt.Sscan(os.Args[1], &o.size, &o.isUpright)
+		_, err = fmt.Sscan(os.Args[1], &opts.size, &opts.isUpright)
 	}
 	if err == nil {
-		err = writeThumbnail(os.Stdout, bufio.NewReader(os.Stdin), o)
+		err = writeThumbnail(os.Stdout, bufio.NewReader(os.Stdin), opts)
 	}
 	if err != nil {
 		fmt.Fprint(os.Stderr, err)
@@ -53,7 +53,7 @@ func init() {
 }
 
 // writeThumbnail writes the thumbnail of a photo, or nothing if it can have none.
-func writeThumbnail(to io.Writer, from io.Reader, o decodeOptions) error {
+func writeThumbnail(to io.Writer, from io.Reader, opts decodeOptions) error {
 	var photo bytes.Buffer
 	size, format, err := image.DecodeConfig(io.TeeReader(from, &photo))
 	if pixels := int64(size.Width) * int64(size.Height); err != nil || pixels <= 0 || pixels > pixelsMax {
@@ -68,15 +68,15 @@ func writeThumbnail(to io.Writer, from io.Reader, o decodeOptions) error {
 		return nil
 	}
 
-	turn := 0
-	if !o.isUpright {
-		turn = exifOrientation(exifOf(format, photo.Bytes()))
+	orientation := 0
+	if !opts.isUpright {
+		orientation = exifOrientation(exifOf(format, photo.Bytes()))
 	}
 
 	var out []byte
-	if o.size == Tile {
-		out, err = encodeJPEG(applyOrientation(scaleToTile(whole), turn), 78, 62, 45, 30, 18, 8)
-	} else if out, err = encodeJPEG(applyOrientation(scaleToFit(whole, int(o.size)), turn), 82); err == nil {
+	if opts.size == Tile {
+		out, err = encodeJPEG(applyOrientation(scaleToTile(whole), orientation), 78, 62, 45, 30, 18, 8)
+	} else if out, err = encodeJPEG(applyOrientation(scaleToFit(whole, int(opts.size)), orientation), 82); err == nil {
 		out = withProfile(out, profileOf(format, photo.Bytes()))
 	}
 	if err == nil {

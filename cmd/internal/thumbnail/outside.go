@@ -131,26 +131,26 @@ func (f mediaFormat) neededRanges(file *io.SectionReader) (spans []byteRange, er
 // decodeExternally returns the output of the format's program, which is untrusted. It is empty if the program has
 // failed. If the program cannot be started, the error is ErrNone, and the log says why once.
 func (g *Generator) decodeExternally(
-	ctx context.Context, f mediaFormat, file *io.SectionReader, size Size,
+	ctx context.Context, format mediaFormat, file *io.SectionReader, size Size,
 ) ([]byte, error) {
-	argv := f.command(size, "")
-	if last, failed := g.failed.Load(argv[0]); failed && time.Since(last.(time.Time)) < retryAfter {
+	argv := format.command(size, "")
+	if last, failed := g.startFailures.Load(argv[0]); failed && time.Since(last.(time.Time)) < retryAfter {
 		return nil, ErrNone
 	}
 
-	spans, err := f.neededRanges(file)
+	spans, err := format.neededRanges(file)
 	if err != nil {
 		return nil, err
 	}
 
 	picture, err := runSandboxed(ctx, argv, file, spans)
-	if f != heif && isHDR(picture) {
+	if format != heif && isHDR(picture) {
 		var mapped []byte
-		if mapped, err = runSandboxed(ctx, f.command(size, toneMapFilters), file, spans); len(mapped) > 0 {
+		if mapped, err = runSandboxed(ctx, format.command(size, toneMapFilters), file, spans); len(mapped) > 0 {
 			picture = mapped // some builds of ffmpeg lack these filters
 		}
 	}
-	if f == heif && err == nil && len(picture) == 0 {
+	if format == heif && err == nil && len(picture) == 0 {
 		g.heifHint.Do(func() {
 			slog.Warn("heif-thumbnailer cannot read a photo; those of iOS 18 and later may need libheif 1.18 or newer")
 		})
@@ -159,7 +159,7 @@ func (g *Generator) decodeExternally(
 	if !errors.Is(err, errCannotRun) {
 		return picture, err
 	}
-	if _, reported := g.failed.Swap(argv[0], time.Now()); !reported {
+	if _, reported := g.startFailures.Swap(argv[0], time.Now()); !reported {
 		slog.Warn("some photos or videos get only an icon", "error", err)
 	}
 	return nil, ErrNone

@@ -85,7 +85,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 		ago  time.Duration
 		want error
 	}{{0, ErrNone}, {retryAfter, nil}} {
-		m.failed.Store("heif-thumbnailer", time.Now().Add(-c.ago))
+		m.startFailures.Store("heif-thumbnailer", time.Now().Add(-c.ago))
 		if _, err := ofFile(t, m, "a.heic", Tile); err != c.want {
 			t.Errorf("%v after the decoder was missing: %v", c.ago, err)
 		}

@@ -42,35 +42,35 @@ var ErrNone = errors.New("the file has no thumbnail")
 
 // Generator makes thumbnails and keeps the newest ones. Its methods may be called concurrently.
 type Generator struct {
-	decoders        chan struct{} // one token for each process
+	decoderSlots    chan struct{} // one token for each process
 	tiles, previews *pictureCache // apart, because one preview would displace dozens of tiles
-	failed          sync.Map      // by program: the last time at which it could not be started
+	startFailures   sync.Map      // by program: the last time at which it could not be started
 	heifHint        sync.Once
 }
 
 // NewGenerator returns a Generator.
 func NewGenerator() *Generator {
-	return &Generator{decoders: make(chan struct{}, decodersMax), tiles: newPictureCache(tileCacheBytes),
+	return &Generator{decoderSlots: make(chan struct{}, decodersMax), tiles: newPictureCache(tileCacheBytes),
 		previews: newPictureCache(previewCacheBytes)}
 }
 
 // Thumbnail returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
 func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
 	key := fmt.Sprintln(size, versionOf(f, info))
-	store := g.previews
+	cache := g.previews
 	if size == Tile {
-		store = g.tiles
+		cache = g.tiles
 	}
 
-	small, known := store.get(key)
+	small, known := cache.get(key)
 	if !known {
 		select {
-		case g.decoders <- struct{}{}:
-			defer func() { <-g.decoders }()
+		case g.decoderSlots <- struct{}{}:
+			defer func() { <-g.decoderSlots }()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		small, known = store.get(key) // another request may have made it meanwhile
+		small, known = cache.get(key) // another request may have made it meanwhile
 	}
 
 	if !known {
@@ -80,7 +80,7 @@ func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo,
 		if err != nil {
 			return nil, err
 		}
-		store.add(key, small)
+		cache.add(key, small)
 	}
 
 	if len(small) == 0 {
@@ -94,14 +94,14 @@ func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo,
 func (g *Generator) render(ctx context.Context, file *io.SectionReader, size Size) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), decodeTimeout)
 	defer cancel()
-	f, err := detectFormat(file)
+	format, err := detectFormat(file)
 	switch {
-	case err != nil, file.Size() > readMax && (f == "" || f == heif):
+	case err != nil, file.Size() > readMax && (format == "" || format == heif):
 		return nil, err
-	case f == "":
+	case format == "":
 		return decode(ctx, file, decodeOptions{size: size})
 	}
-	picture, err := g.decodeExternally(ctx, f, file, size)
+	picture, err := g.decodeExternally(ctx, format, file, size)
 	if err != nil || len(picture) == 0 {
 		return nil, err
 	}
@@ -109,13 +109,13 @@ func (g *Generator) render(ctx context.Context, file *io.SectionReader, size Siz
 }
 
 // decode runs this program as a decoder.
-func decode(ctx context.Context, photo io.Reader, o decodeOptions) ([]byte, error) {
-	c, err := decoderCommand(ctx, o)
+func decode(ctx context.Context, photo io.Reader, opts decodeOptions) ([]byte, error) {
+	cmd, err := decoderCommand(ctx, opts)
 	if err != nil {
 		return nil, err
 	}
-	c.Stdin = photo
-	small, err := c.Output()
+	cmd.Stdin = photo
+	small, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		if exit.ExitCode() == exitCrashed {
 			return nil, nil
@@ -125,12 +125,12 @@ func decode(ctx context.Context, photo io.Reader, o decodeOptions) ([]byte, erro
 	return small, err
 }
 
-func decoderCommand(ctx context.Context, o decodeOptions) (*exec.Cmd, error) {
+func decoderCommand(ctx context.Context, opts decodeOptions) (*exec.Cmd, error) {
 	program, err := executablePath()
-	c := exec.CommandContext(ctx, program)
-	c.Args = []string{decoderName, fmt.Sprint(o.size, o.isUpright)}
+	cmd := exec.CommandContext(ctx, program)
+	cmd.Args = []string{decoderName, fmt.Sprint(opts.size, opts.isUpright)}
 	// With cgo, glibc would reserve addresses for each thread. The race detector has its own exit code for no memory.
-	c.Env = []string{"GOMAXPROCS=1", "MALLOC_ARENA_MAX=1",
+	cmd.Env = []string{"GOMAXPROCS=1", "MALLOC_ARENA_MAX=1",
 		fmt.Sprint("GORACE=atexit_sleep_ms=0 exitcode=", exitCrashed)}
-	return c, err
+	return cmd, err
 }

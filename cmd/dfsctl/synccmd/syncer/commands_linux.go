@@ -58,14 +58,14 @@ func (s FolderStore) IsKept(f Folder) bool {
 
 // Settle returns when all earlier changes of both sides have travelled, or the report says why not. The decision
 // applies if the folder is paused. If no process keeps the folder, this one does meanwhile.
-func (s FolderStore) Settle(ctx context.Context, f Folder, d PauseDecision) (Report, error) {
+func (s FolderStore) Settle(ctx context.Context, f Folder, decision PauseDecision) (Report, error) {
 	var ownSyncer sync.WaitGroup
 	defer ownSyncer.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 
 	for began := time.Now(); ; {
-		r, err := s.callSyncer(ctx, f, "settle", d)
+		r, err := s.callSyncer(ctx, f, "settle", decision)
 		if !isNoSyncerError(err) && ctx.Err() == nil {
 			return r, err
 		}

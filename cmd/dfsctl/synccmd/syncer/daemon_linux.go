@@ -183,11 +183,11 @@ type changeListener interface {
 }
 
 // follow passes the drive's events on until ctx ends. It reports the whole folder whenever events begin or end.
-func (d *daemonClient) follow(ctx context.Context, to changeListener) {
+func (d *daemonClient) follow(ctx context.Context, listener changeListener) {
 	for delay := retryDelayMin; ; delay = min(2*delay, pollInterval) {
 		began := time.Now()
-		d.watch(ctx, to)
-		to.pathChanged(".") // that round finds and reports the cause
+		d.watch(ctx, listener)
+		listener.pathChanged(".") // that round finds and reports the cause
 		if d.awaitDrive(ctx) || time.Since(began) > pollInterval {
 			delay = retryDelayMin
 		}
@@ -207,7 +207,7 @@ func (d *daemonClient) awaitDrive(ctx context.Context) (wasOffline bool) {
 }
 
 // watch returns at the first error.
-func (d *daemonClient) watch(ctx context.Context, to changeListener) {
+func (d *daemonClient) watch(ctx context.Context, listener changeListener) {
 	if _, err := d.Era(ctx); err != nil {
 		return
 	}
@@ -225,20 +225,20 @@ func (d *daemonClient) watch(ctx context.Context, to changeListener) {
 
 		// At the start, and after missed events or a loss, single paths do not tell what has changed.
 		if doc.Missed || !req.Again || doc.Losses != losses {
-			to.pathChanged(".")
+			listener.pathChanged(".")
 		}
 		losses = doc.Losses
 		for _, e := range doc.Events {
-			forwardEvent(e, string(doc.Path), to)
+			forwardEvent(e, string(doc.Path), listener)
 		}
 		req = admin.WatchAsk{Path: doc.Path, From: doc.Next, Wait: time.Minute, Again: true, Passive: true}
 	}
 }
 
-func forwardEvent(e admin.FileEvent, top string, to changeListener) {
-	report := to.pathChanged
+func forwardEvent(e admin.FileEvent, top string, listener changeListener) {
+	report := listener.pathChanged
 	if e.Event == "change" && e.Type == "directory" {
-		report = to.rightsChanged
+		report = listener.rightsChanged
 	}
 	for _, name := range []string{cmp.Or(string(e.Name), e.Path), cmp.Or(string(e.FromName), e.From)} {
 		switch {

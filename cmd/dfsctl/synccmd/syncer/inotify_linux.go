@@ -46,8 +46,9 @@ type treeWatcher struct {
 }
 
 // newTreeWatcher returns a watch that begins with checkRoot.
-func newTreeWatcher(root string, ignores func(string) bool, to changeListener) *treeWatcher {
-	w := &treeWatcher{root: root, ignores: ignores, listener: to, dirs: map[int]string{}, unwatched: map[string]bool{}}
+func newTreeWatcher(root string, ignores func(string) bool, listener changeListener) *treeWatcher {
+	w := &treeWatcher{root: root, ignores: ignores, listener: listener, dirs: map[int]string{},
+		unwatched: map[string]bool{}}
 	var err error
 	w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err == nil {

@@ -54,7 +54,7 @@ func (s FolderStore) create() error {
 }
 
 // Folders returns the folders by their local paths. With an error it still returns those that it can read.
-func (s FolderStore) Folders() (all []Folder, err error) {
+func (s FolderStore) Folders() (folders []Folder, err error) {
 	entries, err := os.ReadDir(s.Dir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -65,13 +65,13 @@ func (s FolderStore) Folders() (all []Folder, err error) {
 			continue
 		}
 		if f, loadErr := s.loadFolder(id); loadErr == nil {
-			all = append(all, f)
+			folders = append(folders, f)
 		} else if !errors.Is(loadErr, fs.ErrNotExist) {
 			err = loadErr
 		}
 	}
-	slices.SortFunc(all, func(a, b Folder) int { return cmp.Compare(a.Local, b.Local) })
-	return all, err
+	slices.SortFunc(folders, func(a, b Folder) int { return cmp.Compare(a.Local, b.Local) })
+	return folders, err
 }
 
 func (s FolderStore) loadFolder(id string) (f Folder, err error) {

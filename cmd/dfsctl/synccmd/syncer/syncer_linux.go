@@ -48,29 +48,29 @@ func (s FolderStore) syncFolder(ctx context.Context, id, bus string, log *slog.L
 		return err
 	}
 
-	k := &folderSyncer{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
+	syncer := &folderSyncer{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
 		turn: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
-	k.pair, err = synced.New(f.Options())
+	syncer.pair, err = synced.New(f.Options())
 	if err != nil {
 		return err
 	}
 
 	last := s.lastReport(f)
-	k.saved.Store(&last)
-	k.local = newTreeWatcher(f.Local, k.pair.Ignores, k)
+	syncer.saved.Store(&last)
+	syncer.local = newTreeWatcher(f.Local, syncer.pair.Ignores, syncer)
 	debug.SetGCPercent(50) // most of the heap is the base, which stays
 
 	ctx, stop := context.WithCancel(ctx)
 	var parts sync.WaitGroup
-	parts.Go(func() { k.local.run(ctx) })
-	parts.Go(func() { (&daemonClient{dir: f.Drive}).follow(ctx, k) })
-	parts.Go(func() { k.loop(ctx) })
-	parts.Go(func() { k.notifyDesktop(ctx, bus, last) })
+	parts.Go(func() { syncer.local.run(ctx) })
+	parts.Go(func() { (&daemonClient{dir: f.Drive}).follow(ctx, syncer) })
+	parts.Go(func() { syncer.loop(ctx) })
+	parts.Go(func() { syncer.notifyDesktop(ctx, bus, last) })
 
-	err = k.serve(ctx, stop)
+	err = syncer.serve(ctx, stop)
 	stop()
 	parts.Wait()
-	k.turn <- struct{}{} // the lock must outlast the round of a command
+	syncer.turn <- struct{}{} // the lock must outlast the round of a command
 	return err
 }
 
@@ -148,7 +148,7 @@ func (s *folderSyncer) runRound(ctx context.Context) Report {
 }
 
 // settle carries out a decision, scans everything, and returns when no work is left that could be done soon.
-func (s *folderSyncer) settle(ctx context.Context, d PauseDecision) (r Report, err error) {
+func (s *folderSyncer) settle(ctx context.Context, decision PauseDecision) (r Report, err error) {
 	if !s.takeTurn(ctx) {
 		return r, errStopped
 	}
@@ -158,7 +158,7 @@ func (s *folderSyncer) settle(ctx context.Context, d PauseDecision) (r Report, e
 	}()
 
 	s.pair.Hint(".")
-	if err := s.applyDecision(ctx, d); err != nil {
+	if err := s.applyDecision(ctx, decision); err != nil {
 		return r, err
 	}
 	for range settleRoundsMax {
@@ -176,19 +176,20 @@ func (s *folderSyncer) settle(ctx context.Context, d PauseDecision) (r Report, e
 }
 
 // applyDecision ends a pause. A round must first show that there is one.
-func (s *folderSyncer) applyDecision(ctx context.Context, d PauseDecision) error {
-	if d == NoDecision {
+func (s *folderSyncer) applyDecision(ctx context.Context, decision PauseDecision) error {
+	if decision == NoDecision {
 		return nil
 	}
 	switch r := s.runRound(ctx); {
 	case r.State != synced.Paused:
 		return nil
-	case d == Keep && r.Cause != synced.RootMissing:
+	case decision == Keep && r.Cause != synced.RootMissing:
 		return s.pair.Keep(ctx)
-	case d == Delete && r.Cause == synced.TooManyRemovals:
+	case decision == Delete && r.Cause == synced.TooManyRemovals:
 		return s.pair.AllowRemovals()
 	default:
-		return cli.Hint(fault.New("sync resume", fault.Refused, "--%s does not help: %s", d, r.Reason), "%s", r.Cure)
+		return cli.Hint(fault.New("sync resume", fault.Refused, "--%s does not help: %s", decision, r.Reason), "%s",
+			r.Cure)
 	}
 }
 

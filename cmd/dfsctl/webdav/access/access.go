@@ -69,21 +69,21 @@ type Grants []Credential
 
 // FindLogin returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
 func (grants Grants) FindLogin(name, password string) (Credential, bool) {
-	r, ok := grants.findBySecret(password)
-	return r, ok && r.Kind.IsLogin() && strings.EqualFold(r.Name, name)
+	login, ok := grants.findBySecret(password)
+	return login, ok && login.Kind.IsLogin() && strings.EqualFold(login.Name, name)
 }
 
 // FindLink returns the link with this secret, even if it has ended or is IsProtected.
 func (grants Grants) FindLink(secret string) (Credential, bool) {
-	r, ok := grants.findBySecret(secret)
-	return r, ok && r.Kind.IsLink()
+	link, ok := grants.findBySecret(secret)
+	return link, ok && link.Kind.IsLink()
 }
 
 func (grants Grants) findBySecret(secret string) (Credential, bool) {
 	sum := []byte(hashSecret(secret))
-	for _, r := range grants {
-		if secretHash, _, _ := strings.Cut(r.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(secretHash)) == 1 {
-			return r, true
+	for _, grant := range grants {
+		if secretHash, _, _ := strings.Cut(grant.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(secretHash)) == 1 {
+			return grant, true
 		}
 	}
 	return Credential{}, false

@@ -39,9 +39,9 @@ type tableFile struct {
 
 // cachedTable is one version of the file.
 type cachedTable struct {
-	rows Grants
-	info fs.FileInfo
-	file *os.File // stays open, so that no later version gets its inode number
+	grants Grants
+	info   fs.FileInfo
+	file   *os.File // stays open, so that no later version gets its inode number
 }
 
 // Grants returns the present grants, which the caller must not change. A nil GrantTable has none.
@@ -57,7 +57,7 @@ func (t *GrantTable) Grants() (Grants, error) {
 		return nil, nil
 	case err == nil && last != nil && os.SameFile(info, last.info) && info.Size() == last.info.Size() &&
 		info.ModTime().Equal(last.info.ModTime()) && t.last.Load() == last:
-		return last.rows, nil
+		return last.grants, nil
 	}
 
 	next, err := readTable(name)
@@ -67,7 +67,7 @@ func (t *GrantTable) Grants() (Grants, error) {
 	if old := t.last.Swap(next); old != nil {
 		old.file.Close()
 	}
-	return next.rows, nil
+	return next.grants, nil
 }
 
 func readTable(name string) (*cachedTable, error) {
@@ -100,15 +100,15 @@ func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 	}
 	defer lock.Release()
 
-	rows, err := t.Grants()
+	grants, err := t.Grants()
 	if err == nil {
-		rows, err = change(slices.Clone(rows))
+		grants, err = change(slices.Clone(grants))
 	}
 	if err != nil {
 		return err
 	}
 
-	text, err := json.MarshalIndent(tableFile{schema, rows}, "", "  ")
+	text, err := json.MarshalIndent(tableFile{schema, grants}, "", "  ")
 	if err != nil {
 		return fault.WrapKind("logins and links", fault.Invalid, err)
 	}
@@ -116,14 +116,14 @@ func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 }
 
 // AddLogin stores a login, and returns its new password.
-func (t *GrantTable) AddLogin(r Credential) (password string, err error) {
+func (t *GrantTable) AddLogin(login Credential) (password string, err error) {
 	password = NewPassword()
-	r.Hash = hashSecret(password)
-	return password, t.update(func(rows Grants) (Grants, error) {
-		if slices.ContainsFunc(rows, IsLoginNamed(r.Name)) {
-			return nil, fault.New("login", fault.Exist, "%s", r.Name)
+	login.Hash = hashSecret(password)
+	return password, t.update(func(grants Grants) (Grants, error) {
+		if slices.ContainsFunc(grants, IsLoginNamed(login.Name)) {
+			return nil, fault.New("login", fault.Exist, "%s", login.Name)
 		}
-		return append(rows, r), nil
+		return append(grants, login), nil
 	})
 }
 
@@ -134,35 +134,35 @@ func IsLoginNamed(name string) func(Credential) bool {
 
 // AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero
 // Credential. The password may be "".
-func (t *GrantTable) AddLink(r, maker Credential, password string, now time.Time) (id, secret string, err error) {
-	if r.HasEnded(now) {
+func (t *GrantTable) AddLink(link, maker Credential, password string, now time.Time) (id, secret string, err error) {
+	if link.HasEnded(now) {
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
 	}
 
 	secret = randomText(26)
-	r.Hash, err = linkHash(secret, password)
+	link.Hash, err = linkHash(secret, password)
 	if err != nil {
 		return "", "", err
 	}
 
-	r.Name = randomText(8)
-	r.Maker = maker.Name
-	return r.Name, secret, t.update(func(rows Grants) (Grants, error) {
+	link.Name = randomText(8)
+	link.Maker = maker.Name
+	return link.Name, secret, t.update(func(grants Grants) (Grants, error) {
 		// The login may have been removed since it was authenticated, and its links must not outlive it.
-		if r.Maker != "" && !slices.ContainsFunc(rows, func(o Credential) bool { return o.Hash == maker.Hash }) {
+		if link.Maker != "" && !slices.ContainsFunc(grants, func(o Credential) bool { return o.Hash == maker.Hash }) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
 		}
-		rows = slices.DeleteFunc(rows, func(o Credential) bool { return o.HasEnded(now.Add(-endedRetention)) })
-		sibling := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == r.Maker }
+		grants = slices.DeleteFunc(grants, func(o Credential) bool { return o.HasEnded(now.Add(-endedRetention)) })
+		sibling := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == link.Maker }
 
 		// At the limit, the maker's ended links make room before their retention is over.
-		if len(rows.Where(sibling)) >= linksMax {
-			rows = slices.DeleteFunc(rows, func(o Credential) bool { return sibling(o) && o.HasEnded(now) })
+		if len(grants.Where(sibling)) >= linksMax {
+			grants = slices.DeleteFunc(grants, func(o Credential) bool { return sibling(o) && o.HasEnded(now) })
 		}
-		if len(rows.Where(sibling)) >= linksMax {
+		if len(grants.Where(sibling)) >= linksMax {
 			return nil, fault.New("link", fault.Refused, "there are %d already; remove some", linksMax)
 		}
-		return append(rows, r), nil
+		return append(grants, link), nil
 	})
 }
 
@@ -173,11 +173,11 @@ func (grants Grants) Where(match func(Credential) bool) Grants {
 
 // Remove removes the grants that match, and the links that such logins have made. It returns both.
 func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err error) {
-	err = t.update(func(rows Grants) (Grants, error) {
-		matched := rows.Where(match)
+	err = t.update(func(grants Grants) (Grants, error) {
+		matched := grants.Where(match)
 		isRemoved := func(r Credential) bool { return match(r) || slices.ContainsFunc(matched, IsLoginNamed(r.Maker)) }
-		removed = rows.Where(isRemoved)
-		return slices.DeleteFunc(rows, isRemoved), nil
+		removed = grants.Where(isRemoved)
+		return slices.DeleteFunc(grants, isRemoved), nil
 	})
 	return removed, err
 }
@@ -185,26 +185,26 @@ func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err er
 // Charge adds bytes, which may be negative, to the count of an upload link. It fails with fault.NotExist if the link
 // has been removed.
 func (t *GrantTable) Charge(link Credential, bytes int64) error {
-	return t.update(func(rows Grants) (Grants, error) {
-		i := slices.IndexFunc(rows, func(r Credential) bool { return r.Hash == link.Hash })
+	return t.update(func(grants Grants) (Grants, error) {
+		i := slices.IndexFunc(grants, func(r Credential) bool { return r.Hash == link.Hash })
 		if i < 0 {
 			return nil, fault.New("link", fault.NotExist, "%s", link.Name)
 		}
-		rows[i].Used += bytes
-		return rows, nil
+		grants[i].Used += bytes
+		return grants, nil
 	})
 }
 
 // BindObjects gives links their objects, by their hashes. A link whose object is "" ends now.
 func (t *GrantTable) BindObjects(objects map[string]string, now time.Time) error {
-	return t.update(func(rows Grants) (Grants, error) {
-		for i, r := range rows {
+	return t.update(func(grants Grants) (Grants, error) {
+		for i, r := range grants {
 			if object, found := objects[r.Hash]; object != "" {
-				rows[i].Object = object
+				grants[i].Object = object
 			} else if found {
-				rows[i].Until = now.UTC()
+				grants[i].Until = now.UTC()
 			}
 		}
-		return rows, nil
+		return grants, nil
 	})
 }
