@@ -69,7 +69,7 @@ func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) 
 	}
 }
 
-// fetchPiece fetches, writes and syncs a new piece. For checked see piece.
+// fetchPiece fetches, writes and syncs a new piece. For checked see cachedSpan.
 func (c *Cache) fetchPiece(ctx context.Context, p *cachedSpan, fetch FetchFunc) (checked int64, err error) {
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)
@@ -218,7 +218,7 @@ func (c *Cache) ReverifyChanged(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if now, _ := c.modTime(p); now != checked { // Keep meets the same error
+		if now, _ := c.modTime(p); now != checked { // Ensure meets the same error
 			c.mu.Lock()
 			p.checked = 0
 			c.mu.Unlock()

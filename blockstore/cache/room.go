@@ -38,7 +38,8 @@ func (c *Cache) Hold(id blockstore.ID) { c.adjustHolds(id, 1, 0) }
 // Release ends one Hold.
 func (c *Cache) Release(id blockstore.ID) { c.adjustHolds(id, -1, 0) }
 
-// HoldLoosely is like Hold, but the blocks give way to extents with a Hold, and to AddWritten. Doubted tells of that.
+// HoldLoosely is like Hold, but the blocks give way to extents with a Hold, and to AddWritten. Unverified tells of
+// that.
 func (c *Cache) HoldLoosely(id blockstore.ID) { c.adjustHolds(id, 0, 1) }
 
 // ReleaseLoose ends one HoldLoosely.
@@ -156,7 +157,8 @@ func findGaps(pieces []*cachedSpan, s blockstore.Span) (gaps []blockstore.Span) 
 	return gaps
 }
 
-// finishWrite ends the writing of a piece from reserve. After an error the piece is dropped. For checked see piece.
+// finishWrite ends the writing of a piece from reserve. After an error the piece is dropped. For checked see
+// cachedSpan.
 func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
 	c.mu.Lock()
 	if err != nil {

@@ -20,7 +20,7 @@ const (
 	pinWaitBytesMax = 256 << 20
 )
 
-// queuedWrite is a claimed piece with its blocks.
+// queuedWrite is a reserved piece with its blocks.
 type queuedWrite struct {
 	piece *cachedSpan
 	data  []byte
@@ -39,7 +39,7 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 	if loosely {
 		evict = rankIdle
 	}
-	// The claim cannot be left to Run. Keep might come first, and would then depend on the network.
+	// The reservation cannot be left to Run. Ensure might come first, and would then depend on the network.
 	fresh, _ := c.reserve(s, evict)
 	if len(fresh) == 0 {
 		c.queueRoom.Release(queueCost(s))

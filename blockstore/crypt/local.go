@@ -49,7 +49,7 @@ func NewLocalCipher(peer Key) *LocalCipher {
 	return &LocalCipher{aead: aead}
 }
 
-// Enable makes On return true.
+// Enable makes Enabled return true.
 func (l *LocalCipher) Enable() { l.on.Store(true) }
 
 // Enabled reports whether new records must be encrypted.

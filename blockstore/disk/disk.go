@@ -61,7 +61,7 @@ type PageCacheHinter interface {
 	DropPages(off, n int64)      // drop the written pages of this range: it will not be needed soon
 }
 
-// WritebackWaiter is implemented by files that can wait for the writes of Begin.
+// WritebackWaiter is implemented by files that can wait for the writes of StartWriteback.
 type WritebackWaiter interface {
 	File
 	PageCacheHinter

@@ -58,7 +58,7 @@ func attached() []Interceptor {
 	return all
 }
 
-// Attach passes the calls below the root of interceptor through interceptor, until detach is called. It does nothing if
+// Attach passes the calls below the root of interceptor through it, until detach is called. It does nothing if
 // interceptor is nil.
 func Attach(interceptor Interceptor) (detach func()) {
 	if interceptor == nil {

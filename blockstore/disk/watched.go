@@ -93,7 +93,7 @@ func (f watchedFile) Sync() error {
 	return f.file.Sync()
 }
 
-// origin is the zero of the times in calls. It makes them monotonic.
+// origin is the zero of the times in callTracker. It makes them monotonic.
 var origin = time.Now()
 
 // callTracker counts system calls in progress.

@@ -13,7 +13,7 @@ import (
 	"dfs/net/clock"
 )
 
-// These files are in the home of a disk.
+// These files are in the state directory of a disk.
 const (
 	changedFile = "lost"        // exists if the disk may have changed, and no scrub has been ordered for that yet
 	mediumFile  = "medium.json" // the disk.MediumID of its last opening
@@ -26,7 +26,7 @@ type changeMarker struct {
 	unsaved bool
 }
 
-// set notes a change of the disk with a home.
+// set notes a change of the disk with the state directory stateDir.
 func (m *changeMarker) set(stateDir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -155,7 +155,7 @@ func (s *Store) Allowance() int64 {
 	return max(0, sum.lendable+sum.excess)
 }
 
-// Gain is segment.Store.Gain for the usable disks.
+// Gain is segment.Store.PredictGain for the usable disks.
 func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
 	reset := func() {
 		bytes = 0

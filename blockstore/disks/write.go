@@ -130,7 +130,7 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 }
 
 // putOnDisk puts extents on one disk. If a further disk hangs, it returns when ctx ends or the disk is lost, and unless
-// it has waitForStalled, when the disk is stalled. The write gets its own copy of the bytes, because the caller may
+// waitForStalled is set, when the disk is stalled. The write gets its own copy of the bytes, because the caller may
 // reuse them.
 func (s *Store) putOnDisk(
 	ctx context.Context, d *openDisk, put putFunc, waitForStalled bool, extents ...blockstore.Extent,

@@ -39,7 +39,7 @@ type Rule struct {
 	Flip  int             // get: flip a bit of block Flip-1 of the result; 0: none
 }
 
-// Store wraps a store. It implements Lister and Sizer as far as the inner one does.
+// Store wraps a store. It implements Lister and UsageReporter as far as the inner one does.
 type Store struct {
 	inner blockstore.Store
 
@@ -171,7 +171,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	return fault.New("faulty list", fault.Unsupported, "the inner store does not list")
 }
 
-// Usage returns zero when the inner store is no Sizer.
+// Usage returns zero when the inner store is no UsageReporter.
 func (s *Store) Usage() blockstore.Usage {
 	if reporter, ok := s.inner.(blockstore.UsageReporter); ok {
 		return reporter.Usage()

@@ -43,8 +43,8 @@ func KeepsOwnReplica(v cluster.View, layout Layout, blocks uint32) bool {
 // FarMembers returns the far members, also the absent ones. The caller must not change the list.
 func (j *SafetyJudge) FarMembers() []cluster.PeerID { return j.far }
 
-// FarFor returns Far, or nothing if the goal keeps data from the far members: it asks for one copy or for one zone.
-// They get no place in a stripe either; see Location.Far.
+// FarFor returns FarMembers, or nothing if the goal keeps data from the far members: it asks for one copy or for one
+// zone. They get no place in a stripe either; see Location.Far.
 func (j *SafetyJudge) FarFor(goal RedundancyGoal) []cluster.PeerID {
 	if goal.Parity > 0 || goal.Copies == 1 || (goal.Zones == 1 && !j.NeedsFar(goal)) {
 		return nil

@@ -27,7 +27,7 @@ type SafetyJudge struct {
 
 	size int // the members from which a layout without a number of copies takes it
 
-	far []cluster.PeerID // see Far
+	far []cluster.PeerID // see FarMembers
 }
 
 // NewSafetyJudge returns the judge of a cluster with these members.

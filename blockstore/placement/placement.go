@@ -117,6 +117,6 @@ type PeerEvaluation struct {
 type Policy interface {
 	// Pick returns up to n distinct peers of v, best first, none of them in avoid. blocks is the size of the extent.
 	// Fewer than n peers, but at least one, is no error: the extent is degraded then. If there is none, Pick returns
-	// fault.NoSpace. Why has one entry for each peer of v, in v's order.
+	// fault.NoSpace. The Explanation has one entry for each peer of v, in v's order.
 	Pick(v cluster.View, n int, blocks uint32, avoid []cluster.PeerID) ([]cluster.PeerID, Explanation, error)
 }

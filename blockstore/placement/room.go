@@ -67,7 +67,7 @@ func SimulateRepair(v cluster.View, list []RepairNeed) (_ cluster.View, left []R
 	return v, left
 }
 
-// place adds as much of m as fits to the peers with the most room, and reports whether that was all.
+// place adds as much of n as fits to the peers with the most room, and reports whether that was all.
 func (n *RepairNeed) place(v *cluster.View) bool {
 	readable := false
 	aroundDead := false

@@ -74,8 +74,7 @@ func IsFull(v *cluster.View, layout Layout, isFull func(*cluster.Peer) bool) boo
 	return len(zonesWithRoom) < min(int(layout.Zones), copies, len(zones))
 }
 
-// SpaceOf returns the space of the peers in v under the layout layout. Peers that are away, leaving or far take
-// nothing.
+// SpaceOf returns the space of the peers in v under layout. Peers that are away, leaving or far take nothing.
 func SpaceOf(v cluster.View, layout Layout) DriveSpace {
 	return spaceOf(WithoutFar(WithSharedRoomDivided(v)), layout, largestExtent)
 }
@@ -114,7 +113,7 @@ func takesNewExtents(p *cluster.Peer) bool {
 	return p.Available() && whyIneligible(p, 0, 1, nil) == "" && Room(p) > p.InFlight
 }
 
-// roomsOf returns the room of each peer that takes new extents, less the bytes in without, in ascending order.
+// roomsOf returns the room of each peer that takes new extents, less margin bytes, in ascending order.
 func roomsOf(v *cluster.View, margin int64) (rooms []int64) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; takesNewExtents(p) {
@@ -155,7 +154,7 @@ func writableBytes(v cluster.View, layout Layout, copies int, grain int64) int64
 	return max(certain, likely)
 }
 
-// bytesThatFit returns how many bytes fit into rooms if each byte needs copies in that many different rooms. A large
+// bytesThatFit returns how many bytes fit into rooms if each byte needs copies in different rooms. A large
 // enough room takes one copy of everything, and the other copies must fit into the rest. rooms is in ascending order.
 func bytesThatFit(rooms []int64, copies int) int64 {
 	var sum int64

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	slowerFactor       = 8                // a factor
+	slowerFactor       = 8                // a put counts as slow if it takes this many times longer than expected
 	similarSizeFactor  = 4                // a put tells the time of puts that are up to this many times larger
 	sampleTTL          = 30 * time.Second // and for this long
 	bypassPenalty      = 30 * time.Second // a bypassed peer is the last choice for this long
@@ -44,7 +44,7 @@ func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool
 	return time.Duration(float64(s.took) * max(1, float64(bytes)/float64(s.bytes))), true
 }
 
-// putUnlessSlow is putBatch for drafts that can do without the peer. It gives up if the peer is gone. It returns
+// putUnlessSlow is putBatch for extents that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*pendingExtent, withSync bool,
@@ -123,8 +123,8 @@ func (p *Pool) decideBypass(
 	return false
 }
 
-// findSpares returns peers that could take over from peer without making a draft less safe, or nil unless each draft
-// has one. A peer is bypassed only once for a draft.
+// findSpares returns peers that could take over from peer without making an extent less safe, or nil unless each extent
+// has one. A peer is bypassed only once for an extent.
 func (p *Pool) findSpares(
 	v cluster.View, layout *placement.Layout, peer cluster.PeerID, batch []*pendingExtent,
 ) (spares []cluster.PeerID) {

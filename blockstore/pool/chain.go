@@ -19,8 +19,8 @@ const (
 	chainBytesMin = 128 << 10 // a smaller put gains less from a chain than the detour costs
 
 	// A holder is late if it gets the bytes later than a second put from here would have brought them.
-	lateSlack  = 10 * time.Millisecond  // so much later does not count
-	lateLimit  = 250 * time.Millisecond // so much later, the writer sends the bytes itself
+	lateSlack  = 10 * time.Millisecond  // a delay up to this does not count
+	lateLimit  = 250 * time.Millisecond // after this delay, the writer sends the bytes itself
 	lateInARow = 3                      // late puts after which a route is backed off
 
 	routeBackoffFirst = time.Second // of a route that has failed; four times as long after each further failure
@@ -66,7 +66,7 @@ func (p *Pool) remoteStoreOf(peer *cluster.Peer) *remote.Store {
 	return store
 }
 
-// buildChains joins peers that get the same drafts, and returns their hops.
+// buildChains joins peers that get the same extents, and returns their hops.
 func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingExtent) map[cluster.PeerID]*chainHop {
 	type chainCandidate struct {
 		*cluster.Peer

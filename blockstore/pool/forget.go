@@ -27,7 +27,7 @@ const (
 // does not list the peer, but the peer may have stored the bytes anyway.
 type OrphanReplica struct {
 	Span blockstore.Span
-	Note blockstore.ExtentOwner // the note that it was written with
+	Note blockstore.ExtentOwner // the owner that it was written with
 }
 
 // pendingDelete is an orphaned replica that is to be deleted.
@@ -58,7 +58,7 @@ func (p *Pool) DeleteLater(s blockstore.Span, peers ...cluster.PeerID) {
 	}
 }
 
-// Discard makes Run delete a span that was written with a note but was not, and never will be, committed. Run first
+// Discard makes Run delete a span that was written with an owner but was not, and never will be, committed. Run first
 // checks that no map names it.
 func (p *Pool) Discard(s blockstore.Span, owner blockstore.ExtentOwner, peers []cluster.PeerID) {
 	due := p.opts.Now().Add(p.opts.ForgetAfter).Truncate(discardInterval).Add(discardInterval)
@@ -133,7 +133,7 @@ func (p *Pool) filterUnreferenced(
 ) (unreferenced []pendingDelete, err error) {
 	var toCheck []OrphanReplica
 	for _, orphan := range batch {
-		if orphan.Note.Ino != 0 { // without a note the caller has checked already
+		if orphan.Note.Ino != 0 { // without an owner the caller has checked already
 			toCheck = append(toCheck, orphan.OrphanReplica)
 		}
 	}

@@ -33,8 +33,8 @@ func (p *Pool) viewFor(ctx context.Context) cluster.View {
 	return placement.WithLoan(p.View(), blockstore.LoanOf(ctx))
 }
 
-// awaitRoom waits a moment if a peer has refused drafts of the given size although it reports room for them, or if they
-// came before a peer's first report. It reports whether the drafts should be placed again.
+// awaitRoom waits a moment if a peer has refused extents of the given size although it reports room for them, or if
+// they came before a peer's first report. It reports whether the extents should be placed again.
 func (p *Pool) awaitRoom(ctx context.Context, pending []*pendingExtent, bytes int64) bool {
 	v := p.viewFor(ctx)
 	hasRoom := func(id cluster.PeerID) bool {
@@ -55,7 +55,7 @@ func (p *Pool) awaitRoom(ctx context.Context, pending []*pendingExtent, bytes in
 	return true
 }
 
-// markUnreported marks the drafts if a peer seems too small for them and has not reported yet, because only reports
+// markUnreported marks the extents if a peer seems too small for them and has not reported yet, because only reports
 // count further disks. v must be the view that places them: a later one may have the report, and show no reason to
 // wait.
 func markUnreported(v *cluster.View, pending []*pendingExtent) {
@@ -92,7 +92,7 @@ func lacksRoom(p *cluster.Peer, bytes int64) bool {
 	return placement.LacksRoom(p, bytes) && !isUnreported(p)
 }
 
-// checkRoom returns fault.NoSpace if full peers alone keep a draft from meeting the layout layout.
+// checkRoom returns fault.NoSpace if full peers alone keep an extent from meeting the layout.
 func checkRoom(v *cluster.View, pending []*pendingExtent, layout placement.Layout) error {
 	for _, d := range pending {
 		bytes := spanOf(d).Bytes()

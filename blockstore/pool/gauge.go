@@ -159,7 +159,7 @@ func (g *peerGauge) errorRate(now time.Time) float64 {
 	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalfLife.Seconds())
 }
 
-// recordOutcome records the outcome of a request that moved the given bytes in took, for the average m.
+// recordOutcome records the outcome of a request that moved the given bytes in the time took, and adds it to average.
 func (g *peerGauge) recordOutcome(average *movingAverage, took time.Duration, bytes int64, err error, now time.Time) {
 	// The averages are for transfers of few bytes, so the share of the size is taken out.
 	took = max(1, time.Duration(float64(took)/sizeFactor(bytes)))

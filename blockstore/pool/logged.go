@@ -30,8 +30,8 @@ func MayBeLogged(id blockstore.ID) bool { return id[loggedMarkIndex] == loggedMa
 const loggedRoom = 64 << 20
 
 // SealForLog encrypts data as one extent for the log, and chooses the peers that are to hold it. It sends nothing. The
-// result is nil unless the cluster encrypts, and healthy peers with ample room meet the layout layout. In all other
-// cases only a put can tell what becomes of the bytes.
+// result is nil unless the cluster encrypts, and healthy peers with ample room meet the layout. In all other cases
+// only a put can tell what becomes of the bytes.
 func (p *Pool) SealForLog(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, WrittenExtent) {

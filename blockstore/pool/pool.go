@@ -212,8 +212,7 @@ func (p *Pool) Delete(ctx context.Context, peer cluster.PeerID, s ...blockstore.
 	return fault.Wrap("pool delete", store.Delete(ctx, s...))
 }
 
-// Policy returns the policy that chooses peers under the layout layout. The given peers already have replicas of the
-// extent.
+// Policy returns the policy that chooses peers under the layout. The given peers already have replicas of the extent.
 func (p *Pool) Policy(layout placement.Layout, have []cluster.PeerID) placement.Policy {
 	// The policy is used without the mutex, so it gets a generator of its own.
 	p.mu.Lock()
@@ -222,7 +221,7 @@ func (p *Pool) Policy(layout placement.Layout, have []cluster.PeerID) placement.
 	return placement.New(layout.Options(have), rng)
 }
 
-// targetCopies returns the number of replicas that the layout layout asks for, given the near members in v.
+// targetCopies returns the number of replicas that the layout asks for, given the near members in v.
 func targetCopies(layout placement.Layout, v *cluster.View) int {
 	members := 0
 	for i := range v.Peers {

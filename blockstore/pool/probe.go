@@ -21,7 +21,7 @@ const (
 
 	probeTimeout = time.Second           // of one round
 	probeEnough  = 25 * time.Millisecond // a shorter round without a loser is repeated with more bytes
-	probeSlack   = 20 * time.Millisecond // a busy processor may delay an answer by so much
+	probeSlack   = 20 * time.Millisecond // a busy processor may delay an answer by this time
 )
 
 // probeState says when links are compared. Guarded by Pool.mu.

@@ -19,11 +19,11 @@ const hedgeMin = 50 * time.Millisecond
 // hedgeFar takes its place if the next replica is on a far peer, whose line is slower than a busy disk nearby.
 const hedgeFar = 2 * time.Second
 
-// Read fills dst, which must be s.Bytes() long, with the blocks of s from one of loc's replicas, and verifies every
-// block. It prefers the local replica, then the one that should answer first. If a replica fails, or takes more than
-// three times as long as usual, Read also asks the next one. The first good answer wins. Missing or corrupt replicas
-// are reported to OnBad. The read still succeeds if each block is good in at least one replica. If the extent is a
-// shard of an erasure-coded stripe, Read asks the peer with that shard, or rebuilds the blocks from other shards
+// Read fills dst, which must be s.Bytes() long, with the blocks of s from one of the replicas in loc, and verifies
+// every block. It prefers the local replica, then the one that should answer first. If a replica fails, or takes more
+// than three times as long as usual, Read also asks the next one. The first good answer wins. Missing or corrupt
+// replicas are reported to OnBad. The read still succeeds if each block is good in at least one replica. If the extent
+// is a shard of an erasure-coded stripe, Read asks the peer with that shard, or rebuilds the blocks from other shards
 // (readShard).
 //
 // Read returns fault.Damaged if a block is missing or corrupt in every replica. It returns fault.Unreachable if no

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-// KeySource are the data keys of the cluster.
+// KeySource provides the data keys of the cluster.
 type KeySource interface {
 	// Current returns the key for new extents, or 0 if they are not encrypted.
 	Current() (crypt.KeyNumber, crypt.Key, error)
@@ -22,7 +22,7 @@ type KeySource interface {
 	Key(crypt.KeyNumber) (crypt.Key, error)
 }
 
-// noKeys is the Keys of a pool that does not encrypt.
+// noKeys is the KeySource of a pool that does not encrypt.
 type noKeys struct{}
 
 func (noKeys) Current() (n crypt.KeyNumber, k crypt.Key, err error) { return 0, k, nil }

@@ -41,15 +41,15 @@ type pendingExtent struct {
 //
 // After an error no extent counts as written, and the replicas that were stored are deleted in the background
 // (Pool.Run). The error is fault.NoSpace when no peer may take an extent, and fault.Unreachable when the chosen peers
-// did not answer. Write makes replicas even if the layout layout asks for erasure coding; fs/rewrite converts them
-// later. The caller owns data and must not change it before Write has returned.
+// did not answer. Write makes replicas even if the layout asks for erasure coding; fs/rewrite converts them later.
+// The caller owns data and must not change it before Write has returned.
 func (p *Pool) Write(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout, writeMode{}))
 }
 
-// WriteAll is like WriteStrict, for several buffers. Each buffer gets its own extents and its own note. Each peer gets
+// WriteAll is like WriteStrict, for several buffers. Each buffer gets its own extents and its own owner. Each peer gets
 // one request for all buffers. After an error, none of the buffers counts as written.
 func (p *Pool) WriteAll(
 	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
@@ -194,7 +194,7 @@ func (p *Pool) write(
 	return pieces, nil
 }
 
-// splitIntoExtents divides data into extents of at most unit blocks, and appends them to drafts. It encrypts the
+// splitIntoExtents divides data into extents of at most unit blocks, and appends them to pending. It encrypts the
 // extents if the cluster uses encryption. Otherwise the extents share the memory of data.
 func (p *Pool) splitIntoExtents(
 	pending []*pendingExtent, data []byte, owner blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
@@ -225,9 +225,9 @@ func (p *Pool) newID() (blockstore.ID, error) {
 	return id, nil
 }
 
-// placeReplicas stores the new extents (drafts) on peers. It returns the number of replicas that the layout layout asks
-// for, even if it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to
-// them. It fails if an extent has no replica at all after the last round.
+// placeReplicas stores the pending extents on peers. It returns the number of replicas that the layout asks for,
+// even if it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to them.
+// It fails if an extent has no replica at all after the last round.
 func (p *Pool) placeReplicas(
 	ctx context.Context, pending []*pendingExtent, layout placement.Layout, mode writeMode,
 ) (want int, err error) {
@@ -288,10 +288,9 @@ func (p *Pool) placeReplicas(
 	return want, fault.WrapKind("pool write", kind, errors.Join(causes...))
 }
 
-// pickPeers chooses this round's peers for every draft that lacks replicas. It adds each draft's size to the load of
-// the chosen peers in v, so that the following drafts spread over other peers. It returns the number of replicas that
-// the layout layout asks for, and whether it has chosen any peer. If it found no peer for some draft, the error says
-// why.
+// pickPeers chooses this round's peers for every extent that lacks replicas. It adds each extent's size to the load of
+// the chosen peers in v, so that the following extents spread over other peers. It returns the number of replicas that
+// the layout asks for, and whether it has chosen any peer. If it found no peer for some extent, the error says why.
 func (p *Pool) pickPeers(
 	v cluster.View, pending []*pendingExtent, layout placement.Layout, mode writeMode,
 ) (want int, anyChosen bool, err error) {
@@ -372,10 +371,10 @@ func (p *Pool) forgiveErrors(v cluster.View, layout placement.Layout, have, pick
 	return true
 }
 
-// putAll sends every draft to the peers chosen for it, one request for each peer. It records which peers have each
-// draft, and returns the failures once every request was answered or given up. If a peer stops answering pings, putAll
-// soon gives up its request. But it keeps waiting if one of the peer's drafts has no replica yet, and no other peer
-// could take that draft. It bypasses a slow peer if the layout layout permits another one; with nil it does not.
+// putAll sends every extent to the peers chosen for it, one request for each peer. It records which peers have each
+// extent, and returns the failures once every request was answered or given up. If a peer stops answering pings, putAll
+// soon gives up its request. But it keeps waiting if one of the peer's extents has no replica yet, and no other peer
+// could take that extent. It bypasses a slow peer if layout permits another one; with nil it does not.
 func (p *Pool) putAll(
 	ctx context.Context, v cluster.View, pending []*pendingExtent, layout *placement.Layout, withSync bool,
 ) (failed []error) {
@@ -392,7 +391,7 @@ func (p *Pool) putAll(
 	}
 
 	hops := p.buildChains(v, byPeer)
-	var mu sync.Mutex // guards the drafts and the list of failures
+	var mu sync.Mutex // guards the pending extents and the list of failures
 	var wg sync.WaitGroup
 	putOne := func(peer cluster.PeerID, batch []*pendingExtent) {
 		var err error
@@ -446,11 +445,11 @@ func (p *Pool) putAll(
 
 	mu.Lock()
 	defer mu.Unlock()
-	layout = nil // a late call of spares must not read the drafts
+	layout = nil // a late call of spares must not read the pending extents
 	return failed
 }
 
-// isOnlyChoice reports whether peer is the only choice for some draft: the draft is not stored anywhere yet, and no
+// isOnlyChoice reports whether peer is the only choice for some extent: the extent is not stored anywhere yet, and no
 // other peer is left to take it.
 func isOnlyChoice(v cluster.View, peer cluster.PeerID, batch []*pendingExtent) bool {
 	return slices.ContainsFunc(batch, func(d *pendingExtent) bool {
@@ -460,7 +459,7 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, batch []*pendingExtent) b
 	})
 }
 
-// putBatch sends drafts to one peer. It fails if the request stands still for timeout.
+// putBatch sends a batch of extents to one peer. It fails if the request stands still for timeout.
 func (p *Pool) putBatch(
 	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*pendingExtent, withSync bool,
 	timeout time.Duration,

@@ -170,7 +170,7 @@ func (s *chainServer) awaitPart(ctx context.Context, transfer *incomingTransfer,
 	}
 }
 
-// findOrCreateLocked returns the arrival of t. It makes one if there is none.
+// findOrCreateLocked returns the incoming transfer for t. It makes one if there is none.
 func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, error) {
 	if a := s.arrivals[t]; a != nil {
 		return a, nil

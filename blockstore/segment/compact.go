@@ -29,7 +29,7 @@ const paceBytes = 1 << 20
 // compactLoop compacts whenever a segment has become worth it.
 func (s *Store) compactLoop(ctx context.Context) {
 	pace := s.newCompactionPacer()
-	// tidied is the newest record when tidying last ended
+	// tidiedSeq is the newest record when tidying last ended
 	tidying := false
 	tidiedSeq := uint64(math.MaxUint64)
 	for {
@@ -213,7 +213,7 @@ func (s *Store) retireActive() error {
 }
 
 // withholdsRoomLocked reports whether the last segment is worth a compaction, and the store may be full before that
-// segment is. left is the result of Left. Tombstones count as alive, because compaction may have to copy them.
+// segment is. left is the result of DiskLeft. Tombstones count as alive, because compaction may have to copy them.
 func (s *Store) withholdsRoomLocked(left int64) bool {
 	const largestExtent = blockstore.MaxBlocks * blockstore.Size
 	seg := s.active

@@ -103,7 +103,7 @@ func (s *Store) examine(
 }
 
 // directReader returns the ReadDirect of a segment. The kernel's read-ahead would be wasted, because the next record is
-// dropped from the page cache before it is examined. The result always fails where forget keeps the page cache.
+// dropped from the page cache before it is examined. The result always fails where dropPageCache keeps the page cache.
 func (s *Store) directReader(seg *segmentFile) func(b []byte, off int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

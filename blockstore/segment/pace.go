@@ -78,7 +78,7 @@ func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 	return nil
 }
 
-// adjustSlice adjusts the slice after a wait for done. It counts only the time since the range before done was
+// adjustSlice adjusts the slice after a wait for the range done. It counts only the time since the range before it was
 // finished.
 //
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.

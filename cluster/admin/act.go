@@ -10,7 +10,7 @@ import (
 
 // adminAction is a request that changes the cluster.
 type adminAction struct {
-	command  string // the command
+	command  string // as dfsctl names it, for the audit
 	target   string // a member, a path, the id of a token
 	ownerMay bool   // everyone may do it who owns the machine, or the directory
 	isFinal  bool   // this machine can record nothing afterwards

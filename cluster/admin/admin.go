@@ -304,7 +304,7 @@ type Metric struct {
 	Times   *DurationHistogram // makes it a histogram; Value is ignored
 }
 
-// DurationHistogram are durations by class.
+// DurationHistogram counts durations by class.
 type DurationHistogram struct {
 	Count uint64
 	Sum   float64            // seconds

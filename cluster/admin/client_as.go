@@ -9,7 +9,7 @@ import (
 type Impersonator interface{ Do(func() error) error }
 
 // NewClientAs is NewClient for a server that acts for a user. It connects within as.Do, so the kernel names that user
-// to the daemon. Its connections end with life.
+// to the daemon. Its connections end with lifetime.
 func NewClientAs(lifetime context.Context, dataDir string, as Impersonator) *Client {
 	return newClient(dataDir, func(ctx context.Context) (c net.Conn, err error) {
 		err = as.Do(func() (err error) {

@@ -69,7 +69,7 @@ func always(requestBody) bool { return true }
 
 type verbHandler func(*controlServer, http.ResponseWriter, *http.Request)
 
-// verbRoute is a spec without its type.
+// verbRoute is a verbSpec without its type.
 type verbRoute struct {
 	name   string
 	access accessLevel

@@ -7,7 +7,7 @@
 //     the processor, a RateLimiter the bytes per second, and a Yielder lets programs go first.
 //   - Resumption: a step finds its work in the replicated state, so it may be interrupted at any time. Each term begins
 //     without memory of earlier ones, and a new leader goes on where the state says.
-//   - Cost: after its first walk, a job visits only the DirtySet that have changed.
+//   - Cost: after its first walk, a job visits only the places that have changed (DirtySet).
 //   - Progress: a ProgressMeter estimates the time that is left. A job whose progress all peers show records it in the
 //     log, as often as a Reporter says.
 //

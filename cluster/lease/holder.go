@@ -35,8 +35,8 @@ type Holder struct {
 	note         []byte        // for the next report
 	lastNote     []byte
 	released     IndexSet
-	prepared     uint64 // highest index that Prepared has announced to the current leader
-	everPrepared uint64 // highest index that Prepared has announced to any leader
+	prepared     uint64 // highest index that AnnouncePrepared has announced to the current leader
+	everPrepared uint64 // highest index that AnnouncePrepared has announced to any leader
 
 	lastRenewal, lastReport time.Duration
 	dirty                   bool // send a report before the next renewal
@@ -64,7 +64,7 @@ func (h *Holder) SetAcked(acked IndexSet, note []byte) {
 		acked.Prefix == h.acked.Prefix && slices.Equal(acked.Above, h.acked.Above)
 	h.acked = acked
 	if !repeated && (len(acked.Above) > 0 || acked.Prefix > h.prepared) {
-		h.dirty = true // not needed if Prepared has already announced these changes
+		h.dirty = true // not needed if AnnouncePrepared has already announced these changes
 	}
 	if note != nil {
 		h.note = note
@@ -209,7 +209,7 @@ func (h *Holder) SnapshotInstalled(index uint64) {
 }
 
 // EntriesUndone records that uncommitted entries were removed from this peer's log, because a snapshot will replace
-// them. This holder may have announced such entries with Prepared, so the leader may release them while this mount
+// them. This holder may have announced such entries with a PrepareAck, so the leader may release them while this mount
 // still shows the old state. Therefore the holder loses its lease if it has announced a higher index than SetAcked has
 // recorded.
 func (h *Holder) EntriesUndone() {

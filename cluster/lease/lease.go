@@ -15,10 +15,10 @@
 //   - A HolderTable (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
 //     has certainly lost its lease.
 //
-// A Holder sends Reports. A Report says which changes the kernel has acknowledged. Every 100 ms, a Report also asks for
-// a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads, and then
-// answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts from the
-// later moment at which the renewal arrived, and adds a margin (ClockSlack). So a lease always ends at the holder
+// A Holder sends a HolderReport, which says which changes the kernel has acknowledged. Every 100 ms, a report also asks
+// for a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads, and
+// then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts from
+// the later moment at which the renewal arrived, and adds a margin (ClockSlack). So a lease always ends at the holder
 // before it ends at the leader.
 //
 // A leader that was frozen for a while finds all leases expired. But the mounts may have new leases from its successor.
@@ -27,9 +27,9 @@
 // Each message carries the sender's whole set of acknowledged or released indexes, so the next message makes up for a
 // lost one.
 //
-// The message Prepared saves a round trip. With it, a mount acknowledges a change that is not committed yet. The mount
-// must keep its kernel from caching the old state again. So it delays requests about the changed objects until the
-// change is released, or until a new leader replaces the entry.
+// The message PrepareAck saves a round trip. With it, a mount acknowledges a change that is not committed yet. The
+// mount must keep its kernel from caching the old state again. So it delays requests about the changed objects until
+// the change is released, or until a new leader replaces the entry.
 //
 // A mount that is not used drops its caches and gives up its lease (Holder.EnterIdle). Its next request takes a new
 // one.

@@ -113,7 +113,7 @@ func (t *HolderTable) Committed(now time.Duration, index, termIndex uint64) {
 	t.advance(now)
 }
 
-// HandleReport handles a mount's Report. It records the changes that the mount has acknowledged, and queues a requested
+// HandleReport handles a mount's report. It records the changes that the mount has acknowledged, and queues a requested
 // renewal for the next quorum round.
 func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, report HolderReport) {
 	defer t.advance(now)
@@ -271,7 +271,7 @@ func (t *HolderTable) IsSteady(now time.Duration) bool {
 // been replaced as leader without knowing it, and its successor may have renewed the leases. So the table treats a
 // lease as over only when a quorum has confirmed this leader in a round that began after the lease's end. The same
 // holds for the hold-off. No new round is needed if such a round was already confirmed, or began less than 100 ms
-// (Resend) ago.
+// (ResendInterval) ago.
 func (t *HolderTable) mustConfirm(now time.Duration) bool {
 	askedAt := t.confirmedAt
 	for _, r := range t.rounds {

@@ -42,7 +42,7 @@ type AbsenceTracker struct {
 	// RepairProblem says why the copies of an absent member cannot all be replaced, or returns "".
 	RepairProblem func(cluster.PeerID) string
 
-	Ending      sync.WaitGroup // waits for leave
+	Ending      sync.WaitGroup // waits for Leave
 	asleepUntil atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
 	leftIndex   atomic.Uint64  // see voters.LeaderView.Left
 }

@@ -27,7 +27,7 @@ type BeaconService struct {
 	problem  atomic.Pointer[string] // why there are no beacons
 }
 
-// beaconRetryDelay is how long run waits after it could not open the port.
+// beaconRetryDelay is how long Run waits after it could not open the port.
 const beaconRetryDelay = 30 * time.Second
 
 // NewBeaconService returns the beacons of a peer with the given name and trackers. With off it sends and hears none.

@@ -27,7 +27,7 @@ type LeaderDuties struct {
 	Absences   *AbsenceTracker
 	VoterGrace time.Duration // a voter that has been away for this time is replaced
 
-	// Used only by Round and Follow.
+	// Used only by RunRound and Follow.
 	voting        voters.Planner
 	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
 	handedOverAt  time.Time                    // when this peer last handed over leadership
@@ -36,7 +36,7 @@ type LeaderDuties struct {
 	leading        bool
 	ledSince       time.Time
 	acked          map[cluster.PeerID]uint64 // index up to which each mount has acknowledged changes in this term
-	hasUnsent      map[cluster.PeerID]bool   // reports whether a leaving member still has changes to send
+	hasUnsent      map[cluster.PeerID]bool   // whether a leaving member still has changes to send
 	leavingMembers map[cluster.PeerID]leavingMember
 	readmits       map[cluster.PeerID]*readmission
 }

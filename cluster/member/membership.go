@@ -1,16 +1,16 @@
 // Package member makes a peer a member of its cluster, from its admission until its removal.
 //
-//	Admissions     tokens, joins and roles
-//	Membership     this peer's membership; leaving and removing
-//	MaintenanceService    planned absences and drains
-//	PresenceReporter       this peer's reports by gossip, and those of the other peers
-//	Absences       records in the log who is away
-//	BeaconService        finds members whose addresses have changed
-//	NewcomerExchange  finds members that joined while this peer was away
-//	RecordUpdater        keeps this peer's certificate and the stored list of members up to date
-//	LeaderDuties         the leader's work: voters, ends of memberships, the format level, keys
+//	Admitter            tokens, joins and roles
+//	Membership          this peer's membership; leaving and removing
+//	MaintenanceService  planned absences and drains
+//	PresenceReporter    this peer's reports by gossip, and those of the other peers
+//	AbsenceTracker      records in the log who is away
+//	BeaconService       finds members whose addresses have changed
+//	NewcomerExchange    finds members that joined while this peer was away
+//	RecordUpdater       keeps this peer's certificate and the stored list of members up to date
+//	LeaderDuties        the leader's work: voters, ends of memberships, the format level, keys
 //
-// The package knows nothing of files. It asks Holdings which data depends on a member.
+// The package knows nothing of files. It asks a DataLocator which data depends on a member.
 package member
 
 import (

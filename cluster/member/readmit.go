@@ -47,7 +47,7 @@ type readmission struct {
 	admission raft.Readmission
 }
 
-// ServeReadmit answers once the peer is out of the configuration. Round removes it, and then adds it as a
+// ServeReadmit answers once the peer is out of the configuration. RunRound removes it, and then adds it as a
 // learner.
 func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	body wire.Body) (wire.Message,

@@ -23,7 +23,7 @@ const (
 )
 
 // isFlushDue reports whether a state of the given size should be flushed, so that the log before it can be cut and
-// need not be replayed. The argument log is the weight of the entries since the last flush. The argument keep is
+// need not be replayed. The argument logWeight is the weight of the entries since the last flush. The argument keep is
 // Options.Keep: a shorter log needs more frequent flushes.
 func isFlushDue(logWeight, stateSize int64, keep uint64) bool {
 	limit := min(max(stateSize, flushWeightMin), flushWeightMax)

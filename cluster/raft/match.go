@@ -83,7 +83,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 		g.core.servePromptly(peer)
 		g.conditions = append(g.conditions, waiter)
 	})
-	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls met
+	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls isMet
 
 	select {
 	case <-waiter.done:

@@ -29,8 +29,8 @@ type lagTracker struct {
 	from, to uint64
 }
 
-// observe records the applied and the committed index. A catch-up begins when more than catchUp entries are missing,
-// and ends when few are. It does not wait for zero, because a busy log always grows.
+// observe records the applied and the committed index. A catch-up begins when more than catchUpLagMax entries are
+// missing, and ends when few are. It does not wait for zero, because a busy log always grows.
 func (l *lagTracker) observe(applied, committed uint64) {
 	l.to = max(l.to, committed)
 	missing := l.to - min(applied, l.to)

@@ -15,9 +15,11 @@ import (
 // acknowledgements go to the leader, and the release goes to the proposer. With a shortcut, the proposer counts the
 // acknowledgements itself, by the leader's rules:
 //
-//  1. With the entry, the leader asks the other followers to send their lease.PrepareAck to the proposer too (copyTo).
+//  1. With the entry, the leader asks the other followers to send their lease.PrepareAck to the proposer too
+//     (copyAckRequest).
 //  2. The leader prepares the entry like a follower. When it has synced the entry, it tells the proposer whose
-//     acknowledgements to count. It sends a list of the voters and a list of the holders of leases (type conditions).
+//     acknowledgements to count. It sends a list of the voters and a list of the holders of leases
+//     (shortcutConditions).
 //  3. The proposer applies the entry when a majority of the voters has synced it. With three voters, the leader and the
 //     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.PrepareAck of a voter.
 //  4. The proposer treats the entry as released when it has the lease.PrepareAck of all holders. These messages arrive

@@ -72,7 +72,7 @@ func (e *servedSnapshot) pullers() int {
 	return 1
 }
 
-// claim returns a snapshot of at least min from which no peer has pulled.
+// claim returns a snapshot of at least minIndex from which no peer has pulled.
 func (s *servedSnapshots) claim(by cluster.PeerID, minIndex uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,7 +159,7 @@ func (e *servedSnapshot) readChunk(n uint64) ([]byte, error) {
 	return b, nil
 }
 
-// snapshotOpenRequest asks for a snapshot of at least min.
+// snapshotOpenRequest asks for a snapshot of at least minIndex.
 type snapshotOpenRequest struct{ minIndex uint64 }
 
 func (*snapshotOpenRequest) Kind() wire.Kind          { return kindSnapOpen }

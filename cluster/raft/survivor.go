@@ -137,7 +137,7 @@ func forEachEntry(log *wal.Log, after uint64, fn func(*Entry) error) error {
 	return nil
 }
 
-// RestartAfter replaces the log with one that begins after the given mark, in the mark's term, with this peer as the
+// RestartAfter replaces the log with one that begins after base, in its term, with this peer as the
 // only voter. The state of base.Index must be on disk, because the old log is deleted. The replacement is atomic: a
 // crash leaves either the old log or the new one.
 func (s *SurvivorLog) RestartAfter(base wal.LogPosition) error {

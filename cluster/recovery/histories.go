@@ -68,7 +68,7 @@ type peerComparison struct {
 
 var _ peer.Greeter = (*HistoryGuard)(nil)
 
-// openHistories returns the histories of epochs, which greet each new connection.
+// openHistories returns the history guard of epochs, which greets each new connection.
 func openHistories(epochs *EpochManager) (*HistoryGuard, error) {
 	h := &HistoryGuard{epochs: epochs,
 		own:  ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},

@@ -83,7 +83,7 @@ func (e *EpochManager) GiveUp(ids []cluster.PeerID) error {
 	return writeJSONFile(e.Data.Path, recoveredFile, record)
 }
 
-// readJSONFile decodes a file of the data directory. It leaves note unchanged if there is none.
+// readJSONFile decodes a file of the data directory. It leaves record unchanged if there is none.
 func readJSONFile(data, name string, record any) error {
 	text, err := os.ReadFile(filepath.Join(data, name))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,8 +1,8 @@
 // Package recovery restarts a cluster from one survivor, after the majority of its voters was lost for good.
 //
-// Only a person can decide that. The daemon writes the request into its data directory (Ask) and ends. The next
-// daemon carries it out before it opens its log (Finish). A kill or a power failure can interrupt each step. The next
-// start then repeats the step or finds it done:
+// Only a person can decide that. The daemon writes the request into its data directory (StoreRequest) and ends. The
+// next daemon carries it out before it opens its log (Finish). A kill or a power failure can interrupt each step. The
+// next start then repeats the step or finds it done:
 //
 //  1. Inspect the log. Record in the request where the new log will begin, and the new epoch.
 //  2. Apply every entry of the log to the state, and then a few entries that end the sessions and locks of the lost
@@ -16,9 +16,9 @@
 // by then.
 //
 // In a running daemon, EpochManager says when a recovery would help, stores the request, and holds back a peer whose
-// cluster was recovered without it, until that peer rejoins. OwnLog replaces the log of one peer if it is corrupt, or
-// was restored from a backup.
-// Histories notices peers that have committed different entries, because the voters were restored from backups.
+// cluster was recovered without it, until that peer rejoins. LogRepairer replaces the log of one peer if it is corrupt,
+// or was restored from a backup.
+// HistoryGuard notices peers that have committed different entries, because the voters were restored from backups.
 package recovery
 
 import (

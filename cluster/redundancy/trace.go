@@ -13,7 +13,7 @@ var verbs = map[string]string{Join: "size?", Die: "peer", Away: "peer", Stop: "p
 // Verbs lists the verbs of a ScenarioEvent.
 func Verbs() []string { return []string{Join, Die, Away, Stop, Back, Drain, Write, Delete} }
 
-// EventParser reads the words of a step.
+// EventParser reads the words of an event.
 type EventParser struct {
 	Duration func(string) (time.Duration, error)
 	Size     func(string) (int64, error)
@@ -21,7 +21,7 @@ type EventParser struct {
 	Wrong    func(format string, args ...any) error
 }
 
-// Read returns the step that the words of a line describe: TIME VERB [PEER or SIZE].
+// Read returns the event that the words of a line describe: TIME VERB [PEER or SIZE].
 func (p EventParser) Read(words []string) (event ScenarioEvent, err error) {
 	if len(words) < 2 {
 		return event, p.Wrong("want TIME VERB [PEER or SIZE]")
@@ -56,7 +56,7 @@ func (p EventParser) Read(words []string) (event ScenarioEvent, err error) {
 	return event, nil
 }
 
-// SortByTime sorts steps by time. Steps at the same time keep their order.
+// SortByTime sorts events by time. Events at the same time keep their order.
 func SortByTime(events []ScenarioEvent) {
 	slices.SortStableFunc(events, func(a, b ScenarioEvent) int { return int(min(max(a.At-b.At, -1), 1)) })
 }

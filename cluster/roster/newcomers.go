@@ -7,7 +7,7 @@ import (
 
 var _ = []wire.Message{&NewcomersRequest{}, &NewcomersReply{}}
 
-// KindNewcomers is the kind of JoinedSince and NewcomersReply.
+// KindNewcomers is the kind of NewcomersRequest and NewcomersReply.
 const KindNewcomers = wire.KindAdmin + 15
 
 // NewcomersMax is the most peers in one answer, as many as a cluster may have.

@@ -74,7 +74,7 @@ type Roster struct {
 }
 
 const (
-	leavingTicks = 8 // links to a removed peer stay for this time, so that it learns of its removal
+	leavingTicks = 8 // links to a removed peer stay for this number of ticks, so that it learns of its removal
 	// A newcomer is remembered for this time after it was last named. By then the log or a snapshot has arrived.
 	newcomerTicks = 5 * 60 * 4
 )

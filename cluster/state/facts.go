@@ -74,7 +74,7 @@ type SetMember struct {
 	Zone     string
 	Host     string
 	Capacity int64
-	State    cluster.State // Alive, Draining, Maintenance, IsDead or Lost
+	State    cluster.State // Alive, Draining, Maintenance, Dead or Lost
 	Others   []string      // replaces the further addresses together with Addr
 	NoStore  bool
 	Vote     cluster.Vote

@@ -30,7 +30,7 @@ import (
 //	01 'N'                  number of the last event
 //	01 'u' seq              administrative act
 //	01 'U'                  number of the last one
-//	01 'C'                  the newest history range of the history
+//	01 'C'                  the newest history range
 //	01 'c' index            the earlier history range that begins at index
 //	01 'e' index session    session that ended at index: it is never opened again; the value 1 is EndSession.Silent
 var (

@@ -11,7 +11,7 @@ import (
 
 // SetLevel raises the format level of the cluster, see package level. A level that is not higher than the current one
 // changes nothing. Other ops may enter the log only after their level has begun. SetLevel may enter it as soon as all
-// members support the new level (see Members).
+// members support the new level (see MemberLevels).
 type SetLevel struct{ Level uint32 }
 
 func (SetLevel) factNumber() byte { return 9 }

@@ -110,11 +110,11 @@ type Subscriber interface {
 // to be committed. If a new leader replaces that entry, Applied never follows for it.
 type PrepareSubscriber interface{ Prepared(a AppliedEntry) }
 
-// AppliedEntry lists the changes of one entry: one Change for each proposal that succeeded and changed the state.
+// AppliedEntry lists the changes of one entry: one PartChange for each proposal that succeeded and changed the state.
 type AppliedEntry struct {
 	Index   uint64
 	Changes []PartChange
-	Keys    []string // that the entry has set or deleted, also if it lists no Change; some may be repeated
+	Keys    []string // that the entry has set or deleted, also if it lists no PartChange; some may be repeated
 	// ShowsEarlier is true if a proposal failed, was a repeat, or changed nothing. The result of such a proposal
 	// depends on earlier entries: for example, fault.Exist reveals that an earlier entry has created a name.
 	ShowsEarlier bool
@@ -132,7 +132,7 @@ type PartChange struct {
 	Tag     byte
 	Session uint64 // session of the proposal
 	Seq     uint64
-	What    any // a type of the part; *Facts for TagFacts
+	What    any // a type of the part; *FactChanges for TagFacts
 }
 
 // New returns a machine over store. fault.Corrupt means that the process ended while a snapshot was being installed.

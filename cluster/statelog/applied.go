@@ -23,7 +23,7 @@ type AppliedIndex struct {
 	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links
 }
 
-// NewAppliedIndex returns an Applied that begins at the given index.
+// NewAppliedIndex returns an AppliedIndex that begins at the given index.
 func NewAppliedIndex(
 	index uint64, quorum func(context.Context) (uint64, error), advice func() string,
 	stretch func(time.Duration) time.Duration,
@@ -48,7 +48,7 @@ func (r *AppliedIndex) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// Advance records that the log is applied up to at.
+// Advance records that the log is applied up to index.
 func (r *AppliedIndex) Advance(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -21,7 +21,7 @@ type CutOffGuard struct {
 	cancel context.CancelCauseFunc
 }
 
-// NewCutOffGuard returns a CutOff that asks the given function whether the peer is cut off now.
+// NewCutOffGuard returns a CutOffGuard that asks the given function whether the peer is cut off now.
 func NewCutOffGuard(isCutOff func() bool) *CutOffGuard {
 	c := &CutOffGuard{isCutOff: isCutOff, reason: fault.CutOff}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())

@@ -19,7 +19,7 @@ func (s *Client) CheckRoom(op string) error {
 	return fault.New(op, fault.NoSpace, "the disks of log and state are nearly full: delete something")
 }
 
-// WaitsForRoom reports whether Grow has just refused an op.
+// WaitsForRoom reports whether CheckRoom has just refused an op.
 func (s *Client) WaitsForRoom() bool {
 	at := s.lastRefusal.Load()
 	return at != nil && time.Since(*at) < refusalMemory

@@ -22,7 +22,7 @@ import (
 	"dfs/net/clock"
 )
 
-// announce says how to use the peerCount peers that have started. With withSample, it stores the sample on them.
+// announce says how to use the peers that have started. With withSample, it stores the sample on them.
 func (d *devCluster) announce(ctx context.Context, peerCount int, started time.Time, withSample bool) {
 	d.mu.Lock()
 	first := slices.Min(slices.Collect(maps.Keys(d.ended)))

@@ -135,7 +135,7 @@ func (d *devCluster) followRestarts(ctx context.Context, i int) {
 		mounts, _ := mounttab.Mounts()
 		if slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Point == point }) {
 			mounted = true
-		} else if mounted && !peerdir.IsRunning(d.dataDir(i)) { // Runs takes the lock, so it could disturb a start
+		} else if mounted && !peerdir.IsRunning(d.dataDir(i)) { // IsRunning takes the lock, so it could disturb a start
 			d.removeMountPoint(i)
 			mounted = false
 		}

@@ -56,7 +56,7 @@ func (f *FilePerms) holdersOf(right uint32) rightHolders {
 	return holders
 }
 
-// isSubsetOf reports whether other has every user of a, whatever groups they are in. The exempt users do not count.
+// isSubsetOf reports whether other has every user of h, whatever groups they are in. The exempt users do not count.
 func (h rightHolders) isSubsetOf(other rightHolders, exempt ...uint32) bool {
 	anyGroupWillDo := other.others
 	for gid, has := range other.groups {

@@ -30,7 +30,8 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	}
 
 	newest := states.Newest()
-	joinedLater := func(id cluster.PeerID) bool { // it has all that it can get: the old bytes of s have left the home
+	// It has all that it can get: the old bytes of newest have left the home.
+	joinedLater := func(id cluster.PeerID) bool {
 		return len(newest.Holders) > 0 && states.NewestOn(id) == nil && d.Store.Safety().Late[id].Extents == 0
 	}
 	if !states.Wanted && !states.Current &&

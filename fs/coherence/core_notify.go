@@ -110,7 +110,7 @@ func (m *Core) CachesDropped() {
 	}
 }
 
-// Hold notes that the daemon has a request for which the kernel locks these directories exclusively. Free must follow
+// Hold notes that the daemon has a request for which the kernel locks these directories exclusively. Unhold must follow
 // when the request is answered. Hold reports whether there are notifies to send or acknowledgements to report.
 func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 	for _, ino := range dirs {

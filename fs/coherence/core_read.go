@@ -102,7 +102,7 @@ func (m *Core) Answer(q *ReadQuery) ReadDecision {
 	return ReadDecision{At: m.applied, Cache: true}
 }
 
-// dropAgain makes sure that a notify which drops the pages of ino starts after this call. The op pending is not
+// dropAgain makes sure that a notify which drops the pages of ino starts after this call. The change is not
 // acknowledged until that notify is done.
 func (m *Core) dropAgain(pending *pendingChange, ino meta.Ino) {
 	for _, n := range m.notifies {

@@ -9,7 +9,7 @@ import (
 // BarrierKernel is a Kernel that checks the mode of a directory before it uses a name in it. Attach calls UseBarriers.
 type BarrierKernel interface{ UseBarriers(DirBarriers) }
 
-// DirBarriers is the driver, as far as a BarrierKernel kernel uses it.
+// DirBarriers is the driver, as far as a BarrierKernel uses it.
 type DirBarriers interface {
 	// DirsUntil limits the validity of the attributes of directories. They end with the lease, so that no program
 	// passes a barrier while a frozen daemon cannot close it.

@@ -25,8 +25,7 @@ type PruningKernel interface {
 
 // LongNameGranter is the driver, as far as a PruningKernel uses it.
 type LongNameGranter interface {
-	// NameChanges, GrantLongName, BeginNameChange and EndNameChange are like the methods of Core. Lengthen also needs
-	// MayGrantLongName.
+	// These four are like the methods of Core. Lengthen also needs MayGrantLongName.
 	NameChanges() uint64
 	GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64) bool
 	BeginNameChange(names ...meta.NameInDir)

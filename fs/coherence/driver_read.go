@@ -46,8 +46,8 @@ func (d *Driver) ReadDelegated(
 	ctx context.Context, obj CachedObject, fn func() error,
 ) (valid time.Duration, err error) {
 	d.mu.Lock()
-	// The lease may have run out although d.held is true. That is checked only after fn, to save one reading of the
-	// clock.
+	// The lease may have run out although d.leaseHeld is true. That is checked only after fn, to save one reading of
+	// the clock.
 	held := d.leaseHeld
 	d.markUsed()
 	d.mu.Unlock()

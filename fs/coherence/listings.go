@@ -25,7 +25,8 @@ import (
 // costs far more than a new listing. So an open keeps the pages only while the names that came with them are young,
 // or while all files in them have long names.
 
-// keepPagesFor is that time. The rest of the names' validity is left for the program's calls of stat.
+// keepPagesFor is how long those names count as young. The rest of the names' validity is left for the program's calls
+// of stat.
 const keepPagesFor = NameValidity / 2
 
 // keptMax limits the listings that are kept for their long names.

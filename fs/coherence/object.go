@@ -12,7 +12,7 @@ type CachedObject struct {
 	kind objectKind
 	ino  meta.Ino
 	name string
-	seen uint64 // for Rest: the index at which the first part of the listing was read
+	seen uint64 // for ListRest: the index at which the first part of the listing was read
 }
 
 type objectKind uint8

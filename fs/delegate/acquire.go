@@ -16,7 +16,7 @@ import (
 // does not acquire it again for a while. Each recall makes that pause longer.
 
 const (
-	acquireAfter     = 4                // a directory is acquired after this many changes within acquireWindow
+	acquireAfter     = 4                // a directory is acquired after this number of changes within acquireWindow
 	acquireWindow    = time.Second      //
 	acquireFirst     = 32               // most inodes in the first op of a series; each further one doubles it
 	acquireSeriesGap = 10 * time.Second // an Acquire op continues a series if it follows the last one within this time
@@ -335,9 +335,9 @@ func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (c
 	return candidates
 }
 
-// addCandidates adds to the list "candidates" those inodes of the list "inodes" that are not delegated, up to limit.
-// dir is their directory. It appends their subdirectories to dirs, for the caller to search next. It skips
-// subdirectories that were recalled recently, or that are delegated to another mount.
+// addCandidates adds to candidates those of the inodes that are not delegated, up to limit. dir is their
+// directory. It appends their subdirectories to dirs, for the caller to search next. It skips subdirectories that were
+// recalled recently, or that are delegated to another mount.
 func (m *Manager) addCandidates(
 	dirs []meta.Ino, candidates *[]acquireCandidate, now time.Duration, limit int, dir meta.Ino, inodes ...meta.Inode,
 ) []meta.Ino {

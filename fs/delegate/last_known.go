@@ -114,7 +114,8 @@ func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFile {
 	return meta.LastKnownFile{Name: fmt.Sprint("file-", ino), UID: m.opts.UID, GID: m.opts.GID, Size: meta.SizeMax}
 }
 
-// replayLastKnown applies the ops of a journal to lastKnownAttrs, and deletes those of the files that they remove.
+// replayLastKnown applies the ops of a journal to the states in lastKnown, and deletes those of the files that they
+// remove.
 func (m *Manager) replayLastKnown(
 	lastKnown map[meta.Ino]meta.LastKnownFile, left journal.Leftover, files FileReplayer, logged func(op uint64) bool,
 ) {

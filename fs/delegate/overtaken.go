@@ -24,7 +24,7 @@ const (
 	kindOutdated = 4
 )
 
-// ConflictCopier is implemented by Files that can make conflict copies.
+// ConflictCopier is implemented by a FileReplayer that can make conflict copies.
 type ConflictCopier interface {
 	// CopyRecord copies the bytes of a record, if necessary in the background, and then calls done. With rights, the
 	// original gets the rights in the record. An error says that the record cannot be read.

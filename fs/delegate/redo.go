@@ -220,8 +220,8 @@ func (m *Manager) reportNotRedone(ino meta.Ino) {
 }
 
 // otherChangeAfter helps to tell changes by other mounts from those of a daemon that has died. Another mount must wait
-// for the end of that daemon's lease, so its first change comes at least this long after the journal's last record. A
-// margin is needed because the time of that record is the journal file's mtime, which lags a little.
+// for the end of that daemon's lease, so its first change comes at least otherChangeAfter after the journal's last
+// record. A margin is needed because the time of that record is the journal file's mtime, which lags a little.
 const otherChangeAfter = 100 * time.Millisecond
 
 // changedSince returns the inodes of a journal that another mount has changed since. For a journal from before
@@ -354,8 +354,8 @@ func readCompletedOp(rec journal.Record, logged func(op uint64) bool) (uint64, m
 	return n, t.Op
 }
 
-// newestRecords returns an index for each file, before which its records of Files are obsolete: a later one has all
-// uncommitted bytes, or a commit in the journal completes them. Commits from before level.Homes name no record. Of
+// newestRecords returns an index for each file, before which its records of FileReplayer are obsolete: a later one has
+// all uncommitted bytes, or a commit in the journal completes them. Commits from before level.Homes name no record. Of
 // these, only the last of a series sets an mtime, or attributes other than KillPriv.
 func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 	last := map[meta.Ino]int{}

@@ -100,7 +100,7 @@ func (m *Manager) opProgress() (applied, last uint64) {
 }
 
 // gatherOps waits for more ops to join the batch. It returns at once, with urgent set, if a caller waits for the queued
-// ops. While an fsync is storing bytes, gather waits longer, so that the fsync's commit can join the batch.
+// ops. While an fsync is storing bytes, gatherOps waits longer, so that the fsync's commit can join the batch.
 func (m *Manager) gatherOps(ctx context.Context, delay time.Duration) (urgent bool, err error) {
 	t := time.NewTimer(delay)
 	defer t.Stop()

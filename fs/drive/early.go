@@ -16,8 +16,8 @@ import (
 
 // EarlyMount limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts,
 // so that no program writes into the directory below it while this peer waits for the others. The coherence driver
-// handles reads: no lease counts before Serve. Early refuses changes until the last daemon's journal is replayed. The
-// zero value refuses nothing. It is safe for concurrent use.
+// handles reads: no lease counts before Serve. EarlyMount refuses changes until the last daemon's journal is replayed.
+// The zero value refuses nothing. It is safe for concurrent use.
 type EarlyMount struct {
 	phase      atomic.Int32
 	unreplayed atomic.Bool   // see Replayed

@@ -67,7 +67,7 @@ func (s SetAttr) ApplyTo(n *Inode) {
 	s.applyWithCtime(n, MonotonicTime(n.Ctime, cmp.Or(s.Time, n.Ctime)))
 }
 
-// applyWithCtime is On with the ctime that n gets unless s sets one.
+// applyWithCtime is ApplyTo with the ctime that n gets unless s sets one.
 func (s SetAttr) applyWithCtime(n *Inode, ctime Time) {
 	if s.Mask&(SetUID|SetGID|KillPriv) != 0 && n.Type != Dir {
 		n.Mode = ClearSetID(n.Mode)
@@ -112,7 +112,7 @@ func (s SetAttr) applyWithCtime(n *Inode, ctime Time) {
 func (s SetAttr) Merge(next SetAttr) SetAttr {
 	merged := s
 	if next.Mask&(SetUID|SetGID|KillPriv) != 0 {
-		merged.Mode = ClearSetID(s.Mode) // On does not change a mode that the same change sets
+		merged.Mode = ClearSetID(s.Mode) // ApplyTo does not change a mode that the same change sets
 	}
 
 	merged.Ino = next.Ino

@@ -146,7 +146,7 @@ func (a *opApplier) checkEdges(n *loadedInode, truncations pendingTruncations, o
 //
 // The map may also have doomed records: entries that a truncation has cut off, and that the background clean-up (the op
 // TrimTruncated) has not removed yet. truncations tells which records are doomed. If a new extent overlaps a doomed
-// record, insert removes the record and frees its blocks at once, instead of returning it.
+// record, insertExtents removes the record and frees its blocks at once, instead of returning it.
 func (a *opApplier) insertExtents(
 	n *loadedInode, truncations pendingTruncations, extents []extent.Extent,
 ) (replaced []FreedSpan, err error) {
@@ -244,7 +244,7 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []map
 
 // removeRange removes the byte range [from, to) from the given records of the file's map. It returns the removed
 // pieces, whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has
-// already cut off (a doomed record) is not returned: carve removes it whole, and discards it.
+// already cut off (a doomed record) is not returned: removeRange removes it whole, and discards it.
 func (a *opApplier) removeRange(
 	n *loadedInode, truncations pendingTruncations, under []mapRecord, from, to int64,
 ) (replaced []FreedSpan, err error) {
@@ -354,9 +354,9 @@ func withoutReused(replaced []FreedSpan, newExtents []extent.Extent) []FreedSpan
 	return rest
 }
 
-// unusedParts returns the parts of the replaced piece piece that may be freed. The given new records refer to the same
-// extent as piece. A block that none of them uses may be freed on all peers. A block that one of them uses must stay on
-// the peers of that record, and may be freed on the others.
+// unusedParts returns the parts of the replaced piece that may be freed. The given new records refer to the same
+// extent as the piece. A block that none of them uses may be freed on all peers. A block that one of them uses must
+// stay on the peers of that record, and may be freed on the others.
 func unusedParts(piece FreedSpan, records []extent.Extent) []FreedSpan {
 	for i, e := range records {
 		from := max(piece.Span.First, e.Span.First)

@@ -135,7 +135,7 @@ func eachMultiplyShared(r stateReader, fn func(peers []cluster.PeerID, bytes int
 // DeleteShadows deletes the old bytes of files that no remaining snapshot needs. Call it at most once.
 func (f *FreeingForecast) DeleteShadows() error { return f.deleteShadowsUnder(keyPrefix('Y')) }
 
-// DeleteShadowsOf is Shadows for one file, which may be gone.
+// DeleteShadowsOf is DeleteShadows for one file, which may be gone.
 func (f *FreeingForecast) DeleteShadowsOf(file Ino) error {
 	return f.deleteShadowsUnder(shadowPrefix(file))
 }
@@ -163,7 +163,8 @@ func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 // DeleteFile deletes a file. Call it at most once for each.
 func (f *FreeingForecast) DeleteFile(n Inode) error { return f.eachUnneededRecord(&n, f.releaseRecord) }
 
-// HeldWith is like Held, if some files are deleted too. It always includes the bytes that no snapshot needs any more.
+// HeldWith is like BytesHeldBy, if some files are deleted too. It always includes the bytes that no snapshot needs any
+// more.
 func (v *FullView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
 	size, err := v.BytesHeldBy(append([]Snapshot{{}}, snapshots...)) // no snapshot has the number 0
 	if err != nil {

@@ -71,7 +71,7 @@ func (v *FullView) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
 	return rivalIn(v.r, ino, &t, l)
 }
 
-// rivalIn is Rival for the table t. It reads names only if the ranges fit, so ordinary locks cost nothing more.
+// rivalIn is Rival for the given table. It reads names only if the ranges fit, so ordinary locks cost nothing more.
 func rivalIn(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, found bool, err error) {
 	others := slices.Clip(t.Held)
 	for _, w := range t.Waits {

@@ -9,9 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
-// ReserveLocks replaces the range locks of the proposal's session on a file by a reservation (lock.Reservation). Regain
-// is its inverse. Held must be all range locks of the file, in order, and no request may wait. On the map file of a
-// database, one of them must be a presence lock, because other mounts take the reservation for one.
+// ReserveLocks replaces the range locks of the proposal's session on a file by a reservation (lock.Reservation).
+// RegainLocks is its inverse. Held must be all range locks of the file, in order, and no request may wait. On the map
+// file of a database, one of them must be a presence lock, because other mounts take the reservation for one.
 //
 // Errors: fault.Locked.
 type ReserveLocks struct {

@@ -14,14 +14,14 @@ import (
 
 // A commit may carry the encrypted bytes of one small extent, which no block store has yet: a logged extent. The map
 // names it like any other, with the peers that are to hold it. The state keeps its bytes until each of these peers has
-// synced them to its store, and has said so with the op Stored.
+// synced them to its store, and has said so with the op ConfirmStored.
 
 const (
 	// LoggedExtentBlocksMax is the size of the largest logged extent: 32 KiB. It is part of the format.
 	LoggedExtentBlocksMax = 64
 	// LoggedMax is the value of FullView.LoggedBlocks from which mounts log no further extents: 32 MiB.
 	LoggedMax = 1 << 16
-	// ConfirmStoredMax is the most extents in one Stored op.
+	// ConfirmStoredMax is the most extents in one ConfirmStored op.
 	ConfirmStoredMax = 256
 )
 

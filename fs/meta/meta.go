@@ -602,7 +602,7 @@ type Batch struct {
 const (
 	BatchMax         = 1024 // ops in a Batch
 	ReserveMax       = 1 << 20
-	CommitExtentsMax = 8192 // extents in a Commit or Replace
+	CommitExtentsMax = 8192 // extents in a Commit or ReplaceExtents
 	ListMax          = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkStable
 	DropMax          = 1024 // extents, lists of spans, or delegations that one bounded op drops
 	CutsMax          = 16   // truncations of one file that may wait for TrimTruncated

@@ -19,7 +19,7 @@ func syncedUpTo(p cluster.PeerID, marks map[cluster.PeerID]uint64, members []clu
 	return marks[p]
 }
 
-// recordMissed records commit's file for the peers that had not synced when commit became stable.
+// recordMissed records a commit's file for the peers that had not synced when it became stable.
 func (a *opApplier) recordMissed(
 	commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID,
 ) error {

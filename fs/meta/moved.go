@@ -118,7 +118,7 @@ func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *i
 	return a.tx.Set(movedKey(MovedFiles, n.Ino), wire.AppendInt(nil, 0))
 }
 
-// relayoutFile is a PropagateLayout of a file, or of an inode that is gone, whose node is nil.
+// relayoutFile is a PropagateLayout of a file, or of an inode that is gone, in which case n is nil.
 func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 	b, listed, err := a.tx.Get(movedKey(MovedFiles, ino))
 	switch {

@@ -6,8 +6,8 @@ import (
 	"dfs/net/wire"
 )
 
-// AddRemainsHolder is a Replace that adds a holder to damaged pieces. They cannot be written anew, so the holder may be
-// one that has, or had, other parts of their extent. It has mended what was readable into its store.
+// AddRemainsHolder is a ReplaceExtents that adds a holder to damaged pieces. They cannot be written anew, so the holder
+// may be one that has, or had, other parts of their extent. It has mended what was readable into its store.
 type AddRemainsHolder struct{ ReplaceExtents }
 
 func (AddRemainsHolder) kind() *opKind { return addRemainsHolderOp }

@@ -50,7 +50,7 @@ func (o MarkStable) kind() *opKind {
 	return stableOp
 }
 
-// Stable had another number while only its reads were bounded.
+// MarkStable had another number while only its reads were bounded.
 var legacyStableOp, stableOp = registerOp(stableSpec(11, true)), registerOp(stableSpec(25, false))
 
 func stableSpec(number byte, legacyLimit bool) opSpec[MarkStable] {

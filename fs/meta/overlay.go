@@ -38,8 +38,8 @@ func (o *Overlay) edit() *treap.Editor {
 	return &o.writes
 }
 
-// Try is the function TryOp on r with the overlay, but only Keep adds the op's writes. The Change is valid until the
-// next try.
+// Try is the function TryOp on r with the overlay, but only AcceptLastTry adds the op's writes. The Change is valid
+// until the next try.
 func (o *Overlay) Try(r kv.Reader, session, opNumber uint64, op Op) (Result, *Change, error) {
 	o.base = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
 	o.lastWrites.below = &o.base

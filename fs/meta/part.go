@@ -128,7 +128,7 @@ type opApplier struct {
 	change          Change
 	inodes          []*loadedInode
 	memory          *applierScratch
-	inodesUsed      int          // of memory.nodes
+	inodesUsed      int          // of memory.inodes
 	subject         *loadedInode // the inode in the result
 	counts          counterDelta
 	trash           loadedTrashState
@@ -240,7 +240,7 @@ func (a *opApplier) writeInode(n *Inode) error {
 	return a.tx.Set(pair[:len(key):len(key)], pair[len(key):])
 }
 
-// allocInode returns a node that is valid until the next op begins.
+// allocInode returns a loadedInode that is valid until the next op begins.
 func (a *opApplier) allocInode(in Inode) *loadedInode {
 	if a.inodesUsed == len(a.memory.inodes) {
 		return &loadedInode{Inode: in}

@@ -22,7 +22,7 @@ type PropagateLayout struct{ Dir Ino }
 // ascending order.
 type UpdateReplicaGoals struct{ Spots []FileOffset }
 
-// FileOffset is a place in a file. Recount looks at extents that end after Off.
+// FileOffset is a place in a file. UpdateReplicaGoals looks at extents that end after Off.
 type FileOffset struct {
 	Ino Ino
 	Off int64

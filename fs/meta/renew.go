@@ -5,9 +5,9 @@ import (
 	"dfs/net/fault"
 )
 
-// ReplaceShared is Replace for an extent that several records name. The first one of them gets a new extent, which is
-// counted as shared from then on. The others follow with Again, and name the same one. If it has been freed meanwhile,
-// the error is fault.Conflict.
+// ReplaceShared is ReplaceExtents for an extent that several records name. The first one of them gets a new extent,
+// which is counted as shared from then on. The others follow with Again, and name the same one. If it has been freed
+// meanwhile, the error is fault.Conflict.
 type ReplaceShared struct {
 	ReplaceExtents
 	Again bool

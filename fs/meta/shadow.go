@@ -70,7 +70,7 @@ func (v *FullView) EachShadow(from, to Ino, fn func(Inode)) error {
 		})
 }
 
-// loadShadow returns the shadow of a file for the snapshot with the number snapshot, or nil if there is none.
+// loadShadow returns the shadow of a file for the snapshot with the given number, or nil if there is none.
 func (a *opApplier) loadShadow(file Ino, snapshot uint64) (*loadedInode, error) {
 	k := shadowKey(file, snapshot)
 	b, exists, err := a.tx.Get(k)
@@ -101,9 +101,8 @@ func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout
 	return s, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(low), a.proposal.Index))
 }
 
-// moveToShadow adds rec, which was just dropped from a map, to a file's shadow for the snapshot snapshot. The record
-// counts as shared from now on, because its extent is no longer in the file that it was written for, where a sweep
-// would seek it.
+// moveToShadow adds rec, which was just dropped from a map, to a file's shadow for a snapshot. The record counts as
+// shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
 func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec mapRecord) error {
 	s, err := a.loadShadow(file, snapshot)
 	if err == nil && s == nil {
@@ -201,7 +200,7 @@ func (c *recordAgeComparer) differInAge(x, y mapRecord) (_ bool, err error) {
 }
 
 // Seams returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it. A
-// Replace divides the records of its new extents there.
+// ReplaceExtents divides the records of its new extents there.
 func (v *FullView) Seams(ino Ino, off, n int64) ([]int64, error) {
 	return v.seams(recordAgeComparer{r: v.r, inShadow: ino.IsShadow()}, ino, off, n)
 }
@@ -234,8 +233,8 @@ func (v *FullView) seams(ages recordAgeComparer, ino Ino, off, n int64) (seams [
 	return seams, err
 }
 
-// replacementRecords returns the records for e, a new extent of a Replace. old begins with the first record that e
-// replaces. The records keep the goal and the age of the old ones, so there are several if these differ in age.
+// replacementRecords returns the records for e, a new extent of a ReplaceExtents. old begins with the first record that
+// e replaces. The records keep the goal and the age of the old ones, so there are several if these differ in age.
 func (c *recordAgeComparer) replacementRecords(
 	n *loadedInode, e extent.Extent, old []mapRecord,
 ) (list []mapRecord, err error) {

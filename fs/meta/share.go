@@ -27,7 +27,7 @@ type refCounts []refCountRun
 // refsMax is the most records that may name one block.
 const refsMax = 1 << 20
 
-// push appends t, or merges it with an equal last run.
+// push appends a run, or merges it with an equal last run.
 func (c refCounts) push(run refCountRun) refCounts {
 	if run.first >= run.end || run.refs == 0 {
 		return c
@@ -377,8 +377,8 @@ func (v *FullView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 	return list, err
 }
 
-// ClonedBytes returns how many bytes of m, which has no stripes, other records name too. A Replace of m does not free
-// them.
+// ClonedBytes returns how many bytes of m, which has no stripes, other records name too. A ReplaceExtents of m does not
+// free them.
 func (v *FullView) ClonedBytes(m extent.Map) (int64, error) {
 	var blocks int64
 	known := map[peerExtent]refCounts{}

@@ -19,7 +19,7 @@ func levelOfTakeSnapshot(op TakeSnapshot) uint32 {
 	return level.Safety
 }
 
-// checkOwner returns an error unless the owner of op may take it. snapshots has the snapshots of the drive.
+// checkOwner returns an error unless the owner of op may take it. snapshots has all those of the drive.
 func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {
 	if op.Owner == 0 {
 		return nil

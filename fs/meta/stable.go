@@ -11,7 +11,7 @@ import (
 )
 
 // unsyncedCommitPart is a stored record of an unsynced commit. If the commit replaced many pieces, it has several
-// records, numbered by n.
+// records, numbered by part.
 type unsyncedCommitPart struct {
 	index    uint64
 	op       uint32
@@ -212,7 +212,7 @@ func (o MarkStable) highestMarks() map[cluster.PeerID]uint64 {
 	return marks
 }
 
-// isSynced reports whether the data of commit survives a power cut. Every peer with a replica must have synced it, or
+// isSynced reports whether the data of a commit survives a power cut. Every peer with a replica must have synced it, or
 // not be waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
 func isSynced(commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent, members []cluster.PeerID) bool {
 	synced := false

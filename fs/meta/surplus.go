@@ -8,8 +8,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leave where the
-// others are enough. It reads the histogram.
+// Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leaving where
+// the others are enough. It reads the histogram.
 func (v *FullView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
 	j, err := v.Judge()
 	if err != nil {

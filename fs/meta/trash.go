@@ -18,7 +18,7 @@ import (
 // TrashRetention is a number of seconds for which the trash keeps a removed name.
 type TrashRetention uint32
 
-// Duration returns k as a duration.
+// Duration returns r as a duration.
 func (r TrashRetention) Duration() time.Duration { return time.Duration(r) * time.Second }
 
 // A file that has lived less than BriefLife is kept for BriefRetention at most, unless it is part of an older document

@@ -208,7 +208,7 @@ func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, cut p
 
 	n.blocksTooHigh = n.blocksTooHigh && (n.pendingCuts > 0 || more)
 	if len(old) > 0 && (n.pendingCuts == 0 || more) {
-		if err := a.tx.Delete(cutKey(n.Ino, 0)); err != nil { // Trim starts again
+		if err := a.tx.Delete(cutKey(n.Ino, 0)); err != nil { // TrimTruncated starts again
 			return err
 		}
 	}

@@ -222,8 +222,8 @@ func (u *conversionFinder) fitsLayout(rec mapRecord) (bool, error) {
 	return striping.Fits(u.file.Layout, rec.Location, sparse), nil
 }
 
-// noteWrongGoal notes that the file's extents from rec on are to be recounted. Recount looks at DropMax extents, so the
-// next ones that do not fit are found after it.
+// noteWrongGoal notes that the file's extents from rec on are to be recounted. UpdateReplicaGoals reads DropMax
+// extents, so the next ones that do not fit are found after it.
 func (u *conversionFinder) noteWrongGoal(rec mapRecord) {
 	u.noteFile()
 	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {

@@ -33,7 +33,7 @@ func (v *FullView) Names(ino Ino) (names []NameInDir, complete bool, err error) 
 	return names, complete, nil
 }
 
-// nameAt returns the name to which l, one of all the backlinks of ino, leads.
+// nameAt returns the name to which l, one of the backlinks of ino, leads.
 func (v *FullView) nameAt(ino Ino, l backlink, links []backlink) (string, error) {
 	e, err := l.findDentry(v.r, ino, links)
 	if err == nil && e.ino != ino {

@@ -32,7 +32,7 @@ type fetchAttempt struct {
 	err  error
 }
 
-// runFetcher fetches the wanted files, and repeats failed tries.
+// runFetcher fetches the wanted files, and repeats failed attempts.
 func (set *Set) runFetcher(ctx context.Context) {
 	var retryTimer <-chan time.Time // nil if no try has failed since the last repetition
 	pause := retryFirst
@@ -121,7 +121,7 @@ func (set *Set) nextAttempts(ctx context.Context) (attempts []*fetchAttempt) {
 	return attempts
 }
 
-// fetch carries the tries out. It reads the maps again, because replicas move without a change of the spans.
+// fetch carries the attempts out. It reads the maps again, because replicas move without a change of the spans.
 func (set *Set) fetch(ctx context.Context, attempts []*fetchAttempt) {
 	var group errgroup.Group
 	group.SetLimit(fetchers)
@@ -166,7 +166,7 @@ func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err
 	return storedExtents(v, ino, from)
 }
 
-// recordResults notes the results of tries. It returns the number of files that still lack blocks, and one of their
+// recordResults notes the results of attempts. It returns the number of files that still lack blocks, and one of their
 // errors.
 func (set *Set) recordResults(ctx context.Context, attempts []*fetchAttempt) (failed int, firstErr error) {
 	_ = set.withTrees(ctx, func() error {

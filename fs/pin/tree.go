@@ -198,7 +198,7 @@ func storedExtents(v *meta.FullView, ino meta.Ino, from int64) (m extent.Map, ne
 	return slices.DeleteFunc(m, func(e extent.Extent) bool { return e.Inline != "" }), next, err
 }
 
-// replaceNode makes n equal to now, and adds the inodes that have lost a name to unnamed.
+// replaceNode makes n equal to fresh, and adds the inodes that have lost a name to unnamed.
 func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, fresh treeNode, unnamed []meta.Ino) []meta.Ino {
 	// Both lists of children are sorted, so one pass finds the new and the lost names.
 	oldChildren := n.children

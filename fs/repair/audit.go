@@ -18,7 +18,7 @@ const auditRetryPause = 500 * time.Millisecond // least pause before copies that
 type CopyAudit struct {
 	Gate *DropCheck
 	View func() (*meta.FullView, error)
-	// Find returns the drop requests after a place of the walk over all extents, as meta.FullView.Replicas does.
+	// Find returns the drop requests after a position of the walk over all extents, as meta.FullView.Replicas does.
 	Find func(*meta.FullView, meta.WalkPosition) (list []*DropRequest, next meta.WalkPosition, done bool, err error)
 	// Tries is how often a request may be refused before Run fails. 0 means no limit.
 	Tries int

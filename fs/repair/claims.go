@@ -58,7 +58,7 @@ type HoldingChecker struct {
 	mu         sync.Mutex
 	unchecked  []meta.MapEntry // extents that are not checked yet
 	recheck    []meta.MapEntry // extents that the next CheckPending checks again
-	overflowed bool            // news overflowed, or entries were skipped: all extents must be checked
+	overflowed bool            // unchecked overflowed, or entries were skipped: all extents must be checked
 	// A survey was requested, and has not begun; it has not ended.
 	surveyWanted, surveying bool
 	spared                  bool // because of Wait, the maps name this peer for extents that it lacks

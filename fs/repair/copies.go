@@ -78,7 +78,7 @@ func (rp *Repairer) lossMargins() ([]int, error) {
 // repairRound is one round of RestoreCopies.
 type repairRound struct {
 	*Repairer
-	startMargins []int // spares at its beginning
+	startMargins []int // lossMargins at its beginning
 	restored     int
 	worsened     bool // some extents are in more danger than any was at its beginning
 

@@ -87,7 +87,7 @@ func (c *FileEndChecker) filterFiles(
 	}
 }
 
-// checkedFile is a file in one view. If the file is gone, st has only its number.
+// checkedFile is a file in one view. If the file is gone, inode has only its number.
 type checkedFile struct {
 	view   *meta.FullView
 	inode  meta.Inode

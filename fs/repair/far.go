@@ -125,7 +125,7 @@ func (rp *Repairer) CopyFar(
 	return err
 }
 
-// copyLate is copyReplicas for the replica of the far peer p.late.
+// copyLate is copyReplicas for the replica of the far peer p.latePeer.
 func (rp *Repairer) copyLate(
 	ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
 ) error {

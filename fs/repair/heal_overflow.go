@@ -45,7 +45,7 @@ type recountWalk struct {
 	survey        bool             // it has left extents to the survey
 }
 
-// badReplicaCounts is a sum of bad replicas, see Health.
+// badReplicaCounts is a sum of bad replicas, see HealStats.
 type badReplicaCounts struct {
 	waiting, damaged int
 	unreadable       int64

@@ -87,7 +87,7 @@ func (o *OutdatedCopyPruner) withoutOwn(ctx context.Context, spans []blockstore.
 	return slices.DeleteFunc(spans, func(s blockstore.Span) bool { return s.Count == 0 }), nil
 }
 
-// pruneBatch is Pass for at most outdatedStep spans.
+// pruneBatch is Prune for at most outdatedStep spans.
 func (o *OutdatedCopyPruner) pruneBatch(
 	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {

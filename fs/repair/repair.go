@@ -7,11 +7,11 @@
 // leader.
 //
 // Repairer does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own
-// store, and package upkeep runs them. Verifier and HoldingChecker find extents that a power cut has removed,
+// store, and package upkeep runs them. StartupVerifier and HoldingChecker find extents that a power cut has removed,
 // FreedBlockDeleter deletes freed blocks, OrphanSweeper deletes extents that were never committed, Scrubber finds rot,
 // and Healer repairs it.
 //
-// Whoever gives up a copy of data that is still needed asks the Gate first.
+// Whoever gives up a copy of data that is still needed asks the DropCheck (Options.Gate) first.
 package repair
 
 import (

@@ -9,8 +9,8 @@ import (
 )
 
 // Spreading. A crowded extent has all its replicas, but they share a machine or a zone although the members offer
-// another. Raise gives it one more replica in a better place, and Thin later drops the crowded one. A crowded shard
-// moves. No other work may make data more crowded.
+// another. RestoreCopies gives it one more replica in a better place, and DropSurplus later drops the crowded one. A
+// crowded shard moves. No other work may make data more crowded.
 
 // missingReplicas returns how many replicas p is to get now.
 func (p *CopyPlan) missingReplicas() int {

@@ -108,7 +108,7 @@ type targetReplicas struct {
 	fill   float64 // sum of the peers' fills
 }
 
-// isBetter reports whether m suits more files than other. If both suit as many, the emptier peers are better, because a
+// isBetter reports whether r suits more files than other. If both suit as many, the emptier peers are better, because a
 // move that was interrupted went there.
 func (r targetReplicas) isBetter(other targetReplicas) bool {
 	switch {

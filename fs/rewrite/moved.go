@@ -18,7 +18,7 @@ const (
 )
 
 // FollowMoves passes the layouts of moved directories on to their entries, and those of moved files to their extents.
-// Raise then makes the copies.
+// Repair then makes the copies.
 func (rw *Rewriter) FollowMoves(ctx context.Context) error {
 	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.MovedFiles} {
 		for {
@@ -69,7 +69,7 @@ func (rw *Rewriter) listMoved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino,
 	return v.Moved(stage, after, movedBatch)
 }
 
-// relayoutAll proposes one Relayout for each inode.
+// relayoutAll proposes one PropagateLayout for each inode.
 func (rw *Rewriter) relayoutAll(ctx context.Context, list []meta.Ino) error {
 	var group errgroup.Group
 	group.SetLimit(movedOpsMax)

@@ -46,7 +46,7 @@ func (ss *scratchState) close() {
 	os.RemoveAll(ss.dir) // targetDir.removeScratch reports a failure
 }
 
-// isBetter reports whether m is newer than other, or as new and less damaged.
+// isBetter reports whether ss is newer than other, or as new and less damaged.
 func (ss *scratchState) isBetter(other *scratchState) bool {
 	if a, b := ss.machine.Applied(), other.machine.Applied(); a != b {
 		return a > b

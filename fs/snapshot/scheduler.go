@@ -17,7 +17,7 @@ import (
 
 const (
 	takeTimeout          = time.Minute
-	failurePause         = time.Minute      // after a snapshot has failed, its schedule rests for this time
+	failurePause         = time.Minute      // after a snapshot has failed, its schedule rests for failurePause
 	failureEventInterval = time.Hour        // and causes no further event for this time
 	overdueAfter         = 10 * time.Minute // a schedule is reported if a snapshot has been due for this time
 )

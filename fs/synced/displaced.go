@@ -122,7 +122,7 @@ func (r *syncRound) dispose(temp *tempFile) error {
 	return r.trees[temp.side].Unlink(temp.path) // the drive has its trash
 }
 
-// makeConflictCopy renames a file to the first name for a conflict copy of "original" that is free on both sides.
+// makeConflictCopy renames a file to the first name for a conflict copy of original that is free on both sides.
 func (r *syncRound) makeConflictCopy(s pairSide, file, original string) error {
 	return r.makeConflictCopyAfter(s, file, original, func(pairSide, string, string) error { return nil })
 }

@@ -21,7 +21,7 @@ func Era(cluster, epoch string, losses uint64) string {
 	return era
 }
 
-// checkEra returns a *Pause unless the drive is in the era of the base.
+// checkEra returns a *PauseError unless the drive is in the era of the base.
 func (r *syncRound) checkEra(t Tree) error {
 	driveEra, _, _ := strings.Cut(t.Era(), lossesMark)
 	baseEra, _, _ := strings.Cut(r.base.era, lossesMark)

@@ -73,7 +73,7 @@ func (r *syncRound) sweepOld() {
 	r.counts.Old = s.OldVersionsReport
 }
 
-// sweepDir sweeps a day's versions of the directory "originalDir".
+// sweepDir sweeps a day's versions of originalDir.
 func (s *oldVersionSweep) sweepDir(day, originalDir string, expired bool) error {
 	t := s.trees[local]
 	dir := path.Join(oldDir, day, originalDir)

@@ -108,8 +108,8 @@ func (r *syncRound) putBackLate(temp *tempFile) error {
 	return nil
 }
 
-// copyJournals gives a conflict copy the journals of the name "original". Long after a displacement nobody can tell
-// whose a stray journal is, so both databases get it.
+// copyJournals gives a conflict copy the journals of original. Long after a displacement nobody can tell whose a
+// stray journal is, so both databases get it.
 func (r *syncRound) copyJournals(s pairSide, original, conflict string) error {
 	t := r.trees[s]
 	if taken, err := r.stat(s, conflict); err != nil || taken.Kind != Absent {

@@ -33,7 +33,7 @@ func (s *diffScanner) scan(hints *pathHints) *diffItem {
 // dirListing has entries of a directory on both sides.
 type dirListing [2]map[string]FileInfo
 
-// scanDir finds the kids of an item that is a directory on at least one side.
+// scanDir finds the children of an item that is a directory on at least one side.
 func (s *diffScanner) scanDir(dir *diffItem, path string, hints *pathHints) error {
 	if err := context.Cause(s.round.ctx); err != nil {
 		return err

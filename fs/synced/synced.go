@@ -6,7 +6,7 @@
 // which run in batches (batch.go, job.go). No step overwrites or unlinks a user's file: the file is moved aside, and
 // examined there (displaced.go). DESIGN.md has the rules and their reasons.
 //
-// A Pair has no goroutine and no timer. Its owner passes on events with Hint, and calls Round when it is Due.
+// A FolderPair has no goroutine and no timer. Its owner passes on events with Hint, and calls Round when it is Due.
 package synced
 
 import (
@@ -146,7 +146,7 @@ func (p *FolderPair) Due() time.Time {
 }
 
 // Round makes the hinted paths equal, and tries stuck files again if they are due. A stuck file is no error, nor is a
-// pause for removals. The error is another *Pause, or else the reason why the pair is offline.
+// pause for removals. The error is another *PauseError, or else the reason why the pair is offline.
 func (p *FolderPair) Round(ctx context.Context) error {
 	if !p.beginRound() {
 		return nil

@@ -111,7 +111,7 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below met
 	return err
 }
 
-// recounted returns a Size with the count that the job would make of v.
+// recounted returns a SizeEstimator with the count that the job would make of v.
 func (s *SizeEstimator) recounted(ctx context.Context, v *meta.FullView) (*SizeEstimator, error) {
 	fresh := &SizeEstimator{}
 	last := s.last.Load()
@@ -213,7 +213,7 @@ func (s *SizeEstimator) counted(t meta.TrashState) (c *trashCount, part float64)
 	return c, min(1, float64(t.Blocks)/float64(c.totals.trash))
 }
 
-// UpToDate returns a Size that has also counted the newest entries of v, unless they are many.
+// UpToDate returns a SizeEstimator that has also counted the newest entries of v, unless they are many.
 func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.FullView) *SizeEstimator {
 	t, err := SpareTrash(v)
 	if err != nil || t.Blocks == 0 {

@@ -10,7 +10,7 @@ import (
 
 const (
 	versionShare = 20      // versions are as good as removed files while they take at most this part of the drive
-	measuredMax  = 1 << 12 // this number of the largest versions are measured; the others count in full
+	measuredMax  = 1 << 12 // at most measuredMax of the largest versions are measured; the others count in full
 )
 
 // rankedVersion is a version that may be thinned.

@@ -36,7 +36,7 @@ type UserView struct {
 	latest  map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
 }
 
-// dirInfo is one that has entries in the trash, or is above such a one.
+// dirInfo describes a directory that has entries in the trash, or is above one that has.
 type dirInfo struct {
 	path    string // without a slash at its end, so "" for the root
 	live    bool

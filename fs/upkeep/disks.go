@@ -82,7 +82,8 @@ func (sm *StoreMaintainer) newReclaimer() repair.ReplicaReclaimer {
 // reclaimInterval is the time between two checks for data that no present peer is known to have.
 const reclaimInterval = 5 * time.Second
 
-// runReclaimer runs the Reclaimer on a peer with further disks, whenever the unreadable data or the disks have changed.
+// runReclaimer runs the ReplicaReclaimer on a peer with further disks, whenever the unreadable data or the disks have
+// changed.
 func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 	type situation struct {
 		unreadable meta.DataAmount

@@ -15,7 +15,7 @@ const (
 	locateMax  = 1024                // extents in a request
 )
 
-// locateRequest is the request, and located has the number of a disk for each of its extents.
+// locateRequest is the request, and locateReply has the number of a disk for each of its extents.
 type (
 	locateRequest struct{ extents []blockstore.ID }
 	locateReply   struct{ disks []byte }

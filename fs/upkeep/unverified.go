@@ -150,7 +150,7 @@ func (sm *StoreMaintainer) verifyReturned() error {
 	return err
 }
 
-// unreadStore is the store for a Reclaimer that enters copies in the maps without reading them.
+// unreadStore is the store for a ReplicaReclaimer that enters copies in the maps without reading them.
 type unreadStore struct {
 	*disks.Store
 	maintainer *StoreMaintainer
@@ -161,7 +161,7 @@ func (s unreadStore) CancelDeletes(ctx context.Context, ids ...blockstore.ID) er
 	return errors.Join(s.maintainer.noteUnverified(), s.Store.CancelDeletes(ctx, ids...))
 }
 
-// reclaimUnread runs one pass of the Reclaimer. It must not overlap with verifyReturned.
+// reclaimUnread runs one pass of the ReplicaReclaimer. It must not overlap with verifyReturned.
 func (sm *StoreMaintainer) reclaimUnread(ctx context.Context) (reclaimed, later int, err error) {
 	r := sm.newReclaimer()
 	r.Store = unreadStore{sm.Blocks, sm}

@@ -105,7 +105,7 @@ func (p *RestorePlan) Digest() string {
 	return fmt.Sprintf("%x", sum.Sum(nil)[:8])
 }
 
-// restorePlanner makes one Plan.
+// restorePlanner makes one RestorePlan.
 type restorePlanner struct {
 	*FileHistory
 	RestoreRequest

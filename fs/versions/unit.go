@@ -166,7 +166,7 @@ func (pl *restorePlanner) addTree(state *unitState, top unitMember) error {
 	return err
 }
 
-// trashedUnit are the entries of a unit in the trash. Writes in place leave no versions, so the earliest state that
+// trashedUnit has the entries of a unit in the trash. Writes in place leave no versions, so the earliest state that
 // they surely show is the one after the last write.
 type trashedUnit struct {
 	*restorePlanner

@@ -18,11 +18,11 @@ import (
 
 const (
 	stepBlocks    = 2048      // an extent is read ahead in steps of 1 MiB
-	provenBytes   = 256 << 10 // a reader that has read this much in sequence will go on
+	provenBytes   = 256 << 10 // a reader that has read provenBytes in sequence will go on
 	steadyBytes   = 1 << 20   // see isSteady; a kernel that may send large requests has done so by then
-	headerBytes   = 1 << 20   // media servers and file managers read this much of a large file, and then stop or seek
+	headerBytes   = 1 << 20   // media servers and file managers read headerBytes of a large file, and then stop or seek
 	headerAhead   = 2 << 20   // nothing after this part of a file is read ahead for such a program
-	seekProven    = 128 << 10 // a reader that reads this much after a seek...
+	seekProven    = 128 << 10 // a reader that reads seekProven after a seek...
 	seekAhead     = 640 << 10 // ...gets this part of its sequence in one short step
 	aheadMax      = 12 << 20  // limit on the distance to a sequential reader
 	lendMin       = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes

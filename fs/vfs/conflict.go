@@ -17,7 +17,8 @@ import (
 
 // LastKnownFiles remembers the files in new directories beyond the loss of their delegation. fs/delegate implements it.
 type LastKnownFiles interface {
-	// Label returns the label of a file. It has no name if the file is unknown, or if this mount has removed it.
+	// Label returns the last known name and owner of a file. It has no name if the file is unknown, or if this mount
+	// has removed it.
 	Label(ino meta.Ino) meta.LastKnownFile
 	// RemovedByOthers reports whether a file has lost its last name since this mount lost its delegation.
 	RemovedByOthers(ino meta.Ino) bool

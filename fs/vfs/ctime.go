@@ -2,7 +2,7 @@ package vfs
 
 import "dfs/fs/meta"
 
-// timeAfterCtime returns the time for a change of n's mtime that is made at the time "now". It differs from n's ctime
+// timeAfterCtime returns the time for a change of n's mtime that is made at the time now. It differs from n's ctime
 // even if this machine's clock is behind, because only the ctime reveals a write whose mtime was set back. The op
 // carries the result, so a later commit does not move the ctime again.
 func (f *FS) timeAfterCtime(n *node, now meta.Time) meta.Time {

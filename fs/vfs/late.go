@@ -129,7 +129,7 @@ func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 	c.grows = n.file.FollowRefused(target, end)
 }
 
-// divertToCopy carries out the action Divert.
+// divertToCopy carries out the action DivertChanges.
 func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertChanges) writeback.ActionResult {
 	if action.To.After != nil {
 		if err := await(ctx, action.To.After); err != nil {

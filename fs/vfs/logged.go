@@ -21,7 +21,7 @@ type LogCarrier interface {
 	Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error
 }
 
-// placeInLog carries out the action Place without a request to a peer, if the commit can carry the bytes.
+// placeInLog carries out the action PlacePayloads without a request to a peer, if the commit can carry the bytes.
 func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeback.PlaceResult, ok bool) {
 	if !action.MayLog {
 		return result, false

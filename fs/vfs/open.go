@@ -172,7 +172,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 }
 
 // onlyAttrsChange reports whether the pages of a file are current although its attributes may not be cached, as while a
-// new atime awaits its release. st is from the view with the index at.
+// new atime awaits its release. st is from the view with the index viewIndex.
 func (f *FS) onlyAttrsChange(st meta.Inode, viewIndex uint64) bool {
 	if st.DelegatedTo != 0 { // its bytes always count as clean
 		return false

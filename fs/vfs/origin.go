@@ -55,7 +55,7 @@ func (f *FS) ancestorsOf(dir meta.Ino) []meta.Ino {
 }
 
 // callerOf returns the process that has made a request. If the kernel names no thread, as for mapped pages, it returns
-// the process "fallback".
+// fallback.
 func (f *FS) callerOf(ctx context.Context, fallback uint32) uint32 {
 	thread := threadOf(ctx)
 	if thread == 0 || thread == fallback {

@@ -27,7 +27,7 @@ const (
 	pushesMax = 4 // pushes at once
 )
 
-// fileStretch identifies the bytes from n*pushBytes to (n+1)*pushBytes of a file.
+// fileStretch identifies the bytes from index*pushBytes to (index+1)*pushBytes of a file.
 type fileStretch struct {
 	ino   meta.Ino
 	index int64

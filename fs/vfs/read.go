@@ -79,7 +79,7 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 	n := h.node
 	aheadBytes := h.seq.noteRead(off, len(p))
 	var lastMap extent.Map
-	var unreachable error // why last could not be read, if this mount has caught up since
+	var unreachable error // why lastMap could not be read, if this mount has caught up since
 
 	for try := 0; ; {
 		var m extent.Map
@@ -182,7 +182,7 @@ func (f *FS) logReadError(ctx context.Context, n *node, err error) {
 	f.opts.Log.Warn("read failed", "ino", n.ino, "err", err)
 }
 
-// overlayOf returns the overlay of a range for the view with the index "viewIndex", in which the file has the
+// overlayOf returns the overlay of a range for the view with the index viewIndex, in which the file has the
 // attributes st.
 func (f *FS) overlayOf(
 	ctx context.Context, n *node, viewIndex uint64, st meta.Inode, off, size int64,

@@ -28,7 +28,7 @@ func (f *FS) rescueBeside(ctx context.Context, r *rescueCopy, file meta.Create) 
 	return err
 }
 
-// rescueInLostFound makes the copy in the lost+found directory of the label's owner.
+// rescueInLostFound makes the copy in the lost+found directory of the original's owner.
 func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, original meta.LastKnownFile) error {
 	file := meta.Create{Name: original.Name, Type: meta.File, Mode: 0o600, UID: original.UID, GID: original.GID,
 		Time: f.now()}
@@ -101,8 +101,8 @@ func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) 
 	return err
 }
 
-// storeRescuedBytes commits the bytes of rescued to a file, and syncs them. It uses a node of its own, so that a
-// failure leaves nothing to retry.
+// storeRescuedBytes commits the rescued bytes to a file, and syncs them. It uses a node of its own, so that a failure
+// leaves nothing to retry.
 func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, rescued *rescuedBytes) error {
 	n := newNode(ino)
 	n.private = true

@@ -36,7 +36,7 @@ const (
 	consumed                // a program has read it
 )
 
-// fileOrder has the numbers of a row's files in one order, and the place of each file in that list.
+// fileOrder has the numbers of a row's files in one order, and the position of each file in that list.
 type fileOrder struct{ files, positions []int32 }
 
 // fileSortKeys has the keys by which programs sort a file.
@@ -99,8 +99,8 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 	return o
 }
 
-// predictNext records that ino was read after the file before, which is 0 for the first one. It returns the files that
-// will probably follow.
+// predictNext records that ino was read after the file previous, which is 0 for the first one. It returns the files
+// that will probably follow.
 func (r *dirReadPredictor) predictNext(previous, ino meta.Ino) []int32 {
 	to, listed := slices.BinarySearch(r.inos, ino)
 	if !listed { // the directory has changed

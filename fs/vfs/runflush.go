@@ -24,8 +24,8 @@ type flushRun struct {
 	node  *node
 	flush *writeback.Flush
 	next  writeback.FlushAction // the action to carry out next
-	// progress is set when the next action is writeback.AwaitFlush or Gather. It is closed when another flush of the
-	// file has made progress.
+	// progress is set when the next action is writeback.AwaitFlush or AwaitGather. It is closed when another flush of
+	// the file has made progress.
 	progress <-chan struct{}
 	rescued  bool // see FS.copyIfRemoved
 	copied   bool // see FS.copyUnclosed
@@ -58,7 +58,8 @@ func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 }
 
 // doAction carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
-// their own: Place, which sends bytes to peers, and Await and Gather, which wait for other flushes of the file.
+// their own: PlacePayloads, which sends bytes to peers, and AwaitFlush and AwaitGather, which wait for other flushes of
+// the file.
 func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult {
 	switch a := run.next.(type) {
 	case writeback.AwaitFlush:
@@ -196,9 +197,9 @@ func (f *FS) afterFlush(n *node, e writeback.EndFlush) error {
 	return e.Err
 }
 
-// readFlushState carries out the action Look. It reads the file's attributes from the newest state. If the flush
-// overwrites only some bytes of a block, the block's other bytes are needed, so it also finds the extent that holds
-// each such block.
+// readFlushState carries out the action ReadFileState. It reads the file's attributes from the newest state. If the
+// flush overwrites only some bytes of a block, the block's other bytes are needed, so it also finds the extent that
+// holds each such block.
 func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, action writeback.ReadFileState) writeback.ActionResult {
 	var state writeback.FileStateResult
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
@@ -238,8 +239,8 @@ func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, action writeback.
 	return state
 }
 
-// placePayloads carries out the action Place: it stores the bytes of a flush on peers. The bytes come in portions
-// (writeback.Payload), which are written in parallel. Each portion becomes one or more extents.
+// placePayloads carries out the action PlacePayloads: it stores the bytes of a flush on peers. The bytes come in
+// portions (writeback.Payload), which are written in parallel. Each portion becomes one or more extents.
 func (f *FS) placePayloads(ctx context.Context, n *node, action writeback.PlacePayloads) writeback.ActionResult {
 	if p, ok := f.placeInline(n.ino, action); ok {
 		return p
@@ -277,8 +278,8 @@ func (f *FS) extentOwner(ino meta.Ino, payload writeback.Payload, session uint64
 	return blockstore.ExtentOwner{Ino: uint64(ino), Off: payload.Off(), Session: session, Time: int64(f.now())}
 }
 
-// proposeCommit carries out the action Propose: it sends the Commit op to the log. If this daemon was cut off for long,
-// the cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the
+// proposeCommit carries out the action ProposeCommit: it sends the Commit op to the log. If this daemon was cut off for
+// long, the cluster has ended its session and may have deleted its uncommitted extents. So the op is valid only in the
 // session that stored the extents.
 func (f *FS) proposeCommit(ctx context.Context, ino meta.Ino, action writeback.ProposeCommit) writeback.ActionResult {
 	if f.opts.Committing != nil {

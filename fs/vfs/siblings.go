@@ -22,7 +22,7 @@ import (
 const (
 	siblingSizeMax = 256 << 10        // size of the largest file that is fetched ahead
 	siblingsBytes  = 4 << 20          // limit on the fetched bytes that wait for their reads
-	siblingsBusy   = 512 << 10        // no fetch begins while this number of bytes is on their way
+	siblingsBusy   = 512 << 10        // no fetch begins while siblingsBusy bytes are in flight
 	siblingsIdle   = 10 * time.Second // after this time without reads, everything is forgotten
 
 	fetchCost   = 16 << 10  // credit for a file, besides its bytes

@@ -253,8 +253,8 @@ type FS struct {
 	files            openFileTable
 }
 
-// New returns a file system on metadata m and blocks blocks. coh decides which state of the metadata may answer a
-// request. It panics if opts lacks a required part.
+// New returns a file system with its metadata in store and its bytes in blocks. coh decides which state of the metadata
+// may answer a request. It panics if opts lacks a required part.
 func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 	if names := opts.missingParts(); len(names) > 0 {
 		panic("vfs: the options lack " + strings.Join(names, ", "))

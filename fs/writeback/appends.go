@@ -16,7 +16,7 @@ func (c *changeSet) markAppended(off, end int64) {
 	c.appends = append(c.appends, Range{Off: off, End: end})
 }
 
-// clipRanges returns the parts of list in [from, to).
+// clipRanges returns the parts of ranges in [from, to).
 func clipRanges(ranges []Range, from, to int64) (out []Range) {
 	for _, r := range ranges {
 		r.Off, r.End = max(r.Off, from), min(r.End, to)

@@ -72,7 +72,7 @@ func (f *File) buildCommit(
 		op.Logged = logged
 	}
 	if len(op.Extents) == 1 && op.Extents[0].Inline != "" && !fl.syncRequested {
-		// The op carries the bytes itself. In a delegated directory, an op with SyncResult set would wait for the log.
+		// The op carries the bytes itself. In a delegated directory, an op with Synced set would wait for the log.
 		// No program has asked for a sync, so avoid that wait.
 		op.Synced = false
 	}

@@ -98,7 +98,7 @@ type pendingCommit struct {
 // FlushOptions selects what a flush does.
 type FlushOptions struct {
 	Sync          bool // a program asks for the bytes to be durable
-	Together      bool // the caller answers the Sync actions of several files with one sync
+	Together      bool // the caller answers the SyncExtents actions of several files with one sync
 	EndDelegation bool // the Commit op also ends the file's delegation
 }
 
@@ -469,7 +469,7 @@ func (f *File) handleOutcome(fl *Flush, answer OutcomeResult) error {
 }
 
 // recordApplied records that the unanswered commit u was applied at index. It may have committed the whole flush, or
-// only the bytes before u.from.
+// only the bytes before u.committedTo.
 func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
 	f.addOverlay(u.op, index, fl.writtenRanges(u.committedTo))
 	f.growCommittedSize(u.op)

@@ -32,7 +32,7 @@ func (o *commitOverlay) appliesToSize(size int64) bool { return o.appendAt <= si
 // Range is the bytes [Off, End) of a file.
 type Range = meta.ByteRange
 
-// recordCommit records that this peer has applied the op in proposal, which belongs to the flush fl.
+// recordCommit records that this peer has applied the proposed op, which belongs to the flush fl.
 func (f *File) recordCommit(fl *Flush, proposal *pendingCommit, answer ProposeResult) {
 	if !answer.Visible {
 		f.addOverlay(proposal.op, answer.Result.Index, fl.writtenRanges(proposal.committedTo))
@@ -111,7 +111,7 @@ func (f *File) isAmbiguous(lastChange uint64) bool {
 
 // ReadOverlay holds the bytes that this mount has written to a range, and that a view lacks. The reader starts with the
 // bytes from the view. It replaces the ranges in the field Committed with the bytes of their extents, and then calls
-// Copy to add the uncommitted bytes.
+// CopyUncommitted to add the uncommitted bytes.
 type ReadOverlay struct {
 	Committed   []ExtentPiece
 	End         int64 // the file's size after all writes of this mount, including those outside the range
@@ -290,7 +290,7 @@ func (f *File) Stat(viewIndex uint64, st *meta.Inode) (changed bool) {
 // file's last change in that view. If it returns false, ask again when a flush has made progress.
 func (f *File) Unambiguous(lastChange uint64) bool { return !f.isAmbiguous(lastChange) }
 
-// applyAttrs changes st in the same way as fs/meta will when it applies the commit. It sets the attributes a, and the
+// applyAttrs changes st in the same way as fs/meta will when it applies the commit. It sets attrs, and the
 // time of the last write if that is not 0.
 func applyAttrs(st *meta.Inode, attrs meta.SetAttr, written meta.Time) {
 	if attrs.Mask != 0 {

@@ -98,8 +98,8 @@ func (l Payload) Off() int64 {
 	return l.parts[0].off
 }
 
-// assignExtents gives each part its share of extents, the extents of the payload. extents covers the payload in order,
-// with offsets relative to the payload's start.
+// assignExtents gives each part its share of the payload's extents. They cover the payload in order, with
+// offsets relative to the payload's start.
 func (l Payload) assignExtents(extents []extent.Extent, session, since uint64) {
 	from := int64(0)
 	for _, part := range l.parts {

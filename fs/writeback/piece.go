@@ -6,10 +6,10 @@ import (
 )
 
 // blockRange is a range of whole blocks that is stored together: neighbouring runs of written bytes, extended to the
-// borders of their blocks. Invariants: off and n are multiples of blockstore.Size; n <= WindowBytes.
+// borders of their blocks. Invariants: off and size are multiples of blockstore.Size; size <= WindowBytes.
 type blockRange struct {
 	off, size int64
-	runs      []byteRun // inside [off, off+n), in order
+	runs      []byteRun // inside [off, off+size), in order
 }
 
 // cutIntoPieces turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch

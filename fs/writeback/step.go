@@ -146,7 +146,7 @@ type (
 	// DivertResult answers DivertChanges.
 	DivertResult struct{}
 
-	// SyncResult answers Sync.
+	// SyncResult answers SyncExtents.
 	SyncResult struct{ Outcome SyncOutcome }
 
 	// ProposeResult answers ProposeCommit.
@@ -173,7 +173,7 @@ func (ProposeResult) answer()   {}
 // at the start of the block belong to the file; the rest counts as zeros.
 type PartialBlock struct {
 	extent.Extent
-	Block []byte // Fetch reads the content into this buffer
+	Block []byte // FetchBlocks reads the content into this buffer
 	Shown int64
 }
 
@@ -430,8 +430,8 @@ func (fl *Flush) handlePlaced(result PlaceResult) error {
 	return result.Err
 }
 
-// handleSynced handles the answer to the action Sync. A peer that has restarted may have lost an extent before the
-// sync. If no other peer has synced that extent, handleSynced returns fault.Conflict, and the next try stores all
+// handleSynced handles the answer to the action SyncExtents. A peer that has restarted may have lost an extent before
+// the sync. If no other peer has synced that extent, handleSynced returns fault.Conflict, and the next try stores all
 // uncommitted bytes again.
 func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 	fl.try.syncDone = true

@@ -16,7 +16,7 @@ var (
 	tiny     atomic.Bool
 )
 
-// New declares a cap. Call it only in the declaration of a package's variable.
+// New declares a limit. Call it only in the declaration of a package's variable.
 func New(name string, shipped, tiny int) *Limit {
 	c := &Limit{name: name, shipped: shipped, tiny: tiny}
 	declared = append(declared, c)

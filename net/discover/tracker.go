@@ -31,8 +31,8 @@ type outgoingBeacon struct {
 	beacon Beacon
 }
 
-// handleBeacon returns what to send after a proven beacon sender arrived from a socket. moved says that its peer is new
-// or has other addresses, and known are all members that were heard lately, this one included.
+// handleBeacon returns what to send after a proven beacon of sender arrived from a socket. moved says that its peer is
+// new or has other addresses, and known are all members that were heard lately, this one included.
 func (t *tracker) handleBeacon(
 	sender NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer,
 ) (out []outgoingBeacon) {

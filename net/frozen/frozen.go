@@ -33,7 +33,7 @@ func IsLetterOrDigit(r rune) bool { return lettersAndDigits.has(r) }
 // foldRange adds delta to the runes first, first+stride, ..., last.
 type foldRange struct{ first, last, stride, delta rune }
 
-// foldTable are in ascending order, and do not overlap.
+// foldTable lists ranges that are in ascending order and do not overlap.
 type foldTable []foldRange
 
 func (table foldTable) apply(r rune) rune {

@@ -184,7 +184,7 @@ func (l *link) pickSlot(bulk bool) *connSlot {
 }
 
 // liveConnFor returns a live connection for a bulk request, or nil if the request must wait for a dial. To open a
-// connection takes several round trips. Meanwhile another bulk connection serves, and the control connection for little
+// connection takes several round trips. Meanwhile another bulk connection serves, and the control connection for a few
 // bytes.
 func (l *link) liveConnFor(req wire.Message) *conn {
 	control := l.control.peek()

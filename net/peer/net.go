@@ -22,7 +22,8 @@ import (
 // A peer dials the connections for its own requests and notices, one for control and some for bulk, and the other side
 // answers on them. So two peers that both send requests have two sets of connections, and need not agree on a shared
 // one. All notices use the control connection. A peer that cannot dial another gets such connections all the same, see
-// Way. ALPN names the purpose of a connection, see tls.go; only admission is open to callers without a certificate.
+// ConnKind. ALPN names the purpose of a connection, see tls.go; only admission is open to callers without a
+// certificate.
 //
 // A single small call costs two system calls, one TLS record and two switches between goroutines in each direction.
 // Many calls at once cost less each, because a connection's writer flushes only when its queue is empty. A small

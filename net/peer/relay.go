@@ -151,8 +151,8 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	return found
 }
 
-// dialPass returns a TCP connection that by serves itself, or passes on to another member. It reaches by without a
-// relay.
+// dialPass returns a TCP connection that server serves itself, or passes on to another member. It reaches server
+// without a relay.
 func (n *Net) dialPass(ctx context.Context, server, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
 	opened, err := n.openConn(ctx, server, protoPass, Direct, worst)
 	if err != nil {

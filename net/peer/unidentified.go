@@ -17,10 +17,10 @@ type unidentifiedConn struct {
 	conn   net.Conn
 	host   string
 	number uint64         // in the order of the dials
-	via    cluster.PeerID // the member at the other end of the TCP connection, if the stranger did not dial this peer
+	via    cluster.PeerID // the member at the other end of the TCP connection, if the caller did not dial this peer
 }
 
-// connKind returns how the stranger with this id reached this peer.
+// connKind returns how the caller with this id reached this peer.
 func (s *unidentifiedConn) connKind(id cluster.PeerID) ConnKind {
 	switch s.via {
 	case cluster.PeerID{}:
@@ -31,7 +31,7 @@ func (s *unidentifiedConn) connKind(id cluster.PeerID) ConnKind {
 	return Relayed
 }
 
-// add adds s and returns the stranger that must be closed to make room, if any.
+// add adds s and returns the connection that must be closed to make room, if any.
 func (c *unidentifiedConns) add(s *unidentifiedConn) (evicted *unidentifiedConn) {
 	switch {
 	case c.count(s.host) >= unidentifiedPerAddr:

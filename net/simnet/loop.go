@@ -17,7 +17,7 @@ import (
 const op = "call"
 
 const (
-	noticesMax         = 4096            // waiting at one port from one sender; further ones are lost
+	noticesMax         = 4096            // waiting at one endpoint from one sender; further ones are lost
 	defaultCallTimeout = 5 * time.Second // deadline of a call whose context has none
 )
 
@@ -36,7 +36,7 @@ func NewRealTimeNet(seed uint64) *RealTimeNet {
 		rng: rand.New(rand.NewPCG(seed, seed))}
 }
 
-// Port returns a new transport for the peer. It replaces an earlier port of the same peer, which receives no more
+// Port returns a new transport for the peer. It replaces an earlier endpoint of the same peer, which receives no more
 // messages.
 func (n *RealTimeNet) Port(id cluster.PeerID) *Endpoint {
 	endpoint := &Endpoint{net: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, started: make(chan struct{})}
@@ -137,7 +137,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	return nil
 }
 
-// spawn runs fn in a goroutine that Run waits for. It returns false if the port is not running.
+// spawn runs fn in a goroutine that Run waits for. It returns false if the endpoint is not running.
 func (e *Endpoint) spawn(fn func(context.Context)) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -162,7 +162,7 @@ func (e *Endpoint) awaitRun(ctx context.Context) bool {
 	}
 }
 
-// runContext returns the context of Run, or nil if the port is not running.
+// runContext returns the context of Run, or nil if the endpoint is not running.
 func (e *Endpoint) runContext() context.Context {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -274,7 +274,7 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 	switch {
 	case ctx.Err() != nil:
 		return contextError(ctx)
-	case calling.Err() != nil: // this port was stopped
+	case calling.Err() != nil: // this endpoint was stopped
 		return unreachableError(to)
 	case result.err != nil:
 		return result.err

@@ -8,7 +8,7 @@ import (
 
 // The encoding of all sent and stored data: unsigned and zig-zag varints, byte strings with their length before them,
 // and fixed-size arrays without one. Append functions write and a Reader reads, in the order of the fields. With
-// Fields, a codec lists them only once.
+// a FieldCodec, a codec lists them only once.
 
 // AppendUint appends v as an unsigned varint.
 func AppendUint(b []byte, v uint64) []byte { return binary.AppendUvarint(b, v) }

@@ -13,7 +13,7 @@ func AppendFields(b []byte, list func(*FieldCodec)) []byte {
 	return f.out
 }
 
-// Fields returns Fields that read from r. An error stays in r.
+// Fields returns a FieldCodec that reads from r. An error stays in r.
 func (r *Reader) Fields() *FieldCodec { return &FieldCodec{in: r} }
 
 // ReadFields reads the fields that list names, which must be all of b.

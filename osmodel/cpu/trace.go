@@ -59,7 +59,7 @@ type Problem struct {
 }
 
 // ReadProblem is like ReadTrace. It also accepts times such as 0.4, and a unit behind the times if all have the same.
-// The problem has at least the given decimals, for the sake of options such as the quantum.
+// The problem has at least minDecimals, for the sake of options such as the quantum.
 func ReadProblem(r io.Reader, minDecimals Decimals) (Problem, error) {
 	text, err := trace.Text(r)
 	if err != nil {

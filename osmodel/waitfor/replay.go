@@ -158,7 +158,7 @@ func (g *Graph) SVG(title string) *draw.Picture {
 	return p
 }
 
-// drawSelfWait writes outside the circle that the process at at waits for itself. (ux, uy) points outwards.
+// drawSelfWait writes outside the circle that the process at pos waits for itself. (ux, uy) points outwards.
 func drawSelfWait(p *draw.Picture, ux, uy float64, pos [2]float64, r float64, colour, over string) {
 	anchor := "middle"
 	if ux > 0.3 {

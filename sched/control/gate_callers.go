@@ -54,7 +54,7 @@ func newCallerTable(s *Service) *callerTable {
 }
 
 // newConnState returns the state for a new connection. from is the client's address, and addr is the gate's. The caller
-// must call close when the connection ends.
+// must call disconnect when the connection ends.
 func (v *callerTable) newConnState(from, addr string) *connState {
 	return &connState{
 		table: v, self: &callerState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,

@@ -15,7 +15,7 @@ type connTable struct {
 
 type connEntry struct {
 	conn     net.Conn
-	admitted bool // it was admitted
+	admitted bool // its client has shown the right to ask
 }
 
 // add adds a connection and returns its entry as added. If another connection had to make room, add returns that one

@@ -31,7 +31,7 @@ var objectHints = []struct{ keyword, create, list string }{
 	{"_MEMORY", "ALLOCATE_MEMORY", "dfsctl mem show NAME"}, {"_FILE", "PUT_FILE", "ls on a mount"},
 }
 
-// commandMessages are those of next steps that have a message which does the same.
+// commandMessages pairs the commands in next steps with the messages that do the same.
 var commandMessages = []struct{ command, message string }{
 	{"dfsctl sem info", "LIST_SEMAPHORES"}, {"dfsctl sem list", "LIST_SEMAPHORES"},
 	{"dfsctl bank state", "LIST_RESOURCES"}, {"dfsctl bank safe", "LIST_RESOURCES"},

@@ -76,7 +76,7 @@ func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]a
 	return map[string]any{"type": "SEND_MESSAGE", "queue": name, "number": doc.Number}, err
 }
 
-// broadcast sends a copy to each client that receives from a queue, or from any queue if the flag "everyQueue" is set.
+// broadcast sends a copy to each client that receives from a queue, or from any queue if everyQueue is set.
 func (q queueMessages) broadcast(
 	ctx context.Context, name string, everyQueue bool, body []byte,
 ) (map[string]any, error) {

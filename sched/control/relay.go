@@ -19,7 +19,7 @@ type localAttempts interface {
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
 }
 
-// askRemote sends the request a to the sidecar of the named peer, and returns the answer. If the name is this peer's
+// askRemote sends req to the sidecar of the named peer, and returns the answer. If the name is this peer's
 // own, askRemote sends nothing and calls the function serveHere.
 func askRemote[A, D any](ctx context.Context, log stateClient, peer, verb string, req A,
 	serveHere func(context.Context, A) (D, error)) (doc D, err error) {

@@ -63,8 +63,8 @@ func newReadCoalescer(log stateClient) *readCoalescer {
 	return &readCoalescer{log: log, last: map[string]*sharedRead{}}
 }
 
-// ask answers a. All calls with the same topic must pass the same a. The callers share the reply, so they must not
-// change it.
+// ask answers a question. All calls with the same topic must pass the same question. The callers share the reply, so
+// they must not change it.
 func (q *readCoalescer) ask(ctx context.Context, topic string, question plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
 	read := q.last[topic]

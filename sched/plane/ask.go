@@ -87,7 +87,7 @@ type Reply struct {
 	Listeners  []Listener
 	Tasks      []Task // of AskWork: see membersTurns
 	Program    []byte
-	Checkpoint []byte // a checkpoint
+	Checkpoint []byte // of AskTask with Variant
 	Work       []Ready
 	Attempts   []Attempt
 	Reports    []Report // of AskWork: of all members, by name

@@ -218,8 +218,8 @@ func (m *stateMutator) awaitDependencies(t *Task) error {
 	return nil
 }
 
-// admitTask makes t ready, so that a peer can take it. But batch, the tasks that were submitted together with t, may
-// have a limit on how many of them run at once. If that limit is reached, t waits until one of these tasks ends.
+// admitTask makes t ready, so that a peer can take it. But its batch, the tasks that were submitted together with t,
+// may have a limit on how many of them run at once. If that limit is reached, t waits until one of these tasks ends.
 func (m *stateMutator) admitTask(schedule *Schedule, batch *Batch, t *Task) {
 	if batch.AtOnce > 0 && batch.Active >= batch.AtOnce {
 		t.Waits = ForArray

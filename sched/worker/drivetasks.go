@@ -23,7 +23,7 @@ func (s driveTaskSet) filterOut(work []plane.Ready) []plane.Ready {
 	return slices.DeleteFunc(slices.Clone(work), func(t plane.Ready) bool { return s[t.ID] })
 }
 
-// dropDriveTasks removes from mine the tasks that need the drive, if this peer has no mount. After a removal it
+// dropDriveTasks removes from assigned the tasks that need the drive, if this peer has no mount. After a removal it
 // requests another step, because this peer may have room for a different task.
 func (w *Worker) dropDriveTasks(ctx context.Context, assigned []assign.Assignment) ([]assign.Assignment, error) {
 	if w.opts.Mount() != "" {

@@ -8,10 +8,10 @@ type Editor struct {
 	id   *editID
 }
 
-// editID marks the nodes that an Edit has made since its last call of Tree.
+// editID marks the nodes that an Editor has made since its last call of Tree.
 type editID struct{ _ byte }
 
-// Edit returns an Edit that starts with t. It does not change t.
+// Edit returns an Editor that starts with t. It does not change t.
 func (t Tree) Edit() Editor { return Editor{tree: t} }
 
 // Get returns the value of key. The caller must not change it.

@@ -26,7 +26,7 @@ type node struct {
 	left, right *node
 	priority    uint64
 	key, value  []byte
-	owner       *editID // marks the Edit that may change the node in place; nil: none
+	owner       *editID // marks the Editor that may change the node in place; nil: none
 }
 
 var seed = maphash.MakeSeed()

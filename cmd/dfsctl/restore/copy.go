@@ -57,7 +57,7 @@ func (c *copier) readError(e dirEntry, err error) error {
 	return e.wrapError(err)
 }
 
-// copy copies a file or tree to a new name in the stage. Of a tree it copies only one path, unless that is empty.
+// copy copies a file or tree to a new name in the stage. Of a tree it copies only subpath, unless that is empty.
 func (c *copier) copy(from, to dirEntry, subpath []string) error {
 	if err := c.ctx.Err(); err != nil {
 		return err

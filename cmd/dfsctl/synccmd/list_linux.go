@@ -53,7 +53,7 @@ func (c invocation) settleAll(decision syncer.PauseDecision, folders ...syncer.F
 	return c.printReports(folders, true, func(f syncer.Folder) (syncer.Report, error) { return c.settle(f, decision) })
 }
 
-// settle is Store.Settle with a line of progress.
+// settle is FolderStore.Settle with a line of progress.
 func (c invocation) settle(f syncer.Folder, decision syncer.PauseDecision) (syncer.Report, error) {
 	ctx, stop := context.WithCancel(c.Context())
 	var showing sync.WaitGroup

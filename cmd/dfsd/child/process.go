@@ -20,7 +20,7 @@ import (
 const (
 	backoffMin        = 200 * time.Millisecond
 	backoffMax        = 5 * time.Second
-	backoffResetAfter = time.Minute             // after running this long, a process is restarted with backoffMin again
+	backoffResetAfter = time.Minute             // a process that ran for longer is restarted with backoffMin again
 	KillAfter         = 9500 * time.Millisecond // time between the request to end and the kill
 )
 

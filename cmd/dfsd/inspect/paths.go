@@ -94,7 +94,7 @@ func (in *Inspector) WithInode(ctx context.Context, path string, fn func(*meta.F
 	return in.withInodeAs(ctx, actorOf(ctx, in.IDs, in.Roster.Role()), path, fn)
 }
 
-// withInodeAs is At for a user, who must have the right to search the directories on the way.
+// withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
 func (in *Inspector) withInodeAs(
 	ctx context.Context, who driveUser, path string, fn func(*meta.FullView, meta.Inode) error,
 ) error {

@@ -37,7 +37,7 @@ type localityScan struct {
 	view                   *meta.FullView
 	blocks                 uint64
 	held                   map[cluster.PeerID]uint64
-	namesLeft, extentsLeft int // number of names that it may still examine
+	namesLeft, extentsLeft int // how many it may still examine
 }
 
 // scan examines a file, or the contents of a directory, nearest first.

@@ -13,7 +13,7 @@ import (
 
 const (
 	shortestTTL = 6 * time.Second // of the sessions that machines renew
-	// No renewal succeeds without a leader. So a new leader, or one that was stopped, waits this long for them.
+	// No renewal succeeds without a leader. So a new leader, or one that was stopped, waits renewalGrace for them.
 	renewalGrace = 3 * time.Second
 )
 
@@ -48,7 +48,7 @@ func (p *Host) adaptToDelay(op plane.Op) plane.Op {
 }
 
 // awaitsRenewal reports whether an expired alarm belongs to a machine's session whose renewal may still be on its way.
-// This peer has led without a pause for the time "leadingFor". Ending a session later is always safe.
+// This peer has led without a pause for the time leadingFor. Ending a session later is always safe.
 func (p *Host) awaitsRenewal(a armedAlarm, now, leadingFor time.Duration) bool {
 	overdue := now - a.since - time.Duration(a.After)
 	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || leadingFor < p.scaleTimeout(renewalGrace)) &&

@@ -80,7 +80,7 @@ func (s *FileService) admit(ctx context.Context) error {
 	return nil
 }
 
-// withRequestFS runs fn for a request. The context of fn ends with the request or the visit.
+// withRequestFS runs fn for a request. The context of fn ends with the request or its file system.
 func (s *FileService) withRequestFS(request context.Context, fn func(context.Context, requestFS) error) error {
 	if err := s.slots.Acquire(request, 1); err != nil {
 		return fault.WrapKind("file", fault.KindOfContext(request), err)

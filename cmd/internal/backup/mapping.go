@@ -41,7 +41,7 @@ type ownerMapping struct {
 	ownDrive     bool // the backup is one of this drive
 	rows         []MappedOwner
 	newNumbers   map[ownerID]uint32
-	assigned     map[ownerID]bool // the values of to
+	assigned     map[ownerID]bool // the values of newNumbers
 }
 
 // newOwnerMapping decides about the people of a backup, and about the other owners that it is known to have.

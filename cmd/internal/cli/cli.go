@@ -88,7 +88,7 @@ func ExitCode(err error) int {
 // Hint adds a next step to an error: a command to try. Hint of nil is nil.
 func Hint(err error, format string, args ...any) error { return fault.Advise(err, format, args...) }
 
-// PrintError prints err for people, first the cause and last one next step. It prints nothing for a Code.
+// PrintError prints err for people, first the cause and last one next step. It prints nothing for an ExitError.
 // args are the user's arguments, which err may repeat.
 func PrintError(w io.Writer, program string, err error, args ...string) {
 	var exit ExitError

@@ -20,7 +20,7 @@ type FileTransfer interface {
 	MakePrivateDir(ctx context.Context, path string) error
 }
 
-// withFiles returns the handler of a route that needs a session and Files.
+// withFiles returns the handler of a route that needs a session and a FileTransfer.
 func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, FileTransfer) error) http.Handler {
 	return s.requireSession(func(w http.ResponseWriter, r *http.Request) {
 		s.uploads.RLock()

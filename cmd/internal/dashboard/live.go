@@ -39,8 +39,9 @@ var documentCommands = map[string][]string{
 const directoryDoc = "directory"
 
 const (
-	freshFor          = time.Second
-	pauseFactor       = 9                // times as long as a command took, so that a large cluster is asked less often
+	freshFor = time.Second
+	// the pause as a multiple of the time that a command took, so that a large cluster is asked less often
+	pauseFactor       = 9
 	pauseMax          = 4 * time.Second  // a command is also slow while a machine fails, and then the page must keep up
 	silentAfter       = 10 * time.Second // the page then says that the daemon does not answer
 	forgetAfter       = time.Minute

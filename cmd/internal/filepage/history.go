@@ -80,7 +80,7 @@ func relativeTo(dir, name string) (rest string, ok bool) {
 type trashEntry struct {
 	ID      string    `json:"id"`
 	Name    string    `json:"name"` // relative to the listed directory
-	Path    string    `json:"path"` // as in entry
+	Path    string    `json:"path"` // as in dirEntry
 	Dir     bool      `json:"dir"`
 	Size    int64     `json:"size"`
 	Removed time.Time `json:"removed"`

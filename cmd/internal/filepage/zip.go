@@ -101,7 +101,7 @@ type zipStream struct {
 	top       string // the name of the request's folder in it
 	buffer    []byte
 	count     int
-	pathBytes int             // bytes
+	pathBytes int             // of all names so far
 	missing   strings.Builder // a line for each name that is left out
 }
 

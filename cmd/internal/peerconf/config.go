@@ -92,8 +92,8 @@ func (c *Config) capacityError(op string) error {
 
 // settingDef is one line of the table behind flags, variables, files and remembered settings.
 type settingDef struct {
-	name, defaultText, usage string          // defaultText is the default
-	isSwitch                 bool            // a switch
+	name, defaultText, usage string          // as the help shows them
+	isSwitch                 bool            // its flag takes no value
 	isList                   bool            // its flag may be repeated
 	kind                     human.ValueKind // of its value, unless it is a switch
 	zeroMeaning              string          // the meaning of 0, for answers

@@ -102,7 +102,7 @@ func givenDisks(f *pflag.FlagSet, variable string) (string, error) {
 		list[i] = strings.TrimSpace(list[i])
 	}
 	if f.Changed("disk") {
-		list, _ = f.GetStringArray("disk") // Flags has made it so
+		list, _ = f.GetStringArray("disk") // AddFlags has made it so
 	}
 	return joinDisks(list, "")
 }

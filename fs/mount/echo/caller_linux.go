@@ -39,7 +39,7 @@ type ActiveStep struct {
 	Absent    bool   // it has answered that To is absent
 	Dropped   bool   // the kernel may have had an entry for that directory
 	Made      bool   // it has let the change of the name succeed
-	NoProgram uint64 // 1 + the version of the bytes for which NoProgram holds
+	NoProgram uint64 // 1 + the version of the bytes for which IsNotProgram holds
 	Refusal   error
 
 	thread uint32

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// HeadBytes is the number of first bytes that NoProgram needs.
+// HeadBytes is the number of first bytes that IsNotProgram needs.
 const HeadBytes = 64
 
 // mediaMagic has the marks of documents, pictures, songs and films, by their offset.

@@ -31,9 +31,9 @@ type inodeRef struct {
 	dirReplies   *dirReplyTracker // nil unless the inode is a directory
 	record       *ledger.Record
 
-	inherited bool   // n may be too high: an earlier daemon may have died before a reply, or during a FORGET
+	inherited bool   // count may be too high: an earlier daemon may have died before a reply, or during a FORGET
 	added     bool   // by this daemon
-	surplus   uint64 // n when the kernel turned out not to know the inode
+	surplus   uint64 // count when the kernel turned out not to know the inode
 }
 
 // remoteChange is the state of an inode whose bytes another mount has changed.

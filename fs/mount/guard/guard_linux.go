@@ -214,7 +214,7 @@ func (g *Guard) launch(ctx context.Context) (*guardProcess, error) {
 		return nil, errors.Join(err, ours.Close())
 	}
 
-	go func() { // ends with the process, or when life is closed
+	go func() { // ends with the process, or when its socket is closed
 		defer close(p.gone)
 		why, _ := io.ReadAll(io.LimitReader(ours, lastMessageMax))
 		p.lastMessage = string(why)

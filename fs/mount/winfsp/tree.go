@@ -522,8 +522,8 @@ const (
 	listBatch   = 256 // entries per request to vfs
 )
 
-// list calls fill for the entries from at on until fill reports that there is no more room. st is nil if the attributes
-// are unknown; on Linux it then has at least number and type.
+// list calls fill for the entries from offset on until fill reports that there is no more room. st is nil if the
+// attributes are unknown; on Linux it then has at least number and type.
 func (pf *pathFS) list(
 	path string, fh uint64, offset int64, fill func(name string, st *meta.Inode, next int64) bool,
 ) error {

@@ -55,7 +55,7 @@ type fence struct {
 	record         *ledger.Record
 	notes          map[fenceNoteKey]fenceNote // nil when the fence has ended
 	coverCache     map[uint32]uint32          // see fenceSet.coveringProcess
-	cacheClearedAt time.Time                  // when verdicts was last emptied
+	cacheClearedAt time.Time                  // when coverCache was last emptied
 }
 
 // Kinds of notes, which are the flags of ledger.FenceNote.

@@ -44,7 +44,7 @@ func (s disjointSets) join(a, b groupMember) {
 	}
 }
 
-// groupFiles divides the files of attempt. The result others has those that no lock may protect. If the mount cannot
+// groupFiles divides the files of an attempt. The result others has those that no lock may protect. If the mount cannot
 // tell who uses a file, or where it is, all files are one group.
 func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
 	uses := m.listFileUses(attempt)
@@ -71,7 +71,7 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 	return slices.Collect(maps.Values(filesBySet)), others
 }
 
-// listFileUses lists the reasons for the files of attempt.
+// listFileUses lists the reasons for the files of an attempt.
 func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []fileUse) {
 	for id, h := range attempt.writers {
 		_, err := m.mount.OpenFile(id)

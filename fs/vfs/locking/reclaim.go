@@ -213,7 +213,7 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	return attempt.loss
 }
 
-// runReclaim completes attempt and carries it out. If it returns nil, each lock is reclaimed or lost.
+// runReclaim completes an attempt and carries it out. If it returns nil, each lock is reclaimed or lost.
 func (m *Manager) runReclaim(ctx context.Context, attempt *reclaimAttempt) error {
 	evicted := false
 	for i, session := range attempt.endedSessions {
@@ -288,7 +288,7 @@ func cannotReclaim(err error) bool {
 	return isRefusal(err) || errors.Is(err, fault.TooBig) || errors.Is(err, fault.Permission)
 }
 
-// revokeGroup gives up the locks of a group, and notes that in attempt.
+// revokeGroup gives up the locks of a group, and notes that in the attempt.
 func (m *Manager) revokeGroup(attempt *reclaimAttempt, files []meta.FileLocks, reason error) {
 	attempt.loss.Why = cmp.Or(attempt.loss.Why, reason)
 	for _, file := range files {

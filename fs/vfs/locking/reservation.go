@@ -58,7 +58,7 @@ type reservation struct {
 	index    uint64    // of the op that made a tied reservation
 }
 
-// reservationTable are those of one mount.
+// reservationTable has the reservations of one mount.
 type reservationTable struct {
 	manager *Manager
 	mount   *Mount

@@ -31,7 +31,7 @@ func (rt *reservationTable) mayTie(req *lockRequest) bool {
 		!rt.manager.hasQueuedUnlocks()
 }
 
-// tie replaces this mount's locks in the log by the reservation reserved. It reports whether the log may have reserved.
+// tie replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
 func (rt *reservationTable) tie(
 	ctx context.Context, k reservationKey, reserved *reservation, req *lockRequest, wait bool,
 ) bool {

@@ -35,7 +35,7 @@ func (p *processSet) add(process uint32) {
 	*p = append(*p, process)
 }
 
-// criticalSection is a critical section: the time since an owner has got an exclusive lock. The zero value is none.
+// criticalSection is the time since an owner has got an exclusive lock. The zero value is none.
 type criticalSection struct {
 	number  uint64     // see lockRegistry.lastSection; 0: it began under an earlier daemon
 	holders processSet // that have opened, locked or unlocked the file

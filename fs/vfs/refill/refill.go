@@ -39,7 +39,7 @@ type byteRange struct{ from, end int64 }
 
 func rangeOf(off int64, bytes int) byteRange { return byteRange{off, off + int64(bytes)} }
 
-// intersect returns the part of s that lies in other.
+// intersect returns the part of r that lies in other.
 func (r byteRange) intersect(other byteRange) byteRange {
 	return byteRange{max(r.from, other.from), min(r.end, other.end)}
 }

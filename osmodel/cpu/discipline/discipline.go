@@ -153,7 +153,7 @@ func newRule(opts *Options) (policyRule, error) {
 	return nil, fmt.Errorf("discipline: %q is none of %v", opts.Name, Names)
 }
 
-// Validate returns an error if it does not fit the discipline: tickets below 0, a nice value outside [-20, 19].
+// Validate returns an error if item does not fit the discipline: tickets below 0, a nice value outside [-20, 19].
 func Validate(n Name, item Item) error {
 	switch {
 	case n == Lottery && (item.Priority < 0 || item.Priority > math.MaxInt32):
@@ -166,7 +166,7 @@ func Validate(n Name, item Item) error {
 	return nil
 }
 
-// Push makes it ready. The item is new, or comes back after Leave with again. A second Push of a known item does
+// Push makes item ready. The item is new, or comes back after Leave with again. A second Push of a known item does
 // nothing.
 func (q *Queue) Push(now int64, item Item) {
 	q.rule.advance(now, q.allEntries)

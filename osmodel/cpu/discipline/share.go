@@ -2,7 +2,7 @@ package discipline
 
 import "math/rand/v2"
 
-// strideOne is the "big number" of stride scheduling: a stride is strideOne / tickets. An item can have that many
+// strideOne is the "big number" of stride scheduling: a stride is strideOne / tickets. An item can have strideOne
 // tickets at most.
 const strideOne = 10_000
 

@@ -48,7 +48,7 @@ type historyRun struct {
 
 	mu          sync.Mutex
 	ops         []porcupine.Operation
-	clientCount int // of clients
+	clientCount int // the last id given out
 	token       uint64
 	textCount   int
 	unknown     map[uint64]unknownReceive // by session
@@ -133,7 +133,7 @@ func (r *historyRun) add(client int, in any, call time.Time, out any) {
 }
 
 // addUnknown adds an operation without an answer: it may take effect at any time after its call. Its client counts as
-// still waiting, so the caller continues with another name.
+// still waiting, so the caller continues with another id.
 func (r *historyRun) addUnknown(c *testClient, in any, call time.Time, out any) {
 	r.addOperation(c.id, in, call, out, math.MaxInt64)
 	c.id = r.newClientID()

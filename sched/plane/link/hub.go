@@ -17,7 +17,7 @@ type Hub struct {
 	followers map[*hubFollower]struct{}
 }
 
-// hubFollower has the topics that a follower was not told yet.
+// hubFollower has the topics that a follower has not received yet.
 type hubFollower struct {
 	topics     []string
 	allChanged bool

@@ -94,8 +94,8 @@ func exit(code uintptr) {
 	}
 }
 
-// prepareRecvmsg prepares first.message for a recvmsg call that reads bytes to an address, and descriptors to
-// first.rights.
+// prepareRecvmsg prepares pid1.message for a recvmsg call that reads bytes to an address, and descriptors to
+// pid1.rights.
 //
 //go:nosplit
 //go:norace
@@ -404,7 +404,7 @@ func supervise() {
 	}
 }
 
-// reap returns a process that has ended, with its status in first.status. The result is not positive if none has.
+// reap returns a process that has ended, with its status in pid1.status. The result is not positive if none has.
 //
 //go:nosplit
 //go:norace

@@ -19,7 +19,7 @@ type Machine interface {
 	Root() bool // this process is root's
 }
 
-// LandlockState says whether the kernel has LandlockState.
+// LandlockState says whether the kernel has Landlock.
 type LandlockState int
 
 // The states of Landlock.

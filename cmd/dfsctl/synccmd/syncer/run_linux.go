@@ -28,13 +28,14 @@ func (l settingsListener) pathChanged(name string) {
 	}
 }
 
-// Run keeps all folders, also those that are added later, until ctx ends. It calls ready once it is the RunnerPID.
+// Run keeps all folders, also those that are added later, until ctx ends. It calls ready once RunnerPID returns this
+// process.
 func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) error {
 	if err := s.create(); err != nil {
 		return err
 	}
 
-	lockCtx, cancel := context.WithTimeout(ctx, time.Second) // Runner takes the lock for a moment
+	lockCtx, cancel := context.WithTimeout(ctx, time.Second) // RunnerPID takes the lock for a moment
 	defer cancel()
 	lock, err := pidlock.TakeWithin(lockCtx, s.path(runLock))
 	if errors.Is(err, fault.Busy) {

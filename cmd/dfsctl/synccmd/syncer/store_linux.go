@@ -113,7 +113,7 @@ func (s FolderStore) Lock() (*pidlock.Lock, error) {
 // RunnerPID returns the process that is in Run, or 0.
 func (s FolderStore) RunnerPID() int { return pidlock.Holder(s.path(runLock)) }
 
-// RunnerIsOld reports whether the RunnerPID is of 0.5.0, which an update of the programs leaves running.
+// RunnerIsOld reports whether the process in Run is of 0.5.0, which an update of the programs leaves running.
 func (s FolderStore) RunnerIsOld() bool {
 	return s.RunnerPID() != 0 && pidlock.Holder(s.path(notesLock)) == 0
 }
