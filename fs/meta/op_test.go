@@ -238,7 +238,7 @@ func TestInodesReadBack(t *testing.T) {
 		Aside: MovedAsideMarks{48, NameInDir{49, "f"}, 50, 52}, DataTime: 51}
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
-		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shown" { // only views set that one
+		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shownSlot" { // only views set that one
 			t.Fatalf("%s is not set", v.Type().Field(i).Name)
 		}
 	}

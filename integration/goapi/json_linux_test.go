@@ -2,6 +2,7 @@ package goapi
 
 import (
 	"cmp"
+	_ "embed"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -24,10 +25,22 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// renamed has today's names of packages and documents.
+// renamed has today's names of packages.
 var renamed = map[string]string{
-	"cmd/internal/window": "cmd/internal/dashboard",
-	"cmd/dfsd":            "cmd/dfsd/supervisor", // it serves up.sock
+	"cmd/internal/window":       "cmd/internal/dashboard",
+	"cmd/dfsctl/synccmd/keeper": "cmd/dfsctl/synccmd/syncer",
+	"cmd/dfsd":                  "cmd/dfsd/supervisor", // it serves up.sock
+}
+
+//go:embed testdata/renamed.txt
+var renamedTypes string
+
+// todaysType returns the present name of a released document's type, or "" if it has not changed. Without it, another
+// type with the same fields would hide a loss.
+func todaysType(released string) string {
+	_, rest, _ := strings.Cut(renamedTypes, "\n"+released+" ")
+	name, _, _ := strings.Cut(rest, "\n")
+	return strings.TrimSpace(name)
 }
 
 // private lists directories that offer nothing. The JSON of a jail goes between processes of one program.
@@ -102,7 +115,7 @@ func (o offer) lostIn(today offer) (losses []string) {
 	}
 	all := slices.Collect(maps.Values(today.documents))
 	for name, d := range o.documents {
-		now, named := today.documents[cmp.Or(renamed[name], name)]
+		now, named := today.documents[cmp.Or(todaysType(name), name)]
 		if (!named || strings.Contains(name, ":")) &&
 			slices.ContainsFunc(all, func(other document) bool { return d.lostIn(other) == nil }) {
 			continue
@@ -199,10 +212,11 @@ func routeOf(n ast.Node, above []ast.Node) string {
 	return ""
 }
 
-// describesVerb reports whether n is a call of describe with a handler. The descriptions of ops have none.
+// describesVerb reports whether n is a call of registerVerb (up to 0.8.0: describe) with a handler. The descriptions of
+// ops have none.
 func describesVerb(n ast.Node) bool {
 	call, ok := n.(*ast.CallExpr)
-	if !ok || types.ExprString(call.Fun) != "describe" {
+	if !ok || !slices.Contains([]string{"registerVerb", "describe"}, types.ExprString(call.Fun)) {
 		return false
 	}
 	spec, ok := call.Args[0].(*ast.CompositeLit)

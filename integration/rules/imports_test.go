@@ -53,7 +53,7 @@ var only = map[string][]string{
 	"github.com/hashicorp":             {"cluster/gossip"},
 	"github.com/klauspost/reedsolomon": {"blockstore/erasure"},
 	"github.com/klauspost/compress":    {"blockstore/kv/badger"}, // badger's own check of tables does not read the disk
-	"github.com/godbus":                {"cluster/suspend", "cmd/dfsctl/synccmd/keeper"},
+	"github.com/godbus":                {"cluster/suspend", "cmd/dfsctl/synccmd/syncer"},
 	"github.com/rivo/uniseg":           {"cmd/internal/table"},
 	"github.com/spf13":                 {"cmd"},
 	"github.com/BurntSushi/toml":       {"cmd"},

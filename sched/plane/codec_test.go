@@ -3,6 +3,7 @@ package plane
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"flag"
 	"fmt"
@@ -59,7 +60,8 @@ func encodings() map[string]string {
 			all[fmt.Sprintf("op %T", m)] = hex.EncodeToString(Encode(op))
 			return
 		}
-		all[fmt.Sprintf("%T", m)] = hex.EncodeToString(encode(m))
+		name := fmt.Sprintf("%T", m)
+		all[cmp.Or(releasedTypeNames[name], name)] = hex.EncodeToString(encode(m))
 	}
 	for _, fresh := range opsByNumber {
 		if fresh != nil {
@@ -77,6 +79,16 @@ func encodings() map[string]string {
 		add(m)
 	}
 	return all
+}
+
+// releasedTypeNames has the names under which the golden file knows some types.
+var releasedTypeNames = map[string]string{
+	"*plane.countRecord":     "*plane.count",
+	"*plane.stateCounters":   "*plane.counters",
+	"*plane.kvEntry":         "*plane.entry",
+	"*plane.kvEvent":         "*plane.event",
+	"*plane.ownedEntry":      "*plane.owned",
+	"*plane.runTimeEstimate": "*plane.runTime",
 }
 
 // Stored and sent types keep the encoding of the released version, byte for byte.

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// cgofuse would swallow a panic in a method that strict only inherits. The test reads the source, because these types
-// are not built on every system.
+// cgofuse would swallow a panic in a method that crashOnPanicHost only inherits. The test reads the source, because
+// these types are not built on every system.
 func TestEveryRequestEndsTheProcessIfItPanics(t *testing.T) {
 	names, err := filepath.Glob("*.go")
 	if err != nil {
@@ -22,14 +22,15 @@ func TestEveryRequestEndsTheProcessIfItPanics(t *testing.T) {
 		}
 		source = append(source, text...)
 	}
-	methods := regexp.MustCompile(`(?m)^func \(\w+ \*(?:host|metered)\) ([A-Z]\w*)\(`).FindAllSubmatch(source, -1)
+	methods := regexp.MustCompile(`(?m)^func \(\w+ \*(?:cgofuseHost|meteredHost)\) ([A-Z]\w*)\(`).FindAllSubmatch(
+		source, -1)
 	if len(methods) == 0 {
 		t.Fatal("no methods found")
 	}
 	for _, m := range methods {
-		wrapper := `(?m)^func \(s strict\) ` + string(m[1]) + `\(.*\r?\n\tdefer s\.onPanic\(\)`
+		wrapper := `(?m)^func \(\w+ crashOnPanicHost\) ` + string(m[1]) + `\(.*\r?\n\tdefer \w+\.onPanic\(\)`
 		if !regexp.MustCompile(wrapper).Match(source) {
-			t.Errorf("strict does not repeat %s", m[1])
+			t.Errorf("crashOnPanicHost does not repeat %s", m[1])
 		}
 	}
 }
