@@ -49,8 +49,8 @@ func (c *Cache) adjustHolds(id blockstore.ID, holds, looseHolds int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entryLocked(id)
-	e.holds = e.holds + holds
-	e.looseHolds = e.looseHolds + looseHolds
+	e.holds += holds
+	e.looseHolds += looseHolds
 	e.awaitedUntil = 0
 	c.rerankLocked(e)
 }
@@ -103,7 +103,7 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 	for _, gap := range findGaps(c.overlappingLocked(s), s) {
 		p := &cachedSpan{span: gap, cipher: ownCipher, writing: make(chan struct{})}
 		fresh = append(fresh, p)
-		need = need + p.diskBytes()
+		need += p.diskBytes()
 	}
 
 	var evictable int64

@@ -177,9 +177,9 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 func (s *Store) Usage() (sum blockstore.Usage) {
 	for _, d := range s.layout.Load().usable {
 		u := d.Usage()
-		sum.Live = sum.Live + u.Live
-		sum.Disk = sum.Disk + u.Disk
-		sum.Capacity = sum.Capacity + u.Capacity
+		sum.Live += u.Live
+		sum.Disk += u.Disk
+		sum.Capacity += u.Capacity
 	}
 	return sum
 }

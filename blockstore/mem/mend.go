@@ -85,7 +85,7 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 		size := blockstore.BytesOf(n, patch.Key != 0)
 		copy(e.data[e.offsetOf(run.First):], data[:size])
 		copy(e.sums[run.First:], patch.Sums[at:at+int(n)])
-		at = at + int(n)
+		at += int(n)
 		data = data[size:]
 	}
 

@@ -18,7 +18,7 @@ func (p *scoringPolicy) largePeerThreshold(v *cluster.View, eligible []int, n in
 	var sum, maxRoom int64
 	for _, i := range eligible {
 		r := Room(&v.Peers[i]) - v.Peers[i].InFlight
-		sum = sum + r
+		sum += r
 		maxRoom = max(maxRoom, r)
 	}
 	if p.Name.ignoresCapacity() || n < 2 || n >= len(eligible) || maxRoom+bytes <= sum/int64(n) {

@@ -63,8 +63,8 @@ func TestPromisedSpaceCanBeWritten(t *testing.T) {
 		if written < promised {
 			t.Errorf("seed %d, %v: %d bytes were promised, and %d fitted", seed, w, promised, written)
 		}
-		promisedAll = promisedAll + promised
-		writtenAll = writtenAll + written
+		promisedAll += promised
+		writtenAll += written
 	}
 
 	if promisedAll < writtenAll*3/4 {

@@ -176,7 +176,7 @@ func isPartlyGrouped(v *cluster.View) bool {
 	zones := map[string]bool{}
 	for i := range v.Peers {
 		if p := &v.Peers[i]; takesNewExtents(p) {
-			n = n + 1
+			n++
 			zones[p.Zone] = true
 			if p.Host == "" {
 				hosts[string(p.ID[:])] = true
@@ -202,9 +202,9 @@ func simulateFill(v cluster.View, layout Layout, copies int, grain, limit int64)
 		if !takesNewExtents(p) {
 			avoid = append(avoid, p.ID)
 		}
-		p.Stored = p.Stored + p.InFlight
+		p.Stored += p.InFlight
 		p.InFlight = 0
-		p.Reserve = p.Reserve + grain
+		p.Reserve += grain
 	}
 
 	policy := New(Options{Name: layout.PolicyName(), Goal: layout.Goal()}, rand.New(rand.NewPCG(1, 1)))

@@ -98,7 +98,7 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 		}
 	}
 
-	state.written = state.written + int64(bytes)
+	state.written += int64(bytes)
 	state.lastWrite = now
 	if busy || state.running != nil { // a probe behind other bytes would tell nothing
 		return nil, state.running

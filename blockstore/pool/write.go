@@ -167,7 +167,7 @@ func (p *Pool) write(
 	for _, d := range pending {
 		// The extents are in the order of the buffers, and none spans two of them.
 		if off == int64(len(data[i])) {
-			i = i + 1
+			i++
 			off = 0
 		}
 

@@ -190,8 +190,8 @@ func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, er
 	})
 
 	s.arrivals[t] = transfer
-	s.count = s.count + 1
-	s.bytes = s.bytes + t.bytes()
+	s.count++
+	s.bytes += t.bytes()
 	return transfer, nil
 }
 
@@ -233,7 +233,7 @@ func (s *chainServer) dropLocked(transfer *incomingTransfer) {
 	if transfer.users == 0 && transfer.data != nil {
 		bufpool.Put(transfer.data)
 		transfer.data = nil
-		s.count = s.count - 1
-		s.bytes = s.bytes - transfer.bytes()
+		s.count--
+		s.bytes -= transfer.bytes()
 	}
 }

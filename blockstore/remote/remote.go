@@ -93,8 +93,8 @@ func countFitting(extents []blockstore.Extent) int {
 	bytes := 0
 	for ; n < len(extents) && blocks+len(extents[n].Sums) <= blockstore.MaxBlocks &&
 		bytes+len(extents[n].Data) <= bytesMax; n++ {
-		blocks = blocks + len(extents[n].Sums)
-		bytes = bytes + len(extents[n].Data)
+		blocks += len(extents[n].Sums)
+		bytes += len(extents[n].Data)
 	}
 	return n
 }

@@ -28,7 +28,7 @@ func TestPartsFillLinkButNotItsQueue(t *testing.T) {
 				wait := time.Until(free)
 				if wait < 0 {
 					wait = 0
-					gaps = gaps + 1
+					gaps++
 				}
 				free = time.Now().Add(wait + each)
 				mu.Unlock()

@@ -48,7 +48,7 @@ func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byt
 		}
 		if off, n := startWriteback(f, at, to); n > 0 {
 			p.queue = append(p.queue, inFlightRange{off, n, time.Now()})
-			p.queued = p.queued + n
+			p.queued += n
 		}
 		at = to
 	}
@@ -68,7 +68,7 @@ func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 	for len(p.queue) > 1 && p.queued+n > p.limit() {
 		oldest := p.queue[0]
 		p.queue = p.queue[1:]
-		p.queued = p.queued - oldest.n
+		p.queued -= oldest.n
 		waitStart := time.Now()
 		if err := f.AwaitWriteback(oldest.off, oldest.n); err != nil {
 			return err

@@ -29,7 +29,7 @@ func (s *Store) persistLoop(ctx context.Context) {
 	for clock.Sleep(ctx, persistCheckInterval) {
 		s.mu.Lock()
 		indexed := s.indexed
-		grown = grown + max(0, s.diskBytes-size)
+		grown += max(0, s.diskBytes-size)
 		size = s.diskBytes
 		s.mu.Unlock()
 

@@ -40,8 +40,8 @@ func Measure(dir string) (files, bytes int64) {
 	for _, e := range entries {
 		_, ok := parseSegmentName(e.Name())
 		if info, err := e.Info(); ok && err == nil {
-			files = files + 1
-			bytes = bytes + info.Size()
+			files++
+			bytes += info.Size()
 		}
 	}
 	return files, bytes

@@ -32,8 +32,8 @@ func TestRoomCanBeFilled(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %d promised bytes do not fit: %v", when, room, err)
 			}
-			room = room - bytes
-			n = n + 1
+			room -= bytes
+			n++
 		}
 	}
 	fill("empty", 3<<20)

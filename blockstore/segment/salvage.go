@@ -99,7 +99,7 @@ func (s *SalvageStore) addSegment(
 	reader := &Store{id: id}
 	place := binary.BigEndian.AppendUint32(nil, uint32(len(s.segments)))
 	s.segments = append(s.segments, salvagedSegment{d, seg.number, reader})
-	s.bytes = s.bytes + size
+	s.bytes += size
 
 	txn := s.index.Begin(s.index.Newest() + 1)
 	pending := 0

@@ -168,8 +168,8 @@ func (sv *Saver) Run(ctx context.Context) error {
 		case <-sv.requested:
 			requested = true
 		case <-tick.C:
-			polls = polls + 1
-			pause = pause - 1
+			polls++
+			pause--
 			sv.followLog(ctx, polls%flushPolls == 0)
 		}
 		if pause <= 0 && (requested || sv.needsCheckpoint()) {

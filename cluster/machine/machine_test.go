@@ -33,8 +33,8 @@ func TestAverageFollowsTheLoad(t *testing.T) {
 	}{{60, 2, 2 * (1 - 1/math.E)}, {900, 2, 2}, {60, 0, 2 / math.E}} {
 		var load float64
 		for range c.seconds {
-			now = now + time.Second
-			busy = busy + time.Duration(c.cpus)*time.Second
+			now += time.Second
+			busy += time.Duration(c.cpus) * time.Second
 			load = a.add(now, busy)
 		}
 		if math.Abs(load-c.want) > 0.001 {

@@ -108,7 +108,7 @@ func (reg NumberRegister) Forget(name string, machines []MachineLogins) (NumberR
 			continue
 		}
 		r.Name = ""
-		r.Version = r.Version + 1
+		r.Version++
 		freed = append(freed, r)
 	}
 	if len(freed) == 0 {

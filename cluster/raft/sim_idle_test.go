@@ -155,7 +155,7 @@ func TestRestingLearnerGetsBatches(t *testing.T) {
 			t.Fatal("the learner looks absent")
 		}
 		if m.Match != match {
-			steps = steps + 1
+			steps++
 			match = m.Match
 		}
 	}

@@ -58,7 +58,7 @@ func (c *Core) isResponsive(id uint64) bool {
 	limit := electionTicks * Tick
 	if s := c.dormantLearner(id); s != nil {
 		limit = idleSilenceMax
-		lastAnswer = lastAnswer + extraSilence(s.standby)
+		lastAnswer += extraSilence(s.standby)
 	}
 	return ok && c.now-lastAnswer < latency.ScaleTimeout(limit, c.delayOf(c.peerIDs[id]))
 }

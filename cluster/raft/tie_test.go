@@ -40,7 +40,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		}
 
 		c.send(preVote(c.id, test.from.Raft(), 0))
-		c.now = c.now + test.after
+		c.now += test.after
 		c.out = Effects{}
 		if err := c.stepLibrary(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
 			t.Fatal(err)

@@ -328,8 +328,8 @@ func (r *Roster) BadReplicas() (bad, damaged uint64) {
 	defer r.mu.Unlock()
 	for id, m := range r.members {
 		if h := r.hints[id]; !m.NoStore || h.Seen != cluster.Dead {
-			bad = bad + h.Bad
-			damaged = damaged + h.Damaged
+			bad += h.Bad
+			damaged += h.Damaged
 		}
 	}
 	return bad, damaged

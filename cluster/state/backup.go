@@ -115,7 +115,7 @@ func (a *factApplier) setBackup(f SetBackup) error {
 		b.Reminded = false
 	case BackupFailed:
 		b.Failed = f.Failed
-		b.Failures = b.Failures + 1
+		b.Failures++
 		b.Cause = f.Cause
 	case BackupReminded:
 		if b.Reminded || b.Good != f.Good {

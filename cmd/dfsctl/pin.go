@@ -231,10 +231,10 @@ func pinPath(p admin.Pin) string { return cli.Printable(string(p.Path)) }
 // sumOfPins adds the figures up. The state and the problem are those of the first pin that is not whole.
 func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 	for _, p := range doc.Pins {
-		sum.Files = sum.Files + p.Files
-		sum.FilesHere = sum.FilesHere + p.FilesHere
-		sum.Bytes = sum.Bytes + p.Bytes
-		sum.BytesHere = sum.BytesHere + p.BytesHere
+		sum.Files += p.Files
+		sum.FilesHere += p.FilesHere
+		sum.Bytes += p.Bytes
+		sum.BytesHere += p.BytesHere
 		if sum.State == "" && !isPinComplete(p) {
 			sum.State = p.State
 			sum.Problem = p.Problem

@@ -119,7 +119,7 @@ they may be somebody's work.`,
 			req.Limit = max(0, int(*limit)-len(listing.Entries))
 			next, err = client.ListTrash(c.Context(), req)
 			listing.Entries = append(listing.Entries, next.Entries...)
-			listing.Bytes = listing.Bytes + next.Bytes
+			listing.Bytes += next.Bytes
 			listing.More = next.More
 		}
 		if err != nil {

@@ -298,7 +298,7 @@ func (f *fsckRun) addDamage(file *checkedFile, r DamagedRange) {
 		f.report.Damaged = append(f.report.Damaged, d)
 		f.report.Continues = f.report.Continues || file == f.lastDamaged
 		f.lastDamaged = file
-		f.reportSize = f.reportSize + len(d.Path)
+		f.reportSize += len(d.Path)
 	}
 
 	d := &f.report.Damaged[len(f.report.Damaged)-1]

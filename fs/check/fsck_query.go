@@ -62,7 +62,7 @@ func (rr *replicaReader) planQuery(peer cluster.PeerID, span blockstore.Span, by
 		rr.planned[peer] = append(rr.planned[peer], q)
 	}
 	q.want = q.want.Union(blockset.Of(span.First, span.Count))
-	q.bytes = q.bytes + bytes
+	q.bytes += bytes
 }
 
 func (rr *replicaReader) askPlanned(ctx context.Context) {

@@ -37,7 +37,7 @@ func (b *dirBarrier) sweep(now time.Duration) {
 		b.sweeps = quietSweeps
 		b.sweptAt = now
 	} else if b.sweeps > 0 && now >= b.sweptAt+DeliverySlack {
-		b.sweeps = b.sweeps - 1
+		b.sweeps--
 		b.sweptAt = now
 	}
 	if now > b.lateUntil+DeliverySlack {

@@ -90,7 +90,7 @@ func (m *Manager) fillSlot(ino meta.Ino, q queuedOp) {
 	})
 	slot := m.queue[i]
 	q.queuedAt = slot.queuedAt
-	q.bytes = q.bytes + slot.bytes
+	q.bytes += slot.bytes
 	q.replaced = slot.ticket
 	m.queue[i] = q
 	delete(m.slots.byFile, ino)

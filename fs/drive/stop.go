@@ -101,7 +101,7 @@ func (d *Mount) UnsentAtStop() UnsentAtStop {
 		if !d.Early.Replayed() {
 			u := d.Unsent()
 			s.last.Bytes = max(bytes, u.Bytes)
-			s.last.Changes = s.last.Changes + int(u.Ops+u.Files)
+			s.last.Changes += int(u.Ops + u.Files)
 		}
 
 		dropped, _ := d.Journal.Dropped(time.Time{})

@@ -89,7 +89,7 @@ func (m Map) Joined() Map {
 	next := slices.Clone(m[:unjoined])
 	for _, e := range m[unjoined:] {
 		if last := &next[len(next)-1]; e.Continues(*last) {
-			last.Span.Count = last.Span.Count + e.Span.Count
+			last.Span.Count += e.Span.Count
 			last.Tail = e.Tail
 		} else {
 			next = append(next, e)

@@ -219,9 +219,9 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []map
 		rescan = false
 		passed := 0
 		err = scanRecords(r, n, extents[0].Off, func(rec mapRecord) bool {
-			seen = seen + 1
-			seenBytes = seenBytes + rec.Span.Bytes()
-			passed = passed + 1
+			seen++
+			seenBytes += rec.Span.Bytes()
+			passed++
 			skipTo(rec.Off)
 			if len(extents) > 0 && extents[0].Off < rec.End() {
 				under = append(under, rec)

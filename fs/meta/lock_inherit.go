@@ -22,8 +22,8 @@ func (a *opApplier) inheritLocks(ended uint64) error {
 			return err
 		}
 
-		bytes = bytes + t.bytes
-		locks = locks + t.Transfer(ended, a.proposal.Session)
+		bytes += t.bytes
+		locks += t.Transfer(ended, a.proposal.Session)
 		if bytes > 2*opBytesMax || locks > InheritedLocksMax || i >= 2*InheritedLocksMax {
 			return nil
 		}

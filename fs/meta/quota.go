@@ -119,15 +119,15 @@ func (a *opApplier) moveUsage(from, to quotaUsage) error {
 		return nil
 	}
 	err := a.eachEnclosingTree(from.tree, func(t *loadedQuotaTree) {
-		t.blocks = t.blocks - from.blocks
-		t.files = t.files - from.files
+		t.blocks -= from.blocks
+		t.files -= from.files
 	})
 	if err != nil {
 		return err
 	}
 	return a.eachEnclosingTree(to.tree, func(t *loadedQuotaTree) {
-		t.blocks = t.blocks + to.blocks
-		t.files = t.files + to.files
+		t.blocks += to.blocks
+		t.files += to.files
 	})
 }
 

@@ -262,8 +262,8 @@ func (d *drive) recount(limited map[Ino]bool) {
 		for _, top := range above(dirs[i]) {
 			q := want[top]
 			if top != ino {
-				q.Bytes = q.Bytes + int64(n.Blocks)*512
-				q.Files = q.Files + 1
+				q.Bytes += int64(n.Blocks) * 512
+				q.Files++
 			}
 			want[top] = q
 		}

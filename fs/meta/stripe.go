@@ -396,7 +396,7 @@ func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluste
 			return err
 		}
 		off = next.End()
-		at = at + count
+		at += count
 	}
 	return nil
 }

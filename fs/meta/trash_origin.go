@@ -110,7 +110,7 @@ func (l *droppedNamesList) fields(f *wire.FieldCodec) {
 
 func (l droppedNamesList) with(loss DroppedNames) droppedNamesList {
 	if i := slices.IndexFunc(l, func(y DroppedNames) bool { return y.Removal == loss.Removal }); i >= 0 {
-		loss.Names = loss.Names + l[i].Names
+		loss.Names += l[i].Names
 		loss.Born = min(loss.Born, l[i].Born)
 		if l[i].Last.Compare(loss.Last) > 0 {
 			loss.Last = l[i].Last

@@ -187,8 +187,8 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendi
 	}
 	gone, whole, err := sum(cut.from, SizeMax, func(rec mapRecord) bool { return !old.isDoomed(rec) })
 	if err == nil && whole {
-		n.Blocks = n.Blocks - gone
-		n.doomedBlocks = n.doomedBlocks + gone
+		n.Blocks -= gone
+		n.doomedBlocks += gone
 	}
 	n.blocksTooHigh = n.blocksTooHigh || !whole
 	return err

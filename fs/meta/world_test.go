@@ -398,8 +398,8 @@ func (w *world) compare() {
 
 	for _, i := range must(v.AllShadows(0, 1<<20)) {
 		m := w.extents(i)
-		blocks = blocks + uint64(m.Bytes()/512)
-		extents = extents + uint64(len(m))
+		blocks += uint64(m.Bytes() / 512)
+		extents += uint64(len(m))
 	}
 
 	u, err := v.Usage()

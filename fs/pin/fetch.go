@@ -178,7 +178,7 @@ func (set *Set) recordResults(ctx context.Context, attempts []*fetchAttempt) (fa
 			case !n.wanted: // otherwise its map has changed, and the error may concern the old one
 				attempt.tree.lacking[attempt.ino] = attempt.err
 				set.noRoom = set.noRoom || errors.Is(attempt.err, fault.NoSpace)
-				failed = failed + 1
+				failed++
 				firstErr = cmp.Or(firstErr, attempt.err)
 			}
 		}

@@ -84,9 +84,9 @@ func (t *pinnedTree) status(problem error) Status {
 			lacking += int64(span.Count-sound) * blockstore.Size
 			absent = absent || present < span.Count
 		}
-		s.Files = s.Files + 1
-		s.Bytes = s.Bytes + n.size
-		s.BytesHere = s.BytesHere + max(0, n.size-lacking)
+		s.Files++
+		s.Bytes += n.size
+		s.BytesHere += max(0, n.size-lacking)
 		if lacking == 0 {
 			s.FilesHere++
 			continue

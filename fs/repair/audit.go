@@ -116,7 +116,7 @@ func (a *CopyAudit) check(ctx context.Context, list []*DropRequest, passed map[s
 			if r.Err == nil {
 				passed[key(r)] = true
 				a.updateProgress(func(p *AuditProgress) {
-					p.Bytes = p.Bytes + r.Extent.Span.Bytes()
+					p.Bytes += r.Extent.Span.Bytes()
 					p.Waits = nil
 				})
 			}

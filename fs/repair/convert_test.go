@@ -349,7 +349,7 @@ func TestSmallFilesTakeLittle(t *testing.T) {
 		r.mustWrite(ino, 0, blocks(int((size+blockstore.Size-1)/blockstore.Size), byte(i)))
 		r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
 		inos = append(inos, ino)
-		logical = logical + size
+		logical += size
 	}
 	r.convert(inos...)
 	r.quiet()

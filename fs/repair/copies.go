@@ -57,7 +57,7 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err 
 			}
 		}
 
-		restored = restored + round.restored
+		restored += round.restored
 		again = round.worsened
 	}
 	return restored, left, err
@@ -108,7 +108,7 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 			for i := range n {
 				r.postponed = r.postponed || below[i].Err == errNeedsFarCopy
 			}
-			r.restored = r.restored + restored
+			r.restored += restored
 			left = left + n - restored
 			below = below[n:]
 

@@ -286,7 +286,7 @@ func (l *lateCopyPass) step(ctx context.Context) error {
 			l.records.Add(placeOf(s))
 		} else {
 			batch = append(batch, placeOf(s))
-			bytes = bytes + s.Extent.Span.Bytes()
+			bytes += s.Extent.Span.Bytes()
 		}
 		l.found = l.found[1:]
 	}

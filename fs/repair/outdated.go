@@ -126,7 +126,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 			} else {
 				for _, p := range plans[:n] {
 					batch = append(batch, p)
-					size = size + p.Extent.Span.Bytes()
+					size += p.Extent.Span.Bytes()
 				}
 			}
 			plans = plans[n:]

@@ -135,7 +135,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 				t.Errorf("inode %d has other peers", ino)
 			}
 			if e.Span.Extent != before[ino] {
-				moved = moved + 1
+				moved++
 				packs[e.Span.Extent] = true
 			}
 			if (ino == large || ino == single) && e.Span.Extent != before[ino] {

@@ -59,7 +59,7 @@ func (rw *Rewriter) alignBatch(
 			}
 			n := repair.BatchSize(plans)
 			ok := rw.switchHolders(ctx, plans[:n], "files name different replicas of an extent")
-			aligned = aligned + ok
+			aligned += ok
 			left = left + n - ok
 			plans = plans[n:]
 			err = ctx.Err()

@@ -214,7 +214,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	}
 
 	err = b.rewriter.Balance(ctx, walk)
-	b.walks = b.walks + 1
+	b.walks++
 	b.walkEnded = time.Now()
 	if b.shared.emptied { // the table has limited these walks, so they do not count
 		b.walks = 1

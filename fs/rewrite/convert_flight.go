@@ -55,7 +55,7 @@ func (c *conversionRun) beginStripe(ctx context.Context, pending striping.Pendin
 
 	began := time.Now()
 	c.flights = append(c.flights, flight)
-	c.bytesInFlight = c.bytesInFlight + flight.bytes
+	c.bytesInFlight += flight.bytes
 	go func() {
 		var err error
 		flight.packed, err = c.makeStripe(ctx, pending, relieved)
@@ -76,7 +76,7 @@ func (c *conversionRun) awaitStripes(ctx context.Context, maxBytes int64) (err e
 	for len(c.flights) == flightStripes || c.bytesInFlight > max(0, maxBytes) {
 		f := c.flights[0]
 		c.flights = c.flights[1:]
-		c.bytesInFlight = c.bytesInFlight - f.bytes
+		c.bytesInFlight -= f.bytes
 		err = cmp.Or(err, c.recordStripe(f, <-f.done))
 	}
 	return cmp.Or(ctx.Err(), err)

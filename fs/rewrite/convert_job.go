@@ -58,9 +58,9 @@ func (j *Jobs) convertAll(
 			ConvertOptions{Before: began.Add(-quietPeriod), Rate: convertRate, Pack: j.canPack(), Changes: &j.Changes,
 				From: *from})
 		again = room.awaitRetry(ctx, result, errors.Join(err, result.Err))
-		result.Bytes = result.Bytes + earlier.Bytes
-		result.Stripes = result.Stripes + earlier.Stripes
-		result.Packed = result.Packed + earlier.Packed
+		result.Bytes += earlier.Bytes
+		result.Stripes += earlier.Stripes
+		result.Packed += earlier.Packed
 	}
 
 	*from = result.Next

@@ -82,7 +82,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 
 	report := job.Reporter(encryptReportInterval, record)
 	result, err := j.rewriter.Encrypt(ctx, EncryptOptions{May: ctx.Err, Done: func(bytes int64) {
-		run.Done = run.Done + bytes
+		run.Done += bytes
 		run.Left = max(0, run.Left-bytes)
 		report()
 	}})

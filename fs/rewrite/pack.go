@@ -71,8 +71,8 @@ func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork)
 		pack.peers = peers
 		pack.pieces = append(pack.pieces, list...)
 		pack.sparse = pack.sparse || s.Sparse
-		pack.places = pack.places + 1
-		pack.blocks = pack.blocks + s.Extent.Span.Count
+		pack.places++
+		pack.blocks += s.Extent.Span.Count
 	}
 	return nil
 }

@@ -45,8 +45,8 @@ func (c *treeCopier) measureTrash(ctx context.Context) error {
 	files := 0
 	bytes := int64(0)
 	err := c.eachInTrash(ctx, func(_ trash.PathEntry, _ string, st meta.Inode) error {
-		files = files + 1
-		bytes = bytes + min(int64(st.Blocks)*blockstore.Size, st.Size)
+		files++
+		bytes += min(int64(st.Blocks)*blockstore.Size, st.Size)
 		return nil
 	})
 	switch {

@@ -59,7 +59,7 @@ func (r *syncRound) newBatch(stage planStage, steps []planStep) *stepBatch {
 			break
 		}
 		b.jobs = append(b.jobs, newJob(r, s))
-		b.bytes = b.bytes + s.amount().Bytes
+		b.bytes += s.amount().Bytes
 	}
 	if !stage.isOrdered() {
 		b.interleave()

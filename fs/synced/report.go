@@ -47,8 +47,8 @@ type FileCount struct {
 }
 
 func (c *FileCount) add(o FileCount) {
-	c.Files = c.Files + o.Files
-	c.Bytes = c.Bytes + o.Bytes
+	c.Files += o.Files
+	c.Bytes += o.Bytes
 }
 
 // StuckPath is a path that is left as it is, with all below it.

@@ -64,7 +64,7 @@ func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 		spans := 0
 		for _, f := range freed {
 			after = f.Index
-			spans = spans + len(f.Spans)
+			spans += len(f.Spans)
 			for _, s := range f.Spans {
 				c.unmapped[p] += s.Bytes()
 			}

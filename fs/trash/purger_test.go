@@ -84,7 +84,7 @@ func (r *kept) leaves(want string) {
 	r.t.Helper()
 	for range 4 {
 		r.now = r.now.Add(reportedAfter)
-		r.running = r.running + reportedAfter
+		r.running += reportedAfter
 		_, err := r.pg.Step(r.t.Context())
 		r.must(err)
 	}
@@ -166,7 +166,7 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 		add(1)
 		r.lack(1 + i)
 		r.reads = 0
-		r.running = r.running + reportedAfter
+		r.running += reportedAfter
 		dropped, err := r.pg.Step(t.Context())
 		if err != nil || !dropped || r.reads > 2*pageSize {
 			t.Errorf("step %d has read %d keys, dropped: %v, %v", i, r.reads, dropped, err)

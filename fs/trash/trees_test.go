@@ -43,7 +43,7 @@ func TestALargeTreeComesBackWithItsYoungFiles(t *testing.T) {
 	}
 	r.remove("/p") // without an origin
 	r.now = r.now.Add(time.Hour)
-	r.running = r.running + time.Hour
+	r.running += time.Hour
 	_, err := r.pg.Step(t.Context())
 	r.must(err)
 	r.restores("/p", 1+2*meta.ProlongMax, 0, 0)

@@ -75,7 +75,7 @@ func (pg *Purger) expectYield(p *cluster.Peer, bytes int64) {
 		y = &deletionYield{before: *p, capacity: pg.lows.lowest(p)}
 		pg.yields[p.ID] = y
 	}
-	y.freed = y.freed + bytes
+	y.freed += bytes
 	y.at = pg.running
 }
 

@@ -199,7 +199,7 @@ func (h *FileHistory) hashMap(v Version) (mapHash, error) {
 				e.Tail = 0
 			}
 			if continues(run, e) {
-				run.Span.Count = run.Span.Count + e.Span.Count
+				run.Span.Count += e.Span.Count
 				run.Tail = e.Tail
 				continue
 			}

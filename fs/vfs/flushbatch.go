@@ -96,7 +96,7 @@ func (f *FS) placeTogether(ctx context.Context, runs []*flushRun) {
 			writes = append(writes, func() error { f.placeInOneRequest(ctx, r.flushes, p.Layout); return nil })
 		}
 		r.flushes = append(r.flushes, run)
-		r.bytes = r.bytes + bytes
+		r.bytes += bytes
 	}
 
 	_ = inParallel(writes)

@@ -61,8 +61,8 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 			must(t, err)
 		}
 		if c.large > 0 {
-			c.small = c.small - 16
-			c.large = c.large - 1
+			c.small -= 16
+			c.large--
 		}
 
 		small.Store(0)

@@ -42,7 +42,7 @@ func listing(t *testing.T, n int) (most int64) {
 		if len(list) == 0 {
 			break
 		}
-		seen = seen + len(list)
+		seen += len(list)
 		at = list[len(list)-1].Cursor
 		if pages%(n/page/2) == 0 { // in the middle and at the end
 			most = max(most, alive()-before)

@@ -183,7 +183,7 @@ func (a *quotaAccount) checkQuotas(
 			if err != nil && (ctx.Err() != nil || a.fs.opts.CutOff() != nil) { // else a flush failed, and stays charged
 				return 0, err
 			}
-			fullTries = fullTries + 1
+			fullTries++
 			exact = off == AtEnd
 		}
 	}

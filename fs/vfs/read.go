@@ -309,7 +309,7 @@ func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 		return err
 	}
 
-	off = off + int64(got)
+	off += int64(got)
 	p = p[got:]
 	f.noteCacheMiss(ino, e, off, len(p))
 

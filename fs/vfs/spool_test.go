@@ -87,7 +87,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 				store.dies = never
 				fallthrough
 			default:
-				crashes = crashes + 1
+				crashes++
 				memory = slices.Clone(memory)
 				if l = ledger.Open(memory); vfs.HasLostWrites(l) {
 					losses++

@@ -132,7 +132,7 @@ func (p *Peer) Metric(name string) (value float64) {
 		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
 			var one float64
 			fmt.Sscan(line[strings.LastIndex(line, " "):], &one)
-			value = value + one
+			value += one
 			found = true
 		}
 	}

@@ -108,7 +108,7 @@ func (d *ModelDisk) serve(kind string, off, size int64) {
 
 	if off != d.head {
 		d.work.Seeks++
-		cost = cost + d.model.Seek
+		cost += d.model.Seek
 		seek = "seek"
 	}
 	d.head = off + size

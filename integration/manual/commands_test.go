@@ -203,10 +203,10 @@ func wrap(words []string) string {
 			column = 0
 		default:
 			text = text + " "
-			column = column + 1
+			column++
 		}
-		text = text + word
-		column = column + len(word)
+		text += word
+		column += len(word)
 	}
 	if text != "" {
 		text += "\n"

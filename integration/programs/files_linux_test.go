@@ -121,8 +121,8 @@ func (f *files) compare(found map[string]bool) error {
 	confirmed := 0
 	starts := 0
 	for _, w := range f.all() {
-		confirmed = confirmed + len(w.confirmed)
-		starts = starts + w.starts
+		confirmed += len(w.confirmed)
+		starts += w.starts
 		for n, c := range w.confirmed {
 			if !found[strconv.Itoa(n)] {
 				lost = append(lost, fmt.Sprintf("%s record %d of %v", c.at.UTC().Format(timeOfDay), n, w))

@@ -12,7 +12,7 @@ func FormatBytes(n int64) string {
 	i := 0
 	for f >= 999.95 && i < len(units)-1 {
 		f = f / 1000
-		i = i + 1
+		i++
 	}
 	return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[i:i+1] + "B"
 }

@@ -102,10 +102,10 @@ func (h *Host) delay(to *Host) time.Duration { return h.link.Delay + to.link.Del
 
 // transmit reserves both links for some bytes, and returns the time until they have passed.
 func (h *Host) transmit(to *Host, bytes int) time.Duration {
-	h.bytes = h.bytes + bytes
-	h.messages = h.messages + 1
-	to.bytes = to.bytes + bytes
-	to.messages = to.messages + 1
+	h.bytes += bytes
+	h.messages++
+	to.bytes += bytes
+	to.messages++
 	return max(h.link.reserve(&h.upBusyUntil, bytes), to.link.reserve(&to.downBusyUntil, bytes))
 }
 

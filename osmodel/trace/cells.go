@@ -26,7 +26,7 @@ func unwrapCells(text string) string {
 	for text != "" {
 		if m := quotedCell.FindStringSubmatch(text); m != nil && !comment && !dittoMarks.MatchString(m[1]) {
 			b.WriteString(strings.ReplaceAll(m[1], "\n", " "))
-			breaks = breaks + strings.Count(m[1], "\n")
+			breaks += strings.Count(m[1], "\n")
 			text = text[len(m[1]):]
 		}
 

@@ -168,7 +168,7 @@ func (c *compactionTracker) readManifestLocked() error {
 			c.recorded = append(c.recorded, len(created))
 		}
 		b = b[n:]
-		offset = offset + int64(n)
+		offset += int64(n)
 	}
 
 	c.manifest = info

@@ -111,7 +111,7 @@ func (gen *generation) limitPayload(version uint64) error {
 		p.checked = 0
 	}
 
-	p.checked = p.checked + p.recent
+	p.checked += p.recent
 	p.recent = 0
 	if p.checked < payloadMax {
 		return nil

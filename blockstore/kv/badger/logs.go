@@ -155,7 +155,7 @@ func entryLength(head []byte) (body int, length int64) {
 			return 0, 0
 		}
 		fields[i] = v
-		body = body + n
+		body += n
 	}
 	key := fields[0]
 	value := fields[1]

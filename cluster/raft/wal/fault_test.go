@@ -134,7 +134,7 @@ func failAt(n int, errno syscall.Errno) (done bool, err error) {
 			return false, err
 		}
 		promised = append(promised, next.Entries...)
-		term = term + 1
+		term++
 	}
 	return false, nil
 }

@@ -115,7 +115,7 @@ func (l *Log) addEntries(entries []Entry) error {
 		payload := func(p []byte) []byte { return appendEntry(p, e) }
 		if e.Kind == l.opts.Secret && len(e.Data) > 0 && l.opts.Cipher.Enabled() {
 			kind = kindEncrypted
-			size = size + crypt.LocalOverhead
+			size += crypt.LocalOverhead
 			payload = func(p []byte) []byte { return appendEncryptedEntry(p, e, l.opts.Cipher) }
 		}
 

@@ -169,7 +169,7 @@ func (a *inputSender) feed(ctx context.Context, req *control.FeedAsk) bool {
 
 		arrived := min(max(0, doc.Next-req.From), int64(len(req.Data)))
 		req.Data = req.Data[arrived:]
-		req.From = req.From + arrived
+		req.From += arrived
 		return true
 	}
 	return false

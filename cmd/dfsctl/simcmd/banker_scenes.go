@@ -188,7 +188,7 @@ func unitLanes(
 				m.Note = fmt.Sprint(n)
 				m.Tone = toneIf(turnMark(turns, id).Text != "", toneFaint)
 				l.Pieces = append(l.Pieces, lanePiece{m, offset, offset + n})
-				offset = offset + n
+				offset += n
 			}
 		}
 		if offset < total[k] {

@@ -94,7 +94,7 @@ func (p *uploadPart) Write(b []byte) (int, error) {
 		}
 		fresh := b[min(p.received-p.offset, int64(len(b))):]
 		_, err := p.draft.Write(fresh)
-		p.received = p.received + int64(len(fresh))
+		p.received += int64(len(fresh))
 		p.sum = crc32.Update(p.sum, crc32.IEEETable, fresh)
 		return err
 	})

@@ -51,7 +51,7 @@ func (t *uploadTable) acquire(
 	return &u.resumableUpload, func() {
 		leftAt := now()
 		t.mu.Lock()
-		u.requests = u.requests - 1
+		u.requests--
 		u.lastUsed = leftAt
 		t.byVisitor[visitor] = append(slices.DeleteFunc(t.byVisitor[visitor], same), u)
 		dropped := t.trim(visitor, leftAt)

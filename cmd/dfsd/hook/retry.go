@@ -62,7 +62,7 @@ func (q *alertQueue) dueAlerts() []*pendingAlert {
 func (q *alertQueue) recordAttempt(a *pendingAlert, arrived bool) (last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a.Retries = a.Retries + 1
+	a.Retries++
 	a.pause = min(2*a.pause, retryDelayMax)
 	q.unsaved = true
 	a.due = time.Now().Add(a.pause)

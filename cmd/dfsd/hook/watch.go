@@ -44,7 +44,7 @@ func (h *Hook) RecordCrash() {
 	if time.Since(h.lastCrash) > crashResetAfter {
 		h.crashes = 0
 	}
-	h.crashes = h.crashes + 1
+	h.crashes++
 	h.lastCrash = time.Now()
 	if h.crashes == loopCrashes {
 		h.crashLoopDue.Store(true)

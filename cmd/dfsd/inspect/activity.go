@@ -43,8 +43,8 @@ func (o *Observer) readCounters() activityCounters {
 		counters.operations += k.Count()
 	}
 	for _, link := range o.Net.TrafficStats() {
-		counters.sent = counters.sent + link.Sent
-		counters.received = counters.received + link.Received
+		counters.sent += link.Sent
+		counters.received += link.Received
 	}
 	return counters
 }
@@ -103,7 +103,7 @@ func (a *activityHistory) add(now time.Time, c activityCounters, space admin.Spa
 		if !bucket.start.Equal(start) {
 			*bucket = activityBucket{start: start}
 		}
-		bucket.covered = bucket.covered + passed
+		bucket.covered += passed
 		bucket.space = space
 		bucket.sums.addDelta(prev, c)
 	}

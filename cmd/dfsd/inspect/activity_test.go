@@ -43,7 +43,7 @@ func TestActivity(t *testing.T) {
 	}
 
 	now = now.Add(20 * time.Minute)
-	c.written = c.written + 1e9
+	c.written += 1e9
 	work(10*time.Minute, 3)
 	check("an hour with a sleep", false, map[float64]int{100: 60, 3: 20})
 	check("a day with a sleep", true, map[float64]int{7: 276, 100: 6, 3: 2})

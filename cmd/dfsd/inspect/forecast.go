@@ -43,7 +43,7 @@ func assessDataRisk(
 		if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
 			risk.upperBounds = true
 			lacking = p.Name
-			missed = missed + h.Unreadable
+			missed += h.Unreadable
 			continue
 		}
 		notDead = append(notDead, p.ID)

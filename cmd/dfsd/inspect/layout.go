@@ -86,8 +86,8 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 	judge := placement.JudgeOf(in.Roster.View())
 	plan := layoutCost(layout, judge.MemberCount())
 	if far := len(judge.FarMembers()); !in.staysNear(judge, layout) {
-		plan.Space = plan.Space + float64(far)
-		plan.Failures = plan.Failures + far
+		plan.Space += float64(far)
+		plan.Failures += far
 	}
 	plan.Path = path
 	plan.Layout = in.describeLayout(layout)

@@ -46,8 +46,8 @@ func soleRelay(s admin.Status, relays bool) string {
 func relayedFor(net *peer.Net, id cluster.PeerID) (bytes uint64, conns int) {
 	for _, r := range net.Relays() {
 		if r.A == id || r.B == id {
-			bytes = bytes + r.Bytes
-			conns = conns + r.Conns
+			bytes += r.Bytes
+			conns += r.Conns
 		}
 	}
 	return bytes, conns

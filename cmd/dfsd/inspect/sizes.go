@@ -100,9 +100,9 @@ func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, to
 	for _, e := range counter.entries {
 		doc.Bytes = saturatingAdd(doc.Bytes, e.Bytes)
 		doc.Used = saturatingAdd(doc.Used, e.Used)
-		doc.Files = doc.Files + e.Files
-		doc.Directories = doc.Directories + e.Directories
-		doc.Unlisted = doc.Unlisted + e.Unlisted
+		doc.Files += e.Files
+		doc.Directories += e.Directories
+		doc.Unlisted += e.Unlisted
 	}
 
 	slices.SortFunc(counter.entries, func(a, b admin.SizedEntry) int {

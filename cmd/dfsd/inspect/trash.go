@@ -99,7 +99,7 @@ func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list ad
 			// A file with several removed names takes its space only once.
 			if !counted[item.Ino] {
 				counted[item.Ino] = true
-				list.Bytes = list.Bytes + trashBytes(inode)
+				list.Bytes += trashBytes(inode)
 			}
 		}
 		return nil
@@ -206,8 +206,8 @@ func (in *Inspector) restoreSteps(ctx context.Context, steps []trash.RestoreStep
 		r, err := in.Store.Apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
 			n, bytes := r.RestoreCounts()
-			names = names + n
-			size = size + bytes
+			names += n
+			size += bytes
 			if err != nil || !r.More {
 				return names, size, err
 			}
@@ -272,8 +272,8 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 		case inode.Type == meta.Dir:
 			r.Directories++
 		default:
-			r.Files = r.Files + 1
-			r.Bytes = r.Bytes + inode.Size
+			r.Files++
+			r.Bytes += inode.Size
 		}
 	}
 	return nil
@@ -298,7 +298,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result
 			var inode meta.Inode
 			if inode, err = v.Stat(drop[i].Ino); !counted[inode.Ino] {
 				counted[inode.Ino] = true
-				result.Bytes = result.Bytes + trashBytes(inode)
+				result.Bytes += trashBytes(inode)
 				if inFarState(inode) {
 					result.FarBytes += trashBytes(inode)
 				}

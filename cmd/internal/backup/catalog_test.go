@@ -54,7 +54,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 				return text, nil
 			}}}
 		got, err := r.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
-			measured = measured + 1
+			measured++
 			s.Size = (&runSize{Files: 20})
 			if s.ID < want {
 				s.Size.Files = 10

@@ -70,8 +70,8 @@ func (r *resticRunner) measure(ctx context.Context, s *resticSnapshot) {
 	var sum runSize
 	count := func(e resticEntry) {
 		if e.Type == "file" {
-			sum.Files = sum.Files + 1
-			sum.Bytes = sum.Bytes + e.Size
+			sum.Files++
+			sum.Bytes += e.Size
 		}
 	}
 	if s.Size != nil {

@@ -67,7 +67,7 @@ func (s *nameSearch) walk(ctx context.Context, top string) error {
 	for len(s.pending) > 0 && !s.shouldStop(ctx) {
 		dir := s.pending[0]
 		s.pending = s.pending[1:]
-		s.pendingBytes = s.pendingBytes - len(dir)
+		s.pendingBytes -= len(dir)
 		if err := s.searchDir(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.listing.Unread++
 		}
@@ -104,7 +104,7 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 		if isDir {
 			below := path.Join(dir, name)
 			s.pending = append(s.pending, below)
-			s.pendingBytes = s.pendingBytes + len(below)
+			s.pendingBytes += len(below)
 		}
 		if s.matches(name) {
 			s.listing.Stopped = len(s.listing.Entries)+len(found) == pageSize

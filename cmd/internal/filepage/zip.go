@@ -130,8 +130,8 @@ func (s *zipStream) add(name string) error {
 		return nil
 	}
 
-	s.count = s.count + 1
-	s.pathBytes = s.pathBytes + len(name)
+	s.count++
+	s.pathBytes += len(name)
 	if s.count > zipNamesMax || s.pathBytes > zipPathBytesMax {
 		return errors.New("too many names")
 	}

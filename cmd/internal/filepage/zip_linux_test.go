@@ -39,7 +39,7 @@ type piped struct {
 
 func (p *piped) Write(b []byte) (int, error) {
 	tail := func(b []byte) []byte { return b[max(0, len(b)-4096):] }
-	p.size = p.size + int64(len(b))
+	p.size += int64(len(b))
 	p.last = append(tail(p.last), tail(b)...)
 	return p.pipe.Write(b)
 }

@@ -226,7 +226,7 @@ func commentsIn(statement string) (comments string) {
 		if statement[i] == '#' && (isTOML(statement[:i]) || isTOML(statement[:i]+"]")) {
 			comment, _, _ := strings.Cut(statement[i:], "\n")
 			comments = comments + comment + "\n"
-			i = i + len(comment)
+			i += len(comment)
 		}
 	}
 	return comments

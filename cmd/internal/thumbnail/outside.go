@@ -122,8 +122,8 @@ func (f mediaFormat) neededRanges(file *io.SectionReader) (spans []byteRange, er
 		}
 		spans = append(spans, byteRange{offset, taken})
 		seen[kind] = true
-		offset = offset + length
-		budget = budget - taken
+		offset += length
+		budget -= taken
 	}
 	return spans, nil
 }

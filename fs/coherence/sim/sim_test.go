@@ -66,9 +66,9 @@ func TestSim(t *testing.T) {
 				}
 
 				r := Run(opts)
-				calls = calls + r.Calls
-				shown = shown + r.Shown
-				losses = losses + r.Losses
+				calls += r.Calls
+				shown += r.Shown
+				losses += r.Losses
 				cached += r.Cached
 				long += r.Long
 

@@ -63,8 +63,8 @@ func (r *rawFS) fillAttr(a *fuse.Attr, st *meta.Inode) {
 func splitTime(t meta.Time) (sec uint64, nsec uint32) {
 	s, ns := int64(t)/1e9, int64(t)%1e9
 	if ns < 0 {
-		s = s - 1
-		ns = ns + 1e9
+		s--
+		ns += 1e9
 	}
 	return uint64(s), uint32(ns)
 }

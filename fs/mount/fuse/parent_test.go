@@ -120,8 +120,8 @@ func TestParentWithoutNotifyShowsNoOldTimes(t *testing.T) {
 			if threads == 1 && m.skips != m.state {
 				t.Fatalf("seed %d: a single thread needed %d notifies", seed, m.state-m.skips)
 			}
-			skips = skips + m.skips
-			checks = checks + m.checks
+			skips += m.skips
+			checks += m.checks
 		}
 		if skips == 0 || checks == 0 {
 			t.Errorf("%d threads: %d changes without a notify, %d answers from the cache", threads, skips, checks)

@@ -30,8 +30,8 @@ func (c *crew) start(another, check bool) {
 }
 
 func (c *crew) request(from requestOrigin) {
-	c.idle = c.idle - 1
-	c.busy = c.busy + 1
+	c.idle--
+	c.busy++
 	c.start(c.noteReceived(from))
 }
 

@@ -56,7 +56,7 @@ func (r *kernelRefs) Add(ino meta.Ino) {
 	}
 
 	ref := s.counts[ino]
-	ref.count = ref.count + 1
+	ref.count++
 	ref.added = true
 	if ref.record == nil {
 		ref.record = r.ledger.Add(ledger.Entry{Kind: ledger.Inode, Ino: uint64(ino), Count: ref.count})

@@ -64,7 +64,7 @@ func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
 
 		// The count follows the copy, so a crash never leaves counted bytes that were not written.
 		r.SetCount(uint64(off + n))
-		s.bytes = s.bytes + n
+		s.bytes += n
 		p = p[n:]
 	}
 	return true

@@ -306,7 +306,7 @@ func (r *removal) interrupt(dir meta.Ino, now time.Time) {
 
 // add counts a name of dir. way may be nil if r has that directory.
 func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
-	r.names = r.names + 1
+	r.names++
 	r.last = now
 	r.unsynced = true
 
@@ -324,7 +324,7 @@ func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 
 	own := r.dirs[dir]
 	for d := own; d != nil; d = d.parent {
-		d.names = d.names + 1
+		d.names++
 		d.direct = d.direct || d == own
 	}
 }

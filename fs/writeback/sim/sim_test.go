@@ -90,17 +90,17 @@ func TestSim(t *testing.T) {
 				}
 
 				r := run(t, opts)
-				sum.Commits = sum.Commits + r.Commits
-				sum.Reads = sum.Reads + r.Reads
-				sum.Crashes = sum.Crashes + r.Crashes
-				sum.Inline = sum.Inline + r.Inline
-				sum.Cached = sum.Cached + r.Cached
-				sum.Prepared = sum.Prepared + r.Prepared
-				sum.Unknown = sum.Unknown + r.Unknown
-				sum.Logged = sum.Logged + r.Logged
-				sum.Shortened = sum.Shortened + r.Shortened
-				sum.Conflicts = sum.Conflicts + r.Conflicts
-				sum.Truncations = sum.Truncations + r.Truncations
+				sum.Commits += r.Commits
+				sum.Reads += r.Reads
+				sum.Crashes += r.Crashes
+				sum.Inline += r.Inline
+				sum.Cached += r.Cached
+				sum.Prepared += r.Prepared
+				sum.Unknown += r.Unknown
+				sum.Logged += r.Logged
+				sum.Shortened += r.Shortened
+				sum.Conflicts += r.Conflicts
+				sum.Truncations += r.Truncations
 				sum.Raft.Add(r.Raft)
 
 				if r.Fault != "" {

@@ -201,7 +201,7 @@ func conversion(t *trial) {
 		t.check(s.writeAndSync(m.mount))
 		d.awaitDurable(a, s)
 		sets = append(sets, s)
-		bytes = bytes + s.bytes()
+		bytes += s.bytes()
 	}
 
 	d.shapeAll()

@@ -100,8 +100,8 @@ func (m *usageMonitor) sample() resourceUsage {
 		m.cpuSeconds[p] = stat.CPU.Seconds()
 		anonymous, _ := procCounter{"status", "RssAnon:"}.read(p)
 		resident, _ := procCounter{"status", "VmRSS:"}.read(p)
-		own = own + anonymous/1024
-		mapped = mapped + resident/1024
+		own += anonymous / 1024
+		mapped += resident / 1024
 	}
 
 	m.load.own = own

@@ -255,9 +255,9 @@ func (a *archiveDrive) measure(what string, work func()) (c stepCost) {
 func (a *archiveDrive) diskWork() (sum harness.DiskStats) {
 	for _, d := range a.disks[a.server] {
 		w := d.Work()
-		sum.Time = sum.Time + w.Time
-		sum.Read = sum.Read + w.Read
-		sum.Written = sum.Written + w.Written
+		sum.Time += w.Time
+		sum.Read += w.Read
+		sum.Written += w.Written
 	}
 	return sum
 }

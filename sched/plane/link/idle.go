@@ -48,7 +48,7 @@ func (l *LastReport) Set(report plane.Report) {
 func (l *LastReport) Rest(ctx context.Context, report plane.Report, hub *Hub) error {
 	l.mu.Lock()
 	l.report = report
-	l.resting = l.resting + 1
+	l.resting++
 	l.meter.Restart()
 	l.mu.Unlock()
 
@@ -56,7 +56,7 @@ func (l *LastReport) Rest(ctx context.Context, report plane.Report, hub *Hub) er
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.reportedAt = clock.Boot()
-		l.resting = l.resting - 1
+		l.resting--
 	}()
 
 	ctx, cancel := context.WithCancel(ctx)

@@ -16,8 +16,8 @@ func TestAReportLastsUntilTasksChange(t *testing.T) {
 		var hub Hub
 		age := func() {
 			synctest.Wait()
-			l.reportedAt = l.reportedAt - 2*ReportTTL
-			l.meter.readAt = l.meter.readAt - 2*ReportTTL
+			l.reportedAt -= 2 * ReportTTL
+			l.meter.readAt -= 2 * ReportTTL
 		}
 		const impossible = 1 << 60
 		go l.Rest(t.Context(), plane.Report{Slots: 2, OtherLoad: impossible, Memory: impossible}, &hub)
