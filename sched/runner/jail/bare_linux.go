@@ -85,7 +85,7 @@ func (s *Spec) allowBare(rules landlockRuleset) {
 
 // bareFilter allows all sockets, because nothing tells the program's own from those of the machine.
 var bareFilter = sync.OnceValues(func() ([]unix.SockFilter, error) {
-	return kernelFilter(append(sandboxCalls(true), call{nr: unix.SYS_SOCKET}, call{nr: unix.SYS_CONNECT}))
+	return kernelFilter(append(sandboxCalls(true), syscallRule{nr: unix.SYS_SOCKET}, syscallRule{nr: unix.SYS_CONNECT}))
 })
 
 // killBare makes the first process kill all others. If it were killed itself, they would go on.

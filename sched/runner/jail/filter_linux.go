@@ -13,8 +13,9 @@ import (
 	"dfs/net/fault"
 )
 
-// call is an allowed system call. With a mask, the masked argument must be one of values, or if negated, none of them.
-type call struct {
+// syscallRule is an allowed system call. With a mask, the masked argument must be one of values, or if negated, none of
+// them.
+type syscallRule struct {
 	nr           uint32
 	arg          uint32
 	mask         uint32
@@ -25,14 +26,14 @@ type call struct {
 }
 
 // isUnconditional reports whether the call is allowed with any arguments.
-func (c call) isUnconditional() bool { return c.mask == 0 && !c.viaConnector }
+func (r syscallRule) isUnconditional() bool { return r.mask == 0 && !r.viaConnector }
 
 // syscallRange is a half-open range of numbers of calls.
 type syscallRange struct{ from, to uint32 }
 
 // joinRanges joins the unconditional calls that have consecutive numbers. The kernel compiles the filter anew for each
 // sandbox and tries it with every number, so a shorter filter saves time for each command.
-func joinRanges(calls []call) (ranges []syscallRange) {
+func joinRanges(calls []syscallRule) (ranges []syscallRange) {
 	var numbers []uint32
 	for _, c := range calls {
 		if c.isUnconditional() {
@@ -64,7 +65,7 @@ const firstUnknownCall = 440
 
 // assembleFilter returns the filter for the kernel. Allowed calls pass, and others fail with EPERM. A call of a foreign
 // architecture ends the process, because its number has another meaning.
-func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
+func assembleFilter(arch uint32, calls []syscallRule) ([]bpf.RawInstruction, error) {
 	returnErrno := func(errno unix.Errno) bpf.Instruction {
 		return bpf.RetConstant{Val: unix.SECCOMP_RET_ERRNO | uint32(errno)}
 	}
@@ -136,7 +137,7 @@ func assembleFilter(arch uint32, calls []call) ([]bpf.RawInstruction, error) {
 }
 
 // kernelFilter is assembleFilter for this machine, in the kernel's form.
-func kernelFilter(calls []call) ([]unix.SockFilter, error) {
+func kernelFilter(calls []syscallRule) ([]unix.SockFilter, error) {
 	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if !ok {
 		return nil, fault.New("jail seccomp", fault.Unsupported, "no list of system calls for %s", runtime.GOARCH)
@@ -151,7 +152,7 @@ func kernelFilter(calls []call) ([]unix.SockFilter, error) {
 }
 
 // installFilter allows only these calls to this process and its children, for good.
-func installFilter(calls []call) error {
+func installFilter(calls []syscallRule) error {
 	filter, err := kernelFilter(calls)
 	if err != nil {
 		return err

@@ -56,7 +56,7 @@ func TestFilter(t *testing.T) {
 // Joining calls into ranges allows no call that is not listed, and none without the check of its arguments.
 func TestFilterOfEveryNumber(t *testing.T) {
 	const arch = unix.AUDIT_ARCH_X86_64
-	for _, calls := range [][]call{sandboxCalls(false), sandboxCalls(true), interpreterCalls} {
+	for _, calls := range [][]syscallRule{sandboxCalls(false), sandboxCalls(true), interpreterCalls} {
 		raw, err := assembleFilter(arch, calls)
 		if err != nil {
 			t.Fatal(err)

@@ -83,13 +83,13 @@ const namespaceFlags = unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID
 	unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWTIME
 
 // threadsOnlyClone is clone without new namespaces.
-var threadsOnlyClone = call{nr: unix.SYS_CLONE, mask: namespaceFlags, values: []uint32{0}}
+var threadsOnlyClone = syscallRule{nr: unix.SYS_CLONE, mask: namespaceFlags, values: []uint32{0}}
 
 // interpreterCalls are those of a worker: for the Go runtime and the files of a task. It can only send signals to
 // itself, by which the runtime preempts its threads.
-var interpreterCalls = func() []call {
+var interpreterCalls = func() []syscallRule {
 	calls := allowAll(basicCalls, fileCalls, oldCalls)
-	return append(calls, threadsOnlyClone, call{nr: unix.SYS_TGKILL, mask: ^uint32(0),
+	return append(calls, threadsOnlyClone, syscallRule{nr: unix.SYS_TGKILL, mask: ^uint32(0),
 		values: []uint32{uint32(os.Getpid())}})
 }()
 
@@ -97,28 +97,28 @@ var interpreterCalls = func() []call {
 var diskOrTerminal = []uint32{unix.S_IFBLK, unix.S_IFCHR}
 
 // sandboxCalls are for any program that computes.
-func sandboxCalls(network bool) []call {
+func sandboxCalls(network bool) []syscallRule {
 	calls := allowAll(basicCalls, fileCalls, oldCalls, processCalls, oldProcessCalls, socketCalls)
-	sockets := call{nr: unix.SYS_SOCKET, mask: ^uint32(0),
+	sockets := syscallRule{nr: unix.SYS_SOCKET, mask: ^uint32(0),
 		values: []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK}}
 	if !network { // the network has only this sandbox; a datagram could be sent outside without a connect
 		sockets.types = []uint32{unix.SOCK_STREAM, unix.SOCK_SEQPACKET}
 	}
 	return append(append(calls, oldNodes...), threadsOnlyClone,
-		call{nr: unix.SYS_MKNODAT, arg: 2, mask: unix.S_IFMT, values: diskOrTerminal, negated: true},
-		call{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), values: []uint32{unix.AF_UNIX}},
-		sockets, call{nr: unix.SYS_CONNECT, viaConnector: !network},
+		syscallRule{nr: unix.SYS_MKNODAT, arg: 2, mask: unix.S_IFMT, values: diskOrTerminal, negated: true},
+		syscallRule{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), values: []uint32{unix.AF_UNIX}},
+		sockets, syscallRule{nr: unix.SYS_CONNECT, viaConnector: !network},
 		// These two would type keys into the terminal of the reader.
-		call{nr: unix.SYS_IOCTL, arg: 1, mask: ^uint32(0), values: []uint32{unix.TIOCSTI, unix.TIOCLINUX},
+		syscallRule{nr: unix.SYS_IOCTL, arg: 1, mask: ^uint32(0), values: []uint32{unix.TIOCSTI, unix.TIOCLINUX},
 			negated: true},
 	)
 }
 
-func allowAll(lists ...[]uint32) []call {
-	var calls []call
+func allowAll(lists ...[]uint32) []syscallRule {
+	var calls []syscallRule
 	for _, list := range lists {
 		for _, nr := range list {
-			calls = append(calls, call{nr: nr})
+			calls = append(calls, syscallRule{nr: nr})
 		}
 	}
 	return calls

@@ -5,5 +5,5 @@ package jail
 // Newer architectures have only the newer forms.
 var (
 	oldCalls, oldProcessCalls []uint32
-	oldNodes                  []call
+	oldNodes                  []syscallRule
 )
