@@ -26,7 +26,7 @@ type mesh struct {
 	stop         [4]context.CancelFunc
 	sent         [4]atomic.Int64 // bytes of payloads
 	old, relayed bool
-	onWay        func(ctx context.Context, from, to int, body wire.Body) error // may be nil
+	onWay        func(ctx context.Context, from, to int, body wire.UndecodedMessage) error // may be nil
 }
 
 func newMesh(n int) *mesh {
@@ -52,7 +52,9 @@ func (m *mesh) start(i int) {
 	h := remote.WithChains(remote.Handler(m.stores[i]), meshEnd{m, i}, direct)
 	life, stop := context.WithCancel(context.Background())
 	m.handlers[i].Store(peer.Handler(
-		func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+		func(
+			ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+		) (wire.Message, error) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			defer context.AfterFunc(life, cancel)()
@@ -65,7 +67,7 @@ func (m *mesh) start(i int) {
 
 // disturb runs f before each request from one peer to another.
 func (m *mesh) disturb(from, to int, f func(context.Context, string) error) {
-	m.onWay = func(ctx context.Context, a, b int, _ wire.Body) error {
+	m.onWay = func(ctx context.Context, a, b int, _ wire.UndecodedMessage) error {
 		if a == from && b == to {
 			return f(ctx, "call")
 		}
@@ -100,7 +102,7 @@ type meshEnd struct {
 
 func (e meshEnd) Call(ctx context.Context, id cluster.PeerID, req, reply wire.Message) error {
 	to := slices.Index(e.ids, id)
-	body := wire.Body{Fields: req.Append(nil)}
+	body := wire.UndecodedMessage{Fields: req.Append(nil)}
 	if b, ok := req.(wire.BulkMessage); ok {
 		body.Payload = bytes.Join(b.Payload(), nil)
 	}
@@ -142,7 +144,7 @@ func TestChain(t *testing.T) {
 		}, all, 2},
 		"a holder restarts": {func(m *mesh) { time.AfterFunc(25*time.Millisecond, func() { m.start(2) }) }, all, 3},
 		"a note is spoilt": {func(m *mesh) {
-			m.onWay = func(_ context.Context, from, _ int, body wire.Body) error {
+			m.onWay = func(_ context.Context, from, _ int, body wire.UndecodedMessage) error {
 				if from == 2 && len(body.Payload) < 16<<10 {
 					body.Payload[17] ^= 1
 				}

@@ -17,7 +17,7 @@ import (
 type near struct{ peer.Handler }
 
 func (n *near) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Message) error {
-	body := wire.Body{Fields: req.Append(nil)}
+	body := wire.UndecodedMessage{Fields: req.Append(nil)}
 	if b, ok := req.(wire.BulkMessage); ok {
 		for _, p := range b.Payload() {
 			body.Payload = append(body.Payload, p...)
@@ -27,7 +27,7 @@ func (n *near) Call(ctx context.Context, _ cluster.PeerID, req, reply wire.Messa
 	if err != nil {
 		return err
 	}
-	return wire.Body{Fields: m.Append(nil)}.DecodeInto(reply)
+	return wire.UndecodedMessage{Fields: m.Append(nil)}.DecodeInto(reply)
 }
 
 // RestartedSince detects a store that was restarted between a put and a sync, though the sync succeeds.

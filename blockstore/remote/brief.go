@@ -7,9 +7,9 @@ import "dfs/net/peer"
 const briefBlocks = 512
 
 var (
-	_ peer.BriefRequest = (*putRequest)(nil)
-	_ peer.BriefRequest = (*getRequest)(nil)
-	_ peer.BriefRequest = (*syncRequest)(nil)
+	_ peer.ExpressBulkRequest = (*putRequest)(nil)
+	_ peer.ExpressBulkRequest = (*getRequest)(nil)
+	_ peer.ExpressBulkRequest = (*syncRequest)(nil)
 )
 
 func (m *putRequest) Brief() bool {

@@ -97,13 +97,13 @@ type putPartsRequest struct {
 	withSync bool
 }
 
-var _ peer.DependentRequest = (*putPartsRequest)(nil)
+var _ peer.UploadAwaitingRequest = (*putPartsRequest)(nil)
 
 func (*putPartsRequest) Kind() wire.Kind          { return kindPutParts }
 func (m *putPartsRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
 func (m *putPartsRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
-// AwaitedBytes implements peer.DependentRequest.
+// AwaitedBytes implements peer.UploadAwaitingRequest.
 func (m *putPartsRequest) AwaitedBytes() int64 { return int64(m.bytes()) }
 
 func (m *putPartsRequest) list(f *wire.FieldCodec) {

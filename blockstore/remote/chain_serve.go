@@ -54,12 +54,12 @@ type incomingTransfer struct {
 	awaited []wire.Kind // requests that have not begun
 	users   int         // requests in progress
 	dropped bool
-	changed clock.Signal
+	changed clock.ChangeBroadcaster
 	idle    *time.Timer
 }
 
 func (s *chainServer) handle(
-	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (message, error) {
 	switch kind {
 	case kindPart:
@@ -142,7 +142,7 @@ func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsR
 		progress.Report(ctx)
 	}
 
-	body := wire.Body{Payload: transfer.data[:transfer.payload], Fields: transfer.data[transfer.payload:]}
+	body := wire.UndecodedMessage{Payload: transfer.data[:transfer.payload], Fields: transfer.data[transfer.payload:]}
 	if uint32(blockstore.SumOf(body.Fields)) != transfer.sum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
 	}

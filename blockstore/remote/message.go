@@ -179,14 +179,14 @@ func (m *getRequest) Decode(b []byte) error {
 type blocksReply struct {
 	sums  []blockstore.Sum
 	data  []byte
-	limit uint32    // number of blocks requested
-	body  wire.Body // has the memory of data
+	limit uint32                // number of blocks requested
+	body  wire.UndecodedMessage // has the memory of data
 }
 
 var _ wire.PayloadCopier = (*blocksReply)(nil)
 
 // Received implements wire.PayloadCopier.
-func (m *blocksReply) Received(b wire.Body) { m.body = b }
+func (m *blocksReply) Received(b wire.UndecodedMessage) { m.body = b }
 
 func (*blocksReply) Kind() wire.Kind { return kindBlocks }
 
@@ -214,9 +214,9 @@ func (m *blocksReply) SetPayload(p []byte) error {
 // pooledBlocksReply is a reply whose data is a spare buffer.
 type pooledBlocksReply struct{ blocksReply }
 
-var _ wire.PayloadLender = (*pooledBlocksReply)(nil)
+var _ wire.BufferReclaimingReply = (*pooledBlocksReply)(nil)
 
-// Sent implements wire.PayloadLender.
+// Sent implements wire.BufferReclaimingReply.
 func (m *pooledBlocksReply) Sent() { bufpool.Put(m.data) }
 
 // deleteRequest deletes at most spansMax spans.

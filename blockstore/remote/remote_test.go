@@ -47,8 +47,8 @@ func (l *loop) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Mess
 	return body.DecodeInto(reply)
 }
 
-func travel(m wire.Message) (wire.Body, error) {
-	body := wire.Body{Fields: m.Append(nil)}
+func travel(m wire.Message) (wire.UndecodedMessage, error) {
+	body := wire.UndecodedMessage{Fields: m.Append(nil)}
 	if b, ok := m.(wire.BulkMessage); ok {
 		body.Payload = bytes.Join(b.Payload(), nil)
 	}
@@ -204,7 +204,7 @@ func TestLyingPeer(t *testing.T) {
 		"none":            {},
 		"bytes missing":   {data: data[:512], sums: blockstore.Sums(data[:1024])},
 	} {
-		s := New(safe{func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+		s := New(safe{func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
 			return m, nil
 		}}, cluster.PeerID{2}, Options{})
 		if err := s.Get(ctx, blockstore.Span{Count: 2}, make([]byte, 1024)); err == nil {
@@ -243,7 +243,7 @@ func FuzzHandler(f *testing.F) {
 		if err := store.Put(context.Background(), b); err != nil {
 			t.Fatal(err)
 		}
-		body := wire.Body{Fields: fields, Payload: payload}
+		body := wire.UndecodedMessage{Fields: fields, Payload: payload}
 		k := wire.KindBlock + wire.Kind(kind)
 		_, _ = Handler(store)(context.Background(), cluster.PeerID{}, k, body)
 

@@ -34,7 +34,9 @@ func Handler(s blockstore.Store) peer.Handler {
 		start = func() uint64 { return runID + l.Losses() }
 	}
 
-	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+	return func(
+		ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+	) (wire.Message, error) {
 		switch kind {
 		case kindPut, kindPutSynced:
 			m := putRequest{withSync: kind == kindPutSynced}

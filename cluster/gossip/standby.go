@@ -192,7 +192,9 @@ func (g *Gossip) recordCheckIn(id cluster.PeerID, m *checkInMessage) {
 }
 
 // Serve is the transport's handler for KindCheckIn and KindLoss.
-func (g *Gossip) Serve(_ context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+func (g *Gossip) Serve(
+	_ context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+) (wire.Message, error) {
 	if kind == KindLoss {
 		var m deathNotice
 		err := body.DecodeInto(&m)

@@ -131,7 +131,7 @@ func writeReply(c net.Conn, reply JoinReply, err error) error {
 		m = &wire.ErrorReply{For: kindRequest, Err: err}
 	}
 
-	frame, _, err := wire.Encode(nil, h, m, wire.Limits(messageLimits).For(h.Type, h.Kind))
+	frame, _, err := wire.Encode(nil, h, m, wire.SizeLimitByKind(messageLimits).For(h.Type, h.Kind))
 	if err != nil {
 		return err
 	}

@@ -395,7 +395,8 @@ func (r raw) Append(b []byte) []byte { return append(b, r.b...) }
 func (r raw) Decode([]byte) error    { return nil }
 
 func frameOf(t *testing.T, typ wire.FrameType, k wire.Kind, b []byte) []byte {
-	frame, _, err := wire.Encode(nil, wire.Header{Type: typ, Kind: k}, raw{k, b}, wire.Limit{Fields: 1 << 20})
+	frame, _, err := wire.Encode(nil, wire.Header{Type: typ, Kind: k}, raw{k, b},
+		wire.MessageSizeLimit{Fields: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -206,12 +206,12 @@ func memberFields(f *wire.FieldCodec, m *cluster.Member) {
 }
 
 // messageLimits returns the limits of the exchange: a stranger may send one small request.
-func messageLimits(k wire.Kind) wire.Limit {
+func messageLimits(k wire.Kind) wire.MessageSizeLimit {
 	switch k {
 	case kindRequest:
-		return wire.Limit{Fields: 4096}
+		return wire.MessageSizeLimit{Fields: 4096}
 	case kindReply:
 		return wire.DefaultLimits(k)
 	}
-	return wire.Limit{}
+	return wire.MessageSizeLimit{}
 }

@@ -40,7 +40,7 @@ func NewBeaconService(
 		Key:      identity.BeaconKey(id.Secret),
 		Trackers: trackers,
 		Log:      service.log,
-		Networks: func() []discover.Network { return reachedFrom(own.Listen, discover.Interfaces()) },
+		Networks: func() []discover.LocalSubnet { return reachedFrom(own.Listen, discover.Interfaces()) },
 		Beacon:   func() discover.Beacon { return service.ownBeacon(own.Given, own.Addrs()) },
 		OnPeer:   func(h discover.NearbyPeer) { book.Roster.RecordSighting(h.Peer, h.At) },
 	})
@@ -70,7 +70,7 @@ func isLoopback(listen string) bool {
 }
 
 // reachedFrom returns the networks in which others reach a listener: all, or that of its address.
-func reachedFrom(listen string, all []discover.Network) []discover.Network {
+func reachedFrom(listen string, all []discover.LocalSubnet) []discover.LocalSubnet {
 	host, _, _ := net.SplitHostPort(listen)
 	ip, err := netip.ParseAddr(host)
 	if err != nil || ip.IsUnspecified() {
@@ -78,7 +78,7 @@ func reachedFrom(listen string, all []discover.Network) []discover.Network {
 	}
 	for _, n := range all {
 		if n.Addr == ip {
-			return []discover.Network{n}
+			return []discover.LocalSubnet{n}
 		}
 	}
 	return nil

@@ -30,7 +30,7 @@ func (m *sendChangesRequest) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold)
 
 // ServeSendChanges answers a request to send all changes.
 func (mb *Membership) ServeSendChanges(
-	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
 	var m sendChangesRequest

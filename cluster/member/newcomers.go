@@ -32,7 +32,7 @@ type NewcomerExchange struct {
 
 // Serve tells another peer who has joined since an index.
 func (e *NewcomerExchange) Serve(
-	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m roster.NewcomersRequest
 	if err := body.DecodeInto(&m); err != nil {

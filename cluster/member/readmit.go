@@ -50,7 +50,7 @@ type readmission struct {
 // ServeReadmit answers once the peer is out of the configuration. RunRound removes it, and then adds it as a
 // learner.
 func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
-	body wire.Body) (wire.Message,
+	body wire.UndecodedMessage) (wire.Message,
 	error) {
 	var req ReadmitRequest
 	if err := body.DecodeInto(&req); err != nil {

@@ -369,7 +369,7 @@ func (c *Core) forgetSilentLeader() {
 
 // Receive handles a notice of the kinds that start at KindRaft or KindLease. It returns fault.Invalid for a malformed
 // notice.
-func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, body wire.Body) error {
+func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) error {
 	c.now = now
 
 	// stepLibrary checks the library's messages itself, because the news of a later term must pass.

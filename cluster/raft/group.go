@@ -280,7 +280,7 @@ func (g *Group) lacksState() bool { return g.options.Machine.Applied() == 0 && g
 
 // handleMessage processes messages from other peers.
 func (g *Group) handleMessage(
-	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	switch kind {
 	case kindSnapOpen:

@@ -60,7 +60,7 @@ func (c *Core) updateHolder() {
 }
 
 // receiveLease handles a message about leases.
-func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Body) error {
+func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) error {
 	switch kind {
 	case lease.KindReport:
 		var m lease.HolderReport
@@ -189,7 +189,7 @@ func (c *Core) exchangeLeases() {
 }
 
 // renewalWait is how long a renewal waits for the renewals of other mounts. All peers renew at about the same moment
-// (clock.Ticker).
+// (clock.AlignedTicker).
 const renewalWait = 10 * time.Millisecond
 
 // startRenewalRound begins a round, in which a quorum confirms that this peer still leads. The leader grants the

@@ -43,7 +43,7 @@ func (c *Core) forwardMatch(m *pb.Message) {
 	}
 }
 
-func (c *Core) receiveMatch(from cluster.PeerID, body wire.Body) error {
+func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) error {
 	var m matchNotice
 	err := body.DecodeInto(&m)
 	if _, known := c.peerIDs[m.peer]; err == nil && known && from == c.leader && m.term == c.term {

@@ -229,7 +229,9 @@ func (m *snapshotChunk) SetPayload(p []byte) error {
 }
 
 // serveSnapshotOpen begins to send a snapshot.
-func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
+func (g *Group) serveSnapshotOpen(
+	ctx context.Context, from cluster.PeerID, body wire.UndecodedMessage,
+) (wire.Message, error) {
 	var req snapshotOpenRequest
 	if err := body.DecodeInto(&req); err != nil {
 		return nil, err
@@ -281,7 +283,7 @@ func (g *Group) serveSnapshotOpen(ctx context.Context, from cluster.PeerID, body
 }
 
 // serveChunk sends one chunk.
-func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.Body) (wire.Message, error) {
+func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.UndecodedMessage) (wire.Message, error) {
 	var req chunkRequest
 	if err := body.DecodeInto(&req); err != nil {
 		return nil, err

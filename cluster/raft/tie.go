@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// All peers tick at the same moments (clock.Ticker), so two voters often begin an election together. Each would grant
-// the other's pre-vote, both would become candidates, and nobody would lead for another timeout. So of two equal
+// All peers tick at the same moments (clock.AlignedTicker), so two voters often begin an election together. Each would
+// grant the other's pre-vote, both would become candidates, and nobody would lead for another timeout. So of two equal
 // pre-candidates, the one with the higher id does not answer the other, and wins.
 //
 // But it may be unable to win, if it reaches too few voters or has missed the commit of a change of voters. The library

@@ -66,7 +66,7 @@ type peerComparison struct {
 	receivedAt time.Time
 }
 
-var _ peer.Greeter = (*HistoryGuard)(nil)
+var _ peer.CompatibilityChecker = (*HistoryGuard)(nil)
 
 // openHistories returns the history guard of epochs, which greets each new connection.
 func openHistories(epochs *EpochManager) (*HistoryGuard, error) {
@@ -111,7 +111,7 @@ func clearDivergence(data *datadir.Dir) error {
 	return fault.WrapKind("data directory", fault.Permission, disk.RemoveSynced(data.PartPath(stopFile)))
 }
 
-// Greeting implements peer.Greeter.
+// Greeting implements peer.CompatibilityChecker.
 func (h *HistoryGuard) Greeting() []byte { return h.encodeGreeting(historyGreeting{}) }
 
 // encodeGreeting completes and encodes g. If the state cannot be read, it returns nothing, which the other side
@@ -128,7 +128,7 @@ func (h *HistoryGuard) encodeGreeting(g historyGreeting) []byte {
 	return wire.AppendFields(nil, g.fields)
 }
 
-// Greeted implements peer.Greeter.
+// Greeted implements peer.CompatibilityChecker.
 func (h *HistoryGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
 	comparison := peerComparison{receivedAt: time.Now()}
 	if err := wire.ReadKnownFields(b, comparison.fields); err != nil {

@@ -80,7 +80,9 @@ func (e *EpochManager) ownLogSummary() logSummary {
 }
 
 // ServeLogSummary describes this peer's log to a peer that looks for the best survivor.
-func (e *EpochManager) ServeLogSummary(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+func (e *EpochManager) ServeLogSummary(
+	context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage,
+) (wire.Message, error) {
 	summary := e.ownLogSummary()
 	return &summary, nil
 }

@@ -43,7 +43,9 @@ func (r RoleChecker) RequireWriter(from cluster.PeerID) error {
 
 // Guarded returns h for the peers for which check returns no error.
 func Guarded(check func(cluster.PeerID) error, h peer.Handler) peer.Handler {
-	return func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error) {
+	return func(
+		ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+	) (wire.Message, error) {
 		if err := check(from); err != nil {
 			return nil, err
 		}

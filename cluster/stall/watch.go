@@ -196,7 +196,9 @@ func peersToAsk(v cluster.View) []cluster.PeerID {
 }
 
 // Serve answers another peer's request to probe this peer's disks.
-func (m *DiskMonitor) Serve(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+func (m *DiskMonitor) Serve(
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message, error) {
 	if err := body.DecodeInto(&probeMessage{}); err != nil {
 		return nil, err
 	}

@@ -79,7 +79,8 @@ type peers struct {
 func (c *peers) Level() uint32 { return c.level }
 
 func (c *peers) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
-	answer, err := c.watches[to[0]].Serve(ctx, cluster.PeerID{}, req.Kind(), wire.Body{Fields: req.Append(nil)})
+	answer, err := c.watches[to[0]].Serve(ctx, cluster.PeerID{}, req.Kind(),
+		wire.UndecodedMessage{Fields: req.Append(nil)})
 	if err != nil {
 		return err
 	}

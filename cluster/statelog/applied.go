@@ -15,7 +15,7 @@ import (
 type AppliedIndex struct {
 	mu    sync.Mutex
 	index uint64
-	next  clock.Signal // signals that index has grown
+	next  clock.ChangeBroadcaster // signals that index has grown
 
 	Quorum func(context.Context) (uint64, error) // returns the newest committed index, confirmed by a quorum
 	advice func() string                         // returns the next step for the user without a quorum; "": unknown

@@ -13,7 +13,7 @@ import (
 type ReleaseTracker struct {
 	mu       sync.Mutex
 	released lease.IndexSet
-	next     clock.Signal // signals that more indexes are released
+	next     clock.ChangeBroadcaster // signals that more indexes are released
 }
 
 // Set replaces the set, and wakes the callers that wait.

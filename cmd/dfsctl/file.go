@@ -160,7 +160,7 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 				if isStream {
 					return writeStream(c, local, r)
 				}
-				opts := drafts.Options{Mode: e.Mode.Perm(), Size: e.Size, Replace: *force}
+				opts := drafts.AtomicWriteOptions{Mode: e.Mode.Perm(), Size: e.Size, Replace: *force}
 				return storeLocal(c.Context(), local, r, opts)
 			})
 			return err
@@ -200,7 +200,7 @@ func writeStream(c *cobra.Command, local string, src io.Reader) error {
 	return localError(local, err)
 }
 
-func storeLocal(ctx context.Context, local string, src io.Reader, opts drafts.Options) error {
+func storeLocal(ctx context.Context, local string, src io.Reader, opts drafts.AtomicWriteOptions) error {
 	dir, err := os.OpenRoot(filepath.Dir(local))
 	if err != nil {
 		return cli.Hint(fileError(filepath.Dir(local), err), "name a local directory that exists")

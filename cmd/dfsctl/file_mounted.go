@@ -44,7 +44,7 @@ func (m mountedFiles) PutFile(ctx context.Context, req admin.FileAsk, src io.Rea
 		if err != nil {
 			return err
 		}
-		opts := drafts.Options{Mode: req.Mode, Size: req.Size, Replace: req.Replace}
+		opts := drafts.AtomicWriteOptions{Mode: req.Mode, Size: req.Size, Replace: req.Replace}
 		_, err = drafts.Store(ctx, root, below, src, opts)
 		return err
 	})

@@ -131,7 +131,7 @@ func storeSample(ctx context.Context, client *admin.Client) error {
 		return err
 	}
 	defer root.Close()
-	_, err = drafts.Store(ctx, root, path.Base(peerconf.DevSample), text, drafts.Options{Mode: 0o644})
+	_, err = drafts.Store(ctx, root, path.Base(peerconf.DevSample), text, drafts.AtomicWriteOptions{Mode: 0o644})
 	return err
 }
 

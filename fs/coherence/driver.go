@@ -97,38 +97,40 @@ type Driver struct {
 	leasesLost atomic.Uint64 // number of leases lost; changed under mu
 	shortening atomic.Bool   // a round of shortenNames runs
 
-	mu              sync.Mutex
-	kernel          Kernel        // nil: there is no cache to invalidate
-	pruner          PruningKernel // the kernel, if it can have long names
-	canExpire       bool          // the kernel can expire all names without a lock
-	guard           Guard         // nil: the mount has no guard process
-	guarded         bool          // the guard was working when Run last checked
-	core            *Core
-	pushes          pushTable
-	oldPageSets     []*oldPageSet
-	idling          idleState
-	early           bool          // Options.Early is set, and Serve has not been called yet
-	newestLeaseEnd  time.Duration // end of the newest granted lease, even if it is still ignored; 0 none
-	leaseEnd        time.Duration // end of the lease under which the mount answers; 0 none
-	leaseHeld       bool          // the mount got a lease and has not noticed a loss; it may have run out
-	lostAt          time.Duration // Options.CutOffAfter counts from here; usually the end of the last lease
-	lastTick        time.Duration // last tick of Run; 0 never
-	changed         clock.Signal  // wakes waiting requests, which then check again
-	work            chan struct{} // one slot: wakes Run for notifies or a reset
-	due             []Notify      // notifies that Run must send
-	preparedID      uint64        // ID of the last prepared entry
-	mustDrop        bool          // the caches must be dropped
-	dropAt          time.Duration // earliest time to drop them
-	servedStale     bool          // a read was answered without a lease since the caches were last dropped
-	noStaleUntil    time.Duration // no answers without a lease before this time, because a lease is expected
-	skipWaitUntil   time.Duration // see SkipLeaseWait
-	dropNow         bool          // names and attributes must be dropped at once, before dropAt
-	validUntil      time.Duration // latest end of any validity given to the kernel under a guard
-	namesUntil      time.Duration // end of the validity of names that were cached under a guard, and cannot be expired
+	mu             sync.Mutex
+	kernel         Kernel        // nil: there is no cache to invalidate
+	pruner         PruningKernel // the kernel, if it can have long names
+	canExpire      bool          // the kernel can expire all names without a lock
+	guard          Guard         // nil: the mount has no guard process
+	guarded        bool          // the guard was working when Run last checked
+	core           *Core
+	pushes         pushTable
+	oldPageSets    []*oldPageSet
+	idling         idleState
+	early          bool                    // Options.Early is set, and Serve has not been called yet
+	newestLeaseEnd time.Duration           // end of the newest granted lease, even if it is still ignored; 0 none
+	leaseEnd       time.Duration           // end of the lease under which the mount answers; 0 none
+	leaseHeld      bool                    // the mount got a lease and has not noticed a loss; it may have run out
+	lostAt         time.Duration           // Options.CutOffAfter counts from here; usually the end of the last lease
+	lastTick       time.Duration           // last tick of Run; 0 never
+	changed        clock.ChangeBroadcaster // wakes waiting requests, which then check again
+	work           chan struct{}           // one slot: wakes Run for notifies or a reset
+	due            []Notify                // notifies that Run must send
+	preparedID     uint64                  // ID of the last prepared entry
+	mustDrop       bool                    // the caches must be dropped
+	dropAt         time.Duration           // earliest time to drop them
+	servedStale    bool                    // a read was answered without a lease since the caches were last dropped
+	noStaleUntil   time.Duration           // no answers without a lease before this time, because a lease is expected
+	skipWaitUntil  time.Duration           // see SkipLeaseWait
+	dropNow        bool                    // names and attributes must be dropped at once, before dropAt
+	validUntil     time.Duration           // latest end of any validity given to the kernel under a guard
+	// end of the validity of names that were cached under a guard, and cannot be expired
+	namesUntil      time.Duration
 	mustShorten     bool          // the attributes that were cached under a guard must be dropped
 	revokedLeaseEnd time.Duration // end of the last lease that nearly ran out, so that all names were expired
 	renewedLate     bool          // the guard was due before a renewal came; Run logs that
-	dropAgainAt     time.Duration // when to drop the caches once more, because of replies that were in flight; 0 never
+	// when to drop the caches once more, because of replies that were in flight; 0 never
+	dropAgainAt time.Duration
 }
 
 // NewDriver returns the driver of a mount whose replica is at index applied. Without a kernel it acknowledges every

@@ -228,7 +228,7 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 
 // pausableTicker is the ticker of Run. It stands still while the mount is idle.
 type pausableTicker struct {
-	*clock.Ticker
+	*clock.AlignedTicker
 	stopped bool
 }
 
@@ -236,7 +236,7 @@ func (t *pausableTicker) setPaused(ctx context.Context, on bool) {
 	if on {
 		t.Stop()
 	} else if t.stopped {
-		t.Ticker = clock.NewTicker(ctx, pollInterval)
+		t.AlignedTicker = clock.NewTicker(ctx, pollInterval)
 	}
 	t.stopped = on
 }

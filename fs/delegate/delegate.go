@@ -182,9 +182,9 @@ type Manager struct {
 	applied     uint64                          // the log has applied all ops up to this number
 	// the overlay is outdated until this op is applied; see noteQuotaChange
 	outdatedUntil uint64
-	oldest        time.Time          // time of the oldest op that is not applied yet
-	progress      clock.Signal       // sent when the field "applied" has grown
-	waiters       map[*opWaiter]bool // callers that wait for ops
+	oldest        time.Time               // time of the oldest op that is not applied yet
+	progress      clock.ChangeBroadcaster // sent when the field "applied" has grown
+	waiters       map[*opWaiter]bool      // callers that wait for ops
 	ends          endTracker
 	slots         commitSlots
 	tries         uint64 // number of ops that were tried here

@@ -56,11 +56,11 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 
 // endTracker tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
 type endTracker struct {
-	inFlight   map[meta.Ino]int // number of these ops, by inode
-	done       clock.Signal     // one of them has returned
-	background chan []meta.Ino  // capacity 1: the delegations that endInBackground will end
-	trashed    []meta.Ino       // for endTrashed; all were delegated when they were noted
-	anyTrashed chan struct{}    // capacity 1
+	inFlight   map[meta.Ino]int        // number of these ops, by inode
+	done       clock.ChangeBroadcaster // one of them has returned
+	background chan []meta.Ino         // capacity 1: the delegations that endInBackground will end
+	trashed    []meta.Ino              // for endTrashed; all were delegated when they were noted
+	anyTrashed chan struct{}           // capacity 1
 }
 
 // begin notes an op that ends delegations. end must follow.

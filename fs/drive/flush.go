@@ -172,7 +172,7 @@ func (f *ClusterFlusher) awaitSilence(ctx context.Context, p cluster.PeerID) {
 
 // Serve answers another peer's Flush.
 func (f *ClusterFlusher) Serve(
-	ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m message.FlushRequest
 	if err := body.DecodeInto(&m); err != nil {

@@ -86,7 +86,9 @@ func (r *Recaller) peerOfSession(session uint64) (peerID cluster.PeerID, err err
 }
 
 // ServeRecall answers another mount's recall.
-func (d *Mount) ServeRecall(ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+func (d *Mount) ServeRecall(
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message, error) {
 	var m message.RecallRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err

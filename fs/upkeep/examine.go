@@ -63,7 +63,7 @@ func (e *ExamineReply) read(r *wire.Reader) (err error) {
 
 // ServeExamine answers Examine.
 func (sm *StoreMaintainer) ServeExamine(
-	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
 	var request ExamineRequest

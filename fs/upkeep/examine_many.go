@@ -71,7 +71,7 @@ func (m *examineManyReply) Decode(b []byte) error {
 
 // ServeExamineMany answers ExamineManyAt.
 func (sm *StoreMaintainer) ServeExamineMany(
-	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m examineManyRequest
 	if err := body.DecodeInto(&m); err != nil {

@@ -51,7 +51,7 @@ func (m *gainReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields
 
 // ServeGain answers GainOn.
 func (sm *StoreMaintainer) ServeGain(
-	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m gainRequest
 	if err := body.DecodeInto(&m); err != nil {

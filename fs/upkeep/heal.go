@@ -37,7 +37,7 @@ func (m *suspectRequest) fields(f *wire.FieldCodec) { wire.Fixed(f, m.Extent[:])
 
 // ServeSuspect answers KindSuspect.
 func (sm *StoreMaintainer) ServeSuspect(
-	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m suspectRequest
 	if err := body.DecodeInto(&m); err != nil {

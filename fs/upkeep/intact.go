@@ -92,7 +92,7 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 
 // ServeStanding answers KindStanding.
 func (sm *StoreMaintainer) ServeStanding(
-	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	if err := body.DecodeInto(&standingMessage{}); err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, k meta.M
 
 // ServeAdopt answers KindAdopt.
 func (sm *StoreMaintainer) ServeAdopt(
-	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m adoptRequest
 	if err := body.DecodeInto(&m); err != nil {

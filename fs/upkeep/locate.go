@@ -53,7 +53,7 @@ func (m *locateReply) Decode(b []byte) error  { m.disks = slices.Clone(b); retur
 
 // ServeLocate answers DisksOf.
 func (sm *StoreMaintainer) ServeLocate(
-	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m locateRequest
 	if err := body.DecodeInto(&m); err != nil {

@@ -47,7 +47,7 @@ func (sm *StoreMaintainer) AskToPull(ctx context.Context, to cluster.PeerID, o p
 
 // ServePull answers KindPull.
 func (sm *StoreMaintainer) ServePull(
-	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body,
+	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m pullRequest
 	if err := body.DecodeInto(&m); err != nil {

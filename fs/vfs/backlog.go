@@ -27,7 +27,7 @@ type flushBacklog struct {
 	stored   int64                   // bytes that delayed flushes have stored so far
 	limit    int64
 	measured time.Time
-	shrunk   clock.Signal
+	shrunk   clock.ChangeBroadcaster
 }
 
 // backlogEntry is one delayed flush, from the close until the end of the flush.

@@ -43,11 +43,11 @@ type node struct {
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	stamp     locking.WriteStamp
 	counted   bufferUsage
-	progress  clock.Signal        // signalled when a flush ends, begins to wait, or gets the answer to its op
-	tickets   []journalTicket     // the file's journal records that are still needed, in order
-	lastRead  meta.Time           // when uncommitted bytes were last read
-	writers   int                 // handles open for writing
-	refills   *refill.FileTracker // nil without writers
+	progress  clock.ChangeBroadcaster // signalled when a flush ends, begins to wait, or gets the answer to its op
+	tickets   []journalTicket         // the file's journal records that are still needed, in order
+	lastRead  meta.Time               // when uncommitted bytes were last read
+	writers   int                     // handles open for writing
+	refills   *refill.FileTracker     // nil without writers
 	mapped    mappedPages
 	fragments map[int64]int
 	pushed    pushState

@@ -29,7 +29,7 @@ type EventRing struct {
 	events   []LoggedEvent
 	oldest   int    // position in events
 	lostUpTo uint64 // entries up to this index may have had events that are not here
-	added    clock.Signal
+	added    clock.ChangeBroadcaster
 }
 
 var _ state.Subscriber = (*EventRing)(nil)

@@ -59,8 +59,8 @@ type Machine struct {
 	daemon  atomic.Pointer[daemon] // the last one that has mounted the drive
 	sleeper atomic.Value           // the suspend.Sleeper of the last daemon
 
-	programs, loops clock.Freezer // frozen during a sleep
-	online          time.Time     // the end of the last waking
+	programs, loops clock.SuspendSimulator // frozen during a sleep
+	online          time.Time              // the end of the last waking
 
 	disks    *disktest.Driver
 	chance   *rand.Rand                    // for Luck

@@ -11,14 +11,14 @@ import (
 // Text is a string that may contain any bytes.
 type Text string
 
-// Words are strings that may contain any bytes.
-type Words []string
+// BinarySafeStrings are strings that may contain any bytes.
+type BinarySafeStrings []string
 
 var (
 	_ json.Marshaler   = Text("")
 	_ json.Unmarshaler = (*Text)(nil)
-	_ json.Marshaler   = Words(nil)
-	_ json.Unmarshaler = (*Words)(nil)
+	_ json.Marshaler   = BinarySafeStrings(nil)
+	_ json.Unmarshaler = (*BinarySafeStrings)(nil)
 )
 
 // MarshalJSON implements json.Marshaler.
@@ -115,27 +115,27 @@ func parseEscape(b []byte) int {
 }
 
 // MarshalJSON implements json.Marshaler.
-func (w Words) MarshalJSON() ([]byte, error) {
-	if w == nil {
+func (bss BinarySafeStrings) MarshalJSON() ([]byte, error) {
+	if bss == nil {
 		return []byte("null"), nil
 	}
-	texts := make([]Text, len(w))
-	for i, s := range w {
+	texts := make([]Text, len(bss))
+	for i, s := range bss {
 		texts[i] = Text(s)
 	}
 	return json.Marshal(texts)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (w *Words) UnmarshalJSON(b []byte) error {
+func (bss *BinarySafeStrings) UnmarshalJSON(b []byte) error {
 	var texts []Text
 	err := json.Unmarshal(b, &texts)
-	*w = nil
+	*bss = nil
 	if texts != nil {
-		*w = make(Words, len(texts))
+		*bss = make(BinarySafeStrings, len(texts))
 	}
 	for i, t := range texts {
-		(*w)[i] = string(t)
+		(*bss)[i] = string(t)
 	}
 	return err
 }

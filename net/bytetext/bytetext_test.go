@@ -11,14 +11,14 @@ func TestAnyBytesSurviveJSON(t *testing.T) {
 	for i := range all {
 		all[i] = byte(i)
 	}
-	words := Words{
+	words := BinarySafeStrings{
 		"", "café", "caf\xe9", "\xff\xfe", string(all), "a\\udce9\"b", "\U0001F600\xe9", "\xed\xb3\xa9", "\uFFFD",
 	}
 	b, err := json.Marshal(words)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var back Words
+	var back BinarySafeStrings
 	if err := json.Unmarshal(b, &back); err != nil || !slices.Equal(back, words) {
 		t.Errorf("%v\n%q\n%q", err, words, back)
 	}

@@ -4,27 +4,27 @@ package caps
 
 import "sync/atomic"
 
-// Limit is one such size.
-type Limit struct {
+// TestShrinkableLimit is one such size.
+type TestShrinkableLimit struct {
 	name          string
 	shipped, tiny int
 	reached       atomic.Bool
 }
 
 var (
-	declared []*Limit
+	declared []*TestShrinkableLimit
 	tiny     atomic.Bool
 )
 
 // New declares a limit. Call it only in the declaration of a package's variable.
-func New(name string, shipped, tiny int) *Limit {
-	c := &Limit{name: name, shipped: shipped, tiny: tiny}
+func New(name string, shipped, tiny int) *TestShrinkableLimit {
+	c := &TestShrinkableLimit{name: name, shipped: shipped, tiny: tiny}
 	declared = append(declared, c)
 	return c
 }
 
 // Max returns the size.
-func (l *Limit) Max() int {
+func (l *TestShrinkableLimit) Max() int {
 	if tiny.Load() {
 		return l.tiny
 	}
@@ -32,7 +32,7 @@ func (l *Limit) Max() int {
 }
 
 // Full reports whether n items leave no room for another one.
-func (l *Limit) Full(n int) bool {
+func (l *TestShrinkableLimit) Full(n int) bool {
 	full := n >= l.Max()
 	if full {
 		l.reached.Store(true)

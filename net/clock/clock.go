@@ -49,22 +49,22 @@ func IsClosed(c <-chan struct{}) bool {
 	}
 }
 
-// Signal wakes waiting goroutines when a value has changed. The lock that guards the value must guard the Signal too.
-// The zero value is ready.
-type Signal struct{ next chan struct{} }
+// ChangeBroadcaster wakes waiting goroutines when a value has changed. The lock that guards the value must guard the
+// ChangeBroadcaster too. The zero value is ready.
+type ChangeBroadcaster struct{ next chan struct{} }
 
 // C returns a channel that the next Send closes. Call it before you read the value, under the same lock.
-func (s *Signal) C() <-chan struct{} {
-	if s.next == nil {
-		s.next = make(chan struct{})
+func (b *ChangeBroadcaster) C() <-chan struct{} {
+	if b.next == nil {
+		b.next = make(chan struct{})
 	}
-	return s.next
+	return b.next
 }
 
 // Send wakes every goroutine that waits on a channel from C.
-func (s *Signal) Send() {
-	if s.next != nil {
-		close(s.next)
-		s.next = nil
+func (b *ChangeBroadcaster) Send() {
+	if b.next != nil {
+		close(b.next)
+		b.next = nil
 	}
 }

@@ -26,7 +26,7 @@ func TestSleep(t *testing.T) {
 }
 
 func TestSignalWakesAllWaiters(t *testing.T) {
-	var s Signal
+	var s ChangeBroadcaster
 	s.Send() // without a waiter
 	a, b := s.C(), s.C()
 	select {
@@ -100,7 +100,7 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 
 func TestStandbySlowsTickers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var s Standby
+		var s StandbyTickerSlower
 		tick := NewTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
 		defer tick.Stop()
 		s.Set(true)

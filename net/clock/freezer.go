@@ -5,41 +5,41 @@ import (
 	"sync/atomic"
 )
 
-// Freezer suspends one of several machines that share a process and a fake clock. While it is frozen, no Ticker of its
-// contexts ticks, and no Sleep returns. The zero value and nil are not frozen.
-type Freezer struct{ thawed atomic.Pointer[chan struct{}] }
+// SuspendSimulator suspends one of several machines that share a process and a fake clock. While it is frozen, no
+// AlignedTicker of its contexts ticks, and no Sleep returns. The zero value and nil are not frozen.
+type SuspendSimulator struct{ thawed atomic.Pointer[chan struct{}] }
 
-type freezerKey struct{}
+type suspendSimContextKey struct{}
 
-// Context returns a context whose tickers and sleeps obey f.
-func (f *Freezer) Context(parent context.Context) context.Context {
-	return context.WithValue(parent, freezerKey{}, f)
+// Context returns a context whose tickers and sleeps obey s.
+func (s *SuspendSimulator) Context(parent context.Context) context.Context {
+	return context.WithValue(parent, suspendSimContextKey{}, s)
 }
 
-func freezerOf(ctx context.Context) *Freezer {
-	f, _ := ctx.Value(freezerKey{}).(*Freezer)
+func freezerOf(ctx context.Context) *SuspendSimulator {
+	f, _ := ctx.Value(suspendSimContextKey{}).(*SuspendSimulator)
 	return f
 }
 
 // Freeze begins a suspension, unless there is one.
-func (f *Freezer) Freeze() { f.thawed.CompareAndSwap(nil, new(make(chan struct{}))) }
+func (s *SuspendSimulator) Freeze() { s.thawed.CompareAndSwap(nil, new(make(chan struct{}))) }
 
 // Thaw ends the suspension, if there is one.
-func (f *Freezer) Thaw() {
-	if thawed := f.thawed.Swap(nil); thawed != nil {
+func (s *SuspendSimulator) Thaw() {
+	if thawed := s.thawed.Swap(nil); thawed != nil {
 		close(*thawed)
 	}
 }
 
 // Frozen reports whether Wait would wait.
-func (f *Freezer) Frozen() bool { return f != nil && f.thawed.Load() != nil }
+func (s *SuspendSimulator) Frozen() bool { return s != nil && s.thawed.Load() != nil }
 
 // Wait waits for the end of the suspension, if there is one.
-func (f *Freezer) Wait() {
-	if f == nil {
+func (s *SuspendSimulator) Wait() {
+	if s == nil {
 		return
 	}
-	if thawed := f.thawed.Load(); thawed != nil {
+	if thawed := s.thawed.Load(); thawed != nil {
 		<-*thawed
 	}
 }

@@ -15,7 +15,7 @@ func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
 	}
 	for name, wait := range waits {
 		clocktest.Run(t, func(t *testing.T) {
-			var f Freezer
+			var f SuspendSimulator
 			began := time.Now()
 			own := f.Context(t.Context())
 			endsAt := func(ctx context.Context, want time.Duration) {

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Ticker is a time.Ticker whose ticks are at multiples of its period. So the loops of a daemon wake at the same
+// AlignedTicker is a time.Ticker whose ticks are at multiples of its period. So the loops of a daemon wake at the same
 // moments, and what they send at one moment shares packets. An idle processor wakes much less often than with a phase
 // for each loop.
-type Ticker struct {
+type AlignedTicker struct {
 	C       <-chan time.Time
 	ticks   chan time.Time
-	freezer *Freezer // may be nil
-	standby *Standby // may be nil
+	freezer *SuspendSimulator    // may be nil
+	standby *StandbyTickerSlower // may be nil
 
 	mu     sync.Mutex
 	period time.Duration
@@ -24,9 +24,9 @@ type Ticker struct {
 }
 
 // NewTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys the
-// Freezer and the Standby of ctx.
-func NewTicker(ctx context.Context, period time.Duration) *Ticker {
-	t := &Ticker{ticks: make(chan time.Time, 1), period: period, freezer: freezerOf(ctx), last: time.Now()}
+// SuspendSimulator and the StandbyTickerSlower of ctx.
+func NewTicker(ctx context.Context, period time.Duration) *AlignedTicker {
+	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, freezer: freezerOf(ctx), last: time.Now()}
 	t.C = t.ticks
 	t.standby = standbyOf(ctx)
 	if t.standby != nil {
@@ -38,7 +38,7 @@ func NewTicker(ctx context.Context, period time.Duration) *Ticker {
 	return t
 }
 
-// Ticks is a loop that runs at each tick of a Ticker, until ctx ends.
+// Ticks is a loop that runs at each tick of an AlignedTicker, until ctx ends.
 func Ticks(ctx context.Context, period time.Duration) func(yield func() bool) {
 	return func(yield func() bool) {
 		t := NewTicker(ctx, period)
@@ -53,7 +53,7 @@ func Ticks(ctx context.Context, period time.Duration) func(yield func() bool) {
 
 // SetIdle(true) makes the ticker skip every second tick (those at odd multiples of its period), so that an idle loop
 // wakes less often. SetIdle(false) ends that.
-func (t *Ticker) SetIdle(idle bool) {
+func (t *AlignedTicker) SetIdle(idle bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if idle == t.idle {
@@ -65,7 +65,7 @@ func (t *Ticker) SetIdle(idle bool) {
 
 // SetPeriod changes the period, and ends SetIdle(true). The next tick counts from the last one, so frequent changes
 // cannot put it off for ever.
-func (t *Ticker) SetPeriod(period time.Duration) {
+func (t *AlignedTicker) SetPeriod(period time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.period = period
@@ -74,7 +74,7 @@ func (t *Ticker) SetPeriod(period time.Duration) {
 }
 
 // Slowed reports whether a standby may have delayed a tick since the last call.
-func (t *Ticker) Slowed() bool {
+func (t *AlignedTicker) Slowed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	slowed := t.slowed
@@ -82,7 +82,7 @@ func (t *Ticker) Slowed() bool {
 	return slowed
 }
 
-func (t *Ticker) rearmLocked() {
+func (t *AlignedTicker) rearmLocked() {
 	if t.timer != nil && t.timer.Stop() { // otherwise tick is about to set the timer
 		t.timer.Reset(t.untilNextTickLocked())
 	}
@@ -91,7 +91,7 @@ func (t *Ticker) rearmLocked() {
 // untilNextTickLocked returns the time until the next multiple of the period that is at least a quarter of the period
 // after the last tick. A wall clock that is slowed down may show a moment before the last multiple, which must not tick
 // twice.
-func (t *Ticker) untilNextTickLocked() time.Duration {
+func (t *AlignedTicker) untilNextTickLocked() time.Duration {
 	period := t.period
 	minGap := t.period / 4
 	if t.idle {
@@ -104,7 +104,7 @@ func (t *Ticker) untilNextTickLocked() time.Duration {
 	return period + minGap - time.Duration((t.last.UnixNano()+int64(minGap))%int64(period)) - time.Since(t.last)
 }
 
-func (t *Ticker) tick() {
+func (t *AlignedTicker) tick() {
 	t.freezer.Wait()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +122,7 @@ func (t *Ticker) tick() {
 }
 
 // Stop ends the ticks.
-func (t *Ticker) Stop() {
+func (t *AlignedTicker) Stop() {
 	if t.standby != nil {
 		t.standby.tickers.Delete(t)
 	}

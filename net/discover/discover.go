@@ -37,14 +37,14 @@ var (
 
 // Options configure a Service. The zero value listens on the default port and sends nothing.
 type Options struct {
-	Beacon   func() Beacon    // returns this peer's beacon; nil: send none
-	Key      []byte           // the cluster's key for beacons; none: no beacon is proven
-	Port     uint16           // default Port
-	Trackers []string         // HOST or HOST:PORT of peers in other networks
-	Every    time.Duration    // between two beacons; default 5 s
-	OnPeer   func(NearbyPeer) // called for each proven beacon of another peer; must be quick
-	Networks func() []Network // networks to send to; default Interfaces
-	Log      *slog.Logger     // default: discard
+	Beacon   func() Beacon        // returns this peer's beacon; nil: send none
+	Key      []byte               // the cluster's key for beacons; none: no beacon is proven
+	Port     uint16               // default Port
+	Trackers []string             // HOST or HOST:PORT of peers in other networks
+	Every    time.Duration        // between two beacons; default 5 s
+	OnPeer   func(NearbyPeer)     // called for each proven beacon of another peer; must be quick
+	Networks func() []LocalSubnet // networks to send to; default Interfaces
+	Log      *slog.Logger         // default: discard
 }
 
 // PacketCounts counts packets since the start, for the doctor. Beacons that are sent while not even the own ones arrive
@@ -61,7 +61,7 @@ type PacketCounts struct {
 type Service struct {
 	opts    Options
 	table   peerTable
-	tracker tracker
+	tracker crossNetworkBeaconRelay
 
 	sent, failed, received, own, dropped atomic.Uint64
 }
@@ -150,7 +150,7 @@ func (s *Service) encodeBeacon(kind byte) []byte {
 }
 
 // send sends one beacon to each network.
-func (s *Service) send(ctx context.Context, networks []Network, conn6 *net.UDPConn) {
+func (s *Service) send(ctx context.Context, networks []LocalSubnet, conn6 *net.UDPConn) {
 	packet := s.encodeBeacon(kindBroadcast)
 	for _, n := range networks {
 		if n.Zone != "" {

@@ -154,8 +154,8 @@ func TestPeersOfOneMachineHearEachOther(t *testing.T) {
 	for i := range byte(3) {
 		d := New(Options{
 			Beacon: func() Beacon { return peer(i + 1) }, Key: key, Port: port, Every: 50 * time.Millisecond,
-			Networks: func() []Network {
-				return []Network{{Addr: netip.MustParseAddr("127.0.0.1"),
+			Networks: func() []LocalSubnet {
+				return []LocalSubnet{{Addr: netip.MustParseAddr("127.0.0.1"),
 					Broadcast: netip.MustParseAddr("127.255.255.255")}}
 			},
 			OnPeer: func(h NearbyPeer) {

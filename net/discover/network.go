@@ -8,8 +8,9 @@ import (
 	"syscall"
 )
 
-// Network is a network that this machine belongs to: an IPv4 network, or with Zone the link of an interface with IPv6.
-type Network struct {
+// LocalSubnet is a network that this machine belongs to: an IPv4 network, or with Zone the link of an interface with
+// IPv6.
+type LocalSubnet struct {
 	Addr      netip.Addr // this machine's address in it
 	Broadcast netip.Addr // its last address; not valid if it has no broadcast
 	Zone      string     // the interface's name
@@ -18,13 +19,13 @@ type Network struct {
 
 // Interfaces returns the networks of all interfaces that are up, without loopback. Peers of one machine hear each other
 // on any of them.
-func Interfaces() []Network {
+func Interfaces() []LocalSubnet {
 	interfaces, err := net.Interfaces()
 	if err != nil {
 		return nil
 	}
 
-	var networks []Network
+	var networks []LocalSubnet
 	for _, i := range interfaces {
 		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 {
 			continue
@@ -39,7 +40,7 @@ func Interfaces() []Network {
 			if n, ok := networkOf(ipnet); ok {
 				networks = append(networks, n)
 			} else if ipnet.IP.IsLinkLocalUnicast() && ipnet.IP.To4() == nil && i.Flags&net.FlagMulticast != 0 {
-				networks = append(networks, Network{Zone: i.Name, index: i.Index})
+				networks = append(networks, LocalSubnet{Zone: i.Name, index: i.Index})
 			}
 		}
 	}
@@ -48,13 +49,13 @@ func Interfaces() []Network {
 
 // networkOf returns the network of an interface's address, or false if that is not IPv4. It uses the network's own
 // broadcast address, because the limited broadcast 255.255.255.255 needs a default route.
-func networkOf(n *net.IPNet) (Network, bool) {
+func networkOf(n *net.IPNet) (LocalSubnet, bool) {
 	addr, ok := netip.AddrFromSlice(n.IP)
 	if addr = addr.Unmap(); !ok || !addr.Is4() {
-		return Network{}, false
+		return LocalSubnet{}, false
 	}
 
-	network := Network{Addr: addr}
+	network := LocalSubnet{Addr: addr}
 	ones, bits := n.Mask.Size()
 	if bits != 32 || ones > 30 { // a network of one or two addresses has no broadcast
 		return network, true
@@ -78,7 +79,7 @@ func listen(ctx context.Context, network string, port uint16) (*net.UDPConn, err
 }
 
 // joinNetwork subscribes to the group in a network. Errors are ignored: broadcast still works. conn6 may be nil.
-func joinNetwork(conn, conn6 *net.UDPConn, n Network) {
+func joinNetwork(conn, conn6 *net.UDPConn, n LocalSubnet) {
 	if n.Zone == "" {
 		withSocket(conn, func(fd uintptr) { joinGroup(fd, group.As4(), n.Addr.As4()) })
 	} else if conn6 != nil {

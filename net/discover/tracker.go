@@ -9,15 +9,16 @@ import (
 	"dfs/net/cluster"
 )
 
-// tracker passes beacons on to members in other networks, which have registered here. Every peer does that. Its loss
-// disturbs nobody: members keep the addresses that they have heard, and they can register with several trackers.
-type tracker struct {
+// crossNetworkBeaconRelay passes beacons on to members in other networks, which have registered here. Every peer does
+// that. Its loss disturbs nobody: members keep the addresses that they have heard, and they can register with several
+// trackers.
+type crossNetworkBeaconRelay struct {
 	mu      sync.Mutex
-	members map[cluster.PeerID]registration
+	members map[cluster.PeerID]relaySubscriber
 	next    int // where the next answer to a registration begins
 }
 
-type registration struct {
+type relaySubscriber struct {
 	from netip.AddrPort
 	when time.Time
 }
@@ -33,23 +34,23 @@ type outgoingBeacon struct {
 
 // handleBeacon returns what to send after a proven beacon of sender arrived from a socket. moved says that its peer is
 // new or has other addresses, and known are all members that were heard lately, this one included.
-func (t *tracker) handleBeacon(
+func (c *crossNetworkBeaconRelay) handleBeacon(
 	sender NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer,
 ) (out []outgoingBeacon) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.members == nil {
-		t.members = map[cluster.PeerID]registration{}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.members == nil {
+		c.members = map[cluster.PeerID]relaySubscriber{}
 	}
 
-	for id, r := range t.members {
+	for id, r := range c.members {
 		if sender.When.Sub(r.when) > forgetAfter {
-			delete(t.members, id)
+			delete(c.members, id)
 		}
 	}
 
 	if moved {
-		for id, r := range t.members {
+		for id, r := range c.members {
 			if id != sender.Peer {
 				out = append(out, outgoingBeacon{r.from, relayedBeacon(sender)})
 			}
@@ -60,17 +61,17 @@ func (t *tracker) handleBeacon(
 		return out
 	}
 	count := beaconsPerAnswer
-	if _, old := t.members[sender.Peer]; !old || moved {
+	if _, old := c.members[sender.Peer]; !old || moved {
 		count = len(known)
 	}
-	t.members[sender.Peer] = registration{from, sender.When}
+	c.members[sender.Peer] = relaySubscriber{from, sender.When}
 
 	for i := range min(count, len(known)) {
-		if k := known[(t.next+i)%len(known)]; k.Peer != sender.Peer && k.Proven {
+		if k := known[(c.next+i)%len(known)]; k.Peer != sender.Peer && k.Proven {
 			out = append(out, outgoingBeacon{from, relayedBeacon(k)})
 		}
 	}
-	t.next += count
+	c.next += count
 	return out
 }
 

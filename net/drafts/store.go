@@ -18,8 +18,8 @@ var (
 	ErrOwner      = errors.New("this user cannot give a new file the same owner and group")
 )
 
-// Options are the options of Store.
-type Options struct {
+// AtomicWriteOptions are the options of Store.
+type AtomicWriteOptions struct {
 	Mode    fs.FileMode // of a file that replaces none; a default ACL limits it
 	Size    int64       // the expected bytes; 0: unknown
 	Replace bool        // without it, the error for a name that is taken is fs.ErrExist
@@ -32,7 +32,9 @@ type Options struct {
 // Store writes src to a file in an existing directory, and returns its size when bytes and name are synced. The name
 // never shows a part of the bytes. A replaced file passes on its owner, mode and ACL. If ctx ends before the bytes
 // are synced, the name stays as it was.
-func Store(ctx context.Context, root *os.Root, name string, src io.Reader, opts Options) (size int64, err error) {
+func Store(
+	ctx context.Context, root *os.Root, name string, src io.Reader, opts AtomicWriteOptions,
+) (size int64, err error) {
 	dir, err := root.Open(filepath.Dir(name))
 	if err != nil {
 		return 0, err
@@ -80,7 +82,7 @@ type draftFile struct {
 	root *os.Root
 	dir  *os.File
 	name string // the final one
-	opts Options
+	opts AtomicWriteOptions
 
 	file   *os.File
 	staged string // its present name, or ""

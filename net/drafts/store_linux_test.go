@@ -43,7 +43,7 @@ func wantOnly(t *testing.T, root *os.Root, text string) {
 func TestFailedSourceLeavesTheOldFile(t *testing.T) {
 	root := withOldFile(t)
 	src := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF))
-	if _, err := Store(t.Context(), root, "f", src, Options{Replace: true}); err != io.ErrUnexpectedEOF {
+	if _, err := Store(t.Context(), root, "f", src, AtomicWriteOptions{Replace: true}); err != io.ErrUnexpectedEOF {
 		t.Errorf("got %v", err)
 	}
 	wantOnly(t, root, "old")
@@ -58,11 +58,12 @@ func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Setfsuid(0)
-	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), Options{Replace: true}); err != ErrOwner {
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"),
+		AtomicWriteOptions{Replace: true}); err != ErrOwner {
 		t.Errorf("got %v", err)
 	}
 	wantOnly(t, root, "old")
-	lax := Options{Replace: true, BestEffort: true}
+	lax := AtomicWriteOptions{Replace: true, BestEffort: true}
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), lax); err != nil {
 		t.Error(err)
 	}
@@ -77,7 +78,7 @@ func TestAnInterruptedStoreGivesNoName(t *testing.T) {
 	defer root.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = Store(ctx, root, "f", strings.NewReader("half"), Options{})
+	_, err = Store(ctx, root, "f", strings.NewReader("half"), AtomicWriteOptions{})
 	names, _ := os.ReadDir(root.Name())
 	if err != context.Canceled || len(names) > 0 {
 		t.Errorf("the error is %v, and the directory has %v", err, names)
@@ -101,7 +102,7 @@ func TestReplacedLinkPassesOnNoRights(t *testing.T) {
 		if err := errors.Join(root.Rename("f", "target"), root.Symlink(target, "f")); err != nil {
 			t.Fatal(err)
 		}
-		opts := Options{Mode: 0o600, Replace: true, BestEffort: true}
+		opts := AtomicWriteOptions{Mode: 0o600, Replace: true, BestEffort: true}
 		if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), opts); err != nil {
 			t.Fatal(target, err)
 		}
@@ -118,7 +119,7 @@ func TestUnreadableFileIsReplaced(t *testing.T) {
 	defer runtime.UnlockOSThread()
 	_ = unix.Setfsuid(65534) // only root needs it
 	defer unix.Setfsuid(os.Geteuid())
-	opts := Options{Mode: 0o644, Replace: true, BestEffort: true}
+	opts := AtomicWriteOptions{Mode: 0o644, Replace: true, BestEffort: true}
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), opts); err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +140,7 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 	if err := errors.Join(err, root.Remove("f")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), Options{Mode: 0o666}); err != nil {
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), AtomicWriteOptions{Mode: 0o666}); err != nil {
 		t.Fatal(err)
 	}
 	wantMode(t, root, 0o640)
@@ -167,7 +168,8 @@ func TestStoreOnAKernelWithoutUnnamedFiles(t *testing.T) {
 		testenv.Lacks(t, testenv.Sandbox, errno)
 	}
 
-	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), Options{Replace: true}); err != nil {
+	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"),
+		AtomicWriteOptions{Replace: true}); err != nil {
 		t.Fatal(err)
 	}
 	wantOnly(t, root, "new")

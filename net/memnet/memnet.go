@@ -22,7 +22,7 @@ import (
 type Network struct {
 	mu     sync.Mutex
 	hosts  []*Host
-	routes clock.Signal // a host was moved, or a stream has ended
+	routes clock.ChangeBroadcaster // a host was moved, or a stream has ended
 }
 
 // Link connects a host to the switch.
@@ -160,7 +160,7 @@ func (n *Network) withoutLock(wait func()) {
 }
 
 // await waits for a signal, at most until a deadline that is not zero.
-func (n *Network) await(s *clock.Signal, deadline time.Time) {
+func (n *Network) await(s *clock.ChangeBroadcaster, deadline time.Time) {
 	changed := s.C()
 	var expired <-chan time.Time
 	if !deadline.IsZero() {

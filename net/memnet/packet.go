@@ -25,7 +25,7 @@ type packetConn struct {
 	waiting      []packet
 	readDeadline time.Time
 	closed       bool
-	changed      clock.Signal
+	changed      clock.ChangeBroadcaster
 }
 
 // ListenPacket receives packets at an address of this host.

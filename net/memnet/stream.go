@@ -22,7 +22,7 @@ type listener struct {
 	addr    netip.AddrPort
 	waiting []*conn
 	closed  bool
-	changed clock.Signal
+	changed clock.ChangeBroadcaster
 }
 
 // Listen accepts connections at an address of this host.
@@ -94,7 +94,7 @@ type oneWayStream struct {
 	err        error  // the stream has ended; the reader gets this after the bytes that have arrived
 	delivering bool   // deliver runs
 
-	readable, writable clock.Signal
+	readable, writable clock.ChangeBroadcaster
 }
 
 func (s *oneWayStream) end(err error) {

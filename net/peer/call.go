@@ -60,46 +60,48 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 }
 
 // roundTrip sends a request on one of the connections and waits for the answer.
-func (l *link) roundTrip(ctx context.Context, req wire.Message, deadline time.Time) (result callResult) {
+func (p *outboundConnPool) roundTrip(ctx context.Context, req wire.Message, deadline time.Time) (result callResult) {
 	bulk := isBulk(req)
 	began := time.Now()
-	l.used.Store(true)
-	l.activeCalls.Add(1)
-	defer l.activeCalls.Add(-1)
+	p.used.Store(true)
+	p.activeCalls.Add(1)
+	defer p.activeCalls.Add(-1)
 
 	payload := payloadBytes(req)
-	l.payloadBytes.Add(payload)
-	defer l.payloadBytes.Add(-payload)
-	if w, ok := req.(DependentRequest); ok {
-		l.requestBytes.Add(w.AwaitedBytes())
-		defer l.requestBytes.Add(-w.AwaitedBytes())
+	p.payloadBytes.Add(payload)
+	defer p.payloadBytes.Add(-payload)
+	if w, ok := req.(UploadAwaitingRequest); ok {
+		p.requestBytes.Add(w.AwaitedBytes())
+		defer p.requestBytes.Add(-w.AwaitedBytes())
 	}
 
 	// A retired connection refuses a call before it is sent, so the call can safely go to its successor.
 	for again := true; again; again = result.err == errConnRetired {
-		result = l.roundTripOnce(ctx, req, bulk, deadline)
+		result = p.roundTripOnce(ctx, req, bulk, deadline)
 	}
 	if bulk {
-		l.control.net.counters.forPeer(l.control.peer).recordRequest(time.Since(began), result.err)
+		p.control.net.counters.forPeer(p.control.peer).recordRequest(time.Since(began), result.err)
 	}
 	return result
 }
 
-func (l *link) roundTripOnce(ctx context.Context, req wire.Message, bulk bool, deadline time.Time) callResult {
+func (p *outboundConnPool) roundTripOnce(
+	ctx context.Context, req wire.Message, bulk bool, deadline time.Time,
+) callResult {
 	if bulk {
-		if c := l.expressConnFor(ctx, req); c != nil {
+		if c := p.expressConnFor(ctx, req); c != nil {
 			return c.roundTrip(ctx, req, deadline)
 		}
-		if c := l.liveConnFor(req); c != nil {
+		if c := p.liveConnFor(req); c != nil {
 			return c.roundTrip(ctx, req, deadline)
 		}
 	}
-	c, err := l.pickSlot(bulk).get(ctx)
+	c, err := p.pickSlot(bulk).get(ctx)
 	if err != nil {
 		return callResult{err: err}
 	}
 	if bulk { // large requests may have waited for the same dial
-		c = cmp.Or(l.expressConnFor(ctx, req), c)
+		c = cmp.Or(p.expressConnFor(ctx, req), c)
 	}
 	return c.roundTrip(ctx, req, deadline)
 }

@@ -24,16 +24,16 @@ const (
 type conn struct {
 	net     *Net
 	tls     *tls.Conn
-	wire    *monitoredConn
+	wire    *activityTrackingConn
 	peer    cluster.PeerID
 	bulk    bool
 	dialled bool
 	number  uint64
 	kind    ConnKind
-	relay   cluster.PeerID // the relay, if this side dialled
-	link    *link          // if this side dialled
+	relay   cluster.PeerID    // the relay, if this side dialled
+	link    *outboundConnPool // if this side dialled
 
-	approved atomic.Bool // by the Greeter
+	approved atomic.Bool // by the CompatibilityChecker
 
 	ctx     context.Context // ends with the connection; its cause is the reason
 	end     context.CancelCauseFunc
@@ -65,7 +65,7 @@ type conn struct {
 	lastPingRTT  atomic.Int64 // how long the last answer to a ping took
 	delay        atomic.Int64 // Net.Delay of the peer at the last tick
 
-	flow flowSample // used only by watchConns
+	flow receiveProgressSample // used only by watchConns
 
 	mu          sync.Mutex
 	lastID      uint64
@@ -85,19 +85,19 @@ type call struct {
 // callResult is the result of a call.
 type callResult struct {
 	kind wire.Kind
-	body wire.Body
+	body wire.UndecodedMessage
 	err  error
 }
 
 // receivedNotice is a received notice.
 type receivedNotice struct {
 	kind wire.Kind
-	body wire.Body
+	body wire.UndecodedMessage
 }
 
 func (n receivedNotice) bytes() int64 { return int64(len(n.body.Fields) + len(n.body.Payload)) }
 
-func newConn(n *Net, secure *tls.Conn, monitored *monitoredConn, peer cluster.PeerID, bulk, dialled bool) *conn {
+func newConn(n *Net, secure *tls.Conn, monitored *activityTrackingConn, peer cluster.PeerID, bulk, dialled bool) *conn {
 	c := &conn{
 		net: n, tls: secure, wire: monitored, peer: peer, bulk: bulk, dialled: dialled,
 		out: make(chan *outgoingFrame, outFrames), outRoom: semaphore.NewWeighted(outBytes),

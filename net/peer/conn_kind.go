@@ -67,16 +67,16 @@ func (c *connKindCache) lastKind(id cluster.PeerID) ConnKind {
 	return c.last[id]
 }
 
-// openedConn is a connection after the client's handshake.
-type openedConn struct {
+// establishedClientConn is a connection after the client's handshake.
+type establishedClientConn struct {
 	tls   *tls.Conn
-	wire  *monitoredConn
+	wire  *activityTrackingConn
 	kind  ConnKind
 	relay cluster.PeerID // the relay
 }
 
 // raw returns the TCP connection.
-func (c openedConn) raw() net.Conn { return c.wire.Conn }
+func (c establishedClientConn) raw() net.Conn { return c.wire.Conn }
 
 // dialAttempt is one attempt to open a connection to a peer by every way.
 type dialAttempt struct {
@@ -95,12 +95,14 @@ type dialAttempt struct {
 
 // dialResult is the end of one way.
 type dialResult struct {
-	openedConn
+	establishedClientConn
 	err error
 }
 
 // openConn opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
-func (n *Net) openConn(ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind) (openedConn, error) {
+func (n *Net) openConn(
+	ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind,
+) (establishedClientConn, error) {
 	attempt := &dialAttempt{net: n, to: to, best: best, worst: worst, accepted: make(chan struct{}, 1),
 		results: make(chan dialResult)}
 	attempt.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.opts.Epoch), to))
@@ -114,7 +116,7 @@ func (n *Net) openConn(ctx context.Context, to cluster.PeerID, proto string, bes
 	return opened, err
 }
 
-func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
+func (a *dialAttempt) run(ctx context.Context) (establishedClientConn, error) {
 	last := a.net.lastKinds.lastKind(a.to)
 	wasIndirect := last > Direct
 	dialBackWait := dialBackDelay
@@ -141,7 +143,7 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 			if a.errs[Direct] == nil {
 				a.errs[Direct] = fault.WrapKind("no answer", fault.Timeout, ctx.Err())
 			}
-			return openedConn{}, a.bestError()
+			return establishedClientConn{}, a.bestError()
 		case <-a.accepted:
 			if !wasIndirect { // one of the two machines is busy: the other ways would not be faster
 				dialBackTimer.Reset(answerTimeout)
@@ -158,12 +160,12 @@ func (a *dialAttempt) run(ctx context.Context) (openedConn, error) {
 			a.start(ctx, Relayed)
 		case result := <-a.results:
 			if result.err == nil {
-				return result.openedConn, nil
+				return result.establishedClientConn, nil
 			}
 			a.running[result.kind] = false
 			a.errs[result.kind] = result.err
 			if !a.startNext(ctx) && a.best != Relayed { // with only this way, a relay is known to exist: search again
-				return openedConn{}, a.bestError()
+				return establishedClientConn{}, a.bestError()
 			}
 			if result.kind == Relayed {
 				relayTimer.Reset(relayRetryDelay)
@@ -206,7 +208,7 @@ func (a *dialAttempt) start(ctx context.Context, kind ConnKind) {
 	})
 }
 
-func (a *dialAttempt) dialBy(ctx context.Context, kind ConnKind) (opened openedConn, err error) {
+func (a *dialAttempt) dialBy(ctx context.Context, kind ConnKind) (opened establishedClientConn, err error) {
 	var raw net.Conn
 	switch kind {
 	case Direct:
@@ -249,7 +251,7 @@ func firstHandshakeOnly(c *tls.Config) *tls.Config {
 // clientHandshake does the client's handshake. It closes raw after an error.
 func (n *Net) clientHandshake(
 	ctx context.Context, raw net.Conn, config *tls.Config,
-) (*tls.Conn, *monitoredConn, error) {
+) (*tls.Conn, *activityTrackingConn, error) {
 	monitored := n.newMonitoredConn(raw)
 	secure := tls.Client(monitored, config)
 	if err := secure.HandshakeContext(ctx); err != nil {

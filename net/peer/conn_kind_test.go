@@ -64,7 +64,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 	froms := make(chan cluster.PeerID, 10)
 	for _, n := range all {
 		n.Serve(wire.KindAdmin, wire.KindBlock+100, func(_ context.Context, from cluster.PeerID, _ wire.Kind,
-			_ wire.Body) (wire.Message, error) {
+			_ wire.UndecodedMessage) (wire.Message, error) {
 			froms <- from
 			return nil, nil
 		})
@@ -113,7 +113,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	}))
 	var last, got atomic.Int64
 	all[1].Serve(wire.KindAdmin, wire.KindAdmin, func(_ context.Context, _ cluster.PeerID, _ wire.Kind,
-		b wire.Body) (wire.Message, error) {
+		b wire.UndecodedMessage) (wire.Message, error) {
 		n, err := strconv.ParseInt(string(b.Fields), 10, 64)
 		if old := last.Swap(n); err != nil || n <= old {
 			t.Errorf("%d after %d, %v", n, old, err)
@@ -228,7 +228,7 @@ func TestPacketsUseLinksToClosedPeers(t *testing.T) {
 
 // One pair cannot fill a relay, with connections or with bytes.
 func TestARelayHasLimits(t *testing.T) {
-	var tr relayTable
+	var tr relayTrafficTracker
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	var ends []net.Conn
 	begin := func(a, b cluster.PeerID) {

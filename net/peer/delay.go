@@ -16,10 +16,10 @@ func (n *Net) Delay(id cluster.PeerID) time.Duration {
 	return n.pauses.Estimate(time.Duration(n.clock()))
 }
 
-func (l *link) delay() time.Duration {
-	n := l.control.net
+func (p *outboundConnPool) delay() time.Duration {
+	n := p.control.net
 	now := time.Duration(n.clock())
-	return max(l.pings.Estimate(now), n.pauses.Estimate(now))
+	return max(p.pings.Estimate(now), n.pauses.Estimate(now))
 }
 
 // SlowestDelay returns the longest Delay of all peers.

@@ -17,7 +17,8 @@ func TestSilenceFollowsTheDelay(t *testing.T) {
 		{0, 0, 5 * time.Second},
 		{1600 * time.Millisecond, 0, 8 * time.Second},
 	} {
-		c := &conn{net: n, wire: &monitoredConn{}, dialled: true, link: &link{control: connSlot{net: n}}}
+		c := &conn{net: n, wire: &activityTrackingConn{}, dialled: true,
+			link: &outboundConnPool{control: redialingConnSlot{net: n}}}
 		c.pingedAt.Store(1)
 		c.lastPingRTT.Store(int64(test.last))
 		c.delay.Store(int64(test.delay))

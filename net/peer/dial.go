@@ -14,7 +14,7 @@ import (
 // securedConn is a connection after its handshake.
 type securedConn struct {
 	tls  *tls.Conn
-	wire *monitoredConn
+	wire *activityTrackingConn
 }
 
 // errLostRace is the error of a dial whose peer has already proved its identity at another address.
@@ -44,7 +44,7 @@ func toFront[T comparable](list []T, first T) []T {
 // come from firstHandshakeOnly, which lets only one handshake finish. Something is sent to found, if there is room,
 // when an address accepts the connection.
 func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want cluster.PeerID,
-	found chan<- struct{}) (*tls.Conn, *monitoredConn, error) {
+	found chan<- struct{}) (*tls.Conn, *activityTrackingConn, error) {
 	if len(addrs) == 0 {
 		return nil, nil, fault.New("dial", fault.Unreachable, "no address is known")
 	}

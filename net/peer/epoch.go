@@ -122,18 +122,18 @@ func (n *Net) OtherEpochPeers() []OtherEpochPeer {
 	return out
 }
 
-// epochMessage is the content of the notice kindOtherEpoch.
-type epochMessage struct {
+// epochMismatchNotice is the content of the notice kindOtherEpoch.
+type epochMismatchNotice struct {
 	epoch  cluster.Epoch
 	member bool
 	answer string
 }
 
-func (*epochMessage) Kind() wire.Kind          { return kindOtherEpoch }
-func (m *epochMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *epochMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (*epochMismatchNotice) Kind() wire.Kind          { return kindOtherEpoch }
+func (m *epochMismatchNotice) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *epochMismatchNotice) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *epochMessage) fields(f *wire.FieldCodec) {
+func (m *epochMismatchNotice) fields(f *wire.FieldCodec) {
 	wire.Field(f, &m.epoch, wire.AppendEpoch, (*wire.Reader).Epoch)
 	wire.Bools(f, &m.member)
 	if f.More(m.answer != "") {
@@ -189,7 +189,7 @@ func (n *Net) refuseOtherEpoch(ctx context.Context, c *tls.Conn, other cluster.E
 	}
 
 	n.otherEpochs.recordCall(id, other)
-	m := &epochMessage{epoch: n.opts.Epoch, member: n.opts.Allowed(id)}
+	m := &epochMismatchNotice{epoch: n.opts.Epoch, member: n.opts.Allowed(id)}
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
 	defer stop()
 	if m.member && n.onOtherEpoch != nil {
@@ -209,8 +209,8 @@ func (n *Net) refuseOtherEpoch(ctx context.Context, c *tls.Conn, other cluster.E
 }
 
 // handleOtherEpoch handles the notice kindOtherEpoch and returns the cause for ending the connection.
-func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.Body) error {
-	var m epochMessage
+func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.UndecodedMessage) error {
+	var m epochMismatchNotice
 	if err := body.DecodeInto(&m); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 	handled := make(chan cluster.PeerID, 100)
 	for _, n := range nets {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, func(_ context.Context, from cluster.PeerID, _ wire.Kind,
-			_ wire.Body) (wire.Message, error) {
+			_ wire.UndecodedMessage) (wire.Message, error) {
 			handled <- from
 			return nil, nil
 		})

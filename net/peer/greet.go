@@ -12,25 +12,25 @@ import (
 
 const kindGreeting = wire.KindLink + 12 // notice: a greeting, or its answer. Older versions skip it
 
-// Greeter decides whether two members may work together. The side that dials sends a greeting before its first ping,
-// and the other side answers the greeting before that ping. So both have decided before a connection carries anything
-// else. Older versions neither greet nor answer, and are accepted.
-type Greeter interface {
+// CompatibilityChecker decides whether two members may work together. The side that dials sends a greeting before its
+// first ping, and the other side answers the greeting before that ping. So both have decided before a connection
+// carries anything else. Older versions neither greet nor answer, and are accepted.
+type CompatibilityChecker interface {
 	Greeting() []byte
 	// Greeted takes a peer's greeting, or its answer to this peer's. An error ends all connections with that peer.
 	// The result is sent as the answer to a greeting, also after an error.
 	Greeted(from cluster.PeerID, greeting []byte) (answer []byte, err error)
 }
 
-// greeting is the content of the notice kindGreeting.
-type greeting []byte
+// compatibilityHello is the content of the notice kindGreeting.
+type compatibilityHello []byte
 
-func (greeting) Kind() wire.Kind          { return kindGreeting }
-func (g greeting) Append(b []byte) []byte { return append(b, g...) }
-func (g *greeting) Decode(b []byte) error { *g = b; return nil }
+func (compatibilityHello) Kind() wire.Kind          { return kindGreeting }
+func (h compatibilityHello) Append(b []byte) []byte { return append(b, h...) }
+func (h *compatibilityHello) Decode(b []byte) error { *h = b; return nil }
 
 // OnGreeting lets g greet on all connections. Call it before Run.
-func (n *Net) OnGreeting(g Greeter) { n.greeter = g }
+func (n *Net) OnGreeting(g CompatibilityChecker) { n.greeter = g }
 
 // Greet greets a peer again, or dials it. It does not wait.
 func (n *Net) Greet(to cluster.PeerID) {
@@ -45,7 +45,7 @@ func (c *conn) greet() {
 	}
 }
 
-func (c *conn) postGreeting(g greeting) {
+func (c *conn) postGreeting(g compatibilityHello) {
 	frame, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindGreeting}, &g)
 	if err != nil {
 		c.close(err)
@@ -55,7 +55,7 @@ func (c *conn) postGreeting(g greeting) {
 }
 
 // handleGreeting handles the notice kindGreeting. An error ends the connection.
-func (c *conn) handleGreeting(g greeting) error {
+func (c *conn) handleGreeting(g compatibilityHello) error {
 	answer, err := c.net.greeter.Greeted(c.peer, g)
 	if !c.dialled {
 		c.postGreeting(answer)

@@ -11,7 +11,7 @@ import (
 	"dfs/net/wire"
 )
 
-// doorman is a Greeter that refuses everybody on request.
+// doorman is a CompatibilityChecker that refuses everybody on request.
 type doorman struct {
 	refuses atomic.Bool
 	answers atomic.Int32 // received
@@ -43,7 +43,7 @@ func TestGreetings(t *testing.T) {
 			server.OnGreeting(&doormen[1])
 			for _, n := range nets {
 				n.Serve(wire.KindAdmin, wire.KindAdmin,
-					func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+					func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
 						handled.Add(1)
 						return nil, nil
 					})

@@ -19,14 +19,14 @@ import (
 	"dfs/net/wire"
 )
 
-// link holds the connections that this side dials to one peer: one slot for control, and some for bulk.
-type link struct {
-	control      connSlot
-	bulk         [bulkConns]connSlot
-	express      connSlot      // a further bulk slot; see link.expressConnFor
-	nextBulk     atomic.Uint32 // selects the next bulk slot
-	rtt          atomic.Int64  // smoothed round-trip time in nanoseconds
-	minRTT       atomic.Int64  // see Net.Distance
+// outboundConnPool holds the connections that this side dials to one peer: one slot for control, and some for bulk.
+type outboundConnPool struct {
+	control      redialingConnSlot
+	bulk         [bulkConns]redialingConnSlot
+	express      redialingConnSlot // a further bulk slot; see outboundConnPool.expressConnFor
+	nextBulk     atomic.Uint32     // selects the next bulk slot
+	rtt          atomic.Int64      // smoothed round-trip time in nanoseconds
+	minRTT       atomic.Int64      // see Net.Distance
 	pings        latency.DelayEstimator
 	lastAddr     atomic.Value  // string: the address that answered last
 	used         atomic.Bool   // since the last tick
@@ -39,13 +39,13 @@ type link struct {
 	brokeAt      atomic.Int64  // see Net.BrokeWithin; clock
 }
 
-// connSlot keeps one connection to a peer. It dials when a call or notice needs the connection, and again after the
-// connection broke, but not during a back-off.
-type connSlot struct {
+// redialingConnSlot keeps one connection to a peer. It dials when a call or notice needs the connection, and again
+// after the connection broke, but not during a back-off.
+type redialingConnSlot struct {
 	net     *Net
 	peer    cluster.PeerID
-	link    *link
-	control *connSlot // the control slot of a bulk slot, whose pings cover both; nil for the control slot
+	link    *outboundConnPool
+	control *redialingConnSlot // the control slot of a bulk slot, whose pings cover both; nil for the control slot
 
 	mu            sync.Mutex
 	conn          *conn          // the latest one; may have ended
@@ -58,15 +58,15 @@ type connSlot struct {
 }
 
 // link returns the link to a peer. It makes one if there is none.
-func (n *Net) link(to cluster.PeerID) *link {
+func (n *Net) link(to cluster.PeerID) *outboundConnPool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.links[to]
 	if l == nil {
-		l = &link{}
-		l.control = connSlot{net: n, peer: to, link: l}
+		l = &outboundConnPool{}
+		l.control = redialingConnSlot{net: n, peer: to, link: l}
 		for _, slot := range l.bulkSlots() {
-			*slot = connSlot{net: n, peer: to, link: l, control: &l.control}
+			*slot = redialingConnSlot{net: n, peer: to, link: l, control: &l.control}
 		}
 		n.links[to] = l
 	}
@@ -74,7 +74,7 @@ func (n *Net) link(to cluster.PeerID) *link {
 }
 
 // findLink returns the link to a peer, or nil.
-func (n *Net) findLink(id cluster.PeerID) *link {
+func (n *Net) findLink(id cluster.PeerID) *outboundConnPool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.links[id]
@@ -115,7 +115,7 @@ func (n *Net) ConnKindTo(to cluster.PeerID) (kind ConnKind, relay cluster.PeerID
 }
 
 // connKind is Net.ConnKindTo for the connection of one slot.
-func (s *connSlot) connKind() (kind ConnKind, relay cluster.PeerID) {
+func (s *redialingConnSlot) connKind() (kind ConnKind, relay cluster.PeerID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn == nil || s.conn.ctx.Err() != nil {
@@ -176,23 +176,23 @@ func (n *Net) Links() []LinkState {
 }
 
 // pickSlot returns the slot for a call.
-func (l *link) pickSlot(bulk bool) *connSlot {
+func (p *outboundConnPool) pickSlot(bulk bool) *redialingConnSlot {
 	if !bulk {
-		return &l.control
+		return &p.control
 	}
-	return &l.bulk[l.nextBulk.Add(1)%bulkConns]
+	return &p.bulk[p.nextBulk.Add(1)%bulkConns]
 }
 
 // liveConnFor returns a live connection for a bulk request, or nil if the request must wait for a dial. To open a
 // connection takes several round trips. Meanwhile another bulk connection serves, and the control connection for a few
 // bytes.
-func (l *link) liveConnFor(req wire.Message) *conn {
-	control := l.control.peek()
+func (p *outboundConnPool) liveConnFor(req wire.Message) *conn {
+	control := p.control.peek()
 	if control == nil {
 		return nil
 	}
-	for range l.bulk {
-		if c := l.pickSlot(true).peek(); c != nil {
+	for range p.bulk {
+		if c := p.pickSlot(true).peek(); c != nil {
 			return c
 		}
 	}
@@ -204,18 +204,18 @@ func (l *link) liveConnFor(req wire.Message) *conn {
 
 // expressConnFor returns the express connection if req is brief and the others may be full, or else nil. The request
 // that loads the link begins the dial, because a handshake is slow once the link is full.
-func (l *link) expressConnFor(ctx context.Context, req wire.Message) *conn {
-	if l.payloadBytes.Load() < loadBytes || l.control.peek() == nil {
+func (p *outboundConnPool) expressConnFor(ctx context.Context, req wire.Message) *conn {
+	if p.payloadBytes.Load() < loadBytes || p.control.peek() == nil {
 		return nil
 	}
-	c := l.express.peek()
-	if b, ok := req.(BriefRequest); !ok || !b.Brief() {
+	c := p.express.peek()
+	if b, ok := req.(ExpressBulkRequest); !ok || !b.Brief() {
 		return nil
 	}
 	if c == nil {
 		ctx, cancel := context.WithTimeout(ctx, expressWait)
 		defer cancel()
-		c, _ = l.express.get(ctx) // otherwise another connection serves
+		c, _ = p.express.get(ctx) // otherwise another connection serves
 	}
 	return c
 }
@@ -231,7 +231,7 @@ func payloadBytes(m wire.Message) (bytes int64) {
 
 // get returns a live connection. If necessary it waits for a dial, but only for a short time if the previous dial
 // failed or the old connection still lives. During a back-off it fails at once. After errConnRetired, ask again.
-func (s *connSlot) get(ctx context.Context) (*conn, error) {
+func (s *redialingConnSlot) get(ctx context.Context) (*conn, error) {
 	// Only the control connection is pinged often, so a bulk connection is used only while that one lives.
 	if s.control != nil {
 		if _, err := s.control.get(ctx); err != nil {
@@ -273,7 +273,7 @@ func (s *connSlot) get(ctx context.Context) (*conn, error) {
 // connOrDial returns the live connection, or the dial to wait for and whether to wait only briefly, or an error. It
 // starts a dial if there is none. It also dials for a live bulk connection if the control connection has changed its
 // relay, because the old relay could die unnoticed. It does so once for each change, or every call might dial.
-func (s *connSlot) connOrDial() (c *conn, dial <-chan struct{}, briefly bool, err error) {
+func (s *redialingConnSlot) connOrDial() (c *conn, dial <-chan struct{}, briefly bool, err error) {
 	ctx, err := s.net.runContext()
 	if err != nil {
 		return nil, nil, false, err
@@ -310,13 +310,13 @@ func (s *connSlot) connOrDial() (c *conn, dial <-chan struct{}, briefly bool, er
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.
-func (s *connSlot) peek() *conn {
+func (s *redialingConnSlot) peek() *conn {
 	c, _, _, _ := s.connOrDial()
 	return c
 }
 
 // connect dials once, wakes the waiting calls and runs the connection.
-func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
+func (s *redialingConnSlot) connect(ctx context.Context, done chan struct{}) {
 	limit := latency.ScaleTimeout(s.net.opts.Handshake, s.net.effectiveDelay(s.link.delay()))
 	hctx, cancel := context.WithTimeout(ctx, limit)
 	c, err := s.handshake(hctx)
@@ -383,7 +383,7 @@ func (s *connSlot) connect(ctx context.Context, done chan struct{}) {
 	}
 }
 
-func (s *connSlot) backOff(err error) { // with mu held
+func (s *redialingConnSlot) backOff(err error) { // with mu held
 	s.failures++
 	s.lastErr = err
 	s.nextDialAt = s.net.clock() + int64(s.net.opts.backoff(s.failures))
@@ -391,7 +391,7 @@ func (s *connSlot) backOff(err error) { // with mu held
 
 // handleConnEnd handles the end of a connection. If the peer fell silent, that counts as a failed dial, because the
 // next dial would hang too.
-func (s *connSlot) handleConnEnd(c *conn) {
+func (s *redialingConnSlot) handleConnEnd(c *conn) {
 	if !isSilenceError(context.Cause(c.ctx)) {
 		return
 	}
@@ -411,7 +411,7 @@ func (s *connSlot) handleConnEnd(c *conn) {
 }
 
 // resetBackoff ends the back-off, because the peer has just shown that it is alive.
-func (s *connSlot) resetBackoff() {
+func (s *redialingConnSlot) resetBackoff() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nextDialAt = 0
@@ -419,7 +419,7 @@ func (s *connSlot) resetBackoff() {
 }
 
 // closeConn ends a bulk connection whose control connection has died.
-func (s *connSlot) closeConn(err error) {
+func (s *redialingConnSlot) closeConn(err error) {
 	s.mu.Lock()
 	c := s.conn
 	s.mu.Unlock()
@@ -429,7 +429,7 @@ func (s *connSlot) closeConn(err error) {
 }
 
 // handshake dials the peer and verifies its certificate.
-func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
+func (s *redialingConnSlot) handshake(ctx context.Context) (*conn, error) {
 	proto := protoControl
 	best := Direct
 	worst := Relayed
@@ -471,7 +471,7 @@ func (s *connSlot) handshake(ctx context.Context) (*conn, error) {
 
 // untilSilent returns a context for a bulk dial, which ends when the connection of the control slot s falls silent.
 // The dial would hang, and hold up the calls that the next control connection could serve by another way.
-func (s *connSlot) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *redialingConnSlot) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	s.mu.Lock()
 	c := s.conn
@@ -489,7 +489,7 @@ func (s *connSlot) untilSilent(ctx context.Context) (context.Context, context.Ca
 
 // newPongHandler returns a function to call for each answer to a ping, with the clock time at which the ping was sent.
 // That function updates the round-trip time and then calls first.
-func (s *connSlot) newPongHandler(first func()) func(sent int64) {
+func (s *redialingConnSlot) newPongHandler(first func()) func(sent int64) {
 	var minRTT int64 // of this connection alone, because a machine may have moved since the last one
 	return func(sent int64) {
 		if s.control == nil {

@@ -35,8 +35,8 @@ const (
 	congestedDelay  = 5 * latency.Usual
 )
 
-// flowSample is what watchConns knows of a connection from the last tick.
-type flowSample struct {
+// receiveProgressSample is what watchConns knows of a connection from the last tick.
+type receiveProgressSample struct {
 	received uint64
 	frame    int64 // conn.readingSince
 	ticks    int   // in which bytes of that frame have arrived
@@ -167,9 +167,9 @@ func (n *Net) isCongested() bool { return n.isRecent(n.crawledAt.Load(), congest
 
 // isLoaded reports whether the link may be full. The first burst on a link that has become thin stops all its
 // connections for seconds, before any frame is seen to crawl.
-func (l *link) isLoaded() bool {
-	n := l.control.net
-	return l.requestBytes.Load()+l.answerBytes.Load() >= loadBytes || n.isCongested() ||
+func (p *outboundConnPool) isLoaded() bool {
+	n := p.control.net
+	return p.requestBytes.Load()+p.answerBytes.Load() >= loadBytes || n.isCongested() ||
 		n.isRecent(n.pingQueuedAt.Load(), queuedWindow)
 }
 

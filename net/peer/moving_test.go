@@ -36,7 +36,9 @@ func TestCallsLastWhileBytesMove(t *testing.T) {
 			opts.CallTimeout = limit
 		})
 		nets[1].Serve(wire.KindBlock, wire.KindBlock,
-			func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) { return large, nil })
+			func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
+				return large, nil
+			})
 		run(t, nets...)
 		if err := nets[0].Call(t.Context(), nets[1].self, large, nil); err != nil {
 			t.Error(err)
@@ -47,7 +49,7 @@ func TestCallsLastWhileBytesMove(t *testing.T) {
 func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, _ wire.Body) (wire.Message, error) {
+		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, _ wire.UndecodedMessage) (wire.Message, error) {
 			progress.Report(ctx)
 			return nil, nil
 		})
@@ -68,7 +70,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 
 	var arrived atomic.Int32
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
-		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage) (wire.Message, error) {
 			arrived.Add(1)
 			if bytes.IndexByte(body.Payload, 0) >= 0 {
 				t.Error("a payload was read after its call had returned")

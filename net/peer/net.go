@@ -32,11 +32,11 @@ import (
 //
 // Locks, in order; none is held during network operations:
 //
-//	connSlot.mu
+//	redialingConnSlot.mu
 //	    Net.mu
 //	        conn.mu
 //
-// conn.writeMu and monitoredConn.mu are separate: they serialize writes.
+// conn.writeMu and activityTrackingConn.mu are separate: they serialize writes.
 type Net struct {
 	opts    Options
 	self    cluster.PeerID
@@ -49,15 +49,15 @@ type Net struct {
 	onJoin       func(context.Context, *tls.Conn)
 	onGossip     func(net.Conn, cluster.PeerID)
 	onPacket     func(cluster.PeerID, []byte)
-	greeter      Greeter
+	greeter      CompatibilityChecker
 
 	onOtherEpoch func(greeting []byte) (answer []byte)
 
 	otherEpochs otherEpochPeers
 	lastKinds   connKindCache
 	tickets     ticketTable
-	relays      relayTable
-	counters    counterTable
+	relays      relayTrafficTracker
+	counters    trafficCountersByPeer
 	pauses      latency.DelayEstimator // of this process
 	server      *tls.Config
 	toSelf      chan receivedNotice
@@ -79,14 +79,14 @@ type Net struct {
 	ctx            context.Context // context of Run; nil before Run and while closing
 	runStartedAt   int64           // when Run started; clock
 	ended          bool
-	links          map[cluster.PeerID]*link
+	links          map[cluster.PeerID]*outboundConnPool
 	conns          map[*conn]struct{}
 	inbound        map[cluster.PeerID][]*conn // accepted, oldest first
 	control        map[cluster.PeerID]*conn   // the latest accepted control connection
 	newest         map[cluster.PeerID]uint64  // number of the latest control connection ever accepted
 	gossip         map[cluster.PeerID][]*gossipStream
 	unidentified   unidentifiedConns
-	inboundArrived clock.Signal // some peer has dialled a control connection
+	inboundArrived clock.ChangeBroadcaster // some peer has dialled a control connection
 }
 
 var _ Transport = (*Net)(nil)
@@ -103,7 +103,7 @@ func New(opts Options) *Net {
 		opts: opts, self: opts.Identity.ID(), started: time.Now(),
 		toSelf:     make(chan receivedNotice, noticeFrames),
 		runStarted: make(chan struct{}),
-		links:      map[cluster.PeerID]*link{},
+		links:      map[cluster.PeerID]*outboundConnPool{},
 		conns:      map[*conn]struct{}{},
 		inbound:    map[cluster.PeerID][]*conn{},
 		control:    map[cluster.PeerID]*conn{},

@@ -50,8 +50,8 @@ type Options struct {
 
 	Epoch cluster.Epoch // the cluster's epoch, as this peer knows it
 
-	Limits wire.Limits  // default wire.DefaultLimits
-	Log    *slog.Logger // default: discard
+	Limits wire.SizeLimitByKind // default wire.DefaultLimits
+	Log    *slog.Logger         // default: discard
 	// receives all bytes that members send, decrypted (for tests). It must be safe for concurrent use; default none
 	Record io.Writer
 

@@ -28,12 +28,12 @@ type Caller interface {
 	Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error
 }
 
-// DependentRequest is a request whose answer waits for bytes that the caller sends in other requests, perhaps to
+// UploadAwaitingRequest is a request whose answer waits for bytes that the caller sends in other requests, perhaps to
 // another peer. They count as load of the link (Net.IsLoaded).
-type DependentRequest interface{ AwaitedBytes() (bytes int64) }
+type UploadAwaitingRequest interface{ AwaitedBytes() (bytes int64) }
 
-// BriefRequest is a bulk request that may move few bytes, also in its answer. If so, it overtakes large requests.
-type BriefRequest interface{ Brief() bool }
+// ExpressBulkRequest is a bulk request that may move few bytes, also in its answer. If so, it overtakes large requests.
+type ExpressBulkRequest interface{ Brief() bool }
 
 // Sender sends notices to other peers and does not wait. A notice may be lost, but is never duplicated, and never
 // overtakes another notice to the same peer. Send never blocks: when a queue is full, it drops the new notice. Before
@@ -47,7 +47,9 @@ type Sender interface {
 // stops. A nil reply is an empty one. The handler owns the body; after it has returned, the transport owns the
 // reply's payload, which must not change any more. Handlers run concurrently, but notices of one sender are handled
 // in the order they were sent, so a handler of notices must be quick and never wait for a peer.
-type Handler func(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message, error)
+type Handler func(
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+) (wire.Message, error)
 
 // Transport is one peer's end of all its links. It uses TCP with TLS, or net/simnet in tests.
 type Transport interface {

@@ -265,7 +265,7 @@ func (c *conn) releaseHandlerSlot(bytes int64) {
 }
 
 // serveRequest handles one request and sends the answer.
-func (c *conn) serveRequest(h wire.Header, body wire.Body, bytes int64) {
+func (c *conn) serveRequest(h wire.Header, body wire.UndecodedMessage, bytes int64) {
 	defer c.releaseHandlerSlot(bytes)
 	wait := time.Duration(h.Wait) * time.Millisecond
 	wait = cmp.Or(wait, c.net.opts.CallTimeout)
@@ -297,7 +297,7 @@ func (n *Net) encodeAnswer(h wire.Header, reply wire.Message, err error) (*outgo
 		}
 		var frame *outgoingFrame
 		if frame, err = n.encode(wire.Header{Type: wire.Reply, Kind: kind, ID: h.ID}, reply); err == nil {
-			frame.lender, _ = reply.(wire.PayloadLender)
+			frame.lender, _ = reply.(wire.BufferReclaimingReply)
 			return frame, nil
 		}
 	}

@@ -31,38 +31,38 @@ const (
 	relayQueryTimeout  = 500 * time.Millisecond
 )
 
-// relayQuery is the question to a possible relay.
-type relayQuery struct{ target cluster.PeerID }
+// relayReachabilityQuery is the question to a possible relay.
+type relayReachabilityQuery struct{ target cluster.PeerID }
 
-func (*relayQuery) Kind() wire.Kind             { return kindRelayQuery }
-func (m *relayQuery) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *relayQuery) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *relayQuery) fields(f *wire.FieldCodec) { wire.Fixed(f, m.target[:]) }
+func (*relayReachabilityQuery) Kind() wire.Kind             { return kindRelayQuery }
+func (m *relayReachabilityQuery) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *relayReachabilityQuery) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *relayReachabilityQuery) fields(f *wire.FieldCodec) { wire.Fixed(f, m.target[:]) }
 
-// relayAnswer is the answer: whether there is a link, and its round-trip time.
-type relayAnswer struct {
+// relayReachabilityReply is the answer: whether there is a link, and its round-trip time.
+type relayReachabilityReply struct {
 	linked bool
 	rtt    time.Duration
 }
 
-func (*relayAnswer) Kind() wire.Kind          { return kindRelayQuery }
-func (m *relayAnswer) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *relayAnswer) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (*relayReachabilityReply) Kind() wire.Kind          { return kindRelayQuery }
+func (m *relayReachabilityReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *relayReachabilityReply) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *relayAnswer) fields(f *wire.FieldCodec) {
+func (m *relayReachabilityReply) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &m.linked)
 	wire.Ints(f, &m.rtt)
 }
 
 // answerRelayQuery answers the question of a peer that looks for a relay.
-func (n *Net) answerRelayQuery(body wire.Body) (wire.Message, error) {
-	var m relayQuery
+func (n *Net) answerRelayQuery(body wire.UndecodedMessage) (wire.Message, error) {
+	var m relayReachabilityQuery
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	c := n.unrelayedControl(m.target)
 	linked := c != nil || n.inboundControl(m.target) != nil
-	return &relayAnswer{linked: linked, rtt: n.RTT(m.target)}, nil
+	return &relayReachabilityReply{linked: linked, rtt: n.RTT(m.target)}, nil
 }
 
 // unrelayedControl returns this side's control connection to a peer that answers, or nil. A relayed one does not count.
@@ -130,8 +130,8 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	var wg sync.WaitGroup
 	for i := range candidates {
 		wg.Go(func() {
-			var answer relayAnswer
-			result := candidates[i].conn.roundTrip(ctx, &relayQuery{to}, deadline)
+			var answer relayReachabilityReply
+			result := candidates[i].conn.roundTrip(ctx, &relayReachabilityQuery{to}, deadline)
 			if result.err == nil {
 				result.err = result.body.DecodeInto(&answer)
 			}

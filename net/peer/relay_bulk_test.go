@@ -21,7 +21,7 @@ type twoRelays struct {
 	*testing.T
 	all      []*Net // the relays, from, to
 	from, to *Net
-	link     *link
+	link     *outboundConnPool
 	full     [2]atomic.Bool     // this relay takes no new connection
 	held     chan chan struct{} // a request that finds a channel here waits until that is closed
 }
@@ -43,7 +43,7 @@ func newTwoRelays(t *testing.T) *twoRelays {
 	})
 	r.from, r.to = r.all[2], r.all[3]
 	r.to.Serve(wire.KindBlock, wire.KindBlock+100, func(ctx context.Context, _ cluster.PeerID, _ wire.Kind,
-		_ wire.Body) (wire.Message, error) {
+		_ wire.UndecodedMessage) (wire.Message, error) {
 		select {
 		case release := <-r.held:
 			select {

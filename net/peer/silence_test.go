@@ -77,12 +77,13 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 			}
 		})
 
-		block := func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.Body) (wire.Message, error) {
-			if len(b.Fields) > 0 || k == wire.KindBlock {
-				<-ctx.Done()
+		block :=
+			func(ctx context.Context, _ cluster.PeerID, k wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
+				if len(b.Fields) > 0 || k == wire.KindBlock {
+					<-ctx.Done()
+				}
+				return nil, nil
 			}
-			return nil, nil
-		}
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, block)
 		nets[1].Serve(wire.KindBlock, wire.KindBlock, block)
 
@@ -131,7 +132,7 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 
 		release := make(chan struct{})
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-			func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
+			func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
 				if len(b.Fields) > 0 {
 					select {
 					case <-release:

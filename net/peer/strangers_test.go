@@ -89,7 +89,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 	})
 
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
+		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
 			if len(b.Fields) > 0 {
 				<-ctx.Done()
 			}
@@ -145,7 +145,7 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 	mustClose(t, plain)
 
 	frame := func(h wire.Header) []byte {
-		b, _, err := wire.Encode(nil, h, text("x"), wire.Limit{Fields: 10})
+		b, _, err := wire.Encode(nil, h, text("x"), wire.MessageSizeLimit{Fields: 10})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -190,7 +190,7 @@ func TestSlowSendersTimeOut(t *testing.T) {
 		})
 	}
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
-		text(strings.Repeat("x", 1000)), wire.Limit{Fields: 1000})
+		text(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestFrameOverThinLink(t *testing.T) {
 		})
 		run(t, nets[1])
 		frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
-			text(strings.Repeat("x", 1000)), wire.Limit{Fields: 1000})
+			text(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -245,14 +245,14 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 	})
 	reply := make([]byte, 4<<20)
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
-		func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+		func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
 			return blob{reply}, nil
 		})
 	run(t, nets[1])
 	c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
 	for i := range 100 {
 		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: uint64(i)}, nil,
-			wire.Limit{})
+			wire.MessageSizeLimit{})
 		if _, err := c.Write(b); err != nil {
 			break
 		}

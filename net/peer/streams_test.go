@@ -21,7 +21,7 @@ func TestPayloadOfNoticeIsCopied(t *testing.T) {
 	nets := newGroup(t, 2, nil)
 	got := make(chan string, 1)
 	nets[1].Serve(wire.KindRaft, wire.KindRaft,
-		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
+		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
 			got <- string(b.Payload)
 			return nil, nil
 		})
@@ -56,7 +56,7 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 	first := make(chan struct{})
 	begun := make(chan struct{})
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin,
-		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, b wire.Body) (wire.Message, error) {
+		func(_ context.Context, _ cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage) (wire.Message, error) {
 			n := binary.BigEndian.Uint64(b.Fields)
 			if n == 1 {
 				close(begun)
@@ -71,7 +71,7 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 	run(t, nets[1])
 	notice := func(n uint64) []byte {
 		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: wire.KindAdmin},
-			text(binary.BigEndian.AppendUint64(nil, n)), wire.Limit{Fields: 8})
+			text(binary.BigEndian.AppendUint64(nil, n)), wire.MessageSizeLimit{Fields: 8})
 		return b
 	}
 
@@ -167,7 +167,7 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 	run(t, nets...)
 	mustCall(t, nets[0], nets[1])
 	l := nets[0].link(nets[1].self)
-	dialling := func(p *connSlot, yes bool) {
+	dialling := func(p *redialingConnSlot, yes bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.dialDone = nil

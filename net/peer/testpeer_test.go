@@ -33,7 +33,7 @@ func (m text) Append(b []byte) []byte { return append(b, m...) }
 func (m text) Decode([]byte) error    { return nil }
 
 // empty is a handler with an empty answer.
-func empty(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+func empty(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
 	return nil, nil
 }
 
@@ -125,7 +125,7 @@ func (b blob) SetPayload(p []byte) error { return nil }
 
 func ping(t *testing.T, c *tls.Conn) {
 	t.Helper()
-	b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: kindPing, ID: 9}, nil, wire.Limit{})
+	b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: kindPing, ID: 9}, nil, wire.MessageSizeLimit{})
 	if _, err := c.Write(b); err != nil {
 		t.Fatal(err)
 	}

@@ -28,8 +28,8 @@ type RelayStats struct {
 	Bytes uint64         // both ways, since the start of this process
 }
 
-// relayTable counts and limits relayed traffic. Safe for concurrent use.
-type relayTable struct {
+// relayTrafficTracker counts and limits relayed traffic. Safe for concurrent use.
+type relayTrafficTracker struct {
 	mu    sync.Mutex
 	conns []*relayedConn // oldest first
 	pairs map[[2]cluster.PeerID]*atomic.Uint64
@@ -37,7 +37,7 @@ type relayTable struct {
 
 // relayedConn is one relayed connection.
 type relayedConn struct {
-	table *relayTable
+	table *relayTrafficTracker
 	pair  [2]cluster.PeerID
 	bytes *atomic.Uint64 // of the pair
 
@@ -54,7 +54,7 @@ func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
 }
 
 // register registers a connection between two peers, and closes an older one if there are too many.
-func (t *relayTable) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
+func (t *relayTrafficTracker) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	conn := &relayedConn{table: t, pair: pairOf(a, b), ends: []net.Conn{end}}
 	t.mu.Lock()
 	if t.pairs == nil {
@@ -80,7 +80,7 @@ func (t *relayTable) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
 	return conn
 }
 
-func (t *relayTable) count(pair [2]cluster.PeerID) (n int) { // with mu held
+func (t *relayTrafficTracker) count(pair [2]cluster.PeerID) (n int) { // with mu held
 	for _, p := range t.conns {
 		if p.pair == pair {
 			n++
@@ -90,7 +90,7 @@ func (t *relayTable) count(pair [2]cluster.PeerID) (n int) { // with mu held
 }
 
 // recheck closes the connections of peers that allowed denies.
-func (t *relayTable) recheck(allowed func(cluster.PeerID) bool) {
+func (t *relayTrafficTracker) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
 	conns := slices.Clone(t.conns)
 	t.mu.Unlock()

@@ -22,8 +22,8 @@ type TrafficStats struct {
 	Unanswered     uint64        // other such requests: the peer was out of reach, or too slow
 }
 
-// peerCounters collects the TrafficStats of one peer. Its methods may be called concurrently.
-type peerCounters struct {
+// peerTrafficCounters collects the TrafficStats of one peer. Its methods may be called concurrently.
+type peerTrafficCounters struct {
 	sent, received, relayed, opened, unanswered atomic.Uint64
 	blocks                                      latency.Histogram
 	moved                                       atomic.Int64 // the latest conn.movedAt of its bulk connections
@@ -31,7 +31,7 @@ type peerCounters struct {
 }
 
 // recordRequest counts a request for blocks. An error that the other peer returned is an answer, too.
-func (c *peerCounters) recordRequest(took time.Duration, err error) {
+func (c *peerTrafficCounters) recordRequest(took time.Duration, err error) {
 	switch fault.KindOf(err) {
 	case fault.Canceled: // nobody waits for it any more
 	case fault.Unreachable, fault.Timeout:
@@ -41,28 +41,29 @@ func (c *peerCounters) recordRequest(took time.Duration, err error) {
 	}
 }
 
-// counterTable has the counters for each peer with which this one has had a connection. The zero value is ready.
-type counterTable struct {
+// trafficCountersByPeer has the counters for each peer with which this one has had a connection. The zero value is
+// ready.
+type trafficCountersByPeer struct {
 	mu     sync.Mutex
-	byPeer map[cluster.PeerID]*peerCounters
+	byPeer map[cluster.PeerID]*peerTrafficCounters
 }
 
-func (t *counterTable) forPeer(id cluster.PeerID) *peerCounters {
+func (t *trafficCountersByPeer) forPeer(id cluster.PeerID) *peerTrafficCounters {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	counters := t.byPeer[id]
 	if counters == nil {
 		if t.byPeer == nil {
-			t.byPeer = map[cluster.PeerID]*peerCounters{}
+			t.byPeer = map[cluster.PeerID]*peerTrafficCounters{}
 		}
-		counters = &peerCounters{}
+		counters = &peerTrafficCounters{}
 		t.byPeer[id] = counters
 	}
 	return counters
 }
 
 // recheck forgets peers that are no members any more.
-func (t *counterTable) recheck(allowed func(cluster.PeerID) bool) {
+func (t *trafficCountersByPeer) recheck(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
 	ids := slices.Collect(maps.Keys(t.byPeer))
 	t.mu.Unlock()

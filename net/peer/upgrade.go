@@ -30,7 +30,7 @@ var (
 
 // upgradeWhenPossible replaces the connections of a link once there is a better way than that of c, the control
 // connection.
-func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
+func (s *redialingConnSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 	pings := upgradePingsFirst
 	next := time.NewTimer(time.Duration(pings) * s.net.opts.Ping)
 	defer next.Stop()
@@ -69,7 +69,7 @@ func (s *connSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 }
 
 // retire gives up a bulk connection of the given kind or a worse one. Its calls finish, and new ones dial again.
-func (s *connSlot) retire(kind ConnKind) {
+func (s *redialingConnSlot) retire(kind ConnKind) {
 	s.mu.Lock()
 	old := s.conn
 	if old == nil || old.kind < kind {
@@ -82,7 +82,7 @@ func (s *connSlot) retire(kind ConnKind) {
 }
 
 // isReachable reports whether a connection to the peer can be opened by the worst way given, or a better one.
-func (s *connSlot) isReachable(ctx context.Context, worst ConnKind) bool {
+func (s *redialingConnSlot) isReachable(ctx context.Context, worst ConnKind) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.net.ScaleTimeout(s.net.opts.Handshake))
 	defer cancel()
 	raw, err := s.net.dialPass(ctx, s.peer, s.peer, worst)
@@ -93,11 +93,11 @@ func (s *connSlot) isReachable(ctx context.Context, worst ConnKind) bool {
 	return true
 }
 
-func (l *link) bulkSlots() (slots []*connSlot) {
-	for i := range l.bulk {
-		slots = append(slots, &l.bulk[i])
+func (p *outboundConnPool) bulkSlots() (slots []*redialingConnSlot) {
+	for i := range p.bulk {
+		slots = append(slots, &p.bulk[i])
 	}
-	return append(slots, &l.express)
+	return append(slots, &p.express)
 }
 
 // closeWhenIdle makes the connection close at the first moment without a call. It needs no time limit: each call has

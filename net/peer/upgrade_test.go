@@ -40,11 +40,12 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 		return to == 0 || (from == 2 && to == 1 && opened.Load() > 0) || opened.Load() > 1
 	}))
 	from, to := all[1], all[2]
-	to.Serve(req.Kind(), req.Kind(), func(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
-		served.Add(1)
-		time.Sleep(takes)
-		return nil, nil
-	})
+	to.Serve(req.Kind(), req.Kind(),
+		func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
+			served.Add(1)
+			time.Sleep(takes)
+			return nil, nil
+		})
 	run(t, all...)
 	awaitLink(t, from, to)
 

@@ -12,9 +12,9 @@ import (
 	"dfs/net/clock"
 )
 
-// monitoredConn is the raw connection. It records when bytes last arrived, and can write without waiting: it keeps the
-// bytes that the system does not accept at once, at most one record or one spilled frame, for drain.
-type monitoredConn struct {
+// activityTrackingConn is the raw connection. It records when bytes last arrived, and can write without waiting: it
+// keeps the bytes that the system does not accept at once, at most one record or one spilled frame, for drain.
+type activityTrackingConn struct {
 	net.Conn
 	net         *Net
 	raw         syscall.RawConn // nil: writing without waiting is not possible
@@ -27,16 +27,16 @@ type monitoredConn struct {
 	spill   atomic.Bool // see spillUntil
 
 	// Set after the handshake, before others read or write.
-	counters *peerCounters
+	counters *peerTrafficCounters
 	relayed  bool
-	fetched  *atomic.Uint64 // link.fetched, if this is a dialled bulk connection
+	fetched  *atomic.Uint64 // outboundConnPool.fetched, if this is a dialled bulk connection
 
 	mu     sync.Mutex // held while writing
 	unsent []byte
 }
 
-func (n *Net) newMonitoredConn(raw net.Conn) *monitoredConn {
-	w := &monitoredConn{Conn: raw, net: n}
+func (n *Net) newMonitoredConn(raw net.Conn) *activityTrackingConn {
+	w := &activityTrackingConn{Conn: raw, net: n}
 	if s, ok := raw.(syscall.Conn); ok && canWriteNow {
 		w.raw, _ = s.SyscallConn()
 	}
@@ -45,7 +45,7 @@ func (n *Net) newMonitoredConn(raw net.Conn) *monitoredConn {
 }
 
 // Read implements net.Conn.
-func (c *monitoredConn) Read(p []byte) (n int, err error) {
+func (c *activityTrackingConn) Read(p []byte) (n int, err error) {
 	if c.raw != nil {
 		n, err = readRaw(c.Conn, c.raw, p)
 	} else {
@@ -64,7 +64,7 @@ func (c *monitoredConn) Read(p []byte) (n int, err error) {
 }
 
 // countBytes counts bytes for the other peer's statistics.
-func (c *monitoredConn) countBytes(n int, received bool) {
+func (c *activityTrackingConn) countBytes(n int, received bool) {
 	if c.counters == nil { // the handshake has no owner yet
 		return
 	}
@@ -79,7 +79,7 @@ func (c *monitoredConn) countBytes(n int, received bool) {
 }
 
 // Write implements net.Conn.
-func (c *monitoredConn) Write(p []byte) (int, error) {
+func (c *activityTrackingConn) Write(p []byte) (int, error) {
 	c.countBytes(len(p), false)
 
 	c.mu.Lock()
@@ -114,7 +114,7 @@ func (c *monitoredConn) Write(p []byte) (int, error) {
 
 // spillUntil interrupts a Write that waits, and makes Write keep all bytes for drain. It does nothing if done is
 // closed. The writer must call endSpill after it has closed done.
-func (c *monitoredConn) spillUntil(done <-chan struct{}) {
+func (c *activityTrackingConn) spillUntil(done <-chan struct{}) {
 	c.spillMu.Lock()
 	defer c.spillMu.Unlock()
 	if !clock.IsClosed(done) {
@@ -124,7 +124,7 @@ func (c *monitoredConn) spillUntil(done <-chan struct{}) {
 }
 
 // endSpill lets Write wait again, and reports whether spillUntil was in effect.
-func (c *monitoredConn) endSpill() bool {
+func (c *activityTrackingConn) endSpill() bool {
 	c.spillMu.Lock()
 	defer c.spillMu.Unlock()
 	spilled := c.spill.Swap(false)
@@ -135,10 +135,10 @@ func (c *monitoredConn) endSpill() bool {
 }
 
 // canWriteNow reports whether withoutBlocking may be called.
-func (c *monitoredConn) canWriteNow() bool { return c.raw != nil }
+func (c *activityTrackingConn) canWriteNow() bool { return c.raw != nil }
 
 // withoutBlocking runs write, during which Write never waits. It reports whether bytes are left for drain.
-func (c *monitoredConn) withoutBlocking(write func() error) (left bool, err error) {
+func (c *activityTrackingConn) withoutBlocking(write func() error) (left bool, err error) {
 	c.nonblocking.Store(true)
 	err = write()
 	c.nonblocking.Store(false)
@@ -148,13 +148,13 @@ func (c *monitoredConn) withoutBlocking(write func() error) (left bool, err erro
 }
 
 // drain writes the bytes that withoutBlocking has left.
-func (c *monitoredConn) drain() error {
+func (c *activityTrackingConn) drain() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.drainLocked()
 }
 
-func (c *monitoredConn) drainLocked() error {
+func (c *activityTrackingConn) drainLocked() error {
 	unsent := c.unsent
 	c.unsent = nil
 	if len(unsent) == 0 {

@@ -18,8 +18,8 @@ type outgoingFrame struct {
 	payload [][]byte
 	bytes   int64
 	state   atomic.Int32
-	done    chan struct{}      // closed when the payload is no longer read; nil without a payload
-	lender  wire.PayloadLender // gets the payload back when it was written; nil: nobody does
+	done    chan struct{}              // closed when the payload is no longer read; nil without a payload
+	lender  wire.BufferReclaimingReply // gets the payload back when it was written; nil: nobody does
 }
 
 // States of an outgoing frame. The side that changes the state from frameQueued owns the payload.

@@ -16,7 +16,7 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-type observerKey struct{}
+type progressCallbackKey struct{}
 
 // observedContext is a context that receives reports.
 type observedContext struct {
@@ -25,7 +25,7 @@ type observedContext struct {
 }
 
 func (o *observedContext) Value(k any) any {
-	if k == (observerKey{}) {
+	if k == (progressCallbackKey{}) {
 		return o
 	}
 	return o.Context.Value(k)
@@ -36,15 +36,15 @@ func Observe(ctx context.Context, fn func()) context.Context { return &observedC
 
 // Report tells ctx and its ancestors that their work has advanced.
 func Report(ctx context.Context) {
-	for o, ok := ctx.Value(observerKey{}).(*observedContext); ok; o, ok = o.Context.Value(
-		observerKey{}).(*observedContext) {
+	for o, ok := ctx.Value(progressCallbackKey{}).(*observedContext); ok; o, ok = o.Context.Value(
+		progressCallbackKey{}).(*observedContext) {
 		o.report()
 	}
 }
 
 // Follow reports progress to ctx whenever a counter changes, until stop is called. Quick work never reads the counter.
 func Follow(ctx context.Context, counter func() uint64) (stop func()) {
-	if ctx.Value(observerKey{}) == nil {
+	if ctx.Value(progressCallbackKey{}) == nil {
 		return func() {}
 	}
 	var last uint64

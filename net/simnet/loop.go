@@ -57,7 +57,7 @@ func (n *RealTimeNet) SetConditions(conditions LinkConditions) {
 func (n *RealTimeNet) Cut(from, to cluster.PeerID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links.cut[direction{from, to}] = true
+	n.links.cut[directedPeerPair{from, to}] = true
 }
 
 // Isolate drops every message from and to a peer, until Heal.
@@ -108,7 +108,7 @@ type handlerRoute struct {
 type queuedNotice struct {
 	due  time.Time
 	kind wire.Kind
-	body wire.Body
+	body wire.UndecodedMessage
 }
 
 // Serve implements peer.Transport.
@@ -247,7 +247,7 @@ func (e *Endpoint) deliverNotices(ctx context.Context, from cluster.PeerID, queu
 
 type callResult struct {
 	kind wire.Kind
-	body wire.Body
+	body wire.UndecodedMessage
 	err  error
 }
 
@@ -326,7 +326,9 @@ func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Me
 	}
 }
 
-func (e *Endpoint) serveRequest(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) callResult {
+func (e *Endpoint) serveRequest(
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+) callResult {
 	handle := e.handler(kind)
 	if handle == nil {
 		return callResult{err: fault.New(op, fault.Unsupported, "kind %v", kind)}
@@ -346,7 +348,7 @@ func (e *Endpoint) serveRequest(ctx context.Context, from cluster.PeerID, kind w
 }
 
 // checkSize returns fault.TooBig for a message that a real link would refuse.
-func checkSize(kind wire.Kind, body wire.Body) error {
+func checkSize(kind wire.Kind, body wire.UndecodedMessage) error {
 	limit := wire.DefaultLimits(kind)
 	if len(body.Fields) > limit.Fields || len(body.Payload) > limit.Payload {
 		return fault.New(op, fault.TooBig, "kind %v: %d+%d bytes", kind, len(body.Fields), len(body.Payload))

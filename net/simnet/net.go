@@ -9,12 +9,12 @@ import (
 	"dfs/net/wire"
 )
 
-// Event is the arrival of one notice.
-type Event struct {
+// NoticeArrival is the arrival of one notice.
+type NoticeArrival struct {
 	At       time.Duration // virtual time of the arrival
 	From, To cluster.PeerID
 	Kind     wire.Kind
-	Body     wire.Body
+	Body     wire.UndecodedMessage
 }
 
 // VirtualNet is a network in virtual time, for a simulator with one thread. The caller owns the clock: it passes now to
@@ -23,21 +23,21 @@ type VirtualNet struct {
 	rng        *rand.Rand
 	links      linkFaults
 	conditions LinkConditions
-	events     agenda.Queue[Event]
+	events     agenda.Queue[NoticeArrival]
 	// arrival of the latest notice in each direction; the next one does not arrive earlier
-	last map[direction]time.Duration
+	last map[directedPeerPair]time.Duration
 }
 
 // NewVirtualNet returns a network without delays or losses. rng draws both; no other goroutine may use it.
 func NewVirtualNet(rng *rand.Rand) *VirtualNet {
-	return &VirtualNet{rng: rng, links: newLinkFaults(), last: map[direction]time.Duration{}}
+	return &VirtualNet{rng: rng, links: newLinkFaults(), last: map[directedPeerPair]time.Duration{}}
 }
 
 // SetConditions sets how all links treat notices from now on.
 func (n *VirtualNet) SetConditions(conditions LinkConditions) { n.conditions = conditions }
 
 // Cut drops every notice from one peer to another, including those in flight, until Heal.
-func (n *VirtualNet) Cut(from, to cluster.PeerID) { n.links.cut[direction{from, to}] = true }
+func (n *VirtualNet) Cut(from, to cluster.PeerID) { n.links.cut[directedPeerPair{from, to}] = true }
 
 // Down drops every notice from and to a peer, including those in flight, until Up.
 func (n *VirtualNet) Down(id cluster.PeerID) { n.links.down[id] = true }
@@ -46,7 +46,7 @@ func (n *VirtualNet) Down(id cluster.PeerID) { n.links.down[id] = true }
 func (n *VirtualNet) Up(id cluster.PeerID) { delete(n.links.down, id) }
 
 // Heal opens every link that was Cut.
-func (n *VirtualNet) Heal() { n.links.cut = map[direction]bool{} }
+func (n *VirtualNet) Heal() { n.links.cut = map[directedPeerPair]bool{} }
 
 // IsOpen reports whether a message from one peer would reach the other.
 func (n *VirtualNet) IsOpen(from, to cluster.PeerID) bool { return n.links.isOpen(from, to) }
@@ -56,9 +56,9 @@ func (n *VirtualNet) Send(now time.Duration, from, to cluster.PeerID, m wire.Mes
 	if !n.links.isOpen(from, to) || (n.conditions.Loss > 0 && n.rng.Float64() < n.conditions.Loss) {
 		return
 	}
-	at := max(now+n.conditions.delay(n.rng), n.last[direction{from, to}])
-	n.last[direction{from, to}] = at
-	n.events.Add(at, Event{at, from, to, m.Kind(), encode(m)})
+	at := max(now+n.conditions.delay(n.rng), n.last[directedPeerPair{from, to}])
+	n.last[directedPeerPair{from, to}] = at
+	n.events.Add(at, NoticeArrival{at, from, to, m.Kind(), encode(m)})
 }
 
 // Due returns the time of the next event, if there is one. It drops earlier events whose direction is closed.
@@ -73,14 +73,14 @@ func (n *VirtualNet) Due() (at time.Duration, ok bool) {
 }
 
 // Next removes and returns the next event.
-func (n *VirtualNet) Next() (Event, bool) {
+func (n *VirtualNet) Next() (NoticeArrival, bool) {
 	if _, ok := n.Due(); !ok {
-		return Event{}, false
+		return NoticeArrival{}, false
 	}
 	return n.events.Pop().What, true
 }
 
 // Forget drops every notice in flight from or to a peer whose process ended.
 func (n *VirtualNet) Forget(id cluster.PeerID) {
-	n.events.DeleteFunc(func(e Event) bool { return e.From == id || e.To == id })
+	n.events.DeleteFunc(func(e NoticeArrival) bool { return e.From == id || e.To == id })
 }

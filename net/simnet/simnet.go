@@ -31,26 +31,26 @@ func (c LinkConditions) delay(rng *rand.Rand) time.Duration {
 	return c.Min + time.Duration(rng.Int64N(int64(c.Max-c.Min)))
 }
 
-// direction is one direction of a link.
-type direction struct{ from, to cluster.PeerID }
+// directedPeerPair is one direction of a link.
+type directedPeerPair struct{ from, to cluster.PeerID }
 
 // linkFaults holds the directions that are cut and the peers that are down.
 type linkFaults struct {
-	cut  map[direction]bool
+	cut  map[directedPeerPair]bool
 	down map[cluster.PeerID]bool
 }
 
 func newLinkFaults() linkFaults {
-	return linkFaults{cut: map[direction]bool{}, down: map[cluster.PeerID]bool{}}
+	return linkFaults{cut: map[directedPeerPair]bool{}, down: map[cluster.PeerID]bool{}}
 }
 
 func (l linkFaults) isOpen(from, to cluster.PeerID) bool {
-	return !l.down[from] && !l.down[to] && !l.cut[direction{from, to}]
+	return !l.down[from] && !l.down[to] && !l.cut[directedPeerPair{from, to}]
 }
 
 // encode returns the message as the other end receives it.
-func encode(m wire.Message) wire.Body {
-	body := wire.Body{Fields: m.Append(nil)}
+func encode(m wire.Message) wire.UndecodedMessage {
+	body := wire.UndecodedMessage{Fields: m.Append(nil)}
 	if bulk, ok := m.(wire.BulkMessage); ok {
 		for _, p := range bulk.Payload() {
 			body.Payload = append(body.Payload, p...)

@@ -55,7 +55,7 @@ func inLoop(t *testing.T, serve func(p *simnet.Endpoint, id cluster.PeerID),
 func TestCallsAreAnswered(t *testing.T) {
 	double := func(p *simnet.Endpoint, id cluster.PeerID) {
 		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
-			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
+			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 		) (wire.Message, error) {
 			var m number
 			if err := body.DecodeInto(&m); err != nil {
@@ -107,7 +107,7 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 	var mu sync.Mutex
 	note := func(p *simnet.Endpoint, id cluster.PeerID) {
 		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
-			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body,
+			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 		) (wire.Message, error) {
 			var m number
 			if err := body.DecodeInto(&m); err != nil {

@@ -8,7 +8,7 @@ import (
 
 // try starts a process that uses the ability, so this one stays as it is. In a new mount namespace, Go's child calls
 // mount before it starts its program.
-func try(a Ability) error {
+func try(a HostCapability) error {
 	const nobody = 65534
 	var attr syscall.SysProcAttr
 	switch a {

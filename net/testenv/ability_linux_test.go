@@ -7,7 +7,7 @@ import (
 
 // The tools of util-linux are the judge, in each environment in which the tests run.
 func TestAbilitiesAgreeWithTools(t *testing.T) {
-	for ability, command := range map[Ability][]string{
+	for ability, command := range map[HostCapability][]string{
 		OtherUsers:     {"setpriv", "--reuid", "65534", "--regid", "65534", "--groups", "65534", "true"},
 		Mounts:         {"unshare", "--mount", "true"},
 		Networks:       {"unshare", "--net", "true"},

@@ -4,4 +4,4 @@ package testenv
 
 import "errors"
 
-func try(Ability) error { return errors.New("the test needs Linux") }
+func try(HostCapability) error { return errors.New("the test needs Linux") }

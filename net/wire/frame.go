@@ -76,7 +76,7 @@ func (h Header) Size() int { return HeaderBytes + h.Fields + h.Payload }
 // Encode appends a frame with m to b, without the payload, which it returns uncopied; the caller must send it next. A
 // nil m makes a frame without fields. Encode sets Fields and Payload of h. It returns fault.TooBig when m exceeds
 // limit.
-func Encode(b []byte, h Header, m Message, limit Limit) (frame []byte, payload [][]byte, err error) {
+func Encode(b []byte, h Header, m Message, limit MessageSizeLimit) (frame []byte, payload [][]byte, err error) {
 	start := len(b)
 	b = append(b, make([]byte, HeaderBytes)...)
 	if m != nil {
@@ -114,7 +114,7 @@ func (h Header) writeTo(b []byte) {
 }
 
 // parseHeader decodes a header and checks its lengths against limits.
-func parseHeader(b *[HeaderBytes]byte, limits Limits) (Header, error) {
+func parseHeader(b *[HeaderBytes]byte, limits SizeLimitByKind) (Header, error) {
 	if [2]byte(b[:2]) != magic {
 		return Header{}, fault.New("frame", fault.Invalid, "magic %x", b[:2])
 	}
@@ -145,12 +145,12 @@ func parseHeader(b *[HeaderBytes]byte, limits Limits) (Header, error) {
 // FrameReader reads frames from a stream.
 type FrameReader struct {
 	r      io.Reader
-	limits Limits
+	limits SizeLimitByKind
 	head   [HeaderBytes]byte
 }
 
 // NewFrameReader returns a reader of r's frames that refuses those beyond limits; nil means DefaultLimits.
-func NewFrameReader(r io.Reader, limits Limits) *FrameReader {
+func NewFrameReader(r io.Reader, limits SizeLimitByKind) *FrameReader {
 	if limits == nil {
 		limits = DefaultLimits
 	}
@@ -168,16 +168,16 @@ func (f *FrameReader) Header() (Header, error) {
 
 // Body reads the fields and payload of h. It allocates memory in steps as bytes arrive, so that a lone header with a
 // huge length costs little. It returns fault.Corrupt when the sum is wrong.
-func (f *FrameReader) Body(h Header) (Body, error) {
+func (f *FrameReader) Body(h Header) (UndecodedMessage, error) {
 	fields, err := readSteps(f.r, h.Fields, func(n int) []byte { return make([]byte, n) })
 	if err != nil {
-		return Body{}, err
+		return UndecodedMessage{}, err
 	}
 	if crc32.Update(h.headerSum, castagnoli, fields) != h.sum {
-		return Body{}, fault.New("frame", fault.Corrupt, "%v of kind %v", h.Type, h.Kind)
+		return UndecodedMessage{}, fault.New("frame", fault.Corrupt, "%v of kind %v", h.Type, h.Kind)
 	}
 	payload, err := readPayload(f.r, h.Payload)
-	return Body{Fields: fields, Payload: payload, reusable: true}, err
+	return UndecodedMessage{Fields: fields, Payload: payload, reusable: true}, err
 }
 
 // readPayload prefers memory that Reuse has given back. It is allocated already, so it needs no steps.

@@ -225,7 +225,7 @@ func FuzzFrame(f *testing.F) {
 	f.Add(encode(f, wire.Header{Type: wire.Reply, Kind: wire.KindBlock, ID: 7},
 		&blob{Parts: [][]byte{make([]byte, 1000)}}))
 	b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Failure, Kind: wire.KindRaft},
-		&wire.ErrorReply{Err: fault.NoSpace}, wire.Limit{Fields: 4096})
+		&wire.ErrorReply{Err: fault.NoSpace}, wire.MessageSizeLimit{Fields: 4096})
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		fr := wire.NewFrameReader(bytes.NewReader(b), nil)

@@ -2,48 +2,48 @@ package wire
 
 import "dfs/net/fault"
 
-// Limit is the maximum size of a message, in bytes.
-type Limit struct{ Fields, Payload int }
+// MessageSizeLimit is the maximum size of a message, in bytes.
+type MessageSizeLimit struct{ Fields, Payload int }
 
-// Limits returns the limit of each kind. The zero Limit allows only empty messages.
-type Limits func(Kind) Limit
+// SizeLimitByKind returns the limit of each kind. The zero MessageSizeLimit allows only empty messages.
+type SizeLimitByKind func(Kind) MessageSizeLimit
 
 // DefaultLimits returns the limits that every peer keeps when it sends and when it receives.
-func DefaultLimits(k Kind) Limit {
+func DefaultLimits(k Kind) MessageSizeLimit {
 	switch {
 	case k < KindJoin:
-		return Limit{Fields: 64 << 10}
+		return MessageSizeLimit{Fields: 64 << 10}
 	case k < KindRaft:
-		return Limit{Fields: 1 << 20} // the reply to a join lists all members
+		return MessageSizeLimit{Fields: 1 << 20} // the reply to a join lists all members
 	case k < KindLease:
-		return Limit{Fields: 2 << 20, Payload: 2 << 20}
+		return MessageSizeLimit{Fields: 2 << 20, Payload: 2 << 20}
 	case k < KindBlock:
-		return Limit{Fields: 64 << 10}
+		return MessageSizeLimit{Fields: 64 << 10}
 	case k < KindRecall:
 		// 8192 extents of one block, or one of 4 MiB with its sums
-		return Limit{Fields: 1 << 20, Payload: 4<<20 + 64<<10}
+		return MessageSizeLimit{Fields: 1 << 20, Payload: 4<<20 + 64<<10}
 	case k < KindAdmin:
-		return Limit{Fields: 64 << 10}
+		return MessageSizeLimit{Fields: 64 << 10}
 	case k < KindPlane:
-		return Limit{Fields: 1 << 20}
+		return MessageSizeLimit{Fields: 1 << 20}
 	case k < KindPlane+0x100:
-		return Limit{Fields: 1 << 20, Payload: 1 << 20}
+		return MessageSizeLimit{Fields: 1 << 20, Payload: 1 << 20}
 	}
-	return Limit{}
+	return MessageSizeLimit{}
 }
 
 // errorLimit is the limit of a frame that carries an error, whatever its kind.
-var errorLimit = Limit{Fields: 4 << 10}
+var errorLimit = MessageSizeLimit{Fields: 4 << 10}
 
 // For returns the limit of a frame of type t and kind k.
-func (l Limits) For(t FrameType, k Kind) Limit {
+func (l SizeLimitByKind) For(t FrameType, k Kind) MessageSizeLimit {
 	if t == Failure {
 		return errorLimit
 	}
 	return l(k)
 }
 
-func (l Limit) check(h Header) error {
+func (l MessageSizeLimit) check(h Header) error {
 	if h.Fields > l.Fields || h.Payload > l.Payload {
 		return fault.New("frame", fault.TooBig, "%v of kind %v: %d+%d bytes, at most %d+%d",
 			h.Type, h.Kind, h.Fields, h.Payload, l.Fields, l.Payload)

@@ -18,7 +18,7 @@ func TestPayloadsReuseMemory(t *testing.T) {
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("%d bytes: %d of them, %v", n, len(got), err)
 			}
-			b := Body{Payload: got, reusable: true}
+			b := UndecodedMessage{Payload: got, reusable: true}
 			b.Reuse()
 			if b.Payload != nil {
 				t.Errorf("the memory of %d bytes was not kept for reuse", n)
@@ -29,7 +29,7 @@ func TestPayloadsReuseMemory(t *testing.T) {
 		}
 	}
 	theirs := make([]byte, bufpool.Max)
-	b := Body{Payload: theirs}
+	b := UndecodedMessage{Payload: theirs}
 	b.Reuse()
 	if b.Payload == nil {
 		t.Error("Reuse took memory that the reader did not allocate")

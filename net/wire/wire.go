@@ -43,21 +43,21 @@ type BulkMessage interface {
 func (k Kind) String() string { return fmt.Sprintf("%#03x", uint16(k)) }
 
 // PayloadCopier is a BulkMessage whose receiver copies the payload. It gets the body before SetPayload, and calls
-// Body.Reuse when it no longer needs the payload.
+// UndecodedMessage.Reuse when it no longer needs the payload.
 type PayloadCopier interface {
 	BulkMessage
-	Received(Body)
+	Received(UndecodedMessage)
 }
 
-// PayloadLender is a BulkMessage reply that wants the memory of its payload back. A transport may call Sent, once, when
-// it no longer reads the payload.
-type PayloadLender interface {
+// BufferReclaimingReply is a BulkMessage reply that wants the memory of its payload back. A transport may call Sent,
+// once, when it no longer reads the payload.
+type BufferReclaimingReply interface {
 	BulkMessage
 	Sent()
 }
 
-// Body is a received message that is not yet decoded. The receiver owns Fields and Payload.
-type Body struct {
+// UndecodedMessage is a received message that is not yet decoded. The receiver owns Fields and Payload.
+type UndecodedMessage struct {
 	Fields  []byte
 	Payload []byte // empty unless the message is a BulkMessage
 
@@ -65,24 +65,24 @@ type Body struct {
 }
 
 // Reuse lets later payloads use this one's memory. Call it only when nothing refers to the payload any more.
-func (b *Body) Reuse() {
-	if b.reusable {
-		bufpool.Put(b.Payload)
-		b.Payload = nil
-		b.reusable = false
+func (u *UndecodedMessage) Reuse() {
+	if u.reusable {
+		bufpool.Put(u.Payload)
+		u.Payload = nil
+		u.reusable = false
 	}
 }
 
 // DecodeInto decodes the body into m, payload included.
-func (b Body) DecodeInto(m Message) error {
-	if err := m.Decode(b.Fields); err != nil {
+func (u UndecodedMessage) DecodeInto(m Message) error {
+	if err := m.Decode(u.Fields); err != nil {
 		return err
 	}
 	if c, ok := m.(PayloadCopier); ok {
-		c.Received(b)
+		c.Received(u)
 	}
 	if bulk, ok := m.(BulkMessage); ok {
-		return bulk.SetPayload(b.Payload)
+		return bulk.SetPayload(u.Payload)
 	}
 	return nil
 }

@@ -116,7 +116,8 @@ func putMounted(ctx context.Context, mount, name string, data []byte) error {
 		return fault.New("plane file", fault.Invalid, "%s exists and is not a regular file", name)
 	}
 
-	opts := drafts.Options{Mode: 0o644, Size: int64(len(data)), Replace: true, BestEffort: true, UseUmask: true}
+	opts := drafts.AtomicWriteOptions{Mode: 0o644, Size: int64(len(data)), Replace: true, BestEffort: true,
+		UseUmask: true}
 	if _, err := drafts.Store(ctx, root, name, bytes.NewReader(data), opts); err != nil {
 		return fileError(name, err)
 	}

@@ -17,13 +17,13 @@ type (
 
 type taskRequestJSON struct {
 	taskRequestFields
-	Name    bytetext.Text  `json:"name,omitempty"`
-	Command bytetext.Words `json:"command,omitempty"`
-	Dir     bytetext.Text  `json:"dir,omitempty"`
-	Mount   bytetext.Text  `json:"mount,omitempty"`
-	Out     bytetext.Text  `json:"out,omitempty"`
-	Inputs  bytetext.Words `json:"inputs,omitempty"`
-	Env     bytetext.Words `json:"env,omitempty"`
+	Name    bytetext.Text              `json:"name,omitempty"`
+	Command bytetext.BinarySafeStrings `json:"command,omitempty"`
+	Dir     bytetext.Text              `json:"dir,omitempty"`
+	Mount   bytetext.Text              `json:"mount,omitempty"`
+	Out     bytetext.Text              `json:"out,omitempty"`
+	Inputs  bytetext.BinarySafeStrings `json:"inputs,omitempty"`
+	Env     bytetext.BinarySafeStrings `json:"env,omitempty"`
 }
 
 func (a TaskAsk) toJSON() taskRequestJSON {
@@ -83,7 +83,7 @@ func (t *BatchTask) UnmarshalJSON(b []byte) error {
 
 type taskInfoJSON struct {
 	taskInfoFields
-	Command bytetext.Words `json:"command,omitempty"`
+	Command bytetext.BinarySafeStrings `json:"command,omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.

@@ -25,7 +25,7 @@ type slotScheduler struct {
 	schedule plane.Schedule
 	byJobID  map[string]*slotState
 	halted   bool
-	changed  clock.Signal // an attempt joins or the discipline changes
+	changed  clock.ChangeBroadcaster // an attempt joins or the discipline changes
 }
 
 // slotState is the scheduling state of one attempt.

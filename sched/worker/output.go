@@ -140,8 +140,8 @@ type Output struct {
 	cipher   *crypt.LocalCipher
 	size     int64
 	closed   bool
-	writeErr error        // of the first write that failed
-	more     clock.Signal // signalled when output is added, and on Close
+	writeErr error                   // of the first write that failed
+	more     clock.ChangeBroadcaster // signalled when output is added, and on Close
 }
 
 // Writer returns the writer of a stream.

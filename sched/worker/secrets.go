@@ -30,7 +30,7 @@ type secretJSON struct {
 	secretFields
 	Spec struct {
 		plane.Spec
-		Command, Env, Reads bytetext.Words
+		Command, Env, Reads bytetext.BinarySafeStrings
 		Dir, Mount, Out     bytetext.Text
 	}
 }

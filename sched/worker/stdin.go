@@ -39,7 +39,7 @@ type Feed struct {
 	ended        bool   // the last part has arrived
 	closed       bool   // the attempt has ended
 	timedOut     bool   // no part came in time
-	changed      clock.Signal
+	changed      clock.ChangeBroadcaster
 	terminalSize [2]uint16
 	resize       func(columns, rows uint16)
 }

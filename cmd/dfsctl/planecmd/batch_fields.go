@@ -78,7 +78,7 @@ func untyped[T any](parse func(string) (T, error)) func(string) (any, error) {
 func parseRawJSON(text string) (any, error)    { return json.RawMessage(text), nil }
 func parseOnOff(text string) (any, error)      { return human.ParseSwitch(text) }
 func parseSource(text string) (any, error)     { return decodeSource(text), nil }
-func parseSingleWord(text string) (any, error) { return bytetext.Words{text}, nil }
+func parseSingleWord(text string) (any, error) { return bytetext.BinarySafeStrings{text}, nil }
 func parseCommaList(text string) (any, error)  { return strings.Split(text, ","), nil }
 
 func parseClaims(text string) (map[string]int64, error) {
@@ -155,7 +155,7 @@ func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFla
 
 	files = &taskFlags{}
 	if v := request["input"]; v != nil {
-		err = json.Unmarshal(v, (*bytetext.Words)(&files.inputs))
+		err = json.Unmarshal(v, (*bytetext.BinarySafeStrings)(&files.inputs))
 		delete(request, "input")
 	}
 	if err == nil {

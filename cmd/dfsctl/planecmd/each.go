@@ -239,10 +239,10 @@ func (e *eachRun) submit(client *control.Client, interrupts *interruptHandler, f
 
 // plannedTask is a task of --dry-run.
 type plannedTask struct {
-	Input   bytetext.Text  `json:"input"`
-	Number  int            `json:"number"`
-	Command bytetext.Words `json:"command"`
-	Out     bytetext.Text  `json:"out,omitempty"` // within the drive
+	Input   bytetext.Text              `json:"input"`
+	Number  int                        `json:"number"`
+	Command bytetext.BinarySafeStrings `json:"command"`
+	Out     bytetext.Text              `json:"out,omitempty"` // within the drive
 }
 
 // dryRun prints the command of each task, quoted for a shell.

@@ -69,7 +69,7 @@ func isWithin(dir, name string) bool {
 type nameLocks struct {
 	mu    sync.Mutex
 	held  []string // at most two for each connection
-	freed clock.Signal
+	freed clock.ChangeBroadcaster
 }
 
 // lockNames is nameLocks.acquire for names in the visitor's root.

@@ -38,7 +38,9 @@ type AlertReceipts struct {
 }
 
 // ServeReceipts answers KindReceipts.
-func (a *AlertReceipts) ServeReceipts(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+func (a *AlertReceipts) ServeReceipts(
+	context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage,
+) (wire.Message, error) {
 	if a.Receipts == nil {
 		return &receiptsMessage{}, nil
 	}

@@ -71,7 +71,9 @@ type ClockMonitor struct {
 var _ state.Subscriber = (*ClockMonitor)(nil)
 
 // ServeClock answers KindClock.
-func (c *ClockMonitor) ServeClock(context.Context, cluster.PeerID, wire.Kind, wire.Body) (wire.Message, error) {
+func (c *ClockMonitor) ServeClock(
+	context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage,
+) (wire.Message, error) {
 	return &clockMessage{c.Now().UnixNano()}, nil
 }
 

@@ -32,7 +32,9 @@ func (m *disksMessage) Decode(b []byte) error     { return wire.ReadKnownFields(
 func (m *disksMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, disksMax) }
 
 // ServeDisks answers KindDisks.
-func (o *Observer) ServeDisks(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+func (o *Observer) ServeDisks(
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message, error) {
 	if err := body.DecodeInto(&disksMessage{}); err != nil {
 		return nil, err
 	}

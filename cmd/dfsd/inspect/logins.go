@@ -117,7 +117,7 @@ func (l *LoginExchange) mergeReceived(from cluster.PeerID, m loginsMessage) (the
 
 // ServeLogins answers KindLogins.
 func (l *LoginExchange) ServeLogins(
-	_ context.Context, from cluster.PeerID, _ wire.Kind, b wire.Body,
+	_ context.Context, from cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m loginsMessage
 	if err := b.DecodeInto(&m); err != nil {

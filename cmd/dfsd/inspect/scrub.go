@@ -40,7 +40,9 @@ func (m *scrubResponse) Append(b []byte) []byte    { return wire.AppendFields(b,
 func (m *scrubResponse) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
 func (m *scrubResponse) fields(f *wire.FieldCodec) { wire.Bytes(f, &m.Doc, scrubMax) }
 
-func (s scrubService) serve(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message, error) {
+func (s scrubService) serve(
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message, error) {
 	var m scrubRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
@@ -169,7 +171,9 @@ func (s scrubService) replicaMetrics() []admin.Metric {
 }
 
 // ServeScrub answers another peer's request about the scrub of this peer's store.
-func (in *Inspector) ServeScrub(ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
+func (in *Inspector) ServeScrub(
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+) (wire.Message,
 	error) {
 	return scrubService{in.Upkeep}.serve(ctx, from, kind, body)
 }

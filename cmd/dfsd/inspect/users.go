@@ -51,7 +51,9 @@ func (m *openersResponse) fields(f *wire.FieldCodec) {
 }
 
 // ServeUsers tells another peer which programs have an inode open here.
-func (in *Inspector) ServeUsers(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+func (in *Inspector) ServeUsers(
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message,
 	error) {
 	var m openersRequest
 	if err := body.DecodeInto(&m); err != nil {

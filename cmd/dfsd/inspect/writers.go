@@ -42,7 +42,9 @@ func (m *writersMessage) fields(f *wire.FieldCodec) {
 }
 
 // ServeWriters answers KindWriters.
-func (in *Inspector) ServeWriters(_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+func (in *Inspector) ServeWriters(
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message,
 	error) {
 	var m writersMessage
 	if err := body.DecodeInto(&m); err != nil {

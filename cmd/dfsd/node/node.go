@@ -177,7 +177,7 @@ type Node struct {
 	events  *events.List
 	started atomic.Bool // this peer serves
 	leading atomic.Bool
-	standby clock.Standby
+	standby clock.StandbyTickerSlower
 	stage.ExitSwitch
 }
 

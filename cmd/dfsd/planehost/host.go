@@ -417,7 +417,9 @@ func (p *Host) callLocal(ctx context.Context, peer string, m *localMessage) ([]b
 }
 
 // ServeLocal answers another peer's request to change or read the keys and values in this peer's plane.Local.
-func (p *Host) ServeLocal(_ context.Context, _ cluster.PeerID, kind wire.Kind, body wire.Body) (wire.Message,
+func (p *Host) ServeLocal(
+	_ context.Context, _ cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
+) (wire.Message,
 	error) {
 	b, err := p.handleLocal(kind, body.Fields)
 	return &localMessage{kind, b}, err

@@ -88,7 +88,9 @@ func (p *Host) Relay(ctx context.Context, peer, verb string, req []byte) ([]byte
 }
 
 // ServeRelay passes another peer's request to this machine's sidecar.
-func (p *Host) ServeRelay(ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.Body) (wire.Message,
+func (p *Host) ServeRelay(
+	ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message,
 	error) {
 	r := wire.NewReader(body.Fields)
 	verb := r.String(plane.NameMax)

@@ -67,7 +67,7 @@ type reservationTable struct {
 	byKey     map[reservationKey]*reservation
 	contended map[reservationKey]time.Time // see contentionBackoff; at most reservationsMax
 	sending   map[reservationKey]int       // locks and unlocks on their way to the log
-	sent      clock.Signal                 // the last of them for some file has returned
+	sent      clock.ChangeBroadcaster      // the last of them for some file has returned
 }
 
 func newReservationTable(m *Manager) reservationTable {

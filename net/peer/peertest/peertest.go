@@ -107,7 +107,7 @@ func startGroup(t *testing.T, factory TransportFactory, n int) *transportGroup {
 }
 
 func (g *transportGroup) handleText(
-	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m TextMessage
 	if err := body.DecodeInto(&m); err != nil {
@@ -154,7 +154,7 @@ func (g *transportGroup) handleText(
 }
 
 func (g *transportGroup) handleBlob(
-	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.Body,
+	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m BlobMessage
 	if err := body.DecodeInto(&m); err != nil {

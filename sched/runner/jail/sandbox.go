@@ -33,12 +33,12 @@ func (i *Identity) String() string {
 
 // ProgramView is the part of the machine that a program sees, and the user as whom it runs.
 type ProgramView struct {
-	Env   bytetext.Words // NAME=value
-	Dir   bytetext.Text  // working directory, as the program sees it
-	Binds []Bind         // the directories that the program sees
-	Drive *Bind          // one more directory, which is left out if the user may not look at it
-	As    *Identity      // nil: the user of this process. Only root can run programs as another user
-	Umask *uint32        // nil: that of this process
+	Env   bytetext.BinarySafeStrings // NAME=value
+	Dir   bytetext.Text              // working directory, as the program sees it
+	Binds []Bind                     // the directories that the program sees
+	Drive *Bind                      // one more directory, which is left out if the user may not look at it
+	As    *Identity                  // nil: the user of this process. Only root can run programs as another user
+	Umask *uint32                    // nil: that of this process
 
 	Hostname string // of a sandbox, in which it resolves; "": "task", which does not
 	Serial   uint64 // sandboxes whose serial numbers are close get process numbers that are far apart
@@ -49,7 +49,7 @@ const OpenFiles, OpenFilesMax = 1024, 4096
 
 // Spec describes a sandbox.
 type Spec struct {
-	Argv bytetext.Words
+	Argv bytetext.BinarySafeStrings
 	ProgramView
 	Program   []byte // content of a file Name in a directory of its own, see ProgramPath; may be nil
 	Name      string

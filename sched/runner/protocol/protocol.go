@@ -55,15 +55,15 @@ type RunRequest struct {
 	// Python source that decides DoneReport.Same; "": it is false
 	Checker string `json:"checker,omitempty"`
 
-	Runtime string         `json:"runtime,omitempty"`
-	Command bytetext.Words `json:"command,omitempty"` // arguments of a wasm program, its name first
-	Env     bytetext.Words `json:"env,omitempty"`
-	Dir     bytetext.Text  `json:"dir,omitempty"`
-	Binds   []files.Bind   `json:"binds,omitempty"`
-	Memory  int64          `json:"memory,omitempty"` // bytes
-	Steps   uint64         `json:"steps,omitempty"`
-	As      *jail.Identity `json:"as,omitempty"`    // of a worker, for all its programs
-	Umask   *uint32        `json:"umask,omitempty"` // likewise
+	Runtime string                     `json:"runtime,omitempty"`
+	Command bytetext.BinarySafeStrings `json:"command,omitempty"` // arguments of a wasm program, its name first
+	Env     bytetext.BinarySafeStrings `json:"env,omitempty"`
+	Dir     bytetext.Text              `json:"dir,omitempty"`
+	Binds   []files.Bind               `json:"binds,omitempty"`
+	Memory  int64                      `json:"memory,omitempty"` // bytes
+	Steps   uint64                     `json:"steps,omitempty"`
+	As      *jail.Identity             `json:"as,omitempty"`    // of a worker, for all its programs
+	Umask   *uint32                    `json:"umask,omitempty"` // likewise
 }
 
 // OutputChunk is a piece of standard output or of standard error.
