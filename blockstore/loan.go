@@ -7,16 +7,16 @@ import "context"
 // Borrows is a flag in ExtentOwner.Off, like Gathered. Such a put may use the allowance. The flag is not stored.
 const Borrows = 2
 
-type loanKey struct{}
+type spaceLoanContextKey struct{}
 
 // WithLoan returns a context whose writes may use up to the given bytes of each peer's allowance. It needs
 // level.Everyday.
 func WithLoan(ctx context.Context, bytes int64) context.Context {
-	return context.WithValue(ctx, loanKey{}, bytes)
+	return context.WithValue(ctx, spaceLoanContextKey{}, bytes)
 }
 
 // LoanOf returns the bytes of WithLoan, or 0.
 func LoanOf(ctx context.Context) int64 {
-	bytes, _ := ctx.Value(loanKey{}).(int64)
+	bytes, _ := ctx.Value(spaceLoanContextKey{}).(int64)
 	return bytes
 }

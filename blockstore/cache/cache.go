@@ -45,10 +45,10 @@ type Options struct {
 type Cache struct {
 	opts      Options
 	piecesMax int
-	recheck   chan struct{}    // one slot
-	syncing   chan struct{}    // one slot, taken during Sync
-	readAhead chan *cachedSpan // to be read ahead
-	queue     chan queuedWrite // see AddWritten
+	recheck   chan struct{}        // one slot
+	syncing   chan struct{}        // one slot, taken during Sync
+	readAhead chan *cachedSpan     // to be read ahead
+	queue     chan queuedCacheFill // see AddWritten
 	queueRoom *semaphore.Weighted
 	stuck     atomic.Bool // the last writer found no room in the queue
 
@@ -91,7 +91,7 @@ func Open(opts Options) *Cache {
 	c := &Cache{opts: opts, piecesMax: smallPieces + int(min(opts.Size>>20, 1<<24)),
 		extents: map[blockstore.ID]*extentEntry{},
 		recheck: make(chan struct{}, 1), syncing: make(chan struct{}, 1), readAhead: make(chan *cachedSpan, hotQueue),
-		reads: map[*cachedSpan]int{}, queue: make(chan queuedWrite, queueBytes/queuedMin),
+		reads: map[*cachedSpan]int{}, queue: make(chan queuedCacheFill, queueBytes/queuedMin),
 		queueRoom: semaphore.NewWeighted(queueBytes)}
 
 	names, err := disk.Dir(opts.Dir).Names()

@@ -20,8 +20,8 @@ const (
 	pinWaitBytesMax = 256 << 20
 )
 
-// queuedWrite is a reserved piece with its blocks.
-type queuedWrite struct {
+// queuedCacheFill is a reserved piece with its blocks.
+type queuedCacheFill struct {
 	piece *cachedSpan
 	data  []byte
 }
@@ -52,7 +52,7 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 		c.mu.Unlock()
 	}
 
-	q := queuedWrite{fresh[0], bufpool.Get(len(data))} // a new extent is a single gap
+	q := queuedCacheFill{fresh[0], bufpool.Get(len(data))} // a new extent is a single gap
 	copy(q.data, data)
 	c.queue <- q
 }

@@ -24,7 +24,7 @@ func (f file) AwaitWriteback(off, n int64) error {
 	return nil
 }
 
-func (f watchedFile) AwaitWriteback(off, n int64) error {
+func (f hangDetectingFile) AwaitWriteback(off, n int64) error {
 	f.w.writes.begin()
 	defer f.w.writes.end()
 	return f.file.AwaitWriteback(off, n)

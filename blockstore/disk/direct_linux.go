@@ -42,7 +42,7 @@ func (f file) ReadDirect(p []byte, off int64) bool {
 	return err == nil && copy(p, data) == len(p)
 }
 
-func (f watchedFile) ReadDirect(p []byte, off int64) bool {
+func (f hangDetectingFile) ReadDirect(p []byte, off int64) bool {
 	f.w.reads.begin()
 	defer f.w.reads.end()
 	return f.file.ReadDirect(p, off)

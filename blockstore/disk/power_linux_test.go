@@ -44,7 +44,7 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 	step("kept-1/f", "new", "none", func() error { return disk.RemoveSynced(dir + "/kept-1/f") })
 	for _, sync := range []func(disk.File) error{disk.File.Sync, disk.File.Refresh} {
 		step("g", "none", "new", func() error {
-			d := &disk.WatchedDir{Dir: disk.Dir(dir)}
+			d := &disk.HangDetectingDir{Dir: disk.Dir(dir)}
 			f, err := d.Open("h", true)
 			must(t, err)
 			return errors.Join(f.WriteAll(0, []byte("new")), sync(f), f.Close(), disk.Rename(dir+"/h", dir+"/g"),

@@ -21,8 +21,8 @@ func (a deviceActivity) hasAdvanced(before deviceActivity, frozen bool) bool {
 	return a.written > before.written || (a.transferred > before.transferred && a.queued && !frozen)
 }
 
-// progressMeter counts the progress of the device beneath a WatchedDir.
-type progressMeter struct {
+// deviceActivityMeter counts the progress of the device beneath a HangDetectingDir.
+type deviceActivityMeter struct {
 	devices atomic.Pointer[[]string] // nil: not looked up yet
 	thawing atomic.Bool              // a goroutine waits in AwaitThaw
 
@@ -34,8 +34,8 @@ type progressMeter struct {
 
 // Progress returns a counter that rises while the disk works, also for other programs. So it tells a busy disk from
 // one that hangs. Where the device is unknown, only finished syncs count. It never waits for the disk.
-func (w *WatchedDir) Progress() uint64 {
-	m := &w.meter
+func (d *HangDetectingDir) Progress() uint64 {
+	m := &d.meter
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -46,10 +46,10 @@ func (w *WatchedDir) Progress() uint64 {
 			go func() { // nobody can wait for it, because the disk may never answer
 				defer m.thawing.Store(false)
 				if m.devices.Load() == nil {
-					devices := devicesOf(string(w.Dir))
+					devices := devicesOf(string(d.Dir))
 					m.devices.Store(&devices)
 				}
-				w.AwaitThaw()
+				d.AwaitThaw()
 			}()
 		}
 
@@ -62,5 +62,5 @@ func (w *WatchedDir) Progress() uint64 {
 		}
 		m.sampledAt = time.Now()
 	}
-	return m.count + w.syncs.ended.Load()
+	return m.count + d.syncs.ended.Load()
 }

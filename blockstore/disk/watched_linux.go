@@ -10,7 +10,7 @@ import (
 // directory that does not exist: the kernel waits for the thaw before it looks for the name.
 func (d Dir) AwaitThaw() { _ = unix.Rmdir(d.path("await-thaw")) }
 
-func (f watchedFile) ReadUncached(b []byte, off int64, n int) ([]byte, bool) {
+func (f hangDetectingFile) ReadUncached(b []byte, off int64, n int) ([]byte, bool) {
 	f.w.reads.begin()
 	defer f.w.reads.end()
 	return f.file.ReadUncached(b, off, n)

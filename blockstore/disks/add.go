@@ -22,7 +22,7 @@ const opAdd = "disk"
 
 // checkCandidate returns the identity of the store in a directory that is to become a disk, or zero if it has none. It
 // refuses a directory that cannot be a disk of the peer whose first store is own.
-func (opts *Options) checkCandidate(path string, own segment.Identity) (id segment.Identity, err error) {
+func (opts *Options) checkCandidate(path string, own segment.StoreIdentity) (id segment.StoreIdentity, err error) {
 	if !filepath.IsAbs(path) || !utf8.ValidString(path) || strings.ContainsFunc(path, unicode.IsControl) {
 		return id, fault.New(opAdd, fault.Invalid, "%q: the path must be absolute, and printable UTF-8", path)
 	}
@@ -48,10 +48,10 @@ func (opts *Options) checkCandidate(path string, own segment.Identity) (id segme
 	id, err = readIdentity(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return segment.Identity{}, nil
+		return segment.StoreIdentity{}, nil
 	case errors.Is(err, fault.Conflict):
 		if used, uerr := segment.HasSegments(filepath.Join(path, Folder)); uerr == nil && !used {
-			return segment.Identity{}, nil // its creation was interrupted
+			return segment.StoreIdentity{}, nil // its creation was interrupted
 		}
 		return id, unusableError(path, err)
 	case err != nil:
@@ -147,7 +147,7 @@ func Check(opts Options, settings []DiskSpec) error {
 
 	settings = slices.DeleteFunc(slices.Clone(settings), func(setting DiskSpec) bool {
 		return slices.Contains(list.Given, setting) ||
-			slices.ContainsFunc(list.Disks, func(e listEntry) bool { return e.Path == setting.Path })
+			slices.ContainsFunc(list.Disks, func(e extraDiskRecord) bool { return e.Path == setting.Path })
 	})
 	if len(settings) == 0 {
 		return nil
@@ -163,7 +163,7 @@ func Check(opts Options, settings []DiskSpec) error {
 
 	for _, setting := range settings {
 		id, err := opts.checkCandidate(setting.Path, own)
-		if err == nil && id == (segment.Identity{}) {
+		if err == nil && id == (segment.StoreIdentity{}) {
 			err = opts.checkShared(setting, others)
 		}
 		if err != nil {
@@ -190,7 +190,7 @@ func (s *Store) Apply(settings []DiskSpec) error {
 				"dir", setting.Path)
 		case known:
 		case m != nil && m != s.first: // it may be away
-			err = s.updateEntry(m, func(e *listEntry) { e.Limit = setting.Limit })
+			err = s.updateEntry(m, func(e *extraDiskRecord) { e.Limit = setting.Limit })
 		default:
 			err = s.add(setting)
 		}
@@ -254,7 +254,7 @@ func (s *Store) add(setting DiskSpec) error {
 		return fault.New(opAdd, fault.Refused, "a peer can have %d further disks", disksMax)
 	}
 
-	create := id == segment.Identity{}
+	create := id == segment.StoreIdentity{}
 	if create {
 		var others []string
 		for _, info := range s.Disks() {
@@ -268,7 +268,7 @@ func (s *Store) add(setting DiskSpec) error {
 		rand.Read(id.Store[:])
 	}
 
-	return s.addNewDisk(s.newMember(listEntry{Store: id.Store, DiskSpec: setting}), create)
+	return s.addNewDisk(s.newMember(extraDiskRecord{Store: id.Store, DiskSpec: setting}), create)
 }
 
 // addNewDisk opens a disk that is not in the list, and enters it. It gets data only once the list is saved.
@@ -285,7 +285,9 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 		err = s.opts.BeforeAdd()
 	}
 	if err == nil {
-		err = s.saveList(func(entries []listEntry) []listEntry { return append(entries, m.listEntry) })
+		err = s.saveList(func(entries []extraDiskRecord) []extraDiskRecord {
+			return append(entries, m.extraDiskRecord)
+		})
 	}
 	if err != nil {
 		return errors.Join(err, d.Store.Close())
@@ -334,7 +336,7 @@ func (s *Store) readdDisk(m *memberDisk, setting DiskSpec) error {
 	s.setPathLocked(m, setting.Path)
 	m.reopen = !usable
 	s.mu.Unlock()
-	if err := s.updateEntry(m, func(e *listEntry) {
+	if err := s.updateEntry(m, func(e *extraDiskRecord) {
 		e.Limit = setting.Limit
 		e.Removal = nil
 	}); err != nil {

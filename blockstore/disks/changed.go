@@ -19,15 +19,15 @@ const (
 	mediumFile  = "medium.json" // the disk.MediumID of its last opening
 )
 
-// changeMarker says that a disk may have changed. It outlasts a restart, unless the data directory is full or has
+// scrubNeededMarker says that a disk may have changed. It outlasts a restart, unless the data directory is full or has
 // failed.
-type changeMarker struct {
+type scrubNeededMarker struct {
 	mu      clock.Mutex
 	unsaved bool
 }
 
 // set notes a change of the disk with the state directory stateDir.
-func (m *changeMarker) set(stateDir string) error {
+func (m *scrubNeededMarker) set(stateDir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, err := os.Stat(filepath.Join(stateDir, changedFile)); err == nil {
@@ -41,7 +41,7 @@ func (m *changeMarker) set(stateDir string) error {
 	return err
 }
 
-func (m *changeMarker) isSet(stateDir string) bool {
+func (m *scrubNeededMarker) isSet(stateDir string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, err := os.Stat(filepath.Join(stateDir, changedFile))
@@ -83,7 +83,7 @@ func (s *Store) isLost(m *memberDisk) bool {
 
 // detectChange decides whether a disk that was just opened may have changed. added says that a person has named it. Its
 // marker is set already if it has needed a new index, or was lost before a restart.
-func (s *Store) detectChange(d *openDisk, added bool) {
+func (s *Store) detectChange(d *diskWithOpenStore, added bool) {
 	stateDir := s.stateDir(d.id)
 	known := s.knownMedium(d.memberDisk)
 	current := s.opts.Medium(d.dir)
@@ -132,7 +132,7 @@ func (s *Store) isCopied(m *memberDisk, path string) bool {
 
 // MayHaveChanged reports whether a disk in use waits for OrderScrub.
 func (s *Store) MayHaveChanged() bool {
-	return slices.ContainsFunc(s.layout.Load().usable, func(d *openDisk) bool { return d.changed.Load() })
+	return slices.ContainsFunc(s.layout.Load().usable, func(d *diskWithOpenStore) bool { return d.changed.Load() })
 }
 
 // OrderScrub calls order for each disk in use that may have changed. Once that succeeds, it is the caller's duty to
@@ -152,7 +152,7 @@ func (s *Store) OrderScrub(order func() error) error {
 	return nil
 }
 
-func (s *Store) clearChangeMark(d *openDisk) error {
+func (s *Store) clearChangeMark(d *diskWithOpenStore) error {
 	d.changeMark.mu.Lock()
 	defer d.changeMark.mu.Unlock()
 	if clock.IsClosed(d.lost) { // the marker may have a new reason

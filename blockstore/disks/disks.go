@@ -19,7 +19,7 @@
 //
 //	listMu         one change of the list at a time
 //	  memberDisk.opMu  one opening, check or closing of a disk at a time
-//	    missedDeletes.mu, changeMarker.mu
+//	    missedDeletes.mu, scrubNeededMarker.mu
 //	    mu         everything in memory; never held during disk calls
 package disks
 
@@ -121,7 +121,7 @@ type Store struct {
 	log   *slog.Logger
 	first *memberDisk
 
-	layout    atomic.Pointer[diskLayout]
+	layout    atomic.Pointer[disksByUsability]
 	losses    atomic.Uint64
 	moves     atomic.Uint64 // rises before extents that have moved are deleted from their old disk
 	wakeRun   chan struct{} // wakes Run
@@ -140,14 +140,14 @@ type Store struct {
 type memberDisk struct {
 	id         [16]byte
 	missed     *missedDeletes
-	changeMark changeMarker
+	changeMark scrubNeededMarker
 	wake       chan struct{} // makes its watcher check it at once
 	opMu       clock.Mutex
 
 	// Guarded by Store.mu.
-	listEntry
-	open              *openDisk // nil: its store is closed
-	state             DiskState // OK, Missing or Failed; "" before the first check
+	extraDiskRecord
+	open              *diskWithOpenStore // nil: its store is closed
+	state             DiskState          // OK, Missing or Failed; "" before the first check
 	problem           string
 	since             time.Time        // when it was lost
 	retryAt           time.Time        // the next attempt to open it
@@ -157,12 +157,12 @@ type memberDisk struct {
 	dropped           bool             // it is not in the list any more
 }
 
-// openDisk is a disk from the opening of its store to the closing.
-type openDisk struct {
+// diskWithOpenStore is a disk from the opening of its store to the closing.
+type diskWithOpenStore struct {
 	*segment.Store
 	*memberDisk
-	watched    *disk.WatchedDir // nil for the first disk
-	dir        string           // of the segments
+	watched    *disk.HangDetectingDir // nil for the first disk
+	dir        string                 // of the segments
 	fileSystem string
 	stamp      string
 	stampFile  fs.FileInfo
@@ -186,12 +186,12 @@ type openDisk struct {
 	sealed  bool // it is empty and about to be closed; guarded by Store.mu
 }
 
-// diskLayout says which disks are used for what. It never changes.
-type diskLayout struct {
+// disksByUsability says which disks are used for what. It never changes.
+type disksByUsability struct {
 	only     *segment.Store // not nil if this peer has a single disk
-	usable   []*openDisk
-	failed   []*openDisk   // their synced extents may still be readable
-	unusable []*memberDisk // all that are not usable
+	usable   []*diskWithOpenStore
+	failed   []*diskWithOpenStore // their synced extents may still be readable
+	unusable []*memberDisk        // all that are not usable
 }
 
 // openTimeout is how long Open waits for further disks. A slower one counts as missing until it is open.
@@ -240,20 +240,22 @@ func (s *Store) openFirst() error {
 	opts := s.opts.First
 	opts.Capacity = s.initialCapacity(DiskSpec{s.opts.Data, opts.Capacity})
 
-	identified := func(id segment.Identity) *memberDisk {
+	identified := func(id segment.StoreIdentity) *memberDisk {
 		if s.first == nil {
-			s.first = s.newMember(listEntry{Store: id.Store, DiskSpec: DiskSpec{s.opts.Data, s.opts.First.Capacity}})
+			s.first = s.newMember(extraDiskRecord{Store: id.Store,
+				DiskSpec: DiskSpec{s.opts.Data, s.opts.First.Capacity}})
 		}
 		return s.first
 	}
-	opts.OnNewIndex = func(id segment.Identity) { s.markChanged(identified(id)) }
+	opts.OnNewIndex = func(id segment.StoreIdentity) { s.markChanged(identified(id)) }
 
 	store, err := segment.Open(dir, opts)
 	if err != nil {
 		return err
 	}
-	d := &openDisk{Store: store, memberDisk: identified(store.Identity()), dir: dir, fileSystem: disk.FileSystemOf(dir),
-		lost: make(chan struct{})}
+	d := &diskWithOpenStore{Store: store, memberDisk: identified(store.Identity()), dir: dir,
+		fileSystem: disk.FileSystemOf(dir),
+		lost:       make(chan struct{})}
 	if err := d.missed.load(store); err != nil {
 		return errors.Join(err, store.Close())
 	}
@@ -265,8 +267,8 @@ func (s *Store) openFirst() error {
 	return nil
 }
 
-func (s *Store) newMember(e listEntry) *memberDisk {
-	return &memberDisk{id: e.Store, listEntry: e, wake: make(chan struct{}, 1),
+func (s *Store) newMember(e extraDiskRecord) *memberDisk {
+	return &memberDisk{id: e.Store, extraDiskRecord: e, wake: make(chan struct{}, 1),
 		missed: &missedDeletes{dir: s.stateDir(e.Store)}}
 }
 
@@ -275,7 +277,7 @@ func (s *Store) stateDir(id storeID) string { return filepath.Join(s.opts.Data, 
 
 // publishLocked makes calls use the members as they are now.
 func (s *Store) publishLocked() {
-	layout := &diskLayout{}
+	layout := &disksByUsability{}
 	for _, m := range s.members {
 		switch {
 		case m.state == OK && m.open == nil: // its removal is ending
@@ -302,7 +304,7 @@ func (s *Store) allMembers() []*memberDisk {
 }
 
 // Identity returns the identity of the first store.
-func (s *Store) Identity() segment.Identity { return s.first.open.Identity() }
+func (s *Store) Identity() segment.StoreIdentity { return s.first.open.Identity() }
 
 // Losses counts the disks that were lost since Open. If it has changed between a put and the end of a Sync, the extent
 // may be gone although both calls have succeeded.
@@ -385,7 +387,7 @@ func (s *Store) Close() error {
 	}
 	wg.Wait()
 
-	s.layout.Store(&diskLayout{only: s.first.open.Store})
+	s.layout.Store(&disksByUsability{only: s.first.open.Store})
 	errs[0] = s.first.open.Store.Close()
 	return errors.Join(errs...)
 }

@@ -345,7 +345,7 @@ func TestHungDiskIsLost(t *testing.T) {
 	defer close(release)
 	wait := r.startUnlessLost(t.Context(), d, func() error { <-release; return nil })
 	d.checkSeq.Add(1)
-	var hangs map[*openDisk]hangState
+	var hangs map[*diskWithOpenStore]hangState
 	for range loseAfterChecks + 1 {
 		if !r.AllDisksInUse() {
 			t.Fatal("it was lost too early")

@@ -7,38 +7,38 @@ import (
 	"dfs/net/fault"
 )
 
-// ExtraDisk is a further disk from one opening to its loss, for a caller that keeps a file beside its segments. The
-// removal of the disk deletes that file. Values are comparable.
-type ExtraDisk struct {
+// ExtraDiskHandle is a further disk from one opening to its loss, for a caller that keeps a file beside its segments.
+// The removal of the disk deletes that file. Values are comparable.
+type ExtraDiskHandle struct {
 	store *Store
-	disk  *openDisk
+	disk  *diskWithOpenStore
 }
 
 // ExtraDisks returns the further disks that take new data. It uses none of them.
-func (s *Store) ExtraDisks() (extra []ExtraDisk) {
+func (s *Store) ExtraDisks() (extra []ExtraDiskHandle) {
 	for _, d := range s.layout.Load().usable {
 		if d.memberDisk != s.first && s.removalOf(d) == nil {
-			extra = append(extra, ExtraDisk{s, d})
+			extra = append(extra, ExtraDiskHandle{s, d})
 		}
 	}
 	return extra
 }
 
 // Dir returns the folder of the segments.
-func (d ExtraDisk) Dir() string { return d.disk.dir }
+func (d ExtraDiskHandle) Dir() string { return d.disk.dir }
 
 // Mark returns a number that changes whenever blocks are put or deleted. It does not use the disk.
-func (d ExtraDisk) Mark() uint64 { return d.disk.Mark() }
+func (d ExtraDiskHandle) Mark() uint64 { return d.disk.Mark() }
 
 // Room returns how many bytes a file may take without stopping compaction. Blocks leave some of them free.
-func (d ExtraDisk) Room() (int64, error) {
+func (d ExtraDiskHandle) Room() (int64, error) {
 	left, err := d.disk.DiskLeft()
 	return left + ownReserve/2, err
 }
 
 // Use calls fn if the disk is in its place, and delays its removal meanwhile. A dead disk may never answer. So Use
 // returns without fn once the disk is lost, or soon after ctx has ended.
-func (d ExtraDisk) Use(ctx context.Context, fn func() error) error {
+func (d ExtraDiskHandle) Use(ctx context.Context, fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		var err error // it may come from another disk, so this one is not blamed for it

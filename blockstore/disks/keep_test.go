@@ -96,7 +96,7 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	}
 	must(t, heal(0, 10))
 	must(t, r.Remove(r.info(r.b).ID, false))
-	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*openDisk, error) {
+	_, err := r.moveAll(ctx, from, func() bool { return true }, func(id blockstore.ID) (*diskWithOpenStore, error) {
 		to, err := r.copyExtent(ctx, from, id, false)
 		return to, errors.Join(err, heal(10, 20))
 	})

@@ -26,27 +26,27 @@ type DiskSpec struct {
 	Limit int64  `json:"limit,omitempty"` // bytes that it may take; 0: it follows the free space
 }
 
-// diskList is the content of ListFile.
-type diskList struct {
-	Schema int         `json:"schema"`
-	Disks  []listEntry `json:"disks"`
-	Given  []DiskSpec  `json:"given,omitempty"` // the settings that were applied; see Apply
+// extraDisksFileContent is the content of ListFile.
+type extraDisksFileContent struct {
+	Schema int               `json:"schema"`
+	Disks  []extraDiskRecord `json:"disks"`
+	Given  []DiskSpec        `json:"given,omitempty"` // the settings that were applied; see Apply
 }
 
-// listEntry is a further disk in the list.
-type listEntry struct {
+// extraDiskRecord is a further disk in the list.
+type extraDiskRecord struct {
 	Store storeID `json:"store"`
 	DiskSpec
-	Removal *removalOrder `json:"removal,omitempty"`
+	Removal *diskDrainRequest `json:"removal,omitempty"`
 }
 
-// removalOrder is the order to empty a disk. It never changes.
-type removalOrder struct {
+// diskDrainRequest is the order to empty a disk. It never changes.
+type diskDrainRequest struct {
 	Bytes int64 `json:"bytes"`           // on the disk when the removal began
 	Force bool  `json:"force,omitempty"` // give up blocks that cannot be read
 }
 
-// storeID is segment.Identity.Store.
+// storeID is segment.StoreIdentity.Store.
 type storeID [16]byte
 
 func (id storeID) String() string               { return hex.EncodeToString(id[:]) }
@@ -60,7 +60,7 @@ func (id *storeID) UnmarshalText(b []byte) error {
 	return err
 }
 
-func readList(dataDir string) (list diskList, err error) {
+func readList(dataDir string) (list extraDisksFileContent, err error) {
 	path := filepath.Join(dataDir, ListFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -86,7 +86,7 @@ func ListOffline(dataDir string) ([]DiskInfo, error) {
 	var infos []DiskInfo
 	for _, e := range list.Disks {
 		info := DiskInfo{ID: e.Store.String(), DiskSpec: e.DiskSpec, State: OK}
-		if !slices.ContainsFunc(list.Disks, func(other listEntry) bool { return IDAt(other.Path) == info.ID }) {
+		if !slices.ContainsFunc(list.Disks, func(other extraDiskRecord) bool { return IDAt(other.Path) == info.ID }) {
 			info.State = Missing
 			info.Problem = problemNotThere
 		}
@@ -105,11 +105,11 @@ func IDAt(path string) string {
 }
 
 // saveList writes the list as edit changes it, and leaves the members as they are. listMu is held.
-func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
-	list := diskList{Schema: 1, Given: s.lastSettings, Disks: []listEntry{}}
+func (s *Store) saveList(edit func([]extraDiskRecord) []extraDiskRecord) error {
+	list := extraDisksFileContent{Schema: 1, Given: s.lastSettings, Disks: []extraDiskRecord{}}
 	s.mu.Lock()
 	for _, m := range s.members[1:] {
-		list.Disks = append(list.Disks, m.listEntry)
+		list.Disks = append(list.Disks, m.extraDiskRecord)
 	}
 	s.mu.Unlock()
 	if edit != nil {
@@ -123,8 +123,8 @@ func (s *Store) saveList(edit func([]listEntry) []listEntry) error {
 }
 
 // updateEntry changes the entry of m, first on disk. listMu is held.
-func (s *Store) updateEntry(m *memberDisk, change func(*listEntry)) error {
-	err := s.saveList(func(entries []listEntry) []listEntry {
+func (s *Store) updateEntry(m *memberDisk, change func(*extraDiskRecord)) error {
+	err := s.saveList(func(entries []extraDiskRecord) []extraDiskRecord {
 		for i := range entries {
 			if entries[i].Store == m.id {
 				change(&entries[i])
@@ -135,7 +135,7 @@ func (s *Store) updateEntry(m *memberDisk, change func(*listEntry)) error {
 	if err == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		change(&m.listEntry)
+		change(&m.extraDiskRecord)
 	}
 	return err
 }

@@ -42,11 +42,11 @@ type missedDeletes struct {
 
 	mu     clock.Mutex
 	loaded bool
-	runs   []sortedRun
+	runs   []sortedDeleteLogRun
 }
 
-// sortedRun is a part of freedFile whose spans are sorted by extent. Count is 0 in canceled ones.
-type sortedRun struct {
+// sortedDeleteLogRun is a part of freedFile whose spans are sorted by extent. Count is 0 in canceled ones.
+type sortedDeleteLogRun struct {
 	start, end int64
 	low, high  blockstore.Span
 }
@@ -133,7 +133,7 @@ func (m *missedDeletes) addRun(f disk.File, list []blockstore.Span) error {
 	if err := writeSpans(f, at, list); err != nil {
 		return errors.Join(err, f.Truncate(at)) // a span outside of the runs could not be canceled
 	}
-	m.runs = append(m.runs, sortedRun{at, at + int64(len(list))*spanBytes, list[0], list[len(list)-1]})
+	m.runs = append(m.runs, sortedDeleteLogRun{at, at + int64(len(list))*spanBytes, list[0], list[len(list)-1]})
 	return nil
 }
 
@@ -225,7 +225,7 @@ func spansOf(sorted []blockstore.Span, id blockstore.ID) []blockstore.Span {
 	return sorted[first:end]
 }
 
-func (r sortedRun) mayHave(id blockstore.ID) bool {
+func (r sortedDeleteLogRun) mayHave(id blockstore.ID) bool {
 	s := blockstore.Span{Extent: id}
 	return compareByExtent(r.low, s) <= 0 && compareByExtent(s, r.high) <= 0
 }
@@ -288,7 +288,7 @@ func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !slices.ContainsFunc(m.runs, func(r sortedRun) bool { return slices.ContainsFunc(ids, r.mayHave) }) {
+	if !slices.ContainsFunc(m.runs, func(r sortedDeleteLogRun) bool { return slices.ContainsFunc(ids, r.mayHave) }) {
 		return nil
 	}
 

@@ -22,15 +22,15 @@ const stampFile = "stamp"
 
 // readIdentity returns the identity of the store in a disk's directory. It returns fs.ErrNotExist if there is none, and
 // changes nothing.
-func readIdentity(path string) (segment.Identity, error) {
+func readIdentity(path string) (segment.StoreIdentity, error) {
 	return segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(path, Folder)))
 }
 
 // openAt opens the store of m, which is in path, or creates it there.
-func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk, error) {
+func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*diskWithOpenStore, error) {
 	dir := filepath.Join(setting.Path, Folder)
 	stateDir := s.stateDir(m.id)
-	d := &openDisk{memberDisk: m, dir: dir, watched: &disk.WatchedDir{Dir: disk.Dir(dir)},
+	d := &diskWithOpenStore{memberDisk: m, dir: dir, watched: &disk.HangDetectingDir{Dir: disk.Dir(dir)},
 		fileSystem: disk.FileSystemOf(setting.Path), lost: make(chan struct{})}
 
 	opts := s.opts.First
@@ -40,7 +40,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk,
 	opts.Free = func() (int64, error) { return s.opts.Free(setting.Path) }
 	opts.Log = s.log.With("disk", setting.Path)
 	opts.OnReplay = func(p segment.ReplayProgress) bool { return s.onReplay(m, p) }
-	opts.OnNewIndex = func(segment.Identity) { s.markChanged(m) }
+	opts.OnNewIndex = func(segment.StoreIdentity) { s.markChanged(m) }
 	opts.Capacity = s.initialCapacity(setting)
 	if d.fileSystem != s.first.open.fileSystem {
 		opts.Reserve = ownReserve
@@ -77,7 +77,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*openDisk,
 
 // renewStamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last
 // used with a clone of the disk, and is removed: the store then rebuilds it.
-func (d *openDisk) renewStamp(stateDir, index string) error {
+func (d *diskWithOpenStore) renewStamp(stateDir, index string) error {
 	lock, err := d.watched.Lock() // a copy of the data directory must not disturb the peer that runs
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (d *openDisk) renewStamp(stateDir, index string) error {
 
 // checkInPlace returns fault.NotExist if the disk's directory has lost the open store. The page cache answers it, and
 // the access time stays, so a sleeping disk does not wake up.
-func (d *openDisk) checkInPlace() error {
+func (d *diskWithOpenStore) checkInPlace() error {
 	path := filepath.Join(d.dir, stampFile)
 	info, err := os.Stat(path)
 	var stamp []byte
@@ -141,8 +141,8 @@ func (d *openDisk) checkInPlace() error {
 }
 
 // probe writes a sector to the disk and syncs it.
-func (d *openDisk) probe() error {
-	w := &disk.WatchedDir{Dir: d.watched.Dir}
+func (d *diskWithOpenStore) probe() error {
+	w := &disk.HangDetectingDir{Dir: d.watched.Dir}
 	if err := w.OpenProbe(); err != nil {
 		return err
 	}
@@ -151,13 +151,13 @@ func (d *openDisk) probe() error {
 }
 
 // close ends the store's background work and closes it. opMu is held.
-func (d *openDisk) close() error {
+func (d *diskWithOpenStore) close() error {
 	d.stopBackground()
 	return d.Store.Close()
 }
 
 // stopBackground ends the store's background work. opMu is held.
-func (d *openDisk) stopBackground() {
+func (d *diskWithOpenStore) stopBackground() {
 	if d.stop != nil {
 		d.stop()
 		d.stop = nil

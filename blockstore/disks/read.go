@@ -88,7 +88,7 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 }
 
 // forEachUsable calls fn for all usable disks. It calls reset and begins again if an extent may have moved meanwhile.
-func (s *Store) forEachUsable(reset func(), fn func(*openDisk) error) error {
+func (s *Store) forEachUsable(reset func(), fn func(*diskWithOpenStore) error) error {
 	for {
 		moves := s.moves.Load()
 		layout := s.layout.Load()
@@ -121,7 +121,7 @@ func (s *Store) unionOverDisks(
 	if only := s.layout.Load().only; only != nil {
 		return query(only, ctx, id)
 	}
-	err = s.forEachUsable(func() { union = nil }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { union = nil }, func(d *diskWithOpenStore) error {
 		set, err := query(d.Store, ctx, id)
 		union = union.Union(set)
 		return err
@@ -135,7 +135,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstor
 	if only := s.layout.Load().only; only != nil {
 		return only.Examine(ctx, id)
 	}
-	err = s.forEachUsable(func() { health = blockstore.ExtentHealth{} }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { health = blockstore.ExtentHealth{} }, func(d *diskWithOpenStore) error {
 		onDisk, err := d.Examine(ctx, id)
 		if len(onDisk.Bad) > 0 {
 			d.needsProbe.Store(true)
@@ -178,7 +178,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstor
 	}
 	for {
 		var merged []listedExtent
-		err := s.forEachUsable(func() { merged = nil }, func(d *openDisk) error {
+		err := s.forEachUsable(func() { merged = nil }, func(d *diskWithOpenStore) error {
 			list, err := listPage(ctx, d.Store, after)
 			merged = append(merged, list...)
 			return err
@@ -207,5 +207,5 @@ func (s *Store) UnreadPages() (pages int) {
 
 // VerifyIndex reads all indexes from the disk and checks their sums; see segment.Store.VerifyIndex.
 func (s *Store) VerifyIndex() error {
-	return s.forEachUsable(func() {}, func(d *openDisk) error { return d.VerifyIndex() })
+	return s.forEachUsable(func() {}, func(d *diskWithOpenStore) error { return d.VerifyIndex() })
 }

@@ -74,7 +74,7 @@ func (s *Store) Remove(id string, force bool) error {
 	}
 
 	s.measure(s.first.open)
-	order := &removalOrder{Bytes: d.Usage().Live, Force: force}
+	order := &diskDrainRequest{Bytes: d.Usage().Live, Force: force}
 	if running != nil {
 		order.Bytes = running.Bytes
 		order.Force = force || running.Force
@@ -85,7 +85,7 @@ func (s *Store) Remove(id string, force bool) error {
 			"dfsctl disk add another disk; or make room with dfsctl trash empty or dfsctl snapshot remove; "+
 				"or move the data to other peers first, with dfsctl peer drain")
 	}
-	if err := s.updateEntry(m, func(e *listEntry) { e.Removal = order }); err != nil {
+	if err := s.updateEntry(m, func(e *extraDiskRecord) { e.Removal = order }); err != nil {
 		return err
 	}
 	clock.Wake(s.wakeMover)
@@ -110,8 +110,8 @@ func (s *Store) RemovalNeedsRoom() bool {
 
 // unlist saves the list without a disk. listMu is held.
 func (s *Store) unlist(m *memberDisk) error {
-	return s.saveList(func(entries []listEntry) []listEntry {
-		return slices.DeleteFunc(entries, func(e listEntry) bool { return e.Store == m.id })
+	return s.saveList(func(entries []extraDiskRecord) []extraDiskRecord {
+		return slices.DeleteFunc(entries, func(e extraDiskRecord) bool { return e.Store == m.id })
 	})
 }
 
@@ -189,7 +189,7 @@ func (s *Store) runMoves(ctx context.Context) (done bool) {
 
 // dropOutdated deletes the extents on a returned disk that were made again on another disk while it was away, and those
 // that were freed, as far as Options.Outdated permits.
-func (s *Store) dropOutdated(ctx context.Context, d *openDisk) error {
+func (s *Store) dropOutdated(ctx context.Context, d *diskWithOpenStore) error {
 	if time.Now().Before(d.tidyAt) || s.isReturning(d) {
 		return nil
 	}
@@ -223,7 +223,7 @@ func (s *Store) dropOutdated(ctx context.Context, d *openDisk) error {
 		return nil
 	}
 	defer func() { s.opts.OnChange(s.losses.Load()) }()
-	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*openDisk, error) {
+	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*diskWithOpenStore, error) {
 		return s.findOtherCopy(ctx, d, id)
 	})
 	if err != nil || !done {
@@ -233,9 +233,9 @@ func (s *Store) dropOutdated(ctx context.Context, d *openDisk) error {
 }
 
 // evacuate moves all extents off a disk, as long as its removal is wanted.
-func (s *Store) evacuate(ctx context.Context, d *openDisk) error {
+func (s *Store) evacuate(ctx context.Context, d *diskWithOpenStore) error {
 	wanted := func() bool { return s.removalOf(d) != nil }
-	left, err := s.moveAll(ctx, d, wanted, func(id blockstore.ID) (*openDisk, error) {
+	left, err := s.moveAll(ctx, d, wanted, func(id blockstore.ID) (*diskWithOpenStore, error) {
 		if to, err := s.findOtherCopy(ctx, d, id); to != nil || err != nil {
 			return to, err
 		}
@@ -254,7 +254,7 @@ func (s *Store) evacuate(ctx context.Context, d *openDisk) error {
 // moveAll deletes the extents from d for which move returns another disk, after that disk has synced them. It returns
 // the number of the others. If move returns d itself, the extent is given up. It stops when wanted returns false.
 func (s *Store) moveAll(
-	ctx context.Context, d *openDisk, wanted func() bool, move func(blockstore.ID) (*openDisk, error),
+	ctx context.Context, d *diskWithOpenStore, wanted func() bool, move func(blockstore.ID) (*diskWithOpenStore, error),
 ) (left int, err error) {
 	var after blockstore.ID
 	for wanted() && !clock.IsClosed(d.lost) {
@@ -263,10 +263,10 @@ func (s *Store) moveAll(
 			return left, err
 		}
 
-		moved := map[*openDisk][]blockstore.Span{}
+		moved := map[*diskWithOpenStore][]blockstore.Span{}
 		bytes := 0
 		for _, extent := range list {
-			var to *openDisk
+			var to *diskWithOpenStore
 			var live blockset.Set // blocks that are healed from now on may miss the move, and stay for the next one
 			if live, err = d.Live(ctx, extent.id); err != nil {
 				break
@@ -301,7 +301,7 @@ func (s *Store) moveAll(
 }
 
 // findOtherCopy returns another disk that has a good copy of all blocks that d has of an extent, or nil.
-func (s *Store) findOtherCopy(ctx context.Context, d *openDisk, id blockstore.ID) (*openDisk, error) {
+func (s *Store) findOtherCopy(ctx context.Context, d *diskWithOpenStore, id blockstore.ID) (*diskWithOpenStore, error) {
 	holders, err := s.holders(ctx, id)
 	for _, other := range holders {
 		if other == d || s.removalOf(other) != nil {
@@ -323,7 +323,9 @@ func (s *Store) findOtherCopy(ctx context.Context, d *openDisk, id blockstore.ID
 
 // copyExtent copies an extent from d to another disk, which it returns. If some blocks are bad, it reports them and
 // returns nil. With force, or if they are bad everywhere, it copies the good blocks, and returns d if there are none.
-func (s *Store) copyExtent(ctx context.Context, d *openDisk, id blockstore.ID, force bool) (*openDisk, error) {
+func (s *Store) copyExtent(
+	ctx context.Context, d *diskWithOpenStore, id blockstore.ID, force bool,
+) (*diskWithOpenStore, error) {
 	patch, health, err := d.Export(ctx, id)
 	if err != nil {
 		return nil, err
@@ -343,7 +345,7 @@ func (s *Store) copyExtent(ctx context.Context, d *openDisk, id blockstore.ID, f
 		return d, nil
 	}
 
-	return s.placeExtent(id, []*openDisk{d}, func(to *openDisk) error {
+	return s.placeExtent(id, []*diskWithOpenStore{d}, func(to *diskWithOpenStore) error {
 		before, err := to.Live(ctx, id)
 		if err == nil {
 			err = to.mend(ctx, patch)
@@ -375,7 +377,7 @@ func spansFromSet(id blockstore.ID, set blockset.Set) (spans []blockstore.Span) 
 }
 
 // handOver syncs the disk that has got some blocks, reads them back, and then deletes them from their old one.
-func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []blockstore.Span) error {
+func (s *Store) handOver(ctx context.Context, from, to *diskWithOpenStore, blocks []blockstore.Span) error {
 	if err := s.writeToDisk(to, func() error { return to.Sync(ctx) }); err != nil {
 		return err
 	}
@@ -399,7 +401,7 @@ func (s *Store) handOver(ctx context.Context, from, to *openDisk, blocks []block
 }
 
 // finishRemoval closes and drops a disk if it is empty and its removal is still wanted. It deletes the disk's folder.
-func (s *Store) finishRemoval(ctx context.Context, d *openDisk) error {
+func (s *Store) finishRemoval(ctx context.Context, d *diskWithOpenStore) error {
 	s.listMu.Lock()
 	defer s.listMu.Unlock()
 	s.mu.Lock()
@@ -442,7 +444,7 @@ func removeStore(dir string) error {
 }
 
 // closeEmptied closes an empty disk without counting it as lost. It reports whether that has succeeded.
-func (s *Store) closeEmptied(d *openDisk) bool {
+func (s *Store) closeEmptied(d *diskWithOpenStore) bool {
 	d.opMu.Lock()
 	defer d.opMu.Unlock()
 	s.mu.Lock()

@@ -10,7 +10,7 @@ import (
 // delete nothing, because the deletes of these copies may still be on their way. The caller enters the copies that are
 // needed in the maps again, and then calls end. After a restart, a disk that has not caught up is returning again.
 func (s *Store) Returning() (end func()) {
-	var returning []*openDisk
+	var returning []*diskWithOpenStore
 	for _, d := range s.layout.Load().usable {
 		if s.isReturning(d) {
 			returning = append(returning, d)
@@ -27,7 +27,7 @@ func (s *Store) Returning() (end func()) {
 	}
 }
 
-func (s *Store) isReturning(d *openDisk) bool {
+func (s *Store) isReturning(d *diskWithOpenStore) bool {
 	return s.opts.Reclaims && d.missed.needsCatchUp.Load() && !d.reclaimed.Load()
 }
 

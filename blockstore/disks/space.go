@@ -51,7 +51,7 @@ func (s *Store) RaiseCapacity(limit int64) error {
 }
 
 // measure renews d.measured. A default capacity is adjusted to the file system first.
-func (s *Store) measure(d *openDisk) {
+func (s *Store) measure(d *diskWithOpenStore) {
 	s.mu.Lock()
 	limit := d.Limit
 	s.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *Store) measure(d *openDisk) {
 }
 
 // space returns the last measurement, corrected by the blocks that were stored since. It does not use the disk.
-func (d *openDisk) space() diskSpace {
+func (d *diskWithOpenStore) space() diskSpace {
 	current := *d.measured.Load()
 	live := d.Usage().Live
 	current.room = max(0, current.room-max(0, live-current.live))
@@ -96,7 +96,7 @@ func (d *openDisk) space() diskSpace {
 
 // totalSpace adds up the disks that take new data, without one that may be nil. Disks on one file system share its free
 // space, and the data of disks that are being removed needs room on the others.
-func (s *Store) totalSpace(without *openDisk) (sum diskSpace) {
+func (s *Store) totalSpace(without *diskWithOpenStore) (sum diskSpace) {
 	type fileSystemShare struct{ room, limit int64 }
 	shares := map[string]fileSystemShare{}
 	var moving int64
@@ -133,7 +133,7 @@ func (s *Store) totalSpace(without *openDisk) (sum diskSpace) {
 	return sum
 }
 
-func (s *Store) removalOf(d *openDisk) *removalOrder {
+func (s *Store) removalOf(d *diskWithOpenStore) *diskDrainRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return d.Removal
@@ -162,7 +162,7 @@ func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64,
 		useful = make([]bool, len(spans))
 	}
 	reset()
-	err = s.forEachUsable(reset, func(d *openDisk) error {
+	err = s.forEachUsable(reset, func(d *diskWithOpenStore) error {
 		gain, usefulOnDisk, err := d.PredictGain(ctx, spans)
 		bytes += gain
 		for i, isUseful := range usefulOnDisk {

@@ -44,4 +44,4 @@ func (s *Store) InUse(disk int) bool {
 	return false
 }
 
-func (d *openDisk) markUsed() { d.usedAt.Store(time.Now().UnixNano()) }
+func (d *diskWithOpenStore) markUsed() { d.usedAt.Store(time.Now().UnixNano()) }

@@ -48,7 +48,7 @@ func (s *Store) Run(ctx context.Context) error {
 	wg.Go(func() { s.moveLoop(ctx) })
 
 	watched := map[*memberDisk]bool{}
-	hangs := map[*openDisk]hangState{}
+	hangs := map[*diskWithOpenStore]hangState{}
 	for {
 		var tick <-chan time.Time
 		current := map[*memberDisk]bool{}
@@ -75,7 +75,7 @@ func (s *Store) Run(ctx context.Context) error {
 
 // hangState says for how long a disk has not answered.
 type hangState struct {
-	checkSeq   int64 // openDisk.checkSeq at the last count
+	checkSeq   int64 // diskWithOpenStore.checkSeq at the last count
 	checks     int
 	progress   uint64 // of the disk at the last count
 	synced     uint64 // its SyncedThrough
@@ -84,8 +84,8 @@ type hangState struct {
 
 // loseHungDisks counts another check, and loses the disks that have stood still for loseAfterChecks. It counts instead
 // of reading the clock, because this process may have been stopped meanwhile.
-func (s *Store) loseHungDisks(before map[*openDisk]hangState) map[*openDisk]hangState {
-	after := map[*openDisk]hangState{}
+func (s *Store) loseHungDisks(before map[*diskWithOpenStore]hangState) map[*diskWithOpenStore]hangState {
+	after := map[*diskWithOpenStore]hangState{}
 	for _, d := range s.layout.Load().usable {
 		if d.watched == nil { // package stall watches the data directory
 			continue
@@ -119,19 +119,19 @@ func (s *Store) loseHungDisks(before map[*openDisk]hangState) map[*openDisk]hang
 }
 
 // isStalled reports whether writes should do without the disk if they can.
-func (d *openDisk) isStalled() bool { return d.stalledChecks.Load() >= avoidAfterChecks }
+func (d *diskWithOpenStore) isStalled() bool { return d.stalledChecks.Load() >= avoidAfterChecks }
 
 // isHanging reports whether people should know that the disk does not answer.
-func (d *openDisk) isHanging() bool { return d.overdue.Load() }
+func (d *diskWithOpenStore) isHanging() bool { return d.overdue.Load() }
 
 // AnyDiskHangs reports whether a disk does not answer, and is not lost yet.
 func (s *Store) AnyDiskHangs() bool {
-	return slices.ContainsFunc(s.layout.Load().usable, (*openDisk).isHanging)
+	return slices.ContainsFunc(s.layout.Load().usable, (*diskWithOpenStore).isHanging)
 }
 
 // followProgress reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
-func (s *Store) followProgress(ctx context.Context, d *openDisk) (stop func()) {
-	w, _ := s.opts.First.Disk.(*disk.WatchedDir)
+func (s *Store) followProgress(ctx context.Context, d *diskWithOpenStore) (stop func()) {
+	w, _ := s.opts.First.Disk.(*disk.HangDetectingDir)
 	if d != nil && d.watched != nil {
 		w = d.watched
 	}
@@ -166,7 +166,7 @@ func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 	}
 }
 
-func (s *Store) openOf(m *memberDisk) *openDisk {
+func (s *Store) openOf(m *memberDisk) *diskWithOpenStore {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return m.open
@@ -215,7 +215,7 @@ func (s *Store) pollDisk(m *memberDisk) bool {
 
 // checkOpenDisk examines an open disk, and reports whether it stays open. A failed disk stays open while it can be
 // read.
-func (s *Store) checkOpenDisk(d *openDisk) bool {
+func (s *Store) checkOpenDisk(d *diskWithOpenStore) bool {
 	d.checkSeq.Add(1)
 	defer d.checkSeq.Add(1)
 	if d.memberDisk == s.first {
@@ -266,7 +266,7 @@ func rootCauseText(err error) string {
 
 // handleDiskError takes the error of a call to a disk. The disk is lost if its store has stopped, and probed if it may
 // be the cause.
-func (s *Store) handleDiskError(d *openDisk, err error) {
+func (s *Store) handleDiskError(d *diskWithOpenStore, err error) {
 	switch kind := fault.KindOf(err); {
 	case err == nil:
 	case d.Failed() != nil:
@@ -277,7 +277,7 @@ func (s *Store) handleDiskError(d *openDisk, err error) {
 }
 
 // loseDisk stops using a disk.
-func (s *Store) loseDisk(d *openDisk, state DiskState, problem string) {
+func (s *Store) loseDisk(d *diskWithOpenStore, state DiskState, problem string) {
 	s.mu.Lock()
 	if clock.IsClosed(d.lost) || s.layout.Load().only != nil {
 		s.mu.Unlock()
@@ -344,7 +344,7 @@ func (s *Store) tryOpen(m *memberDisk) {
 		return
 	}
 
-	var d *openDisk
+	var d *diskWithOpenStore
 	var retry time.Time
 	setting.Path = path
 	if path != "" {

@@ -82,7 +82,9 @@ func (s *Store) putOnHolder(ctx context.Context, extent blockstore.Extent, put p
 
 // dropUnlessWhole returns a function that carries out missed deletes of extent, unless the disk has exactly extent. The
 // store would take a part of an old copy for the new one.
-func (d *openDisk) dropUnlessWhole(ctx context.Context, extent blockstore.Extent) func([]blockstore.Span) error {
+func (d *diskWithOpenStore) dropUnlessWhole(
+	ctx context.Context, extent blockstore.Extent,
+) func([]blockstore.Span) error {
 	return func(missed []blockstore.Span) error {
 		health, err := d.Examine(ctx, extent.ID)
 		if err != nil ||
@@ -100,7 +102,7 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 	}
 
 	var waitForStalled, skipped bool
-	store := func(d *openDisk) error {
+	store := func(d *diskWithOpenStore) error {
 		for _, b := range extents {
 			if err := d.missed.cancel(b.ID, nil); err != nil {
 				return err
@@ -133,7 +135,7 @@ func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put p
 // waitForStalled is set, when the disk is stalled. The write gets its own copy of the bytes, because the caller may
 // reuse them.
 func (s *Store) putOnDisk(
-	ctx context.Context, d *openDisk, put putFunc, waitForStalled bool, extents ...blockstore.Extent,
+	ctx context.Context, d *diskWithOpenStore, put putFunc, waitForStalled bool, extents ...blockstore.Extent,
 ) error {
 	defer s.followProgress(ctx, d)()
 	if d.watched == nil {
@@ -177,8 +179,8 @@ func (s *Store) putOnDisk(
 }
 
 // holders returns the usable disks that have blocks of an extent.
-func (s *Store) holders(ctx context.Context, id blockstore.ID) (found []*openDisk, err error) {
-	err = s.forEachUsable(func() { found = nil }, func(d *openDisk) error {
+func (s *Store) holders(ctx context.Context, id blockstore.ID) (found []*diskWithOpenStore, err error) {
+	err = s.forEachUsable(func() { found = nil }, func(d *diskWithOpenStore) error {
 		live, err := d.Live(ctx, id)
 		if len(live) > 0 {
 			found = append(found, d)
@@ -189,7 +191,7 @@ func (s *Store) holders(ctx context.Context, id blockstore.ID) (found []*openDis
 }
 
 // writeToDisk calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
-func (s *Store) writeToDisk(d *openDisk, fn func() error) error {
+func (s *Store) writeToDisk(d *diskWithOpenStore, fn func() error) error {
 	s.mu.Lock()
 	if d.sealed || clock.IsClosed(d.lost) {
 		s.mu.Unlock()
@@ -217,7 +219,9 @@ func (s *Store) writeToDisk(d *openDisk, fn func() error) error {
 
 // placeExtent calls store with one disk after the other, until one takes an extent, and returns that disk. It does not
 // try the disks in avoid.
-func (s *Store) placeExtent(id blockstore.ID, avoid []*openDisk, store func(*openDisk) error) (*openDisk, error) {
+func (s *Store) placeExtent(
+	id blockstore.ID, avoid []*diskWithOpenStore, store func(*diskWithOpenStore) error,
+) (*diskWithOpenStore, error) {
 	var fullErr, otherErr error
 	for {
 		d := s.chooseDisk(id, avoid)
@@ -249,8 +253,8 @@ func (s *Store) placeExtent(id blockstore.ID, avoid []*openDisk, store func(*ope
 
 // chooseDisk returns the disk for a new extent, or nil. A disk's chance is proportional to its room, so that all become
 // full at the same time. The extent's ID is the random number. Disks whose writes hang come last.
-func (s *Store) chooseDisk(id blockstore.ID, avoid []*openDisk) *openDisk {
-	var candidates []*openDisk
+func (s *Store) chooseDisk(id blockstore.ID, avoid []*diskWithOpenStore) *diskWithOpenStore {
+	var candidates []*diskWithOpenStore
 	var upTo []float64 // sum of the weights
 	total := 0.0
 	s.mu.Lock()
@@ -296,12 +300,12 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 		}
 	}
 	if len(holders) == 0 {
-		_, err = s.placeExtent(patch.ID, nil, func(d *openDisk) error { return d.mend(ctx, patch) })
+		_, err = s.placeExtent(patch.ID, nil, func(d *diskWithOpenStore) error { return d.mend(ctx, patch) })
 	}
 	return err
 }
 
-func (d *openDisk) mend(ctx context.Context, patch blockstore.RepairPatch) error {
+func (d *diskWithOpenStore) mend(ctx context.Context, patch blockstore.RepairPatch) error {
 	if err := d.missed.cancel(patch.ID, nil); err != nil {
 		return err
 	}
@@ -311,7 +315,7 @@ func (d *openDisk) mend(ctx context.Context, patch blockstore.RepairPatch) error
 // CancelDeletes cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A
 // disk that is still Returning needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
 func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
-	if err := s.forEachUsable(func() {}, func(d *openDisk) error {
+	if err := s.forEachUsable(func() {}, func(d *diskWithOpenStore) error {
 		if s.isReturning(d) {
 			return nil
 		}
@@ -331,7 +335,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 
 	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
 		again = false
-		err := s.forEachUsable(func() {}, func(d *openDisk) error {
+		err := s.forEachUsable(func() {}, func(d *diskWithOpenStore) error {
 			present, err := d.liveSpans(ctx, spans)
 			if err != nil || len(present) == 0 {
 				return err
@@ -357,7 +361,9 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 }
 
 // liveSpans returns the spans of which the disk has live blocks. It reads only the index.
-func (d *openDisk) liveSpans(ctx context.Context, spans []blockstore.Span) (present []blockstore.Span, err error) {
+func (d *diskWithOpenStore) liveSpans(
+	ctx context.Context, spans []blockstore.Span,
+) (present []blockstore.Span, err error) {
 	for _, span := range spans {
 		live, err := d.Live(ctx, span.Extent)
 		if err != nil {
@@ -373,7 +379,7 @@ func (d *openDisk) liveSpans(ctx context.Context, spans []blockstore.Span) (pres
 
 // startUnlessLost starts fn, a call to d, and returns a function that waits for its result. That result is nil once d
 // is lost, and then fn may never return. The wait also ends with ctx.
-func (s *Store) startUnlessLost(ctx context.Context, d *openDisk, fn func() error) (wait func() error) {
+func (s *Store) startUnlessLost(ctx context.Context, d *diskWithOpenStore, fn func() error) (wait func() error) {
 	done := make(chan error, 1)
 	go func() { done <- s.writeToDisk(d, fn) }()
 	return func() error {
@@ -427,7 +433,7 @@ func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, cont
 
 // Purge is segment.Store.Purge. A disk that is away counts as one segment with plain extents.
 func (s *Store) Purge(ctx context.Context) (left int, err error) {
-	err = s.forEachUsable(func() { left++ }, func(d *openDisk) error {
+	err = s.forEachUsable(func() { left++ }, func(d *diskWithOpenStore) error {
 		n, err := d.Purge(ctx)
 		left += n
 		return err

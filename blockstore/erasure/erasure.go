@@ -23,13 +23,13 @@ type Code struct {
 // byte.
 const shardsMax = 256
 
-type shape struct{ data, parity int }
+type shardCounts struct{ data, parity int }
 
 var codes sync.Map // *Code by shape: users need at most a few hundred shapes, and each costs a small matrix
 
 // CodeFor returns the code for these numbers of data and parity shards, or fault.Invalid.
 func CodeFor(data, parity int) (*Code, error) {
-	if c, ok := codes.Load(shape{data, parity}); ok {
+	if c, ok := codes.Load(shardCounts{data, parity}); ok {
 		return c.(*Code), nil
 	}
 	if data+parity > shardsMax {
@@ -39,7 +39,7 @@ func CodeFor(data, parity int) (*Code, error) {
 	if err != nil {
 		return nil, fault.WrapKind("erasure code", fault.Invalid, err)
 	}
-	c, _ := codes.LoadOrStore(shape{data, parity}, &Code{data: data, parity: parity, enc: enc})
+	c, _ := codes.LoadOrStore(shardCounts{data, parity}, &Code{data: data, parity: parity, enc: enc})
 	return c.(*Code), nil
 }
 

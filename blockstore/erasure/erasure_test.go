@@ -36,7 +36,7 @@ func stripe(t testing.TB, data, parity, size int) (*Code, [][]byte) {
 // As long as no more shards are lost than there is parity, each one is rebuilt; a byte range of the others gives that
 // range.
 func TestRebuildFromAnyShards(t *testing.T) {
-	for _, s := range []shape{{2, 1}, {3, 2}, {4, 2}, {8, 3}} {
+	for _, s := range []shardCounts{{2, 1}, {3, 2}, {4, 2}, {8, 3}} {
 		c, shards := stripe(t, s.data, s.parity, 3*512)
 		for lost := range 1 << len(shards) {
 			left := make([][]byte, len(shards))
@@ -83,7 +83,7 @@ func TestParityIsStable(t *testing.T) {
 }
 
 func TestInvalidShapes(t *testing.T) {
-	for _, s := range []shape{{0, 1}, {2, -1}, {200, 100}} {
+	for _, s := range []shardCounts{{0, 1}, {2, -1}, {200, 100}} {
 		if _, err := CodeFor(s.data, s.parity); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%v: %v", s, err)
 		}
@@ -93,7 +93,7 @@ func TestInvalidShapes(t *testing.T) {
 // BenchmarkErasure also reports the rate of the bare library: the two must be close.
 func BenchmarkErasure(b *testing.B) {
 	const size = 1 << 20
-	for _, s := range []shape{{2, 1}, {4, 2}, {8, 3}} {
+	for _, s := range []shardCounts{{2, 1}, {4, 2}, {8, 3}} {
 		c, shards := stripe(b, s.data, s.parity, size)
 		plain, err := reedsolomon.New(s.data, s.parity)
 		if err != nil {

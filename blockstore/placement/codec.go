@@ -50,7 +50,7 @@ func ReadLayout(r *wire.Reader) (Layout, error) {
 const sealedBit = 1 << 7
 
 // Append appends l's stored form to b.
-func (l Location) Append(b []byte) []byte {
+func (l ExtentLocation) Append(b []byte) []byte {
 	if l.IsSealed() {
 		b = append(b, l.Data|sealedBit, l.Parity)
 	} else {
@@ -66,9 +66,9 @@ func (l Location) Append(b []byte) []byte {
 	return b
 }
 
-// ReadLocation decodes the output of Location.Append. An error stays in r.
-func ReadLocation(r *wire.Reader) Location {
-	l := Location{Data: r.Byte(), Parity: r.Byte()}
+// ReadLocation decodes the output of ExtentLocation.Append. An error stays in r.
+func ReadLocation(r *wire.Reader) ExtentLocation {
+	l := ExtentLocation{Data: r.Byte(), Parity: r.Byte()}
 	n := r.Count(MaxData + MaxParity)
 	if n > 0 {
 		l.Peers = make([]cluster.PeerID, n)

@@ -41,25 +41,25 @@ func KeepsOwnReplica(v cluster.View, layout Layout, blocks uint32) bool {
 }
 
 // FarMembers returns the far members, also the absent ones. The caller must not change the list.
-func (j *SafetyJudge) FarMembers() []cluster.PeerID { return j.far }
+func (c *RedundancyChecker) FarMembers() []cluster.PeerID { return c.far }
 
 // FarFor returns FarMembers, or nothing if the goal keeps data from the far members: it asks for one copy or for one
-// zone. They get no place in a stripe either; see Location.Far.
-func (j *SafetyJudge) FarFor(goal RedundancyGoal) []cluster.PeerID {
-	if goal.Parity > 0 || goal.Copies == 1 || (goal.Zones == 1 && !j.NeedsFar(goal)) {
+// zone. They get no place in a stripe either; see ExtentLocation.Far.
+func (c *RedundancyChecker) FarFor(goal RedundancyGoal) []cluster.PeerID {
+	if goal.Parity > 0 || goal.Copies == 1 || (goal.Zones == 1 && !c.NeedsFar(goal)) {
 		return nil
 	}
-	return j.far
+	return c.far
 }
 
 // NeedsFar reports whether the near members are too few for the replicas of a goal, so that far ones stand in.
-func (j *SafetyJudge) NeedsFar(goal RedundancyGoal) bool {
-	return len(j.far) > 0 && len(j.awaited) < TargetCopies(Layout{Copies: goal.Copies}, len(j.awaited)+len(j.far))
+func (c *RedundancyChecker) NeedsFar(goal RedundancyGoal) bool {
+	return len(c.far) > 0 && len(c.awaited) < TargetCopies(Layout{Copies: goal.Copies}, len(c.awaited)+len(c.far))
 }
 
 // FarAmong returns those of the peers that are far, and should have data with a goal.
-func (j *SafetyJudge) FarAmong(goal RedundancyGoal, peers []cluster.PeerID) (far []cluster.PeerID) {
-	for _, id := range j.FarFor(goal) {
+func (c *RedundancyChecker) FarAmong(goal RedundancyGoal, peers []cluster.PeerID) (far []cluster.PeerID) {
+	for _, id := range c.FarFor(goal) {
 		if slices.Contains(peers, id) {
 			far = append(far, id)
 		}
@@ -71,6 +71,6 @@ func (j *SafetyJudge) FarAmong(goal RedundancyGoal, peers []cluster.PeerID) (far
 func (g RedundancyGoal) MayStayNear() bool { return g.Copies == 1 || g.Zones == 1 }
 
 // HasFarCopy reports whether a peer has a shard as a part of the far copy of its stripe.
-func (l Location) HasFarCopy(shard blockstore.ID, peer cluster.PeerID) bool {
+func (l ExtentLocation) HasFarCopy(shard blockstore.ID, peer cluster.PeerID) bool {
 	return ShardNumber(shard) < int(l.Data) && slices.Contains(l.Far, peer)
 }

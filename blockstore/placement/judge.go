@@ -7,13 +7,13 @@ import (
 	"dfs/net/cluster"
 )
 
-// SafetyJudge compares where data is with where its layout wants it: on different peers, and on different machines and
-// zones as far as the members offer them. Everything that calls data safe, and everything that repairs it, asks a
-// SafetyJudge.
+// RedundancyChecker compares where data is with where its layout wants it: on different peers, and on different
+// machines and zones as far as the members offer them. Everything that calls data safe, and everything that repairs it,
+// asks a RedundancyChecker.
 //
 // It knows only the facts of the log. A member that is away for a moment still counts. Far members do not
 // count: a verdict lists their replicas separately.
-type SafetyJudge struct {
+type RedundancyChecker struct {
 	members      map[cluster.PeerID]*cluster.Member // those that count
 	counted      []*cluster.Member                  // the same as a list
 	hosts, zones []int                              // number of them in each machine and zone
@@ -31,8 +31,8 @@ type SafetyJudge struct {
 }
 
 // NewSafetyJudge returns the judge of a cluster with these members.
-func NewSafetyJudge(members []cluster.Member) *SafetyJudge {
-	j := &SafetyJudge{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
+func NewSafetyJudge(members []cluster.Member) *RedundancyChecker {
+	j := &RedundancyChecker{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
 	hosts := map[string]int{}
 	zones := map[string]int{}
 	awaited := map[string]bool{}
@@ -73,7 +73,7 @@ func NewSafetyJudge(members []cluster.Member) *SafetyJudge {
 }
 
 // JudgeOf returns the judge of the members in v.
-func JudgeOf(v cluster.View) *SafetyJudge {
+func JudgeOf(v cluster.View) *RedundancyChecker {
 	members := make([]cluster.Member, len(v.Peers))
 	for i := range v.Peers {
 		members[i] = v.Peers[i].Member
@@ -83,62 +83,62 @@ func JudgeOf(v cluster.View) *SafetyJudge {
 
 // WithAbsent returns the judge for promises to the user. It asks for as many copies as if the members that were
 // declared dead were back. So one copy is not enough while one of two peers is off, although repair can do no more.
-func (j *SafetyJudge) WithAbsent() *SafetyJudge {
-	widened := *j
-	widened.size = len(j.awaited) + len(j.drained)
+func (c *RedundancyChecker) WithAbsent() *RedundancyChecker {
+	widened := *c
+	widened.size = len(c.awaited) + len(c.drained)
 	return &widened
 }
 
 // Target returns the number of replicas that a layout asks of the near members.
-func (j *SafetyJudge) Target(l Layout) int {
-	n := TargetCopies(l, j.size)
-	return max(min(n, len(j.awaited)), n-len(j.far))
+func (c *RedundancyChecker) Target(l Layout) int {
+	n := TargetCopies(l, c.size)
+	return max(min(n, len(c.awaited)), n-len(c.far))
 }
 
 // HasTooFewMembers reports whether the members cannot hold the replicas of a layout, even when the dead ones are back.
-func (j *SafetyJudge) HasTooFewMembers(l Layout) bool {
-	return len(j.awaited) < j.WithAbsent().Target(l)
+func (c *RedundancyChecker) HasTooFewMembers(l Layout) bool {
+	return len(c.awaited) < c.WithAbsent().Target(l)
 }
 
 // NeedsDrained reports whether data must not be written anew, because a drained member has a piece of it, and the
 // others are too few to keep it as safe.
-func (j *SafetyJudge) NeedsDrained(l Layout, loc Location) bool {
+func (c *RedundancyChecker) NeedsDrained(l Layout, loc ExtentLocation) bool {
 	drained := 0
 	for _, id := range loc.Peers {
-		if slices.Contains(j.drained, id) {
+		if slices.Contains(c.drained, id) {
 			drained++
 		}
 	}
-	worth := drained + len(j.countingMembers(loc.Peers)) // in replicas
+	worth := drained + len(c.countingMembers(loc.Peers)) // in replicas
 	if loc.IsStriped() {
 		worth -= int(loc.Data) - 1
 	}
-	return drained > 0 && len(j.counted) < min(worth, j.Target(l))
+	return drained > 0 && len(c.counted) < min(worth, c.Target(l))
 }
 
 // NamesSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If the
 // bytes are to survive the loss of a peer, two storing members must have them.
-func (j *SafetyJudge) NamesSafe(l Layout, logs []cluster.PeerID) bool {
+func (c *RedundancyChecker) NamesSafe(l Layout, logs []cluster.PeerID) bool {
 	have := 0
-	for _, m := range j.awaited {
+	for _, m := range c.awaited {
 		if slices.Contains(logs, m.ID) {
 			have++
 		}
 	}
-	return have >= 2 || j.Target(l) < 2
+	return have >= 2 || c.Target(l) < 2
 }
 
 // MemberCount returns the number of members whose replicas count.
-func (j *SafetyJudge) MemberCount() int { return len(j.counted) }
+func (c *RedundancyChecker) MemberCount() int { return len(c.counted) }
 
 // ZoneCount returns the number of zones that these members are in.
-func (j *SafetyJudge) ZoneCount() int { return len(j.zones) }
+func (c *RedundancyChecker) ZoneCount() int { return len(c.zones) }
 
 // Counts reports whether the replicas on a peer count.
-func (j *SafetyJudge) Counts(id cluster.PeerID) bool { return j.members[id] != nil }
+func (c *RedundancyChecker) Counts(id cluster.PeerID) bool { return c.members[id] != nil }
 
-// Verdict is the judgement of one extent or stripe. Its pieces are the replicas or the shards.
-type Verdict struct {
+// RedundancyVerdict is the judgement of one extent or stripe. Its pieces are the replicas or the shards.
+type RedundancyVerdict struct {
 	Have int // pieces on members that count
 	Want int // pieces that the goal asks for, which may be more than there are members
 	Need int // pieces that a read needs
@@ -152,21 +152,21 @@ type Verdict struct {
 }
 
 // Safe reports whether the data is where its layout wants it on the near members.
-func (v Verdict) Safe() bool { return v.Have >= v.Want && v.Crowded == 0 }
+func (v RedundancyVerdict) Safe() bool { return v.Have >= v.Want && v.Crowded == 0 }
 
 // Durable reports whether the data is safe, and has reached the far members.
-func (v Verdict) Durable() bool { return v.Safe() && v.Late == 0 }
+func (v RedundancyVerdict) Durable() bool { return v.Safe() && v.Late == 0 }
 
 // Spare returns how many more pieces can be lost before the data is. It is negative for lost data.
-func (v Verdict) Spare() int { return v.Have + v.Far - v.Need }
+func (v RedundancyVerdict) Spare() int { return v.Have + v.Far - v.Need }
 
 // Verdict judges data with a goal, whose pieces are on the given peers.
-func (j *SafetyJudge) Verdict(goal RedundancyGoal, peers []cluster.PeerID) Verdict {
-	holders := j.countingMembers(peers)
-	v := Verdict{Have: len(holders), Want: j.Target(Layout{Copies: goal.Copies}), Need: 1}
-	v.Far = len(j.FarAmong(goal, peers))
+func (c *RedundancyChecker) Verdict(goal RedundancyGoal, peers []cluster.PeerID) RedundancyVerdict {
+	holders := c.countingMembers(peers)
+	v := RedundancyVerdict{Have: len(holders), Want: c.Target(Layout{Copies: goal.Copies}), Need: 1}
+	v.Far = len(c.FarAmong(goal, peers))
 	if !goal.Version {
-		v.Late = len(j.FarFor(goal)) - v.Far
+		v.Late = len(c.FarFor(goal)) - v.Far
 	}
 
 	if goal.Parity > 0 {
@@ -174,11 +174,11 @@ func (j *SafetyJudge) Verdict(goal RedundancyGoal, peers []cluster.PeerID) Verdi
 		v.Need = int(goal.Data)
 	}
 	if v.Have < v.Want {
-		v.Repairable = goal.Parity > 0 || v.Have < len(j.counted) // a stripe that is too wide becomes replicas
+		v.Repairable = goal.Parity > 0 || v.Have < len(c.counted) // a stripe that is too wide becomes replicas
 		return v
 	}
 
-	rule, candidates := j.spreadRuleFor(goal)
+	rule, candidates := c.spreadRuleFor(goal)
 	set := rule.leastCrowded(holders, v.Want)
 
 	// Each swap that would lower the crowding counts as one crowded piece.
@@ -196,23 +196,23 @@ func (j *SafetyJudge) Verdict(goal RedundancyGoal, peers []cluster.PeerID) Verdi
 
 // FindUncrowdingMove returns a crowded piece of data that lacks none, and the members that would be a better place for
 // it. There are none if nothing is crowded.
-func (j *SafetyJudge) FindUncrowdingMove(
+func (c *RedundancyChecker) FindUncrowdingMove(
 	goal RedundancyGoal, peers []cluster.PeerID,
 ) (from cluster.PeerID, to []cluster.PeerID) {
-	v := j.Verdict(goal, peers)
+	v := c.Verdict(goal, peers)
 	if v.Crowded == 0 {
 		return from, nil
 	}
 
-	rule, candidates := j.spreadRuleFor(goal)
-	holders := j.countingMembers(peers)
+	rule, candidates := c.spreadRuleFor(goal)
+	holders := c.countingMembers(peers)
 	set := rule.leastCrowded(holders, v.Want)
 	index, _ := rule.bestSwap(set, candidates)
 	crowded := set[index]
 	rest := slices.Delete(set, index, index+1)
 
 	current := rule.crowding(rest, crowded)
-	for _, m := range j.counted {
+	for _, m := range c.counted {
 		if !slices.Contains(holders, m) && rule.crowding(rest, m) < current {
 			to = append(to, m.ID)
 		}
@@ -221,35 +221,37 @@ func (j *SafetyJudge) FindUncrowdingMove(
 }
 
 // MostSpread returns n of the given peers that count, chosen so that they are as far apart as possible.
-func (j *SafetyJudge) MostSpread(goal RedundancyGoal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
-	rule, _ := j.spreadRuleFor(goal)
-	for _, m := range rule.leastCrowded(j.countingMembers(peers), n) {
+func (c *RedundancyChecker) MostSpread(goal RedundancyGoal, peers []cluster.PeerID, n int) (ids []cluster.PeerID) {
+	rule, _ := c.spreadRuleFor(goal)
+	for _, m := range rule.leastCrowded(c.countingMembers(peers), n) {
 		ids = append(ids, m.ID)
 	}
 	return ids
 }
 
 // Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
-func (j *SafetyJudge) Weakens(goal RedundancyGoal, before, after []cluster.PeerID) bool {
-	old := j.Verdict(goal, before)
-	next := j.Verdict(goal, after)
+func (c *RedundancyChecker) Weakens(goal RedundancyGoal, before, after []cluster.PeerID) bool {
+	old := c.Verdict(goal, before)
+	next := c.Verdict(goal, after)
 	return next.Have < min(old.Have, old.Want) || (old.Have >= old.Want && next.Crowded > old.Crowded) ||
 		next.Far < old.Far
 }
 
 // CrowdingFunc returns a function that tells the crowding of a piece on a member, if the other pieces are on the peers
 // in rest.
-func (j *SafetyJudge) CrowdingFunc(goal RedundancyGoal, rest []cluster.PeerID) func(*cluster.Member) Crowding {
-	rule, _ := j.spreadRuleFor(goal)
-	others := j.countingMembers(rest)
-	return func(m *cluster.Member) Crowding { return rule.crowding(others, m) }
+func (c *RedundancyChecker) CrowdingFunc(
+	goal RedundancyGoal, rest []cluster.PeerID,
+) func(*cluster.Member) FailureDomainOverlap {
+	rule, _ := c.spreadRuleFor(goal)
+	others := c.countingMembers(rest)
+	return func(m *cluster.Member) FailureDomainOverlap { return rule.crowding(others, m) }
 }
 
 // countingMembers returns the members among peers that count.
-func (j *SafetyJudge) countingMembers(peers []cluster.PeerID) []*cluster.Member {
+func (c *RedundancyChecker) countingMembers(peers []cluster.PeerID) []*cluster.Member {
 	found := make([]*cluster.Member, 0, len(peers))
 	for _, id := range peers {
-		if m := j.members[id]; m != nil {
+		if m := c.members[id]; m != nil {
 			found = append(found, m)
 		}
 	}
@@ -257,19 +259,19 @@ func (j *SafetyJudge) countingMembers(peers []cluster.PeerID) []*cluster.Member 
 }
 
 // spreadRuleFor returns the rule for a goal, and the members that may serve it.
-func (j *SafetyJudge) spreadRuleFor(goal RedundancyGoal) (spreadRule, []*cluster.Member) {
-	rule := spreadRule{hosts: len(j.hosts), zones: len(j.zones)}
+func (c *RedundancyChecker) spreadRuleFor(goal RedundancyGoal) (spreadRule, []*cluster.Member) {
+	rule := spreadRule{hosts: len(c.hosts), zones: len(c.zones)}
 	switch {
 	case goal.Parity > 0:
-		rule.perHost = shardsPerDomainMax(goal, j.hosts)
-		rule.perZone = shardsPerDomainMax(goal, j.zones)
-	case int(goal.Zones) > rule.zones && j.awaitedZones > rule.zones:
-		rule.zones = min(int(goal.Zones), j.awaitedZones)
-		return rule, j.awaited
+		rule.perHost = shardsPerDomainMax(goal, c.hosts)
+		rule.perZone = shardsPerDomainMax(goal, c.zones)
+	case int(goal.Zones) > rule.zones && c.awaitedZones > rule.zones:
+		rule.zones = min(int(goal.Zones), c.awaitedZones)
+		return rule, c.awaited
 	case goal.Zones > 0:
 		rule.zones = min(rule.zones, int(goal.Zones))
 	}
-	return rule, j.counted
+	return rule, c.counted
 }
 
 // leastCrowded returns n of the holders in a new slice. No swap with another holder would make them less crowded.

@@ -131,8 +131,8 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 	}
 }
 
-// survives tells, without a SafetyJudge, whether data can be read after the loss of any one machine, and of any one
-// zone.
+// survives tells, without a RedundancyChecker, whether data can be read after the loss of any one machine, and of any
+// one zone.
 func survives(v cluster.View, g RedundancyGoal, on []cluster.PeerID) (s struct{ host, zone bool }) {
 	hosts, zones := map[string]int{}, map[string]int{}
 	s.host = true
@@ -149,14 +149,14 @@ func survives(v cluster.View, g RedundancyGoal, on []cluster.PeerID) (s struct{ 
 }
 
 func TestDrainedMembersAreNeededUntilOthersCanReplaceThem(t *testing.T) {
-	replicas := func(on ...int) Location { return Location{Data: 1, Peers: idsOf(on...)} }
+	replicas := func(on ...int) ExtentLocation { return ExtentLocation{Data: 1, Peers: idsOf(on...)} }
 	coded := Layout{Data: 2, Parity: 1}
-	stripe := Location{Data: 2, Parity: 1, Peers: idsOf(1, 2, 3)}
+	stripe := ExtentLocation{Data: 2, Parity: 1, Peers: idsOf(1, 2, 3)}
 	for _, c := range []struct {
 		name, members string
 		drained       int // so many of the first members
 		layout        Layout
-		at            Location
+		at            ExtentLocation
 		needed        bool
 	}{
 		{"one member stays", "/a /b", 1, Layout{}, replicas(1, 2), true},

@@ -3,7 +3,7 @@
 // A Layout is what a user asks for: the number of copies or shards, the policy, the size of extents and the number of
 // zones. A Policy chooses peers from a cluster.View. It leaves out peers that cannot take the extent, such as dead or
 // full ones. Among the remaining peers it prefers hosts and zones that have no copy yet, and then compares a few random
-// candidates by how full or how fast they are. A Location records where an extent was stored in the end.
+// candidates by how full or how fast they are. An ExtentLocation records where an extent was stored in the end.
 //
 // The package is pure: it does not block, read a clock or use the network.
 package placement
@@ -15,9 +15,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// Location says how one extent is stored. It lists the peers of its replicas, or those of the stripe that it is a shard
-// of.
-type Location struct {
+// ExtentLocation says how one extent is stored. It lists the peers of its replicas, or those of the stripe that it is a
+// shard of.
+type ExtentLocation struct {
 	Data, Parity uint8 // Data == 1 and Parity == 0: whole replicas, one for each peer
 	// all distinct; for a stripe one for each shard, and the zero id for a shard without a peer
 	Peers []cluster.PeerID
@@ -30,16 +30,16 @@ type Location struct {
 }
 
 // IsSealed reports whether the extent is encrypted.
-func (l Location) IsSealed() bool { return l.Key != 0 }
+func (l ExtentLocation) IsSealed() bool { return l.Key != 0 }
 
 // OnPeer returns the location of one replica or shard, to read it alone.
-func (l Location) OnPeer(peer cluster.PeerID) Location {
-	return Location{Data: 1, Peers: []cluster.PeerID{peer}, Key: l.Key, Blocks: l.Blocks}
+func (l ExtentLocation) OnPeer(peer cluster.PeerID) ExtentLocation {
+	return ExtentLocation{Data: 1, Peers: []cluster.PeerID{peer}, Key: l.Key, Blocks: l.Blocks}
 }
 
 // StoredSpan returns the blocks that must be read to get those of s. For a plain extent that is s. An encrypted extent
 // is read in runs of blockstore.RunBlocks blocks, so s is widened to whole runs.
-func (l Location) StoredSpan(s blockstore.Span) blockstore.Span {
+func (l ExtentLocation) StoredSpan(s blockstore.Span) blockstore.Span {
 	if l.IsSealed() {
 		return s.Runs(l.Blocks)
 	}
@@ -47,10 +47,10 @@ func (l Location) StoredSpan(s blockstore.Span) blockstore.Span {
 }
 
 // IsStriped reports whether the extent is a shard of a stripe.
-func (l Location) IsStriped() bool { return l.Parity > 0 }
+func (l ExtentLocation) IsStriped() bool { return l.Parity > 0 }
 
 // Holders returns the peers that hold the extent's own blocks: those of all replicas, or the one peer of the shard.
-func (l Location) Holders(id blockstore.ID) []cluster.PeerID {
+func (l ExtentLocation) Holders(id blockstore.ID) []cluster.PeerID {
 	if !l.IsStriped() {
 		return l.Peers
 	}
@@ -70,7 +70,7 @@ func ShardOf(id blockstore.ID, i int) blockstore.ID {
 func ShardNumber(id blockstore.ID) int { return int(id[len(id)-1]) }
 
 // Equal reports whether l and o are the same, including the order of their peers.
-func (l Location) Equal(o Location) bool {
+func (l ExtentLocation) Equal(o ExtentLocation) bool {
 	return l.Data == o.Data && l.Parity == o.Parity && l.Key == o.Key && l.Blocks == o.Blocks &&
 		slices.Equal(l.Peers, o.Peers)
 }

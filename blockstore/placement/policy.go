@@ -25,7 +25,7 @@ type Options struct {
 
 // Options returns the options of the policy that l asks for. The given peers have a replica or shard already.
 func (l Layout) Options(have []cluster.PeerID) Options {
-	return Options{Name: l.PolicyName(), Goal: l.GoalOf(Location{Data: l.Data, Parity: l.Parity}), Have: have}
+	return Options{Name: l.PolicyName(), Goal: l.GoalOf(ExtentLocation{Data: l.Data, Parity: l.Parity}), Have: have}
 }
 
 // PolicyFor returns the policy called name; "" and unknown names mean Balanced. Every Pick draws from rng, so a Policy
@@ -46,10 +46,10 @@ type scoringPolicy struct {
 var _ Policy = (*scoringPolicy)(nil)
 
 // Pick filters the peers and then fills the n places one by one. For each place it considers only the best class of the
-// peers left: alive before suspect, then the least Crowding, then no maintenance, then no relay in between, then a peer
-// so large that it needs a replica of everything (largePeerThreshold), then a fast link. From that class it compares
-// Candidates random members by score. Hosts and zones are preferences, so peers that all share one host still get
-// replicas; the filters always hold.
+// peers left: alive before suspect, then the least FailureDomainOverlap, then no maintenance, then no relay in between,
+// then a peer so large that it needs a replica of everything (largePeerThreshold), then a fast link. From that class it
+// compares Candidates random members by score. Hosts and zones are preferences, so peers that all share one host still
+// get replicas; the filters always hold.
 func (p *scoringPolicy) Pick(
 	v cluster.View, n int, blocks uint32, avoid []cluster.PeerID,
 ) ([]cluster.PeerID, Explanation, error) {

@@ -21,8 +21,8 @@ func KeepFree(v cluster.View) cluster.View {
 	return v
 }
 
-// RepairNeed is data for which repair needs room.
-type RepairNeed struct {
+// RepairSpaceDemand is data for which repair needs room.
+type RepairSpaceDemand struct {
 	Bytes    int64            // on each of its peers
 	From, To []cluster.PeerID // the peers that have it, and those that may take a further piece
 	Pieces   int              // how many of To must do so
@@ -31,21 +31,21 @@ type RepairNeed struct {
 }
 
 // RepairNeedOf describes the repair of data with a goal, of which each of the peers has the given bytes.
-func (j *SafetyJudge) RepairNeedOf(goal RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairNeed {
-	v := j.Verdict(goal, peers)
-	need := RepairNeed{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
-	tooWide := goal.Parity > 0 && v.Want > len(j.counted) // replicas take the place of its shards
-	for _, member := range j.counted {
+func (c *RedundancyChecker) RepairNeedOf(goal RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairSpaceDemand {
+	v := c.Verdict(goal, peers)
+	need := RepairSpaceDemand{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
+	tooWide := goal.Parity > 0 && v.Want > len(c.counted) // replicas take the place of its shards
+	for _, member := range c.counted {
 		if tooWide || !slices.Contains(peers, member.ID) {
 			need.To = append(need.To, member.ID)
 		}
 	}
 	if v.Crowded > 0 {
-		_, need.To = j.FindUncrowdingMove(goal, peers)
+		_, need.To = c.FindUncrowdingMove(goal, peers)
 		need.Pieces = v.Crowded
 		need.Crowded = true
 	} else if tooWide {
-		need.Pieces = max(1, min(int(goal.Parity)+1, len(j.counted)))
+		need.Pieces = max(1, min(int(goal.Parity)+1, len(c.counted)))
 		need.Growth = max(0, float64(goal.Data)-float64(v.Have)/float64(need.Pieces))
 	}
 	need.Pieces = min(need.Pieces, len(need.To))
@@ -54,9 +54,9 @@ func (j *SafetyJudge) RepairNeedOf(goal RedundancyGoal, peers []cluster.PeerID, 
 
 // SimulateRepair returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is
 // not IsRoomKnown take any amount. Data that no present peer has is left out.
-func SimulateRepair(v cluster.View, list []RepairNeed) (_ cluster.View, left []RepairNeed) {
+func SimulateRepair(v cluster.View, list []RepairSpaceDemand) (_ cluster.View, left []RepairSpaceDemand) {
 	v.Peers = slices.Clone(v.Peers)
-	choices := func(a, b RepairNeed) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
+	choices := func(a, b RepairSpaceDemand) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
 
 	// Data with the fewest choices is placed first, before other data takes its room.
 	for _, need := range slices.SortedStableFunc(slices.Values(list), choices) {
@@ -67,26 +67,26 @@ func SimulateRepair(v cluster.View, list []RepairNeed) (_ cluster.View, left []R
 	return v, left
 }
 
-// place adds as much of n as fits to the peers with the most room, and reports whether that was all.
-func (n *RepairNeed) place(v *cluster.View) bool {
+// place adds as much of d as fits to the peers with the most room, and reports whether that was all.
+func (d *RepairSpaceDemand) place(v *cluster.View) bool {
 	readable := false
 	aroundDead := false
-	for _, id := range n.From {
+	for _, id := range d.From {
 		if p := v.Find(id); p != nil {
 			readable = readable || p.Seen != cluster.Dead
 			aroundDead = aroundDead || (p.State == cluster.Dead && !p.NoStore)
 		}
 	}
 
-	each := int64(float64(n.Bytes) * n.Growth)
+	each := int64(float64(d.Bytes) * d.Growth)
 	if !readable || each == 0 {
 		return true
 	}
 
-	need := each * int64(n.Pieces)
+	need := each * int64(d.Pieces)
 	rooms := map[*cluster.Peer]int64{}
 	maxRoom := int64(0)
-	for _, id := range n.To {
+	for _, id := range d.To {
 		p := v.Find(id)
 		if !IsRoomKnown(p) {
 			need -= each

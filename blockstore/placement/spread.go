@@ -23,25 +23,26 @@ func (l Layout) Goal() RedundancyGoal {
 }
 
 // GoalOf returns the goal of data at a location in a file with the layout l.
-func (l Layout) GoalOf(loc Location) RedundancyGoal {
+func (l Layout) GoalOf(loc ExtentLocation) RedundancyGoal {
 	if loc.IsStriped() {
 		return RedundancyGoal{Data: loc.Data, Parity: loc.Parity}
 	}
 	return l.Goal()
 }
 
-// Crowding says what a replica or shard has in common with the others of its extent or stripe. Less is better.
-type Crowding uint8
+// FailureDomainOverlap says what a replica or shard has in common with the others of its extent or stripe. Less is
+// better.
+type FailureDomainOverlap uint8
 
 const (
-	sharesZone   Crowding = 1 << iota // and more zones are wanted
-	sharesHost                        // and there are more machines
-	overloadZone                      // the stripe would not survive the loss of this zone
-	overloadHost                      // likewise for the machine
+	sharesZone   FailureDomainOverlap = 1 << iota // and more zones are wanted
+	sharesHost                                    // and there are more machines
+	overloadZone                                  // the stripe would not survive the loss of this zone
+	overloadHost                                  // likewise for the machine
 )
 
-// IsWorseThan reports whether c has a weakness that before does not have.
-func (c Crowding) IsWorseThan(before Crowding) bool { return c&^before != 0 }
+// IsWorseThan reports whether o has a weakness that before does not have.
+func (o FailureDomainOverlap) IsWorseThan(before FailureDomainOverlap) bool { return o&^before != 0 }
 
 // spreadRule is the rule by which replicas or shards are kept apart.
 type spreadRule struct {
@@ -55,7 +56,7 @@ func sameZone(a, b *cluster.Member) bool { return a.Zone == b.Zone }
 func sameHost(a, b *cluster.Member) bool { return (a.Host == b.Host && a.Host != "") || a.ID == b.ID }
 
 // crowding returns the crowding of a piece on m, if the other pieces are on rest.
-func (s spreadRule) crowding(rest []*cluster.Member, m *cluster.Member) (c Crowding) {
+func (s spreadRule) crowding(rest []*cluster.Member, m *cluster.Member) (c FailureDomainOverlap) {
 	if n := countSame(rest, m, sameZone); n > 0 {
 		if countDistinct(rest, sameZone) < s.zones {
 			c |= sharesZone

@@ -23,21 +23,21 @@ const (
 
 var errBypassed = fault.New("pool put", fault.Timeout, "given up for a faster peer")
 
-// putSample is an acknowledged put.
-type putSample struct {
+// putLatencySample is an acknowledged put.
+type putLatencySample struct {
 	bytes int64
 	took  time.Duration
 	at    time.Time
 }
 
-func (s *putSample) update(next putSample) {
+func (s *putLatencySample) update(next putLatencySample) {
 	if next.bytes*similarSizeFactor >= s.bytes || next.at.Sub(s.at) > sampleTTL {
 		*s = next
 	}
 }
 
 // expectedTime returns the longest time that the sample suggests for a put of the given size, if it suggests any.
-func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool) {
+func (s putLatencySample) expectedTime(bytes int64, now time.Time) (time.Duration, bool) {
 	if s.bytes*similarSizeFactor < bytes || now.Sub(s.at) > sampleTTL {
 		return 0, false
 	}
@@ -47,7 +47,7 @@ func (s putSample) expectedTime(bytes int64, now time.Time) (time.Duration, bool
 // putUnlessSlow is putBatch for extents that can do without the peer. It gives up if the peer is gone. It returns
 // errBypassed if there are spares, and the put stands still or is much slower than a put to them would be.
 func (p *Pool) putUnlessSlow(
-	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*pendingExtent, withSync bool,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*extentWriteProgress, withSync bool,
 	spares func() []cluster.PeerID,
 ) error {
 	began := time.Now()
@@ -126,7 +126,7 @@ func (p *Pool) decideBypass(
 // findSpares returns peers that could take over from peer without making an extent less safe, or nil unless each extent
 // has one. A peer is bypassed only once for an extent.
 func (p *Pool) findSpares(
-	v cluster.View, layout *placement.Layout, peer cluster.PeerID, batch []*pendingExtent,
+	v cluster.View, layout *placement.Layout, peer cluster.PeerID, batch []*extentWriteProgress,
 ) (spares []cluster.PeerID) {
 	if layout == nil || len(v.Peers) == 0 {
 		return nil

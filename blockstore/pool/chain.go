@@ -29,8 +29,8 @@ const (
 
 var errChainFailed = fault.New("pool put", fault.Canceled, "the chain did not bring the bytes")
 
-// forwardRoute is the way of forwarded bytes from one holder to the next.
-type forwardRoute struct{ from, to cluster.PeerID }
+// forwardingPeerPair is the way of forwarded bytes from one holder to the next.
+type forwardingPeerPair struct{ from, to cluster.PeerID }
 
 // routeBackoff describes a route whose last use was late or has failed.
 type routeBackoff struct {
@@ -39,14 +39,15 @@ type routeBackoff struct {
 	until   time.Time
 }
 
-// chainHop is one holder in a chain. As a store, it takes only the put that the chain was made for, and only once.
-type chainHop struct {
+// replicationChainHop is one holder in a chain. As a store, it takes only the put that the chain was made for, and only
+// once.
+type replicationChainHop struct {
 	blockstore.Store
 	pool  *Pool
-	chain *remote.Chain
+	chain *remote.ReplicationChain
 	index int
 	peer  cluster.PeerID
-	prev  *chainHop // nil for the first
+	prev  *replicationChainHop // nil for the first
 	began time.Time
 
 	once    sync.Once
@@ -55,7 +56,7 @@ type chainHop struct {
 	took    time.Duration
 }
 
-var _ blockstore.SyncPutter = (*chainHop)(nil)
+var _ blockstore.SyncPutter = (*replicationChainHop)(nil)
 
 // remoteStoreOf returns the store of a peer that answers and takes chains and probes, or nil.
 func (p *Pool) remoteStoreOf(peer *cluster.Peer) *remote.Store {
@@ -67,7 +68,9 @@ func (p *Pool) remoteStoreOf(peer *cluster.Peer) *remote.Store {
 }
 
 // buildChains joins peers that get the same extents, and returns their hops.
-func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingExtent) map[cluster.PeerID]*chainHop {
+func (p *Pool) buildChains(
+	v cluster.View, byPeer map[cluster.PeerID][]*extentWriteProgress,
+) map[cluster.PeerID]*replicationChainHop {
 	type chainCandidate struct {
 		*cluster.Peer
 		store *remote.Store
@@ -86,7 +89,7 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 		return nil
 	}
 	slices.SortFunc(candidates, func(a, b chainCandidate) int { return chainOrder(self.Zone, a.Peer, b.Peer) })
-	hops := map[cluster.PeerID]*chainHop{}
+	hops := map[cluster.PeerID]*replicationChainHop{}
 
 	// Each pass builds one chain. The candidates that do not fit into it are left for the next pass.
 	for len(candidates) > 1 {
@@ -97,7 +100,7 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 		for _, next := range candidates[1:] {
 			// A restricted peer does not forward, because it could then spoil the replicas of others.
 			if last.Role == cluster.Admin && slices.Equal(batch, byPeer[next.ID]) &&
-				!p.isBackedOff(forwardRoute{last.ID, next.ID}) {
+				!p.isBackedOff(forwardingPeerPair{last.ID, next.ID}) {
 				last = next
 				stores = append(stores, next.store)
 			} else {
@@ -113,14 +116,17 @@ func (p *Pool) buildChains(v cluster.View, byPeer map[cluster.PeerID][]*pendingE
 	return hops
 }
 
-func (p *Pool) addChain(hops map[cluster.PeerID]*chainHop, stores []*remote.Store, batch []*pendingExtent) {
+func (p *Pool) addChain(
+	hops map[cluster.PeerID]*replicationChainHop, stores []*remote.Store, batch []*extentWriteProgress,
+) {
 	chain := remote.NewChain(p.opts.Self, stores, extentsOf(batch))
 	if chain == nil {
 		return
 	}
-	var hop *chainHop
+	var hop *replicationChainHop
 	for i, s := range stores {
-		hop = &chainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), prev: hop, began: time.Now(),
+		hop = &replicationChainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), prev: hop,
+			began:   time.Now(),
 			settled: make(chan struct{})}
 		hops[hop.peer] = hop
 	}
@@ -143,7 +149,7 @@ func chainOrder(zone string, a, b *cluster.Peer) int {
 // putInChain is putUnlessSlow for a peer that may have a hop. If the chain fails, the peer gets an ordinary put. So it
 // neither loses its replica nor is bypassed for the fault of another holder.
 func (p *Pool) putInChain(
-	ctx context.Context, hop *chainHop, peer cluster.PeerID, batch []*pendingExtent, withSync bool,
+	ctx context.Context, hop *replicationChainHop, peer cluster.PeerID, batch []*extentWriteProgress, withSync bool,
 	spares func() []cluster.PeerID,
 ) error {
 	if hop != nil {
@@ -161,13 +167,15 @@ func (p *Pool) putInChain(
 	return p.putUnlessSlow(ctx, peer, p.opts.Store(peer), batch, withSync, spares)
 }
 
-func (h *chainHop) Put(ctx context.Context, _ ...blockstore.Extent) error { return h.put(ctx, false) }
-func (h *chainHop) PutSynced(ctx context.Context, _ ...blockstore.Extent) error {
+func (h *replicationChainHop) Put(ctx context.Context, _ ...blockstore.Extent) error {
+	return h.put(ctx, false)
+}
+func (h *replicationChainHop) PutSynced(ctx context.Context, _ ...blockstore.Extent) error {
 	return h.put(ctx, true)
 }
 
 // put returns errChainFailed if an ordinary put could do better.
-func (h *chainHop) put(caller context.Context, withSync bool) error {
+func (h *replicationChainHop) put(caller context.Context, withSync bool) error {
 	ctx, cancel := context.WithCancelCause(caller)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -204,7 +212,7 @@ func (h *chainHop) put(caller context.Context, withSync bool) error {
 	return errChainFailed
 }
 
-func (h *chainHop) settle(arrived bool) {
+func (h *replicationChainHop) settle(arrived bool) {
 	h.once.Do(func() {
 		if arrived && h.prev != nil {
 			h.prev.settle(true) // its own answer may come later
@@ -216,12 +224,12 @@ func (h *chainHop) settle(arrived bool) {
 }
 
 // needsForwarding reports whether the holder lacks bytes that another one must forward.
-func (h *chainHop) needsForwarding() bool {
+func (h *replicationChainHop) needsForwarding() bool {
 	return h.prev != nil && !(clock.IsClosed(h.settled) && h.arrived)
 }
 
 // awaitOverdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
-func (h *chainHop) awaitOverdue(ctx context.Context) bool {
+func (h *replicationChainHop) awaitOverdue(ctx context.Context) bool {
 	if !clock.Await(ctx, h.prev.settled) {
 		return false
 	}
@@ -230,9 +238,9 @@ func (h *chainHop) awaitOverdue(ctx context.Context) bool {
 }
 
 // recordRouteResult records how the route to a settled hop has served.
-func (h *chainHop) recordRouteResult() {
+func (h *replicationChainHop) recordRouteResult() {
 	p := h.pool
-	route := forwardRoute{h.prev.peer, h.peer}
+	route := forwardingPeerPair{h.prev.peer, h.peer}
 	now := h.pool.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -251,7 +259,7 @@ func (h *chainHop) recordRouteResult() {
 	}
 }
 
-func (p *Pool) isBackedOff(route forwardRoute) bool {
+func (p *Pool) isBackedOff(route forwardingPeerPair) bool {
 	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -18,7 +18,7 @@ const pullBytesMin = 256 << 10
 type CopyRequest struct {
 	Span blockstore.Span // the whole extent
 	Note blockstore.ExtentOwner
-	From placement.Location
+	From placement.ExtentLocation
 }
 
 func (r CopyRequest) check() error {
@@ -37,7 +37,8 @@ func (r CopyRequest) check() error {
 // The receiver reads a large extent by itself, so that the caller's link does not limit a repair. If it cannot, because
 // it runs an older version or does not reach the holders, the bytes pass through the caller.
 func (p *Pool) Copy(
-	ctx context.Context, s blockstore.Span, owner blockstore.ExtentOwner, from placement.Location, to cluster.PeerID,
+	ctx context.Context, s blockstore.Span, owner blockstore.ExtentOwner, from placement.ExtentLocation,
+	to cluster.PeerID,
 ) error {
 	req := CopyRequest{s, owner, from}
 	if err := req.check(); err != nil {

@@ -87,7 +87,7 @@ func failingDisk(t *testing.T, failAt int64, errno error, forGood bool) int64 {
 			return 0
 		}
 
-		var layouts []placement.Location
+		var layouts []placement.ExtentLocation
 		for _, p := range pieces {
 			layouts = append(layouts, p.Location)
 		}

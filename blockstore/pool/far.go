@@ -45,7 +45,7 @@ func (p *Pool) readCopy(ctx context.Context, req CopyRequest, to cluster.PeerID,
 }
 
 // readShardOrFar is readShard with the far copies of the stripe. This peer's own comes first, and the others last.
-func (p *Pool) readShardOrFar(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+func (p *Pool) readShardOrFar(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	if loc.HasFarCopy(s.Extent, p.opts.Self) && p.getFrom(ctx, p.opts.Self, s, dst) == nil {
 		return nil
 	}

@@ -25,7 +25,8 @@ const (
 func (p *Pool) WriteStrict(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout, writeMode{strict: true}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout,
+		writeGuaranteeFlags{strict: true}))
 }
 
 // viewFor is View with the room that the loan of ctx adds.
@@ -35,13 +36,13 @@ func (p *Pool) viewFor(ctx context.Context) cluster.View {
 
 // awaitRoom waits a moment if a peer has refused extents of the given size although it reports room for them, or if
 // they came before a peer's first report. It reports whether the extents should be placed again.
-func (p *Pool) awaitRoom(ctx context.Context, pending []*pendingExtent, bytes int64) bool {
+func (p *Pool) awaitRoom(ctx context.Context, pending []*extentWriteProgress, bytes int64) bool {
 	v := p.viewFor(ctx)
 	hasRoom := func(id cluster.PeerID) bool {
 		peer := v.Find(id)
 		return peer != nil && !placement.LacksRoom(peer, bytes)
 	}
-	mayFitLater := func(d *pendingExtent) bool { return d.awaitsReport || slices.ContainsFunc(d.full, hasRoom) }
+	mayFitLater := func(d *extentWriteProgress) bool { return d.awaitsReport || slices.ContainsFunc(d.full, hasRoom) }
 	if !slices.ContainsFunc(pending, mayFitLater) || !clock.Sleep(ctx, roomPollInterval) {
 		return false
 	}
@@ -58,7 +59,7 @@ func (p *Pool) awaitRoom(ctx context.Context, pending []*pendingExtent, bytes in
 // markUnreported marks the extents if a peer seems too small for them and has not reported yet, because only reports
 // count further disks. v must be the view that places them: a later one may have the report, and show no reason to
 // wait.
-func markUnreported(v *cluster.View, pending []*pendingExtent) {
+func markUnreported(v *cluster.View, pending []*extentWriteProgress) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; isUnreported(p) && placement.LacksRoom(p, bytesOf(pending)) {
 			for _, d := range pending {
@@ -93,7 +94,7 @@ func lacksRoom(p *cluster.Peer, bytes int64) bool {
 }
 
 // checkRoom returns fault.NoSpace if full peers alone keep an extent from meeting the layout.
-func checkRoom(v *cluster.View, pending []*pendingExtent, layout placement.Layout) error {
+func checkRoom(v *cluster.View, pending []*extentWriteProgress, layout placement.Layout) error {
 	for _, d := range pending {
 		bytes := spanOf(d).Bytes()
 		if placement.IsFull(v, layout, func(p *cluster.Peer) bool {

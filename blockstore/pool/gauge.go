@@ -27,18 +27,18 @@ type PeerStats struct {
 	InFlight int64         // bytes sent that the peer's last report does not include yet
 }
 
-// peerGauge measures one peer. Invariants: sending, reading >= 0.
-type peerGauge struct {
+// peerLatencyTracker measures one peer. Invariants: sending, reading >= 0.
+type peerLatencyTracker struct {
 	write, read movingAverage
 	errors      float64
 	errorsAt    time.Time
-	sending     int64     // bytes of puts in progress
-	sample      putSample // a recent put, a large one if possible
-	bypassedAt  time.Time // when a put was last given up for another peer
-	probedAt    time.Time // when its link was last compared with others
-	slowLink    bool      // the result
-	sent        [2]int64  // bytes of finished puts: since the last report, and between the two before
-	reported    int64     // stored bytes in the peer's last report
+	sending     int64            // bytes of puts in progress
+	sample      putLatencySample // a recent put, a large one if possible
+	bypassedAt  time.Time        // when a put was last given up for another peer
+	probedAt    time.Time        // when its link was last compared with others
+	slowLink    bool             // the result
+	sent        [2]int64         // bytes of finished puts: since the last report, and between the two before
+	reported    int64            // stored bytes in the peer's last report
 	reportedAt  time.Time
 	reading     int // gets in progress
 }
@@ -120,7 +120,7 @@ func (p *Pool) pruneGauges() {
 	v := p.opts.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.routes, func(r forwardRoute, _ routeBackoff) bool {
+	maps.DeleteFunc(p.routes, func(r forwardingPeerPair, _ routeBackoff) bool {
 		return v.Find(r.from) == nil || v.Find(r.to) == nil
 	})
 	for id, g := range p.gauges {
@@ -132,35 +132,37 @@ func (p *Pool) pruneGauges() {
 	}
 }
 
-func (p *Pool) gaugeLocked(peer cluster.PeerID) *peerGauge {
+func (p *Pool) gaugeLocked(peer cluster.PeerID) *peerLatencyTracker {
 	g := p.gauges[peer]
 	if g == nil {
-		g = &peerGauge{}
+		g = &peerLatencyTracker{}
 		p.gauges[peer] = g
 	}
 	return g
 }
 
-func (g *peerGauge) stats(now time.Time) PeerStats {
-	if now.Sub(g.reportedAt) > reportTimeout {
-		g.rotateReport(now)
+func (t *peerLatencyTracker) stats(now time.Time) PeerStats {
+	if now.Sub(t.reportedAt) > reportTimeout {
+		t.rotateReport(now)
 	}
-	return PeerStats{Put: g.write.value, Get: g.read.value, Errors: g.errorRate(now),
-		InFlight: g.sending + g.sent[0] + g.sent[1]}
+	return PeerStats{Put: t.write.value, Get: t.read.value, Errors: t.errorRate(now),
+		InFlight: t.sending + t.sent[0] + t.sent[1]}
 }
 
-func (g *peerGauge) rotateReport(now time.Time) {
-	g.sent = [2]int64{0, g.sent[0]}
-	g.reportedAt = now
+func (t *peerLatencyTracker) rotateReport(now time.Time) {
+	t.sent = [2]int64{0, t.sent[0]}
+	t.reportedAt = now
 }
 
 // errorRate returns the current error rate.
-func (g *peerGauge) errorRate(now time.Time) float64 {
-	return g.errors * math.Exp2(-now.Sub(g.errorsAt).Seconds()/errorHalfLife.Seconds())
+func (t *peerLatencyTracker) errorRate(now time.Time) float64 {
+	return t.errors * math.Exp2(-now.Sub(t.errorsAt).Seconds()/errorHalfLife.Seconds())
 }
 
 // recordOutcome records the outcome of a request that moved the given bytes in the time took, and adds it to average.
-func (g *peerGauge) recordOutcome(average *movingAverage, took time.Duration, bytes int64, err error, now time.Time) {
+func (t *peerLatencyTracker) recordOutcome(
+	average *movingAverage, took time.Duration, bytes int64, err error, now time.Time,
+) {
 	// The averages are for transfers of few bytes, so the share of the size is taken out.
 	took = max(1, time.Duration(float64(took)/sizeFactor(bytes)))
 	bad := 0.0
@@ -179,8 +181,8 @@ func (g *peerGauge) recordOutcome(average *movingAverage, took time.Duration, by
 	default:
 		return // the peer has answered, though with an error
 	}
-	g.errors = (1-ewmaWeight)*g.errorRate(now) + ewmaWeight*bad
-	g.errorsAt = now
+	t.errors = (1-ewmaWeight)*t.errorRate(now) + ewmaWeight*bad
+	t.errorsAt = now
 }
 
 // sizeFactor returns how many times longer a transfer of the given size takes than an empty one.
@@ -209,7 +211,7 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 		g.sending -= bytes
 		if err == nil {
 			g.sent[0] += bytes
-			g.sample.update(putSample{bytes, now.Sub(start), now})
+			g.sample.update(putLatencySample{bytes, now.Sub(start), now})
 		}
 		g.recordOutcome(&g.write, now.Sub(start), bytes, err, now)
 	}

@@ -16,25 +16,25 @@ const (
 	queueLimit      = 32 << 20               // a get is stuck if its peer has sent this many other bytes
 )
 
-// inboundRate is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.
-type inboundRate struct {
+// peakDownloadRate is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.
+type peakDownloadRate struct {
 	rate float64 // bytes a second
 	at   time.Time
 }
 
-func (i *inboundRate) best(now time.Time) float64 {
-	return i.rate * math.Exp2(-now.Sub(i.at).Seconds()/rateHalfLife.Seconds())
+func (r *peakDownloadRate) best(now time.Time) float64 {
+	return r.rate * math.Exp2(-now.Sub(r.at).Seconds()/rateHalfLife.Seconds())
 }
 
-func (i *inboundRate) add(bytes uint64, took time.Duration, now time.Time) {
+func (r *peakDownloadRate) add(bytes uint64, took time.Duration, now time.Time) {
 	if bytes >= rateBytesMin && took > 0 {
-		i.rate = max(i.best(now), float64(bytes)/took.Seconds())
-		i.at = now
+		r.rate = max(r.best(now), float64(bytes)/took.Seconds())
+		r.at = now
 	}
 }
 
-// inflowWatch watches the bytes that arrive while a get waits.
-type inflowWatch struct {
+// readStallDetector watches the bytes that arrive while a get waits.
+type readStallDetector struct {
 	pool                  *Pool
 	peer                  cluster.PeerID
 	began, movedAt        time.Time
@@ -42,30 +42,30 @@ type inflowWatch struct {
 	seen                  uint64 // from the peer, when it last moved
 }
 
-func (p *Pool) watchInflow(peer cluster.PeerID) inflowWatch {
+func (p *Pool) watchInflow(peer cluster.PeerID) readStallDetector {
 	now := p.opts.Now()
 	fromPeer, total := p.opts.Fetched(peer)
-	return inflowWatch{p, peer, now, now, fromPeer, total, fromPeer}
+	return readStallDetector{p, peer, now, now, fromPeer, total, fromPeer}
 }
 
 // isQueued reports whether the get is late only because this peer's own link is full. A second request would then make
 // all reads slower.
-func (w *inflowWatch) isQueued() bool {
-	p := w.pool
-	now := w.pool.opts.Now()
-	fromPeer, total := p.opts.Fetched(w.peer)
-	if fromPeer-w.seen >= flowBytes {
-		w.seen = fromPeer
-		w.movedAt = now
+func (d *readStallDetector) isQueued() bool {
+	p := d.pool
+	now := d.pool.opts.Now()
+	fromPeer, total := p.opts.Fetched(d.peer)
+	if fromPeer-d.seen >= flowBytes {
+		d.seen = fromPeer
+		d.movedAt = now
 	}
 
 	// The link is not the cause if nothing arrives, if the peer sends only other answers, or if its connection has
 	// paused for too long.
-	if total-w.totalBytes < flowBytes || fromPeer-w.peerBytes > queueLimit ||
-		now.Sub(w.movedAt) > p.scaleTimeout(pauseLimit, w.peer) {
+	if total-d.totalBytes < flowBytes || fromPeer-d.peerBytes > queueLimit ||
+		now.Sub(d.movedAt) > p.scaleTimeout(pauseLimit, d.peer) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return float64(total-w.totalBytes)*fullRateDivisor >= p.inbound.best(now)*now.Sub(w.began).Seconds()
+	return float64(total-d.totalBytes)*fullRateDivisor >= p.inbound.best(now)*now.Sub(d.began).Seconds()
 }

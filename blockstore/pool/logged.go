@@ -11,8 +11,9 @@ import (
 // A logged extent reaches its peers through the log, and they put it into their stores a moment later. Until all of
 // them have done so, the replicated state has its bytes, and the pool reads them there.
 
-// LoggedExtents finds logged extents in a state that is at least as new as the map from which the caller knows them.
-type LoggedExtents interface {
+// RaftLogExtentSource finds logged extents in a state that is at least as new as the map from which the caller knows
+// them.
+type RaftLogExtentSource interface {
 	// Logged returns the verified extent, or nil if the state does not have its bytes.
 	Logged(blockstore.ID) (*blockstore.Extent, error)
 	// Awaits reports whether a peer has yet to store the extent.
@@ -51,7 +52,7 @@ func (p *Pool) SealForLog(
 		return nil, WrittenExtent{}
 	}
 
-	pending := &pendingExtent{extent: blockstore.Extent{Data: data, Note: owner}}
+	pending := &extentWriteProgress{extent: blockstore.Extent{Data: data, Note: owner}}
 	extent := &pending.extent
 	extent.ID, err = p.newID()
 	if err != nil {
@@ -69,7 +70,7 @@ func (p *Pool) SealForLog(
 
 // readLogged fills dst with whole runs of a logged extent, and reports whether the state had them. If the state cannot
 // be read, the peers may still have the extent.
-func (p *Pool) readLogged(s blockstore.Span, loc placement.Location, dst []byte) bool {
+func (p *Pool) readLogged(s blockstore.Span, loc placement.ExtentLocation, dst []byte) bool {
 	if p.opts.Logged == nil || !MayBeLogged(s.Extent) || !loc.IsSealed() || loc.IsStriped() {
 		return false
 	}

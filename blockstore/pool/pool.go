@@ -9,7 +9,7 @@
 // Over a network, the holders of a large write forward its bytes to each other (chain.go), and probes find the peers
 // with slow links (probe.go).
 //
-// Locks: Pool.mu and syncGroup.mu are never held together, and neither is held during a call of a store.
+// Locks: Pool.mu and syncCoalescer.mu are never held together, and neither is held during a call of a store.
 package pool
 
 import (
@@ -90,8 +90,8 @@ type Options struct {
 	// are read back over the network.
 	Intact func(ctx context.Context, peer cluster.PeerID, id blockstore.ID) (blockset.Set, error)
 
-	Keys   KeySource     // nil: extents are not encrypted
-	Logged LoggedExtents // nil: no extent is logged
+	Keys   KeySource           // nil: extents are not encrypted
+	Logged RaftLogExtentSource // nil: no extent is logged
 
 	// PutTimeout is the time after which a put may be given up for another peer, if it stands still or is much slower
 	// than puts to others. A put is one request that stores extents on one peer. Default 1 s.
@@ -111,7 +111,7 @@ type Options struct {
 type WrittenExtent struct {
 	Off      int64 // in bytes from the start of the data
 	Span     blockstore.Span
-	Location placement.Location
+	Location placement.ExtentLocation
 	Degraded bool // fewer replicas than requested
 }
 
@@ -125,13 +125,13 @@ type Pool struct {
 
 	mu             sync.Mutex // guards the fields below
 	rng            *mathrand.Rand
-	gauges         map[cluster.PeerID]*peerGauge
-	syncs          map[cluster.PeerID]*syncGroup
+	gauges         map[cluster.PeerID]*peerLatencyTracker
+	syncs          map[cluster.PeerID]*syncCoalescer
 	pendingDeletes []pendingDelete
-	restarts       restartTracker
-	routes         map[forwardRoute]routeBackoff
-	probing        probeState
-	inbound        inboundRate
+	restarts       peerRestartTracker
+	routes         map[forwardingPeerPair]routeBackoff
+	probing        bandwidthProbeSchedule
+	inbound        peakDownloadRate
 }
 
 // New returns a Pool. The caller must start Pool.Run, which deletes the extents of failed writes.
@@ -187,10 +187,10 @@ func New(opts Options) *Pool {
 		rebuildBudget: semaphore.NewWeighted(opts.Bytes),
 		rng: mathrand.New(mathrand.NewPCG(binary.BigEndian.Uint64(seed[:]),
 			binary.BigEndian.Uint64(seed[8:]))),
-		gauges:   map[cluster.PeerID]*peerGauge{},
-		routes:   map[forwardRoute]routeBackoff{},
-		syncs:    map[cluster.PeerID]*syncGroup{},
-		restarts: restartTracker{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
+		gauges:   map[cluster.PeerID]*peerLatencyTracker{},
+		routes:   map[forwardingPeerPair]routeBackoff{},
+		syncs:    map[cluster.PeerID]*syncCoalescer{},
+		restarts: peerRestartTracker{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
 	}
 }
 

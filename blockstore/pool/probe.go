@@ -24,8 +24,8 @@ const (
 	probeSlack   = 20 * time.Millisecond // a busy processor may delay an answer by this time
 )
 
-// probeState says when links are compared. Guarded by Pool.mu.
-type probeState struct {
+// bandwidthProbeSchedule says when links are compared. Guarded by Pool.mu.
+type bandwidthProbeSchedule struct {
 	running   chan struct{} // closed at the end of the comparison; nil if there is none
 	began     time.Time     // of the last comparison
 	written   int64         // bytes of large writes since then

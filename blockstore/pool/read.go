@@ -29,7 +29,7 @@ const hedgeFar = 2 * time.Second
 // Read returns fault.Damaged if a block is missing or corrupt in every replica. It returns fault.Unreachable if no
 // replica was good and at least one did not answer in time. After an error the content of dst is undefined. No store
 // writes to dst after Read has returned.
-func (p *Pool) Read(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+func (p *Pool) Read(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	if int64(len(dst)) != s.Bytes() || s.Count == 0 {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
 	}
@@ -58,8 +58,8 @@ func (p *Pool) readWhole(
 	return p.hedgedGet(ctx, fetch, peers, s, dst, causes)
 }
 
-// getResult is the result of one get in hedgedGet.
-type getResult struct {
+// hedgedReadResult is the result of one get in hedgedGet.
+type hedgedReadResult struct {
 	err  error
 	into []byte
 }
@@ -72,7 +72,7 @@ func (p *Pool) hedgedGet(
 ) error {
 	raceCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan getResult, len(peers))
+	answers := make(chan hedgedReadResult, len(peers))
 	running := 0
 	winner := []byte(nil)
 	dstFree := true // no get is writing to dst
@@ -86,7 +86,7 @@ func (p *Pool) hedgedGet(
 
 	hedge := time.NewTimer(time.Hour)
 	defer hedge.Stop()
-	var inflow inflowWatch // of the peer that was asked last
+	var inflow readStallDetector // of the peer that was asked last
 
 	startNext := func() {
 		if len(peers) == 0 || winner != nil || raceCtx.Err() != nil {
@@ -114,7 +114,7 @@ func (p *Pool) hedgedGet(
 		hedge.Reset(delay)
 		inflow = p.watchInflow(peer)
 		// The loop below waits for it.
-		go func() { answers <- getResult{p.getWith(raceCtx, fetch, peer, s, into), into} }()
+		go func() { answers <- hedgedReadResult{p.getWith(raceCtx, fetch, peer, s, into), into} }()
 	}
 
 	for startNext(); running > 0; {

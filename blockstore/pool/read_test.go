@@ -26,7 +26,7 @@ func kept(t *testing.T, r *rig, on ...int) (WrittenExtent, []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := WrittenExtent{Span: blockstore.Span{Extent: id, Count: 8}, Location: placement.Location{Data: 1}}
+	x := WrittenExtent{Span: blockstore.Span{Extent: id, Count: 8}, Location: placement.ExtentLocation{Data: 1}}
 	for _, i := range on {
 		if err := r.stores[i].Put(t.Context(),
 			blockstore.Extent{ID: id, Data: data, Sums: blockstore.Sums(data)}); err != nil {
@@ -203,7 +203,7 @@ func TestTheReceiverPullsALargeCopy(t *testing.T) {
 			}
 			return receiver.Pull(ctx, o)
 		}
-		err := r.Copy(t.Context(), s, blockstore.ExtentOwner{}, placement.Location{Data: 1, Peers: r.ids[1:2]},
+		err := r.Copy(t.Context(), s, blockstore.ExtentOwner{}, placement.ExtentLocation{Data: 1, Peers: r.ids[1:2]},
 			r.ids[2])
 		readHere := r.Stats(r.ids[1]).Get > 0
 		copied := bytes.Equal(r.stores[2].extents[s.Extent], data)
@@ -300,7 +300,7 @@ func TestSyncReportsFailedPeers(t *testing.T) {
 
 func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 	r := newRig(3, 1)
-	on := func(peers ...int) (l placement.Location) {
+	on := func(peers ...int) (l placement.ExtentLocation) {
 		for _, i := range peers {
 			l.Peers = append(l.Peers, r.ids[i])
 		}
@@ -308,15 +308,15 @@ func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 	}
 	r.stores[2].set(fails("sync", fault.Unreachable))
 	for _, c := range []struct {
-		layouts []placement.Location
+		layouts []placement.ExtentLocation
 		failed  int
 		ok      bool
 	}{
 		{nil, 0, true},
-		{[]placement.Location{on(0, 1)}, 0, true},
-		{[]placement.Location{on(0, 2), on(1, 2)}, 1, true},
-		{[]placement.Location{on(0, 1), on(2)}, 1, false},
-		{[]placement.Location{on()}, 0, false},
+		{[]placement.ExtentLocation{on(0, 1)}, 0, true},
+		{[]placement.ExtentLocation{on(0, 2), on(1, 2)}, 1, true},
+		{[]placement.ExtentLocation{on(0, 1), on(2)}, 1, false},
+		{[]placement.ExtentLocation{on()}, 0, false},
 	} {
 		failed, err := r.SyncLocations(t.Context(), c.layouts)
 		if len(failed) != c.failed || (err == nil) != c.ok || (c.failed > 0 && err != nil &&
@@ -328,7 +328,8 @@ func TestSyncLocationsNeedsOneReplicaOfEach(t *testing.T) {
 		t.Error("a peer asked more than once a call")
 	}
 	r.stores[2].set(fails("sync", fault.ReadOnly)) // as after a failure of its disk
-	if _, err := r.SyncLocations(t.Context(), []placement.Location{on(2)}); fault.KindOf(err) != fault.Unreachable {
+	if _, err := r.SyncLocations(t.Context(),
+		[]placement.ExtentLocation{on(2)}); fault.KindOf(err) != fault.Unreachable {
 		t.Errorf("a stopped store: %v, and the drive is not read-only", err)
 	}
 }

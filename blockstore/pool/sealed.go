@@ -37,8 +37,8 @@ func borrowBuffer(n int64) (b []byte, release func()) {
 }
 
 // locationOf returns the location of a written extent.
-func locationOf(extent *blockstore.Extent, peers []cluster.PeerID) placement.Location {
-	l := placement.Location{Data: 1, Peers: peers, Key: extent.Key}
+func locationOf(extent *blockstore.Extent, peers []cluster.PeerID) placement.ExtentLocation {
+	l := placement.ExtentLocation{Data: 1, Peers: peers, Key: extent.Key}
 	if extent.Key != 0 {
 		l.Blocks = uint32(len(extent.Sums))
 	}
@@ -84,7 +84,7 @@ func (s *extentSealer) sealAndSum(extent *blockstore.Extent) error {
 }
 
 // readSealed reads the runs around s and decrypts s into dst.
-func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	key, err := p.opts.Keys.Key(crypt.KeyNumber(loc.Key))
 	if err != nil {
 		return fault.Wrap("pool read", err)
@@ -159,7 +159,7 @@ func tamperedError(err error) error { return fault.WrapKind("pool read", fault.D
 
 // ReadStored is Read, but returns the blocks as the stores have them. Of a sealed extent these are whole runs,
 // encrypted and with their tags; it needs no key.
-func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	if p.readLogged(s, loc, dst) {
 		return nil
 	}
@@ -167,13 +167,13 @@ func (p *Pool) ReadStored(ctx context.Context, s blockstore.Span, loc placement.
 }
 
 // readReplicas is ReadStored without a check for a logged extent.
-func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+func (p *Pool) readReplicas(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	return p.readStoredWith(ctx, s, loc, dst, blockstore.Store.Get)
 }
 
 // readStoredWith uses the given getFunc for its first try with replicas.
 func (p *Pool) readStoredWith(
-	ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte, fetch getFunc,
+	ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte, fetch getFunc,
 ) error {
 	if s.Count == 0 || s != loc.StoredSpan(s) || int64(len(dst)) != blockstore.BytesOf(s.Count, loc.IsSealed()) {
 		return fault.New("pool read", fault.Invalid, "%d bytes for %d blocks", len(dst), s.Count)
@@ -241,7 +241,7 @@ func (p *Pool) assembleRun(ctx context.Context, s blockstore.Span, peers []clust
 }
 
 // Verify reads blocks from one peer and checks them, without a key. A logged extent that waits for the peer passes.
-func (p *Pool) Verify(ctx context.Context, s blockstore.Span, l placement.Location, peer cluster.PeerID) error {
+func (p *Pool) Verify(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, peer cluster.PeerID) error {
 	if p.Awaits(s.Extent, peer) {
 		return nil
 	}

@@ -97,7 +97,7 @@ func TestSyncDoesNotWaitForSilentPeer(t *testing.T) {
 		r := newRig(2, 1)
 		hush(r, "sync", 300*time.Millisecond)
 		start := time.Now()
-		failed, err := r.SyncLocations(t.Context(), []placement.Location{{Data: 1, Peers: r.ids}})
+		failed, err := r.SyncLocations(t.Context(), []placement.ExtentLocation{{Data: 1, Peers: r.ids}})
 		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) ||
 			time.Since(start) > 300*time.Millisecond+2*silentPollInterval {
 			t.Fatal(failed, err, time.Since(start))
@@ -161,7 +161,7 @@ func TestSyncAnsweringWaitsOnlyForALastHolder(t *testing.T) {
 			r := newRig(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
 			r.stores[1].set(takes("sync", 3*time.Second))
 			r.silent.Store(true)
-			failed, err := r.SyncAnswering(t.Context(), []placement.Location{{Data: 1, Peers: r.ids[first:]}})
+			failed, err := r.SyncAnswering(t.Context(), []placement.ExtentLocation{{Data: 1, Peers: r.ids[first:]}})
 			if err != nil || len(failed) != missed {
 				t.Errorf("holders from %d on: %v have failed, %v", first, failed, err)
 			}

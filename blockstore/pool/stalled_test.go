@@ -18,15 +18,15 @@ func TestSyncWaitsForAStalledDiskOnlyIfItMust(t *testing.T) {
 		r.stores[1].set(takes("sync", stall))
 		r.peers[1].Stalled = true
 		r.silent.Store(true)
-		both := placement.Location{Data: 1, Peers: r.ids}
-		alone := placement.Location{Data: 1, Peers: r.ids[1:]}
+		both := placement.ExtentLocation{Data: 1, Peers: r.ids}
+		alone := placement.ExtentLocation{Data: 1, Peers: r.ids[1:]}
 
 		began := time.Now()
-		failed, err := r.SyncLocations(t.Context(), []placement.Location{both})
+		failed, err := r.SyncLocations(t.Context(), []placement.ExtentLocation{both})
 		if err != nil || !slices.Equal(failed, []cluster.PeerID{r.ids[1]}) || time.Since(began) > 0 {
 			t.Errorf("two replicas: %v, %v after %v", failed, err, time.Since(began))
 		}
-		failed, err = r.SyncLocations(t.Context(), []placement.Location{both, alone})
+		failed, err = r.SyncLocations(t.Context(), []placement.ExtentLocation{both, alone})
 		if err != nil || len(failed) > 0 || time.Since(began) != stall {
 			t.Errorf("one replica: %v, %v after %v", failed, err, time.Since(began))
 		}

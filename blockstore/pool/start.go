@@ -6,8 +6,8 @@ import "dfs/net/cluster"
 // of a store contains a number that changes whenever the store starts (remote.Options.OnStart). After a sync, the
 // caller asks RestartedSince whether the store has restarted since the put.
 
-// restartTracker records which run of each peer's store answered last. Guarded by Pool.mu.
-type restartTracker struct {
+// peerRestartTracker records which run of each peer's store answered last. Guarded by Pool.mu.
+type peerRestartTracker struct {
 	count     uint64                    // restarts noticed, of all stores
 	last      map[cluster.PeerID]uint64 // the run that answered last
 	restarted map[cluster.PeerID]uint64 // value of count at the peer's last restart

@@ -208,7 +208,7 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 
 // readShard fills dst with blocks of a shard. It reads them from the peer that has the shard, or rebuilds them from
 // the same blocks of other shards. It rebuilds at once if that peer is silent, late, or has lost the blocks.
-func (p *Pool) readShard(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+func (p *Pool) readShard(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	var causes []error
 	holder := loc.Holders(s.Extent)
 	direct := len(holder) == 1 && !holder[0].IsZero()
@@ -264,7 +264,7 @@ func (p *Pool) isProbablyDown(id cluster.PeerID) bool {
 // readDirect reads blocks from the peer that has them. If that takes much longer than usual, it also rebuilds them,
 // and uses the first good answer. done is false if only the peer was asked and it failed.
 func (p *Pool) readDirect(
-	ctx context.Context, holder cluster.PeerID, s blockstore.Span, loc placement.Location, dst []byte,
+	ctx context.Context, holder cluster.PeerID, s blockstore.Span, loc placement.ExtentLocation, dst []byte,
 ) (done bool, err error) {
 	if holder == p.opts.Self {
 		err := p.getFrom(ctx, holder, s, dst)
@@ -321,7 +321,7 @@ func (p *Pool) readDirect(
 
 // rebuildShard fills dst with blocks of a shard from the same blocks of as many other shards as there are data shards.
 // It first asks the peers that should answer first, and then others for those that fail or are late.
-func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, loc placement.Location, dst []byte) error {
+func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	k := int(loc.Data)
 	want := placement.ShardNumber(s.Extent)
 	var others []cluster.PeerID
@@ -360,7 +360,7 @@ func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, loc placemen
 // gatherShards reads the blocks of s, which have the given size, from k of the other shards and returns them by shard
 // number.
 func (p *Pool) gatherShards(
-	ctx context.Context, s blockstore.Span, loc placement.Location, peers []cluster.PeerID, k, bytes int,
+	ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, peers []cluster.PeerID, k, bytes int,
 ) ([][]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -18,18 +18,18 @@ import (
 var twoAndOne = placement.Layout{Data: 2, Parity: 1}
 
 // stripeOf writes a stripe with n blocks in each data shard and returns its layout and the data.
-func (r *rig) stripeOf(t *testing.T, w placement.Layout, n int) (Stripe, placement.Location, []byte) {
+func (r *rig) stripeOf(t *testing.T, w placement.Layout, n int) (Stripe, placement.ExtentLocation, []byte) {
 	t.Helper()
 	data := blocks(int(w.Data)*n, 7)
 	s, err := r.WriteStripe(t.Context(), data, blockstore.ExtentOwner{Ino: 9}, w)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, placement.Location{Data: w.Data, Parity: w.Parity, Peers: s.Peers}, data
+	return s, placement.ExtentLocation{Data: w.Data, Parity: w.Parity, Peers: s.Peers}, data
 }
 
 // wantShards reads every data shard, whole and in part.
-func (r *rig) wantShards(t *testing.T, s Stripe, l placement.Location, data []byte) {
+func (r *rig) wantShards(t *testing.T, s Stripe, l placement.ExtentLocation, data []byte) {
 	t.Helper()
 	for i := range int(l.Data) {
 		whole := s.span(i)

@@ -45,12 +45,16 @@ func (p *Pool) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
 // peer dies between a write and its fsync, one replica is lost, but the fsync succeeds. It returns the failed peers,
 // whose replicas must not count as synced. The error has the kind of one of their failures. It waits for a peer whose
 // disk has stalled only if a location has no other peer left.
-func (p *Pool) SyncLocations(ctx context.Context, locations []placement.Location) (failed []cluster.PeerID, err error) {
+func (p *Pool) SyncLocations(
+	ctx context.Context, locations []placement.ExtentLocation,
+) (failed []cluster.PeerID, err error) {
 	return p.syncLocations(ctx, locations, p.SyncEach)
 }
 
 // SyncAnswering is SyncLocations, but also does without a silent peer whose link may only be full.
-func (p *Pool) SyncAnswering(ctx context.Context, locations []placement.Location) (failed []cluster.PeerID, err error) {
+func (p *Pool) SyncAnswering(
+	ctx context.Context, locations []placement.ExtentLocation,
+) (failed []cluster.PeerID, err error) {
 	return p.syncLocations(ctx, locations, func(ctx context.Context, peers []cluster.PeerID) []error {
 		errs := make([]error, len(peers))
 		results := make([]chan error, len(peers))
@@ -79,7 +83,7 @@ func (p *Pool) awaitAnswering(peer cluster.PeerID, result <-chan error) error {
 }
 
 func (p *Pool) syncLocations(
-	ctx context.Context, locations []placement.Location, syncEach func(context.Context, []cluster.PeerID) []error,
+	ctx context.Context, locations []placement.ExtentLocation, syncEach func(context.Context, []cluster.PeerID) []error,
 ) (failed []cluster.PeerID, err error) {
 	var peers []cluster.PeerID
 	for _, l := range locations {
@@ -117,7 +121,7 @@ func (p *Pool) syncLocations(
 // depends on them. The disk may answer in a moment, and the fsync would otherwise fail. errs has the result for each of
 // peers, and is updated.
 func (p *Pool) retryStalledSyncs(
-	ctx context.Context, locations []placement.Location, peers []cluster.PeerID, errs []error,
+	ctx context.Context, locations []placement.ExtentLocation, peers []cluster.PeerID, errs []error,
 ) {
 	if errors.Join(errs...) == nil {
 		return
@@ -162,7 +166,7 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	p.mu.Lock()
 	group := p.syncs[peer]
 	if group == nil {
-		group = &syncGroup{}
+		group = &syncCoalescer{}
 		p.syncs[peer] = group
 	}
 	p.mu.Unlock()
@@ -183,36 +187,36 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	}))
 }
 
-// syncGroup runs one sync at a time. All callers that arrive meanwhile share the next one. They cannot share the
+// syncCoalescer runs one sync at a time. All callers that arrive meanwhile share the next one. They cannot share the
 // running one, because it might not cover their bytes.
-type syncGroup struct {
+type syncCoalescer struct {
 	moves atomic.Uint64 // counts the progress of all syncs
 
 	mu      sync.Mutex
 	running bool
-	next    *syncRound // has callers, but has not started
+	next    *coalescedSyncBatch // has callers, but has not started
 }
 
-// syncRound is one future sync. The caller that takes its token runs it.
-type syncRound struct {
+// coalescedSyncBatch is one future sync. The caller that takes its token runs it.
+type coalescedSyncBatch struct {
 	token chan struct{} // capacity 1
 	done  chan struct{}
 	err   error // set before done is closed
 }
 
-func (g *syncGroup) do(ctx context.Context, run func() error) error {
-	g.mu.Lock()
-	round := g.next
+func (c *syncCoalescer) do(ctx context.Context, run func() error) error {
+	c.mu.Lock()
+	round := c.next
 	if round == nil {
-		round = &syncRound{token: make(chan struct{}, 1), done: make(chan struct{})}
-		g.next = round
+		round = &coalescedSyncBatch{token: make(chan struct{}, 1), done: make(chan struct{})}
+		c.next = round
 
 		// No sync is running that could hand the token on.
-		if !g.running {
+		if !c.running {
 			round.token <- struct{}{}
 		}
 	}
-	g.mu.Unlock()
+	c.mu.Unlock()
 
 	select {
 	case <-round.done:
@@ -223,18 +227,18 @@ func (g *syncGroup) do(ctx context.Context, run func() error) error {
 	}
 
 	// From here on, new callers get a later round, because this sync may not cover their bytes.
-	g.mu.Lock()
-	g.running = true
-	g.next = nil
-	g.mu.Unlock()
+	c.mu.Lock()
+	c.running = true
+	c.next = nil
+	c.mu.Unlock()
 	round.err = run()
 	close(round.done)
 
-	g.mu.Lock()
-	g.running = false
-	if g.next != nil {
-		g.next.token <- struct{}{}
+	c.mu.Lock()
+	c.running = false
+	if c.next != nil {
+		c.next.token <- struct{}{}
 	}
-	g.mu.Unlock()
+	c.mu.Unlock()
 	return round.err
 }

@@ -15,12 +15,12 @@ import (
 	"dfs/net/fault"
 )
 
-// pendingExtent is an extent that is being written. A peer is in at most one of the lists "acked" and "failed".
+// extentWriteProgress is an extent that is being written. A peer is in at most one of the lists "acked" and "failed".
 //
 // A peer may have stored the extent although its answer never came. So the list "tried" has every peer that was sent
 // the extent, and the pool later deletes the extent from those that did not acknowledge it. A peer that answers
 // fault.Exist is left out of that list. It has a different extent with the same ID, which must not be deleted.
-type pendingExtent struct {
+type extentWriteProgress struct {
 	extent       blockstore.Extent
 	acked        []cluster.PeerID // peers that have acknowledged it
 	failed       []cluster.PeerID // peers not to ask again
@@ -46,7 +46,7 @@ type pendingExtent struct {
 func (p *Pool) Write(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
-	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout, writeMode{}))
+	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout, writeGuaranteeFlags{}))
 }
 
 // WriteAll is like WriteStrict, for several buffers. Each buffer gets its own extents and its own owner. Each peer gets
@@ -54,7 +54,7 @@ func (p *Pool) Write(
 func (p *Pool) WriteAll(
 	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) ([][]WrittenExtent, error) {
-	return p.write(ctx, data, owners, layout, writeMode{strict: true})
+	return p.write(ctx, data, owners, layout, writeGuaranteeFlags{strict: true})
 }
 
 // WriteSynced is like WriteStrict, but the peers also sync the extents, in the same requests.
@@ -62,7 +62,7 @@ func (p *Pool) WriteSynced(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout,
-		writeMode{sync: true, strict: true}))
+		writeGuaranteeFlags{sync: true, strict: true}))
 }
 
 // WriteKeepingFree is like Write, but leaves a reserve of disk space free on each peer (placement.KeepFree).
@@ -70,7 +70,7 @@ func (p *Pool) WriteKeepingFree(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
 	return singleBuffer(p.write(ctx, [][]byte{data}, []blockstore.ExtentOwner{owner}, layout,
-		writeMode{keepFree: true}))
+		writeGuaranteeFlags{keepFree: true}))
 }
 
 // WriteTo stores data as one extent on exactly these peers, and syncs it there. If one of them fails, nothing counts as
@@ -109,8 +109,8 @@ func (p *Pool) WriteTo(
 	return WrittenExtent{Span: spanOf(extent), Location: locationOf(&extent.extent, slices.Clone(peers))}, nil
 }
 
-// writeMode distinguishes Write, WriteStrict, WriteSynced and WriteKeepingFree.
-type writeMode struct{ sync, strict, keepFree bool }
+// writeGuaranteeFlags distinguishes Write, WriteStrict, WriteSynced and WriteKeepingFree.
+type writeGuaranteeFlags struct{ sync, strict, keepFree bool }
 
 // singleBuffer returns the pieces of a write that had a single buffer.
 func singleBuffer(pieces [][]WrittenExtent, err error) ([]WrittenExtent, error) {
@@ -121,7 +121,8 @@ func singleBuffer(pieces [][]WrittenExtent, err error) ([]WrittenExtent, error) 
 }
 
 func (p *Pool) write(
-	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout, mode writeMode,
+	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
+	mode writeGuaranteeFlags,
 ) ([][]WrittenExtent, error) {
 	bytes := 0
 	for _, buf := range data {
@@ -142,7 +143,7 @@ func (p *Pool) write(
 	}
 	defer sealer.close()
 
-	pending := make([]*pendingExtent, 0, len(data))
+	pending := make([]*extentWriteProgress, 0, len(data))
 	for i, buf := range data {
 		if pending, err = p.splitIntoExtents(pending, buf, owners[i], layout.Unit(), sealer); err != nil {
 			return nil, err
@@ -197,15 +198,15 @@ func (p *Pool) write(
 // splitIntoExtents divides data into extents of at most unit blocks, and appends them to pending. It encrypts the
 // extents if the cluster uses encryption. Otherwise the extents share the memory of data.
 func (p *Pool) splitIntoExtents(
-	pending []*pendingExtent, data []byte, owner blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
-) ([]*pendingExtent, error) {
+	pending []*extentWriteProgress, data []byte, owner blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
+) ([]*extentWriteProgress, error) {
 	for first := 0; first < len(data); first += int(unit) * blockstore.Size {
 		end := min(first+int(unit)*blockstore.Size, len(data))
 		id, err := p.newID()
 		if err != nil {
 			return nil, err
 		}
-		d := &pendingExtent{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: owner}}
+		d := &extentWriteProgress{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: owner}}
 		d.extent.Note.Off += int64(first)
 		if err := sealer.sealAndSum(&d.extent); err != nil {
 			return nil, err
@@ -229,7 +230,7 @@ func (p *Pool) newID() (blockstore.ID, error) {
 // even if it has made fewer. It works in rounds. Each round chooses peers for the missing replicas and sends to them.
 // It fails if an extent has no replica at all after the last round.
 func (p *Pool) placeReplicas(
-	ctx context.Context, pending []*pendingExtent, layout placement.Layout, mode writeMode,
+	ctx context.Context, pending []*extentWriteProgress, layout placement.Layout, mode writeGuaranteeFlags,
 ) (want int, err error) {
 	var causes []error
 	for try := 0; ; try++ {
@@ -275,7 +276,7 @@ func (p *Pool) placeReplicas(
 		return want, fault.WrapKind("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
 	}
 	// One replica of each extent is enough. The caller marks the extents with too few as degraded.
-	if !slices.ContainsFunc(pending, func(d *pendingExtent) bool { return len(d.acked) == 0 }) {
+	if !slices.ContainsFunc(pending, func(d *extentWriteProgress) bool { return len(d.acked) == 0 }) {
 		return want, nil
 	}
 
@@ -292,7 +293,7 @@ func (p *Pool) placeReplicas(
 // the chosen peers in v, so that the following extents spread over other peers. It returns the number of replicas that
 // the layout asks for, and whether it has chosen any peer. If it found no peer for some extent, the error says why.
 func (p *Pool) pickPeers(
-	v cluster.View, pending []*pendingExtent, layout placement.Layout, mode writeMode,
+	v cluster.View, pending []*extentWriteProgress, layout placement.Layout, mode writeGuaranteeFlags,
 ) (want int, anyChosen bool, err error) {
 	want = targetCopies(layout, &v)
 	p.demoteBypassed(v)
@@ -376,9 +377,9 @@ func (p *Pool) forgiveErrors(v cluster.View, layout placement.Layout, have, pick
 // soon gives up its request. But it keeps waiting if one of the peer's extents has no replica yet, and no other peer
 // could take that extent. It bypasses a slow peer if layout permits another one; with nil it does not.
 func (p *Pool) putAll(
-	ctx context.Context, v cluster.View, pending []*pendingExtent, layout *placement.Layout, withSync bool,
+	ctx context.Context, v cluster.View, pending []*extentWriteProgress, layout *placement.Layout, withSync bool,
 ) (failed []error) {
-	byPeer := map[cluster.PeerID][]*pendingExtent{}
+	byPeer := map[cluster.PeerID][]*extentWriteProgress{}
 	for _, d := range pending {
 		for _, peer := range d.chosen {
 			byPeer[peer] = append(byPeer[peer], d)
@@ -393,7 +394,7 @@ func (p *Pool) putAll(
 	hops := p.buildChains(v, byPeer)
 	var mu sync.Mutex // guards the pending extents and the list of failures
 	var wg sync.WaitGroup
-	putOne := func(peer cluster.PeerID, batch []*pendingExtent) {
+	putOne := func(peer cluster.PeerID, batch []*extentWriteProgress) {
 		var err error
 		if onlyChoice[peer] && hops[peer] == nil {
 			err = p.putBatch(ctx, peer, p.opts.Store(peer), batch, withSync, lastResortTimeout)
@@ -451,8 +452,8 @@ func (p *Pool) putAll(
 
 // isOnlyChoice reports whether peer is the only choice for some extent: the extent is not stored anywhere yet, and no
 // other peer is left to take it.
-func isOnlyChoice(v cluster.View, peer cluster.PeerID, batch []*pendingExtent) bool {
-	return slices.ContainsFunc(batch, func(d *pendingExtent) bool {
+func isOnlyChoice(v cluster.View, peer cluster.PeerID, batch []*extentWriteProgress) bool {
+	return slices.ContainsFunc(batch, func(d *extentWriteProgress) bool {
 		return len(d.acked) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
 			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID) && !v.Far(q.ID)
 		})
@@ -461,7 +462,7 @@ func isOnlyChoice(v cluster.View, peer cluster.PeerID, batch []*pendingExtent) b
 
 // putBatch sends a batch of extents to one peer. It fails if the request stands still for timeout.
 func (p *Pool) putBatch(
-	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*pendingExtent, withSync bool,
+	ctx context.Context, peer cluster.PeerID, store blockstore.Store, batch []*extentWriteProgress, withSync bool,
 	timeout time.Duration,
 ) error {
 	if store == nil {
@@ -509,18 +510,18 @@ func classifyError(caller, ours context.Context, err error) error {
 	return err
 }
 
-func spanOf(d *pendingExtent) blockstore.Span {
+func spanOf(d *extentWriteProgress) blockstore.Span {
 	return blockstore.Span{Extent: d.extent.ID, Count: uint32(len(d.extent.Sums))}
 }
 
-func bytesOf(batch []*pendingExtent) (bytes int64) {
+func bytesOf(batch []*extentWriteProgress) (bytes int64) {
 	for _, d := range batch {
 		bytes += int64(len(d.extent.Data))
 	}
 	return bytes
 }
 
-func extentsOf(batch []*pendingExtent) []blockstore.Extent {
+func extentsOf(batch []*extentWriteProgress) []blockstore.Extent {
 	extents := make([]blockstore.Extent, len(batch))
 	for i, d := range batch {
 		extents[i] = d.extent

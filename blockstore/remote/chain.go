@@ -12,33 +12,33 @@ import (
 	"dfs/net/fault"
 )
 
-// Chain is one put for several stores, whose bytes leave the writer only once: each holder forwards them to the next
-// as they arrive. Call Feed and Put once for each store, all at the same time. It needs level.Homes.
-type Chain struct {
+// ReplicationChain is one put for several stores, whose bytes leave the writer only once: each holder forwards them to
+// the next as they arrive. Call Feed and Put once for each store, all at the same time. It needs level.Homes.
+type ReplicationChain struct {
 	self   cluster.PeerID
 	stores []*Store
-	first  chainTransfer // as the writer sends it
+	first  chainedPutHeader // as the writer sends it
 	data   [][]byte
 }
 
 // NewChain returns the chain from the peer self through the stores, or nil if the extents do not fit into one request.
-func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent) *Chain {
+func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent) *ReplicationChain {
 	if countFitting(extents) < len(extents) {
 		return nil
 	}
 	m := putRequest{extents: extents}
 	fields := m.Append(nil)
-	t := chainTransfer{fields: uint32(len(fields)), sum: uint32(blockstore.SumOf(fields)),
+	t := chainedPutHeader{fields: uint32(len(fields)), sum: uint32(blockstore.SumOf(fields)),
 		further: uint8(len(stores) - 1)}
 	rand.Read(t.ticket[:])
 	for i := range extents {
 		t.payload += uint32(len(extents[i].Data))
 	}
-	return &Chain{self, stores, t, append(m.Payload(), fields)}
+	return &ReplicationChain{self, stores, t, append(m.Payload(), fields)}
 }
 
 // transferAt returns the transfer as store i knows it.
-func (c *Chain) transferAt(i int) chainTransfer {
+func (c *ReplicationChain) transferAt(i int) chainedPutHeader {
 	t := c.first
 	t.ticket = t.ticket.scopedTo(c.self)
 	for _, s := range c.stores[:i] {
@@ -49,9 +49,9 @@ func (c *Chain) transferAt(i int) chainTransfer {
 }
 
 // Feed brings the bytes into the memory of holder i. Unless that is the first one, it depends on Feed(i-1).
-func (c *Chain) Feed(ctx context.Context, i int) error {
+func (c *ReplicationChain) Feed(ctx context.Context, i int) error {
 	if i > 0 {
-		return c.stores[i-1].call(ctx, "remote forward", &forwardRequest{c.transferAt(i - 1), c.stores[i].to},
+		return c.stores[i-1].call(ctx, "remote forward", &relayToNextPeerRequest{c.transferAt(i - 1), c.stores[i].to},
 			&emptyReply{})
 	}
 	n := -1
@@ -60,13 +60,13 @@ func (c *Chain) Feed(ctx context.Context, i int) error {
 
 // Put is Store.Put at store i, or PutSynced if withSync is set, with the bytes that Feed brings. The store itself
 // answers.
-func (c *Chain) Put(ctx context.Context, i int, withSync bool) error {
-	return c.stores[i].callAndReportStart(ctx, "remote put", &putPartsRequest{c.transferAt(i), withSync})
+func (c *ReplicationChain) Put(ctx context.Context, i int, withSync bool) error {
+	return c.stores[i].callAndReportStart(ctx, "remote put", &completeUploadRequest{c.transferAt(i), withSync})
 }
 
 // sendParts sends all parts of t, in the order in which next names them. It does not read data after its return.
 func (s *Store) sendParts(
-	ctx context.Context, t chainTransfer, data [][]byte, next func(context.Context) (int, error),
+	ctx context.Context, t chainedPutHeader, data [][]byte, next func(context.Context) (int, error),
 ) error {
 	calls, ctx := errgroup.WithContext(ctx)
 	window := sendWindow{extra: int(s.window.Load())}
@@ -92,7 +92,7 @@ func (s *Store) sendParts(
 		windowFull := unanswered >= window.parts()
 		began := time.Now()
 		from, to := t.bounds(i)
-		m := &partRequest{t, uint32(i), sliceRange(data, from, to)}
+		m := &uploadPartRequest{t, uint32(i), sliceRange(data, from, to)}
 		calls.Go(func() error {
 			defer func() { answers <- partRoundTrip{time.Since(began), parts, windowFull} }()
 			return s.call(ctx, "remote part", m, &emptyReply{})

@@ -23,51 +23,51 @@ func (t transferID) scopedTo(sender cluster.PeerID) transferID {
 	return transferID(sum[:len(t)])
 }
 
-// chainTransfer describes an encoded put that travels in parts: first its payload, then its fields. Each request about
-// it has the whole description, because any of them may arrive first.
-type chainTransfer struct {
+// chainedPutHeader describes an encoded put that travels in parts: first its payload, then its fields. Each request
+// about it has the whole description, because any of them may arrive first.
+type chainedPutHeader struct {
 	ticket          transferID
 	payload, fields uint32 // bytes
 	sum             uint32 // of the fields, which have the sums of the payload
 	further         uint8  // holders after the receiver
 }
 
-func (t chainTransfer) bytes() int { return int(t.payload) + int(t.fields) }
-func (t chainTransfer) parts() int { return (t.bytes() + partBytes - 1) / partBytes }
+func (h chainedPutHeader) bytes() int { return int(h.payload) + int(h.fields) }
+func (h chainedPutHeader) parts() int { return (h.bytes() + partBytes - 1) / partBytes }
 
 // bounds returns the range of bytes of part i.
-func (t chainTransfer) bounds(i int) (from, to int) {
-	return i * partBytes, min((i+1)*partBytes, t.bytes())
+func (h chainedPutHeader) bounds(i int) (from, to int) {
+	return i * partBytes, min((i+1)*partBytes, h.bytes())
 }
 
-func (t *chainTransfer) list(f *wire.FieldCodec) {
-	wire.Fixed(f, t.ticket[:])
-	wire.Uint32s(f, &t.payload, &t.fields, &t.sum)
-	wire.Byte(f, &t.further)
+func (h *chainedPutHeader) list(f *wire.FieldCodec) {
+	wire.Fixed(f, h.ticket[:])
+	wire.Uint32s(f, &h.payload, &h.fields, &h.sum)
+	wire.Byte(f, &h.further)
 	limit := wire.DefaultLimits(kindPut)
-	if f.Reading() && (t.payload == 0 || t.payload > uint32(limit.Payload) || t.fields > uint32(limit.Fields)) {
-		f.Fail(fault.New("decode transfer", fault.Invalid, "%d+%d bytes", t.fields, t.payload))
+	if f.Reading() && (h.payload == 0 || h.payload > uint32(limit.Payload) || h.fields > uint32(limit.Fields)) {
+		f.Fail(fault.New("decode transfer", fault.Invalid, "%d+%d bytes", h.fields, h.payload))
 	}
 }
 
-// partRequest carries bytes of a transfer into the receiver's memory.
-type partRequest struct {
-	chainTransfer
+// uploadPartRequest carries bytes of a transfer into the receiver's memory.
+type uploadPartRequest struct {
+	chainedPutHeader
 	number uint32
 	data   [][]byte
 }
 
-func (*partRequest) Kind() wire.Kind          { return kindPart }
-func (m *partRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
-func (m *partRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
-func (m *partRequest) Payload() [][]byte      { return m.data }
+func (*uploadPartRequest) Kind() wire.Kind          { return kindPart }
+func (m *uploadPartRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
+func (m *uploadPartRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
+func (m *uploadPartRequest) Payload() [][]byte      { return m.data }
 
-func (m *partRequest) list(f *wire.FieldCodec) {
-	m.chainTransfer.list(f)
+func (m *uploadPartRequest) list(f *wire.FieldCodec) {
+	m.chainedPutHeader.list(f)
 	wire.Uint32s(f, &m.number)
 }
 
-func (m *partRequest) SetPayload(p []byte) error {
+func (m *uploadPartRequest) SetPayload(p []byte) error {
 	if from, to := m.bounds(int(m.number)); m.number >= uint32(m.parts()) || len(p) != to-from {
 		return fault.New("decode part", fault.Invalid, "%d bytes as part %d of %d", len(p), m.number, m.parts())
 	}
@@ -75,38 +75,38 @@ func (m *partRequest) SetPayload(p []byte) error {
 	return nil
 }
 
-// forwardRequest asks the receiver to send each part on as it arrives. The answer says that the next holder has them
-// all.
-type forwardRequest struct {
-	chainTransfer
+// relayToNextPeerRequest asks the receiver to send each part on as it arrives. The answer says that the next holder has
+// them all.
+type relayToNextPeerRequest struct {
+	chainedPutHeader
 	to cluster.PeerID
 }
 
-func (*forwardRequest) Kind() wire.Kind          { return kindForward }
-func (m *forwardRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
-func (m *forwardRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
+func (*relayToNextPeerRequest) Kind() wire.Kind          { return kindForward }
+func (m *relayToNextPeerRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
+func (m *relayToNextPeerRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
-func (m *forwardRequest) list(f *wire.FieldCodec) {
-	m.chainTransfer.list(f)
+func (m *relayToNextPeerRequest) list(f *wire.FieldCodec) {
+	m.chainedPutHeader.list(f)
 	wire.Fixed(f, m.to[:])
 }
 
-// putPartsRequest asks the receiver to await all parts, and then to carry out their put.
-type putPartsRequest struct {
-	chainTransfer
+// completeUploadRequest asks the receiver to await all parts, and then to carry out their put.
+type completeUploadRequest struct {
+	chainedPutHeader
 	withSync bool
 }
 
-var _ peer.UploadAwaitingRequest = (*putPartsRequest)(nil)
+var _ peer.UploadAwaitingRequest = (*completeUploadRequest)(nil)
 
-func (*putPartsRequest) Kind() wire.Kind          { return kindPutParts }
-func (m *putPartsRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
-func (m *putPartsRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
+func (*completeUploadRequest) Kind() wire.Kind          { return kindPutParts }
+func (m *completeUploadRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.list) }
+func (m *completeUploadRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.list) }
 
 // AwaitedBytes implements peer.UploadAwaitingRequest.
-func (m *putPartsRequest) AwaitedBytes() int64 { return int64(m.bytes()) }
+func (m *completeUploadRequest) AwaitedBytes() int64 { return int64(m.bytes()) }
 
-func (m *putPartsRequest) list(f *wire.FieldCodec) {
-	m.chainTransfer.list(f)
+func (m *completeUploadRequest) list(f *wire.FieldCodec) {
+	m.chainedPutHeader.list(f)
 	wire.Bools(f, &m.withSync)
 }

@@ -25,30 +25,30 @@ const (
 
 var errIndirect = fault.New("forward", fault.Refused, "no direct link to the next holder")
 
-// WithChains returns h, which must be a Handler, with the requests of a Chain. It forwards parts with caller, to the
-// peers for which direct returns true.
+// WithChains returns h, which must be a Handler, with the requests of a ReplicationChain. It forwards parts with
+// caller, to the peers for which direct returns true.
 func WithChains(h peer.Handler, caller peer.Caller, direct func(cluster.PeerID) bool) peer.Handler {
-	return (&chainServer{store: h, caller: caller, direct: direct,
-		arrivals: map[chainTransfer]*incomingTransfer{}}).handle
+	return (&chainReplicationServer{store: h, caller: caller, direct: direct,
+		arrivals: map[chainedPutHeader]*uploadReassemblyBuffer{}}).handle
 }
 
-// chainServer is one peer's side of all chains.
-type chainServer struct {
+// chainReplicationServer is one peer's side of all chains.
+type chainReplicationServer struct {
 	store  peer.Handler
 	caller peer.Caller
 	direct func(cluster.PeerID) bool
 	next   sync.Map // the *Store of each member that parts were forwarded to
 
 	mu       sync.Mutex
-	arrivals map[chainTransfer]*incomingTransfer
+	arrivals map[chainedPutHeader]*uploadReassemblyBuffer
 	count    int // arrivals that have memory, including dropped ones that are still in use
 	bytes    int // their size
 }
 
-// incomingTransfer is a transfer in memory. chainServer.mu guards it, except for the bytes of arrived parts, which
-// never change.
-type incomingTransfer struct {
-	chainTransfer
+// uploadReassemblyBuffer is a transfer in memory. chainReplicationServer.mu guards it, except for the bytes of arrived
+// parts, which never change.
+type uploadReassemblyBuffer struct {
+	chainedPutHeader
 	data    []byte
 	order   []int       // numbers of the arrived parts
 	awaited []wire.Kind // requests that have not begun
@@ -58,26 +58,26 @@ type incomingTransfer struct {
 	idle    *time.Timer
 }
 
-func (s *chainServer) handle(
+func (s *chainReplicationServer) handle(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
-) (message, error) {
+) (wireMessage, error) {
 	switch kind {
 	case kindPart:
 		defer body.Reuse()
-		var m partRequest
+		var m uploadPartRequest
 		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
 		m.ticket = m.ticket.scopedTo(from)
 		return &emptyReply{}, s.storePart(&m)
 	case kindForward:
-		var m forwardRequest
+		var m relayToNextPeerRequest
 		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
 		return &emptyReply{}, s.forward(ctx, &m)
 	case kindPutParts:
-		var m putPartsRequest
+		var m completeUploadRequest
 		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
@@ -86,10 +86,10 @@ func (s *chainServer) handle(
 	return s.store(ctx, from, kind, body)
 }
 
-func (s *chainServer) storePart(m *partRequest) error {
+func (s *chainReplicationServer) storePart(m *uploadPartRequest) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	transfer, err := s.findOrCreateLocked(m.chainTransfer)
+	transfer, err := s.findOrCreateLocked(m.chainedPutHeader)
 	if err != nil {
 		return err
 	}
@@ -104,8 +104,8 @@ func (s *chainServer) storePart(m *partRequest) error {
 	return nil
 }
 
-func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
-	transfer, err := s.acquire(m.chainTransfer, kindForward)
+func (s *chainReplicationServer) forward(ctx context.Context, m *relayToNextPeerRequest) error {
+	transfer, err := s.acquire(m.chainedPutHeader, kindForward)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
 	}
 	to, _ := s.next.LoadOrStore(m.to, New(s.caller, m.to, Options{}))
 
-	onward := m.chainTransfer
+	onward := m.chainedPutHeader
 	n := -1
 	onward.further--
 	next := func(ctx context.Context) (int, error) {
@@ -128,8 +128,10 @@ func (s *chainServer) forward(ctx context.Context, m *forwardRequest) error {
 	return to.(*Store).sendParts(ctx, onward, [][]byte{transfer.data}, next)
 }
 
-func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsRequest) (message, error) {
-	transfer, err := s.acquire(m.chainTransfer, kindPutParts)
+func (s *chainReplicationServer) put(
+	ctx context.Context, from cluster.PeerID, m *completeUploadRequest,
+) (wireMessage, error) {
+	transfer, err := s.acquire(m.chainedPutHeader, kindPutParts)
 	if err != nil {
 		return nil, err
 	}
@@ -152,7 +154,7 @@ func (s *chainServer) put(ctx context.Context, from cluster.PeerID, m *putPartsR
 }
 
 // awaitPart returns the number of the part that arrives after n others.
-func (s *chainServer) awaitPart(ctx context.Context, transfer *incomingTransfer, n int) (int, error) {
+func (s *chainReplicationServer) awaitPart(ctx context.Context, transfer *uploadReassemblyBuffer, n int) (int, error) {
 	for {
 		s.mu.Lock()
 		order := transfer.order
@@ -171,7 +173,7 @@ func (s *chainServer) awaitPart(ctx context.Context, transfer *incomingTransfer,
 }
 
 // findOrCreateLocked returns the incoming transfer for t. It makes one if there is none.
-func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, error) {
+func (s *chainReplicationServer) findOrCreateLocked(t chainedPutHeader) (*uploadReassemblyBuffer, error) {
 	if a := s.arrivals[t]; a != nil {
 		return a, nil
 	}
@@ -179,7 +181,8 @@ func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, er
 		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", s.count)
 	}
 
-	transfer := &incomingTransfer{chainTransfer: t, data: bufpool.Get(t.bytes()), awaited: []wire.Kind{kindPutParts}}
+	transfer := &uploadReassemblyBuffer{chainedPutHeader: t, data: bufpool.Get(t.bytes()),
+		awaited: []wire.Kind{kindPutParts}}
 	if t.further > 0 {
 		transfer.awaited = append(transfer.awaited, kindForward)
 	}
@@ -196,7 +199,7 @@ func (s *chainServer) findOrCreateLocked(t chainTransfer) (*incomingTransfer, er
 }
 
 // acquire begins a request for t. Unless it fails, release must follow.
-func (s *chainServer) acquire(t chainTransfer, kind wire.Kind) (*incomingTransfer, error) {
+func (s *chainReplicationServer) acquire(t chainedPutHeader, kind wire.Kind) (*uploadReassemblyBuffer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	transfer, err := s.findOrCreateLocked(t)
@@ -213,7 +216,7 @@ func (s *chainServer) acquire(t chainTransfer, kind wire.Kind) (*incomingTransfe
 	return transfer, nil
 }
 
-func (s *chainServer) release(transfer *incomingTransfer) {
+func (s *chainReplicationServer) release(transfer *uploadReassemblyBuffer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	transfer.users--
@@ -223,10 +226,10 @@ func (s *chainServer) release(transfer *incomingTransfer) {
 }
 
 // dropLocked ends the wait for parts, and frees the memory unless a request still uses it.
-func (s *chainServer) dropLocked(transfer *incomingTransfer) {
+func (s *chainReplicationServer) dropLocked(transfer *uploadReassemblyBuffer) {
 	if !transfer.dropped {
 		transfer.dropped = true
-		delete(s.arrivals, transfer.chainTransfer)
+		delete(s.arrivals, transfer.chainedPutHeader)
 		transfer.idle.Stop()
 		transfer.changed.Send()
 	}

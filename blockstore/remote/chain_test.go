@@ -16,7 +16,7 @@ import (
 )
 
 // chainTo returns a chain with one holder. To that holder, all requests come from peer 1.
-func chainTo(h peer.Handler, writer byte) *Chain {
+func chainTo(h peer.Handler, writer byte) *ReplicationChain {
 	stores := []*Store{New(safe{h}, cluster.PeerID{2}, Options{})}
 	extents := []blockstore.Extent{storetest.Extent(1, 3), storetest.Sealed(2, 200)}
 	return NewChain(cluster.PeerID{writer}, stores, extents)
@@ -51,26 +51,29 @@ func TestPartsOfAnotherPeerDoNotCount(t *testing.T) {
 
 func TestBadRequestsOfChains(t *testing.T) {
 	h := WithChains(Handler(mem.New()), nil, nil)
-	call := func(m message) error { return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{}) }
-	small := chainTransfer{payload: 1}
+	call := func(m wireMessage) error {
+		return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{})
+	}
+	small := chainedPutHeader{payload: 1}
 	one := [][]byte{{0}}
-	if err := call(&partRequest{small, 0, one}); err != nil {
+	if err := call(&uploadPartRequest{small, 0, one}); err != nil {
 		t.Fatal(err)
 	}
-	for name, m := range map[string]message{
-		"a part twice":            &partRequest{small, 0, one},
-		"a part after the end":    &partRequest{chainTransfer{payload: partBytes}, 1, nil},
-		"a short part":            &partRequest{chainTransfer{payload: 2}, 0, one},
-		"an empty transfer":       &putPartsRequest{},
-		"a huge transfer":         &putPartsRequest{chainTransfer: chainTransfer{payload: 1 << 31}},
-		"a holder after the last": &forwardRequest{chainTransfer: small},
+	for name, m := range map[string]wireMessage{
+		"a part twice":            &uploadPartRequest{small, 0, one},
+		"a part after the end":    &uploadPartRequest{chainedPutHeader{payload: partBytes}, 1, nil},
+		"a short part":            &uploadPartRequest{chainedPutHeader{payload: 2}, 0, one},
+		"an empty transfer":       &completeUploadRequest{},
+		"a huge transfer":         &completeUploadRequest{chainedPutHeader: chainedPutHeader{payload: 1 << 31}},
+		"a holder after the last": &relayToNextPeerRequest{chainedPutHeader: small},
 	} {
 		if err := call(m); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	h = Guard(h, func(cluster.PeerID) error { return fault.ReadOnly }, nil)
-	for _, m := range []message{&partRequest{}, &forwardRequest{}, &putPartsRequest{}, &probeRequest{}} {
+	for _, m := range []wireMessage{&uploadPartRequest{}, &relayToNextPeerRequest{}, &completeUploadRequest{},
+		&bandwidthProbeRequest{}} {
 		if err := call(m); !errors.Is(err, fault.ReadOnly) {
 			t.Errorf("%T of a reader: %v", m, err)
 		}

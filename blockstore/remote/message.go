@@ -10,7 +10,7 @@ import (
 	"dfs/net/wire"
 )
 
-type message = wire.Message
+type wireMessage = wire.Message
 
 // Message kinds, all within wire.KindBlock's range. The numbers are sent: append only.
 const (

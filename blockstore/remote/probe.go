@@ -10,18 +10,18 @@ import (
 // Probe sends about the given number of bytes, which the peer discards. Its duration shows the speed of the link. It
 // needs level.Homes.
 func (s *Store) Probe(ctx context.Context, bytes int) error {
-	return s.call(ctx, "remote probe", &probeRequest{bytes: bytes}, &emptyReply{})
+	return s.call(ctx, "remote probe", &bandwidthProbeRequest{bytes: bytes}, &emptyReply{})
 }
 
-type probeRequest struct {
+type bandwidthProbeRequest struct {
 	emptyReply // it has no fields either
 	bytes      int
 }
 
 var filler [32 << 10]byte
 
-func (*probeRequest) Kind() wire.Kind { return kindProbe }
-func (m *probeRequest) Payload() [][]byte {
+func (*bandwidthProbeRequest) Kind() wire.Kind { return kindProbe }
+func (m *bandwidthProbeRequest) Payload() [][]byte {
 	return slices.Repeat([][]byte{filler[:]}, m.bytes/len(filler))
 }
-func (*probeRequest) SetPayload([]byte) error { return nil }
+func (*bandwidthProbeRequest) SetPayload([]byte) error { return nil }

@@ -5,7 +5,7 @@
 // does not verify the blocks that it reads where its store allows that (blockstore.RawReader): the reader's check
 // covers the disk, both memories and the network. The store that takes a put verifies its blocks.
 //
-// A Chain brings one put to several stores, and sends its bytes only once.
+// A ReplicationChain brings one put to several stores, and sends its bytes only once.
 package remote
 
 import (
@@ -55,7 +55,7 @@ func New(caller peer.Caller, to cluster.PeerID, opts Options) *Store {
 func (s *Store) Peer() cluster.PeerID { return s.to }
 
 // call sends one request. It returns fault.Canceled if the context has ended already.
-func (s *Store) call(ctx context.Context, op string, req, reply message) error {
+func (s *Store) call(ctx context.Context, op string, req, reply wireMessage) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind(op, fault.Canceled, err)
 	}
@@ -63,7 +63,7 @@ func (s *Store) call(ctx context.Context, op string, req, reply message) error {
 }
 
 // callAndReportStart sends a request that changes or syncs the store, and reports the store's start to OnStart.
-func (s *Store) callAndReportStart(ctx context.Context, op string, req message) error {
+func (s *Store) callAndReportStart(ctx context.Context, op string, req wireMessage) error {
 	var reply storedReply
 	err := s.call(ctx, op, req, &reply)
 	if err == nil {

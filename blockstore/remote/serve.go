@@ -17,9 +17,9 @@ func Serve(t peer.Transport, s blockstore.Store) {
 	t.Serve(wire.KindBlock, wire.KindRecall-1, Handler(s))
 }
 
-// LossCounter is implemented by stores that can lose unsynced extents without a restart, because one of their disks
-// fails.
-type LossCounter interface {
+// UnsyncedDataLossCounter is implemented by stores that can lose unsynced extents without a restart, because one of
+// their disks fails.
+type UnsyncedDataLossCounter interface {
 	// Losses returns a number that changes before a Sync succeeds without such extents. To other peers, a change looks
 	// like a restart.
 	Losses() uint64
@@ -30,7 +30,7 @@ type LossCounter interface {
 func Handler(s blockstore.Store) peer.Handler {
 	runID := rand.Uint64()
 	start := func() uint64 { return runID }
-	if l, ok := s.(LossCounter); ok {
+	if l, ok := s.(UnsyncedDataLossCounter); ok {
 		start = func() uint64 { return runID + l.Losses() }
 	}
 

@@ -18,14 +18,14 @@ const (
 	postponeMax        = 5 // Run updates the index after this many times SyncEvery at the latest
 )
 
-// writeTimes has the times of recent writes and syncs. Store.mu guards it.
-type writeTimes struct {
+// deferredSyncTimings has the times of recent writes and syncs. Store.mu guards it.
+type deferredSyncTimings struct {
 	lastBulk time.Time // end of the last write of a bulk record
 	lastRoll time.Time // begin of the sync that ended the previous segment
 	syncTook time.Duration
 }
 
-func (t *writeTimes) isStreaming() bool {
+func (t *deferredSyncTimings) isStreaming() bool {
 	return time.Since(t.lastBulk) < min(lullFactor*t.syncTook, lullMax)
 }
 
@@ -66,7 +66,7 @@ func (s *Store) syncLast() error {
 	if s.syncing == nil && s.failed == nil { // of two syncs at the same time, only one gets the disk's error
 		s.synced = s.seq
 		s.unsynced = 0
-		s.advanceSafeLocked(streamPosition{segment: s.active.number, offset: s.active.size})
+		s.advanceSafeLocked(appendLogPosition{segment: s.active.number, offset: s.active.size})
 		s.times.lastRoll = began
 		s.times.syncTook = time.Since(began)
 	}

@@ -6,20 +6,20 @@ import "dfs/blockstore"
 // of 4 KiB, and 64 GiB in large ones.
 const entriesMax = 16384
 
-// entryCache keeps the index entries of extents that were read lately. The store's mu guards it.
-type entryCache struct {
+// indexEntryCache keeps the index entries of extents that were read lately. The store's mu guards it.
+type indexEntryCache struct {
 	known      map[blockstore.ID]*indexEntry
 	generation uint64 // counts calls of invalidate: an entry read from the index before such a call may be outdated
 }
 
 // invalidate removes the entry of id, because it has changed.
-func (c *entryCache) invalidate(id blockstore.ID) {
+func (c *indexEntryCache) invalidate(id blockstore.ID) {
 	c.generation++
 	delete(c.known, id)
 }
 
 // add stores the entry of id from the index, unless an entry has changed since generation was read.
-func (c *entryCache) add(id blockstore.ID, e *indexEntry, generation uint64) {
+func (c *indexEntryCache) add(id blockstore.ID, e *indexEntry, generation uint64) {
 	if c.generation != generation {
 		return
 	}

@@ -22,8 +22,8 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstor
 	return health, err
 }
 
-// examinedBlocks is what examine reads: the blocks in set, with their sums.
-type examinedBlocks struct {
+// scrubbedBlockData is what examine reads: the blocks in set, with their sums.
+type scrubbedBlockData struct {
 	set    blockset.Set
 	data   []byte
 	sums   []blockstore.Sum
@@ -31,7 +31,7 @@ type examinedBlocks struct {
 }
 
 // block returns a block and its sum, or false if f lacks it.
-func (f *examinedBlocks) block(b uint32) ([]byte, blockstore.Sum, bool) {
+func (f *scrubbedBlockData) block(b uint32) ([]byte, blockstore.Sum, bool) {
 	if !f.set.Covers(blockset.Run{First: b, End: b + 1}) {
 		return nil, 0, false
 	}
@@ -43,7 +43,7 @@ func (f *examinedBlocks) block(b uint32) ([]byte, blockstore.Sum, bool) {
 // are rotten; then all live blocks count as bad.
 func (s *Store) examine(
 	seg *segmentFile, id blockstore.ID, e *indexEntry,
-) (health blockstore.ExtentHealth, examined examinedBlocks) {
+) (health blockstore.ExtentHealth, examined scrubbedBlockData) {
 	health = blockstore.ExtentHealth{Blocks: e.blocks, Live: e.liveBlocks()}
 	h := e.header()
 	s.dropPageCache(seg, e.offset, h.size())
@@ -71,7 +71,7 @@ func (s *Store) examine(
 	}
 
 	held := e.heldBlocks()
-	examined = examinedBlocks{set: readable, data: b[h.dataOffset():], sealed: e.sealed}
+	examined = scrubbedBlockData{set: readable, data: b[h.dataOffset():], sealed: e.sealed}
 	at := 0
 	for _, run := range examined.set {
 		first := held.Rank(run.First)

@@ -12,7 +12,7 @@ func (s *Store) Export(
 	ctx context.Context, id blockstore.ID,
 ) (patch blockstore.RepairPatch, health blockstore.ExtentHealth, err error) {
 	err = s.withRecord(ctx, "segment export", id, func(seg *segmentFile, e *indexEntry) error {
-		var read examinedBlocks
+		var read scrubbedBlockData
 		health, read = s.examine(seg, id, e)
 		patch = blockstore.RepairPatch{ID: id, Blocks: health.Blocks, Set: read.set.Minus(health.Bad),
 			Note: health.Note, Key: health.Key}

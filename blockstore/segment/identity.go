@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Identity identifies a store directory. It is stored in the files ID and ID.copy.
-type Identity struct {
+// StoreIdentity identifies a store directory. It is stored in the files ID and ID.copy.
+type StoreIdentity struct {
 	Store   [16]byte // random, made with the store
 	Cluster [16]byte
 	Owner   string // name of the owner, in its own words; "" in stores that are older than this field
@@ -25,16 +25,16 @@ const idName = "ID"
 // idNames are the files with the identity. If one rots, it is rewritten from the other.
 var idNames = []string{idName, idName + ".copy"}
 
-func (id Identity) text() string {
+func (id StoreIdentity) text() string {
 	text := fmt.Sprintf("dfs block store, format 1\nstore %x\ncluster %x\nowner %s\n", id.Store, id.Cluster, id.Owner)
 	return fmt.Sprintf("%ssum %08x\n", text, crc32.Checksum([]byte(text), castagnoli))
 }
 
-func parseIdentity(text string) (id Identity, err error) {
+func parseIdentity(text string) (id StoreIdentity, err error) {
 	var store, cluster []byte
 	_, err = fmt.Sscanf(text, "dfs block store, format 1\nstore %x\ncluster %x\n", &store, &cluster)
 	if err == nil && len(store) == len(id.Store) && len(cluster) == len(id.Cluster) {
-		id = Identity{Store: [16]byte(store), Cluster: [16]byte(cluster)}
+		id = StoreIdentity{Store: [16]byte(store), Cluster: [16]byte(cluster)}
 		for line := range strings.Lines(text) {
 			if owner, ok := strings.CutPrefix(line, "owner "); ok {
 				id.Owner = strings.TrimSuffix(owner, "\n")
@@ -42,14 +42,14 @@ func parseIdentity(text string) (id Identity, err error) {
 		}
 	}
 	if err != nil || text != id.text() {
-		return Identity{}, fault.New("segment open", fault.Conflict, "the file %s cannot be read", idName)
+		return StoreIdentity{}, fault.New("segment open", fault.Conflict, "the file %s cannot be read", idName)
 	}
 	return id, nil
 }
 
 // IdentityOf returns the identity of the store in dir. It returns fault.NotExist if there is none and fault.Conflict
 // if it is unreadable. It changes nothing.
-func IdentityOf(dir string) (Identity, error) {
+func IdentityOf(dir string) (StoreIdentity, error) {
 	id, _, err := readIdentity(disk.Dir(dir))
 	if errors.Is(err, os.ErrNotExist) {
 		return id, fault.New("segment identity", fault.NotExist, "%s", dir)
@@ -69,7 +69,7 @@ func HasSegments(dir string) (bool, error) {
 
 // readIdentity returns the identity in the files, and the names of files to rewrite. It returns fault.Conflict if no
 // file is readable or they disagree, and os.ErrNotExist if there are none.
-func readIdentity(d disk.Disk) (id Identity, lost []string, err error) {
+func readIdentity(d disk.Disk) (id StoreIdentity, lost []string, err error) {
 	known := false
 	missing := 0
 	for _, name := range idNames {
@@ -123,23 +123,25 @@ func readSmall(d disk.Disk, name string) (string, error) {
 }
 
 // loadOrCreateIdentity returns the directory's identity, and gives an empty directory a new one.
-func loadOrCreateIdentity(d disk.Disk, opts Options) (Identity, error) {
+func loadOrCreateIdentity(d disk.Disk, opts Options) (StoreIdentity, error) {
 	id, lost, err := readIdentity(d)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return newIdentity(d, opts)
 	// the machine stopped while the store was being made, or the files are damaged
-	case errors.Is(err, fault.Conflict) && id == Identity{}:
+	case errors.Is(err, fault.Conflict) && id == StoreIdentity{}:
 		return newIdentity(d, opts)
 	case err != nil:
-		return Identity{}, err
+		return StoreIdentity{}, err
 	case opts.Owner != "" && id.Owner != "" && opts.Owner != id.Owner:
-		return Identity{}, fault.New("segment open", fault.Conflict, "the store of %s, not of %s", id.Owner, opts.Owner)
+		return StoreIdentity{}, fault.New("segment open", fault.Conflict, "the store of %s, not of %s", id.Owner,
+			opts.Owner)
 	case opts.Store != [16]byte{} && opts.Store != id.Store:
-		return Identity{}, fault.New("segment open", fault.Conflict, "store %x here, %x was expected", id.Store,
+		return StoreIdentity{}, fault.New("segment open", fault.Conflict, "store %x here, %x was expected", id.Store,
 			opts.Store)
 	case opts.Cluster != [16]byte{} && opts.Cluster != id.Cluster:
-		return Identity{}, fault.New("segment open", fault.Conflict, "cluster %x here, %x was expected", id.Cluster,
+		return StoreIdentity{}, fault.New("segment open", fault.Conflict, "cluster %x here, %x was expected",
+			id.Cluster,
 			opts.Cluster)
 	}
 
@@ -151,7 +153,7 @@ func loadOrCreateIdentity(d disk.Disk, opts Options) (Identity, error) {
 }
 
 // write writes the identity to the files one after the other, so that one of them is always whole.
-func (id Identity) write(d disk.Disk, names ...string) error {
+func (id StoreIdentity) write(d disk.Disk, names ...string) error {
 	for _, name := range names {
 		f, err := d.Open(name, true)
 		if err != nil {
@@ -174,23 +176,23 @@ func (id Identity) write(d disk.Disk, names ...string) error {
 	return nil
 }
 
-func newIdentity(d disk.Disk, opts Options) (Identity, error) {
+func newIdentity(d disk.Disk, opts Options) (StoreIdentity, error) {
 	if opts.Store != [16]byte{} {
-		return Identity{}, fault.New("segment open", fault.Conflict, "store %x is not here", opts.Store)
+		return StoreIdentity{}, fault.New("segment open", fault.Conflict, "store %x is not here", opts.Store)
 	}
 
 	names, err := d.Names()
 	if err != nil {
-		return Identity{}, disk.WrapError("segment open", err)
+		return StoreIdentity{}, disk.WrapError("segment open", err)
 	}
 	if slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, segmentSuffix) }) {
-		return Identity{}, fault.New("segment open", fault.Conflict,
+		return StoreIdentity{}, fault.New("segment open", fault.Conflict,
 			"segments are here, but no file %s that can be read", idName)
 	}
 
-	id := Identity{Cluster: opts.Cluster, Owner: opts.Owner}
+	id := StoreIdentity{Cluster: opts.Cluster, Owner: opts.Owner}
 	if _, err := io.ReadFull(opts.Rand, id.Store[:]); err != nil {
-		return Identity{}, fault.Wrap("segment open", err)
+		return StoreIdentity{}, fault.Wrap("segment open", err)
 	}
 	return id, id.write(d, idNames...)
 }

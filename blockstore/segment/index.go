@@ -118,8 +118,8 @@ func decodeEntry(b []byte) (*indexEntry, error) {
 	return e, nil
 }
 
-// entryChanges maps extents to entries that differ from the index; nil means deleted.
-type entryChanges map[blockstore.ID]*indexEntry
+// pendingIndexUpdates maps extents to entries that differ from the index; nil means deleted.
+type pendingIndexUpdates map[blockstore.ID]*indexEntry
 
 // Keys of the index.
 var (
@@ -179,7 +179,7 @@ func (s *Store) readIndexEntry(id blockstore.ID) (*indexEntry, error) {
 
 // flushIndex writes changes to the index, and the stream position that they reach. It uses transactions of limited
 // size. The last one contains the position, so an interrupted flush is replayed.
-func (s *Store) flushIndex(changes entryChanges, to streamPosition, victim uint64) error {
+func (s *Store) flushIndex(changes pendingIndexUpdates, to appendLogPosition, victim uint64) error {
 	if err := s.flushInventory(); err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (s *Store) flushIndex(changes entryChanges, to streamPosition, victim uint6
 }
 
 // readPosition returns the position and the victim stored in the index, or zeros if it is empty.
-func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
+func (s *Store) readPosition() (p appendLogPosition, victim uint64, err error) {
 	r := s.index.At(newestVersion)
 	defer r.Close()
 	b, found, err := r.Get(positionKey)
@@ -237,7 +237,7 @@ func (s *Store) readPosition() (p streamPosition, victim uint64, err error) {
 		return p, 0, err
 	}
 	d := wire.NewReader(b)
-	p = streamPosition{d.Uint(), int64(d.Uint()), d.Uint()}
+	p = appendLogPosition{d.Uint(), int64(d.Uint()), d.Uint()}
 	if err := d.Done(); err != nil {
 		return p, 0, fault.WrapKind("segment index", fault.Corrupt, err)
 	}

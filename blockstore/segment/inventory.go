@@ -16,18 +16,18 @@ import (
 // last opened. A segment that has come back shows as a difference, and the index is rebuilt. A segment with
 // an unreadable header counts as cut short there, and as back once that header can be read.
 
-// segmentInventory maps the numbers of segments to their sizes.
-type segmentInventory map[uint64]int64
+// segmentSizesByNumber maps the numbers of segments to their sizes.
+type segmentSizesByNumber map[uint64]int64
 
 // sizeAbsent is the size of a segment that leaves the inventory.
 const sizeAbsent = -1
 
 var inventoryPrefix = []byte("s")
 
-func (s *Store) readInventory() (segmentInventory, error) {
+func (s *Store) readInventory() (segmentSizesByNumber, error) {
 	r := s.index.At(newestVersion)
 	defer r.Close()
-	known := segmentInventory{}
+	known := segmentSizesByNumber{}
 	valid := true
 	err := r.Scan(inventoryPrefix, nil, func(k, v []byte) bool {
 		d := wire.NewReader(v)
@@ -65,7 +65,7 @@ func (s *Store) checkInventory() error {
 
 // isHeaderUnreadable reports whether the disk answers EIO for the header at an offset, or for the sums that follow it.
 func (s *Store) isHeaderUnreadable(seg *segmentFile, offset int64) bool {
-	w := &fileWindow{file: seg.file, size: seg.size}
+	w := &bufferedFileReader{file: seg.file, size: seg.size}
 	if offset+headerSize > seg.size {
 		return false
 	}
@@ -84,7 +84,7 @@ func (s *Store) takeInventory() error {
 	if err != nil {
 		return err
 	}
-	s.unlisted = segmentInventory{}
+	s.unlisted = segmentSizesByNumber{}
 	for n := range known {
 		s.unlisted[n] = sizeAbsent
 	}
@@ -131,7 +131,7 @@ const lostRecordsMax = 1 << 32
 
 // skipLostRecords makes sure that a lost end of the stream can be put back. The stream had reached the given position.
 // It continues in a later segment, with higher sequence numbers.
-func (s *Store) skipLostRecords(reached streamPosition) error {
+func (s *Store) skipLostRecords(reached appendLogPosition) error {
 	s.seq = max(s.seq, reached.seq)
 	if s.streamReaches(reached) {
 		return nil

@@ -66,7 +66,7 @@ func encodeList(store [16]byte, records []byte) []byte {
 var errBadList = errors.New("not a list of records")
 
 // decodeList calls fn for the records in the list of a segment. They have no meta, and are valid only during the call.
-func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) error) error {
+func decodeList(id StoreIdentity, number uint64, b []byte, fn func(*scannedRecord) error) error {
 	end := len(b) - 4
 	if end < len(listMagic) || string(b[:len(listMagic)]) != listMagic ||
 		binary.LittleEndian.Uint32(b[end:]) != listSum(id.Store, b[:end]) {
@@ -101,7 +101,7 @@ func decodeList(id Identity, number uint64, b []byte, fn func(*scannedRecord) er
 
 // readList returns the list of seg, or nil unless it is whole and ends with the same record as seg. The header of that
 // record has its place and sequence number, so it tells seg from another file that once had its name.
-func readList(d disk.Disk, id Identity, seg *segmentFile) []byte {
+func readList(d disk.Disk, id StoreIdentity, seg *segmentFile) []byte {
 	f, err := d.Open(listName(seg.number), false)
 	if err != nil {
 		return nil

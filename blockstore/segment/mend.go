@@ -58,7 +58,7 @@ func (s *Store) recordFromPatch(patch blockstore.RepairPatch) (*pendingRecord, e
 	if before != nil {
 		set = before.liveAfterPatch(set)
 	}
-	return newRecord(patch, patch.Note, set, &examinedBlocks{}, before), nil
+	return newRecord(patch, patch.Note, set, &scrubbedBlockData{}, before), nil
 }
 
 // patchedRecord returns the record that replaces e's.
@@ -83,7 +83,7 @@ func (e *indexEntry) liveAfterPatch(patch blockset.Set) blockset.Set {
 // newRecord returns a record about the blocks in set. It takes their bytes from p, and those that p lacks from
 // existing.
 func newRecord(
-	p blockstore.RepairPatch, owner blockstore.ExtentOwner, set blockset.Set, existing *examinedBlocks,
+	p blockstore.RepairPatch, owner blockstore.ExtentOwner, set blockset.Set, existing *scrubbedBlockData,
 	prev *indexEntry,
 ) *pendingRecord {
 	sealed := p.Key != 0
@@ -96,7 +96,7 @@ func newRecord(
 		rec.next.kept = set
 	}
 
-	patch := examinedBlocks{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
+	patch := scrubbedBlockData{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
 	for _, run := range storedBlocks(set, p.Blocks, sealed) {
 		for b := run.First; b < run.End; b++ {
 			block, sum, ok := patch.block(b)

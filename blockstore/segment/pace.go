@@ -19,15 +19,15 @@ const (
 // writePacer keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that
 // sync. Bulk records are written in slices, and a slow disk has two slices to write at most. appendMu guards it.
 type writePacer struct {
-	slice    int64           // bytes; see adjustSlice
-	queue    []inFlightRange // oldest first
-	queued   int64           // their bytes
-	finished time.Time       // when a wait last saw a range finish
-	took     time.Duration   // the time of the last range
+	slice    int64            // bytes; see adjustSlice
+	queue    []writebackRange // oldest first
+	queued   int64            // their bytes
+	finished time.Time        // when a wait last saw a range finish
+	took     time.Duration    // the time of the last range
 }
 
-// inFlightRange is a range of the last segment that the disk may still be writing.
-type inFlightRange struct {
+// writebackRange is a range of the last segment that the disk may still be writing.
+type writebackRange struct {
 	off, n    int64
 	startedAt time.Time
 }
@@ -47,7 +47,7 @@ func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byt
 			return err
 		}
 		if off, n := startWriteback(f, at, to); n > 0 {
-			p.queue = append(p.queue, inFlightRange{off, n, time.Now()})
+			p.queue = append(p.queue, writebackRange{off, n, time.Now()})
 			p.queued += n
 		}
 		at = to
@@ -83,7 +83,7 @@ func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 //
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
 // Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
-func (p *writePacer) adjustSlice(done inFlightRange, waitStart, now time.Time) {
+func (p *writePacer) adjustSlice(done writebackRange, waitStart, now time.Time) {
 	took := min(now.Sub(done.startedAt), now.Sub(p.finished))
 	waited := now.Sub(waitStart) >= noWait
 	limit := max(sliceTime, p.took/bunchingFactor)

@@ -215,9 +215,9 @@ type recordAddr struct {
 	offset  int64
 }
 
-// sumCache keeps the sums of the most recently used records, up to a number of bytes. Callers share the slices and
+// checksumCache keeps the sums of the most recently used records, up to a number of bytes. Callers share the slices and
 // must not change them.
-type sumCache struct {
+type checksumCache struct {
 	mu     sync.Mutex
 	limit  int64
 	bytes  int64
@@ -225,18 +225,18 @@ type sumCache struct {
 	byAddr map[recordAddr]*list.Element
 }
 
-type cachedSums struct {
+type checksumCacheEntry struct {
 	addr recordAddr
 	sums []blockstore.Sum
 }
 
-func (c *cachedSums) bytes() int64 { return 128 + 4*int64(len(c.sums)) }
+func (c *checksumCacheEntry) bytes() int64 { return 128 + 4*int64(len(c.sums)) }
 
-func newSumCache(limit int64) *sumCache {
-	return &sumCache{limit: limit, order: list.New(), byAddr: map[recordAddr]*list.Element{}}
+func newSumCache(limit int64) *checksumCache {
+	return &checksumCache{limit: limit, order: list.New(), byAddr: map[recordAddr]*list.Element{}}
 }
 
-func (c *sumCache) get(addr recordAddr) ([]blockstore.Sum, bool) {
+func (c *checksumCache) get(addr recordAddr) ([]blockstore.Sum, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	el := c.byAddr[addr]
@@ -244,19 +244,19 @@ func (c *sumCache) get(addr recordAddr) ([]blockstore.Sum, bool) {
 		return nil, false
 	}
 	c.order.MoveToFront(el)
-	return el.Value.(*cachedSums).sums, true
+	return el.Value.(*checksumCacheEntry).sums, true
 }
 
-func (c *sumCache) add(addr recordAddr, sums []blockstore.Sum) {
+func (c *checksumCache) add(addr recordAddr, sums []blockstore.Sum) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byAddr[addr] != nil {
 		return
 	}
-	item := &cachedSums{addr, sums}
+	item := &checksumCacheEntry{addr, sums}
 	c.byAddr[addr] = c.order.PushFront(item)
 	for c.bytes += item.bytes(); c.bytes > c.limit; {
-		old := c.order.Remove(c.order.Back()).(*cachedSums)
+		old := c.order.Remove(c.order.Back()).(*checksumCacheEntry)
 		delete(c.byAddr, old.addr)
 		c.bytes -= old.bytes()
 	}

@@ -47,7 +47,7 @@ type replayMeter struct {
 
 // newReplayMeter returns the meter of a replay from a position. A rebuild is reported at once, others only if they
 // last.
-func (s *Store) newReplayMeter(from streamPosition) *replayMeter {
+func (s *Store) newReplayMeter(from appendLogPosition) *replayMeter {
 	now := time.Now()
 	m := &replayMeter{opts: &s.opts, total: s.diskBytes, began: now, reportedAt: now}
 	for n, seg := range s.segments {
@@ -57,7 +57,7 @@ func (s *Store) newReplayMeter(from streamPosition) *replayMeter {
 			m.doneBefore += from.offset
 		}
 	}
-	if s.hasReplayKey || (from == (streamPosition{}) && len(s.segments) > 1) {
+	if s.hasReplayKey || (from == (appendLogPosition{}) && len(s.segments) > 1) {
 		m.reportedAt = time.Time{}
 	}
 	return m
@@ -91,7 +91,7 @@ var replayKey = []byte("r")
 
 // saveReplay makes the index durable with all records before at, so that the next opening continues there. The
 // inventory shows that opening whether an earlier segment has come back.
-func (s *Store) saveReplay(at, reached streamPosition) error {
+func (s *Store) saveReplay(at, reached appendLogPosition) error {
 	var note []byte
 	for _, n := range []uint64{reached.segment, uint64(reached.offset), reached.seq, uint64(s.unreadPages)} {
 		note = wire.AppendUint(note, n)
@@ -106,14 +106,14 @@ func (s *Store) saveReplay(at, reached streamPosition) error {
 		err = s.flushIndex(s.pending, at, s.victim)
 	}
 	if err == nil {
-		s.pending = entryChanges{}
+		s.pending = pendingIndexUpdates{}
 		err = s.persistReplay()
 	}
 	return ignoreNoSpace(err)
 }
 
 // resumeReplay takes over the findings of an unfinished replay. It returns how far the stream is known to have reached.
-func (s *Store) resumeReplay(from streamPosition) (streamPosition, error) {
+func (s *Store) resumeReplay(from appendLogPosition) (appendLogPosition, error) {
 	r := s.index.At(newestVersion)
 	defer r.Close()
 	note, found, err := r.Get(replayKey)
@@ -121,7 +121,7 @@ func (s *Store) resumeReplay(from streamPosition) (streamPosition, error) {
 		return from, err
 	}
 	d := wire.NewReader(note)
-	reached := streamPosition{d.Uint(), int64(d.Uint()), d.Uint()}
+	reached := appendLogPosition{d.Uint(), int64(d.Uint()), d.Uint()}
 	unread := d.Uint32()
 	if err := d.Done(); err != nil {
 		return from, fault.WrapKind("segment index", fault.Corrupt, err)

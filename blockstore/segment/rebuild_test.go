@@ -299,7 +299,7 @@ func FuzzList(f *testing.F) {
 	f.Add(list[len(listMagic) : len(list)-4])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, list := range [][]byte{b, encodeList([16]byte{}, b)} {
-			_ = decodeList(Identity{}, 1, list, func(r *scannedRecord) error {
+			_ = decodeList(StoreIdentity{}, 1, list, func(r *scannedRecord) error {
 				e := indexEntry{segment: 1, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
 				_, err := decodeEntry(e.appendTo(nil))
 				ok(t, err)

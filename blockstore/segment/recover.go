@@ -24,7 +24,7 @@ func (s *Store) recoverIndex() error {
 
 	from, victim, err := s.readPosition()
 	if err != nil {
-		from = streamPosition{}
+		from = appendLogPosition{}
 	}
 
 	reached := from
@@ -50,22 +50,22 @@ func (s *Store) recoverIndex() error {
 		return err
 	}
 
-	s.pending = entryChanges{}
+	s.pending = pendingIndexUpdates{}
 	s.unlisted = nil
 	s.liveBytes = 0
 	s.victim = 0
-	s.entries = entryCache{} // entries from the discarded index
+	s.entries = indexEntryCache{} // entries from the discarded index
 	for _, seg := range s.segments {
 		seg.live = 0
 		seg.hidden = 0
 	}
 
-	return s.catchUp(streamPosition{}, reached, 0)
+	return s.catchUp(appendLogPosition{}, reached, 0)
 }
 
 // catchUp replays the records after a position and counts the live blocks. The stream is known to have been at
 // least as long as reached.
-func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
+func (s *Store) catchUp(from, reached appendLogPosition, victim uint64) error {
 	s.seq = from.seq
 	if s.segments[victim] != nil {
 		s.victim = victim
@@ -93,7 +93,7 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 
 	// Recovery has changed something, or the index lags behind the stream.
 	if s.active != nil &&
-		(from != streamPosition{s.active.number, s.active.size, s.seq} || s.repairedTail || len(s.pending) > 0) {
+		(from != appendLogPosition{s.active.number, s.active.size, s.seq} || s.repairedTail || len(s.pending) > 0) {
 		if err := s.syncOnce(true); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (s *Store) catchUp(from, reached streamPosition, victim uint64) error {
 	s.synced = s.seq
 	s.indexed = s.seq
 	if s.active != nil {
-		s.safe = streamPosition{segment: s.active.number, offset: s.active.size}
+		s.safe = appendLogPosition{segment: s.active.number, offset: s.active.size}
 	}
 	return s.endReplay()
 }
@@ -171,8 +171,8 @@ func (s *Store) refreshLastSegment() error {
 }
 
 // streamReaches reports whether the stream extends to p, which was synced before p was stored.
-func (s *Store) streamReaches(p streamPosition) bool {
-	if p == (streamPosition{}) {
+func (s *Store) streamReaches(p appendLogPosition) bool {
+	if p == (appendLogPosition{}) {
 		return true
 	}
 	if s.active == nil || s.active.number < p.segment {
@@ -183,7 +183,7 @@ func (s *Store) streamReaches(p streamPosition) bool {
 }
 
 // replay applies every record after from to the index. It saves its position now and then, and when it is stopped.
-func (s *Store) replay(from, reached streamPosition) error {
+func (s *Store) replay(from, reached appendLogPosition) error {
 	meter := s.newReplayMeter(from)
 	saved := time.Now()
 	done := meter.doneBefore
@@ -192,7 +192,7 @@ func (s *Store) replay(from, reached streamPosition) error {
 			continue
 		}
 
-		position := streamPosition{segment: n, seq: s.seq}
+		position := appendLogPosition{segment: n, seq: s.seq}
 		if n == from.segment {
 			position = from
 		}
@@ -311,7 +311,7 @@ const (
 func (s *Store) scan(
 	seg *segmentFile, start int64, opts scanOptions, fn func(*scannedRecord) error,
 ) (end int64, torn []int64, err error) {
-	window := &fileWindow{file: seg.file, size: seg.size}
+	window := &bufferedFileReader{file: seg.file, size: seg.size}
 	end = start
 	var data []byte
 	unread := 0
@@ -487,14 +487,14 @@ func (s *Store) flushKeepingPosition() error {
 	if err := s.flushIndex(s.pending, from, s.victim); err != nil {
 		return err
 	}
-	s.pending = entryChanges{}
+	s.pending = pendingIndexUpdates{}
 	return nil
 }
 
 // countLiveBytes walks over the index once. It counts the live bytes of each segment, and drops entries whose segment
 // is gone. (Compaction had dropped their deletes after the last flush of the index.)
 func (s *Store) countLiveBytes() error {
-	lost := entryChanges{}
+	lost := pendingIndexUpdates{}
 	err := s.forEachEntry(blockstore.ID{}, func(id blockstore.ID, e *indexEntry) bool {
 		seg := s.segments[e.segment]
 		h := e.header()
@@ -507,44 +507,44 @@ func (s *Store) countLiveBytes() error {
 		return true
 	})
 	maps.Copy(s.pending, lost)
-	s.entries = entryCache{}
+	s.entries = indexEntryCache{}
 	return err
 }
 
-// fileWindow reads a file through a small buffer.
-type fileWindow struct {
+// bufferedFileReader reads a file through a small buffer.
+type bufferedFileReader struct {
 	file             disk.File
 	size             int64
 	ahead            int // bytes to read beyond the requested ones; 0 means 4 KiB in all
 	offset           int64
 	buf              []byte
-	noReadAheadUntil int64 // end of a range with an unreadable page, in which fileWindow does not read ahead
+	noReadAheadUntil int64 // end of a range with an unreadable page, in which bufferedFileReader does not read ahead
 }
 
-func (w *fileWindow) bytes(at, n int64) ([]byte, error) {
-	if at < w.offset || at+n > w.offset+int64(len(w.buf)) {
-		want := min(max(n, int64(w.ahead), pageSize), w.size-at)
-		least := min(pageEnd(at+n), w.size) - at
-		if at < w.noReadAheadUntil {
+func (r *bufferedFileReader) bytes(at, n int64) ([]byte, error) {
+	if at < r.offset || at+n > r.offset+int64(len(r.buf)) {
+		want := min(max(n, int64(r.ahead), pageSize), r.size-at)
+		least := min(pageEnd(at+n), r.size) - at
+		if at < r.noReadAheadUntil {
 			want = least
 		}
-		err := w.read(at, want)
+		err := r.read(at, want)
 		if err != nil && want > least {
-			w.noReadAheadUntil = at + want
-			err = w.read(at, least)
+			r.noReadAheadUntil = at + want
+			err = r.read(at, least)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return w.buf[at-w.offset : at-w.offset+n], nil
+	return r.buf[at-r.offset : at-r.offset+n], nil
 }
 
-func (w *fileWindow) read(at, n int64) error {
-	w.buf = slices.Grow(w.buf[:0], int(n))[:n]
-	w.offset = at
-	if got, err := w.file.ReadAt(w.buf, at); got < len(w.buf) && err != nil && !errors.Is(err, io.EOF) {
-		w.buf = w.buf[:0]
+func (r *bufferedFileReader) read(at, n int64) error {
+	r.buf = slices.Grow(r.buf[:0], int(n))[:n]
+	r.offset = at
+	if got, err := r.file.ReadAt(r.buf, at); got < len(r.buf) && err != nil && !errors.Is(err, io.EOF) {
+		r.buf = r.buf[:0]
 		return err
 	}
 	return nil

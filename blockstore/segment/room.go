@@ -168,19 +168,19 @@ func (s *Store) Allowance() int64 {
 	return min(segment, max(allowanceBytes, segment/4))
 }
 
-// roomUse says how much of a store's last room a put may use.
-type roomUse uint8
+// reserveSpaceAccess says how much of a store's last room a put may use.
+type reserveSpaceAccess uint8
 
 const (
-	useOrdinary       roomUse = iota
-	useAllowance              // the allowance too
-	useCompactionRoom         // also a part of the room that is kept for compaction; see Options.Frees
+	useOrdinary       reserveSpaceAccess = iota
+	useAllowance                         // the allowance too
+	useCompactionRoom                    // also a part of the room that is kept for compaction; see Options.Frees
 )
 
 // checkRoom returns fault.NoSpace if a put of need bytes exceeds the capacity, or would use space that is reserved on
 // the disk for other purposes. Compaction then hurries. A put that frees others may use more, but compaction keeps room
 // for one segment.
-func (s *Store) checkRoom(need int64, use roomUse) error {
+func (s *Store) checkRoom(need int64, use reserveSpaceAccess) error {
 	if need == 0 {
 		return nil
 	}

@@ -42,7 +42,7 @@ var _ blockstore.Store = (*SalvageStore)(nil)
 func NewSalvageStore(index kv.Store) *SalvageStore { return &SalvageStore{index: index} }
 
 // ReadIdentity is IdentityOf for any disk.
-func ReadIdentity(d disk.Disk) (Identity, error) {
+func ReadIdentity(d disk.Disk) (StoreIdentity, error) {
 	id, _, err := readIdentity(d)
 	return id, err
 }
@@ -84,13 +84,13 @@ const recordMax = blockstore.MaxBlocks*(blockstore.Size+16) + pageSize
 const indexBatch = 2048
 
 func (s *SalvageStore) addSegment(
-	ctx context.Context, d disk.Disk, id Identity, seg *segmentFile,
+	ctx context.Context, d disk.Disk, id StoreIdentity, seg *segmentFile,
 ) (skipped, err error) {
 	size, skipped := seg.file.Size()
 	if skipped != nil || size == 0 {
 		return skipped, nil
 	}
-	if id == (Identity{}) {
+	if id == (StoreIdentity{}) {
 		if id, skipped = recoverIdentity(seg); skipped != nil {
 			return skipped, nil
 		}
@@ -151,7 +151,7 @@ func (s *SalvageStore) addSegment(
 
 // recoverIdentity returns an identity under which the first record of seg is valid. Only the CRC of a store's id enters
 // the sums of its headers, and a CRC can be computed backwards. So the result works like the lost identity.
-func recoverIdentity(seg *segmentFile) (id Identity, err error) {
+func recoverIdentity(seg *segmentFile) (id StoreIdentity, err error) {
 	b := make([]byte, headerSize)
 	if err := readAt(seg, b, 0); err != nil {
 		return id, err

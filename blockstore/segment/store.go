@@ -133,7 +133,7 @@ type Options struct {
 
 	// OnNewIndex is called before Open replaces an index that is missing, damaged, or does not fit the segments. The
 	// new one comes from lists and headers, which say nothing about the blocks. It may be nil.
-	OnNewIndex func(Identity)
+	OnNewIndex func(StoreIdentity)
 
 	// OnReplay is called about once a second while Open rebuilds the index, or takes long to update it. If it returns
 	// false, Open saves its position and fails with ErrStopped. It may be nil.
@@ -174,7 +174,7 @@ func (opts Options) withDefaults() Options {
 		opts.OnIndex = func(error) {}
 	}
 	if opts.OnNewIndex == nil {
-		opts.OnNewIndex = func(Identity) {}
+		opts.OnNewIndex = func(StoreIdentity) {}
 	}
 
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
@@ -191,13 +191,13 @@ func (opts Options) withDefaults() Options {
 // without it.
 type Store struct {
 	opts       Options
-	id         Identity
+	id         StoreIdentity
 	disk       disk.Disk
 	lock       io.Closer // nil if the directory is not locked
 	index      kv.Store
-	sums       *sumCache
-	readCounts *readCounter
-	hot        chan hotRecord
+	sums       *checksumCache
+	readCounts *hotExtentDetector
+	hot        chan recordToPrefetch
 
 	listsToComplete chan *segmentFile // see completeList
 
@@ -207,15 +207,15 @@ type Store struct {
 	bulkMu      clock.Mutex // see the package comment
 	appendMu    clock.Mutex
 	pace        writePacer
-	writeBehind writeBehindQueue
+	writeBehind pageCacheDropQueue
 	mu          sync.Mutex
 
 	segments     map[uint64]*segmentFile
-	active       *segmentFile // the last one; nil until the first append
-	seq          uint64       // sequence number of the last record; Mark returns it
-	pending      entryChanges // changes since the last sync began
-	flushing     entryChanges // changes being written to the index
-	entries      entryCache
+	active       *segmentFile        // the last one; nil until the first append
+	seq          uint64              // sequence number of the last record; Mark returns it
+	pending      pendingIndexUpdates // changes since the last sync began
+	flushing     pendingIndexUpdates // changes being written to the index
+	entries      indexEntryCache
 	repairedTail bool   // opening has changed the last segment
 	hasReplayKey bool   // opening has found or written replayKey
 	unreadPages  int    // pages that opening could not read
@@ -227,15 +227,15 @@ type Store struct {
 
 	partlyUnreadable []blockstore.ID // extents with blocks that opening could not read
 	// changes that the index's inventory lacks; used only by opening and by flushIndex
-	unlisted segmentInventory
+	unlisted segmentSizesByNumber
 
-	syncing       chan struct{}  // closed when the current sync ends; nil: none
-	synced        uint64         // highest sequence number that is durable
-	safe          streamPosition // all records before this place are durable; its seq is not used
-	indexed       uint64         // highest sequence number in the index; never above synced
-	times         writeTimes     // see deferred_sync.go
-	failed        error          // fault.ReadOnly after a failed sync; fault.Closed after Close
-	wakeCompactor chan struct{}  // wakes compaction
+	syncing       chan struct{}       // closed when the current sync ends; nil: none
+	synced        uint64              // highest sequence number that is durable
+	safe          appendLogPosition   // all records before this place are durable; its seq is not used
+	indexed       uint64              // highest sequence number in the index; never above synced
+	times         deferredSyncTimings // see deferred_sync.go
+	failed        error               // fault.ReadOnly after a failed sync; fault.Closed after Close
+	wakeCompactor chan struct{}       // wakes compaction
 }
 
 // segmentFile is one file of the stream. mu guards all fields except number, file, prealloc and list.
@@ -257,8 +257,8 @@ type segmentFile struct {
 	tombstones int64 // bytes of those that were appended since the store was opened
 }
 
-// streamPosition is a place in the stream.
-type streamPosition struct {
+// appendLogPosition is a place in the stream.
+type appendLogPosition struct {
 	segment uint64
 	offset  int64
 	seq     uint64 // sequence number of the last record before it
@@ -285,11 +285,11 @@ var (
 // nothing then.
 func Open(dir string, opts Options) (*Store, error) {
 	s := &Store{opts: opts.withDefaults(), segments: map[uint64]*segmentFile{}, wakeCompactor: make(chan struct{}, 1),
-		pending: entryChanges{}, flushing: entryChanges{}, pace: writePacer{slice: sliceFirst}}
+		pending: pendingIndexUpdates{}, flushing: pendingIndexUpdates{}, pace: writePacer{slice: sliceFirst}}
 	s.sums = newSumCache(s.opts.SumsBytes)
 	s.readCounts = newReadCounter()
 	s.SetCapacity(opts.Capacity)
-	s.hot = make(chan hotRecord, hotQueue)
+	s.hot = make(chan recordToPrefetch, hotQueue)
 	s.listsToComplete = make(chan *segmentFile, 1)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
@@ -364,7 +364,7 @@ func (s *Store) openIndex(dir string) (kv.Store, error) {
 }
 
 // Identity returns the identity of the directory.
-func (s *Store) Identity() Identity { return s.id }
+func (s *Store) Identity() StoreIdentity { return s.id }
 
 // Mark returns a number that covers everything put or deleted before this moment.
 func (s *Store) Mark() uint64 {

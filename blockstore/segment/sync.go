@@ -89,14 +89,14 @@ func (s *Store) syncOnce(withIndex bool) error {
 	}
 
 	seg.refs++
-	to := streamPosition{seg.number, seg.size, s.seq}
+	to := appendLogPosition{seg.number, seg.size, s.seq}
 	victim := s.victim
 	dirty := s.synced < s.seq || s.repairedTail
 
 	// Lookups find these changes in flushing until the index has them.
 	if withIndex {
 		s.flushing = s.pending
-		s.pending = entryChanges{}
+		s.pending = pendingIndexUpdates{}
 	}
 	s.unsynced = 0
 	s.mu.Unlock()
@@ -132,7 +132,7 @@ func (s *Store) syncOnce(withIndex bool) error {
 	}
 	s.advanceSafeLocked(to)
 	if withIndex && indexErr == nil {
-		s.flushing = entryChanges{}
+		s.flushing = pendingIndexUpdates{}
 		s.indexed = to.seq
 	}
 	return nil
@@ -140,7 +140,7 @@ func (s *Store) syncOnce(withIndex bool) error {
 
 // advanceSafeLocked records that all records before a place are on disk. Syncs may end in a different order than they
 // began.
-func (s *Store) advanceSafeLocked(to streamPosition) {
+func (s *Store) advanceSafeLocked(to appendLogPosition) {
 	if to.segment > s.safe.segment || (to.segment == s.safe.segment && to.offset > s.safe.offset) {
 		s.safe = to
 	}
@@ -167,7 +167,7 @@ func (s *Store) restoreUnflushed() {
 	// The changes in pending are newer, so they overwrite the others.
 	maps.Copy(s.flushing, s.pending)
 	s.pending = s.flushing
-	s.flushing = entryChanges{}
+	s.flushing = pendingIndexUpdates{}
 }
 
 // syncIfBacklog syncs when too many changes wait for it.

@@ -20,39 +20,39 @@ const (
 	warmBytes = 256 << 10 // smaller extents are not read ahead, and larger reads are not counted
 )
 
-// readCounter counts small reads of large extents. A disk takes as long for 64 KiB as for 4 KiB. If scattered reads
-// return to the same extent, reading all of it into the page cache saves most of their waits. Reads scattered over more
-// than hotMax extents never reach the threshold, and cause no extra reads.
-type readCounter struct {
+// hotExtentDetector counts small reads of large extents. A disk takes as long for 64 KiB as for 4 KiB. If scattered
+// reads return to the same extent, reading all of it into the page cache saves most of their waits. Reads scattered
+// over more than hotMax extents never reach the threshold, and cause no extra reads.
+type hotExtentDetector struct {
 	mu    sync.Mutex
 	reads map[blockstore.ID]*list.Element
-	order *list.List // of *extentReads, most recently read first
+	order *list.List // of *extentReadCount, most recently read first
 }
 
-type extentReads struct {
+type extentReadCount struct {
 	id    blockstore.ID
 	reads int
 }
 
-func newReadCounter() *readCounter {
-	return &readCounter{reads: map[blockstore.ID]*list.Element{}, order: list.New()}
+func newReadCounter() *hotExtentDetector {
+	return &hotExtentDetector{reads: map[blockstore.ID]*list.Element{}, order: list.New()}
 }
 
 // countRead counts a read and reports whether the extent should be read ahead now.
-func (h *readCounter) countRead(id blockstore.ID) bool {
+func (h *hotExtentDetector) countRead(id blockstore.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	el := h.reads[id]
 	if el == nil {
-		el = h.order.PushFront(&extentReads{id: id})
+		el = h.order.PushFront(&extentReadCount{id: id})
 		h.reads[id] = el
 		if h.order.Len() > hotMax {
-			delete(h.reads, h.order.Remove(h.order.Back()).(*extentReads).id)
+			delete(h.reads, h.order.Remove(h.order.Back()).(*extentReadCount).id)
 		}
 	}
 
 	h.order.MoveToFront(el)
-	counted := el.Value.(*extentReads)
+	counted := el.Value.(*extentReadCount)
 	counted.reads++
 	if counted.reads == hotReads+hotRepeatReads {
 		counted.reads = hotReads
@@ -60,8 +60,8 @@ func (h *readCounter) countRead(id blockstore.ID) bool {
 	return counted.reads == hotReads
 }
 
-// hotRecord locates the blocks of a record to be read ahead.
-type hotRecord struct {
+// recordToPrefetch locates the blocks of a record to be read ahead.
+type recordToPrefetch struct {
 	recordAddr
 	bytes int64
 }
@@ -74,7 +74,7 @@ func (s *Store) queueReadAhead(seg *segmentFile, span blockstore.Span, e *indexE
 		return
 	}
 	select {
-	case s.hot <- hotRecord{recordAddr{seg.number, e.offset + h.dataOffset()}, dataBytes}:
+	case s.hot <- recordToPrefetch{recordAddr{seg.number, e.offset + h.dataOffset()}, dataBytes}:
 	default:
 	}
 }
@@ -92,7 +92,7 @@ func (s *Store) readAheadLoop(ctx context.Context) {
 	}
 }
 
-func (s *Store) readAhead(r hotRecord) {
+func (s *Store) readAhead(r recordToPrefetch) {
 	seg := s.acquire(r.segment)
 	if seg == nil {
 		return // compacted since

@@ -36,30 +36,30 @@ func startWriteback(f disk.PageCacheHinter, from, to int64) (off, n int64) {
 
 func roundDownToPage(bytes int64) int64 { return bytes &^ int64(os.Getpagesize()-1) }
 
-// writeBehindQueue tracks records that were written in bulk. It drops them from the page cache once writeBehindBytes of
-// later ones have been written: data that is read again soon comes from the memory of the mount that wrote it, not from
-// here. appendMu guards it.
-type writeBehindQueue struct {
-	records []bulkRecord // oldest first
+// pageCacheDropQueue tracks records that were written in bulk. It drops them from the page cache once writeBehindBytes
+// of later ones have been written: data that is read again soon comes from the memory of the mount that wrote it, not
+// from here. appendMu guards it.
+type pageCacheDropQueue struct {
+	records []pageCacheDropRange // oldest first
 	bytes   int64
 }
 
-type bulkRecord struct {
+type pageCacheDropRange struct {
 	seg    *segmentFile
 	off, n int64
 }
 
 // add records a write of n bytes at off.
-func (b *writeBehindQueue) add(seg *segmentFile, off, n int64) {
+func (q *pageCacheDropQueue) add(seg *segmentFile, off, n int64) {
 	if _, ok := seg.file.(disk.PageCacheHinter); !ok || n < bulkBytes {
 		return
 	}
-	b.records = append(b.records, bulkRecord{seg, off, n})
-	b.bytes += n
-	for b.bytes > writeBehindBytes {
-		old := b.records[0]
-		b.records = b.records[1:]
-		b.bytes -= old.n
+	q.records = append(q.records, pageCacheDropRange{seg, off, n})
+	q.bytes += n
+	for q.bytes > writeBehindBytes {
+		old := q.records[0]
+		q.records = q.records[1:]
+		q.bytes -= old.n
 		old.seg.file.(disk.PageCacheHinter).DropPages(old.off, old.n)
 	}
 }

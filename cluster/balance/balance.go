@@ -22,7 +22,7 @@ const (
 // Plan knows how much each peer must give or take. It takes its own decisions into account.
 type Plan struct {
 	view  cluster.View
-	judge *placement.SafetyJudge
+	judge *placement.RedundancyChecker
 	loads []peerLoad // of the peers in view
 }
 

@@ -20,8 +20,8 @@ type Extent struct {
 // Move decides whether one of e's holders gives its replica away, and to which peer. The choice is spread evenly over
 // all data of a peer. So show each extent to the plan once, in any order.
 //
-// A move never makes the replicas or shards more crowded (placement.Crowding). The target is never fuller than the
-// source afterwards, so the moves always end.
+// A move never makes the replicas or shards more crowded (placement.FailureDomainOverlap). The target is never fuller
+// than the source afterwards, so the moves always end.
 func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 	giver := -1
 	for _, id := range e.Holders {
@@ -77,7 +77,7 @@ func (p *Plan) pickReceiver(e Extent, giver int) int {
 
 	best := -1
 	bestExcess := 0.0
-	bestCrowd := placement.Crowding(0)
+	bestCrowd := placement.FailureDomainOverlap(0)
 	for i := range p.loads {
 		l := &p.loads[i]
 		peer := &p.view.Peers[i]

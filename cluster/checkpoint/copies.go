@@ -22,8 +22,8 @@ const (
 	copyRetryMin      = 10 * time.Minute // after a first failure; the pause doubles up to the usual one
 )
 
-// Disk is a further disk that gets a copy of the checkpoint. disks.ExtraDisk describes the methods. A disk that has
-// come back is another value.
+// Disk is a further disk that gets a copy of the checkpoint. disks.ExtraDiskHandle describes the methods. A disk that
+// has come back is another value.
 type Disk interface {
 	Dir() string
 	Mark() uint64

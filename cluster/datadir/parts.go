@@ -80,7 +80,7 @@ func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
 }
 
 // MarkParts records that all parts exist. A part that is missing later was deleted.
-func (d *Dir) MarkParts(store segment.Identity) error {
+func (d *Dir) MarkParts(store segment.StoreIdentity) error {
 	want := partsRecord{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
 	want.Sum = want.checksum()
 	if p, marked, err := d.readParts(); err != nil || (marked && p == want) {
@@ -93,7 +93,7 @@ func (d *Dir) MarkParts(store segment.Identity) error {
 	return fault.Wrap("data directory", err)
 }
 
-func storeText(id segment.Identity) string { return hex.EncodeToString(id.Store[:]) }
+func storeText(id segment.StoreIdentity) string { return hex.EncodeToString(id.Store[:]) }
 
 // missingPartAdvice is the advice if a part is missing that this peer cannot rebuild. It deletes nothing, because the
 // other parts may be the only copy of some files.

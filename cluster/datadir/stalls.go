@@ -20,7 +20,7 @@ const NoAnswer = "disk does not answer"
 // stall makes the decisions.
 type StallMonitor struct {
 	*stall.DiskMonitor
-	Entries, Blocks *disk.WatchedDir
+	Entries, Blocks *disk.HangDetectingDir
 	roster          *roster.Roster
 	log             *slog.Logger
 }
@@ -37,7 +37,7 @@ func (s *StallMonitor) Stalled(id cluster.PeerID) bool {
 
 // Run watches until ctx ends.
 func (s *StallMonitor) Run(ctx context.Context) error {
-	for _, d := range []*disk.WatchedDir{s.Entries, s.Blocks} {
+	for _, d := range []*disk.HangDetectingDir{s.Entries, s.Blocks} {
 		if err := d.OpenProbe(); err != nil {
 			s.log.Warn("cannot watch whether a disk answers", "dir", string(d.Dir), "err", err)
 		}
@@ -49,8 +49,8 @@ func (s *StallMonitor) Run(ctx context.Context) error {
 // WatchDisks creates the watch of the disks, which begins with its run.
 func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net) {
 	s := &StallMonitor{
-		Entries: &disk.WatchedDir{Dir: disk.Dir(d.PartPath("log"))},
-		Blocks:  &disk.WatchedDir{Dir: disk.Dir(d.PartPath("blocks"))},
+		Entries: &disk.HangDetectingDir{Dir: disk.Dir(d.PartPath("log"))},
+		Blocks:  &disk.HangDetectingDir{Dir: disk.Dir(d.PartPath("blocks"))},
 		roster:  members, log: d.log,
 	}
 	s.DiskMonitor = stall.New(stall.Options{Log: s.Entries, Blocks: s.Blocks, View: members.View, Levels: levels,

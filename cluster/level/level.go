@@ -97,7 +97,7 @@ const (
 	//     until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
 	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (inspect.KindLogins).
-	//   - Holders forward the bytes of puts (remote.Chain), and answer probes of their links.
+	//   - Holders forward the bytes of puts (remote.ReplicationChain), and answer probes of their links.
 	//   - Members can get their copies later: CopyLater and BehindSince in members, SetMember and join requests.
 	//   - Members choose whether they vote: Vote in the same places.
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.

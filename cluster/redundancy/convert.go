@@ -82,7 +82,7 @@ func (w *simulation) makeStripe(stripe striping.PendingStripe[*extent]) error {
 		for _, id := range e.location.Peers {
 			w.addStored(id, -e.bytesPerHolder())
 		}
-		e.location = placement.Location{Data: stripe.Layout.Data, Parity: stripe.Layout.Parity,
+		e.location = placement.ExtentLocation{Data: stripe.Layout.Data, Parity: stripe.Layout.Parity,
 			Peers: slices.Clone(picked)}
 		for _, id := range picked {
 			w.addStored(id, e.bytesPerHolder())

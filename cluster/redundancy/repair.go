@@ -233,7 +233,7 @@ func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
 		for _, id := range e.location.Peers {
 			w.addStored(id, -e.bytesPerHolder())
 		}
-		e.location = placement.Location{Data: 1, Peers: picked}
+		e.location = placement.ExtentLocation{Data: 1, Peers: picked}
 		e.written = w.time()
 		for _, id := range picked {
 			w.addStored(id, e.bytes)

@@ -33,7 +33,7 @@ const (
 // extent is data that is stored on the same peers.
 type extent struct {
 	bytes    int64
-	location placement.Location
+	location placement.ExtentLocation
 	written  time.Time // also when it became replicas again
 	lost     bool
 }
@@ -349,7 +349,7 @@ func (w *simulation) writeData(bytes, extentSize int64) {
 			w.logf("no room for new data")
 			break
 		}
-		e := &extent{bytes: extentSize, location: placement.Location{Data: 1, Peers: picked}, written: w.time()}
+		e := &extent{bytes: extentSize, location: placement.ExtentLocation{Data: 1, Peers: picked}, written: w.time()}
 		for _, id := range picked {
 			w.addStored(id, extentSize)
 			w.outcome.Traffic.Written += extentSize

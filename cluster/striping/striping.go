@@ -23,7 +23,7 @@ const (
 
 // Fits reports whether data in a layout is stored as want asks, apart from the number of replicas. sparse says that it
 // is in a stripe of which too little is used.
-func Fits(want placement.Layout, actual placement.Location, sparse bool) bool {
+func Fits(want placement.Layout, actual placement.ExtentLocation, sparse bool) bool {
 	if !want.IsStriped() || !actual.IsStriped() {
 		return want.IsStriped() == actual.IsStriped()
 	}

@@ -16,10 +16,10 @@ import (
 var fourAndTwo = placement.Layout{Data: 4, Parity: 2}
 
 func TestFits(t *testing.T) {
-	plain, stripe := placement.Location{Data: 1}, placement.Location{Data: 4, Parity: 2}
+	plain, stripe := placement.ExtentLocation{Data: 1}, placement.ExtentLocation{Data: 4, Parity: 2}
 	for _, c := range []struct {
 		want   placement.Layout
-		is     placement.Location
+		is     placement.ExtentLocation
 		sparse bool
 		fits   bool
 	}{

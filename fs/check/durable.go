@@ -76,7 +76,7 @@ type durabilityCheck struct {
 	Checker
 	view     *meta.FullView
 	members  cluster.View
-	judge    *placement.SafetyJudge
+	judge    *placement.RedundancyChecker
 	hints    map[cluster.PeerID]roster.PeerHints
 	verified verifiedCache
 	pending  PendingChanges
@@ -274,7 +274,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 }
 
 // countsInVerdict reports whether the replicas on a peer have a part in verdicts.
-func countsInVerdict(j *placement.SafetyJudge, id cluster.PeerID) bool {
+func countsInVerdict(j *placement.RedundancyChecker, id cluster.PeerID) bool {
 	return j.Counts(id) || slices.Contains(j.FarMembers(), id)
 }
 
@@ -324,7 +324,7 @@ func isStranded(e extent.Extent, answers func(k int) bool) bool {
 
 // whyUnsafe says why an extent is not as safe as its file's layout asks, or returns "". has reports whether the
 // peer at a place of its location has the replica or shard.
-func whyUnsafe(j *placement.SafetyJudge, layout placement.Layout, e extent.Extent, has func(k int) bool) string {
+func whyUnsafe(j *placement.RedundancyChecker, layout placement.Layout, e extent.Extent, has func(k int) bool) string {
 	if e.Inline != "" { // see inlineSafe
 		return ""
 	}

@@ -23,19 +23,20 @@ func TestWhyAnExtentIsUnsafe(t *testing.T) {
 		{ID: pid(4), State: cluster.Lost},
 	})
 	for _, x := range []struct {
-		at      placement.Location
+		at      placement.ExtentLocation
 		copies  uint8
 		lacking cluster.PeerID
 		want    string
 	}{
-		{placement.Location{Data: 1, Peers: pids(1, 3)}, 2, pid(0), ""},
-		{placement.Location{Data: 1, Peers: pids(1, 3)}, 2, pid(3), "has 1 of 2 copies"},
-		{placement.Location{Data: 1, Peers: pids(1, 2, 3)}, 2, pid(2), ""},
-		{placement.Location{Data: 1, Peers: pids(1, 2, 3)}, 2, pid(3), "has its copies in too few machines or zones"},
-		{placement.Location{Data: 1, Peers: pids(1, 4)}, 2, pid(0), "has 1 of 2 copies"},
-		{placement.Location{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 2, pid(0), ""},
-		{placement.Location{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 2, pid(1), "has 2 of 3 shards"},
-		{placement.Location{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 3, pid(0),
+		{placement.ExtentLocation{Data: 1, Peers: pids(1, 3)}, 2, pid(0), ""},
+		{placement.ExtentLocation{Data: 1, Peers: pids(1, 3)}, 2, pid(3), "has 1 of 2 copies"},
+		{placement.ExtentLocation{Data: 1, Peers: pids(1, 2, 3)}, 2, pid(2), ""},
+		{placement.ExtentLocation{Data: 1, Peers: pids(1, 2, 3)}, 2, pid(3),
+			"has its copies in too few machines or zones"},
+		{placement.ExtentLocation{Data: 1, Peers: pids(1, 4)}, 2, pid(0), "has 1 of 2 copies"},
+		{placement.ExtentLocation{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 2, pid(0), ""},
+		{placement.ExtentLocation{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 2, pid(1), "has 2 of 3 shards"},
+		{placement.ExtentLocation{Data: 2, Parity: 1, Peers: pids(1, 2, 3)}, 3, pid(0),
 			"is in a stripe with less parity than the layout asks for"},
 	} {
 		has := func(k int) bool { return x.at.Peers[k] != x.lacking }

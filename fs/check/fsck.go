@@ -373,7 +373,7 @@ func (f *fsckRun) asReplicas(e extent.Extent) extent.Extent {
 			peers = append(peers, id)
 		}
 	}
-	e.Location = placement.Location{Data: 1, Peers: peers} // is not read
+	e.Location = placement.ExtentLocation{Data: 1, Peers: peers} // is not read
 	return e
 }
 

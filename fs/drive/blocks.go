@@ -61,7 +61,7 @@ func (d Blocks) AwaitRoom(ctx context.Context, layout placement.Layout, bytes in
 }
 
 // diskAway implements vfs.Options.DiskAway.
-func (d Blocks) diskAway(l placement.Location) bool {
+func (d Blocks) diskAway(l placement.ExtentLocation) bool {
 	return slices.ContainsFunc(d.View().Peers, func(p cluster.Peer) bool {
 		return p.DiskAway && slices.Contains(l.Peers, p.ID)
 	})
@@ -134,13 +134,13 @@ func piecesToExtents(pieces []pool.WrittenExtent) []extent.Extent {
 }
 
 // Read implements vfs.BlockPool.
-func (d Blocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (d Blocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	return d.Pool.Read(ctx, s, l, p)
 }
 
 // Sync implements vfs.BlockPool.
 func (d Blocks) Sync(
-	ctx context.Context, locations []placement.Location, patient bool,
+	ctx context.Context, locations []placement.ExtentLocation, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	if !patient {
 		return d.Pool.SyncAnswering(ctx, locations)

@@ -93,7 +93,7 @@ func secondLogMeets(members cluster.View, w placement.Layout, voter cluster.Peer
 
 // majoritiesMeet reports whether every majority of the voters, together with self, meets a goal.
 func majoritiesMeet(
-	j *placement.SafetyJudge, g placement.RedundancyGoal, self cluster.PeerID, voters []cluster.PeerID,
+	j *placement.RedundancyChecker, g placement.RedundancyGoal, self cluster.PeerID, voters []cluster.PeerID,
 ) bool {
 	return everyMajority(self, voters, func(have []cluster.PeerID) bool { return j.Verdict(g, have).Safe() })
 }
@@ -162,9 +162,9 @@ func (d *Mount) newestView() (meta.View, error) {
 	return d.Delegations.At(0)
 }
 
-var _ pool.LoggedExtents = (*Mount)(nil)
+var _ pool.RaftLogExtentSource = (*Mount)(nil)
 
-// Logged implements pool.LoggedExtents.
+// Logged implements pool.RaftLogExtentSource.
 func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	v, err := d.newestView()
 	if err != nil {
@@ -178,7 +178,7 @@ func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	return x, err
 }
 
-// Awaits implements pool.LoggedExtents.
+// Awaits implements pool.RaftLogExtentSource.
 func (d *Mount) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	v, err := d.newestView()
 	if err != nil {

@@ -32,7 +32,7 @@ type MountBlocks struct {
 var _ vfs.BlockPool = (*MountBlocks)(nil)
 
 // Read implements vfs.BlockPool.
-func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	if b.Cache != nil && b.Cache.Read(s, p) {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (b *MountBlocks) isCached(s blockstore.Span) bool {
 var errNotHere = fault.New("read", fault.CutOff, "the bytes are not on this machine, and no peer that has them answers")
 
 // Fetch is Read without the cache, and does not wait for a peer that restarts.
-func (b *MountBlocks) Fetch(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (b *MountBlocks) Fetch(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	mayAnswer := func(id cluster.PeerID) bool { return !id.IsZero() && !b.Silent(id) }
 	if !slices.Contains(l.Peers, b.Self) && b.CutOff() && !slices.ContainsFunc(l.Peers, mayAnswer) {
 		return errNotHere

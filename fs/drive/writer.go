@@ -45,7 +45,7 @@ func (b *MountBlocks) WriteAll(
 
 // Sync implements vfs.BlockPool.
 func (b *MountBlocks) Sync(
-	ctx context.Context, locations []placement.Location, patient bool,
+	ctx context.Context, locations []placement.ExtentLocation, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	var holders []cluster.PeerID
 	for _, l := range locations {

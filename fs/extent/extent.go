@@ -16,7 +16,7 @@ import (
 type Extent struct {
 	Off      int64
 	Span     blockstore.Span
-	Location placement.Location
+	Location placement.ExtentLocation
 
 	// Tail is the number of valid bytes in the LAST block, if a truncation ended the file there; 0 means all of them.
 	// The rest of that block reads as zeros, whatever the store holds.

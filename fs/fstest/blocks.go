@@ -20,10 +20,10 @@ import (
 // hooks before use.
 type Blocks struct {
 	Peer         cluster.PeerID
-	OnWrite      func(data []byte) error       // called before bytes are stored; an error fails the Write
-	Lends        func() bool                   // reports whether a Write with a loan skips OnWrite
-	OnRead       func(s blockstore.Span) error // called before bytes are read; an error fails the Read
-	OnSync       func(at []placement.Location) // called for every Sync
+	OnWrite      func(data []byte) error             // called before bytes are stored; an error fails the Write
+	Lends        func() bool                         // reports whether a Write with a loan skips OnWrite
+	OnRead       func(s blockstore.Span) error       // called before bytes are read; an error fails the Read
+	OnSync       func(at []placement.ExtentLocation) // called for every Sync
 	mu           sync.Mutex
 	extents      map[blockstore.ID][]byte
 	unsynced     []blockstore.ID // not synced
@@ -73,14 +73,14 @@ func (b *Blocks) Write(
 		out = append(out, extent.Extent{
 			Off:      int64(off),
 			Span:     blockstore.Span{Extent: id, Count: uint32(len(p) / blockstore.Size)},
-			Location: placement.Location{Data: 1, Peers: []cluster.PeerID{b.Peer}},
+			Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{b.Peer}},
 		})
 	}
 
 	if hard {
 		b.syncedWrites++
 		if b.OnSync != nil {
-			b.OnSync([]placement.Location{out[0].Location})
+			b.OnSync([]placement.ExtentLocation{out[0].Location})
 		}
 	}
 	return out, nil
@@ -104,7 +104,7 @@ func (b *Blocks) WriteAll(
 }
 
 // Read implements vfs.BlockPool.
-func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.Location, p []byte) error {
+func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLocation, p []byte) error {
 	if b.OnRead != nil {
 		if err := b.OnRead(s); err != nil {
 			return err
@@ -132,7 +132,7 @@ func (b *Blocks) Discard(s blockstore.Span, _ blockstore.ExtentOwner, _ []cluste
 }
 
 // Sync implements vfs.BlockPool.
-func (b *Blocks) Sync(_ context.Context, at []placement.Location, _ bool) ([]cluster.PeerID, error) {
+func (b *Blocks) Sync(_ context.Context, at []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
 	if b.OnSync != nil {
 		b.OnSync(at)
 	}

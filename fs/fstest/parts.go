@@ -82,7 +82,7 @@ func addPeers(opts *vfs.Options) {
 		opts.Distance = func(cluster.PeerID) time.Duration { return 0 }
 	}
 	if opts.DiskAway == nil {
-		opts.DiskAway = func(placement.Location) bool { return false }
+		opts.DiskAway = func(placement.ExtentLocation) bool { return false }
 	}
 }
 

@@ -43,7 +43,7 @@ func smallFiles(b *testing.B, s kv.Store) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		e := extent.Extent{Location: placement.Location{Data: 1, Peers: l.peers}, Span: blockstore.Span{Count: 8}}
+		e := extent.Extent{Location: placement.ExtentLocation{Data: 1, Peers: l.peers}, Span: blockstore.Span{Count: 8}}
 		appendUint64(e.Span.Extent[:0], uint64(i))
 		_, err = l.Apply(ctx, Commit{
 			Ino: r.Inode.Ino, Extents: []extent.Extent{e}, End: 4096, Mtime: 1, EndDelegation: true, Time: Time(i),
@@ -108,7 +108,7 @@ func BenchmarkScattered(b *testing.B) {
 	commit := func(es ...extent.Extent) {
 		made++
 		for i := range es {
-			es[i].Location = placement.Location{Data: 1, Peers: l.peers}
+			es[i].Location = placement.ExtentLocation{Data: 1, Peers: l.peers}
 			appendUint64(es[i].Span.Extent[:0], made)
 		}
 		if _, err := l.Apply(ctx, Commit{

@@ -112,7 +112,7 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 			id := blockstore.ID{}
 			appendUint64(appendUint64(id[:0], r.Uint64()), r.Uint64())
 			e = extent.Extent{Span: blockstore.Span{Extent: id, Count: 1},
-				Location: placement.Location{Data: 1, Peers: l.peers[:2], Key: 1, Blocks: 1}}
+				Location: placement.ExtentLocation{Data: 1, Peers: l.peers[:2], Key: 1, Blocks: 1}}
 		}
 
 		b.Ops = append(b.Ops, Create{Dir: Root, Name: fmt.Sprintf("file-%d", i), Type: File, Mode: 0o644, UID: 1000,
@@ -154,7 +154,7 @@ func mapBytes(t *testing.T, s kv.Store, blocks uint32, n int) (bytes int) {
 			peers := []cluster.PeerID{l.peers[at%3], l.peers[(at+1)%3]}
 			op.Extents = append(op.Extents, extent.Extent{
 				Off: size, Span: blockstore.Span{Extent: id, Count: blocks},
-				Location: placement.Location{Data: 1, Peers: peers},
+				Location: placement.ExtentLocation{Data: 1, Peers: peers},
 			})
 			size += int64(blocks) * blockstore.Size
 			at++

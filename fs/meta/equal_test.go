@@ -148,7 +148,7 @@ func (h *history) op() Op {
 	at := h.r.Int64N(10)
 	for range 1 + h.r.IntN(3) {
 		h.ids++
-		e := extent.Extent{Off: at * 512, Location: placement.Location{Data: 1, Peers: h.peers[:1+h.r.IntN(3)]}}
+		e := extent.Extent{Off: at * 512, Location: placement.ExtentLocation{Data: 1, Peers: h.peers[:1+h.r.IntN(3)]}}
 		appendUint64(e.Span.Extent[:0], h.ids)
 		e.Span.Count = 1 + h.r.Uint32N(3)
 		op.Extents = append(op.Extents, e)

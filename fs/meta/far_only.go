@@ -50,7 +50,7 @@ var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
 	apply: withoutResult((*opApplier).keepFarOnly),
 })
 
-func (a *opApplier) newJudge() (*placement.SafetyJudge, error) {
+func (a *opApplier) newJudge() (*placement.RedundancyChecker, error) {
 	members, err := state.NewView(a.tx).Members()
 	return placement.NewSafetyJudge(members), err
 }
@@ -88,7 +88,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 }
 
 // makeFarOnly makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
-func (a *opApplier) makeFarOnly(n *loadedInode, rec mapRecord, j *placement.SafetyJudge) error {
+func (a *opApplier) makeFarOnly(n *loadedInode, rec mapRecord, j *placement.RedundancyChecker) error {
 	have, err := a.wholeCopies(rec)
 	far := rec.wantedFarPeers(j)
 	if err != nil || len(j.FarMembers()) == 0 || len(withoutPeers(far, have)) > 0 {

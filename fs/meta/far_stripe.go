@@ -66,7 +66,7 @@ func (s *Stripe) ShardOn(i int, id cluster.PeerID) (extent.Extent, bool) {
 
 // needsFarCopy reports whether repair must write the files of s anew, because it cannot restore the shards: too few
 // are left, or a peer that could take one has the far copy.
-func (s *Stripe) needsFarCopy(j *placement.SafetyJudge) bool {
+func (s *Stripe) needsFarCopy(j *placement.RedundancyChecker) bool {
 	if len(s.Far) == 0 {
 		return false
 	}

@@ -17,7 +17,7 @@ type FreeingForecast struct {
 	Bytes map[cluster.PeerID]int64
 	Size  int64 // of the freed blocks, without copies and parity
 	// Missing has the data that repair would still have to copy, after a call of CountMissing.
-	Missing []placement.RepairNeed
+	Missing []placement.RepairSpaceDemand
 	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
 	Spans map[cluster.PeerID][]blockstore.Span
 
@@ -66,7 +66,7 @@ func (v *FullView) reachExcluding(gone []Snapshot) (*snapshotMembership, error) 
 }
 
 // CountMissing fills Missing. It must come before all deletions.
-func (f *FreeingForecast) CountMissing(j *placement.SafetyJudge) error {
+func (f *FreeingForecast) CountMissing(j *placement.RedundancyChecker) error {
 	byPeers := map[string][]int{}
 	add := func(key []byte, g placement.RedundancyGoal, peers []cluster.PeerID, blocks uint64) {
 		if !j.Verdict(g, peers).Repairable {

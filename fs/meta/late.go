@@ -17,7 +17,7 @@ func (v *FullView) StripesGoFar() (bool, error) {
 }
 
 // wantedFarPeers returns the far members that should have the bytes of rec.
-func (rec mapRecord) wantedFarPeers(j *placement.SafetyJudge) []cluster.PeerID {
+func (rec mapRecord) wantedFarPeers(j *placement.RedundancyChecker) []cluster.PeerID {
 	if rec.striped() {
 		return j.FarMembers()
 	}
@@ -40,7 +40,7 @@ func (v *FullView) waitsFor(far cluster.PeerID, rec mapRecord) (bool, error) {
 }
 
 // addFar counts data that the members in far should have, and that the given peers have.
-func (s *SafetySummary) addFar(j *placement.SafetyJudge, far, peers []cluster.PeerID, a DataAmount) {
+func (s *SafetySummary) addFar(j *placement.RedundancyChecker, far, peers []cluster.PeerID, a DataAmount) {
 	if len(far) < len(j.FarMembers()) {
 		s.KeptNear.addAmount(a)
 	}

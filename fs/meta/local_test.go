@@ -122,7 +122,7 @@ func (d *drive) extent(block int64, count uint32, copies int) extent.Extent {
 	var id blockstore.ID
 	appendUint64(id[:0], d.ids)
 	return extent.Extent{Off: block * 512, Span: blockstore.Span{Extent: id, Count: count},
-		Location: placement.Location{Data: 1, Peers: d.peers[:copies]}}
+		Location: placement.ExtentLocation{Data: 1, Peers: d.peers[:copies]}}
 }
 
 // write commits whole blocks.

@@ -26,7 +26,7 @@ func carrying(ino Ino, e extent.Extent) Commit {
 
 func loggedCommit() Commit {
 	return carrying(4, extent.Extent{Span: blockstore.Span{Extent: blockstore.ID{6}, Count: 1},
-		Location: placement.Location{Data: 1, Peers: []cluster.PeerID{{1, 2}}}})
+		Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{{1, 2}}}})
 }
 
 // The state keeps a logged extent until its last peer has stored it, and nothing of it remains.

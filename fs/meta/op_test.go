@@ -24,12 +24,12 @@ import (
 // every returns one op of each kind with all fields set.
 func every() []Op {
 	p, q := cluster.PeerID{1, 2}, cluster.PeerID{3}
-	l := placement.Location{Data: 1, Peers: []cluster.PeerID{p, q}}
+	l := placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{p, q}}
 	es := []extent.Extent{
 		{Off: 512, Span: blockstore.Span{Extent: blockstore.ID{9}, First: 3, Count: 4}, Location: l},
 		{Off: 5120, Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 1}, Location: l, Tail: 77},
 		{Off: 8192, Span: blockstore.Span{Extent: blockstore.ID{7}, Count: 1},
-			Location: placement.Location{Data: 1, Peers: []cluster.PeerID{q}}},
+			Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{q}}},
 	}
 	set := SetAttr{Ino: 3, Mask: 1<<11 - 1, Mode: 0o644, UID: 1, GID: 2, Size: 4, Atime: 5, Mtime: 6, Ctime: -7,
 		Layout: placement.Layout{Copies: 3}, Time: 8, Flags: Hidden, Btime: -9}
@@ -66,7 +66,7 @@ func every() []Op {
 			Peers: []cluster.PeerID{p, q, {4}}},
 			Pieces: []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
 		PackSmallFiles{Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
-			Location: placement.Location{Data: 1, Peers: []cluster.PeerID{p, q}, Key: 2, Blocks: 9},
+			Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{p, q}, Key: 2, Blocks: 9},
 			Pieces:   []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}}},
 		MoveShard{Shard: blockstore.ID{9, 15: 2}, From: p, To: q},
 	}

@@ -264,7 +264,7 @@ var packSmallOp = registerOp(opSpec[PackSmallFiles]{
 	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PackSmallFiles) {
 		wire.Field(f, &o.Span, appendSpan, readSpan)
-		wire.Field(f, &o.Location, func(b []byte, l placement.Location) []byte { return l.Append(b) },
+		wire.Field(f, &o.Location, func(b []byte, l placement.ExtentLocation) []byte { return l.Append(b) },
 			placement.ReadLocation)
 		packedFields(f, &o.Pieces)
 	},

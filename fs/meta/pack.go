@@ -29,7 +29,7 @@ const InPack = ^Ino(2)
 // Errors: fault.Conflict if every piece stays. Exist if the pack was proposed before; then it must not be deleted.
 type PackSmallFiles struct {
 	Span     blockstore.Span // the whole pack
-	Location placement.Location
+	Location placement.ExtentLocation
 	Pieces   []PackedPiece
 }
 

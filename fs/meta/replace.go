@@ -156,7 +156,7 @@ func (a *opApplier) checkNoOtherPart(next, old mapRecord) error {
 // records do not have them.
 func (rec mapRecord) matches(e extent.Extent) bool {
 	if rec.striped() {
-		e.Location = placement.Location{Data: e.Location.Data, Parity: e.Location.Parity}
+		e.Location = placement.ExtentLocation{Data: e.Location.Data, Parity: e.Location.Parity}
 	}
 	return rec.Same(e)
 }

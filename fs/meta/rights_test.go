@@ -162,7 +162,7 @@ func TestWhatRolesMayChange(t *testing.T) {
 // Every peer says so when its disk has lost a replica, but only that.
 func TestReplicasThatRolesMayWithdraw(t *testing.T) {
 	a, b := statetest.Member(0).ID, statetest.Member(1).ID
-	was := extent.Extent{Location: placement.Location{Peers: []cluster.PeerID{a, b}}}
+	was := extent.Extent{Location: placement.ExtentLocation{Peers: []cluster.PeerID{a, b}}}
 	less := was
 	none := was
 	other := was

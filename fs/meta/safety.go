@@ -9,7 +9,7 @@ import (
 )
 
 // Judge returns the judge of the members in this state.
-func (v *FullView) Judge() (*placement.SafetyJudge, error) {
+func (v *FullView) Judge() (*placement.RedundancyChecker, error) {
 	if v.judge == nil {
 		members, err := state.NewView(v.r).Members()
 		if err != nil {
@@ -25,8 +25,8 @@ type SafetySummary struct {
 	Below      DataAmount // not where its layout wants it
 	Crowded    DataAmount // the part of Below that has all copies, but too close together
 	Repairable DataAmount // the part of Below that the members could make safer
-	// Spares has the different values of placement.Verdict.Spare in Repairable, the most endangered first. Lost extents
-	// are left out.
+	// Spares has the different values of placement.RedundancyVerdict.Spare in Repairable, the most endangered first.
+	// Lost extents are left out.
 	Spares []int
 	Moving bool // some moved files ask for more than their extents know yet, see MoveStage
 	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
@@ -77,11 +77,11 @@ func (v *FullView) Safety() (s SafetySummary, err error) {
 	return s, err
 }
 
-func hasLeftover(v placement.Verdict, peers []cluster.PeerID) bool {
+func hasLeftover(v placement.RedundancyVerdict, peers []cluster.PeerID) bool {
 	return len(peers) > min(v.Have, v.Want)+v.Far
 }
 
-func (s *SafetySummary) add(v placement.Verdict, peers []cluster.PeerID, a DataAmount) {
+func (s *SafetySummary) add(v placement.RedundancyVerdict, peers []cluster.PeerID, a DataAmount) {
 	s.Leftover = s.Leftover || hasLeftover(v, peers)
 	if v.Safe() {
 		return

@@ -21,14 +21,14 @@ type Stripe struct {
 	Blocks       uint32           // of each shard
 	Peers        []cluster.PeerID // one for each shard, all different
 	Live         uint32           // blocks of the data shards that files name
-	Key          uint32           // that the data shards are sealed with, see placement.Location; 0: they are not
+	Key          uint32           // that the data shards are sealed with, see placement.ExtentLocation; 0: they are not
 
 	Far []cluster.PeerID `json:",omitempty"` // further peers that have all data shards (far_stripe.go)
 }
 
 // Location returns the location of extents in s.
-func (s *Stripe) Location() placement.Location {
-	l := placement.Location{Data: s.Data, Parity: s.Parity, Peers: s.Peers, Far: s.Far, Key: s.Key}
+func (s *Stripe) Location() placement.ExtentLocation {
+	l := placement.ExtentLocation{Data: s.Data, Parity: s.Parity, Peers: s.Peers, Far: s.Far, Key: s.Key}
 	if l.IsSealed() {
 		l.Blocks = s.Blocks
 	}
@@ -376,7 +376,7 @@ func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluste
 
 	next := mapRecord{truncGen: rec.truncGen, bornAfter: rec.bornAfter,
 		goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()}, shared: true}
-	next.Location = placement.Location{Data: s.Data, Parity: s.Parity}
+	next.Location = placement.ExtentLocation{Data: s.Data, Parity: s.Parity}
 
 	// A piece that crosses the end of a shard needs one record for each shard.
 	for off, at, left := rec.Off, p.At, rec.Span.Count; left > 0; {

@@ -24,7 +24,8 @@ func (v *FullView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
 }
 
 func surplusCopies(
-	j *placement.SafetyJudge, g placement.RedundancyGoal, v placement.Verdict, holders, leaving []cluster.PeerID,
+	j *placement.RedundancyChecker, g placement.RedundancyGoal, v placement.RedundancyVerdict,
+	holders, leaving []cluster.PeerID,
 ) (n int) {
 	if v.Have < v.Want || (v.Late > 0 && j.NeedsFar(g)) {
 		return 0

@@ -16,9 +16,9 @@ type FullView struct {
 	index     uint64
 	lastInode Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
-	lastStripe Stripe                 // the stripe read last, cached; empty if its field Data is 0
-	judge      *placement.SafetyJudge // cached; nil before its first use
-	state      snapshotAwareReader    // r points here, which saves an allocation
+	lastStripe Stripe                       // the stripe read last, cached; empty if its field Data is 0
+	judge      *placement.RedundancyChecker // cached; nil before its first use
+	state      snapshotAwareReader          // r points here, which saves an allocation
 }
 
 var _ View = (*FullView)(nil)

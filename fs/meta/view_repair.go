@@ -22,7 +22,7 @@ type UnderReplicated struct {
 	Extent extent.Extent
 	Goal   placement.RedundancyGoal
 	Born   uint64 // snapshots with higher numbers may see it
-	placement.Verdict
+	placement.RedundancyVerdict
 }
 
 // Repairs checks up to examine extents after a place. It returns those that are not safe, and the place to continue;
@@ -50,10 +50,11 @@ func (v *FullView) Repairs(
 		switch l := rec.Location; {
 		case rec.isFarOnly():
 		case !rec.striped():
-			piece.Verdict = j.Verdict(rec.goal, l.Peers)
+			piece.RedundancyVerdict = j.Verdict(rec.goal, l.Peers)
 		case int(l.Data)+int(l.Parity) > j.MemberCount() || needsFarCopy(rec):
 			want := min(int(l.Parity)+1, j.MemberCount())
-			piece.Verdict = placement.Verdict{Have: want - 1, Want: want, Need: int(l.Data), Repairable: true}
+			piece.RedundancyVerdict = placement.RedundancyVerdict{Have: want - 1, Want: want, Need: int(l.Data),
+				Repairable: true}
 		}
 		if !piece.Safe() {
 			list = append(list, repairCandidate{piece, rec})
@@ -71,7 +72,7 @@ func (v *FullView) Repairs(
 }
 
 // shardsToRepair returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.
-func (s *Stripe) shardsToRepair(j *placement.SafetyJudge) (list []UnderReplicated) {
+func (s *Stripe) shardsToRepair(j *placement.RedundancyChecker) (list []UnderReplicated) {
 	goal := placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}
 	verdict := j.Verdict(goal, s.Peers)
 	if verdict.Safe() || len(s.Peers) > j.MemberCount() || s.needsFarCopy(j) {
@@ -80,7 +81,8 @@ func (s *Stripe) shardsToRepair(j *placement.SafetyJudge) (list []UnderReplicate
 	crowded, _ := j.FindUncrowdingMove(goal, s.Peers)
 	for i, p := range s.Peers {
 		if !j.Counts(p) || p == crowded {
-			list = append(list, UnderReplicated{Ino: Striped, Extent: s.Shard(i), Goal: goal, Verdict: verdict})
+			list = append(list, UnderReplicated{Ino: Striped, Extent: s.Shard(i), Goal: goal,
+				RedundancyVerdict: verdict})
 		}
 	}
 	return list

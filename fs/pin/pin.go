@@ -53,7 +53,7 @@ type Options struct {
 	Touched  *watch.TouchedInodes
 	View     func() (*meta.FullView, error) // returns the newest state
 	RightsOf func(Pin) Rights
-	Fetch    func(ctx context.Context, s blockstore.Span, l placement.Location, dst []byte) error
+	Fetch    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, dst []byte) error
 	// SaveState makes sure that a start without other peers shows a state that is at least as new as the present one.
 	SaveState func(context.Context) error
 	Log       *slog.Logger

@@ -80,7 +80,7 @@ func (r *rig) restart(size int64) {
 		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
 		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
 		Touched: &r.touched, SaveState: r.saveState,
-		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.Location, dst []byte) error {
+		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.ExtentLocation, dst []byte) error {
 			clear(dst)
 			if r.offline.Load() {
 				return fault.Unreachable
@@ -127,7 +127,7 @@ const page = 4096 // room for one extent of these tests
 
 func (r *rig) extent(off int64) extent.Extent {
 	r.extents++
-	return extent.Extent{Off: off, Location: placement.Location{Data: 1, Peers: r.Peers()[:2]},
+	return extent.Extent{Off: off, Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]},
 		Span: blockstore.Span{Extent: blockstore.ID{1, byte(r.extents), byte(r.extents >> 8)}, Count: 2}}
 }
 

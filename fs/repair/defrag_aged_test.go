@@ -149,7 +149,7 @@ type slowReads struct {
 	count atomic.Int64
 }
 
-func (p *slowReads) Read(ctx context.Context, s blockstore.Span, l placement.Location, data []byte) error {
+func (p *slowReads) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, data []byte) error {
 	p.count.Add(1)
 	time.Sleep(time.Second)
 	return p.Pool.Read(ctx, s, l, data)

@@ -44,7 +44,7 @@ func (h holders) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID)
 	c, err := h.own(p).Examine(ctx, id)
 	good := c.Live.Minus(c.Bad)
 	if len(good) > 0 { // one read, to which the store's faults apply
-		l := placement.Location{Data: 1, Key: c.Key, Blocks: c.Blocks}
+		l := placement.ExtentLocation{Data: 1, Key: c.Key, Blocks: c.Blocks}
 		err = h.pool.Verify(ctx, blockstore.Span{Extent: id, First: good[0].First, Count: 1}, l, p)
 	}
 	return good, err

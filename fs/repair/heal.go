@@ -58,7 +58,7 @@ type Healer struct {
 	// Latest returns a view that is at least as new as the call.
 	Latest func(ctx context.Context) (*meta.FullView, error)
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
-	Read    func(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
+	Read    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	// Intact is PeerStores.Intact.
 	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)

@@ -172,7 +172,7 @@ func (h *Healer) sharedPieces(
 		wanted = wanted.Minus(blocksOf(k.Extent))
 	}
 
-	location := placement.Location{Data: 1}
+	location := placement.ExtentLocation{Data: 1}
 	switch {
 	case health.Noted && health.Key != 0:
 		location.Key = health.Key
@@ -324,12 +324,12 @@ func (h *Healer) fetchBlocks(
 
 // withoutSelf returns l without this peer: the other replicas, or the shards from which this peer's shard can be
 // rebuilt.
-func (h *Healer) withoutSelf(l placement.Location) placement.Location {
+func (h *Healer) withoutSelf(l placement.ExtentLocation) placement.ExtentLocation {
 	return withoutPeers(l, func(id cluster.PeerID) bool { return id == h.Self })
 }
 
 // withoutPeers returns l without some peers. The shards of a stripe keep their numbers.
-func withoutPeers(l placement.Location, exclude func(cluster.PeerID) bool) placement.Location {
+func withoutPeers(l placement.ExtentLocation, exclude func(cluster.PeerID) bool) placement.ExtentLocation {
 	if l.IsStriped() {
 		l.Peers = slices.Clone(l.Peers)
 		l.Far = slices.DeleteFunc(slices.Clone(l.Far), exclude)
@@ -349,8 +349,8 @@ func withoutPeers(l placement.Location, exclude func(cluster.PeerID) bool) place
 // other replicas together lack some block of such a unit, the unit is read from all replicas including this peer's,
 // whose copy of that block may be good.
 func fetchRun(
-	ctx context.Context, read func(context.Context, blockstore.Span, placement.Location, []byte) error,
-	id blockstore.ID, source, allReplicas placement.Location, r blockset.Run, fetched *fetchedBlocks,
+	ctx context.Context, read func(context.Context, blockstore.Span, placement.ExtentLocation, []byte) error,
+	id blockstore.ID, source, allReplicas placement.ExtentLocation, r blockset.Run, fetched *fetchedBlocks,
 ) (gone blockset.Set, err error) {
 	s := blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First}
 	b := make([]byte, blockstore.BytesOf(s.Count, source.IsSealed()))

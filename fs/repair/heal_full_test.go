@@ -20,7 +20,7 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 	w := newWard(r, 0)
 	w.rest(0)
 	var reads atomic.Int64
-	w.Read = func(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+	w.Read = func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 		reads.Add(1)
 		return r.pool.ReadStored(ctx, s, l, p)
 	}

@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Logged and Awaits implement pool.LoggedExtents.
+// Logged and Awaits implement pool.RaftLogExtentSource.
 func (r *rig) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	v := r.image()
 	defer v.Close()

@@ -155,7 +155,7 @@ func (o *OutdatedCopyPruner) judgePieces(v *meta.FullView, named []meta.MapEntry
 			if err != nil {
 				return nil, err
 			}
-			p.Verdict = judge.Verdict(file.Layout.Goal(), k.Extent.Location.Peers)
+			p.RedundancyVerdict = judge.Verdict(file.Layout.Goal(), k.Extent.Location.Peers)
 		}
 		byID[k.Extent.Span.Extent] = append(byID[k.Extent.Span.Extent], p)
 	}

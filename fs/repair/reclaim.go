@@ -128,7 +128,7 @@ func (r *ReplicaReclaimer) nextReclaimable(
 
 // improvesPlacement reports whether a copy on this peer brings data closer to its goal.
 func (r *ReplicaReclaimer) improvesPlacement(
-	j *placement.SafetyJudge, g placement.RedundancyGoal, holders []cluster.PeerID,
+	j *placement.RedundancyChecker, g placement.RedundancyGoal, holders []cluster.PeerID,
 ) bool {
 	without := j.Verdict(g, holders)
 	with := j.Verdict(g, append(slices.Clip(holders), r.Self))

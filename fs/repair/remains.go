@@ -108,7 +108,7 @@ func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
 // splitAtGaps divides a run that could not be read, at the gaps in the copies of l. A store refuses a whole read for
 // one missing block. Halving the run would take thousands of reads for each extent that is lost completely.
 func (h *Healer) splitAtGaps(
-	ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run,
+	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run,
 ) []blockset.Run {
 	whole := blockset.Set{r}
 	if r.End-r.First == 1 || (l.IsSealed() && r.End-r.First <= blockstore.RunBlocks) {
@@ -133,7 +133,7 @@ func (h *Healer) splitAtGaps(
 
 // fetchRemains is fetchRun for copies that may have gaps.
 func (h *Healer) fetchRemains(
-	ctx context.Context, e extent.Extent, l placement.Location, r blockset.Run, g *fetchedBlocks,
+	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, g *fetchedBlocks,
 ) (blockset.Set, error) {
 	gone, err := fetchRun(ctx, h.Read, e.Span.Extent, l, e.Location, r, g)
 	for _, run := range slices.Clone(gone) {
@@ -204,7 +204,7 @@ func partOf(e extent.Extent, r blockset.Run) extent.Extent {
 func neverStored(e extent.Extent, peers []cluster.PeerID) extent.Extent {
 	rand.Read(e.Span.Extent[6:]) // the bytes before are its time
 	e.Span.First = 0
-	e.Location = placement.Location{Data: 1, Peers: peers, Key: e.Location.Key}
+	e.Location = placement.ExtentLocation{Data: 1, Peers: peers, Key: e.Location.Key}
 	if e.Location.IsSealed() {
 		e.Location.Blocks = e.Span.Count
 	}

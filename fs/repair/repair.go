@@ -32,11 +32,12 @@ import (
 // Pool is the part of the data plane that repair uses.
 type Pool interface {
 	Copy(
-		ctx context.Context, s blockstore.Span, note blockstore.ExtentOwner, from placement.Location, to cluster.PeerID,
+		ctx context.Context, s blockstore.Span, note blockstore.ExtentOwner, from placement.ExtentLocation,
+		to cluster.PeerID,
 	) error
-	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
-	ReadStored(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
-	Verify(ctx context.Context, s blockstore.Span, l placement.Location, at cluster.PeerID) error
+	Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
+	ReadStored(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
+	Verify(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, at cluster.PeerID) error
 	Write(
 		ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout,
 	) ([]pool.WrittenExtent, error)

@@ -60,7 +60,7 @@ func scrubOf(t *testing.T, h *heads, disks, extents int) *scrubbed {
 	for i := range extents {
 		span := blockstore.Span{Extent: blockstore.ID{1, byte(i >> 8), byte(i)}, Count: blockstore.MaxBlocks}
 		pieces = append(pieces, pool.WrittenExtent{Off: int64(i) * fullExtent, Span: span,
-			Location: placement.Location{Data: 1, Peers: r.ids}})
+			Location: placement.ExtentLocation{Data: 1, Peers: r.ids}})
 		if len(pieces) == 256 || i == extents-1 {
 			r.do(r.commit(ino, 0, pieces))
 			pieces = nil

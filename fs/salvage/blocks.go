@@ -105,7 +105,7 @@ func (r *salvageRun) dataKeys(m *scratchState) map[uint32]crypt.Key {
 
 // locationForPool returns the location of e for the pool. The map's own list of peers would leave out replicas and
 // shards that the cluster has given up, and that are still on a disk.
-func locationForPool(e extent.Extent) placement.Location {
+func locationForPool(e extent.Extent) placement.ExtentLocation {
 	l := e.Location
 	if !l.IsStriped() {
 		return l.OnPeer(self)

@@ -89,7 +89,7 @@ func (r *rig) write(file meta.Ino) {
 	r.extents++
 	id := blockstore.ID{byte(r.extents), byte(r.extents >> 8)}
 	e := extent.Extent{Span: blockstore.Span{Extent: id, Count: 4 << 20 / blockstore.Size},
-		Location: placement.Location{Data: 1, Peers: r.log.Peers()}}
+		Location: placement.ExtentLocation{Data: 1, Peers: r.log.Peers()}}
 	r.do(meta.Commit{Ino: file, Extents: []extent.Extent{e}, End: 4 << 20, Synced: true})
 }
 

@@ -165,7 +165,7 @@ func (s *SizeEstimator) lacksRoomForCopies(v *meta.FullView, members cluster.Vie
 		members = s.AsFree(members, v)
 	}
 	_, left := placement.SimulateRepair(members, f.Missing)
-	return slices.ContainsFunc(left, func(m placement.RepairNeed) bool { return m.Pieces <= len(m.To) }), nil
+	return slices.ContainsFunc(left, func(m placement.RepairSpaceDemand) bool { return m.Pieces <= len(m.To) }), nil
 }
 
 // advice adds the ways to make room to the text. It names no path, because hooks send it to other services.

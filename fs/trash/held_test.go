@@ -156,7 +156,7 @@ func TestAHeldTextGivesWayLastToMissingCopies(t *testing.T) {
 			for i := range int64(16) {
 				op.Extents = append(op.Extents, extent.Extent{Off: i * mib,
 					Span:     blockstore.Span{Extent: blockstore.ID{200, byte(i)}, Count: 2048},
-					Location: placement.Location{Data: 1, Peers: r.Peers()[1:]}})
+					Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[1:]}})
 			}
 			r.do(op)
 			r.peer(2).State = cluster.Draining

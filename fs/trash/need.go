@@ -44,11 +44,11 @@ func batchBytes(p *cluster.Peer, streak int) int64 {
 // deletionOutcome is the drive after some deletions.
 type deletionOutcome struct {
 	freed   map[cluster.PeerID]int64
-	missing []placement.RepairNeed
+	missing []placement.RepairSpaceDemand
 }
 
 // repaired returns the members once repair has used the freed room, and the data for which it had none.
-func (o deletionOutcome) repaired(members cluster.View) (cluster.View, []placement.RepairNeed) {
+func (o deletionOutcome) repaired(members cluster.View) (cluster.View, []placement.RepairSpaceDemand) {
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		members.Peers[i].Stored -= o.freed[members.Peers[i].ID]
@@ -151,7 +151,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed 
 func needOfRepair(members cluster.View) roomNeed {
 	return roomNeed{copies: true, goal: func(o deletionOutcome) bool {
 		_, left := o.repaired(members)
-		return !slices.ContainsFunc(left, func(m placement.RepairNeed) bool { return !m.Crowded })
+		return !slices.ContainsFunc(left, func(m placement.RepairSpaceDemand) bool { return !m.Crowded })
 	}}
 }
 

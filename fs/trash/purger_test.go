@@ -141,7 +141,7 @@ func (r *kept) grow(ino meta.Ino, mibs int) {
 		copy(id[:], fmt.Sprint(r.Index()))
 		r.do(meta.Commit{Ino: ino, End: st.Size + mib, Synced: true, Extents: []extent.Extent{{Off: st.Size,
 			Span:     blockstore.Span{Extent: id, Count: 2048},
-			Location: placement.Location{Data: 1, Peers: r.Peers()[:2]}}}})
+			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]}}}})
 	}
 }
 

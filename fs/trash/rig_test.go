@@ -101,7 +101,7 @@ func (r *rig) write(p string, mib int) {
 		r.extents++
 		op.Extents = append(op.Extents, extent.Extent{Off: i << 20,
 			Span:     blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048},
-			Location: placement.Location{Data: 1, Peers: r.Peers()[:2]}})
+			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]}})
 	}
 	r.do(op)
 }

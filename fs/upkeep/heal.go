@@ -75,7 +75,7 @@ func (sm *StoreMaintainer) newHealer() *repair.Healer {
 
 // readFromMembers reads without the holders that were removed. They never answer, so no damage would be certain.
 func (sm *StoreMaintainer) readFromMembers(
-	ctx context.Context, s blockstore.Span, l placement.Location, p []byte,
+	ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte,
 ) error {
 	l.Peers = slices.Clone(l.Peers)
 	for i, id := range l.Peers {

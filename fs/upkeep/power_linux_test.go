@@ -57,7 +57,7 @@ func logWithUnsyncedCommit(t *testing.T, span blockstore.Span) *metatest.Local {
 	must(t, err)
 	made, err := log.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644})
 	must(t, err)
-	e := extent.Extent{Span: span, Location: placement.Location{Data: 1, Peers: log.Peers()}}
+	e := extent.Extent{Span: span, Location: placement.ExtentLocation{Data: 1, Peers: log.Peers()}}
 	_, err = log.Apply(t.Context(), meta.Commit{Ino: made.Inode.Ino, Extents: []extent.Extent{e}, End: span.Bytes()})
 	must(t, err)
 	return log

@@ -50,7 +50,7 @@ func TestElsewhere(t *testing.T) {
 		{[]byte{self, silent, whole}, true}, {[]byte{self, 9}, false},
 	} {
 		e := extent.Extent{Span: blockstore.Span{First: 2, Count: 4}}
-		e.Location = placement.Location{Data: 1}
+		e.Location = placement.ExtentLocation{Data: 1}
 		for _, b := range c.on {
 			e.Location.Peers = append(e.Location.Peers, id(b))
 		}

@@ -83,7 +83,8 @@ func (r *bench) batch(ops []meta.Op) {
 // save overwrites the bench's only file with 4 KiB, after each of some pauses. All its ops form one batch.
 func (r *bench) save(file meta.Ino, times int, pause time.Duration) {
 	const blocks = 8
-	e := extent.Extent{Span: blockstore.Span{Count: blocks}, Location: placement.Location{Data: 1, Peers: r.Peers()}}
+	e := extent.Extent{Span: blockstore.Span{Count: blocks},
+		Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()}}
 	var ops []meta.Op
 	for range times {
 		r.now = r.now.Add(pause)

@@ -21,7 +21,7 @@ type peers struct {
 	sent int64
 }
 
-func (p *peers) Read(_ context.Context, s blockstore.Span, _ placement.Location, b []byte) error {
+func (p *peers) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLocation, b []byte) error {
 	p.mu.Lock()
 	p.sent += int64(len(b))
 	p.mu.Unlock()
@@ -55,7 +55,7 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	for i := range extents {
 		l.m = append(l.m, extent.Extent{Off: int64(i) * labExtent,
 			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: labExtent / blockstore.Size},
-			Location: placement.Location{Peers: []cluster.PeerID{{1}}}})
+			Location: placement.ExtentLocation{Peers: []cluster.PeerID{{1}}}})
 	}
 	l.f.tasks.begin()
 	t.Cleanup(l.f.tasks.end)

@@ -24,7 +24,7 @@ type deadPeer struct {
 	reads int
 }
 
-func (d *deadPeer) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (d *deadPeer) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	d.reads++
 	if len(l.Peers) == 1 && l.Peers[0] == d.Peer {
 		return fault.Unreachable
@@ -70,7 +70,7 @@ type healing struct {
 	rotten int
 }
 
-func (h *healing) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (h *healing) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	h.rotten--
 	if h.rotten >= 0 {
 		return fault.WrapKind("read", fault.Unreachable, fault.Corrupt)

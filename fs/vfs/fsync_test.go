@@ -53,7 +53,7 @@ type downPeers struct {
 }
 
 func (b *downPeers) Sync(
-	ctx context.Context, at []placement.Location, patient bool,
+	ctx context.Context, at []placement.ExtentLocation, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	for _, l := range at {
 		if !slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool { return !slices.Contains(b.down, p) }) {

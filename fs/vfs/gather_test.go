@@ -115,7 +115,7 @@ func TestAnFsyncIsOneRequest(t *testing.T) {
 	put(t, d.FS, h, 0, "a")
 	must(t, d.FS.Fsync(bg, h))
 	syncs := 0
-	d.Blocks.OnSync = func([]placement.Location) { syncs++ }
+	d.Blocks.OnSync = func([]placement.ExtentLocation) { syncs++ }
 	hard := d.Blocks.SyncedWrites()
 	for i := range 5 {
 		put(t, d.FS, h, int64(i)*4096, "b")

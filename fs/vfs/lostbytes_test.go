@@ -88,7 +88,7 @@ func TestFsyncRewritesLostBytes(t *testing.T) {
 	data := strings.Repeat("0123456789abcdef", 8<<10)
 	put(t, d.FS, h, 0, data)
 	put(t, d.FS, h, 256<<10, data) // apart from the first, and so large that they are two puts
-	d.Blocks.OnSync = func([]placement.Location) {
+	d.Blocks.OnSync = func([]placement.ExtentLocation) {
 		d.Blocks.OnSync = nil
 		d.Blocks.Cut()
 	}

@@ -55,7 +55,7 @@ type Options struct {
 	// Distance returns the round trip to a peer, or 0 if it is unknown.
 	Distance func(cluster.PeerID) time.Duration
 	// DiskAway reports whether a peer of a location is without one of its disks.
-	DiskAway func(placement.Location) bool
+	DiskAway func(placement.ExtentLocation) bool
 	// Room lets writes fail on a full drive.
 	Room RoomChecker
 	// Space returns the space of the drive under a layout.

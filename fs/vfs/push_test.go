@@ -257,7 +257,7 @@ func TestTruncationWaitsForAPushedSize(t *testing.T) {
 // hanging is a data plane that does not answer large reads.
 type hanging struct{ *fstest.Blocks }
 
-func (b hanging) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (b hanging) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	if len(p) > 64<<10 {
 		<-ctx.Done()
 		return ctx.Err()

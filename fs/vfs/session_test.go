@@ -179,7 +179,7 @@ func (r *returning) Read(
 
 type oldBlocks struct{ *returning }
 
-func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	if !b.back {
 		return fault.New("read", fault.NotExist, "freed")
 	}

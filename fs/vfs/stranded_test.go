@@ -47,7 +47,7 @@ func TestRescueComparesBytes(t *testing.T) {
 
 // A peer answers that it lacks an extent, also if the disk that has it is only unmounted.
 func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{DiskAway: func(placement.Location) bool { return true }})
+	d := fstest.NewDrive(t, vfs.Options{DiskAway: func(placement.ExtentLocation) bool { return true }})
 	const gone = 999
 	text := essay[:blockstore.Size]
 	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.ExtentOwner{}, placement.Layout{}, true)

@@ -88,7 +88,7 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 // before the extents were stored. The result lists the peers that did not sync, and those that have restarted after
 // that timestamp.
 func (f *FS) syncExtents(
-	ctx context.Context, locations []placement.Location, since uint64,
+	ctx context.Context, locations []placement.ExtentLocation, since uint64,
 ) (o writeback.SyncOutcome, err error) {
 	o.Failed, err = f.blocks.Sync(ctx, locations, false)
 	if err != nil {
@@ -123,7 +123,8 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	var failed []cluster.PeerID
 	if len(peers) > 0 {
 		var syncErr error
-		if failed, syncErr = f.blocks.Sync(ctx, []placement.Location{{Data: 1, Peers: peers}}, true); syncErr != nil {
+		if failed, syncErr = f.blocks.Sync(ctx, []placement.ExtentLocation{{Data: 1, Peers: peers}},
+			true); syncErr != nil {
 			failed = peers
 		}
 	}

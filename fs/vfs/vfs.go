@@ -97,7 +97,7 @@ type BlockPool interface {
 	) ([][]extent.Extent, error)
 	// Read fills p, which is s.Bytes() long, with verified blocks. It returns fault.NotExist or fault.Damaged if there
 	// is no valid replica.
-	Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error
+	Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	// Discard schedules the deletion of an extent that was stored but will never be committed. note is the note that
 	// was passed to Write.
 	Discard(s blockstore.Span, note blockstore.ExtentOwner, peers []cluster.PeerID)
@@ -109,7 +109,7 @@ type Syncer interface {
 	// Sync returns when all peers at these locations have synced their extents. If some peers do not answer, Sync still
 	// succeeds as long as one peer of each location has synced. The result "failed" lists the peers that did not sync.
 	// Only a patient Sync waits for a silent peer whose link may merely be full.
-	Sync(ctx context.Context, at []placement.Location, patient bool) (failed []cluster.PeerID, err error)
+	Sync(ctx context.Context, at []placement.ExtentLocation, patient bool) (failed []cluster.PeerID, err error)
 	// RestartMark returns the current time, as a timestamp that is never 0. Its purpose is to be passed to
 	// RestartedSince later. RestartedSince reports whether a peer has restarted after that timestamp, according to the
 	// peer's latest answer. A restarted peer may have lost extents that it received earlier, even if a later Sync

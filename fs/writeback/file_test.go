@@ -89,7 +89,7 @@ func (l *lab) act(a FlushAction) ActionResult {
 		for _, payload := range a.Payloads {
 			l.ids++
 			span := blockstore.Span{Extent: blockstore.ID{l.ids}, Count: uint32(len(payload.Bytes()) / blockstore.Size)}
-			layout := placement.Location{Data: 1, Peers: []cluster.PeerID{peer}}
+			layout := placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{peer}}
 			p.Payloads = append(p.Payloads, []extent.Extent{{Span: span, Location: layout}})
 			p.Notes = append(p.Notes, blockstore.ExtentOwner{Off: payload.Off()})
 		}

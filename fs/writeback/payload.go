@@ -229,7 +229,7 @@ func unplaceAll(parts []*flushPart) {
 
 // AppendLocations adds the locations of extents to the given list, without duplicates. It leaves out erasure-coded
 // extents and bytes that are stored in the inode, because both are on disk once they are committed.
-func AppendLocations(list []placement.Location, extents ...extent.Extent) []placement.Location {
+func AppendLocations(list []placement.ExtentLocation, extents ...extent.Extent) []placement.ExtentLocation {
 	for _, e := range extents {
 		if !e.Location.IsStriped() && e.Inline == "" {
 			list = appendLocation(list, e.Location)
@@ -238,8 +238,8 @@ func AppendLocations(list []placement.Location, extents ...extent.Extent) []plac
 	return list
 }
 
-func appendLocation(list []placement.Location, l placement.Location) []placement.Location {
-	if slices.ContainsFunc(list, func(o placement.Location) bool { return slices.Equal(o.Peers, l.Peers) }) {
+func appendLocation(list []placement.ExtentLocation, l placement.ExtentLocation) []placement.ExtentLocation {
+	if slices.ContainsFunc(list, func(o placement.ExtentLocation) bool { return slices.Equal(o.Peers, l.Peers) }) {
 		return list
 	}
 	return append(list, l)

@@ -53,7 +53,7 @@ type (
 	// SyncExtents: sync the extents at these locations, which were stored after the timestamp Since. Answer with
 	// SyncResult.
 	SyncExtents struct {
-		At    []placement.Location
+		At    []placement.ExtentLocation
 		Since uint64
 	}
 
@@ -458,7 +458,7 @@ func (f *File) retryOrEnd(ev EventContext, fl *Flush, err error, gone bool) Flus
 }
 
 // locations returns the locations of the flush's extents, without duplicates.
-func (fl *Flush) locations() (list []placement.Location) {
+func (fl *Flush) locations() (list []placement.ExtentLocation) {
 	for _, part := range fl.parts {
 		list = AppendLocations(list, part.extents...)
 	}

@@ -25,7 +25,7 @@ type SyncOutcome struct {
 func (o SyncOutcome) AllSynced() bool { return len(o.Failed)+len(o.Restarted) == 0 }
 
 // covers reports whether a peer of l has certainly synced the extents.
-func (o SyncOutcome) covers(l placement.Location) bool {
+func (o SyncOutcome) covers(l placement.ExtentLocation) bool {
 	return slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool {
 		return !slices.Contains(o.Failed, p) && !slices.Contains(o.Restarted, p)
 	})

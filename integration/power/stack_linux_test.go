@@ -162,7 +162,7 @@ func (s *stack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return meta.DecodeResult(raw)
 }
 
-// Logged and Awaits implement pool.LoggedExtents.
+// Logged and Awaits implement pool.RaftLogExtentSource.
 func (s *stack) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	v := meta.NewView(s.machine.At(0))
 	defer v.Close()
@@ -334,11 +334,11 @@ func (d data) WriteAll(
 	return out, err
 }
 
-func (d data) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (d data) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	return d.Pool.Read(ctx, s, l, p)
 }
 
-func (d data) Sync(ctx context.Context, at []placement.Location, _ bool) ([]cluster.PeerID, error) {
+func (d data) Sync(ctx context.Context, at []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
 	return d.SyncLocations(ctx, at)
 }
 

@@ -70,7 +70,7 @@ type Store struct {
 	writeMu sync.Mutex // a commit, or Encrypt. It is locked before mu
 
 	mu      sync.Mutex
-	gen     *generation // nil once closed
+	gen     *refCountedDB // nil once closed
 	newest  uint64
 	floor   uint64 // highest version given to SetFloor
 	durable uint64
@@ -79,11 +79,11 @@ type Store struct {
 
 var _ kv.Store = (*Store)(nil)
 
-// generation is one badger database, from an opening or Wipe to the next. It is closed once neither the store nor a
+// refCountedDB is one badger database, from an opening or Wipe to the next. It is closed once neither the store nor a
 // reader uses it. The store's mu guards its fields.
-type generation struct {
-	payload  payloadEstimate // guarded by Store.writeMu
-	commitMu sync.Mutex      // held until the result of a commit is in log
+type refCountedDB struct {
+	payload  memtableSizeEstimate // guarded by Store.writeMu
+	commitMu sync.Mutex           // held until the result of a commit is in log
 
 	db      *bdg.DB
 	log     *badgerLogger
@@ -91,8 +91,8 @@ type generation struct {
 	refs    int            // one for the store, one for each reader
 	readers map[uint64]int // open readers by version
 	gaps    *deadRangeSet
-	idle    idlePauser // has its own lock
-	wiped   bool       // remove the directory when closed
+	idle    idleCompactionPauser // has its own lock
+	wiped   bool                 // remove the directory when closed
 
 	encrypted bool
 	copyOf    string // directory of a generation whose transactions can be committed here: this one is its copy
@@ -215,14 +215,14 @@ func (s *Store) pickGeneration() (string, error) {
 
 func (s *Store) generationDir(n int) string { return filepath.Join(s.dir, fmt.Sprintf("%06d", n)) }
 
-func openGeneration(dir string, opts Options, encrypted bool) (gen *generation, err error) {
+func openGeneration(dir string, opts Options, encrypted bool) (gen *refCountedDB, err error) {
 	if gen, err = openWith(dir, opts, encrypted, func(*bdg.Options) {}); err == nil {
 		gen.idle.start(gen, func() error { return opts.checkSpace(0) })
 	}
 	return gen, err
 }
 
-func openWith(dir string, opts Options, encrypted bool, tune func(*bdg.Options)) (gen *generation, err error) {
+func openWith(dir string, opts Options, encrypted bool, tune func(*bdg.Options)) (gen *refCountedDB, err error) {
 	if err := disk.MkdirAll(dir); err != nil {
 		return nil, fault.Wrap("kv open", err)
 	}
@@ -266,7 +266,7 @@ func openWith(dir string, opts Options, encrypted bool, tune func(*bdg.Options))
 	}
 
 	_ = log.compactions.check() // reads the manifest while that is easy; the first compaction tries again
-	return &generation{
+	return &refCountedDB{
 		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, gaps: newDeadRangeSet(db.MaxVersion()),
 		encrypted: encrypted,
 	}, nil
@@ -354,7 +354,7 @@ func (s *Store) Wipe() error {
 }
 
 // openEmpty creates a generation whose name is durable.
-func (s *Store) openEmpty(dir string) (*generation, error) {
+func (s *Store) openEmpty(dir string) (*refCountedDB, error) {
 	encrypted := s.options.wantsKey()
 	gen, err := openGeneration(dir, s.options, encrypted)
 	if err != nil {
@@ -385,7 +385,7 @@ func (s *Store) Close() error {
 
 // releaseLocked gives up one reference of gen. It may do disk work under the lock, because it does so only when a
 // store or a wiped generation ends.
-func (s *Store) releaseLocked(gen *generation) error {
+func (s *Store) releaseLocked(gen *refCountedDB) error {
 	gen.refs--
 	if gen.refs > 0 {
 		return nil
@@ -422,15 +422,15 @@ func (opts *Options) tooFullToClose() bool {
 
 // close returns once all commits are in tables, or once badger has reported that it cannot write them: it would try
 // for ever.
-func (gen *generation) close() error {
-	gen.idle.stop()
+func (d *refCountedDB) close() error {
+	d.idle.stop()
 	closed := make(chan error, 1)
-	go func() { closed <- gen.db.Close() }() // may never end; it is abandoned then, like badger's own goroutines
+	go func() { closed <- d.db.Close() }() // may never end; it is abandoned then, like badger's own goroutines
 	select {
 	case err := <-closed:
 		return err
-	case <-gen.log.flushFailed:
-		return gen.log.flushError()
+	case <-d.log.flushFailed:
+		return d.log.flushError()
 	}
 }
 

@@ -55,15 +55,15 @@ func (s *Store) Flush(ctx context.Context) error {
 
 // fillMemtable writes to the memtable until badger starts a new one. It writes at a version that is committed already,
 // so that no table claims a later version than it holds.
-func (gen *generation) fillMemtable(ctx context.Context, version uint64) error {
-	before, err := gen.activeMemtable()
+func (d *refCountedDB) fillMemtable(ctx context.Context, version uint64) error {
+	before, err := d.activeMemtable()
 	if err != nil {
 		return err
 	}
 
 	value := make([]byte, fillBytes)
 	for {
-		current, err := gen.activeMemtable()
+		current, err := d.activeMemtable()
 		if err != nil || current != before {
 			return err
 		}
@@ -71,9 +71,9 @@ func (gen *generation) fillMemtable(ctx context.Context, version uint64) error {
 			return err
 		}
 
-		txn := gen.db.NewTransactionAt(version, true)
+		txn := d.db.NewTransactionAt(version, true)
 		if err = txn.Set(fillKey, value); err == nil {
-			err = gen.commitAt(txn, version)
+			err = d.commitAt(txn, version)
 		}
 		txn.Discard()
 		if err != nil {
@@ -89,20 +89,20 @@ const (
 	payloadStep = 512 << 10 // between two checks, each of which lists a directory
 )
 
-// payloadEstimate estimates the bytes of keys and values in a memtable.
-type payloadEstimate struct {
+// memtableSizeEstimate estimates the bytes of keys and values in a memtable.
+type memtableSizeEstimate struct {
 	memtable        string
 	checked, recent int // written before and after the last check
 }
 
 // limitPayload makes badger start a new memtable if the present one holds payloadMax. version is committed.
-func (gen *generation) limitPayload(version uint64) error {
-	p := &gen.payload
+func (d *refCountedDB) limitPayload(version uint64) error {
+	p := &d.payload
 	if p.recent < payloadStep {
 		return nil
 	}
 
-	current, err := gen.activeMemtable()
+	current, err := d.activeMemtable()
 	if err != nil {
 		return nil // the limit only saves memory
 	}
@@ -116,12 +116,12 @@ func (gen *generation) limitPayload(version uint64) error {
 	if p.checked < payloadMax {
 		return nil
 	}
-	return gen.fillMemtable(context.Background(), version)
+	return d.fillMemtable(context.Background(), version)
 }
 
 // activeMemtable returns the file name of the memtable that badger writes to.
-func (gen *generation) activeMemtable() (newest string, err error) {
-	names, err := filesOf(gen.dir, ".mem")
+func (d *refCountedDB) activeMemtable() (newest string, err error) {
+	names, err := filesOf(d.dir, ".mem")
 	if len(names) > 0 {
 		newest = names[len(names)-1]
 	}
@@ -129,7 +129,7 @@ func (gen *generation) activeMemtable() (newest string, err error) {
 }
 
 // awaitDurable returns once version is in a synced table of gen.
-func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint64) error {
+func (s *Store) awaitDurable(ctx context.Context, gen *refCountedDB, version uint64) error {
 	tick := time.NewTicker(flushPollInterval)
 	defer tick.Stop()
 	for {
@@ -154,17 +154,17 @@ func (s *Store) awaitDurable(ctx context.Context, gen *generation, version uint6
 }
 
 // commitAt commits txn and waits for the result.
-func (gen *generation) commitAt(txn *bdg.Txn, version uint64) error {
-	return gen.idle.whileAwake(func() error { return gen.commitAwake(txn, version) })
+func (d *refCountedDB) commitAt(txn *bdg.Txn, version uint64) error {
+	return d.idle.whileAwake(func() error { return d.commitAwake(txn, version) })
 }
 
 // commitAwake is commitAt for a database that is not paused. Badger makes a commit wait for room in its memtables, for
 // ever if they cannot be flushed; the result is then the error of the flush. If badger cannot create its next memtable,
 // it is left without one, and a further commit would end the process.
-func (gen *generation) commitAwake(txn *bdg.Txn, version uint64) error {
-	gen.commitMu.Lock()
-	defer gen.commitMu.Unlock()
-	if err := gen.log.flushError(); err != nil {
+func (d *refCountedDB) commitAwake(txn *bdg.Txn, version uint64) error {
+	d.commitMu.Lock()
+	defer d.commitMu.Unlock()
+	if err := d.log.flushError(); err != nil {
 		return err
 	}
 
@@ -177,10 +177,10 @@ func (gen *generation) commitAwake(txn *bdg.Txn, version uint64) error {
 		if err == nil || !strings.Contains(err.Error(), "cannot create new mem table") {
 			return err
 		}
-		gen.log.failFlush(err.Error())
-	case <-gen.log.flushFailed:
+		d.log.failFlush(err.Error())
+	case <-d.log.flushFailed:
 	}
-	return gen.log.flushError()
+	return d.log.flushError()
 }
 
 // Size returns the size of all tables. It leaves out the memtable, and counts dead entries until a compaction drops
@@ -194,8 +194,8 @@ func (s *Store) Size() (bytes int64) {
 	return s.gen.size()
 }
 
-func (gen *generation) size() (bytes int64) {
-	for _, t := range gen.db.Tables() {
+func (d *refCountedDB) size() (bytes int64) {
+	for _, t := range d.db.Tables() {
 		bytes += int64(t.UncompressedSize)
 	}
 	return bytes

@@ -14,10 +14,10 @@ import (
 // between.
 const idleCheckInterval = time.Second
 
-// idlePauser stops badger's compactors while nothing is written, because each of them looks for work 20 times a second.
-// A paused database can be read. See DESIGN.md.
-type idlePauser struct {
-	gen        *generation
+// idleCompactionPauser stops badger's compactors while nothing is written, because each of them looks for work 20 times
+// a second. A paused database can be read. See DESIGN.md.
+type idleCompactionPauser struct {
+	gen        *refCountedDB
 	checkSpace func() error // fails when the disk is too full for a write
 
 	mu      sync.Mutex
@@ -29,90 +29,90 @@ type idlePauser struct {
 }
 
 // start begins to check gen for idleness.
-func (r *idlePauser) start(gen *generation, checkSpace func() error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.gen = gen
-	r.checkSpace = checkSpace
-	r.timer = time.AfterFunc(idleCheckInterval, r.pauseIfIdle)
+func (p *idleCompactionPauser) start(gen *refCountedDB, checkSpace func() error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.gen = gen
+	p.checkSpace = checkSpace
+	p.timer = time.AfterFunc(idleCheckInterval, p.pauseIfIdle)
 }
 
 // whileAwake runs a write, with badger's goroutines running.
-func (r *idlePauser) whileAwake(write func() error) error {
-	r.mu.Lock()
-	r.writers++
-	if r.resumeLocked() {
-		r.timer.Reset(idleCheckInterval)
+func (p *idleCompactionPauser) whileAwake(write func() error) error {
+	p.mu.Lock()
+	p.writers++
+	if p.resumeLocked() {
+		p.timer.Reset(idleCheckInterval)
 	}
-	r.mu.Unlock()
+	p.mu.Unlock()
 	err := write()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.writers--
-	r.written = true
-	r.filled = err == nil
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.writers--
+	p.written = true
+	p.filled = err == nil
 	return err
 }
 
 // stop makes badger's goroutines run for good, because closing the database needs them.
-func (r *idlePauser) stop() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.resumeLocked()
-	if r.timer != nil {
-		r.timer.Stop()
-		r.timer = nil
+func (p *idleCompactionPauser) stop() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.resumeLocked()
+	if p.timer != nil {
+		p.timer.Stop()
+		p.timer = nil
 	}
 }
 
-func (r *idlePauser) resumeLocked() (wasPaused bool) {
-	if wasPaused = r.paused != nil; wasPaused {
-		r.paused.Cancel()
-		r.paused = nil
+func (p *idleCompactionPauser) resumeLocked() (wasPaused bool) {
+	if wasPaused = p.paused != nil; wasPaused {
+		p.paused.Cancel()
+		p.paused = nil
 	}
 	return wasPaused
 }
 
 // pauseIfIdle pauses badger's goroutines if the database is idle. Otherwise it schedules the next check.
-func (r *idlePauser) pauseIfIdle() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.timer == nil || r.paused != nil || r.gen.log.flushError() != nil {
+func (p *idleCompactionPauser) pauseIfIdle() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.timer == nil || p.paused != nil || p.gen.log.flushError() != nil {
 		return
 	}
-	if r.written || r.writers > 0 || r.gen.hasPendingWork() || !r.ensureEntryLocked() {
-		r.written = false
-		r.timer.Reset(idleCheckInterval)
+	if p.written || p.writers > 0 || p.gen.hasPendingWork() || !p.ensureEntryLocked() {
+		p.written = false
+		p.timer.Reset(idleCheckInterval)
 		return
 	}
-	r.paused = r.gen.db.NewStreamWriter()
-	_ = r.paused.PrepareIncremental() // stops the goroutines, and then refuses a memtable with entries
+	p.paused = p.gen.db.NewStreamWriter()
+	_ = p.paused.PrepareIncremental() // stops the goroutines, and then refuses a memtable with entries
 }
 
 // ensureEntryLocked makes sure that the memtable has an entry, unless the whole database is empty. Otherwise
 // PrepareIncremental would go on to compact all tables.
-func (r *idlePauser) ensureEntryLocked() bool {
-	if r.filled {
+func (p *idleCompactionPauser) ensureEntryLocked() bool {
+	if p.filled {
 		return true
 	}
-	version := r.gen.db.MaxVersion()
+	version := p.gen.db.MaxVersion()
 	if version == 0 {
 		return true
 	}
-	disk.Dir(r.gen.dir).AwaitThaw() // see Store.checkSpace
-	txn := r.gen.db.NewTransactionAt(version, true)
+	disk.Dir(p.gen.dir).AwaitThaw() // see Store.checkSpace
+	txn := p.gen.db.NewTransactionAt(version, true)
 	defer txn.Discard()
-	r.filled = r.checkSpace() == nil && txn.Set(fillKey, nil) == nil && r.gen.commitAwake(txn, version) == nil
-	return r.filled
+	p.filled = p.checkSpace() == nil && txn.Set(fillKey, nil) == nil && p.gen.commitAwake(txn, version) == nil
+	return p.filled
 }
 
 // hasPendingWork reports whether badger has a memtable to flush or tables to compact.
-func (gen *generation) hasPendingWork() bool {
-	for _, level := range gen.db.Levels() {
+func (d *refCountedDB) hasPendingWork() bool {
+	for _, level := range d.db.Levels() {
 		if level.Score >= 1 {
 			return true
 		}
 	}
-	memtables, _ := filepath.Glob(filepath.Join(gen.dir, "*.mem"))
+	memtables, _ := filepath.Glob(filepath.Join(d.dir, "*.mem"))
 	return len(memtables) != 1
 }

@@ -160,7 +160,7 @@ func (s *Store) Encrypt() error {
 
 // copyEncrypted copies a generation into the next one, which is encrypted, and returns that one's directory. Versions
 // below floor are left out, as SetFloor allows. A crash leaves the whole copy or none.
-func (s *Store) copyEncrypted(old *generation, floor uint64) (string, error) {
+func (s *Store) copyEncrypted(old *refCountedDB, floor uint64) (string, error) {
 	n, err := strconv.Atoi(filepath.Base(old.dir))
 	if err != nil {
 		return "", fault.Wrap("kv encrypt", err)
@@ -189,7 +189,7 @@ func (s *Store) copyEncrypted(old *generation, floor uint64) (string, error) {
 	return next, nil
 }
 
-func (s *Store) copyTo(dir string, from *generation, floor uint64) error {
+func (s *Store) copyTo(dir string, from *refCountedDB, floor uint64) error {
 	to, err := openWith(dir, s.options, true, func(b *bdg.Options) {
 		b.TableSizeMultiplier = 1 // otherwise the copy would need memory for tables of 64 MiB
 	})

@@ -18,10 +18,10 @@ var versionKey = []byte("m")
 
 func storedKey(key []byte) []byte { return append(append(make([]byte, 0, len(key)+1), keyTag), key...) }
 
-type reader struct {
+type snapshotReader struct {
 	store   *Store
-	gen     *generation // nil once closed
-	txn     *bdg.Txn    // nil until the first read
+	gen     *refCountedDB // nil once closed
+	txn     *bdg.Txn      // nil until the first read
 	version uint64
 }
 
@@ -33,26 +33,26 @@ func (s *Store) At(version uint64) kv.Reader {
 
 // readerLocked returns a reader that keeps its generation and its version alive. On a closed store every call of the
 // reader fails.
-func (s *Store) readerLocked(version uint64) *reader {
+func (s *Store) readerLocked(version uint64) *snapshotReader {
 	if s.gen == nil {
-		return &reader{store: s}
+		return &snapshotReader{store: s}
 	}
 	version = min(version, s.newest)
 	s.gen.refs++
 	s.gen.readers[version]++
-	return &reader{store: s, gen: s.gen, version: version}
+	return &snapshotReader{store: s, gen: s.gen, version: version}
 }
 
 // view returns badger's transaction for the version. Most readers need none, because kv/writebuffer answers their
 // reads.
-func (r *reader) view() *bdg.Txn {
+func (r *snapshotReader) view() *bdg.Txn {
 	if r.txn == nil {
 		r.txn = r.gen.db.NewTransactionAt(r.version, false)
 	}
 	return r.txn
 }
 
-func (r *reader) checkUsable() error {
+func (r *snapshotReader) checkUsable() error {
 	if r.gen == nil {
 		return fault.New("kv read", fault.Closed, "%s", r.store.dir)
 	}
@@ -64,7 +64,7 @@ func (r *reader) checkUsable() error {
 
 // recoverMemtablePanic is deferred by reads. Badger panics in them once it has failed to create a memtable; the read
 // then returns that failure. Any other panic goes on.
-func (r *reader) recoverMemtablePanic(err *error) {
+func (r *snapshotReader) recoverMemtablePanic(err *error) {
 	cause := recover()
 	if cause == nil {
 		return
@@ -78,7 +78,7 @@ func (r *reader) recoverMemtablePanic(err *error) {
 	r.txn = nil // it may count an iterator that was never made, so Discard would panic
 }
 
-func (r *reader) Get(key []byte) (_ []byte, _ bool, err error) {
+func (r *snapshotReader) Get(key []byte) (_ []byte, _ bool, err error) {
 	if err := r.checkUsable(); err != nil {
 		return nil, false, err
 	}
@@ -97,7 +97,7 @@ func (r *reader) Get(key []byte) (_ []byte, _ bool, err error) {
 	return v, true, nil
 }
 
-func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (r *snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if err := r.checkUsable(); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 	return nil
 }
 
-func (r *reader) Close() {
+func (r *snapshotReader) Close() {
 	if r.gen == nil {
 		return
 	}

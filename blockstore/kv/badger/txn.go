@@ -12,7 +12,7 @@ import (
 // txn reads the newest version overlaid with the transaction's own writes. They are kept in a tree, because badger
 // sorts all pending writes anew for every scan.
 type txn struct {
-	*reader
+	*snapshotReader
 	number uint64
 	writes tree.Editor // a nil value is a delete
 }
@@ -20,13 +20,13 @@ type txn struct {
 func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &txn{reader: s.readerLocked(s.newest), number: version}
+	return &txn{snapshotReader: s.readerLocked(s.newest), number: version}
 }
 
 func (t *txn) Get(key []byte) ([]byte, bool, error) {
 	v, buffered := t.writes.Get(key)
 	if !buffered {
-		return t.reader.Get(key)
+		return t.snapshotReader.Get(key)
 	}
 	if v == nil {
 		return nil, false, nil
@@ -35,7 +35,7 @@ func (t *txn) Get(key []byte) ([]byte, bool, error) {
 }
 
 func (t *txn) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	return t.writes.Tree().ScanOver(t.reader, prefix, from, fn)
+	return t.writes.Tree().ScanOver(t.snapshotReader, prefix, from, fn)
 }
 
 func (t *txn) Set(key, value []byte) error {
@@ -100,7 +100,7 @@ func (t *txn) Commit() error {
 }
 
 // brokenLocked returns the error that keeps the store from taking commits, or nil.
-func (s *Store) brokenLocked(gen *generation) error {
+func (s *Store) brokenLocked(gen *refCountedDB) error {
 	if s.broken == nil && gen != nil {
 		return gen.log.flushError()
 	}
@@ -132,7 +132,7 @@ func (opts *Options) checkSpace(more int64) error {
 }
 
 // writeToBadger commits through badger, which puts all entries of a transaction into one memtable or none.
-func (t *txn) writeToBadger(gen *generation, newest uint64) (err error) {
+func (t *txn) writeToBadger(gen *refCountedDB, newest uint64) (err error) {
 	if err := gen.limitPayload(newest); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ import (
 func (s *Store) Verify() error {
 	r := s.At(0) // keeps the generation open
 	defer r.Close()
-	gen := r.(*reader).gen
+	gen := r.(*snapshotReader).gen
 	if gen == nil {
 		return fault.New("kv verify", fault.Closed, "%s", s.dir)
 	}

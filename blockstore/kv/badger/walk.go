@@ -6,11 +6,11 @@ import (
 	bdg "github.com/dgraph-io/badger/v4"
 )
 
-// liveIterator iterates over the live keys with a prefix in one version. It asks badger for every version of every key,
-// newest first. So it can count dead entries, and badger does not search for another live key behind the last one
-// wanted.
-type liveIterator struct {
-	reader     *reader
+// undeletedKeyIterator iterates over the live keys with a prefix in one version. It asks badger for every version of
+// every key, newest first. So it can count dead entries, and badger does not search for another live key behind the
+// last one wanted.
+type undeletedKeyIterator struct {
+	reader     *snapshotReader
 	it         *bdg.Iterator
 	prefix     []byte
 	positioned bool      // the iterator stands at the entry before nextKey
@@ -20,65 +20,65 @@ type liveIterator struct {
 }
 
 // newIterator returns an iterator that starts at from, which must have the prefix.
-func (r *reader) newIterator(prefix, from []byte) (_ *liveIterator, err error) {
+func (r *snapshotReader) newIterator(prefix, from []byte) (_ *undeletedKeyIterator, err error) {
 	defer r.recoverMemtablePanic(&err)
-	return &liveIterator{
+	return &undeletedKeyIterator{
 		reader: r, prefix: prefix, nextKey: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
 		it: r.view().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}, nil
 }
 
-func (l *liveIterator) close() { l.it.Close() }
+func (u *undeletedKeyIterator) close() { u.it.Close() }
 
 // next returns the next live entry, valid until the next call; nil after the last.
-func (l *liveIterator) next() *bdg.Item {
+func (u *undeletedKeyIterator) next() *bdg.Item {
 	dead := 0
-	for l.step(); l.it.Valid(); l.step() {
-		item := l.it.Item()
+	for u.step(); u.it.Valid(); u.step() {
+		item := u.it.Item()
 		key := item.Key()[1:]
-		older := bytes.Compare(key, l.nextKey) < 0 // an older version of the previous key
+		older := bytes.Compare(key, u.nextKey) < 0 // an older version of the previous key
 		live := !older && !item.IsDeletedOrExpired()
 		switch {
 		case live:
-			l.recordDeadRun(dead, key)
+			u.recordDeadRun(dead, key)
 		case dead == 0:
-			l.dead = append(l.dead[:0], l.nextKey...)
+			u.dead = append(u.dead[:0], u.nextKey...)
 		}
 		if !older {
-			l.nextKey = append(append(l.nextKey[:0], key...), 0)
+			u.nextKey = append(append(u.nextKey[:0], key...), 0)
 		}
 		if live {
 			return item
 		}
 		dead++
 	}
-	l.recordDeadRun(dead, prefixEnd(l.prefix))
+	u.recordDeadRun(dead, prefixEnd(u.prefix))
 	return nil
 }
 
 // step moves to the next entry, or past a gap.
-func (l *liveIterator) step() {
-	for l.gap.to != nil && bytes.Compare(l.gap.from, l.nextKey) <= 0 {
+func (u *undeletedKeyIterator) step() {
+	for u.gap.to != nil && bytes.Compare(u.gap.from, u.nextKey) <= 0 {
 		// If nextKey is past the gap already, a compaction has dropped the gap's entries and the last step went beyond
 		// it.
-		skip := bytes.Compare(l.nextKey, l.gap.to) < 0
+		skip := bytes.Compare(u.nextKey, u.gap.to) < 0
 		if skip {
-			l.nextKey = append(l.nextKey[:0], l.gap.to...)
+			u.nextKey = append(u.nextKey[:0], u.gap.to...)
 		}
-		l.gap = l.reader.gen.gaps.next(l.nextKey, l.reader.version)
-		l.positioned = l.positioned && !skip
+		u.gap = u.reader.gen.gaps.next(u.nextKey, u.reader.version)
+		u.positioned = u.positioned && !skip
 	}
-	if l.positioned {
-		l.it.Next()
+	if u.positioned {
+		u.it.Next()
 		return
 	}
-	l.it.Seek(storedKey(l.nextKey))
-	l.positioned = true
+	u.it.Seek(storedKey(u.nextKey))
+	u.positioned = true
 }
 
 // recordDeadRun records the run of dead entries that ends before to, if it is long enough.
-func (l *liveIterator) recordDeadRun(dead int, to []byte) {
-	if g := l.reader.gen.gaps; dead >= g.min && to != nil {
-		g.record(l.dead, to, l.reader.version)
+func (u *undeletedKeyIterator) recordDeadRun(dead int, to []byte) {
+	if g := u.reader.gen.gaps; dead >= g.min && to != nil {
+		g.record(u.dead, to, u.reader.version)
 	}
 }

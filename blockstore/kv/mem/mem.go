@@ -54,7 +54,7 @@ func (s *Store) SetDurable(v uint64) {
 func (s *Store) At(number uint64) kv.Reader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &reader{tree: s.atLocked(number).tree}
+	return &snapshotReader{tree: s.atLocked(number).tree}
 }
 
 // atLocked returns the newest version at or below number, or the empty map before the first commit.
@@ -69,7 +69,7 @@ func (s *Store) atLocked(number uint64) versionedTree {
 func (s *Store) Begin(number uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &txn{reader: reader{tree: s.newestLocked().tree}, store: s, number: number}
+	return &txn{snapshotReader: snapshotReader{tree: s.newestLocked().tree}, store: s, number: number}
 }
 
 func (s *Store) newestLocked() versionedTree {
@@ -113,9 +113,9 @@ func (s *Store) Wipe() error {
 
 func (s *Store) Close() error { return nil }
 
-type reader struct{ tree tree.Tree }
+type snapshotReader struct{ tree tree.Tree }
 
-func (r *reader) Get(key []byte) ([]byte, bool, error) {
+func (r *snapshotReader) Get(key []byte) ([]byte, bool, error) {
 	v, ok := r.tree.Get(key)
 	if !ok {
 		return nil, false, nil
@@ -123,7 +123,7 @@ func (r *reader) Get(key []byte) ([]byte, bool, error) {
 	return append([]byte{}, v...), true, nil
 }
 
-func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (r *snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
@@ -131,10 +131,10 @@ func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) erro
 	return nil
 }
 
-func (r *reader) Close() {}
+func (r *snapshotReader) Close() {}
 
 type txn struct {
-	reader
+	snapshotReader
 	store  *Store
 	number uint64
 	done   bool

@@ -5,11 +5,11 @@ package tree
 // not safe for concurrent use, and must not be copied while it is used.
 type Editor struct {
 	tree Tree
-	id   *editID
+	id   *nodeOwnerToken
 }
 
-// editID marks the nodes that an Editor has made since its last call of Tree.
-type editID struct{ _ byte }
+// nodeOwnerToken marks the nodes that an Editor has made since its last call of Tree.
+type nodeOwnerToken struct{ _ byte }
 
 // Edit returns an Editor that starts with t. It does not change t.
 func (t Tree) Edit() Editor { return Editor{tree: t} }
@@ -19,7 +19,7 @@ func (e *Editor) Get(key []byte) ([]byte, bool) { return e.tree.Get(key) }
 
 // Set maps key to value. The caller must not change them afterwards.
 func (e *Editor) Set(key, value []byte) {
-	root, grew := insert(e.tree.root, insertion{key, value, priority(key), e.currentID()})
+	root, grew := insert(e.tree.root, keyValueToInsert{key, value, priority(key), e.currentID()})
 	e.tree.root = root
 	if grew {
 		e.tree.size++
@@ -35,9 +35,9 @@ func ClonePair(key, value []byte) (k, v []byte) {
 // Delete removes key, if it is there.
 func (e *Editor) Delete(key []byte) { e.tree = e.tree.without(key, e.currentID()) }
 
-func (e *Editor) currentID() *editID {
+func (e *Editor) currentID() *nodeOwnerToken {
 	if e.id == nil {
-		e.id = &editID{}
+		e.id = &nodeOwnerToken{}
 	}
 	return e.id
 }

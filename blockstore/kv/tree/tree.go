@@ -26,7 +26,7 @@ type node struct {
 	left, right *node
 	priority    uint64
 	key, value  []byte
-	owner       *editID // marks the Editor that may change the node in place; nil: none
+	owner       *nodeOwnerToken // marks the Editor that may change the node in place; nil: none
 }
 
 var seed = maphash.MakeSeed()
@@ -51,7 +51,7 @@ func (t Tree) Get(key []byte) ([]byte, bool) {
 
 // Set returns the tree with key mapped to value.
 func (t Tree) Set(key, value []byte) Tree {
-	root, grew := insert(t.root, insertion{key: key, value: value, priority: priority(key)})
+	root, grew := insert(t.root, keyValueToInsert{key: key, value: value, priority: priority(key)})
 	if grew {
 		return Tree{root, t.size + 1}
 	}
@@ -60,16 +60,16 @@ func (t Tree) Set(key, value []byte) Tree {
 
 func priority(key []byte) uint64 { return maphash.Bytes(seed, key) }
 
-// insertion is a key with its new value, and the editID for new nodes.
-type insertion struct {
+// keyValueToInsert is a key with its new value, and the nodeOwnerToken for new nodes.
+type keyValueToInsert struct {
 	key, value []byte
 	priority   uint64
-	owner      *editID
+	owner      *nodeOwnerToken
 }
 
-// insert returns a copy of n's path with ins's key set, and whether the key is new. It changes nodes with ins's editID
-// in place.
-func insert(n *node, ins insertion) (*node, bool) {
+// insert returns a copy of n's path with ins's key set, and whether the key is new. It changes nodes with ins's
+// nodeOwnerToken in place.
+func insert(n *node, ins keyValueToInsert) (*node, bool) {
 	if n == nil {
 		return &node{priority: ins.priority, key: ins.key, value: ins.value, owner: ins.owner}, true
 	}
@@ -103,7 +103,7 @@ func insert(n *node, ins insertion) (*node, bool) {
 }
 
 // writable returns n if m has made it, and otherwise a copy that m has made. owner may be nil.
-func (n *node) writable(owner *editID) *node {
+func (n *node) writable(owner *nodeOwnerToken) *node {
 	if owner != nil && n.owner == owner {
 		return n
 	}
@@ -114,14 +114,14 @@ func (n *node) writable(owner *editID) *node {
 func (t Tree) Delete(key []byte) Tree { return t.without(key, nil) }
 
 // without is Delete, but changes the nodes of m in place.
-func (t Tree) without(key []byte, owner *editID) Tree {
+func (t Tree) without(key []byte, owner *nodeOwnerToken) Tree {
 	if _, ok := t.Get(key); !ok {
 		return t
 	}
 	return Tree{remove(t.root, key, owner), t.size - 1}
 }
 
-func remove(n *node, key []byte, owner *editID) *node {
+func remove(n *node, key []byte, owner *nodeOwnerToken) *node {
 	c := bytes.Compare(key, n.key)
 	if c == 0 {
 		return merge(n.left, n.right, owner)
@@ -136,7 +136,7 @@ func remove(n *node, key []byte, owner *editID) *node {
 }
 
 // merge joins two trees, all keys of a below all keys of b.
-func merge(a, b *node, owner *editID) *node {
+func merge(a, b *node, owner *nodeOwnerToken) *node {
 	switch {
 	case a == nil:
 		return b

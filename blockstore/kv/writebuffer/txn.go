@@ -7,8 +7,8 @@ import (
 	"dfs/blockstore/kv/tree"
 )
 
-// reader reads the store below, overlaid with the buffered transactions.
-type reader struct {
+// bufferOverlayReader reads the store below, overlaid with the buffered transactions.
+type bufferOverlayReader struct {
 	kv.Reader
 	base     uint64 // version of Reader, or an earlier one if a write below is in progress
 	cache    *readCache
@@ -16,13 +16,13 @@ type reader struct {
 }
 
 // Get implements kv.Reader.
-func (r *reader) Get(key []byte) ([]byte, bool, error) {
+func (r *bufferOverlayReader) Get(key []byte) ([]byte, bool, error) {
 	v, buffered := r.buffered.Get(key)
 	return r.resolve(key, v, buffered)
 }
 
 // resolve returns the buffered value of key, or else the one below.
-func (r *reader) resolve(key, v []byte, buffered bool) ([]byte, bool, error) {
+func (r *bufferOverlayReader) resolve(key, v []byte, buffered bool) ([]byte, bool, error) {
 	switch {
 	case !buffered:
 		return r.getBelow(key)
@@ -32,7 +32,7 @@ func (r *reader) resolve(key, v []byte, buffered bool) ([]byte, bool, error) {
 	return append([]byte{}, v...), true, nil
 }
 
-func (r *reader) getBelow(key []byte) ([]byte, bool, error) {
+func (r *bufferOverlayReader) getBelow(key []byte) ([]byte, bool, error) {
 	if r.cache == nil { // closed
 		return r.Reader.Get(key)
 	}
@@ -47,19 +47,19 @@ func (r *reader) getBelow(key []byte) ([]byte, bool, error) {
 }
 
 // Close implements kv.Reader.
-func (r *reader) Close() {
+func (r *bufferOverlayReader) Close() {
 	r.cache = nil
 	r.Reader.Close()
 }
 
 // Scan implements kv.Reader.
-func (r *reader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (r *bufferOverlayReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	return r.buffered.ScanOver(r.Reader, prefix, from, fn)
 }
 
 // txn reads the newest state, overlaid with its own writes.
 type txn struct {
-	reader
+	bufferOverlayReader
 	edit        tree.Editor // starts as buffered, and takes the transaction's writes
 	store       *Store
 	baseVersion uint64 // newest version when it began
@@ -119,6 +119,6 @@ func (t *txn) Commit() error {
 func (t *txn) Close() {
 	if !t.done {
 		t.done = true
-		t.reader.Close()
+		t.bufferOverlayReader.Close()
 	}
 }

@@ -39,8 +39,8 @@ type Store struct {
 	opts  Options
 	below kv.Store
 
-	writeMu clock.Mutex // held while transactions are written below; lock it before mu
-	log     SourceLog   // guarded by writeMu
+	writeMu clock.Mutex         // held while transactions are written below; lock it before mu
+	log     WriteAheadLogSyncer // guarded by writeMu
 
 	mu       sync.Mutex
 	newest   uint64
@@ -81,7 +81,7 @@ func New(below kv.Store, opts Options) *Store {
 	setDefault(&opts.MaxVersions, 1024)
 	setDefault(&opts.MaxBytes, 2<<20)
 	setDefault(&opts.LargeBytes, 128<<10)
-	return &Store{opts: opts, below: below, log: syncedLog{}, newest: below.Newest(),
+	return &Store{opts: opts, below: below, log: noopLogSyncer{}, newest: below.Newest(),
 		cache: newReadCache(below.Newest())}
 }
 
@@ -92,8 +92,8 @@ func (s *Store) At(version uint64) kv.Reader {
 	return s.readerLocked(version)
 }
 
-func (s *Store) readerLocked(version uint64) *reader {
-	r := &reader{base: min(version, s.below.Newest()), cache: s.cache}
+func (s *Store) readerLocked(version uint64) *bufferOverlayReader {
+	r := &bufferOverlayReader{base: min(version, s.below.Newest()), cache: s.cache}
 	r.Reader = s.below.At(version) // under mu, so that no flush comes between reading below and buffered
 	for i := len(s.buffered) - 1; i >= 0; i-- {
 		if s.buffered[i].version <= version {
@@ -109,7 +109,8 @@ func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readerLocked(s.newest)
-	return &txn{reader: *r, edit: r.buffered.Edit(), store: s, baseVersion: s.newest, drops: s.drops, version: version}
+	return &txn{bufferOverlayReader: *r, edit: r.buffered.Edit(), store: s, baseVersion: s.newest, drops: s.drops,
+		version: version}
 }
 
 // Newest implements kv.Store.

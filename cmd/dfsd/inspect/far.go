@@ -91,7 +91,7 @@ func farTrouble(peers []admin.PeerStatus) string {
 }
 
 // staysNear reports whether there are far peers, and data with the layout layout will not be on them in the end.
-func (in *Inspector) staysNear(judge *placement.SafetyJudge, layout placement.Layout) bool {
+func (in *Inspector) staysNear(judge *placement.RedundancyChecker, layout placement.Layout) bool {
 	becomesStripes := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= judge.MemberCount()
 	stripesStay := in.Machine.Level() < level.Programs
 	return len(judge.FarMembers()) > 0 && ((becomesStripes && stripesStay) || len(judge.FarFor(layout.Goal())) == 0)

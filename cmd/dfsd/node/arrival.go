@@ -34,7 +34,7 @@ type announcer struct {
 	levels     *roster.LevelTracker
 	location   *roster.OwnAddresses
 	membership *member.Membership
-	blocks     segment.Identity
+	blocks     segment.StoreIdentity
 	mounted    *drive.Mount
 }
 

@@ -23,7 +23,7 @@ func (l *live) writePlain(name string, p []byte) {
 	must(l.t, l.upkeep.Blocks.Put(l.t.Context(), b))
 	r, err := l.store.Apply(l.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
 	must(l.t, err)
-	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.Location{Data: 1,
+	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.ExtentLocation{Data: 1,
 		Peers: []cluster.PeerID{l.id.ID()}}}
 	op := meta.Commit{Ino: r.Inode.Ino, End: int64(len(p)), Extents: []extent.Extent{e}}
 	_, err = l.store.Apply(l.t.Context(), op)

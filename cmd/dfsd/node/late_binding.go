@@ -24,8 +24,8 @@ import (
 type lateBinding struct{ node *Node }
 
 var (
-	_ member.CopyVerifier = lateBinding{}
-	_ pool.LoggedExtents  = lateBinding{}
+	_ member.CopyVerifier      = lateBinding{}
+	_ pool.RaftLogExtentSource = lateBinding{}
 )
 
 // followLog adds the log's callbacks to opts. Nearly every part proposes to the log, and some also follow it.

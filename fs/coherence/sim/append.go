@@ -77,7 +77,7 @@ func (m *realMachine) appendOp(c *change, now meta.Time) meta.Op {
 	off := int64(c.at) * blockstore.Size
 	n := len(c.records)
 	e := extent.Extent{Off: off, Span: blockstore.Span{Extent: id, Count: uint32(n)}}
-	e.Location = placement.Location{Data: 1, Peers: []cluster.PeerID{m.peer}}
+	e.Location = placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{m.peer}}
 	return meta.Commit{
 		Ino: c.ino, Extents: []extent.Extent{e}, Append: true, AppendAt: off, End: e.End(), Mtime: now, Time: now,
 	}

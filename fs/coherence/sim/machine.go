@@ -114,7 +114,7 @@ func (m *realMachine) toOp(c *change) meta.Op {
 			binary.BigEndian.PutUint64(id[:], m.index+1)
 			id[15] = byte(b)
 			e := extent.Extent{Off: int64(b) * blockstore.Size, Span: blockstore.Span{Extent: id, Count: 1}}
-			e.Location = placement.Location{Data: 1, Peers: []cluster.PeerID{m.peer}}
+			e.Location = placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{m.peer}}
 			op.Extents = append(op.Extents, e)
 			op.End = e.Off + blockstore.Size
 		}

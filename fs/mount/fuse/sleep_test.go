@@ -30,7 +30,7 @@ type awayBlocks struct {
 	back chan struct{}
 }
 
-func (b awayBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Location, p []byte) error {
+func (b awayBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	if !clock.Await(ctx, b.back) {
 		return fault.WrapKind("read", fault.KindOfContext(ctx), ctx.Err())
 	}

@@ -40,7 +40,7 @@ func (es *extentStore) seal(data []byte) (*blockstore.Extent, extent.Extent) {
 	x := &blockstore.Extent{ID: es.newID(), Data: make([]byte, blockstore.SealedBytes(n)), Key: 1}
 	copy(x.Data, data)
 	x.Sums = blockstore.SumsOf(x.Data, n, true)
-	at := placement.Location{Data: 1, Peers: onlyPeer, Key: x.Key, Blocks: n}
+	at := placement.ExtentLocation{Data: 1, Peers: onlyPeer, Key: x.Key, Blocks: n}
 	return x, extent.Extent{Span: blockstore.Span{Extent: x.ID, Count: n}, Location: at}
 }
 
@@ -53,7 +53,7 @@ func (es *extentStore) put(data []byte, session uint64, hard bool) []extent.Exte
 	id := es.newID()
 	es.extents[id] = &storedExtent{data: slices.Clone(data), session: session, synced: hard}
 	span := blockstore.Span{Extent: id, Count: uint32(len(data) / blockstore.Size)}
-	return []extent.Extent{{Span: span, Location: placement.Location{Data: 1, Peers: onlyPeer}}}
+	return []extent.Extent{{Span: span, Location: placement.ExtentLocation{Data: 1, Peers: onlyPeer}}}
 }
 
 // bytesOf returns the bytes of e, or nil if the extent is lost.
