@@ -1,7 +1,7 @@
 // Package absence decides when the copies of an absent member are made elsewhere.
 //
-// The leader records in the log when a member went away (state.SetAbsence), so that the next leader can continue the
-// count. A member that is stopped or suspended records that itself. After the grace time, the leader declares the
+// The leader records in the log when a member went away (state.SetMemberDowntime), so that the next leader can continue
+// the count. A member that is stopped or suspended records that itself. After the grace time, the leader declares the
 // member dead. Then its replicas no longer count, and repair makes others. When the member is back, the leader clears
 // the absence and the state Dead, and the replicas count again.
 package absence
@@ -31,7 +31,7 @@ type GraceTimes struct {
 var Default = GraceTimes{Vanished: 10 * time.Minute, Planned: 24 * time.Hour}
 
 // Due returns the time at which the copies of an absent member are made elsewhere.
-func (g GraceTimes) Due(a state.Absence) time.Time {
+func (g GraceTimes) Due(a state.MemberDowntime) time.Time {
 	grace := g.Vanished
 	if a.Planned {
 		grace = g.Planned
@@ -44,20 +44,20 @@ func (g GraceTimes) Due(a state.Absence) time.Time {
 }
 
 // AbsenceFact returns the fact that a member went away at a time. The zero time means that it is back.
-func AbsenceFact(id cluster.PeerID, since time.Time, planned bool) state.Fact {
-	a := state.Absence{Peer: id, Planned: planned}
+func AbsenceFact(id cluster.PeerID, since time.Time, planned bool) state.ClusterFactOp {
+	a := state.MemberDowntime{Peer: id, Planned: planned}
 	if !since.IsZero() {
 		a.Since = since.UnixNano()
 	}
-	return state.SetAbsence{Mask: state.SetAway, Absence: a}
+	return state.SetMemberDowntime{Mask: state.SetAway, MemberDowntime: a}
 }
 
-// WatchedPeer is another member as the leader sees it.
-type WatchedPeer struct {
+// PeerReachability is another member as the leader sees it.
+type PeerReachability struct {
 	ID    cluster.PeerID
-	State cluster.State // its member record
-	There bool          // the leader can hear it
-	Known state.Absence // absence in the log; zero: none
+	State cluster.State        // its member record
+	There bool                 // the leader can hear it
+	Known state.MemberDowntime // absence in the log; zero: none
 }
 
 // Tracker is a leader's memory of silent members. The zero value is ready to use.
@@ -69,7 +69,7 @@ type Tracker struct {
 func (t *Tracker) Reset() { t.silentSince = nil }
 
 // Check returns the facts that must be logged now. members has all members except the leader itself.
-func (t *Tracker) Check(now time.Time, members []WatchedPeer, grace GraceTimes) (facts []state.Fact) {
+func (t *Tracker) Check(now time.Time, members []PeerReachability, grace GraceTimes) (facts []state.ClusterFactOp) {
 	silent := map[cluster.PeerID]time.Time{}
 	for _, p := range members {
 		if p.There {

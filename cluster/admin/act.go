@@ -8,8 +8,8 @@ import (
 	"dfs/net/fault"
 )
 
-// adminAction is a request that changes the cluster.
-type adminAction struct {
+// auditedClusterChange is a request that changes the cluster.
+type auditedClusterChange struct {
 	command  string // as dfsctl names it, for the audit
 	target   string // a member, a path, the id of a token
 	ownerMay bool   // everyone may do it who owns the machine, or the directory
@@ -39,13 +39,13 @@ func Printable(s string) string {
 
 // checkRole returns an error if this machine's role does not permit an act. The log decides the same. But here the
 // reason is known, and who may do it.
-func (c *controlServer) checkRole(ctx context.Context, action adminAction, req requestBody) error {
+func (c *controlServer) checkRole(ctx context.Context, action auditedClusterChange, req controlCommandArgs) error {
 	role, admins := c.node.Rank()
 	if role == "admin" {
 		return nil
 	}
 
-	user, known := ctx.Value(userKey{}).(int)
+	user, known := ctx.Value(callerUIDContextKey{}).(int)
 	switch {
 	case action.ownerMay && req.Path == "":
 		return nil

@@ -27,13 +27,13 @@ type ActivityStep struct {
 
 const lastDay = "day" // the text of a question for the last day
 
-var activityVerb = registerVerb(verbSpec[Activity]{
+var activityVerb = registerVerb(controlCommandSpec[Activity]{
 	name: "activity", access: everybody,
-	answer: func(r verbRequest) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
+	answer: func(r controlCommandCall) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
 })
 
 func (c *Client) Activity(ctx context.Context, day bool) (Activity, error) {
-	var req requestBody
+	var req controlCommandArgs
 	if day {
 		req.Text = lastDay
 	}

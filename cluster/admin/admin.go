@@ -3,8 +3,8 @@
 //
 // The control socket is DATA/control.sock with mode 0600: a program that can open it may do everything. It speaks
 // HTTP with JSON bodies, with one POST per question. It refuses unknown fields and bodies over 64 KiB. Client is the
-// other end and has the methods of Node. A program therefore need not know whether it speaks to a peer directly or
-// through a socket.
+// other end and has the methods of ManagedPeer. A program therefore need not know whether it speaks to a peer directly
+// or through a socket.
 //
 // Each verb has one description, beside its documents and its method of Client. The route, the rights and the audit
 // record follow from it; verb.go explains its fields.

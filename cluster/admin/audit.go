@@ -46,7 +46,7 @@ func ResultOf(err error) string {
 }
 
 // recordAction remembers an act that was asked for on the control socket.
-func (c *controlServer) recordAction(r *http.Request, action adminAction, err error) {
+func (c *controlServer) recordAction(r *http.Request, action auditedClusterChange, err error) {
 	c.node.Record(Act{Who: requester(r), What: action.command, On: action.target, Result: ResultOf(err)})
 }
 
@@ -55,7 +55,7 @@ const throughHeader = "Dfs-Through"
 
 func requester(r *http.Request) string {
 	who := localrpc.Account(r.Context())
-	if id, ok := r.Context().Value(userKey{}).(int); ok && id >= 0 {
+	if id, ok := r.Context().Value(callerUIDContextKey{}).(int); ok && id >= 0 {
 		who = UserName(id)
 	}
 	if by := r.Header.Get(throughHeader); by != "" {
@@ -73,9 +73,9 @@ func UserName(uid int) string {
 	return id
 }
 
-var recordVerb = registerVerb(verbSpec[noReply]{
+var recordVerb = registerVerb(controlCommandSpec[noReply]{
 	name: "record",
-	answer: func(r verbRequest) (noReply, error) {
+	answer: func(r controlCommandCall) (noReply, error) {
 		act := r.Act
 		if act == nil {
 			return nil, fault.New("record", fault.Invalid, "which act?")
@@ -88,7 +88,7 @@ var recordVerb = registerVerb(verbSpec[noReply]{
 
 // Record makes the peer remember an act that another program of dfs has carried out for a user, or refused.
 func (c *Client) Record(ctx context.Context, a Act) error {
-	return recordVerb.send(ctx, c, requestBody{Act: &a}, nil)
+	return recordVerb.send(ctx, c, controlCommandArgs{Act: &a}, nil)
 }
 
 // Through returns a client whose acts are remembered with the name of another program.
@@ -99,18 +99,18 @@ func (c *Client) Through(program string) *Client {
 	return &Client{c.dataDir, c.rpc.WithHeader(throughHeader, program)}
 }
 
-var auditVerb = registerVerb(verbSpec[Audit]{name: "audit", answer: withoutArgs(Node.Audit)})
+var auditVerb = registerVerb(controlCommandSpec[Audit]{name: "audit", answer: withoutArgs(ManagedPeer.Audit)})
 
 func (c *Client) Audit(ctx context.Context) (Audit, error) {
-	return auditVerb.call(ctx, c, requestBody{})
+	return auditVerb.call(ctx, c, controlCommandArgs{})
 }
 
-var enteredVerb = registerVerb(verbSpec[noReply]{
+var enteredVerb = registerVerb(controlCommandSpec[noReply]{
 	name: "entered", whenRemoved: always,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "dashboard login", target: q.Text, ownerMay: true}, true
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "dashboard login", target: q.Text, ownerMay: true}, true
 	},
-	answer: func(r verbRequest) (noReply, error) {
+	answer: func(r controlCommandCall) (noReply, error) {
 		if !r.Yes {
 			return nil, fault.New("dashboard", fault.Permission, "wrong link or password")
 		}
@@ -121,5 +121,5 @@ var enteredVerb = registerVerb(verbSpec[noReply]{
 // Entered reports that a browser at an address was let into the dashboard, or not. Older daemons return
 // fault.Unsupported.
 func (c *Client) Entered(ctx context.Context, from string, ok bool) error {
-	return enteredVerb.send(ctx, c, requestBody{Text: from, Yes: ok}, nil)
+	return enteredVerb.send(ctx, c, controlCommandArgs{Text: from, Yes: ok}, nil)
 }

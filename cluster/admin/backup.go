@@ -124,20 +124,20 @@ type backupRequest struct {
 }
 
 // action returns the administrative act in a question about backups, if there is one.
-func (r *backupRequest) action() (adminAction, bool) {
+func (r *backupRequest) action() (auditedClusterChange, bool) {
 	switch {
 	case r == nil:
-		return adminAction{}, false
+		return auditedClusterChange{}, false
 	case r.Set != nil && r.Set.Every > 0:
 		what := "backup run --every " + r.Set.Every.String()
 		if keep := r.Set.Rules.Keep; keep > 0 {
 			what += fmt.Sprint(" --keep ", keep)
 		}
-		return adminAction{command: what, target: string(r.Set.Path)}, true
+		return auditedClusterChange{command: what, target: string(r.Set.Path)}, true
 	case r.Set != nil:
-		return adminAction{command: "backup run", target: string(r.Set.Path)}, true
+		return auditedClusterChange{command: "backup run", target: string(r.Set.Path)}, true
 	}
-	return adminAction{command: "backup remove", target: r.Remove}, r.Remove != ""
+	return auditedClusterChange{command: "backup remove", target: r.Remove}, r.Remove != ""
 }
 
 func backupMetrics(backups []BackupStatus) (metrics []Metric) {
@@ -161,12 +161,12 @@ func backupMetrics(backups []BackupStatus) (metrics []Metric) {
 }
 
 // The type of the answer depends on the question.
-var backupVerb = registerVerb(verbSpec[any]{
+var backupVerb = registerVerb(controlCommandSpec[any]{
 	name: "backup", passive: always,
-	action: func(q requestBody) (adminAction, bool) { return q.Backup.action() },
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
-	whenRemoved: func(q requestBody) bool { return q.Backup.Set == nil },
-	answer: func(r verbRequest) (any, error) {
+	whenRemoved: func(q controlCommandArgs) bool { return q.Backup.Set == nil },
+	answer: func(r controlCommandCall) (any, error) {
 		switch req := r.Backup; {
 		case req == nil:
 			backups, err := r.node.Backups(r.ctx)
@@ -188,26 +188,26 @@ var backupVerb = registerVerb(verbSpec[any]{
 })
 
 func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
-	return b, adviseUpdate(backupVerb.send(ctx, c, requestBody{}, &b))
+	return b, adviseUpdate(backupVerb.send(ctx, c, controlCommandArgs{}, &b))
 }
 
 // SnapshotStatus returns Status.Snapshots. Unlike Status it disturbs no peer's standby, so the result may be old.
 func (c *Client) SnapshotStatus(ctx context.Context) (s SnapshotStatus, err error) {
-	return s, backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Snapshots: true}}, &s)
+	return s, backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Snapshots: true}}, &s)
 }
 
 func (c *Client) SetBackup(ctx context.Context, plan BackupPlan) (b Backup, err error) {
-	return b, backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Set: &plan}}, &b)
+	return b, backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Set: &plan}}, &b)
 }
 
 func (c *Client) BackupAccess(ctx context.Context, id string) (a BackupAccess, err error) {
-	return a, backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Access: id}}, &a)
+	return a, backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Access: id}}, &a)
 }
 
 func (c *Client) ReportBackup(ctx context.Context, r BackupReport) error {
-	return backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Report: &r}}, nil)
+	return backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Report: &r}}, nil)
 }
 
 func (c *Client) RemoveBackup(ctx context.Context, id string) error {
-	return backupVerb.send(ctx, c, requestBody{Backup: &backupRequest{Remove: id}}, nil)
+	return backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Remove: id}}, nil)
 }

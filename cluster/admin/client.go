@@ -7,7 +7,7 @@ import (
 	"dfs/net/localrpc"
 )
 
-// Client sends questions to a daemon through its control socket. Its methods are those of Node. It is safe for
+// Client sends questions to a daemon through its control socket. Its methods are those of ManagedPeer. It is safe for
 // concurrent use. Its methods belong to the released Go API, because sched/control names the type.
 type Client struct {
 	dataDir string

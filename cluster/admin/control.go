@@ -15,8 +15,8 @@ const (
 	replyBytesMax   = 64 << 20 // bytes in an answer, for example `where` of a huge file
 )
 
-// requestBody is the body of every POST on the control socket. Each verb uses some of the fields.
-type requestBody struct {
+// controlCommandArgs is the body of every POST on the control socket. Each verb uses some of the fields.
+type controlCommandArgs struct {
 	Path    Path           `json:"path,omitempty"`
 	Paths   []Path         `json:"paths,omitempty"` // for writers
 	Text    string         `json:"text,omitempty"`  // a layout, a token id, or a condition to wait for
@@ -48,23 +48,23 @@ type requestBody struct {
 	DropState DropStateAsk `json:"drop_state,omitzero"`
 }
 
-func (b requestBody) path() string { return string(b.Path) }
+func (a controlCommandArgs) path() string { return string(a.Path) }
 
 // controlServer serves the control socket for node. The function status extends the node's status, and stop ends the
 // daemon.
 type controlServer struct {
-	node   Node
+	node   ManagedPeer
 	status func(context.Context) (Status, error)
 	stop   func()
 }
 
 // privateHandler serves the socket in the data directory.
 func (c *controlServer) privateHandler() http.Handler {
-	return c.newMux(func(verbRoute) bool { return true })
+	return c.newMux(func(controlCommandRoute) bool { return true })
 }
 
 // newMux serves the offered verbs and the profiles.
-func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
+func (c *controlServer) newMux(offered func(controlCommandRoute) bool) http.Handler {
 	mux := http.NewServeMux()
 	for path, route := range routes {
 		if offered(route) {
@@ -81,7 +81,7 @@ func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
 	return mux
 }
 
-func readRequestBody(w http.ResponseWriter, r *http.Request) (req requestBody, err error) {
+func readRequestBody(w http.ResponseWriter, r *http.Request) (req controlCommandArgs, err error) {
 	more, err := localrpc.ReadRequest(w, r, "control", requestBytesMax, &req)
 	if more {
 		err = fault.New("control", fault.Invalid, "one question a request")

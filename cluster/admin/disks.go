@@ -81,18 +81,20 @@ func (d Disk) Advice() string {
 	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
 }
 
-var disksVerb = registerVerb(verbSpec[Disks]{
+var disksVerb = registerVerb(controlCommandSpec[Disks]{
 	name: "disks", access: everybody,
-	answer: func(r verbRequest) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
+	answer: func(r controlCommandCall) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
 })
 
 func (c *Client) Disks(ctx context.Context, here bool) (Disks, error) {
-	return disksVerb.call(ctx, c, requestBody{Quick: here})
+	return disksVerb.call(ctx, c, controlCommandArgs{Quick: here})
 }
 
 // withDiskRequest returns an answer that checks the DiskAsk, and passes it to a method.
-func withDiskRequest(method func(Node, context.Context, DiskAsk) (Disk, error)) func(verbRequest) (Disk, error) {
-	return func(r verbRequest) (doc Disk, err error) {
+func withDiskRequest(
+	method func(ManagedPeer, context.Context, DiskAsk) (Disk, error),
+) func(controlCommandCall) (Disk, error) {
+	return func(r controlCommandCall) (doc Disk, err error) {
 		if r.Disk.Path == "" || r.Disk.Bytes < 0 {
 			return doc, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
 		}
@@ -100,36 +102,37 @@ func withDiskRequest(method func(Node, context.Context, DiskAsk) (Disk, error)) 
 	}
 }
 
-var addDiskVerb = registerVerb(verbSpec[Disk]{
+var addDiskVerb = registerVerb(controlCommandSpec[Disk]{
 	name: "disk-add", whenRemoved: always,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "disk add", target: q.Disk.Path, ownerMay: true}, true
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "disk add", target: q.Disk.Path, ownerMay: true}, true
 	},
-	answer: withDiskRequest(Node.AddDisk),
+	answer: withDiskRequest(ManagedPeer.AddDisk),
 })
 
 func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return addDiskVerb.call(ctx, c, requestBody{Disk: ask})
+	return addDiskVerb.call(ctx, c, controlCommandArgs{Disk: ask})
 }
 
-var removeDiskVerb = registerVerb(verbSpec[Disk]{
+var removeDiskVerb = registerVerb(controlCommandSpec[Disk]{
 	name: "disk-remove", whenRemoved: always,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"), target: q.Disk.Path,
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"),
+			target:   q.Disk.Path,
 			ownerMay: true}, true
 	},
-	answer: withDiskRequest(Node.RemoveDisk),
+	answer: withDiskRequest(ManagedPeer.RemoveDisk),
 })
 
 func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return removeDiskVerb.call(ctx, c, requestBody{Disk: ask})
+	return removeDiskVerb.call(ctx, c, controlCommandArgs{Disk: ask})
 }
 
-var capacityVerb = registerVerb(verbSpec[noReply]{
+var capacityVerb = registerVerb(controlCommandSpec[noReply]{
 	name:   "capacity",
-	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
+	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
 })
 
 func (c *Client) RaiseCapacity(ctx context.Context, bytes int64) error {
-	return capacityVerb.send(ctx, c, requestBody{Disk: DiskAsk{Bytes: bytes}}, nil)
+	return capacityVerb.send(ctx, c, controlCommandArgs{Disk: DiskAsk{Bytes: bytes}}, nil)
 }

@@ -40,15 +40,15 @@ type Maintenance struct {
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
-var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
+var maintenanceVerb = registerVerb(controlCommandSpec[Maintenance]{
 	name: "maintenance",
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		if q.Care == nil {
-			return adminAction{}, false
+			return auditedClusterChange{}, false
 		}
-		return adminAction{command: "peer maintenance --for " + q.Care.For.String(), target: q.Care.Peer}, true
+		return auditedClusterChange{command: "peer maintenance --for " + q.Care.For.String(), target: q.Care.Peer}, true
 	},
-	answer: func(r verbRequest) (Maintenance, error) {
+	answer: func(r controlCommandCall) (Maintenance, error) {
 		if r.Care == nil {
 			return Maintenance{}, fault.New("peer maintenance", fault.Invalid, "which peer?")
 		}
@@ -57,21 +57,21 @@ var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
 })
 
 func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error) {
-	return maintenanceVerb.call(ctx, c, requestBody{Care: &ask})
+	return maintenanceVerb.call(ctx, c, controlCommandArgs{Care: &ask})
 }
 
-var drainVerb = registerVerb(verbSpec[Drain]{
+var drainVerb = registerVerb(controlCommandSpec[Drain]{
 	name: "drain",
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		switch {
 		case q.Drain == nil || q.Drain.Look:
-			return adminAction{}, false
+			return auditedClusterChange{}, false
 		case q.Drain.Undo:
-			return adminAction{command: "peer undrain", target: q.Drain.Peer}, true
+			return auditedClusterChange{command: "peer undrain", target: q.Drain.Peer}, true
 		}
-		return adminAction{command: "peer drain", target: q.Drain.Peer}, true
+		return auditedClusterChange{command: "peer drain", target: q.Drain.Peer}, true
 	},
-	answer: func(r verbRequest) (Drain, error) {
+	answer: func(r controlCommandCall) (Drain, error) {
 		if r.Drain == nil {
 			return Drain{}, fault.New("peer drain", fault.Invalid, "which peer?")
 		}
@@ -80,5 +80,5 @@ var drainVerb = registerVerb(verbSpec[Drain]{
 })
 
 func (c *Client) DrainPeer(ctx context.Context, ask Drain) (Drain, error) {
-	return drainVerb.call(ctx, c, requestBody{Drain: &ask})
+	return drainVerb.call(ctx, c, controlCommandArgs{Drain: &ask})
 }

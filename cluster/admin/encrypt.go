@@ -25,14 +25,14 @@ type Encryption struct {
 	Restart []string `json:"restart,omitempty"`
 }
 
-var encryptVerb = registerVerb(verbSpec[Encryption]{
+var encryptVerb = registerVerb(controlCommandSpec[Encryption]{
 	name: "encrypt",
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
 	},
-	answer: func(r verbRequest) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
+	answer: func(r controlCommandCall) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
 })
 
 func (c *Client) Encrypt(ctx context.Context, rotate bool) (Encryption, error) {
-	return encryptVerb.call(ctx, c, requestBody{Yes: rotate})
+	return encryptVerb.call(ctx, c, controlCommandArgs{Yes: rotate})
 }

@@ -3,7 +3,7 @@ package admin
 import "net/http"
 
 // Handlers returns the handlers of the control socket and of the public socket.
-func Handlers(n Node) (private, public http.Handler) {
+func Handlers(n ManagedPeer) (private, public http.Handler) {
 	c := &controlServer{node: n, status: (&Server{node: n}).status, stop: func() {}}
 	return c.privateHandler(), c.publicHandler()
 }

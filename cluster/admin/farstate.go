@@ -19,15 +19,16 @@ type StateDropped struct {
 	Peers  []string  `json:"peers"` // names of the far peers that had one, and have none now
 }
 
-var dropStateVerb = registerVerb(verbSpec[StateDropped]{
+var dropStateVerb = registerVerb(controlCommandSpec[StateDropped]{
 	name: "drop-state", needsUpdate: true,
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		ask := q.DropState
-		return adminAction{command: "peer drop-state" + flagIf(ask.Force, "--force"), target: ask.Peer}, ask.Yes
+		return auditedClusterChange{command: "peer drop-state" + flagIf(ask.Force, "--force"), target: ask.Peer},
+			ask.Yes
 	},
-	answer: func(r verbRequest) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
+	answer: func(r controlCommandCall) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
 })
 
 func (c *Client) DropFarState(ctx context.Context, ask DropStateAsk) (StateDropped, error) {
-	return dropStateVerb.call(ctx, c, requestBody{DropState: ask})
+	return dropStateVerb.call(ctx, c, controlCommandArgs{DropState: ask})
 }

@@ -42,7 +42,7 @@ type FileEntry struct {
 
 // streamHandler returns the handler of a verb that takes over the connection. No kernel checks the rights to its files,
 // so such a verb belongs on the private socket.
-func streamHandler(answer func(Node, context.Context, FileAsk, FileStream) error) verbHandler {
+func streamHandler(answer func(ManagedPeer, context.Context, FileAsk, FileStream) error) controlCommandHandler {
 	return func(c *controlServer, w http.ResponseWriter, r *http.Request) {
 		var ask FileAsk
 		localrpc.ServeStream(w, r, requestBytesMax, &ask, func(s *localrpc.Stream) error {
@@ -51,8 +51,8 @@ func streamHandler(answer func(Node, context.Context, FileAsk, FileStream) error
 	}
 }
 
-var putFileVerb = registerVerb(verbSpec[noReply]{name: "file-put", access: privateSocket,
-	serve: streamHandler(Node.PutFile)})
+var putFileVerb = registerVerb(controlCommandSpec[noReply]{name: "file-put", access: privateSocket,
+	serve: streamHandler(ManagedPeer.PutFile)})
 
 // PutFile stores src as a file, and returns when it is synced. After an error of src nothing is stored.
 func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error {
@@ -63,9 +63,9 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 	return answer.Close()
 }
 
-var getFileVerb = registerVerb(verbSpec[FileEntry]{
+var getFileVerb = registerVerb(controlCommandSpec[FileEntry]{
 	name: "file-get", access: privateSocket,
-	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, stream FileStream) error {
+	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
 		return n.GetFile(ctx, ask, stream, func(e FileEntry) error {
 			head, err := json.Marshal(e)
 			if err == nil {
@@ -96,9 +96,9 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 	return use(entry, rest)
 }
 
-var listFilesVerb = registerVerb(verbSpec[[]FileEntry]{
+var listFilesVerb = registerVerb(controlCommandSpec[[]FileEntry]{
 	name: "file-list", access: privateSocket,
-	serve: streamHandler(func(n Node, ctx context.Context, ask FileAsk, stream FileStream) error {
+	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
 		entries, err := n.ListFiles(ctx, string(ask.Path))
 		if err != nil {
 			return err
@@ -118,21 +118,21 @@ func (c *Client) ListFiles(ctx context.Context, path string) (entries []FileEntr
 }
 
 // nameVerb describes a verb that changes one name.
-func nameVerb(name string, change func(Node, context.Context, string) error) *verbSpec[noReply] {
-	return registerVerb(verbSpec[noReply]{name: name, access: privateSocket,
-		answer: func(r verbRequest) (noReply, error) {
+func nameVerb(name string, change func(ManagedPeer, context.Context, string) error) *controlCommandSpec[noReply] {
+	return registerVerb(controlCommandSpec[noReply]{name: name, access: privateSocket,
+		answer: func(r controlCommandCall) (noReply, error) {
 			return nil, change(r.node, r.ctx, r.path())
 		}})
 }
 
-var removeFileVerb = nameVerb("file-remove", Node.RemoveFile)
+var removeFileVerb = nameVerb("file-remove", ManagedPeer.RemoveFile)
 
 func (c *Client) RemoveFile(ctx context.Context, path string) error {
-	return removeFileVerb.send(ctx, c, requestBody{Path: Path(path)}, nil)
+	return removeFileVerb.send(ctx, c, controlCommandArgs{Path: Path(path)}, nil)
 }
 
-var makePrivateDirVerb = nameVerb("file-mkdir", Node.MakePrivateDir)
+var makePrivateDirVerb = nameVerb("file-mkdir", ManagedPeer.MakePrivateDir)
 
 func (c *Client) MakePrivateDir(ctx context.Context, path string) error {
-	return makePrivateDirVerb.send(ctx, c, requestBody{Path: Path(path)}, nil)
+	return makePrivateDirVerb.send(ctx, c, controlCommandArgs{Path: Path(path)}, nil)
 }

@@ -36,9 +36,9 @@ func (f *Fsck) Add(part FsckPart, limit int) {
 	*f = part.Fsck
 }
 
-// fsckLine is a line of the answer to "fsck-parts". The last line has no part, so an answer that was cut off is never
-// taken for a complete check.
-type fsckLine struct {
+// fsckReplyLine is a line of the answer to "fsck-parts". The last line has no part, so an answer that was cut off is
+// never taken for a complete check.
+type fsckReplyLine struct {
 	Part  *FsckPart  `json:"part,omitempty"`
 	Kind  fault.Kind `json:"kind,omitempty"`
 	Error string     `json:"error,omitempty"`
@@ -57,7 +57,7 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	err = c.node.FsckParts(r.Context(), req.path(), req.Quick, func(p FsckPart) error {
 		fillServerFields(&p.Fsck)
 		started = true
-		if err := lines.Encode(fsckLine{Part: &p}); err != nil {
+		if err := lines.Encode(fsckReplyLine{Part: &p}); err != nil {
 			return err
 		}
 		return http.NewResponseController(w).Flush()
@@ -65,19 +65,20 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 
 	switch { // an error of Encode means that the client has gone
 	case err == nil:
-		lines.Encode(fsckLine{})
+		lines.Encode(fsckReplyLine{})
 	case started:
-		lines.Encode(fsckLine{Kind: fault.KindOf(err), Error: err.Error()})
+		lines.Encode(fsckReplyLine{Kind: fault.KindOf(err), Error: err.Error()})
 	default:
 		localrpc.WriteError(w, err)
 	}
 }
 
-var fsckPartsVerb = registerVerb(verbSpec[fsckLine]{name: "fsck-parts", serve: (*controlServer).handleFsckParts})
+var fsckPartsVerb = registerVerb(controlCommandSpec[fsckReplyLine]{name: "fsck-parts",
+	serve: (*controlServer).handleFsckParts})
 
-// FsckParts is Node.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
+// FsckParts is ManagedPeer.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {
-	body, _ := json.Marshal(requestBody{Path: Path(path), Quick: quick}) // every path has an encoding
+	body, _ := json.Marshal(controlCommandArgs{Path: Path(path), Quick: quick}) // every path has an encoding
 	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, routePrefix+fsckPartsVerb.name, body)
 	if err != nil {
 		return err
@@ -97,7 +98,7 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 	}
 
 	for lines := json.NewDecoder(resp.Body); ; {
-		var line fsckLine
+		var line fsckReplyLine
 		switch err := lines.Decode(&line); {
 		case err != nil:
 			return c.rpc.ExchangeError(ctx, "fsck", err)

@@ -63,7 +63,7 @@ type Fsck struct {
 	DamagedFiles uint64 `json:"damaged_files,omitempty"` // listed or not; an older daemon leaves it out
 }
 
-// DamagedMax is the largest number of files that Node.Fsck lists.
+// DamagedMax is the largest number of files that ManagedPeer.Fsck lists.
 const DamagedMax = 10_000
 
 // DamagedFile is a file with unreadable blocks.
@@ -105,34 +105,34 @@ type Event struct {
 	Number uint64 `json:"number,omitempty"` // the same on all peers; 0 until they know of it
 }
 
-var scrubVerb = registerVerb(verbSpec[Scrub]{
+var scrubVerb = registerVerb(controlCommandSpec[Scrub]{
 	name: "scrub", whenRemoved: always,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},
-	answer: func(r verbRequest) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
+	answer: func(r controlCommandCall) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
 })
 
 func (c *Client) Scrub(ctx context.Context, verb string) (Scrub, error) {
-	return scrubVerb.call(ctx, c, requestBody{Text: verb})
+	return scrubVerb.call(ctx, c, controlCommandArgs{Text: verb})
 }
 
-var fsckVerb = registerVerb(verbSpec[Fsck]{
+var fsckVerb = registerVerb(controlCommandSpec[Fsck]{
 	name:   "fsck",
-	answer: func(r verbRequest) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
+	answer: func(r controlCommandCall) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
 })
 
 func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error) {
-	return fsckVerb.call(ctx, c, requestBody{Path: Path(path), Quick: quick})
+	return fsckVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Quick: quick})
 }
 
-var eventsVerb = registerVerb(verbSpec[Events]{
+var eventsVerb = registerVerb(controlCommandSpec[Events]{
 	name: "events", passive: always,
-	answer: func(r verbRequest) (Events, error) { return r.node.Events(r.ctx, r.After) },
+	answer: func(r controlCommandCall) (Events, error) { return r.node.Events(r.ctx, r.After) },
 })
 
 func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {
-	e, err := eventsVerb.call(ctx, c, requestBody{After: after})
+	e, err := eventsVerb.call(ctx, c, controlCommandArgs{After: after})
 	for i, ev := range e.Events {
 		if ev.Severity == "" { // the daemon is older
 			e.Events[i].Severity = SeverityOf(ev.Kind, ev.Text)

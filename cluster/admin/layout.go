@@ -29,58 +29,60 @@ type LayoutPlan struct {
 	Repair   float64 `json:"repair"`   // bytes read to restore one lost byte
 }
 
-func convertAction(q requestBody) (adminAction, bool) {
-	return adminAction{command: "layout convert", target: q.path(), ownerMay: true}, true
+func convertAction(q controlCommandArgs) (auditedClusterChange, bool) {
+	return auditedClusterChange{command: "layout convert", target: q.path(), ownerMay: true}, true
 }
 
-var convertVerb = registerVerb(verbSpec[Conversion]{name: "convert", action: convertAction,
-	answer: withPath(Node.ConvertLayout)})
+var convertVerb = registerVerb(controlCommandSpec[Conversion]{name: "convert", action: convertAction,
+	answer: withPath(ManagedPeer.ConvertLayout)})
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
-	return convertVerb.call(ctx, c, requestBody{Path: Path(path)})
+	return convertVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
 }
 
-var applyLayoutsVerb = registerVerb(verbSpec[Conversion]{
+var applyLayoutsVerb = registerVerb(controlCommandSpec[Conversion]{
 	name: "apply-layouts", action: convertAction,
-	answer: withPath(Node.ApplyLayouts),
+	answer: withPath(ManagedPeer.ApplyLayouts),
 })
 
 func (c *Client) ApplyLayouts(ctx context.Context, path string) (Conversion, error) {
-	return applyLayoutsVerb.call(ctx, c, requestBody{Path: Path(path)})
+	return applyLayoutsVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
 }
 
-var conversionVerb = registerVerb(verbSpec[Conversion]{name: "conversion", answer: withPath(Node.Conversion)})
+var conversionVerb = registerVerb(controlCommandSpec[Conversion]{name: "conversion",
+	answer: withPath(ManagedPeer.Conversion)})
 
 func (c *Client) Conversion(ctx context.Context, path string) (Conversion, error) {
-	return conversionVerb.call(ctx, c, requestBody{Path: Path(path)})
+	return conversionVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
 }
 
-var planLayoutVerb = registerVerb(verbSpec[LayoutPlan]{
+var planLayoutVerb = registerVerb(controlCommandSpec[LayoutPlan]{
 	name: "planlayout", access: fileOwner,
-	answer: func(r verbRequest) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
+	answer: func(r controlCommandCall) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error) {
-	return planLayoutVerb.call(ctx, c, requestBody{Path: Path(path), Text: text})
+	return planLayoutVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Text: text})
 }
 
-var layoutVerb = registerVerb(verbSpec[Layout]{name: "layout", access: fileOwner, answer: withPath(Node.Layout)})
+var layoutVerb = registerVerb(controlCommandSpec[Layout]{name: "layout", access: fileOwner,
+	answer: withPath(ManagedPeer.Layout)})
 
 func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
-	return layoutVerb.call(ctx, c, requestBody{Path: Path(path)})
+	return layoutVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
 }
 
-var setLayoutVerb = registerVerb(verbSpec[Layout]{
+var setLayoutVerb = registerVerb(controlCommandSpec[Layout]{
 	name: "setlayout", access: checkedByNode,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "layout set " + q.Text, target: q.path(), ownerMay: true, routine: true,
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "layout set " + q.Text, target: q.path(), ownerMay: true, routine: true,
 			alternative: ownLayoutAdvice}, true
 	},
-	answer: func(r verbRequest) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
+	answer: func(r controlCommandCall) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) SetLayout(ctx context.Context, path, text string) (Layout, error) {
-	return setLayoutVerb.call(ctx, c, requestBody{Path: Path(path), Text: text})
+	return setLayoutVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Text: text})
 }
 
 // ownLayoutAdvice is how a user sets the layout of a directory without the daemon's control socket.

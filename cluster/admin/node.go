@@ -2,10 +2,10 @@ package admin
 
 import "context"
 
-// Node is one peer, as served by this package. Methods are called concurrently. Paths are absolute within the drive
-// ("/docs/a.txt"). A Node does not fill Schema or Self.HTTP; the server does. A method returns fault.Unsupported while
-// some peers are too old for its feature.
-type Node interface {
+// ManagedPeer is one peer, as served by this package. Methods are called concurrently. Paths are absolute within the
+// drive ("/docs/a.txt"). A ManagedPeer does not fill Schema or Self.HTTP; the server does. A method returns
+// fault.Unsupported while some peers are too old for its feature.
+type ManagedPeer interface {
 	// This peer.
 
 	// Status returns this peer's current knowledge. It is cheap and never waits for another peer.
@@ -101,7 +101,7 @@ type Node interface {
 	// longer names them.
 	AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error)
 
-	// Files. Sizes, Watch and Pin check the rights of the Caller.
+	// Files. Sizes, Watch and Pin check the rights of the CallerCredentials.
 
 	Stat(ctx context.Context, path string) (FileStat, error)
 	// WhereFrom asks the peers' stores which blocks they really hold. It returns one page, which begins at an offset,
@@ -144,8 +144,8 @@ type Node interface {
 	EvictSession(ctx context.Context, id string, yes bool) (Session, error)
 	// Users asks every peer which programs have the file or directory open. It returns fault.NotExist.
 	Users(ctx context.Context, path string) (Users, error)
-	// Writers asks all mounts about files that the Caller may read, and returns one answer for each path. After
-	// WriterNone, this peer's mount shows all writes through descriptors that were opened before the call.
+	// Writers asks all mounts about files that the CallerCredentials may read, and returns one answer for each path.
+	// After WriterNone, this peer's mount shows all writes through descriptors that were opened before the call.
 	Writers(ctx context.Context, paths []string) ([]Writing, error)
 
 	// Settings of directories.
@@ -191,7 +191,7 @@ type Node interface {
 	// folders; Conflict; Unsupported while some peers run an older version.
 	Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error)
 
-	// The trash. Each method acts with the rights of the Caller.
+	// The trash. Each method acts with the rights of the CallerCredentials.
 
 	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before, Shallow and Brief.
 	ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
@@ -201,8 +201,8 @@ type Node interface {
 	// EmptyTrash drops the entries at Path and below it. Without Yes it only counts them.
 	EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error)
 
-	// Earlier contents of files. Each method acts with the rights of the Caller, and follows no symbolic link. An ID is
-	// valid only with the path for which it was listed.
+	// Earlier contents of files. Each method acts with the rights of the CallerCredentials, and follows no symbolic
+	// link. An ID is valid only with the path for which it was listed.
 
 	// Versions lists the earlier contents of the file at Path, which may be gone. It returns fault.NotExist or IsDir.
 	Versions(ctx context.Context, ask VersionAsk) (FileVersions, error)
@@ -215,8 +215,8 @@ type Node interface {
 	RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error)
 
 	// Snapshots. Where a method asks for a name, the ID of a snapshot does too. Those that change nothing show only
-	// what the Caller may see. An ordinary Caller takes snapshots of own directories, and deletes or replaces only
-	// those.
+	// what the CallerCredentials may see. An ordinary CallerCredentials takes snapshots of own directories, and deletes
+	// or replaces only those.
 
 	// CreateSnapshot flushes all mounts, takes a snapshot of a directory, and syncs its bytes. The name "" stands for
 	// the present time. It returns fault.Exist unless the name is new, or replace is set.

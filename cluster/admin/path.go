@@ -11,7 +11,7 @@ import (
 // therefore encoded as {"bytes": base64}.
 type Path string
 
-type pathBytes struct {
+type nonUTF8PathJSON struct {
 	Bytes []byte `json:"bytes"`
 }
 
@@ -20,7 +20,7 @@ func (p Path) MarshalJSON() ([]byte, error) {
 	if utf8.ValidString(string(p)) {
 		return json.Marshal(string(p))
 	}
-	return json.Marshal(pathBytes{[]byte(p)})
+	return json.Marshal(nonUTF8PathJSON{[]byte(p)})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -30,7 +30,7 @@ func (p *Path) UnmarshalJSON(b []byte) error {
 		*p = Path(s)
 		return nil
 	}
-	var raw pathBytes
+	var raw nonUTF8PathJSON
 	if err := json.Unmarshal(b, &raw); err != nil {
 		return fault.WrapKind("path", fault.Invalid, err)
 	}

@@ -55,25 +55,25 @@ type PeerInfo struct {
 	Batched     bool   `json:"log_batched,omitempty"` // on the leader: it rests, and gets the log in batches
 }
 
-var peerInfoVerb = registerVerb(verbSpec[PeerInfo]{
+var peerInfoVerb = registerVerb(controlCommandSpec[PeerInfo]{
 	name: "peer", access: everybody,
-	answer: func(r verbRequest) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
+	answer: func(r controlCommandCall) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
 })
 
 func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
-	return peerInfoVerb.call(ctx, c, requestBody{Text: peer})
+	return peerInfoVerb.call(ctx, c, controlCommandArgs{Text: peer})
 }
 
-var removePeerVerb = registerVerb(verbSpec[Removal]{
+var removePeerVerb = registerVerb(controlCommandSpec[Removal]{
 	name: "remove", whenRemoved: always,
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
-			return adminAction{}, false
+			return auditedClusterChange{}, false
 		}
 		flags := flagIf(q.Remove.ForceLost, "--force-lost") + flagIf(q.Remove.Cancel, "--cancel")
-		return adminAction{command: "peer remove" + flags, target: q.Remove.Peer}, true
+		return auditedClusterChange{command: "peer remove" + flags, target: q.Remove.Peer}, true
 	},
-	answer: func(r verbRequest) (Removal, error) {
+	answer: func(r controlCommandCall) (Removal, error) {
 		if r.Remove == nil || r.Remove.Peer == "" {
 			return Removal{}, fault.New("peer remove", fault.Invalid, "which peer?")
 		}
@@ -82,15 +82,17 @@ var removePeerVerb = registerVerb(verbSpec[Removal]{
 })
 
 func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error) {
-	return removePeerVerb.call(ctx, c, requestBody{Remove: &ask})
+	return removePeerVerb.call(ctx, c, controlCommandArgs{Remove: &ask})
 }
 
-var leaveVerb = registerVerb(verbSpec[noReply]{
+var leaveVerb = registerVerb(controlCommandSpec[noReply]{
 	name: "leave", whenRemoved: always,
-	action: func(requestBody) (adminAction, bool) {
-		return adminAction{command: "leave", ownerMay: true, isFinal: true}, true
+	action: func(controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "leave", ownerMay: true, isFinal: true}, true
 	},
-	answer: func(r verbRequest) (noReply, error) { return nil, r.node.Leave(r.ctx) },
+	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.Leave(r.ctx) },
 })
 
-func (c *Client) Leave(ctx context.Context) error { return leaveVerb.send(ctx, c, requestBody{}, nil) }
+func (c *Client) Leave(ctx context.Context) error {
+	return leaveVerb.send(ctx, c, controlCommandArgs{}, nil)
+}

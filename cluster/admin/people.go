@@ -24,36 +24,38 @@ type People struct {
 
 const peoplePerRequest = 250 // they fit into requestBytesMax
 
-var peopleVerb = registerVerb(verbSpec[People]{name: "people", access: everybody, needsUpdate: true,
-	answer: withoutArgs(Node.People)})
+var peopleVerb = registerVerb(controlCommandSpec[People]{name: "people", access: everybody, needsUpdate: true,
+	answer: withoutArgs(ManagedPeer.People)})
 
 func (c *Client) People(ctx context.Context) (People, error) {
-	return peopleVerb.call(ctx, c, requestBody{})
+	return peopleVerb.call(ctx, c, controlCommandArgs{})
 }
 
-var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
+var rememberPeopleVerb = registerVerb(controlCommandSpec[noReply]{
 	name: "people-remember", needsUpdate: true,
-	action: func(requestBody) (adminAction, bool) { return adminAction{command: "people remember"}, true },
-	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
+	action: func(controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "people remember"}, true
+	},
+	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
 })
 
 func (c *Client) RememberPeople(ctx context.Context, persons []Person) error {
 	for batch := range slices.Chunk(persons, peoplePerRequest) {
-		if err := rememberPeopleVerb.send(ctx, c, requestBody{People: batch}, nil); err != nil {
+		if err := rememberPeopleVerb.send(ctx, c, controlCommandArgs{People: batch}, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-var forgetPersonVerb = registerVerb(verbSpec[noReply]{
+var forgetPersonVerb = registerVerb(controlCommandSpec[noReply]{
 	name: "people-forget", needsUpdate: true,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "people forget", target: q.Text}, true
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "people forget", target: q.Text}, true
 	},
-	answer: func(r verbRequest) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
+	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
 })
 
 func (c *Client) ForgetPerson(ctx context.Context, name string) error {
-	return forgetPersonVerb.send(ctx, c, requestBody{Text: name}, nil)
+	return forgetPersonVerb.send(ctx, c, controlCommandArgs{Text: name}, nil)
 }

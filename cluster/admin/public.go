@@ -76,21 +76,21 @@ func ListenPublic(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// userKey is the key for the client's user id in the context of a request.
-type userKey struct{}
+// callerUIDContextKey is the key for the client's user id in the context of a request.
+type callerUIDContextKey struct{}
 
 func withUser(ctx context.Context, c net.Conn) context.Context {
 	ctx = localrpc.WithAccount(ctx, c)
 	user, groups := UserOf(c)
-	return context.WithValue(context.WithValue(ctx, userKey{}, user), groupsKey{}, groups)
+	return context.WithValue(context.WithValue(ctx, callerUIDContextKey{}, user), callerGroupsContextKey{}, groups)
 }
 
 // publicHandler serves the public socket. It passes all requests of root and of this daemon's user. For other users,
 // the access of the verb decides.
 func (c *controlServer) publicHandler() http.Handler {
-	h := c.newMux(func(v verbRoute) bool { return v.access != privateSocket })
+	h := c.newMux(func(v controlCommandRoute) bool { return v.access != privateSocket })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		user, ok := r.Context().Value(userKey{}).(int)
+		user, ok := r.Context().Value(callerUIDContextKey{}).(int)
 		if !ok || (user != 0 && user != os.Geteuid()) {
 			if err := checkAccess(w, r, c.node, user); err != nil {
 				localrpc.WriteError(w, err)
@@ -102,7 +102,7 @@ func (c *controlServer) publicHandler() http.Handler {
 }
 
 // checkAccess returns an error unless a user may send the request. It leaves the request's body unread.
-func checkAccess(w http.ResponseWriter, r *http.Request, node Node, user int) error {
+func checkAccess(w http.ResponseWriter, r *http.Request, node ManagedPeer, user int) error {
 	route := routes[r.URL.Path] // an unknown route is left to the peer's owner
 	if route.access == checkedByNode && user >= 0 {
 		return nil

@@ -95,26 +95,27 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 // OpenWarning returns lines for people that name the Open files. There must be some.
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
-var recoverVerb = registerVerb(verbSpec[Recovery]{
+var recoverVerb = registerVerb(controlCommandSpec[Recovery]{
 	name: "recover", whenRemoved: always,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "cluster recover", ownerMay: true, isFinal: true}, q.Yes // all admins may be lost
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		// all admins may be lost
+		return auditedClusterChange{command: "cluster recover", ownerMay: true, isFinal: true}, q.Yes
 	},
-	answer: func(r verbRequest) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
+	answer: func(r controlCommandCall) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
 })
 
 func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
-	return recoverVerb.call(ctx, c, requestBody{Yes: yes})
+	return recoverVerb.call(ctx, c, controlCommandArgs{Yes: yes})
 }
 
-var rejoinVerb = registerVerb(verbSpec[Rejoin]{
+var rejoinVerb = registerVerb(controlCommandSpec[Rejoin]{
 	name: "rejoin", whenRemoved: always,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "cluster rejoin", target: q.Text, ownerMay: true, isFinal: true}, q.Yes
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "cluster rejoin", target: q.Text, ownerMay: true, isFinal: true}, q.Yes
 	},
-	answer: func(r verbRequest) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
+	answer: func(r controlCommandCall) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
 })
 
 func (c *Client) Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error) {
-	return rejoinVerb.call(ctx, c, requestBody{Text: epoch, Yes: yes})
+	return rejoinVerb.call(ctx, c, controlCommandArgs{Text: epoch, Yes: yes})
 }

@@ -13,15 +13,15 @@ type PeerRole struct {
 	Role   string `json:"role"`
 }
 
-var setRoleVerb = registerVerb(verbSpec[PeerRole]{
+var setRoleVerb = registerVerb(controlCommandSpec[PeerRole]{
 	name: "role",
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		if q.Role == nil {
-			return adminAction{}, false
+			return auditedClusterChange{}, false
 		}
-		return adminAction{command: "peer role " + q.Role.Role, target: q.Role.Peer}, true
+		return auditedClusterChange{command: "peer role " + q.Role.Role, target: q.Role.Peer}, true
 	},
-	answer: func(r verbRequest) (PeerRole, error) {
+	answer: func(r controlCommandCall) (PeerRole, error) {
 		if r.Role == nil || r.Role.Peer == "" {
 			return PeerRole{}, fault.New("peer role", fault.Invalid, "which peer?")
 		}
@@ -30,5 +30,5 @@ var setRoleVerb = registerVerb(verbSpec[PeerRole]{
 })
 
 func (c *Client) SetRole(ctx context.Context, ask PeerRole) (PeerRole, error) {
-	return setRoleVerb.call(ctx, c, requestBody{Role: &ask})
+	return setRoleVerb.call(ctx, c, controlCommandArgs{Role: &ask})
 }

@@ -32,7 +32,7 @@ type Server struct {
 	public  net.Listener // nil when off
 	web     net.Listener // nil when off
 	started time.Time
-	node    Node // set by Run
+	node    ManagedPeer // set by Run
 
 	opening   atomic.Pointer[string] // see SetOpening
 	open      chan struct{}          // closed when node is set
@@ -99,7 +99,7 @@ func (s *Server) Close() {
 }
 
 // Run serves node until ctx ends. Requests in progress then have one second to finish.
-func (s *Server) Run(ctx context.Context, node Node) error {
+func (s *Server) Run(ctx context.Context, node ManagedPeer) error {
 	s.node = node
 	close(s.open)
 	s.serveOnce.Do(s.serve)

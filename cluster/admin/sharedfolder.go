@@ -63,23 +63,23 @@ func (a ShareAsk) command() string {
 	return fmt.Sprint("shared add --group ", a.GID)
 }
 
-var sharedFoldersVerb = registerVerb(verbSpec[SharedFolders]{
+var sharedFoldersVerb = registerVerb(controlCommandSpec[SharedFolders]{
 	name: "shared-list", access: checkedByNode, needsUpdate: true,
-	answer: withoutArgs(Node.SharedFolders),
+	answer: withoutArgs(ManagedPeer.SharedFolders),
 })
 
 func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
-	return sharedFoldersVerb.call(ctx, c, requestBody{})
+	return sharedFoldersVerb.call(ctx, c, controlCommandArgs{})
 }
 
-var shareVerb = registerVerb(verbSpec[Sharing]{
+var shareVerb = registerVerb(controlCommandSpec[Sharing]{
 	name: "share", needsUpdate: true,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: q.Share.command(), target: q.path()}, !q.Share.DryRun
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: q.Share.command(), target: q.path()}, !q.Share.DryRun
 	},
-	answer: func(r verbRequest) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
+	answer: func(r controlCommandCall) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
 })
 
 func (c *Client) Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error) {
-	return shareVerb.call(ctx, c, requestBody{Path: Path(path), Share: ask})
+	return shareVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Share: ask})
 }

@@ -7,17 +7,17 @@ import "context"
 type Shortened struct {
 	Schema int    `json:"schema,omitempty"`
 	Count  int    `json:"count"`
-	Files  []Path `json:"files"` // in the status: the first ones that the Caller may see
+	Files  []Path `json:"files"` // in the status: the first ones that the CallerCredentials may see
 }
 
-var acceptVerb = registerVerb(verbSpec[Shortened]{
+var acceptVerb = registerVerb(controlCommandSpec[Shortened]{
 	name: "accept", needsUpdate: true,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "repair accept", target: q.path()}, q.Yes
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "repair accept", target: q.path()}, q.Yes
 	},
-	answer: func(r verbRequest) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
+	answer: func(r controlCommandCall) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
 })
 
 func (c *Client) AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error) {
-	return acceptVerb.call(ctx, c, requestBody{Path: Path(path), Yes: yes})
+	return acceptVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Yes: yes})
 }

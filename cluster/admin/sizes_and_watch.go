@@ -73,19 +73,21 @@ type FileEvent struct {
 	Ino      uint64    `json:"ino,omitempty"`
 }
 
-var sizesVerb = registerVerb(verbSpec[Sizes]{
+var sizesVerb = registerVerb(controlCommandSpec[Sizes]{
 	name: "du", access: checkedByNode, needsUpdate: true,
-	answer: func(r verbRequest) (Sizes, error) { return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax)) },
+	answer: func(r controlCommandCall) (Sizes, error) {
+		return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax))
+	},
 })
 
 func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error) {
-	return sizesVerb.call(ctx, c, requestBody{Path: Path(path), Top: top})
+	return sizesVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Top: top})
 }
 
-var watchVerb = registerVerb(verbSpec[FileEvents]{
+var watchVerb = registerVerb(controlCommandSpec[FileEvents]{
 	name: "watch", access: checkedByNode, needsUpdate: true,
-	passive: func(q requestBody) bool { return q.Watch != nil && q.Watch.Passive },
-	answer: func(r verbRequest) (FileEvents, error) {
+	passive: func(q controlCommandArgs) bool { return q.Watch != nil && q.Watch.Passive },
+	answer: func(r controlCommandCall) (FileEvents, error) {
 		if r.Watch == nil {
 			return FileEvents{}, fault.New("watch", fault.Invalid, "which path?")
 		}
@@ -94,5 +96,5 @@ var watchVerb = registerVerb(verbSpec[FileEvents]{
 })
 
 func (c *Client) Watch(ctx context.Context, ask WatchAsk) (FileEvents, error) {
-	return watchVerb.call(ctx, c, requestBody{Watch: &ask})
+	return watchVerb.call(ctx, c, controlCommandArgs{Watch: &ask})
 }

@@ -27,16 +27,16 @@ type Token struct {
 // String keeps the secret out of logs.
 func (t Token) String() string { return "token " + t.ID }
 
-var createTokenVerb = registerVerb(verbSpec[Token]{
+var createTokenVerb = registerVerb(controlCommandSpec[Token]{
 	name:    "token",
 	created: func(t Token) string { return t.ID },
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		if q.Token != nil && q.Token.Role != "" {
-			return adminAction{command: "token create --role " + q.Token.Role}, true
+			return auditedClusterChange{command: "token create --role " + q.Token.Role}, true
 		}
-		return adminAction{command: "token create"}, true
+		return auditedClusterChange{command: "token create"}, true
 	},
-	answer: func(r verbRequest) (Token, error) {
+	answer: func(r controlCommandCall) (Token, error) {
 		if r.Token == nil || r.Token.TTL < 0 || r.Token.Uses < 0 {
 			return Token{}, fault.New("token create", fault.Invalid, "ttl and uses are not negative")
 		}
@@ -45,23 +45,23 @@ var createTokenVerb = registerVerb(verbSpec[Token]{
 })
 
 func (c *Client) CreateToken(ctx context.Context, a TokenAsk) (Token, error) {
-	return createTokenVerb.call(ctx, c, requestBody{Token: &a})
+	return createTokenVerb.call(ctx, c, controlCommandArgs{Token: &a})
 }
 
-var tokensVerb = registerVerb(verbSpec[[]Token]{name: "tokens", answer: withoutArgs(Node.Tokens)})
+var tokensVerb = registerVerb(controlCommandSpec[[]Token]{name: "tokens", answer: withoutArgs(ManagedPeer.Tokens)})
 
 func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
-	return tokensVerb.call(ctx, c, requestBody{})
+	return tokensVerb.call(ctx, c, controlCommandArgs{})
 }
 
-var revokeTokenVerb = registerVerb(verbSpec[noReply]{
+var revokeTokenVerb = registerVerb(controlCommandSpec[noReply]{
 	name: "revoke",
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "token revoke", target: q.Text}, true
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "token revoke", target: q.Text}, true
 	},
-	answer: func(r verbRequest) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
+	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
 })
 
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
-	return revokeTokenVerb.send(ctx, c, requestBody{Text: id}, nil)
+	return revokeTokenVerb.send(ctx, c, controlCommandArgs{Text: id}, nil)
 }

@@ -148,8 +148,10 @@ type TrashStatus struct {
 }
 
 // withTrashRequest returns an answer that checks the TrashAsk, and passes it to a method.
-func withTrashRequest[D any](method func(Node, context.Context, TrashAsk) (D, error)) func(verbRequest) (D, error) {
-	return func(r verbRequest) (doc D, err error) {
+func withTrashRequest[D any](
+	method func(ManagedPeer, context.Context, TrashAsk) (D, error),
+) func(controlCommandCall) (D, error) {
+	return func(r controlCommandCall) (doc D, err error) {
 		if r.Trash == nil || r.Trash.Path == "" {
 			return doc, fault.New("trash", fault.Invalid, "which path?")
 		}
@@ -157,13 +159,13 @@ func withTrashRequest[D any](method func(Node, context.Context, TrashAsk) (D, er
 	}
 }
 
-var listTrashVerb = registerVerb(verbSpec[TrashList]{
+var listTrashVerb = registerVerb(controlCommandSpec[TrashList]{
 	name: "trash-list", access: checkedByNode,
-	answer: withTrashRequest(Node.ListTrash),
+	answer: withTrashRequest(ManagedPeer.ListTrash),
 })
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
-	l, err := listTrashVerb.call(ctx, c, requestBody{Trash: &ask})
+	l, err := listTrashVerb.call(ctx, c, controlCommandArgs{Trash: &ask})
 	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
 		ask.Brief = false
 		return c.ListTrash(ctx, ask)
@@ -171,32 +173,32 @@ func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
 	return l, err
 }
 
-var restoreTrashVerb = registerVerb(verbSpec[Restored]{
+var restoreTrashVerb = registerVerb(controlCommandSpec[Restored]{
 	name: "trash-restore", access: checkedByNode,
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		if q.Trash == nil {
-			return adminAction{}, false
+			return auditedClusterChange{}, false
 		}
-		return adminAction{command: "trash restore", target: string(q.Trash.Path), ownerMay: true}, true
+		return auditedClusterChange{command: "trash restore", target: string(q.Trash.Path), ownerMay: true}, true
 	},
-	answer: withTrashRequest(Node.RestoreTrash),
+	answer: withTrashRequest(ManagedPeer.RestoreTrash),
 })
 
 func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error) {
-	return restoreTrashVerb.call(ctx, c, requestBody{Trash: &ask})
+	return restoreTrashVerb.call(ctx, c, controlCommandArgs{Trash: &ask})
 }
 
-var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
+var emptyTrashVerb = registerVerb(controlCommandSpec[Emptied]{
 	name: "trash-empty", access: checkedByNode,
-	action: func(q requestBody) (adminAction, bool) {
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
 		if q.Trash == nil {
-			return adminAction{}, false
+			return auditedClusterChange{}, false
 		}
-		return adminAction{command: "trash empty", target: string(q.Trash.Path), ownerMay: true}, q.Trash.Yes
+		return auditedClusterChange{command: "trash empty", target: string(q.Trash.Path), ownerMay: true}, q.Trash.Yes
 	},
-	answer: withTrashRequest(Node.EmptyTrash),
+	answer: withTrashRequest(ManagedPeer.EmptyTrash),
 })
 
 func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error) {
-	return emptyTrashVerb.call(ctx, c, requestBody{Trash: &ask})
+	return emptyTrashVerb.call(ctx, c, controlCommandArgs{Trash: &ask})
 }

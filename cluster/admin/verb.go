@@ -8,30 +8,31 @@ import (
 	"dfs/net/localrpc"
 )
 
-// verbSpec describes a verb of the control socket whose answer has the type D. Server and client both follow it.
-type verbSpec[D any] struct {
+// controlCommandSpec describes a verb of the control socket whose answer has the type D. Server and client both follow
+// it.
+type controlCommandSpec[D any] struct {
 	name        string // its route is POST /v1/NAME
 	access      accessLevel
 	needsUpdate bool // if the daemon or its cluster is too old for the verb, the client advises an update
 
 	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
-	passive func(requestBody) bool
+	passive func(controlCommandArgs) bool
 	// action returns the administrative act of a question, or false if the question only looks. An act needs the right
 	// role, and goes into the audit. A verb that changes nothing, or only this machine, needs none.
-	action func(requestBody) (adminAction, bool)
+	action func(controlCommandArgs) (auditedClusterChange, bool)
 	// whenRemoved selects the acts that a peer still allows after its removal from the drive. They concern only that
 	// machine, or can end the removal.
-	whenRemoved func(requestBody) bool
-	// created returns adminAction.target if only the answer has it.
+	whenRemoved func(controlCommandArgs) bool
+	// created returns auditedClusterChange.target if only the answer has it.
 	created func(D) string
 	// notable selects the results for which a routine act is recorded for all users. It also gets those of failures.
 	notable func(D) bool
 	// answer checks a question, and passes it to the node.
-	answer func(verbRequest) (D, error)
+	answer func(controlCommandCall) (D, error)
 
 	// serve replaces the functions above for a verb that needs the HTTP request itself, such as a stream.
-	serve verbHandler
+	serve controlCommandHandler
 }
 
 // accessLevel says which users of this machine may send a verb. Root and the daemon's user may send all verbs.
@@ -42,47 +43,47 @@ const (
 	privateSocket                    // likewise, and the public socket does not have the verb
 	fileOwner                        // the owner of the file in the question
 	everybody                        // all users; but if the question names a file, only its owner
-	checkedByNode                    // all users, because the node checks the rights of the Caller
+	checkedByNode                    // all users, because the node checks the rights of the CallerCredentials
 )
 
-// verbRequest is a question with all that its answer needs.
-type verbRequest struct {
-	requestBody
+// controlCommandCall is a question with all that its answer needs.
+type controlCommandCall struct {
+	controlCommandArgs
 	*controlServer
 	ctx context.Context
 }
 
 // withoutArgs returns an answer that calls a method without arguments.
-func withoutArgs[D any](method func(Node, context.Context) (D, error)) func(verbRequest) (D, error) {
-	return func(r verbRequest) (D, error) { return method(r.node, r.ctx) }
+func withoutArgs[D any](method func(ManagedPeer, context.Context) (D, error)) func(controlCommandCall) (D, error) {
+	return func(r controlCommandCall) (D, error) { return method(r.node, r.ctx) }
 }
 
 // withPath returns an answer that passes the path of the question to a method.
-func withPath[D any](method func(Node, context.Context, string) (D, error)) func(verbRequest) (D, error) {
-	return func(r verbRequest) (D, error) { return method(r.node, r.ctx, r.path()) }
+func withPath[D any](method func(ManagedPeer, context.Context, string) (D, error)) func(controlCommandCall) (D, error) {
+	return func(r controlCommandCall) (D, error) { return method(r.node, r.ctx, r.path()) }
 }
 
 // noReply is the answer of a verb that has no document. It is sent as null.
 type noReply *struct{}
 
-func always(requestBody) bool { return true }
+func always(controlCommandArgs) bool { return true }
 
-type verbHandler func(*controlServer, http.ResponseWriter, *http.Request)
+type controlCommandHandler func(*controlServer, http.ResponseWriter, *http.Request)
 
-// verbRoute is a verbSpec without its type.
-type verbRoute struct {
+// controlCommandRoute is a controlCommandSpec without its type.
+type controlCommandRoute struct {
 	name   string
 	access accessLevel
-	serve  verbHandler
+	serve  controlCommandHandler
 }
 
 const routePrefix = "/v1/"
 
 // routes has the verbs by the paths of their URLs.
-var routes = map[string]verbRoute{}
+var routes = map[string]controlCommandRoute{}
 
 // registerVerb registers a verb.
-func registerVerb[D any](s verbSpec[D]) *verbSpec[D] {
+func registerVerb[D any](s controlCommandSpec[D]) *controlCommandSpec[D] {
 	path := routePrefix + s.name
 	if _, taken := routes[path]; taken {
 		panic("admin: two verbs have the name " + s.name)
@@ -90,12 +91,12 @@ func registerVerb[D any](s verbSpec[D]) *verbSpec[D] {
 	if s.serve == nil {
 		s.serve = s.serveRequest
 	}
-	routes[path] = verbRoute{s.name, s.access, s.serve}
+	routes[path] = controlCommandRoute{s.name, s.access, s.serve}
 	return &s
 }
 
 // serveRequest reads one question, and writes one answer.
-func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
+func (s *controlCommandSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
 	req, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
@@ -110,15 +111,15 @@ func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *h
 }
 
 // execute answers a question. An administrative act needs the right role, and is remembered.
-func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req requestBody) (doc D, err error) {
+func (s *controlCommandSpec[D]) execute(c *controlServer, r *http.Request, req controlCommandArgs) (doc D, err error) {
 	ctx := r.Context()
-	action := adminAction{}
+	action := auditedClusterChange{}
 	isAction := false
 	if s.action != nil {
 		action, isAction = s.action(req)
 	}
 	if !isAction {
-		return s.answer(verbRequest{req, c, ctx})
+		return s.answer(controlCommandCall{req, c, ctx})
 	}
 
 	action.command = Printable(action.command)
@@ -132,7 +133,7 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req requestBody
 		err = c.node.RemovedErr()
 	}
 	if err == nil {
-		doc, err = s.answer(verbRequest{req, c, ctx})
+		doc, err = s.answer(controlCommandCall{req, c, ctx})
 	}
 	if s.created != nil {
 		action.target = s.created(doc)
@@ -148,13 +149,13 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req requestBody
 }
 
 // call sends req to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
-func (s *verbSpec[D]) call(ctx context.Context, c *Client, req requestBody) (doc D, err error) {
+func (s *controlCommandSpec[D]) call(ctx context.Context, c *Client, req controlCommandArgs) (doc D, err error) {
 	err = s.send(ctx, c, req, &doc)
 	return doc, err
 }
 
 // send is like call, but decodes the answer into doc, unless doc is nil.
-func (s *verbSpec[D]) send(ctx context.Context, c *Client, req requestBody, doc any) error {
+func (s *controlCommandSpec[D]) send(ctx context.Context, c *Client, req controlCommandArgs, doc any) error {
 	err := c.rpc.PostJSON(ctx, s.name, req, doc)
 	if s.needsUpdate {
 		return adviseUpdate(err)

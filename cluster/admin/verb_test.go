@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "write the effects in testdata/verbs.txt
 // The users who ask. All files belong to owner.
 const root, owner, other = 0, 54321, 54322
 
-// witness is a ready and healthy Node that notes its calls and its audit records, in their order.
+// witness is a ready and healthy ManagedPeer that notes its calls and its audit records, in their order.
 type witness struct {
 	admintest.Stub
 	role  string
@@ -71,9 +71,9 @@ type reply struct {
 }
 
 // ask sends a user's question, such as `stat {"path":"/d"}`, to the public socket of n.
-func ask(t *testing.T, n admin.Node, user uint32, question string) reply {
+func ask(t *testing.T, n admin.ManagedPeer, user uint32, question string) reply {
 	verb, body, _ := strings.Cut(question, " ")
-	ctx := admin.WithCaller(t.Context(), admin.Caller{UID: user})
+	ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: user})
 	_, public := admin.Handlers(n)
 	w := httptest.NewRecorder()
 	public.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/"+verb, strings.NewReader(body)))

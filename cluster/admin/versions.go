@@ -135,8 +135,10 @@ type FolderChange struct {
 }
 
 // withVersionRequest returns an answer that checks the VersionAsk, and passes it to a method.
-func withVersionRequest[D any](method func(Node, context.Context, VersionAsk) (D, error)) func(verbRequest) (D, error) {
-	return func(r verbRequest) (doc D, err error) {
+func withVersionRequest[D any](
+	method func(ManagedPeer, context.Context, VersionAsk) (D, error),
+) func(controlCommandCall) (D, error) {
+	return func(r controlCommandCall) (doc D, err error) {
 		if r.Version.Path == "" {
 			return doc, fault.New("versions", fault.Invalid, "which path?")
 		}
@@ -144,68 +146,68 @@ func withVersionRequest[D any](method func(Node, context.Context, VersionAsk) (D
 	}
 }
 
-var versionsVerb = registerVerb(verbSpec[FileVersions]{
+var versionsVerb = registerVerb(controlCommandSpec[FileVersions]{
 	name: "versions", access: checkedByNode, needsUpdate: true,
-	answer: withVersionRequest(Node.Versions),
+	answer: withVersionRequest(ManagedPeer.Versions),
 })
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
-	return versionsVerb.call(ctx, c, requestBody{Version: ask})
+	return versionsVerb.call(ctx, c, controlCommandArgs{Version: ask})
 }
 
-var sourcesVerb = registerVerb(verbSpec[Sources]{
+var sourcesVerb = registerVerb(controlCommandSpec[Sources]{
 	name: "version-sources", access: checkedByNode, needsUpdate: true,
-	answer: withVersionRequest(Node.Sources),
+	answer: withVersionRequest(ManagedPeer.Sources),
 })
 
 func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
-	return sourcesVerb.call(ctx, c, requestBody{Version: ask})
+	return sourcesVerb.call(ctx, c, controlCommandArgs{Version: ask})
 }
 
-var readVersionVerb = registerVerb(verbSpec[VersionPart]{
+var readVersionVerb = registerVerb(controlCommandSpec[VersionPart]{
 	name: "version-read", access: checkedByNode, needsUpdate: true,
-	answer: withVersionRequest(Node.ReadVersion),
+	answer: withVersionRequest(ManagedPeer.ReadVersion),
 })
 
 func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
-	return readVersionVerb.call(ctx, c, requestBody{Version: ask})
+	return readVersionVerb.call(ctx, c, controlCommandArgs{Version: ask})
 }
 
-var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
+var restoreVersionsVerb = registerVerb(controlCommandSpec[VersionsRestored]{
 	name: "version-restore", access: checkedByNode, needsUpdate: true,
-	action: func(q requestBody) (adminAction, bool) {
-		return adminAction{command: "restore", target: string(q.Version.Path), ownerMay: true, routine: true},
+	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "restore", target: string(q.Version.Path), ownerMay: true, routine: true},
 			!q.Version.DryRun
 	},
 	notable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
-	answer:  withVersionRequest(Node.RestoreVersions),
+	answer:  withVersionRequest(ManagedPeer.RestoreVersions),
 })
 
 func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {
-	return restoreVersionsVerb.call(ctx, c, requestBody{Version: ask})
+	return restoreVersionsVerb.call(ctx, c, controlCommandArgs{Version: ask})
 }
 
-// VersionSource is a Client or a Node.
-type VersionSource interface {
+// FileVersionSource is a Client or a ManagedPeer.
+type FileVersionSource interface {
 	ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error)
 }
 
 // OpenVersion returns a reader of a version. It is not safe for concurrent use, and need not be closed.
-func OpenVersion(ctx context.Context, from VersionSource, ask VersionAsk) (*io.SectionReader, FileVersion, error) {
-	r := &versionReader{ctx: ctx, from: from, req: ask}
+func OpenVersion(ctx context.Context, from FileVersionSource, ask VersionAsk) (*io.SectionReader, FileVersion, error) {
+	r := &fileVersionReader{ctx: ctx, from: from, req: ask}
 	part, err := from.ReadVersion(ctx, r.req)
 	return io.NewSectionReader(r, 0, part.Size), part.FileVersion, err
 }
 
-// versionReader keeps the last part that it has read.
-type versionReader struct {
+// fileVersionReader keeps the last part that it has read.
+type fileVersionReader struct {
 	ctx  context.Context
-	from VersionSource
+	from FileVersionSource
 	req  VersionAsk
 	part []byte // at req.Offset
 }
 
-func (r *versionReader) ReadAt(p []byte, off int64) (n int, err error) {
+func (r *fileVersionReader) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		pos := off + int64(n)
 		if pos < r.req.Offset || pos >= r.req.Offset+int64(len(r.part)) {

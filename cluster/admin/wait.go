@@ -18,26 +18,27 @@ const (
 
 const waitPollInterval = 100 * time.Millisecond
 
-var durableVerb = registerVerb(verbSpec[bool]{name: "durable", access: fileOwner, answer: withPath(Node.Durable)})
+var durableVerb = registerVerb(controlCommandSpec[bool]{name: "durable", access: fileOwner,
+	answer: withPath(ManagedPeer.Durable)})
 
 func (c *Client) Durable(ctx context.Context, path string) (bool, error) {
-	return durableVerb.call(ctx, c, requestBody{Path: Path(path)})
+	return durableVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
 }
 
-var waitVerb = registerVerb(verbSpec[noReply]{
+var waitVerb = registerVerb(controlCommandSpec[noReply]{
 	name: "wait", access: everybody,
-	answer: func(r verbRequest) (noReply, error) { return nil, r.wait(r.ctx, r.requestBody) },
+	answer: func(r controlCommandCall) (noReply, error) { return nil, r.wait(r.ctx, r.controlCommandArgs) },
 })
 
 // Wait returns once the daemon is ready, the cluster is healthy, or path is durable. It returns fault.Timeout after
 // timeout; 0 waits for ever.
 func (c *Client) Wait(ctx context.Context, what, path string, timeout time.Duration) error {
-	return waitVerb.send(ctx, c, requestBody{Text: what, Path: Path(path), Timeout: timeout}, nil)
+	return waitVerb.send(ctx, c, controlCommandArgs{Text: what, Path: Path(path), Timeout: timeout}, nil)
 }
 
 // wait returns when the condition in req is true. It checks every waitPollInterval. The conditions depend on many
 // sources, and a delay of a tenth of a second is short enough for people and scripts.
-func (c *controlServer) wait(ctx context.Context, req requestBody) error {
+func (c *controlServer) wait(ctx context.Context, req controlCommandArgs) error {
 	if req.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, req.Timeout)
@@ -71,7 +72,9 @@ func (c *controlServer) wait(ctx context.Context, req requestBody) error {
 
 // checkCondition reports whether the condition in req is true. If not, why gives the reason. The result next is the
 // command to run if the condition will not become true by itself.
-func (c *controlServer) checkCondition(ctx context.Context, req requestBody) (ok bool, why, next string, err error) {
+func (c *controlServer) checkCondition(
+	ctx context.Context, req controlCommandArgs,
+) (ok bool, why, next string, err error) {
 	if req.Text == WaitDurable {
 		if ok, err = c.node.Durable(ctx, string(req.Path)); errors.Is(err, fault.Busy) { // as just after a join
 			return false, fault.Text(err), fault.NextStep(err), nil

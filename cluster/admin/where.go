@@ -29,19 +29,20 @@ func MergeWherePages(page func(from int64) (Where, error)) (Where, error) {
 	return merged, nil
 }
 
-var whereVerb = registerVerb(verbSpec[Where]{
+var whereVerb = registerVerb(controlCommandSpec[Where]{
 	name: "where", access: fileOwner,
-	answer: func(r verbRequest) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
+	answer: func(r controlCommandCall) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
 })
 
 func (c *Client) Where(ctx context.Context, path string) (Where, error) {
 	return MergeWherePages(func(from int64) (Where, error) {
-		return whereVerb.call(ctx, c, requestBody{Path: Path(path), From: from})
+		return whereVerb.call(ctx, c, controlCommandArgs{Path: Path(path), From: from})
 	})
 }
 
-var statVerb = registerVerb(verbSpec[FileStat]{name: "stat", access: fileOwner, answer: withPath(Node.Stat)})
+var statVerb = registerVerb(controlCommandSpec[FileStat]{name: "stat", access: fileOwner,
+	answer: withPath(ManagedPeer.Stat)})
 
 func (c *Client) Stat(ctx context.Context, path string) (FileStat, error) {
-	return statVerb.call(ctx, c, requestBody{Path: Path(path)})
+	return statVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
 }

@@ -37,12 +37,12 @@ const (
 	quietBelow = time.Hour
 )
 
-// Registry keeps the records of backups for admin.Node. Set its fields before use.
-type Registry struct {
+// PlanAndRunRegistry keeps the records of backups for admin.ManagedPeer. Set its fields before use.
+type PlanAndRunRegistry struct {
 	Self    cluster.PeerID
-	Levels  level.Source
+	Levels  level.FormatLevelSource
 	Facts   func(func(state.View) error) error
-	Propose func(context.Context, state.Fact) ([]byte, error)
+	Propose func(context.Context, state.ClusterFactOp) ([]byte, error)
 	Member  func(cluster.PeerID) (cluster.Member, bool)
 	Serving func() bool // this peer's state is at least as new as its start
 	Event   func(kind, text string, pairs ...any)
@@ -53,11 +53,11 @@ type Registry struct {
 	changeMu sync.Mutex // held while the secrets and the records may disagree
 
 	mu      sync.Mutex
-	reports map[state.BackupID]lastReport // of this peer's backups
+	reports map[state.BackupID]latestProgressReport // of this peer's backups
 }
 
-// lastReport is the last report of a run.
-type lastReport struct {
+// latestProgressReport is the last report of a run.
+type latestProgressReport struct {
 	receivedAt time.Time
 	progress   *admin.BackupProgress
 	detail     string
@@ -71,7 +71,7 @@ func ID(peer, dir, repository string) string {
 
 func idText(id state.BackupID) string { return hex.EncodeToString(id[:]) }
 
-func (reg *Registry) records() (records []state.Backup, err error) {
+func (reg *PlanAndRunRegistry) records() (records []state.Backup, err error) {
 	if reg.Levels.Level() < level.Safety {
 		return nil, fault.Advise(fault.New("backup", fault.Unsupported, "all peers must be updated first"),
 			"dfsctl status names the peers with an older version")
@@ -83,7 +83,7 @@ func (reg *Registry) records() (records []state.Backup, err error) {
 	return records, err
 }
 
-func (reg *Registry) findRecord(id string) (state.Backup, error) {
+func (reg *PlanAndRunRegistry) findRecord(id string) (state.Backup, error) {
 	records, err := reg.records()
 	if err != nil {
 		return state.Backup{}, err
@@ -95,7 +95,7 @@ func (reg *Registry) findRecord(id string) (state.Backup, error) {
 }
 
 // ownRecord is findRecord for the backups that this peer makes.
-func (reg *Registry) ownRecord(id string) (state.Backup, error) {
+func (reg *PlanAndRunRegistry) ownRecord(id string) (state.Backup, error) {
 	b, err := reg.findRecord(id)
 	if err == nil && b.Peer != reg.Self {
 		err = fault.New("backup", fault.Refused, "another peer makes %s", id)
@@ -103,14 +103,14 @@ func (reg *Registry) ownRecord(id string) (state.Backup, error) {
 	return b, err
 }
 
-func (reg *Registry) propose(ctx context.Context, c state.BackupChange, b state.Backup) error {
+func (reg *PlanAndRunRegistry) propose(ctx context.Context, c state.BackupUpdateKind, b state.Backup) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	_, err := reg.Propose(ctx, state.SetBackup{Change: c, Backup: b})
 	return err
 }
 
-func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
+func (reg *PlanAndRunRegistry) describe(b state.Backup, now time.Time) admin.Backup {
 	peer := b.Peer.Short()
 	m, isMember := reg.Member(b.Peer)
 	if isMember {
@@ -138,8 +138,8 @@ func (reg *Registry) describe(b state.Backup, now time.Time) admin.Backup {
 	return doc
 }
 
-// Backups implements admin.Node.
-func (reg *Registry) Backups(context.Context) (admin.Backups, error) {
+// Backups implements admin.ManagedPeer.
+func (reg *PlanAndRunRegistry) Backups(context.Context) (admin.Backups, error) {
 	records, err := reg.records()
 	doc := admin.Backups{Backups: []admin.Backup{}}
 	for _, b := range records {
@@ -149,7 +149,7 @@ func (reg *Registry) Backups(context.Context) (admin.Backups, error) {
 }
 
 // BackupStatus returns what every user may know of the backups. It is empty while this peer has no state.
-func (reg *Registry) BackupStatus() (list []admin.BackupStatus) {
+func (reg *PlanAndRunRegistry) BackupStatus() (list []admin.BackupStatus) {
 	records, _ := reg.records()
 	for _, b := range records {
 		list = append(list, reg.describe(b, time.Now()).BackupStatus)
@@ -157,8 +157,8 @@ func (reg *Registry) BackupStatus() (list []admin.BackupStatus) {
 	return list
 }
 
-// SetBackup implements admin.Node.
-func (reg *Registry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
+// SetBackup implements admin.ManagedPeer.
+func (reg *PlanAndRunRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
 	if _, err := reg.records(); err != nil {
 		return doc, err
 	}
@@ -206,16 +206,16 @@ func (reg *Registry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc 
 	return reg.describe(b, time.Now()), err
 }
 
-// BackupAccess implements admin.Node.
-func (reg *Registry) BackupAccess(_ context.Context, id string) (admin.BackupAccess, error) {
+// BackupAccess implements admin.ManagedPeer.
+func (reg *PlanAndRunRegistry) BackupAccess(_ context.Context, id string) (admin.BackupAccess, error) {
 	if _, err := reg.ownRecord(id); err != nil {
 		return admin.BackupAccess{}, err
 	}
 	return reg.Secrets.load(id)
 }
 
-// ReportBackup implements admin.Node.
-func (reg *Registry) ReportBackup(ctx context.Context, report admin.BackupReport) error {
+// ReportBackup implements admin.ManagedPeer.
+func (reg *PlanAndRunRegistry) ReportBackup(ctx context.Context, report admin.BackupReport) error {
 	b, err := reg.ownRecord(report.ID)
 	if err != nil {
 		return err
@@ -268,20 +268,20 @@ func (reg *Registry) ReportBackup(ctx context.Context, report admin.BackupReport
 }
 
 // rememberReport remembers the parts of a report that stay on this peer.
-func (reg *Registry) rememberReport(id state.BackupID, r admin.BackupReport, now time.Time) {
+func (reg *PlanAndRunRegistry) rememberReport(id state.BackupID, r admin.BackupReport, now time.Time) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if reg.reports == nil {
-		reg.reports = map[state.BackupID]lastReport{}
+		reg.reports = map[state.BackupID]latestProgressReport{}
 	}
 	if r.Progress != nil {
 		r.Detail = reg.reports[id].detail
 	}
-	reg.reports[id] = lastReport{receivedAt: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
+	reg.reports[id] = latestProgressReport{receivedAt: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
 }
 
-// RemoveBackup implements admin.Node.
-func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
+// RemoveBackup implements admin.ManagedPeer.
+func (reg *PlanAndRunRegistry) RemoveBackup(ctx context.Context, id string) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
 	b, err := reg.findRecord(id)
@@ -299,7 +299,7 @@ func (reg *Registry) RemoveBackup(ctx context.Context, id string) error {
 }
 
 // Jobs returns the background work for backups.
-func (reg *Registry) Jobs() []job.Job {
+func (reg *PlanAndRunRegistry) Jobs() []job.Job {
 	return []job.Job{
 		{Name: "overdue backups", Failure: "cannot report an overdue backup", Every: checkInterval, Level: level.Safety,
 			Step: func(ctx context.Context) (job.StepResult, error) {
@@ -312,7 +312,7 @@ func (reg *Registry) Jobs() []job.Job {
 }
 
 // reportOverdue adds one event for each backup that has become overdue.
-func (reg *Registry) reportOverdue(ctx context.Context, now time.Time) error {
+func (reg *PlanAndRunRegistry) reportOverdue(ctx context.Context, now time.Time) error {
 	records, err := reg.records()
 	for _, b := range records {
 		if b.Reminded || !isOverdue(b, now) {
@@ -331,7 +331,7 @@ func (reg *Registry) reportOverdue(ctx context.Context, now time.Time) error {
 }
 
 // eraseUnused deletes the secrets of schedules that were removed on another peer.
-func (reg *Registry) eraseUnused(ctx context.Context) error {
+func (reg *PlanAndRunRegistry) eraseUnused(ctx context.Context) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
 	ids := ScheduledIDs(reg.Secrets.Data)

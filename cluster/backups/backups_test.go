@@ -52,25 +52,25 @@ func TestSchedules(t *testing.T) {
 }
 
 // registries returns the registries of two peers, and the kinds of their events.
-func registries(t *testing.T, at uint32) (a, b *Registry, events *[]string) {
+func registries(t *testing.T, at uint32) (a, b *PlanAndRunRegistry, events *[]string) {
 	t.Helper()
 	log, err := statetest.New(mem.New(), nil, 2, 1, time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	propose := func(_ context.Context, f state.Fact) ([]byte, error) {
+	propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
 		raw, err := log.Propose(state.Encode(f))
 		if err != nil {
 			return nil, err
 		}
 		return state.DecodeResult(raw)
 	}
-	if _, err := propose(t.Context(), state.SetLevel{Level: at}); err != nil {
+	if _, err := propose(t.Context(), state.RaiseFormatLevel{Level: at}); err != nil {
 		t.Fatal(err)
 	}
 	events = new([]string)
-	registry := func(i int) *Registry {
-		return &Registry{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
+	registry := func(i int) *PlanAndRunRegistry {
+		return &PlanAndRunRegistry{Self: log.Peers()[i], Levels: log.Machine(), Propose: propose,
 			Facts: func(fn func(state.View) error) error {
 				r, _ := log.Machine().At(0)
 				defer r.Close()

@@ -12,16 +12,17 @@ import (
 
 const restoreSuffix = ".restore"
 
-// RestoreNote notes that this peer has begun a restore. The status needs it, because it cannot search the whole drive.
-type RestoreNote struct {
+// UnfinishedRestore notes that this peer has begun a restore. The status needs it, because it cannot search the whole
+// drive.
+type UnfinishedRestore struct {
 	Mark    admin.Path `json:"mark"`    // the file in the drive that exists until the restore is complete
 	Command string     `json:"command"` // the arguments of dfsctl that resume it
 }
 
-func (r RestoreNote) name() string { return ID("", string(r.Mark), "") + restoreSuffix }
+func (r UnfinishedRestore) name() string { return ID("", string(r.Mark), "") + restoreSuffix }
 
 // Save puts the note into a data directory.
-func (r RestoreNote) Save(dataDir string) error {
+func (r UnfinishedRestore) Save(dataDir string) error {
 	raw, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -30,18 +31,18 @@ func (r RestoreNote) Save(dataDir string) error {
 }
 
 // Remove deletes the note. One that stays does no harm, because its mark is gone.
-func (r RestoreNote) Remove(dataDir string) {
+func (r UnfinishedRestore) Remove(dataDir string) {
 	_ = disk.RemoveSynced(filepath.Join(dataDir, Folder, r.name()))
 }
 
 // Restores returns the notes in a data directory.
-func Restores(dataDir string) (notes []RestoreNote) {
+func Restores(dataDir string) (notes []UnfinishedRestore) {
 	entries, _ := os.ReadDir(filepath.Join(dataDir, Folder)) // most peers have no such folder
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), restoreSuffix) {
 			continue
 		}
-		var r RestoreNote
+		var r UnfinishedRestore
 		raw, err := os.ReadFile(filepath.Join(dataDir, Folder, e.Name()))
 		if err == nil && json.Unmarshal(raw, &r) == nil {
 			notes = append(notes, r)

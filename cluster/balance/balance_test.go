@@ -48,7 +48,7 @@ func (c *cell) walk(t *testing.T) (moves int) {
 	t.Helper()
 	p := c.plan()
 	for _, holders := range c.extents {
-		from, to, ok := p.Move(Extent{Bytes: 4 * mib, Holders: holders})
+		from, to, ok := p.Move(MoveCandidate{Bytes: 4 * mib, Holders: holders})
 		if !ok {
 			continue
 		}
@@ -177,7 +177,7 @@ func TestWhoTakesNothing(t *testing.T) {
 		c.peers[0].Stored = 800 * mib
 		c.peers[1].Stored = 600 * mib
 		c.peers[2].Stored = 600 * mib
-		e := Extent{Bytes: 400 * mib, Holders: []cluster.PeerID{c.peers[0].ID},
+		e := MoveCandidate{Bytes: 400 * mib, Holders: []cluster.PeerID{c.peers[0].ID},
 			Others: []cluster.PeerID{c.peers[1].ID, c.peers[2].ID}}
 		if _, to, ok := c.plan().Move(e); ok {
 			t.Errorf("%s: it goes to %v", name, to)

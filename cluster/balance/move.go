@@ -7,8 +7,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Extent is an extent for a Plan. One of its replicas, or its only shard, may move.
-type Extent struct {
+// MoveCandidate is an extent for a Plan. One of its replicas, or its only shard, may move.
+type MoveCandidate struct {
 	Bytes   int64            // of each replica
 	Holders []cluster.PeerID // peers that may give their replica or shard away
 	// Others are further peers that must not get it, because they have other shards of its stripe, or replicas that
@@ -22,7 +22,7 @@ type Extent struct {
 //
 // A move never makes the replicas or shards more crowded (placement.FailureDomainOverlap). The target is never fuller
 // than the source afterwards, so the moves always end.
-func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
+func (p *Plan) Move(e MoveCandidate) (from, to cluster.PeerID, ok bool) {
 	giver := -1
 	for _, id := range e.Holders {
 		i := p.view.Position(id)
@@ -55,7 +55,7 @@ func (p *Plan) Move(e Extent) (from, to cluster.PeerID, ok bool) {
 }
 
 // Undo cancels a move that was not carried out.
-func (p *Plan) Undo(e Extent, from, to cluster.PeerID) {
+func (p *Plan) Undo(e MoveCandidate, from, to cluster.PeerID) {
 	if i := p.view.Position(from); i >= 0 {
 		p.loads[i].stored += e.Bytes
 	}
@@ -66,7 +66,7 @@ func (p *Plan) Undo(e Extent, from, to cluster.PeerID) {
 
 // pickReceiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there
 // is none.
-func (p *Plan) pickReceiver(e Extent, giver int) int {
+func (p *Plan) pickReceiver(e MoveCandidate, giver int) int {
 	source := &p.view.Peers[giver]
 	remaining := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
 		func(id cluster.PeerID) bool { return id == source.ID })

@@ -22,37 +22,38 @@ const (
 	copyRetryMin      = 10 * time.Minute // after a first failure; the pause doubles up to the usual one
 )
 
-// Disk is a further disk that gets a copy of the checkpoint. disks.ExtraDiskHandle describes the methods. A disk that
-// has come back is another value.
-type Disk interface {
+// CopyTargetDisk is a further disk that gets a copy of the checkpoint. disks.ExtraDiskHandle describes the methods. A
+// disk that has come back is another value.
+type CopyTargetDisk interface {
 	Dir() string
 	Mark() uint64
 	Room() (int64, error)
 	Use(ctx context.Context, fn func() error) error
 }
 
-// diskCopySet is the part of a Saver that serves further disks.
-type diskCopySet struct {
-	mu          clock.Mutex // held for a round over the disks; taken before Saver.mu
-	byDisk      map[Disk]*diskCopy
-	busy        sync.Map // the directories that are being written, perhaps by a call that Disk.Use has abandoned
+// extraDiskCopyTracker is the part of a Saver that serves further disks.
+type extraDiskCopyTracker struct {
+	mu     clock.Mutex // held for a round over the disks; taken before Saver.mu
+	byDisk map[CopyTargetDisk]*extraDiskCopyStatus
+	// the directories that are being written, perhaps by a call that CopyTargetDisk.Use has abandoned
+	busy        sync.Map
 	problem     atomic.Pointer[error]
 	source      atomic.Pointer[Reader] // the checkpoint, while it is being copied
 	rollbackDir atomic.Pointer[string] // see RollbackDir
 	firstTaken  int64                  // the earliest Header.Taken of this run's copies; 0: there is none yet
 }
 
-// copyMode says which copies a round writes.
-type copyMode int
+// copyUrgency says which copies a round writes.
+type copyUrgency int
 
 const (
-	copyWhenDue copyMode = iota
-	copyAtStop           // those that lack entries
+	copyWhenDue copyUrgency = iota
+	copyAtStop              // those that lack entries
 	copyAlways
 )
 
-// diskCopy describes the copy on one disk.
-type diskCopy struct {
+// extraDiskCopyStatus describes the copy on one disk.
+type extraDiskCopyStatus struct {
 	searched    bool          // the disk was searched for the copy of an earlier run
 	index       uint64        // 0: there is none
 	lastAttempt time.Time     // when it was taken, or when the last attempt failed
@@ -66,7 +67,7 @@ type diskCopy struct {
 }
 
 // isDue reports whether the disk needs a copy of the state at an index. daily says that it may be woken for that.
-func (c *diskCopy) isDue(now time.Time, index uint64, daily bool) bool {
+func (c *extraDiskCopyStatus) isDue(now time.Time, index uint64, daily bool) bool {
 	since := now.Sub(c.lastAttempt).Abs() // the clock may have been set back
 	if c.err != nil && c.retry < copyRetryMax && since >= c.retry {
 		return true
@@ -96,7 +97,7 @@ func (sv *Saver) runCopies(ctx context.Context) {
 }
 
 // renewCopies writes the copies that mode selects. now has no monotonic reading, so that a suspension counts.
-func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) {
+func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyUrgency) {
 	if sv.opts.Disks == nil || (!sv.opts.Serves() && mode != copyAtStop) || sv.Applied() == 0 {
 		return
 	}
@@ -104,14 +105,16 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) 
 	sv.copies.mu.Lock()
 	defer sv.copies.mu.Unlock()
 	disks := sv.opts.Disks()
-	maps.DeleteFunc(sv.copies.byDisk, func(d Disk, _ *diskCopy) bool { return !slices.Contains(disks, d) })
+	maps.DeleteFunc(sv.copies.byDisk, func(d CopyTargetDisk, _ *extraDiskCopyStatus) bool {
+		return !slices.Contains(disks, d)
+	})
 	// All disks of a round share one new checkpoint, which is written only if one of them needs it.
 	renew := sync.OnceValue(func() error { return sv.renew(ctx, false) })
 	burst, open := sv.opts.Burst()
 	for _, d := range disks {
 		diskState := sv.copies.byDisk[d]
 		if diskState == nil {
-			diskState = &diskCopy{used: true, markChanged: now, burst: burst}
+			diskState = &extraDiskCopyStatus{used: true, markChanged: now, burst: burst}
 			sv.copies.byDisk[d] = diskState
 		}
 		if mark := d.Mark(); mark != diskState.mark {
@@ -123,7 +126,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) 
 		}
 	}
 	// A stop has little time, so the disks that may have to wake up come last.
-	slices.SortStableFunc(disks, func(a, b Disk) int {
+	slices.SortStableFunc(disks, func(a, b CopyTargetDisk) int {
 		return sv.copies.byDisk[b].markChanged.Compare(sv.copies.byDisk[a].markChanged)
 	})
 
@@ -158,7 +161,8 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyMode) 
 
 // renewCopy does the work of renewCopies for one disk. renew brings the checkpoint itself up to date.
 func (sv *Saver) renewCopy(
-	ctx context.Context, d Disk, diskState *diskCopy, now time.Time, isDue func() bool, renew func() error,
+	ctx context.Context, d CopyTargetDisk, diskState *extraDiskCopyStatus, now time.Time, isDue func() bool,
+	renew func() error,
 ) error {
 	if !diskState.searched && isDue() {
 		head, err := sv.findCopy(ctx, d)
@@ -185,7 +189,7 @@ func (sv *Saver) renewCopy(
 
 	index, err := sv.writeCopy(ctx, d, now)
 	if err == nil {
-		*diskState = diskCopy{searched: true, index: index, lastAttempt: now, mark: diskState.mark,
+		*diskState = extraDiskCopyStatus{searched: true, index: index, lastAttempt: now, mark: diskState.mark,
 			burst:       diskState.burst,
 			rollbackDir: diskState.rollbackDir}
 	}
@@ -194,7 +198,7 @@ func (sv *Saver) renewCopy(
 
 // findCopy returns the head of the copy on a disk, or zero if it has none that can be used. A copy that is newer than
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
-func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
+func (sv *Saver) findCopy(ctx context.Context, d CopyTargetDisk) (Header, error) {
 	var head Header
 	hasLostEntries := sv.lostEntriesTest()
 	alone := sv.opts.Alone()
@@ -225,7 +229,7 @@ func (sv *Saver) findCopy(ctx context.Context, d Disk) (Header, error) {
 }
 
 // writeCopy copies the checkpoint to a disk, and returns its index. The copy is encrypted even if the cluster is not.
-func (sv *Saver) writeCopy(ctx context.Context, d Disk, now time.Time) (uint64, error) {
+func (sv *Saver) writeCopy(ctx context.Context, d CopyTargetDisk, now time.Time) (uint64, error) {
 	sv.mu.Lock()
 	r, err := Open(Path(sv.opts.Dir), sv.opts.Cipher)
 	sv.copies.source.Store(r)

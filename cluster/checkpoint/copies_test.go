@@ -31,7 +31,7 @@ func (d *furtherDisk) Use(_ context.Context, fn func() error) error {
 func rigWithDisk(t *testing.T, dir string) (*rig, *furtherDisk) {
 	r := newRig(t, t.TempDir())
 	d := &furtherDisk{dir: dir, room: 1 << 30}
-	r.opts.Disks = func() []Disk { return []Disk{d} }
+	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{d} }
 	r.opts.Burst = func() (time.Time, bool) { return time.Time{}, false }
 	return r, d
 }
@@ -119,7 +119,7 @@ func TestRollbackIsNoticedAfterTheLogHasGrownAgain(t *testing.T) {
 	r.apply(9)
 	r.RenewCopies(t.Context())
 	returned := *d
-	r.opts.Disks = func() []Disk { return []Disk{&returned} }
+	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{&returned} }
 	r.RenewCopies(t.Context())
 	if r.RollbackDir() != "" {
 		t.Fatal("a copy of this run counts as a rollback")
@@ -147,7 +147,7 @@ func TestStopWithoutTimeKeepsTheOldCopy(t *testing.T) {
 	ctx, timeIsUp := context.WithCancel(t.Context())
 	defer timeIsUp()
 	slow := &hangingDisk{d, timeIsUp}
-	r.opts.Disks = func() []Disk { return []Disk{slow} }
+	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{slow} }
 	r.FinishCopies(ctx)
 	if head, err := Verify(Path(d.dir), r.opts.Cipher); err != nil || head.Index != 1 || ctx.Err() == nil {
 		t.Errorf("%+v, %v", head, err)
@@ -183,7 +183,7 @@ func TestSnapshotIsInstalledWhileADiskHangs(t *testing.T) {
 	r, d := rigWithDisk(t, t.TempDir())
 	r.apply(1)
 	hanging := &hangingDisk{d, sync.OnceFunc(func() { must(t, r.Restore(9, s.Next)) })}
-	r.opts.Disks = func() []Disk { return []Disk{hanging} }
+	r.opts.Disks = func() []CopyTargetDisk { return []CopyTargetDisk{hanging} }
 	r.RenewCopies(t.Context())
 	r.has(9)
 	if head, err := Verify(Path(d.dir), r.opts.Cipher); runtime.GOOS != "windows" && (err != nil || head.Index != 1) {

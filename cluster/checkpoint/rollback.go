@@ -19,8 +19,8 @@ func (sv *Saver) RollbackDir() string {
 }
 
 // lostEntriesTest returns a function that reports whether a copy has entries that the data directory has lost. The log
-// uses their indexes again, so the copy of an earlier run is compared with the log's end at the start. diskCopySet.mu
-// is held.
+// uses their indexes again, so the copy of an earlier run is compared with the log's end at the start.
+// extraDiskCopyTracker.mu is held.
 func (sv *Saver) lostEntriesTest() func(Header) bool {
 	applied := sv.Applied()
 	firstTaken := sv.copies.firstTaken
@@ -32,7 +32,7 @@ func (sv *Saver) lostEntriesTest() func(Header) bool {
 }
 
 // findRollbackDir updates c.rollbackDir, and reports a new finding.
-func (sv *Saver) findRollbackDir(ctx context.Context, d Disk, c *diskCopy) error {
+func (sv *Saver) findRollbackDir(ctx context.Context, d CopyTargetDisk, c *extraDiskCopyStatus) error {
 	var kept string
 	if err := d.Use(ctx, func() error {
 		if dirs := disk.QuarantineDirs(d.Dir()); len(dirs) > 0 {

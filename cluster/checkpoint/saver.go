@@ -52,7 +52,7 @@ type Options struct {
 	// a new checkpoint are synced and verified.
 	Parts []string
 	// Disks returns the further disks that get a copy of the checkpoint. It is called only while the peer serves.
-	Disks func() []Disk
+	Disks func() []CopyTargetDisk
 	// Burst returns the beginning of the latest daily burst, and whether it still lasts. Only then is an unused disk
 	// woken for a copy. Disks needs it.
 	Burst func() (began time.Time, open bool)
@@ -75,7 +75,7 @@ type Saver struct {
 	plain   atomic.Bool   // the file is not known to be encrypted
 	damaged atomic.Bool   // Parts have files to remove
 	problem atomic.Pointer[error]
-	copies  diskCopySet
+	copies  extraDiskCopyTracker
 
 	logEndAtOpen uint64 // the end of the log at Open
 	followed     uint64 // used only by Run: the index at the last poll
@@ -92,7 +92,7 @@ var (
 func NewSaver(m *state.Machine, opts Options) *Saver {
 	opts.Parts = append(slices.Clone(opts.Parts), opts.Dir)
 	return &Saver{Machine: m, opts: opts, requested: make(chan struct{}, 1),
-		copies: diskCopySet{byDisk: map[Disk]*diskCopy{}}}
+		copies: extraDiskCopyTracker{byDisk: map[CopyTargetDisk]*extraDiskCopyStatus{}}}
 }
 
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state

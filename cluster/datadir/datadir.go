@@ -37,7 +37,7 @@ type Dir struct {
 	id       *identity.Identity // nil until this peer knows who it is
 	Cipher   *crypt.LocalCipher // encrypts what only this peer reads
 
-	Stalls *StallMonitor // nil until the state is open
+	Stalls *DiskStallMonitor // nil until the state is open
 
 	StateTried atomic.Bool // the state is encrypted by now, unless that has failed
 

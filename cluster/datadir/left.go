@@ -44,23 +44,25 @@ func (d *Dir) hasJournal() bool {
 // leavingFile holds a Departure. Unlike leftFile, it does not prevent a start.
 const leavingFile = "leaving"
 
-// Departure is the progress of this peer's own request to leave. The others may complete it while this peer is down.
-type Departure string
+// ClusterLeaveStage is the progress of this peer's own request to leave. The others may complete it while this peer is
+// down.
+type ClusterLeaveStage string
 
 const (
-	Staying   Departure = ""
-	Requested Departure = "requested" // the request is in the log
-	Dismissed Departure = "dismissed" // the members refused the last start since; a wrong clock can also cause that
+	Staying   ClusterLeaveStage = ""
+	Requested ClusterLeaveStage = "requested" // the request is in the log
+	// the members refused the last start since; a wrong clock can also cause that
+	Dismissed ClusterLeaveStage = "dismissed"
 )
 
 // Departure returns the recorded progress, or Staying if none can be read.
-func (d *Dir) Departure() Departure {
+func (d *Dir) Departure() ClusterLeaveStage {
 	text, _ := os.ReadFile(d.PartPath(leavingFile))
-	return Departure(text)
+	return ClusterLeaveStage(text)
 }
 
 // SetDeparture records the progress. A failure is only logged, because no data depends on the record.
-func (d *Dir) SetDeparture(to Departure) {
+func (d *Dir) SetDeparture(to ClusterLeaveStage) {
 	if d.Departure() == to {
 		return
 	}

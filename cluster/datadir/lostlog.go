@@ -12,8 +12,8 @@ import (
 // LostFile records that this peer's log was put aside, and that the peer is not readmitted yet.
 const LostFile = "log.lost"
 
-// lostLogRecord is the content of LostFile.
-type lostLogRecord struct {
+// lostRaftLogMarker is the content of LostFile.
+type lostRaftLogMarker struct {
 	Schema int       `json:"schema"`
 	Since  time.Time `json:"since"`
 	Why    string    `json:"why"`
@@ -21,7 +21,7 @@ type lostLogRecord struct {
 }
 
 // WaitReason describes the event that a peer without a log waits for.
-func (l lostLogRecord) WaitReason() string {
+func (l lostRaftLogMarker) WaitReason() string {
 	if l.Rejoin {
 		return "this peer rejoins: it waits for the state of the recovered cluster"
 	}
@@ -30,15 +30,15 @@ func (l lostLogRecord) WaitReason() string {
 
 // MarkLogLost makes the next start put the log aside.
 func (d *Dir) MarkLogLost(cause error) error {
-	return d.writeLostLog(lostLogRecord{Why: cause.Error()})
+	return d.writeLostLog(lostRaftLogMarker{Why: cause.Error()})
 }
 
 // MarkRejoin is MarkLogLost for a log that was moved aside.
 func (d *Dir) MarkRejoin(cause error) error {
-	return d.writeLostLog(lostLogRecord{Why: cause.Error(), Rejoin: true})
+	return d.writeLostLog(lostRaftLogMarker{Why: cause.Error(), Rejoin: true})
 }
 
-func (d *Dir) writeLostLog(l lostLogRecord) error {
+func (d *Dir) writeLostLog(l lostRaftLogMarker) error {
 	l.Schema = 1
 	l.Since = time.Now().UTC()
 	text, err := json.Marshal(l)
@@ -49,10 +49,10 @@ func (d *Dir) writeLostLog(l lostLogRecord) error {
 }
 
 // ReadLostLog reads the reason why the log was lost. If the record cannot be read, it returns the zero value.
-func (d *Dir) ReadLostLog() (l lostLogRecord) {
+func (d *Dir) ReadLostLog() (l lostRaftLogMarker) {
 	text, err := os.ReadFile(d.PartPath(LostFile))
 	if err != nil || json.Unmarshal(text, &l) != nil {
-		return lostLogRecord{}
+		return lostRaftLogMarker{}
 	}
 	return l
 }

@@ -34,7 +34,7 @@ import (
 // partsFile records which parts a data directory has, and their owner.
 const partsFile = "parts.json"
 
-type partsRecord struct {
+type dirOwnershipRecord struct {
 	Schema int            `json:"schema"`
 	Peer   cluster.PeerID `json:"peer"`
 	Store  string         `json:"store"` // of the block store, in hex
@@ -43,17 +43,18 @@ type partsRecord struct {
 	damaged bool // the file exists but is damaged
 }
 
-func (p partsRecord) checksum() string {
-	return fmt.Sprintf("%08x", crc32.Checksum([]byte(p.Peer.String()+p.Store), crc32.MakeTable(crc32.Castagnoli)))
+func (r dirOwnershipRecord) checksum() string {
+	return fmt.Sprintf("%08x", crc32.Checksum([]byte(r.Peer.String()+r.Store), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// PartMismatchError is the error of a data directory whose parts are missing or belong to another peer.
-type PartMismatchError struct{ error }
+// ForeignOrMissingDataError is the error of a data directory whose parts are missing or belong to another peer.
+type ForeignOrMissingDataError struct{ error }
 
-func (m *PartMismatchError) Unwrap() error { return m.error }
+func (m *ForeignOrMissingDataError) Unwrap() error { return m.error }
 
 func newMismatchError(advice, format string, args ...any) error {
-	return &PartMismatchError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s", advice)}
+	return &ForeignOrMissingDataError{fault.Advise(fault.New("data directory", fault.Conflict, format, args...), "%s",
+		advice)}
 }
 
 // HasPeerData reports whether a peer has lived in a data directory, even if its identity is missing now.
@@ -63,7 +64,7 @@ func HasPeerData(data string) bool {
 }
 
 // readParts returns the contents of partsFile. marked is false if no peer has lived here yet.
-func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
+func (d *Dir) readParts() (p dirOwnershipRecord, marked bool, err error) {
 	text, err := os.ReadFile(d.PartPath(partsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, false, nil
@@ -74,14 +75,14 @@ func (d *Dir) readParts() (p partsRecord, marked bool, err error) {
 	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.checksum() {
 		d.log.Warn("parts.json is damaged; it is replaced if all parts belong to this peer", "file",
 			d.PartPath(partsFile))
-		return partsRecord{damaged: true}, true, nil // every part must be there and name its owner itself
+		return dirOwnershipRecord{damaged: true}, true, nil // every part must be there and name its owner itself
 	}
 	return p, true, nil
 }
 
 // MarkParts records that all parts exist. A part that is missing later was deleted.
 func (d *Dir) MarkParts(store segment.StoreIdentity) error {
-	want := partsRecord{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
+	want := dirOwnershipRecord{Schema: 1, Peer: d.id.ID(), Store: storeText(store)}
 	want.Sum = want.checksum()
 	if p, marked, err := d.readParts(); err != nil || (marked && p == want) {
 		return err
@@ -139,7 +140,7 @@ func (d *Dir) CheckParts() error {
 	return d.checkBlocks(record, marked)
 }
 
-func (d *Dir) checkBlocks(record partsRecord, marked bool) error {
+func (d *Dir) checkBlocks(record dirOwnershipRecord, marked bool) error {
 	self := d.id.ID()
 	store, err := segment.IdentityOf(d.PartPath("blocks"))
 	if errors.Is(err, fault.NotExist) {
@@ -259,7 +260,7 @@ func (d *Dir) GuardParts(ctx context.Context) error {
 	}
 }
 
-// CheckInPlace returns a PartMismatchError if a part was deleted or replaced since the first check.
+// CheckInPlace returns a ForeignOrMissingDataError if a part was deleted or replaced since the first check.
 func (d *Dir) CheckInPlace() error {
 	for _, part := range []string{partsFile, filepath.Join("log", "id"), filepath.Join("blocks", "ID"), "state",
 		"identity"} {

@@ -11,8 +11,8 @@ import (
 
 const removalFile = "removed.json"
 
-// Removal says that a recovered drive has removed this peer, whose own log still names it as a member.
-type Removal struct {
+// PeerEvictionNotice says that a recovered drive has removed this peer, whose own log still names it as a member.
+type PeerEvictionNotice struct {
 	By     cluster.PeerID `json:"by"`     // the admin that has said so
 	Epoch  cluster.Epoch  `json:"epoch"`  // of this peer at that time
 	Index  uint64         `json:"index"`  // of this peer's log at that time
@@ -21,8 +21,8 @@ type Removal struct {
 
 // RemovalOf returns the recorded removal of the peer in data, or nil. A damaged record counts as none: the next meeting
 // with an admin replaces it.
-func RemovalOf(data string) *Removal {
-	var r Removal
+func RemovalOf(data string) *PeerEvictionNotice {
+	var r PeerEvictionNotice
 	text, err := os.ReadFile(filepath.Join(data, removalFile))
 	if err != nil || json.Unmarshal(text, &r) != nil {
 		return nil
@@ -31,7 +31,7 @@ func RemovalOf(data string) *Removal {
 }
 
 // SetRemoval records a removal. nil forgets it.
-func (d *Dir) SetRemoval(r *Removal) error {
+func (d *Dir) SetRemoval(r *PeerEvictionNotice) error {
 	if r == nil {
 		return disk.RemoveSynced(d.PartPath(removalFile))
 	}

@@ -16,19 +16,19 @@ import (
 // NoAnswer is the problem of a peer whose disk stalls.
 const NoAnswer = "disk does not answer"
 
-// StallMonitor watches the disks of this peer's log and blocks, and knows the verdicts of the other peers. Package
+// DiskStallMonitor watches the disks of this peer's log and blocks, and knows the verdicts of the other peers. Package
 // stall makes the decisions.
-type StallMonitor struct {
+type DiskStallMonitor struct {
 	*stall.DiskMonitor
 	Entries, Blocks *disk.HangDetectingDir
 	roster          *roster.Roster
 	log             *slog.Logger
 }
 
-var _ raft.StallSource = (*StallMonitor)(nil)
+var _ raft.DiskStallReporter = (*DiskStallMonitor)(nil)
 
-// Stalled implements raft.StallSource.
-func (s *StallMonitor) Stalled(id cluster.PeerID) bool {
+// Stalled implements raft.DiskStallReporter.
+func (s *DiskStallMonitor) Stalled(id cluster.PeerID) bool {
 	if id == s.roster.Self {
 		return s.Verdict() == stall.Stalled
 	}
@@ -36,7 +36,7 @@ func (s *StallMonitor) Stalled(id cluster.PeerID) bool {
 }
 
 // Run watches until ctx ends.
-func (s *StallMonitor) Run(ctx context.Context) error {
+func (s *DiskStallMonitor) Run(ctx context.Context) error {
 	for _, d := range []*disk.HangDetectingDir{s.Entries, s.Blocks} {
 		if err := d.OpenProbe(); err != nil {
 			s.log.Warn("cannot watch whether a disk answers", "dir", string(d.Dir), "err", err)
@@ -47,8 +47,8 @@ func (s *StallMonitor) Run(ctx context.Context) error {
 }
 
 // WatchDisks creates the watch of the disks, which begins with its run.
-func (d *Dir) WatchDisks(members *roster.Roster, levels level.Source, net *peer.Net) {
-	s := &StallMonitor{
+func (d *Dir) WatchDisks(members *roster.Roster, levels level.FormatLevelSource, net *peer.Net) {
+	s := &DiskStallMonitor{
 		Entries: &disk.HangDetectingDir{Dir: disk.Dir(d.PartPath("log"))},
 		Blocks:  &disk.HangDetectingDir{Dir: disk.Dir(d.PartPath("blocks"))},
 		roster:  members, log: d.log,

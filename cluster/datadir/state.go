@@ -10,14 +10,14 @@ import (
 	"dfs/net/fault"
 )
 
-// StateStore stores the replicated state on disk. Above it, a buffer gathers writes.
-type StateStore struct {
+// ReplicatedStateStore stores the replicated state on disk. Above it, a buffer gathers writes.
+type ReplicatedStateStore struct {
 	*writebuffer.Store
 	Disk *badger.Store
 }
 
 // OpenState opens the store of the replicated state, which belongs to a peer.
-func (d *Dir) OpenState(id *identity.Identity) (*StateStore, error) {
+func (d *Dir) OpenState(id *identity.Identity) (*ReplicatedStateStore, error) {
 	key := [32]byte(crypt.DatabaseKey(id.LocalKey()))
 	disk, err := badger.Open(d.PartPath("state"), badger.Options{
 		Log: d.log, Free: func() (int64, error) { return d.Free("state") }, Spare: StateReserve,
@@ -31,7 +31,7 @@ func (d *Dir) OpenState(id *identity.Identity) (*StateStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &StateStore{writebuffer.New(disk, writebuffer.Options{}), disk}, nil
+	return &ReplicatedStateStore{writebuffer.New(disk, writebuffer.Options{}), disk}, nil
 }
 
 // CheckpointDir has the second copy of the state.

@@ -11,21 +11,21 @@ import (
 
 const eventsMax = 1024
 
-// List is the list of recent events on this peer.
-type List struct {
+// RecentRing is the list of recent events on this peer.
+type RecentRing struct {
 	mu     sync.Mutex
 	next   uint64 // number of the next event
 	ring   []admin.Event
 	outbox *outbox
 }
 
-// NewList returns an empty list. Its events wait for a Sharer, which may be created much later.
-func NewList() *List {
-	return &List{outbox: &outbox{queue: make(chan admin.Event, queueMax), periods: map[string]ratePeriod{}}}
+// NewList returns an empty list. Its events wait for a ClusterBroadcaster, which may be created much later.
+func NewList() *RecentRing {
+	return &RecentRing{outbox: &outbox{queue: make(chan admin.Event, queueMax), periods: map[string]rateLimitWindow{}}}
 }
 
 // Add appends an event. pairs are names and values that describe its subject.
-func (e *List) Add(kind, text string, pairs ...any) {
+func (e *RecentRing) Add(kind, text string, pairs ...any) {
 	ev := admin.Event{Time: time.Now().UTC(), Kind: kind, Text: text}
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if ev.With == nil {
@@ -38,7 +38,7 @@ func (e *List) Add(kind, text string, pairs ...any) {
 }
 
 // addShared adds a shared event. This peer's own events are already listed, unless they are from before its start.
-func (e *List) addShared(ev admin.Event) {
+func (e *RecentRing) addShared(ev admin.Event) {
 	e.mu.Lock()
 	for i, old := range e.ring {
 		if old.Number == 0 && old.Kind == ev.Kind && old.Time.Equal(ev.Time) {
@@ -52,7 +52,7 @@ func (e *List) addShared(ev admin.Event) {
 	e.addToRing(ev)
 }
 
-func (e *List) addToRing(ev admin.Event) {
+func (e *RecentRing) addToRing(ev admin.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.next++
@@ -65,7 +65,7 @@ func (e *List) addToRing(ev admin.Event) {
 }
 
 // Since returns the events after the given number.
-func (e *List) Since(after uint64) admin.Events {
+func (e *RecentRing) Since(after uint64) admin.Events {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	out := admin.Events{Next: e.next, Events: []admin.Event{}}

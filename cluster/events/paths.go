@@ -15,24 +15,24 @@ import (
 
 const pathsFile = "event-paths"
 
-// PathStore keeps the details of this peer's shared events about files through restarts. The log lacks them, because
-// other peers must not learn the names.
-type PathStore struct {
+// PrivateDetailStore keeps the details of this peer's shared events about files through restarts. The log lacks them,
+// because other peers must not learn the names.
+type PrivateDetailStore struct {
 	Dir    string
 	Cipher *crypt.LocalCipher
 
-	records []pathRecord // the oldest first
+	records []privateEventDetails // the oldest first
 }
 
-// pathRecord is the record of one event.
-type pathRecord struct {
+// privateEventDetails is the record of one event.
+type privateEventDetails struct {
 	Time  time.Time
 	Kind  string
 	With  map[string]string
 	taken bool
 }
 
-func (p *PathStore) load() error {
+func (p *PrivateDetailStore) load() error {
 	sealed, err := os.ReadFile(filepath.Join(p.Dir, pathsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -47,11 +47,11 @@ func (p *PathStore) load() error {
 }
 
 // save records the details of e, if they name files.
-func (p *PathStore) save(e admin.Event) error {
+func (p *PrivateDetailStore) save(e admin.Event) error {
 	if e.With["file"] == "" && e.With["files"] == "" {
 		return nil
 	}
-	p.records = append(p.records, pathRecord{Time: e.Time, Kind: e.Kind, With: e.With})
+	p.records = append(p.records, privateEventDetails{Time: e.Time, Kind: e.Kind, With: e.With})
 	p.records = p.records[max(0, len(p.records)-eventsMax):]
 	text, _ := json.Marshal(p.records) // plain data
 	return disk.Replace(p.Dir, pathsFile, p.Cipher.Seal(nil, text, []byte(pathsFile)))
@@ -59,7 +59,7 @@ func (p *PathStore) save(e admin.Event) error {
 
 // take returns the details of a logged event of this peer, or nil. A coarse clock gives several events the same time,
 // so each record is used once.
-func (p *PathStore) take(e admin.Event) map[string]string {
+func (p *PrivateDetailStore) take(e admin.Event) map[string]string {
 	for i, old := range p.records {
 		if !old.taken && old.Kind == e.Kind && old.Time.Equal(e.Time) {
 			p.records[i].taken = true

@@ -24,16 +24,16 @@ const (
 	perPeriodMax = 32              // shared events of a kind in that period: a rack of peers may die at once
 )
 
-// Sharer shares this peer's events with all others through the log, and receives theirs. Events in the log survive
-// restarts.
-type Sharer struct {
+// ClusterBroadcaster shares this peer's events with all others through the log, and receives theirs. Events in the log
+// survive restarts.
+type ClusterBroadcaster struct {
 	Self   cluster.PeerID
 	Log    *slog.Logger
 	State  *statelog.Client
-	Levels level.Source
+	Levels level.FormatLevelSource
 	Roster *roster.Roster
-	Events *List
-	Paths  PathStore
+	Events *RecentRing
+	Paths  PrivateDetailStore
 }
 
 // outbox has the events that are not shared yet.
@@ -41,11 +41,11 @@ type outbox struct {
 	queue chan admin.Event
 
 	mu      sync.Mutex
-	periods map[string]ratePeriod // by kind
+	periods map[string]rateLimitWindow // by kind
 }
 
-// ratePeriod counts the shared events of one kind.
-type ratePeriod struct {
+// rateLimitWindow counts the shared events of one kind.
+type rateLimitWindow struct {
 	began  time.Time
 	shared int
 }
@@ -60,7 +60,7 @@ func (b *outbox) offer(e admin.Event) {
 	b.mu.Lock()
 	p := b.periods[e.Kind]
 	if e.Time.Sub(p.began).Abs() >= countPeriod {
-		p = ratePeriod{began: e.Time}
+		p = rateLimitWindow{began: e.Time}
 	}
 	p.shared++
 	b.periods[e.Kind] = p
@@ -76,7 +76,7 @@ func (b *outbox) offer(e admin.Event) {
 }
 
 // Run logs this peer's events and reads those of the others, until ctx ends.
-func (b *Sharer) Run(ctx context.Context) error {
+func (b *ClusterBroadcaster) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 
@@ -109,18 +109,19 @@ func (b *Sharer) Run(ctx context.Context) error {
 	}
 }
 
-func (b *Sharer) proposeEvent(ctx context.Context, e admin.Event) bool {
+func (b *ClusterBroadcaster) proposeEvent(ctx context.Context, e admin.Event) bool {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	_, err := b.State.Propose(ctx,
-		state.AddNotice{Notice: state.Notice{Time: e.Time.UnixNano(), Peer: b.Self, Kind: e.Kind, Text: e.Text}})
+		state.AddNotice{ClusterEventNotice: state.ClusterEventNotice{Time: e.Time.UnixNano(), Peer: b.Self,
+			Kind: e.Kind, Text: e.Text}})
 	return err == nil
 }
 
 // readShared adds the logged events whose numbers are above after, and returns the number of the last one. It also
 // prints the events of other peers that are newer than began.
-func (b *Sharer) readShared(after uint64, began time.Time) uint64 {
-	var notices []state.Notice
+func (b *ClusterBroadcaster) readShared(after uint64, began time.Time) uint64 {
+	var notices []state.ClusterEventNotice
 	err := b.State.ReadFacts(func(v state.View) (err error) {
 		notices, err = v.Notices(after)
 		return err

@@ -13,7 +13,7 @@ import (
 // not wait or call it back.
 type memberlistDelegate struct {
 	g       *Gossip
-	session *groupSession
+	session *memberlistSession
 }
 
 var (

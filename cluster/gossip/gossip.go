@@ -58,7 +58,7 @@ type Options struct {
 	// probes find, because their time limits are fixed. It must not block. Default: no peer is slow.
 	Slow func(cluster.PeerID) bool
 
-	Links Links // required if any member goes on standby
+	Links PeerMessenger // required if any member goes on standby
 
 	// OnChange is called after hints have changed. Calls never overlap, and one call may cover several changes.
 	OnChange func()
@@ -82,7 +82,7 @@ type Gossip struct {
 	// guards the fields below; never call memberlist under it, because memberlist calls back under its own lock
 	mu           sync.Mutex
 	list         *memberlist.Memberlist
-	report       Report
+	report       PeerSelfReport
 	reported     time.Time // when report was set
 	reportUnsent bool      // report has not been sent yet
 	peers        map[cluster.PeerID]*peerStatus
@@ -149,7 +149,7 @@ func (g *Gossip) Accept(conn net.Conn, from cluster.PeerID) {
 		return
 	}
 	if g.opts.Slow(from) {
-		conn = slowPeerConn{conn, time.Now().Add(streamTimeout * latency.ScaleMax)}
+		conn = extendedDeadlineConn{conn, time.Now().Add(streamTimeout * latency.ScaleMax)}
 	}
 	g.transport.accept(conn)
 }
@@ -185,7 +185,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 // SkipLeave makes Run end without telling the others, because this peer's next daemon follows at once.
 func (g *Gossip) SkipLeave() { g.skipLeave.Store(true) }
 
-func (g *Gossip) memberlistConfig(s *groupSession) *memberlist.Config {
+func (g *Gossip) memberlistConfig(s *memberlistSession) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.opts.Self.String()
 	c.Transport = s
@@ -209,7 +209,7 @@ func (g *Gossip) memberlistConfig(s *groupSession) *memberlist.Config {
 	c.TCPTimeout = streamTimeout
 	c.RequireNodeNames = true
 	c.EnableCompression = false
-	c.LogOutput = &logWriter{log: g.opts.Log, now: time.Now}
+	c.LogOutput = &memberlistLogAdapter{log: g.opts.Log, now: time.Now}
 	return c
 }
 
@@ -218,7 +218,7 @@ const driftRounds = 5
 
 // SetReport sets this peer's report. A change is sent within Options.Refresh. Load and free space never stand still, so
 // a report that differs only a little in these is ignored while the last one is recent.
-func (g *Gossip) SetReport(r Report) {
+func (g *Gossip) SetReport(r PeerSelfReport) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 

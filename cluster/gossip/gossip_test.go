@@ -104,7 +104,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 		w.t.Fatal(err)
 	}
 
-	g.SetReport(Report{Addr: g.Addr()})
+	g.SetReport(PeerSelfReport{Addr: g.Addr()})
 	w.mu.Lock()
 	w.streams[id] = streams.Addr().String()
 	if w.book[id] == "" {
@@ -152,7 +152,7 @@ func (w *testCluster) start(i byte, change ...func(*Options)) *testPeer {
 }
 
 // until waits for a hint of c about another peer to satisfy ok.
-func (c *testPeer) until(t *testing.T, state string, of *testPeer, ok func(Hint) bool) {
+func (c *testPeer) until(t *testing.T, state string, of *testPeer, ok func(PeerLivenessHint) bool) {
 	t.Helper()
 	limit := time.After(20 * time.Second)
 	poll := time.NewTicker(5 * time.Millisecond)
@@ -170,8 +170,8 @@ func (c *testPeer) until(t *testing.T, state string, of *testPeer, ok func(Hint)
 	}
 }
 
-func alive(h Hint) bool { return h.Seen == cluster.Alive }
-func dead(h Hint) bool  { return h.Seen == cluster.Dead }
+func alive(h PeerLivenessHint) bool { return h.Seen == cluster.Alive }
+func dead(h PeerLivenessHint) bool  { return h.Seen == cluster.Dead }
 
 func TestReportsSpread(t *testing.T) {
 	inCluster(t, func(t *testing.T, w *testCluster) {
@@ -182,16 +182,16 @@ func TestReportsSpread(t *testing.T) {
 			}
 		}
 		for stored := range int64(3) {
-			want := Report{
+			want := PeerSelfReport{
 				Addr: all[0].Addr(), Version: "v1", Stored: stored, Capacity: 10, Reserve: 1,
 				Load: 1.5, Errors: 0.25, Latency: time.Millisecond, Synced: 42,
 			}
 			all[0].SetReport(want)
 			for _, c := range all {
-				c.until(t, "report", all[0], func(h Hint) bool { return h.Report == want })
+				c.until(t, "report", all[0], func(h PeerLivenessHint) bool { return h.Report == want })
 			}
 		}
-		all[1].until(t, "measured", all[0], func(h Hint) bool { return h.RTT > 0 })
+		all[1].until(t, "measured", all[0], func(h PeerLivenessHint) bool { return h.RTT > 0 })
 	})
 }
 
@@ -224,7 +224,9 @@ func TestPacketsUseLinks(t *testing.T) {
 		}
 		for _, p := range peers {
 			for _, of := range peers {
-				p.until(t, "answers a packet", of, func(h Hint) bool { return alive(h) && (h.RTT > 0 || p == of) })
+				p.until(t, "answers a packet", of, func(h PeerLivenessHint) bool {
+					return alive(h) && (h.RTT > 0 || p == of)
+				})
 			}
 		}
 		peers[2].crash()
@@ -254,7 +256,7 @@ func back(t *testing.T, end func(*testPeer)) {
 		t.Logf("noticed after %v, probing every %v", time.Since(start), a.opts.Probe)
 		c.stop()
 		c = w.join(3) // on another port
-		back := func(h Hint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
+		back := func(h PeerLivenessHint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
 		a.until(t, "back", c, back)
 		b.until(t, "back", c, back)
 		c.until(t, "hears the others", a, alive)
@@ -267,14 +269,14 @@ func TestRestartUnnoticed(t *testing.T) {
 	inCluster(t, func(t *testing.T, w *testCluster) {
 		a, b := w.join(1), w.join(2)
 		for n := range int64(5) {
-			b.SetReport(Report{Addr: b.Addr(), Stored: n + 1})
-			a.until(t, "before", b, func(h Hint) bool { return h.Report.Stored == n+1 })
+			b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: n + 1})
+			a.until(t, "before", b, func(h PeerLivenessHint) bool { return h.Report.Stored == n+1 })
 		}
 		b.stop()
 		b = w.join(2)
-		b.SetReport(Report{Addr: b.Addr(), Stored: 1})
-		a.until(t, "after", b, func(h Hint) bool {
-			return h.Seen == cluster.Alive && h.Report == Report{Addr: b.Addr(), Stored: 1}
+		b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: 1})
+		a.until(t, "after", b, func(h PeerLivenessHint) bool {
+			return h.Seen == cluster.Alive && h.Report == PeerSelfReport{Addr: b.Addr(), Stored: 1}
 		})
 	})
 }
@@ -342,9 +344,9 @@ func TestStreamsAlone(t *testing.T) {
 		defer hole.Close()
 		w.book[cluster.PeerID{2}] = hole.LocalAddr().String()
 		a, b := w.join(1), w.join(2)
-		b.SetReport(Report{Addr: hole.LocalAddr().String()})
+		b.SetReport(PeerSelfReport{Addr: hole.LocalAddr().String()})
 		a.until(t, "alive", b, alive)
-		a.until(t, "still alive after 15 probes", b, func(h Hint) bool {
+		a.until(t, "still alive after 15 probes", b, func(h PeerLivenessHint) bool {
 			return alive(h) && time.Since(h.Since) > 1500*time.Millisecond
 		})
 	})

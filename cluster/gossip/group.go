@@ -12,27 +12,27 @@ import (
 	"dfs/net/fault"
 )
 
-// groupSession is one period of this peer's membership in memberlist's group. It lends the transport to one Memberlist,
-// whose last goroutines outlive it.
-type groupSession struct {
+// memberlistSession is one period of this peer's membership in memberlist's group. It lends the transport to one
+// Memberlist, whose last goroutines outlive it.
+type memberlistSession struct {
 	*transport
 	ended atomic.Bool
 }
 
 // Shutdown ends the session, and leaves the socket open for the next one.
-func (s *groupSession) Shutdown() error {
+func (s *memberlistSession) Shutdown() error {
 	s.ended.Store(true)
 	return nil
 }
 
-func (s *groupSession) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
+func (s *memberlistSession) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
 	if s.ended.Load() {
 		return time.Now(), nil
 	}
 	return s.transport.WriteToAddress(b, to)
 }
 
-func (s *groupSession) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+func (s *memberlistSession) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	if s.ended.Load() {
 		return nil, net.ErrClosed
 	}
@@ -41,7 +41,7 @@ func (s *groupSession) DialAddressTimeout(to memberlist.Address, timeout time.Du
 
 // stayInGroup takes part in memberlist's group until ctx ends or a standby begins. Its goroutines end in wg.
 func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
-	list, err := memberlist.Create(g.memberlistConfig(&groupSession{transport: g.transport}))
+	list, err := memberlist.Create(g.memberlistConfig(&memberlistSession{transport: g.transport}))
 	if err != nil {
 		return fault.WrapKind("gossip", fault.Other, err)
 	}

@@ -13,8 +13,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Report is a peer's description of itself.
-type Report struct {
+// PeerSelfReport is a peer's description of itself.
+type PeerSelfReport struct {
 	Addr     string        // its current address, HOST:PORT; at most 128 bytes
 	Version  string        // version of its program; at most 64 bytes
 	Stored   int64         // bytes of extents
@@ -56,7 +56,7 @@ type Report struct {
 }
 
 // equalExceptLoad reports whether two reports differ only in load and free space.
-func (r Report) equalExceptLoad(old Report) bool {
+func (r PeerSelfReport) equalExceptLoad(old PeerSelfReport) bool {
 	r.Free = old.Free
 	r.Capacity = old.Capacity
 	r.Reserve = old.Reserve
@@ -69,10 +69,10 @@ func (r Report) equalExceptLoad(old Report) bool {
 }
 
 // differsLittle reports whether two reports differ only in load and free space, and by little.
-func (r Report) differsLittle(old Report) bool {
+func (r PeerSelfReport) differsLittle(old PeerSelfReport) bool {
 	closeBytes := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(0, min(a, b))/200 }
 	closeLoad := func(a, b float64) bool { return max(a, b)-min(a, b) <= 0.05 }
-	room := func(r Report) int64 { return r.Capacity - r.Reserve - r.Stored }
+	room := func(r PeerSelfReport) int64 { return r.Capacity - r.Reserve - r.Stored }
 	closeVolume := func(a, b cluster.Volume) bool {
 		return a.ID == b.ID && closeBytes(a.Room, b.Room) && closeBytes(a.Left, b.Left)
 	}
@@ -85,7 +85,7 @@ func (r Report) differsLittle(old Report) bool {
 
 // SetAddrs sets the peer's addresses, HOST:PORT, the most promising first. Of those after the first it keeps IP
 // addresses with the port of the first.
-func (r *Report) SetAddrs(addrs []string) {
+func (r *PeerSelfReport) SetAddrs(addrs []string) {
 	r.Addr = ""
 	r.Others = [addr.Max - 1]netip.Addr{}
 	if len(addrs) == 0 {
@@ -105,7 +105,7 @@ func (r *Report) SetAddrs(addrs []string) {
 }
 
 // Addrs returns the peer's addresses, HOST:PORT, the most promising first.
-func (r *Report) Addrs() []string {
+func (r *PeerSelfReport) Addrs() []string {
 	if r.Addr == "" {
 		return nil
 	}
@@ -128,13 +128,13 @@ type TaskCapacity struct {
 	Runtimes uint64 // bits defined by package sched/plane
 }
 
-// Hint is one peer's current knowledge of a member.
-type Hint struct {
-	Seen    cluster.State // Alive, Suspect or Dead; Dead also if it never answered
-	Since   time.Time     // when Seen last changed; zero if it never did
-	RTT     time.Duration // of the last answered probe; 0: unknown
-	Report  Report        // the last one received; zero if none
-	Reports uint64        // number of different reports received
+// PeerLivenessHint is one peer's current knowledge of a member.
+type PeerLivenessHint struct {
+	Seen    cluster.State  // Alive, Suspect or Dead; Dead also if it never answered
+	Since   time.Time      // when Seen last changed; zero if it never did
+	RTT     time.Duration  // of the last answered probe; 0: unknown
+	Report  PeerSelfReport // the last one received; zero if none
+	Reports uint64         // number of different reports received
 }
 
 // Limits of a report's texts. They keep an encoded report far below the 512 bytes that memberlist allows.
@@ -151,7 +151,7 @@ const reportFormat = 1
 // fieldsMax is an upper bound of the number of fields in a report.
 const fieldsMax = 60
 
-func (r Report) appendTo(b []byte) []byte {
+func (r PeerSelfReport) appendTo(b []byte) []byte {
 	b = append(b, reportFormat)
 	b = wire.AppendString(b, r.Addr[:min(len(r.Addr), addrMax)])
 	b = wire.AppendString(b, r.Version[:min(len(r.Version), versionMax)])
@@ -199,7 +199,7 @@ func (r Report) appendTo(b []byte) []byte {
 
 // encodeWithin encodes the report in at most limit bytes. If need be, it leaves out the volumes, and then further
 // addresses.
-func (r Report) encodeWithin(limit int) []byte {
+func (r PeerSelfReport) encodeWithin(limit int) []byte {
 	if b := r.appendTo(nil); len(b) <= limit {
 		return b
 	}
@@ -217,11 +217,11 @@ func (r Report) encodeWithin(limit int) []byte {
 }
 
 // decodeReport decodes the output of appendTo. It returns fault.Invalid for negative numbers.
-func decodeReport(b []byte) (Report, error) {
+func decodeReport(b []byte) (PeerSelfReport, error) {
 	// a zero byte decodes as zero in every encoding
 	r := wire.NewReader(append(slices.Clip(b), make([]byte, fieldsMax)...))
 	format := r.Byte()
-	report := Report{
+	report := PeerSelfReport{
 		Addr: r.String(addrMax), Version: r.String(versionMax),
 		Stored: r.Int(), Capacity: r.Int(), Reserve: r.Int(),
 		Load: float64(r.Uint()) / 1000, Errors: float64(r.Uint()) / 1000,
@@ -258,11 +258,11 @@ func decodeReport(b []byte) (Report, error) {
 	report.Laggard = r.Uint()
 
 	if err := r.Err(); err != nil {
-		return Report{}, err
+		return PeerSelfReport{}, err
 	}
 	if format < reportFormat || report.Free < 0 || report.Stored < 0 || report.Capacity < 0 || report.Reserve < 0 ||
 		report.Allowance < 0 || report.Latency < 0 || report.Errors > 1 {
-		return Report{}, fault.New("gossip report", fault.Invalid, "format %d: %+v", format, report)
+		return PeerSelfReport{}, fault.New("gossip report", fault.Invalid, "format %d: %+v", format, report)
 	}
 	return report, nil
 }
@@ -276,4 +276,4 @@ func thousandths(f float64) uint64 {
 }
 
 // Unchecked reports whether the peer may lack replicas without knowing it. The first report of a start is empty.
-func (r Report) Unchecked() bool { return r.Surveying || r == Report{} }
+func (r PeerSelfReport) Unchecked() bool { return r.Surveying || r == PeerSelfReport{} }

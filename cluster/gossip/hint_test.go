@@ -13,7 +13,7 @@ import (
 )
 
 func TestReportRoundTrip(t *testing.T) {
-	for _, r := range []Report{
+	for _, r := range []PeerSelfReport{
 		{},
 		{
 			Addr: "[fd00::1]:9001", Version: "1.2.3", Stored: 1, Capacity: 2, Reserve: 3, Load: 4.5, Errors: 0.125,
@@ -40,7 +40,7 @@ func TestReportRoundTrip(t *testing.T) {
 
 // The report of a peer with an older version lacks fields.
 func TestOlderReportIsAccepted(t *testing.T) {
-	r := Report{Addr: "h:1", Stored: 5, Free: 7, Trouble: "its disk is full"}
+	r := PeerSelfReport{Addr: "h:1", Stored: 5, Free: 7, Trouble: "its disk is full"}
 	b := r.appendTo(nil)
 	if got, err := decodeReport(b[:len(b)-10]); err != nil || got != r { // without NoLeader and what follows
 		t.Errorf("%+v, %v, want %+v", got, err, r)
@@ -51,7 +51,7 @@ func TestOlderReportIsAccepted(t *testing.T) {
 }
 
 func TestReportFits(t *testing.T) {
-	r := Report{
+	r := PeerSelfReport{
 		Addr: strings.Repeat("a", 1000), Version: strings.Repeat("v", 1000),
 		Stored: math.MaxInt64, Capacity: math.MaxInt64,
 		Reserve: math.MaxInt64, Load: math.Inf(1), Errors: math.NaN(), Latency: math.MaxInt64, Synced: math.MaxUint64,
@@ -70,7 +70,7 @@ func TestReportFits(t *testing.T) {
 // All addresses of a peer reach the others, as far as there is room for them.
 func TestAddressesOfAReport(t *testing.T) {
 	addrs := strings.Fields("192.168.1.5:9001 [fd00::5]:9001 172.17.0.1:9001")
-	r := Report{Version: "v1"}
+	r := PeerSelfReport{Version: "v1"}
 	r.SetAddrs(addrs)
 	got, err := decodeReport(r.encodeWithin(512))
 	if err != nil || !slices.Equal(got.Addrs(), addrs) {
@@ -95,7 +95,7 @@ func TestMadeUpAddressesAreLocalAndDistinct(t *testing.T) {
 
 // FuzzReport checks that every decoded report has valid values and fits when encoded again.
 func FuzzReport(f *testing.F) {
-	f.Add(Report{Addr: "h:1", Stored: 5}.appendTo(nil))
+	f.Add(PeerSelfReport{Addr: "h:1", Stored: 5}.appendTo(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeReport(b)
 		if err != nil {

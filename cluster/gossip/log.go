@@ -23,10 +23,10 @@ var harmlessMessages = []string{
 	"UDP probes failed",
 }
 
-// logWriter turns memberlist's log lines into records. Its errors mostly report failures of other peers, which are
-// normal here. So no record is above Info, at most logLines in logInterval are Info, and lines with one of
+// memberlistLogAdapter turns memberlist's log lines into records. Its errors mostly report failures of other peers,
+// which are normal here. So no record is above Info, at most logLines in logInterval are Info, and lines with one of
 // harmlessMessages are Debug.
-type logWriter struct {
+type memberlistLogAdapter struct {
 	log *slog.Logger
 	now func() time.Time
 
@@ -36,40 +36,40 @@ type logWriter struct {
 	suppressed int // suppressed since then
 }
 
-func (w *logWriter) Write(line []byte) (int, error) {
+func (a *memberlistLogAdapter) Write(line []byte) (int, error) {
 	text := string(line)
 	level := slog.LevelDebug
 	if (strings.Contains(text, "[ERR]") || strings.Contains(text, "[WARN]")) &&
 		!slices.ContainsFunc(harmlessMessages, func(part string) bool { return strings.Contains(text, part) }) {
 		level = slog.LevelInfo
 	}
-	if level == slog.LevelInfo && !w.allowLine() {
+	if level == slog.LevelInfo && !a.allowLine() {
 		level = slog.LevelDebug
 	}
 	if _, after, ok := strings.Cut(text, "memberlist: "); ok {
 		text = after
 	}
-	w.log.Log(context.Background(), level, "gossip", "text", strings.TrimSpace(text))
+	a.log.Log(context.Background(), level, "gossip", "text", strings.TrimSpace(text))
 	return len(line), nil
 }
 
 // allowLine counts a line and reports whether the limit allows it.
-func (w *logWriter) allowLine() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	now := w.now()
-	if now.Sub(w.since) >= logInterval {
-		if w.suppressed > 0 {
-			w.log.Info("gossip: more log lines were suppressed", "lines", w.suppressed)
+func (a *memberlistLogAdapter) allowLine() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := a.now()
+	if now.Sub(a.since) >= logInterval {
+		if a.suppressed > 0 {
+			a.log.Info("gossip: more log lines were suppressed", "lines", a.suppressed)
 		}
-		w.since = now
-		w.lines = 0
-		w.suppressed = 0
+		a.since = now
+		a.lines = 0
+		a.suppressed = 0
 	}
-	if w.lines >= logLines {
-		w.suppressed++
+	if a.lines >= logLines {
+		a.suppressed++
 		return false
 	}
-	w.lines++
+	a.lines++
 	return true
 }

@@ -13,7 +13,7 @@ import (
 func TestLogIsLimited(t *testing.T) {
 	var out bytes.Buffer
 	now := time.Unix(0, 0)
-	w := &logWriter{log: slog.New(slog.NewTextHandler(&out, nil)), now: func() time.Time { return now }}
+	w := &memberlistLogAdapter{log: slog.New(slog.NewTextHandler(&out, nil)), now: func() time.Time { return now }}
 	for range 3 {
 		for i := range 1000 {
 			fmt.Fprintf(w, "2026/11/21 [ERR] memberlist: Decrypt packet failed: %d\n", i)

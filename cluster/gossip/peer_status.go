@@ -19,7 +19,7 @@ type peerStatus struct {
 	since    time.Time
 	answered time.Time // when it last answered this peer, or came up
 	rtt      time.Duration
-	report   Report
+	report   PeerSelfReport
 	reports  uint64
 
 	standby    bool // it said so at its last check-in
@@ -29,15 +29,15 @@ type peerStatus struct {
 }
 
 // Hints returns a hint for every member, this one included.
-func (g *Gossip) Hints() map[cluster.PeerID]Hint {
+func (g *Gossip) Hints() map[cluster.PeerID]PeerLivenessHint {
 	members := g.opts.Members()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	hints := make(map[cluster.PeerID]Hint, len(members))
+	hints := make(map[cluster.PeerID]PeerLivenessHint, len(members))
 	for _, id := range members {
-		hint := Hint{Seen: cluster.Dead}
+		hint := PeerLivenessHint{Seen: cluster.Dead}
 		if status := g.peers[id]; status != nil {
-			hint = Hint{Seen: status.state(), Since: status.since, RTT: status.rtt, Report: status.report,
+			hint = PeerLivenessHint{Seen: status.state(), Since: status.since, RTT: status.rtt, Report: status.report,
 				Reports: status.reports}
 		}
 		if id == g.opts.Self {
@@ -119,7 +119,7 @@ func (g *Gossip) editStatus(id cluster.PeerID, change func(*peerStatus)) {
 	}
 }
 
-func (s *peerStatus) setReport(r Report) {
+func (s *peerStatus) setReport(r PeerSelfReport) {
 	if r != s.report {
 		s.report = r
 		s.reports++

@@ -28,8 +28,8 @@ const (
 	KindLoss    = wire.KindAdmin + 51
 )
 
-// Links is the part of the transport that check-ins need; see package peer.
-type Links interface {
+// PeerMessenger is the part of the transport that check-ins need; see package peer.
+type PeerMessenger interface {
 	Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error
 	Send(to cluster.PeerID, ms ...wire.Message)
 	IsSilent(cluster.PeerID) bool
@@ -159,7 +159,7 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	defer cancel()
 
 	for range checkInTries {
-		var reply checkInMessage
+		var reply standbyHeartbeat
 		if g.opts.Links.Call(callCtx, id, g.ownCheckIn(), &reply) == nil {
 			g.recordCheckIn(id, &reply)
 			return
@@ -175,13 +175,13 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 	})
 }
 
-func (g *Gossip) ownCheckIn() *checkInMessage {
+func (g *Gossip) ownCheckIn() *standbyHeartbeat {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return &checkInMessage{g.standby || g.leaving, g.report}
+	return &standbyHeartbeat{g.standby || g.leaving, g.report}
 }
 
-func (g *Gossip) recordCheckIn(id cluster.PeerID, m *checkInMessage) {
+func (g *Gossip) recordCheckIn(id cluster.PeerID, m *standbyHeartbeat) {
 	g.editStatus(id, func(status *peerStatus) {
 		status.standby = m.standby
 		status.direct = m.standby || g.standby || !status.up
@@ -208,7 +208,7 @@ func (g *Gossip) Serve(
 		return nil, err
 	}
 
-	var m checkInMessage
+	var m standbyHeartbeat
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
@@ -216,24 +216,24 @@ func (g *Gossip) Serve(
 	return g.ownCheckIn(), nil
 }
 
-// checkInMessage is the request KindCheckIn, and its answer.
-type checkInMessage struct {
+// standbyHeartbeat is the request KindCheckIn, and its answer.
+type standbyHeartbeat struct {
 	standby bool
-	report  Report
+	report  PeerSelfReport
 }
 
-func (*checkInMessage) Kind() wire.Kind { return KindCheckIn }
-func (m *checkInMessage) Append(b []byte) []byte {
-	return m.report.appendTo(wire.AppendBool(b, m.standby))
+func (*standbyHeartbeat) Kind() wire.Kind { return KindCheckIn }
+func (h *standbyHeartbeat) Append(b []byte) []byte {
+	return h.report.appendTo(wire.AppendBool(b, h.standby))
 }
 
-func (m *checkInMessage) Decode(b []byte) (err error) {
+func (h *standbyHeartbeat) Decode(b []byte) (err error) {
 	r := wire.NewReader(b)
-	m.standby = r.Bool()
+	h.standby = r.Bool()
 	if r.Err() != nil {
 		return r.Err()
 	}
-	m.report, err = decodeReport(r.Rest())
+	h.report, err = decodeReport(r.Rest())
 	return err
 }
 

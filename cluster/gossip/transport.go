@@ -198,18 +198,18 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	defer cancel()
 	conn, err := t.dial(ctx, id)
 	if err == nil && slow {
-		conn = slowPeerConn{conn, time.Now().Add(timeout)}
+		conn = extendedDeadlineConn{conn, time.Now().Add(timeout)}
 	}
 	return conn, err
 }
 
-// slowPeerConn is a stream to a slow peer. It keeps memberlist from setting an early deadline.
-type slowPeerConn struct {
+// extendedDeadlineConn is a stream to a slow peer. It keeps memberlist from setting an early deadline.
+type extendedDeadlineConn struct {
 	net.Conn
 	earliest time.Time
 }
 
-func (c slowPeerConn) SetDeadline(t time.Time) error {
+func (c extendedDeadlineConn) SetDeadline(t time.Time) error {
 	if !t.IsZero() && t.Before(c.earliest) {
 		t = c.earliest
 	}

@@ -36,7 +36,7 @@ type Admitter interface {
 // AdmissionServer is the members' side of the exchange. It is safe for concurrent use.
 type AdmissionServer struct {
 	opts    AdmissionOptions
-	limiter failureLimiter
+	limiter failedJoinLimiter
 }
 
 // AdmissionOptions configure an AdmissionServer. Admitter is required.
@@ -62,7 +62,7 @@ func NewAdmissionServer(opts AdmissionOptions) *AdmissionServer {
 	opts.Failures = cmp.Or(opts.Failures, 5)
 	opts.Window = cmp.Or(opts.Window, time.Minute)
 	opts.Patience = cmp.Or(opts.Patience, 5*time.Second)
-	return &AdmissionServer{opts: opts, limiter: failureLimiter{limit: opts.Failures, window: opts.Window}}
+	return &AdmissionServer{opts: opts, limiter: failedJoinLimiter{limit: opts.Failures, window: opts.Window}}
 }
 
 // Serve does one exchange on a connection whose handshake has ended. It does not close the connection.
@@ -193,7 +193,7 @@ func (a *AdmissionServer) receiveRequest(conn *tls.Conn, from string) (req JoinR
 		return req, 0, fault.New("join", fault.Invalid, "%v of kind %v", h.Type, h.Kind)
 	}
 
-	var signed signedRequest
+	var signed signedJoinRequest
 	if err := signed.Decode(body.Fields); err != nil {
 		return req, 0, err
 	}
@@ -213,7 +213,7 @@ func (a *AdmissionServer) receiveRequest(conn *tls.Conn, from string) (req JoinR
 
 // verifyProofs verifies the proofs of a request against the token it names.
 func (a *AdmissionServer) verifyProofs(
-	req *JoinRequest, signed *signedRequest, binding []byte,
+	req *JoinRequest, signed *signedJoinRequest, binding []byte,
 ) (usesLeft int, err error) {
 	key, expiry, usesLeft, err := a.opts.Admitter.TokenKey(req.TokenID)
 	want := proofOf(key, binding, signed.claims)
@@ -255,20 +255,20 @@ func hostOf(a net.Addr) string {
 	return h
 }
 
-// refusalError is the cluster's refusal of a joiner. It matches fault.Refused and the kind of its reason.
-type refusalError struct {
+// joinRefusedError is the cluster's refusal of a joiner. It matches fault.Refused and the kind of its reason.
+type joinRefusedError struct {
 	reason fault.Kind
 	text   string
 
 	ofFlag bool // see RefuseNoStore, RefuseCopyLater and RefuseVote
 }
 
-func (r *refusalError) Error() string { return "join: " + r.text }
+func (r *joinRefusedError) Error() string { return "join: " + r.text }
 
-func (r *refusalError) Unwrap() []error { return []error{fault.Refused, r.reason} }
+func (r *joinRefusedError) Unwrap() []error { return []error{fault.Refused, r.reason} }
 
 // asRefusal turns a member's error into a refusal, unless the error reports a problem of that member.
-func asRefusal(err error) (*refusalError, bool) {
+func asRefusal(err error) (*joinRefusedError, bool) {
 	var e *fault.Error
 	if !errors.As(err, &e) {
 		return nil, false
@@ -276,7 +276,7 @@ func asRefusal(err error) (*refusalError, bool) {
 	switch e.Kind {
 	case fault.NotExist, fault.Permission, fault.Stale, fault.Quota, fault.Busy, fault.Refused, fault.Invalid,
 		fault.Exist:
-		return &refusalError{reason: e.Kind, text: e.Detail}, true
+		return &joinRefusedError{reason: e.Kind, text: e.Detail}, true
 	}
 	return nil, false
 }

@@ -32,7 +32,7 @@ func AnswerOn(c *tls.Conn) (JoinReply, error) { return readReply(c) }
 
 // DecodeRequest decodes a stranger's request.
 func DecodeRequest(b []byte) (JoinRequest, error) {
-	var m signedRequest
+	var m signedJoinRequest
 	var r JoinRequest
 	if err := m.Decode(b); err != nil {
 		return r, err
@@ -44,7 +44,9 @@ func DecodeRequest(b []byte) (JoinRequest, error) {
 }
 
 // EncodeRequest is the inverse of DecodeRequest, with empty proofs.
-func EncodeRequest(r JoinRequest) []byte { return (&signedRequest{claims: r.append(nil)}).Append(nil) }
+func EncodeRequest(r JoinRequest) []byte {
+	return (&signedJoinRequest{claims: r.append(nil)}).Append(nil)
+}
 
 // Accept handles a reply as a joiner does.
 func Accept(t Token, r JoinReply, key ed25519.PrivateKey, now func() time.Time) (*Identity, error) {

@@ -35,8 +35,8 @@ import (
 // Identity is one peer's membership in one cluster. It is safe for concurrent use.
 type Identity struct {
 	Cluster ClusterID
-	Name    string // of the cluster, for people
-	Secret  Secret // shared by all members
+	Name    string        // of the cluster, for people
+	Secret  ClusterSecret // shared by all members
 	Epoch   cluster.Epoch
 	// Encrypts means that this peer encrypts its log, state, journal and tasks with LocalKey. It never ends. It must be
 	// saved before anything is encrypted, because versions that cannot decrypt refuse such an identity.
@@ -52,7 +52,8 @@ type Identity struct {
 
 // New returns the identity with these parts, after checking that they belong together. A nil now is time.Now.
 func New(
-	clusterID ClusterID, name string, secret Secret, key ed25519.PrivateKey, ca, leaf []byte, now func() time.Time,
+	clusterID ClusterID, name string, secret ClusterSecret, key ed25519.PrivateKey, ca, leaf []byte,
+	now func() time.Time,
 ) (*Identity, error) {
 	if now == nil {
 		now = time.Now

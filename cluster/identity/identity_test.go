@@ -297,7 +297,7 @@ func TestWrappedKeyNeedsSecretAndCluster(t *testing.T) {
 }
 
 func TestGossipKeysDifferByEpochAndSecret(t *testing.T) {
-	a, b := identity.Secret{1}, identity.Secret{2}
+	a, b := identity.ClusterSecret{1}, identity.ClusterSecret{2}
 	first, next, apart := cluster.Epoch{}, cluster.Epoch{}.Next(1, 1, time.Now()),
 		cluster.Epoch{}.Next(1, 1, time.Now())
 	if len(identity.GossipKey(a, first)) != 32 ||
@@ -321,7 +321,7 @@ func TestSecretsDoNotPrint(t *testing.T) {
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%x", "%q", "%d"} {
 		fmt.Fprintf(&log, verb+" "+verb+"\n", i.Secret, token)
 		fmt.Fprintf(&log, verb+"\n", struct {
-			S identity.Secret
+			S identity.ClusterSecret
 			T identity.Token
 		}{i.Secret, token})
 	}

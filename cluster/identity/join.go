@@ -190,7 +190,7 @@ func sendRequest(conn *tls.Conn, token Token, key ed25519.PrivateKey, req JoinRe
 	h := wire.Header{Type: wire.Request, Kind: kindRequest, ID: uint64(req.Level)}
 	frame, _, err := wire.Encode(nil, h, signRequest(&req, token.Key(), key, binding), messageLimits(kindRequest))
 	if err != nil {
-		return JoinReply{}, &refusalError{reason: fault.Invalid, text: "a name or an address is too long"}
+		return JoinReply{}, &joinRefusedError{reason: fault.Invalid, text: "a name or an address is too long"}
 	}
 	if _, err := conn.Write(frame); err != nil {
 		return JoinReply{}, fault.WrapKind("ask", fault.Unreachable, err)
@@ -224,7 +224,7 @@ func (t Token) connect(ctx context.Context, raw net.Conn, addr, proto string, no
 // verifyPinnedCA checks that chain ends with the authority whose hash is in the token.
 func (t Token) verifyPinnedCA(chain []*x509.Certificate, addr string, now time.Time) error {
 	refuseForeign := func(why string) error {
-		return &refusalError{reason: fault.Conflict, text: fmt.Sprintf(
+		return &joinRefusedError{reason: fault.Conflict, text: fmt.Sprintf(
 			"the server at %s does not belong to the token's cluster (%s); nothing was sent to it: "+
 				"get a token from a member of the cluster you want to join", addr, why)}
 	}
@@ -264,10 +264,10 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 			return reply, errUseLaterProtocol
 		}
 		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater || e.Op == opVote) {
-			return reply, &refusalError{reason: fault.Unsupported, text: e.Detail, ofFlag: true}
+			return reply, &joinRefusedError{reason: fault.Unsupported, text: e.Detail, ofFlag: true}
 		}
 		if e != nil && e.Op == opOlder {
-			return reply, &refusalError{reason: fault.Unsupported, text: e.Detail}
+			return reply, &joinRefusedError{reason: fault.Unsupported, text: e.Detail}
 		}
 		if r, ok := asRefusal(failure.Err); ok {
 			return reply, r

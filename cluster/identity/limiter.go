@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// failureLimiter counts failures by address, for at most limiterAddrsMax addresses. When it is full, it forgets the
+// failedJoinLimiter counts failures by address, for at most limiterAddrsMax addresses. When it is full, it forgets the
 // address whose last failure is oldest.
-type failureLimiter struct {
+type failedJoinLimiter struct {
 	limit  int
 	window time.Duration
 
@@ -19,7 +19,7 @@ type failureLimiter struct {
 const limiterAddrsMax = 1024
 
 // waitTime returns how long addr must wait before its next attempt; zero means that it need not wait.
-func (l *failureLimiter) waitTime(addr string, now time.Time) time.Duration {
+func (l *failedJoinLimiter) waitTime(addr string, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	times := l.failures[addr]
@@ -30,7 +30,7 @@ func (l *failureLimiter) waitTime(addr string, now time.Time) time.Duration {
 }
 
 // recordFailure records a failure.
-func (l *failureLimiter) recordFailure(addr string, now time.Time) {
+func (l *failedJoinLimiter) recordFailure(addr string, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failures == nil {
@@ -45,7 +45,7 @@ func (l *failureLimiter) recordFailure(addr string, now time.Time) {
 
 // evictLocked makes room. It removes every address whose failures are older than the window, or else the one whose
 // last failure is oldest.
-func (l *failureLimiter) evictLocked(now time.Time) {
+func (l *failedJoinLimiter) evictLocked(now time.Time) {
 	oldest := ""
 	oldestTime := now
 	for addr, times := range l.failures {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestLimiterForgetsAfterWindow(t *testing.T) {
-	l := failureLimiter{limit: 3, window: time.Minute}
+	l := failedJoinLimiter{limit: 3, window: time.Minute}
 	now := time.Unix(1000, 0)
 	for i := range 3 {
 		if w := l.waitTime("a", now); w != 0 {
@@ -28,7 +28,7 @@ func TestLimiterForgetsAfterWindow(t *testing.T) {
 }
 
 func TestLimiterIsBounded(t *testing.T) {
-	l := failureLimiter{limit: 1, window: time.Hour}
+	l := failedJoinLimiter{limit: 1, window: time.Hour}
 	now := time.Unix(1000, 0)
 	for i := range 5 * limiterAddrsMax {
 		now = now.Add(time.Millisecond)

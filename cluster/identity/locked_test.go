@@ -22,7 +22,7 @@ func TestInterruptedLock(t *testing.T) {
 		Path: filepath.Join(t.TempDir(), "l"), Lock: keylock.NewKey(),
 	}
 	slots := keylock.Slots{}.With(locked.Lock, keylock.Passphrase, []byte("p"),
-		keylock.Cost{Passes: 1, KiB: 8, Threads: 1},
+		keylock.Argon2Cost{Passes: 1, KiB: 8, Threads: 1},
 		time.Now())
 	for _, d := range []identity.Dir{plain, locked} {
 		if err := errors.Join(d.Save(c.Identity), d.SaveSlots(slots)); err != nil {

@@ -88,29 +88,29 @@ func (r *JoinRequest) fields(f *wire.FieldCodec) {
 func (r *JoinRequest) append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
 func (r *JoinRequest) decode(b []byte) error  { return wire.ReadFields(b, r.fields) }
 
-// signedRequest is a JoinRequest with its proofs, which are valid on one connection only.
-type signedRequest struct {
+// signedJoinRequest is a JoinRequest with its proofs, which are valid on one connection only.
+type signedJoinRequest struct {
 	claims []byte // an encoded JoinRequest
 	proof  [sha256.Size]byte
 	sig    [ed25519.SignatureSize]byte
 }
 
-func (m *signedRequest) Kind() wire.Kind { return kindRequest }
+func (m *signedJoinRequest) Kind() wire.Kind { return kindRequest }
 
-func (m *signedRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *signedRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (m *signedJoinRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *signedJoinRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
 const claimsMax = 2048
 
-func (m *signedRequest) fields(f *wire.FieldCodec) {
+func (m *signedJoinRequest) fields(f *wire.FieldCodec) {
 	wire.Bytes(f, &m.claims, claimsMax)
 	wire.Fixed(f, m.proof[:])
 	wire.Fixed(f, m.sig[:])
 }
 
 // signRequest adds the proofs that the sender of the claims holds the token and the key, on this connection.
-func signRequest(r *JoinRequest, tokenKey [32]byte, key ed25519.PrivateKey, binding []byte) *signedRequest {
-	m := &signedRequest{claims: r.append(nil)}
+func signRequest(r *JoinRequest, tokenKey [32]byte, key ed25519.PrivateKey, binding []byte) *signedJoinRequest {
+	m := &signedJoinRequest{claims: r.append(nil)}
 	m.proof = proofOf(tokenKey[:], binding, m.claims)
 	copy(m.sig[:], ed25519.Sign(key, signedBytes(binding, m.claims)))
 	return m
@@ -140,7 +140,7 @@ type JoinReply struct {
 	CA      []byte
 	Cluster ClusterID
 	Name    string // of the cluster
-	Secret  Secret
+	Secret  ClusterSecret
 	Members []cluster.Member // all members
 	Self    cluster.Member
 	Epoch   cluster.Epoch // sent only by ProtocolLater

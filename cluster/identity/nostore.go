@@ -22,7 +22,7 @@ const NoStoreNeedsUpdate = "--no-store works only after all peers are updated"
 // isFlagRefusal reports whether a cluster has refused a request because of NoStore, CopyLater or Vote. A member that
 // does not know the field finds more bytes than it expects.
 func isFlagRefusal(err error) bool {
-	var r *refusalError
+	var r *joinRefusedError
 	if !errors.As(err, &r) {
 		return false
 	}
@@ -34,6 +34,6 @@ func noStoreRefusal(err error) error {
 	if errors.Is(err, fault.Unsupported) {
 		return err
 	}
-	return &refusalError{reason: fault.Unsupported,
+	return &joinRefusedError{reason: fault.Unsupported,
 		text: NoStoreNeedsUpdate + ": the one that answered runs an older dfs"}
 }

@@ -13,15 +13,15 @@ import (
 	"dfs/net/fault"
 )
 
-// SalvageReader reads the files of a damaged or copied identity one by one. Unlike Dir.Load it accepts loose modes, and
-// needs no certificates.
-type SalvageReader struct {
+// DamagedKeyFileReader reads the files of a damaged or copied identity one by one. Unlike Dir.Load it accepts loose
+// modes, and needs no certificates.
+type DamagedKeyFileReader struct {
 	Path string // for messages
 	Read func(name string, limit int64) ([]byte, error)
 }
 
 // Cluster returns the peer's cluster, or zero if that cannot be read.
-func (r SalvageReader) Cluster() ClusterID {
+func (r DamagedKeyFileReader) Cluster() ClusterID {
 	var c clusterJSON
 	if raw, err := r.Read(clusterFile, fileMax); err != nil || json.Unmarshal(raw, &c) != nil {
 		return ClusterID{}
@@ -30,7 +30,7 @@ func (r SalvageReader) Cluster() ClusterID {
 }
 
 // Epoch returns the peer's epoch, and whether it is known.
-func (r SalvageReader) Epoch() (e cluster.Epoch, known bool) {
+func (r DamagedKeyFileReader) Epoch() (e cluster.Epoch, known bool) {
 	raw, err := r.Read(epochFile, fileMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return e, !r.Cluster().IsZero()
@@ -44,7 +44,7 @@ func (r SalvageReader) Epoch() (e cluster.Epoch, known bool) {
 // Keys returns an Identity in cluster c that can only decrypt: it has no certificates, and its Secret is zero if that
 // is lost. If the files are locked, unlock must return the key in their slots. Keys returns the error of unlock, and
 // fault.NotExist or fault.Corrupt if the private key is lost.
-func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, error)) (*Identity, error) {
+func (r DamagedKeyFileReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key, error)) (*Identity, error) {
 	var lock keylock.Key
 	readPlain := func(name string) ([]byte, error) {
 		raw, err := r.readFile(name)
@@ -85,12 +85,12 @@ func (r SalvageReader) Keys(c ClusterID, unlock func(keylock.Slots) (keylock.Key
 	i := &Identity{Cluster: c, Name: c.Name(), key: key}
 	raw, _ = readPlain(secretFile) // only clusters without a wrapping key need it
 	if b, err := textEncoding.DecodeString(string(bytes.TrimSpace(raw))); err == nil && len(b) == len(i.Secret) {
-		i.Secret = Secret(b)
+		i.Secret = ClusterSecret(b)
 	}
 	return i, nil
 }
 
-func (r SalvageReader) readFile(name string) ([]byte, error) {
+func (r DamagedKeyFileReader) readFile(name string) ([]byte, error) {
 	raw, err := r.Read(name, fileMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.New("load identity", fault.NotExist, "%s in %s", name, r.Path)

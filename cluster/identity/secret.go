@@ -14,13 +14,13 @@ import (
 	"dfs/net/fault"
 )
 
-// Secret is shared by all members of a cluster and no one else. The key that wraps the authority's key and the gossip
-// keys are derived from it. The wrapping key of the data keys has this type, too. Formatting does not reveal it;
+// ClusterSecret is shared by all members of a cluster and no one else. The key that wraps the authority's key and the
+// gossip keys are derived from it. The wrapping key of the data keys has this type, too. Formatting does not reveal it;
 // conversion to [32]byte does.
-type Secret [32]byte
+type ClusterSecret [32]byte
 
 // NewSecret returns a random secret.
-func NewSecret() (s Secret) {
+func NewSecret() (s ClusterSecret) {
 	rand.Read(s[:])
 	return s
 }
@@ -28,13 +28,13 @@ func NewSecret() (s Secret) {
 // redacted is printed in place of every secret.
 const redacted = "redacted"
 
-func (Secret) String() string               { return redacted }
-func (Secret) GoString() string             { return redacted }
-func (Secret) Format(f fmt.State, _ rune)   { f.Write([]byte(redacted)) }
-func (Secret) MarshalText() ([]byte, error) { return []byte(redacted), nil }
+func (ClusterSecret) String() string               { return redacted }
+func (ClusterSecret) GoString() string             { return redacted }
+func (ClusterSecret) Format(f fmt.State, _ rune)   { f.Write([]byte(redacted)) }
+func (ClusterSecret) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
 // derive returns a key for one purpose.
-func (s Secret) derive(purpose string) []byte {
+func (s ClusterSecret) derive(purpose string) []byte {
 	key, err := hkdf.Key(sha256.New, s[:], nil, purpose, 32)
 	if err != nil {
 		panic(err) // only for invalid lengths; 32 is valid
@@ -43,7 +43,7 @@ func (s Secret) derive(purpose string) []byte {
 }
 
 // GossipKey returns the 32-byte key that encrypts gossip packets in an epoch.
-func GossipKey(s Secret, e cluster.Epoch) []byte {
+func GossipKey(s ClusterSecret, e cluster.Epoch) []byte {
 	if e.IsZero() {
 		return s.derive("dfs gossip key 1")
 	}
@@ -51,7 +51,7 @@ func GossipKey(s Secret, e cluster.Epoch) []byte {
 }
 
 // BeaconKey returns the key with which members prove their beacons. All epochs have the same.
-func BeaconKey(s Secret) []byte { return s.derive("dfs beacon key 1") }
+func BeaconKey(s ClusterSecret) []byte { return s.derive("dfs beacon key 1") }
 
 const (
 	wrapVersion     = 1
@@ -59,7 +59,7 @@ const (
 	wrapDataPurpose = "dfs data key"
 )
 
-func newWrapAEAD(s Secret, purpose string) cipher.AEAD {
+func newWrapAEAD(s ClusterSecret, purpose string) cipher.AEAD {
 	block, err := aes.NewCipher(s.derive(purpose))
 	if err != nil {
 		panic(err) // only for invalid key lengths; 32 is valid
@@ -73,12 +73,12 @@ func newWrapAEAD(s Secret, purpose string) cipher.AEAD {
 
 // WrapKey encrypts the authority's private key under the cluster's secret: AES-256-GCM with a random nonce, bound to
 // the cluster's id.
-func WrapKey(s Secret, c ClusterID, key ed25519.PrivateKey) []byte {
+func WrapKey(s ClusterSecret, c ClusterID, key ed25519.PrivateKey) []byte {
 	return newWrapAEAD(s, wrapPurpose).Seal([]byte{wrapVersion}, nil, key.Seed(), c[:])
 }
 
 // UnwrapKey is the inverse of WrapKey. It returns fault.Refused when the secret or the cluster is a different one.
-func UnwrapKey(s Secret, c ClusterID, wrapped []byte) (ed25519.PrivateKey, error) {
+func UnwrapKey(s ClusterSecret, c ClusterID, wrapped []byte) (ed25519.PrivateKey, error) {
 	if len(wrapped) == 0 || wrapped[0] != wrapVersion {
 		return nil, fault.New("unwrap key", fault.Unsupported, "%d bytes of an unknown version", len(wrapped))
 	}
@@ -94,13 +94,13 @@ func UnwrapKey(s Secret, c ClusterID, wrapped []byte) (ed25519.PrivateKey, error
 
 // WrapDataKey encrypts a key for the cluster's data under s, like WrapKey. s is the wrapping key, or the cluster's
 // secret if there is none. The result is bound to the cluster's id and to the data key's generation.
-func WrapDataKey(s Secret, c ClusterID, generation uint32, key [32]byte) []byte {
+func WrapDataKey(s ClusterSecret, c ClusterID, generation uint32, key [32]byte) []byte {
 	return newWrapAEAD(s, wrapDataPurpose).Seal([]byte{wrapVersion}, nil, key[:], dataKeyBinding(c, generation))
 }
 
 // UnwrapDataKey is the inverse of WrapDataKey. It returns fault.Refused when the secret, the cluster or the generation
 // is a different one.
-func UnwrapDataKey(s Secret, c ClusterID, generation uint32, wrapped []byte) (key [32]byte, err error) {
+func UnwrapDataKey(s ClusterSecret, c ClusterID, generation uint32, wrapped []byte) (key [32]byte, err error) {
 	if len(wrapped) == 0 || wrapped[0] != wrapVersion {
 		return key, fault.New("unwrap data key", fault.Unsupported, "%d bytes of an unknown version", len(wrapped))
 	}

@@ -154,7 +154,7 @@ func (d Dir) Load(now func() time.Time) (*Identity, error) {
 		return nil, err
 	}
 
-	var secret Secret
+	var secret ClusterSecret
 	raw, err := d.readSecret(secretFile)
 	if err != nil {
 		return nil, err

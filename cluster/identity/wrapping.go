@@ -16,7 +16,7 @@ import (
 // WrapFor encrypts a generation of the wrapping key so that only the peer with a public key can read it. It uses HPKE
 // (RFC 9180) with X25519, HKDF-SHA-256 and AES-256-GCM. The result is bound to the cluster, the generation and the
 // peer.
-func WrapFor(to ed25519.PublicKey, c ClusterID, generation uint32, key Secret) ([]byte, error) {
+func WrapFor(to ed25519.PublicKey, c ClusterID, generation uint32, key ClusterSecret) ([]byte, error) {
 	op := "wrap a key for peer " + cluster.IDOf(to).Short()
 	point, err := toX25519(to)
 	if err != nil {
@@ -35,29 +35,29 @@ func WrapFor(to ed25519.PublicKey, c ClusterID, generation uint32, key Secret) (
 
 // Unwrap is the inverse of WrapFor. It returns fault.Refused when the peer, the cluster or the generation is a
 // different one.
-func (i *Identity) Unwrap(generation uint32, wrapped []byte) (Secret, error) {
+func (i *Identity) Unwrap(generation uint32, wrapped []byte) (ClusterSecret, error) {
 	const op = "unwrap the wrapping key"
 	if len(wrapped) == 0 || wrapped[0] != wrapVersion {
-		return Secret{}, fault.New(op, fault.Unsupported, "%d bytes of an unknown version", len(wrapped))
+		return ClusterSecret{}, fault.New(op, fault.Unsupported, "%d bytes of an unknown version", len(wrapped))
 	}
 
 	hash := sha512.Sum512(i.key.Seed()) // its first half is the secret scalar of an ed25519 key (RFC 8032, 5.1.5)
 	scalar, err := ecdh.X25519().NewPrivateKey(hash[:32])
 	if err != nil {
-		return Secret{}, fault.WrapKind(op, fault.Other, err)
+		return ClusterSecret{}, fault.WrapKind(op, fault.Other, err)
 	}
 	private, err := hpke.NewDHKEMPrivateKey(scalar)
 	if err != nil {
-		return Secret{}, fault.WrapKind(op, fault.Other, err)
+		return ClusterSecret{}, fault.WrapKind(op, fault.Other, err)
 	}
 
 	binding := wrappingKeyBinding(i.PublicKey(), i.Cluster, generation)
 	b, err := hpke.Open(private, hpke.HKDFSHA256(), hpke.AES256GCM(), binding, wrapped[1:])
-	if err != nil || len(b) != len(Secret{}) {
-		return Secret{}, fault.New(op, fault.Refused,
+	if err != nil || len(b) != len(ClusterSecret{}) {
+		return ClusterSecret{}, fault.New(op, fault.Refused,
 			"generation %d was not encrypted for the private key in identity/", generation)
 	}
-	return Secret(b), nil
+	return ClusterSecret(b), nil
 }
 
 func wrappingKeyBinding(to ed25519.PublicKey, c ClusterID, generation uint32) []byte {

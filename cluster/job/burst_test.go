@@ -10,8 +10,8 @@ import (
 
 func TestBurstMakesUpForMissedHours(t *testing.T) {
 	var now time.Time
-	start := func() *DailyBurst {
-		return &DailyBurst{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
+	start := func() *DailyMaintenanceWindow {
+		return &DailyMaintenanceWindow{Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
 			Now: func() time.Time { return now }}
 	}
 

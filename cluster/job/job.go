@@ -4,7 +4,7 @@
 //   - Leadership: steps run on the leader, one at a time for each job. A step's context ends with the leader's term.
 //   - Format level: no step runs before all members know the ops that it proposes.
 //   - Pace: the StepResult of a step sets the pause before the next one. Within a step, Throttle limits the share of
-//     the processor, a RateLimiter the bytes per second, and a Yielder lets programs go first.
+//     the processor, a RateLimiter the bytes per second, and a ForegroundLoadYielder lets programs go first.
 //   - Resumption: a step finds its work in the replicated state, so it may be interrupted at any time. Each term begins
 //     without memory of earlier ones, and a new leader goes on where the state says.
 //   - Cost: after its first walk, a job visits only the places that have changed (DirtySet).
@@ -79,7 +79,7 @@ func (j *Job) pauseAfter(r StepResult, took, last time.Duration) (d time.Duratio
 
 // Runner runs jobs. Set its fields before Run.
 type Runner struct {
-	Levels  level.Source
+	Levels  level.FormatLevelSource
 	Index   func() uint64 // of the newest state; 0 while this peer fetches the state
 	Serving func() bool   // this peer has started, and is not stopping
 	Log     *slog.Logger

@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 )
 
-type workCounterKey struct{}
+type workCounterContextKey struct{}
 
 // Count returns the outcome of a piece of work, and counts a success for the job whose step has ctx. The ops of
 // fs/repair and fs/rewrite count by themselves.
 func Count(ctx context.Context, outcome error) error {
-	if count, ok := ctx.Value(workCounterKey{}).(*atomic.Int64); ok && outcome == nil {
+	if count, ok := ctx.Value(workCounterContextKey{}).(*atomic.Int64); ok && outcome == nil {
 		count.Add(1)
 	}
 	return outcome
@@ -19,7 +19,7 @@ func Count(ctx context.Context, outcome error) error {
 // withWorkCounter returns the context for the steps of a job.
 func (r *Runner) withWorkCounter(ctx context.Context, j *Job) context.Context {
 	count, _ := r.work.LoadOrStore(j.Name, new(atomic.Int64))
-	return context.WithValue(ctx, workCounterKey{}, count)
+	return context.WithValue(ctx, workCounterContextKey{}, count)
 }
 
 // WorkCounts returns the pieces of work of all jobs, by their names. It tells tests whether they have reached a job.

@@ -15,9 +15,9 @@ const (
 	yieldMax   = 10 * time.Second       // limits that wait, because work on slow links mostly waits itself
 )
 
-// Yielder lets work that is not urgent yield to programs. The work keeps a twentieth of the time, so it also ends
-// under a load that never does. It is safe for concurrent use.
-type Yielder struct {
+// ForegroundLoadYielder lets work that is not urgent yield to programs. The work keeps a twentieth of the time, so it
+// also ends under a load that never does. It is safe for concurrent use.
+type ForegroundLoadYielder struct {
 	Requests func() uint64 // counts the requests of programs; nil: there are none
 
 	mu        sync.Mutex
@@ -28,7 +28,7 @@ type Yielder struct {
 
 // Yield pauses after a piece of work that began at the given time, while programs are busy. It returns the error of
 // ctx.
-func (y *Yielder) Yield(ctx context.Context, began time.Time) error {
+func (y *ForegroundLoadYielder) Yield(ctx context.Context, began time.Time) error {
 	until := time.Now().Add(min(yieldShare*time.Since(began), yieldMax))
 	for y.IsBusy() && time.Now().Before(until) {
 		if !clock.Sleep(ctx, min(busyWindow, time.Until(until))) {
@@ -39,7 +39,7 @@ func (y *Yielder) Yield(ctx context.Context, began time.Time) error {
 }
 
 // IsBusy reports whether programs are busy.
-func (y *Yielder) IsBusy() bool {
+func (y *ForegroundLoadYielder) IsBusy() bool {
 	if y.Requests == nil {
 		return false
 	}

@@ -19,7 +19,9 @@ func TestWorkYieldsToBusyProgramsAndNeverStarves(t *testing.T) {
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			start := time.Now()
-			y := Yielder{Requests: func() uint64 { return uint64(c.rate * min(time.Since(start), c.lasts).Seconds()) }}
+			y := ForegroundLoadYielder{Requests: func() uint64 {
+				return uint64(c.rate * min(time.Since(start), c.lasts).Seconds())
+			}}
 			for range 100 {
 				began := time.Now()
 				time.Sleep(100 * time.Millisecond)

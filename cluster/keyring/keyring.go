@@ -9,7 +9,7 @@ import (
 )
 
 // WrappingKey returns the key under which a state has the data keys. Generation 0 is the cluster's secret.
-func WrappingKey(id *identity.Identity, v state.View) (generation uint32, key identity.Secret, err error) {
+func WrappingKey(id *identity.Identity, v state.View) (generation uint32, key identity.ClusterSecret, err error) {
 	if generation, err = v.WrappingGeneration(); err != nil || generation == 0 {
 		return 0, id.Secret, err
 	}

@@ -19,7 +19,7 @@ type simulation struct {
 	past    []*HolderTable // tables of the last two leaders, which do not know that they were replaced
 	own     uint64         // index of the first entry of the leader's term
 	holders []*Holder
-	seen    []IndexSet // indexes that each kernel has acknowledged
+	seen    []LogIndexSet // indexes that each kernel has acknowledged
 	stuck   []bool
 	mail    []func()
 
@@ -137,7 +137,7 @@ func (w *simulation) step() {
 	}
 	released, _ := tab.Released()
 	for _, h := range w.holders {
-		w.later(func() { h.HandleRelease(ReleaseNotice{released}) })
+		w.later(func() { h.HandleRelease(AllAckedChangesNotice{released}) })
 	}
 
 	for range len(w.mail)*2/3 + 1 {
@@ -162,7 +162,7 @@ func (w *simulation) take(i int) {
 	if w.rng.IntN(3) == 0 && next+1 <= w.commit {
 		next++
 	}
-	w.seen[i] = s.union(IndexSet{Above: []uint64{next}})
+	w.seen[i] = s.union(LogIndexSet{Above: []uint64{next}})
 }
 
 // No change is released before every mount with a running lease has acknowledged it, and every change is released in
@@ -174,7 +174,7 @@ func TestHistories(t *testing.T) {
 		w.deaf = make([]bool, 3)
 		for i := range 3 {
 			w.holders = append(w.holders, NewHolder(true, uint64(i+1)*1000))
-			w.seen = append(w.seen, IndexSet{})
+			w.seen = append(w.seen, LogIndexSet{})
 			w.stuck = append(w.stuck, false)
 		}
 		w.elect(false)
@@ -217,7 +217,7 @@ func TestHistories(t *testing.T) {
 }
 
 func FuzzGrant(f *testing.F) {
-	f.Add((&Grant{Lease: 3, Seq: 9, Refused: true, Released: IndexSet{5, []uint64{9}}}).Append(nil))
+	f.Add((&Grant{Lease: 3, Seq: 9, Refused: true, Released: LogIndexSet{5, []uint64{9}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var g, again Grant
 		if g.Decode(b) != nil {
@@ -230,9 +230,9 @@ func FuzzGrant(f *testing.F) {
 }
 
 func FuzzRelease(f *testing.F) {
-	f.Add((&ReleaseNotice{IndexSet{5, []uint64{9, 1 << 40}}}).Append(nil))
+	f.Add((&AllAckedChangesNotice{LogIndexSet{5, []uint64{9, 1 << 40}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var m, again ReleaseNotice
+		var m, again AllAckedChangesNotice
 		if m.Decode(b) != nil {
 			return
 		}

@@ -29,12 +29,12 @@ type Holder struct {
 	// when each renewal in flight was sent; those older than LengthMax are dropped
 	sent         map[uint64]time.Duration
 	until        time.Duration
-	acked        IndexSet      // changes that the kernel has acknowledged
+	acked        LogIndexSet   // changes that the kernel has acknowledged
 	lostEnd      time.Duration // end of the lost lease: until then the kernel may answer from its caches
-	ackedAtLoss  IndexSet      // value of acked when the lease was lost; reports repeat it until the caches are dropped
+	ackedAtLoss  LogIndexSet   // value of acked when the lease was lost; reports repeat it until the caches are dropped
 	note         []byte        // for the next report
 	lastNote     []byte
-	released     IndexSet
+	released     LogIndexSet
 	prepared     uint64 // highest index that AnnouncePrepared has announced to the current leader
 	everPrepared uint64 // highest index that AnnouncePrepared has announced to any leader
 
@@ -57,9 +57,9 @@ func NewHolder(mounted bool, first uint64) *Holder {
 }
 
 // SetAcked records the changes that the kernel has acknowledged. If note is not nil, it is sent once, with the next
-// report (see HolderReport.Note). If both the changes and the note are the same as before, no extra report becomes due:
-// the note travels with the next renewal.
-func (h *Holder) SetAcked(acked IndexSet, note []byte) {
+// report (see RenewalAndAckReport.Note). If both the changes and the note are the same as before, no extra report
+// becomes due: the note travels with the next renewal.
+func (h *Holder) SetAcked(acked LogIndexSet, note []byte) {
 	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
 		acked.Prefix == h.acked.Prefix && slices.Equal(acked.Above, h.acked.Above)
 	h.acked = acked
@@ -95,14 +95,14 @@ func (h *Holder) LeaderChanged() {
 
 // AnnouncePrepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries
 // before it. It returns false without a lease. Send the message to the leader of the entry's term.
-func (h *Holder) AnnouncePrepared(now time.Duration, index, term uint64) (PrepareAck, bool) {
+func (h *Holder) AnnouncePrepared(now time.Duration, index, term uint64) (EarlyInvalidationAck, bool) {
 	h.checkExpiry(now)
 	if h.state != Held {
-		return PrepareAck{}, false
+		return EarlyInvalidationAck{}, false
 	}
 	h.prepared = max(h.prepared, index)
 	h.everPrepared = max(h.everPrepared, index)
-	return PrepareAck{Lease: h.lease, Index: index, Term: term}, true
+	return EarlyInvalidationAck{Lease: h.lease, Index: index, Term: term}, true
 }
 
 // HasAcknowledged reports whether the holder has the lease with this number, and has acknowledged all entries up to
@@ -113,7 +113,7 @@ func (h *Holder) HasAcknowledged(now time.Duration, lease, index uint64) bool {
 
 // NextReport returns the report that is due now, if any. The caller must send it to the leader. It must not call
 // NextReport while no leader is known.
-func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
+func (h *Holder) NextReport(now time.Duration) (RenewalAndAckReport, bool) {
 	h.checkExpiry(now)
 
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
@@ -125,14 +125,14 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 	needsLease := h.mounted && h.state != Idle
 	hasNews := h.mustReport || (needsLease && (resend || h.dirty))
 	if !renew && !hasNews {
-		return HolderReport{}, false
+		return RenewalAndAckReport{}, false
 	}
 
 	h.lastReport = now
 	h.dirty = false
 	h.mustReport = false
 	h.renewEarly = false
-	report := HolderReport{Seen: h.acked, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
+	report := RenewalAndAckReport{Seen: h.acked, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
 	h.note = nil
 
 	if !needsLease {
@@ -166,7 +166,7 @@ func (h *Holder) NextReport(now time.Duration) (HolderReport, bool) {
 
 // HandleGrant handles the leader's answer to a renewal.
 func (h *Holder) HandleGrant(now time.Duration, g Grant) {
-	h.HandleRelease(ReleaseNotice{g.Released})
+	h.HandleRelease(AllAckedChangesNotice{g.Released})
 	if g.Lease != h.lease || h.state == Lost || h.state == Idle {
 		return
 	}
@@ -194,10 +194,10 @@ func (h *Holder) HandleGrant(now time.Duration, g Grant) {
 
 // HandleRelease records the changes that the leader has released. Messages may be late or from earlier leaders: a
 // released change stays released.
-func (h *Holder) HandleRelease(r ReleaseNotice) { h.released = h.released.union(r.Released) }
+func (h *Holder) HandleRelease(r AllAckedChangesNotice) { h.released = h.released.union(r.Released) }
 
 // Released returns the changes known to be released.
-func (h *Holder) Released() IndexSet { return h.released }
+func (h *Holder) Released() LogIndexSet { return h.released }
 
 // SnapshotInstalled records that a snapshot at index replaced the state. Any object may have changed, so the holder
 // loses its lease. A mount that is idle, or still waits for its first grant, also becomes Lost.
@@ -209,9 +209,9 @@ func (h *Holder) SnapshotInstalled(index uint64) {
 }
 
 // EntriesUndone records that uncommitted entries were removed from this peer's log, because a snapshot will replace
-// them. This holder may have announced such entries with a PrepareAck, so the leader may release them while this mount
-// still shows the old state. Therefore the holder loses its lease if it has announced a higher index than SetAcked has
-// recorded.
+// them. This holder may have announced such entries with an EarlyInvalidationAck, so the leader may release them while
+// this mount still shows the old state. Therefore the holder loses its lease if it has announced a higher index than
+// SetAcked has recorded.
 func (h *Holder) EntriesUndone() {
 	if h.state == Held && h.everPrepared > h.acked.Prefix {
 		h.loseLease()

@@ -15,11 +15,11 @@
 //   - A HolderTable (the leader's, one for each term) releases an index only when every holder has acknowledged it, or
 //     has certainly lost its lease.
 //
-// A Holder sends a HolderReport, which says which changes the kernel has acknowledged. Every 100 ms, a report also asks
-// for a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still leads, and
-// then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader counts from
-// the later moment at which the renewal arrived, and adds a margin (ClockSlack). So a lease always ends at the holder
-// before it ends at the leader.
+// A Holder sends a RenewalAndAckReport, which says which changes the kernel has acknowledged. Every 100 ms, a report
+// also asks for a renewal of the lease. When a renewal has arrived, the leader asks a quorum to confirm that it still
+// leads, and then answers with a Grant. The holder counts its lease from the moment it sent the renewal. The leader
+// counts from the later moment at which the renewal arrived, and adds a margin (ClockSlack). So a lease always ends at
+// the holder before it ends at the leader.
 //
 // A leader that was frozen for a while finds all leases expired. But the mounts may have new leases from its successor.
 // So before the leader stops waiting for a mount with an expired lease, it asks a quorum whether it still leads.
@@ -27,9 +27,9 @@
 // Each message carries the sender's whole set of acknowledged or released indexes, so the next message makes up for a
 // lost one.
 //
-// The message PrepareAck saves a round trip. With it, a mount acknowledges a change that is not committed yet. The
-// mount must keep its kernel from caching the old state again. So it delays requests about the changed objects until
-// the change is released, or until a new leader replaces the entry.
+// The message EarlyInvalidationAck saves a round trip. With it, a mount acknowledges a change that is not committed
+// yet. The mount must keep its kernel from caching the old state again. So it delays requests about the changed objects
+// until the change is released, or until a new leader replaces the entry.
 //
 // A mount that is not used drops its caches and gives up its lease (Holder.EnterIdle). Its next request takes a new
 // one.
@@ -72,19 +72,19 @@ const (
 	ResendInterval = 100 * time.Millisecond // pause before an unanswered report, or request to a quorum, is repeated
 	AckBudget      = 500 * time.Millisecond // a mount that needs longer to acknowledge a change gets no renewal
 
-	aboveMax = 4096 // maximum indexes of IndexSet.Above in one message
+	aboveMax = 4096 // maximum indexes of LogIndexSet.Above in one message
 	noteMax  = 48 << 10
 )
 
-// IndexSet is a set of log indexes. It contains all indexes up to Prefix, and those in the list Above. That list is
+// LogIndexSet is a set of log indexes. It contains all indexes up to Prefix, and those in the list Above. That list is
 // sorted, and its indexes are larger than Prefix+1.
-type IndexSet struct {
+type LogIndexSet struct {
 	Prefix uint64
 	Above  []uint64
 }
 
 // Has reports whether index is in the set.
-func (s IndexSet) Has(index uint64) bool {
+func (s LogIndexSet) Has(index uint64) bool {
 	if index <= s.Prefix {
 		return true
 	}
@@ -93,7 +93,7 @@ func (s IndexSet) Has(index uint64) bool {
 }
 
 // union returns the indexes that are in s or in t.
-func (s IndexSet) union(t IndexSet) IndexSet {
+func (s LogIndexSet) union(t LogIndexSet) LogIndexSet {
 	all := append(slices.Clone(s.Above), t.Above...)
 	slices.Sort(all)
 	return NewIndexSet(max(s.Prefix, t.Prefix), slices.Compact(all))
@@ -101,7 +101,7 @@ func (s IndexSet) union(t IndexSet) IndexSet {
 
 // NewIndexSet returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and
 // without repeats. NewIndexSet takes ownership of it.
-func NewIndexSet(prefix uint64, above []uint64) IndexSet {
+func NewIndexSet(prefix uint64, above []uint64) LogIndexSet {
 	n := 0
 	for n < len(above) && above[n] <= prefix+1 {
 		prefix = max(prefix, above[n])
@@ -110,12 +110,12 @@ func NewIndexSet(prefix uint64, above []uint64) IndexSet {
 	if above = above[n:]; len(above) == 0 {
 		above = nil
 	}
-	return IndexSet{Prefix: prefix, Above: above}
+	return LogIndexSet{Prefix: prefix, Above: above}
 }
 
 // appendIndexSet encodes the set with at most aboveMax indexes beyond the prefix. A later message carries the remaining
 // indexes.
-func appendIndexSet(b []byte, s IndexSet) []byte {
+func appendIndexSet(b []byte, s LogIndexSet) []byte {
 	above := s.Above[:min(len(s.Above), aboveMax)]
 	b = wire.AppendUint(b, s.Prefix)
 	b = wire.AppendUint(b, uint64(len(above)))
@@ -127,10 +127,12 @@ func appendIndexSet(b []byte, s IndexSet) []byte {
 	return b
 }
 
-func indexSetField(f *wire.FieldCodec, s *IndexSet) { wire.Field(f, s, appendIndexSet, readIndexSet) }
+func indexSetField(f *wire.FieldCodec, s *LogIndexSet) {
+	wire.Field(f, s, appendIndexSet, readIndexSet)
+}
 
-func readIndexSet(r *wire.Reader) IndexSet {
-	s := IndexSet{Prefix: r.Uint()}
+func readIndexSet(r *wire.Reader) LogIndexSet {
+	s := LogIndexSet{Prefix: r.Uint()}
 	n := r.Count(aboveMax)
 	last := s.Prefix
 	for range n {
@@ -138,7 +140,7 @@ func readIndexSet(r *wire.Reader) IndexSet {
 		next := last + step
 		if next <= last { // zero or overflow: the indexes must be sorted
 			r.Fixed(r.Len() + 1) // makes r fail
-			return IndexSet{Prefix: s.Prefix}
+			return LogIndexSet{Prefix: s.Prefix}
 		}
 		s.Above = append(s.Above, next)
 		last = next
@@ -146,36 +148,36 @@ func readIndexSet(r *wire.Reader) IndexSet {
 	return s
 }
 
-// HolderReport is a holder's message to the leader.
-type HolderReport struct {
-	Lease   uint64   // number of the holder's lease; a new one starts each time the lease is lost. 0: none needed
-	Seq     uint64   // number of a renewal; 0: no renewal
-	Holding bool     // the kernel may still answer from caches of this lease
-	Seen    IndexSet // changes that its kernel has acknowledged
-	Note    []byte   // extra data for the leader, which this package does not read; empty: no change
-	Batches bool     // the peer is idle, and needs the log only in batches; only from level.Safety on
-	Standby bool     // with Batches: it reports only every StandbyReportInterval; only from level.Programs on
-	Eager   bool     // with Standby: it still needs each change within IdleReportInterval
+// RenewalAndAckReport is a holder's message to the leader.
+type RenewalAndAckReport struct {
+	Lease   uint64      // number of the holder's lease; a new one starts each time the lease is lost. 0: none needed
+	Seq     uint64      // number of a renewal; 0: no renewal
+	Holding bool        // the kernel may still answer from caches of this lease
+	Seen    LogIndexSet // changes that its kernel has acknowledged
+	Note    []byte      // extra data for the leader, which this package does not read; empty: no change
+	Batches bool        // the peer is idle, and needs the log only in batches; only from level.Safety on
+	Standby bool        // with Batches: it reports only every StandbyReportInterval; only from level.Programs on
+	Eager   bool        // with Standby: it still needs each change within IdleReportInterval
 }
 
 // Grant answers a renewal.
 type Grant struct {
 	Lease, Seq uint64
 	Refused    bool // this lease is over: drop every cache and begin a new lease
-	Released   IndexSet
+	Released   LogIndexSet
 	Extra      time.Duration // by which the lease is longer than Length; only from level.Safety on
 }
 
-// ReleaseNotice is the leader's message with the released changes: those that every holder has acknowledged.
-type ReleaseNotice struct{ Released IndexSet }
+// AllAckedChangesNotice is the leader's message with the released changes: those that every holder has acknowledged.
+type AllAckedChangesNotice struct{ Released LogIndexSet }
 
-// PrepareAck announces that the holder's kernel has acknowledged all entries up to Index, even if they are not
-// committed yet. Term is the term of the entry at Index, so that the leader can check that its log has the same
+// EarlyInvalidationAck announces that the holder's kernel has acknowledged all entries up to Index, even if they are
+// not committed yet. Term is the term of the entry at Index, so that the leader can check that its log has the same
 // entries.
-type PrepareAck struct{ Lease, Index, Term uint64 }
+type EarlyInvalidationAck struct{ Lease, Index, Term uint64 }
 
-// ReleaseRequest asks the leader to send its released indexes at once.
-type ReleaseRequest struct{}
+// AllAckedChangesRequest asks the leader to send its released indexes at once.
+type AllAckedChangesRequest struct{}
 
 // Message kinds. Later versions may append fields to any message; Decode skips them.
 const (
@@ -186,19 +188,19 @@ const (
 	KindHurry    = wire.KindLease + 4
 )
 
-func (*HolderReport) Kind() wire.Kind   { return KindReport }
-func (*Grant) Kind() wire.Kind          { return KindGrant }
-func (*ReleaseNotice) Kind() wire.Kind  { return KindRelease }
-func (*PrepareAck) Kind() wire.Kind     { return KindPrepared }
-func (*ReleaseRequest) Kind() wire.Kind { return KindHurry }
+func (*RenewalAndAckReport) Kind() wire.Kind    { return KindReport }
+func (*Grant) Kind() wire.Kind                  { return KindGrant }
+func (*AllAckedChangesNotice) Kind() wire.Kind  { return KindRelease }
+func (*EarlyInvalidationAck) Kind() wire.Kind   { return KindPrepared }
+func (*AllAckedChangesRequest) Kind() wire.Kind { return KindHurry }
 
 // Append implements wire.Message.
-func (m *HolderReport) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *RenewalAndAckReport) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *HolderReport) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+func (m *RenewalAndAckReport) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *HolderReport) fields(f *wire.FieldCodec) {
+func (m *RenewalAndAckReport) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Lease, &m.Seq)
 	wire.Bools(f, &m.Holding)
 	indexSetField(f, &m.Seen)
@@ -229,32 +231,32 @@ func (m *Grant) fields(f *wire.FieldCodec) {
 }
 
 // Append implements wire.Message.
-func (m *ReleaseNotice) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *AllAckedChangesNotice) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *ReleaseNotice) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+func (m *AllAckedChangesNotice) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *ReleaseNotice) fields(f *wire.FieldCodec) { indexSetField(f, &m.Released) }
+func (m *AllAckedChangesNotice) fields(f *wire.FieldCodec) { indexSetField(f, &m.Released) }
 
 // Append implements wire.Message.
-func (m *PrepareAck) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *EarlyInvalidationAck) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 // Decode implements wire.Message.
-func (m *PrepareAck) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
+func (m *EarlyInvalidationAck) Decode(b []byte) error { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *PrepareAck) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Lease, &m.Index, &m.Term) }
+func (m *EarlyInvalidationAck) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Lease, &m.Index, &m.Term) }
 
 // Append implements wire.Message.
-func (*ReleaseRequest) Append(b []byte) []byte { return b }
+func (*AllAckedChangesRequest) Append(b []byte) []byte { return b }
 
 // Decode implements wire.Message.
-func (*ReleaseRequest) Decode([]byte) error { return nil }
+func (*AllAckedChangesRequest) Decode([]byte) error { return nil }
 
 // minPrefix returns the smallest Prefix among the sets, but at most limit.
-func minPrefix(sets []IndexSet, limit uint64) uint64 {
+func minPrefix(sets []LogIndexSet, limit uint64) uint64 {
 	if len(sets) == 0 {
 		return limit
 	}
-	least := slices.MinFunc(sets, func(a, b IndexSet) int { return cmp.Compare(a.Prefix, b.Prefix) })
+	least := slices.MinFunc(sets, func(a, b LogIndexSet) int { return cmp.Compare(a.Prefix, b.Prefix) })
 	return min(least.Prefix, limit)
 }

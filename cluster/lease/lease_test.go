@@ -62,7 +62,7 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 	h.SetAcked(NewIndexSet(6, []uint64{8}), nil)
 	r, _ := h.NextReport(moment)
 	tab.HandleReport(moment, id(1), r)
-	if got, _ := tab.Released(); !reflect.DeepEqual(got, IndexSet{6, []uint64{8}}) {
+	if got, _ := tab.Released(); !reflect.DeepEqual(got, LogIndexSet{6, []uint64{8}}) {
 		t.Fatalf("released %+v, want the prefix 6 and, by itself, 8", got)
 	}
 }
@@ -162,7 +162,7 @@ func TestOldLeaseIsRefused(t *testing.T) {
 	h.SetAcked(NewIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	pass(tab, ages, 1) // the leader has dropped the lease
-	tab.HandleReport(ages, id(1), HolderReport{Lease: 1, Seq: 9, Holding: true, Seen: NewIndexSet(1, nil)})
+	tab.HandleReport(ages, id(1), RenewalAndAckReport{Lease: 1, Seq: 9, Holding: true, Seen: NewIndexSet(1, nil)})
 	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
@@ -196,11 +196,11 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 	for _, removedLately := range []bool{false, true} {
 		tab := shortTable(0, []cluster.PeerID{id(1), id(2)}, removedLately)
 		tab.Committed(0, 4, 2)
-		tab.HandleReport(0, id(1), HolderReport{Lease: 1, Holding: true, Seen: NewIndexSet(4, nil)})
+		tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Holding: true, Seen: NewIndexSet(4, nil)})
 		if r, _ := tab.Released(); r.Prefix != 0 {
 			t.Fatal("released before every member reported")
 		}
-		tab.HandleReport(0, id(2), HolderReport{})
+		tab.HandleReport(0, id(2), RenewalAndAckReport{})
 		if r, _ := tab.Released(); (r.Prefix == 4) == removedLately {
 			t.Fatalf("removedLately=%v: released %+v after every member reported", removedLately, r)
 		}
@@ -213,7 +213,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 
 func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
 	tab := shortTable(0, nil, false)
-	tab.HandleReport(0, id(1), HolderReport{Lease: 1, Seq: 1, Seen: NewIndexSet(9, nil)})
+	tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Seq: 1, Seen: NewIndexSet(9, nil)})
 	if _, ok := tab.NextRound(0); ok {
 		t.Fatal("a round before the own-term entry is committed")
 	}
@@ -235,12 +235,13 @@ func TestGrantCountsFromSendingOfRenewal(t *testing.T) {
 }
 
 func TestMessagesRoundTrip(t *testing.T) {
-	rep := HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: IndexSet{5, []uint64{7, 1 << 40}}, Note: []byte("n")}
-	var rep2 HolderReport
+	rep := RenewalAndAckReport{Lease: 3, Seq: 9, Holding: true, Seen: LogIndexSet{5, []uint64{7, 1 << 40}},
+		Note: []byte("n")}
+	var rep2 RenewalAndAckReport
 	if err := rep2.Decode(rep.Append(nil)); err != nil || !reflect.DeepEqual(rep, rep2) {
 		t.Fatalf("%+v, %v", rep2, err)
 	}
-	gr := Grant{Lease: 3, Seq: 9, Refused: true, Released: IndexSet{5, []uint64{9}}}
+	gr := Grant{Lease: 3, Seq: 9, Refused: true, Released: LogIndexSet{5, []uint64{9}}}
 	var gr2 Grant
 	if err := gr2.Decode(gr.Append(nil)); err != nil || !reflect.DeepEqual(gr, gr2) {
 		t.Fatalf("%+v, %v", gr2, err)
@@ -249,29 +250,29 @@ func TestMessagesRoundTrip(t *testing.T) {
 
 // Later versions may append fields to a message.
 func TestDecodeSkipsLaterFields(t *testing.T) {
-	seen := IndexSet{5, []uint64{7}}
+	seen := LogIndexSet{5, []uint64{7}}
 	for _, m := range []struct{ sent, got wire.Message }{
-		{&HolderReport{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
-			Standby: true, Eager: true}, &HolderReport{}},
+		{&RenewalAndAckReport{Lease: 3, Seq: 9, Holding: true, Seen: seen, Note: []byte("n"), Batches: true,
+			Standby: true, Eager: true}, &RenewalAndAckReport{}},
 		{&Grant{Lease: 3, Seq: 9, Refused: true, Released: seen, Extra: Length}, &Grant{}},
-		{&ReleaseNotice{seen}, &ReleaseNotice{}},
-		{&PrepareAck{Lease: 3, Index: 9, Term: 2}, &PrepareAck{}},
-		{&ReleaseRequest{}, &ReleaseRequest{}},
+		{&AllAckedChangesNotice{seen}, &AllAckedChangesNotice{}},
+		{&EarlyInvalidationAck{Lease: 3, Index: 9, Term: 2}, &EarlyInvalidationAck{}},
+		{&AllAckedChangesRequest{}, &AllAckedChangesRequest{}},
 	} {
 		if err := m.got.Decode(append(m.sent.Append(nil), "more"...)); err != nil || !reflect.DeepEqual(m.got, m.sent) {
 			t.Errorf("%T: %+v, %v", m.sent, m.got, err)
 		}
 	}
-	unsorted := (&ReleaseNotice{IndexSet{5, []uint64{7, 7}}}).Append(nil)
-	if err := (&ReleaseNotice{}).Decode(unsorted); err == nil {
+	unsorted := (&AllAckedChangesNotice{LogIndexSet{5, []uint64{7, 7}}}).Append(nil)
+	if err := (&AllAckedChangesNotice{}).Decode(unsorted); err == nil {
 		t.Error("a set that is not sorted")
 	}
 }
 
 func FuzzPrepared(f *testing.F) {
-	f.Add((&PrepareAck{Lease: 3, Index: 9, Term: 1 << 60}).Append(nil))
+	f.Add((&EarlyInvalidationAck{Lease: 3, Index: 9, Term: 1 << 60}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var e, again PrepareAck
+		var e, again EarlyInvalidationAck
 		if e.Decode(b) != nil {
 			return
 		}
@@ -299,7 +300,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 
 	early := func(index uint64) {
 		e, ok := h.AnnouncePrepared(moment, index, 2)
-		if !ok || e != (PrepareAck{Lease: 7, Index: index, Term: 2}) {
+		if !ok || e != (EarlyInvalidationAck{Lease: 7, Index: index, Term: 2}) {
 			t.Fatalf("%+v, %v", e, ok)
 		}
 		table.HandlePrepareAck(moment, a, e)
@@ -317,7 +318,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 		t.Fatalf("released beyond what is committed: %+v", seen)
 	}
 
-	table.HandlePrepareAck(moment, a, PrepareAck{Lease: 6, Index: 9, Term: 2})
+	table.HandlePrepareAck(moment, a, EarlyInvalidationAck{Lease: 6, Index: 9, Term: 2})
 	table.Committed(moment, 9, 5)
 	if seen, _ := table.Released(); seen.Prefix != 7 {
 		t.Fatalf("Prepared of an old lease counts: %+v", seen)
@@ -339,9 +340,9 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 }
 
 func FuzzReport(f *testing.F) {
-	f.Add((&HolderReport{Lease: 3, Seq: 9, Seen: IndexSet{5, []uint64{7}}, Note: []byte("n")}).Append(nil))
+	f.Add((&RenewalAndAckReport{Lease: 3, Seq: 9, Seen: LogIndexSet{5, []uint64{7}}, Note: []byte("n")}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var r HolderReport
+		var r RenewalAndAckReport
 		if r.Decode(b) != nil {
 			return
 		}
@@ -534,7 +535,7 @@ func TestRenewalsStayWithTicks(t *testing.T) {
 // A new note is sent at once. A repeated note waits for the renewal, unless the kernel has acknowledged more.
 func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 	h := NewHolder(true, 1)
-	h.HandleRelease(ReleaseNotice{NewIndexSet(9, nil)})
+	h.HandleRelease(AllAckedChangesNotice{NewIndexSet(9, nil)})
 	h.NextReport(0)
 	for _, step := range []struct {
 		seen uint64
@@ -569,7 +570,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 	}
 	for n := range byte(2) {
 		tab.HandleReport(RenewInterval, id(n+1),
-			HolderReport{Lease: 1, Seq: 2, Holding: true, Seen: NewIndexSet(1, nil)})
+			RenewalAndAckReport{Lease: 1, Seq: 2, Holding: true, Seen: NewIndexSet(1, nil)})
 		if tab.HasAllRenewals() != (n == 1) {
 			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())
 		}

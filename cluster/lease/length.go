@@ -27,9 +27,9 @@ func LengthFor(delay time.Duration) time.Duration {
 // a slow machine, the guard and replies to the kernel are late too.
 func LeaderWait(length time.Duration) time.Duration { return length + ClockSlack + (length-Length)/2 }
 
-// lengthLimits is the part of a HolderTable that knows how long leases may be. No lease is longer than the limit in the
-// log.
-type lengthLimits struct {
+// leaseDurationLimits is the part of a HolderTable that knows how long leases may be. No lease is longer than the limit
+// in the log.
+type leaseDurationLimits struct {
 	elected  time.Duration
 	limit    time.Duration // in the log; 0: not known yet
 	proposed time.Duration // a limit that is in the log and not applied yet; 0: none

@@ -20,8 +20,8 @@ func TestLongLeaseWaitsForTheLimit(t *testing.T) {
 	slow := NewHolder(true, 1)
 	fast := NewHolder(true, 1)
 	tab.Committed(0, 1, 1)
-	slow.SetAcked(IndexSet{Prefix: 1}, nil)
-	fast.SetAcked(IndexSet{Prefix: 1}, nil)
+	slow.SetAcked(LogIndexSet{Prefix: 1}, nil)
+	fast.SetAcked(LogIndexSet{Prefix: 1}, nil)
 	const need = 5 * Length / 2
 	tab.SetNeededLength(id(1), need)
 	grant(t, tab, slow, id(1), 0, 1)
@@ -56,7 +56,7 @@ func TestLimitOutlastsLongLeases(t *testing.T) {
 	h := NewHolder(true, 1)
 	tab.LimitApplied(0, LengthMax)
 	tab.Committed(0, 1, 1)
-	h.SetAcked(IndexSet{Prefix: 1}, nil)
+	h.SetAcked(LogIndexSet{Prefix: 1}, nil)
 	tab.SetNeededLength(id(1), LengthMax)
 	grant(t, tab, h, id(1), ages, 1)
 	tab.SetNeededLength(id(1), Length)
@@ -84,7 +84,7 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 		for _, reports := range []bool{false, true} {
 			tab := NewHolderTable(0, []cluster.PeerID{id(1)}, false)
 			if reports {
-				tab.HandleReport(0, id(1), HolderReport{Lease: 1, Holding: true})
+				tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Holding: true})
 			}
 			tab.Committed(0, 1, 1)
 			if limit != 0 {

@@ -23,7 +23,7 @@ import (
 //
 // Not safe for concurrent use.
 type HolderTable struct {
-	lengthLimits
+	leaseDurationLimits
 	holdOff     time.Duration           // end of the hold-off
 	unreported  map[cluster.PeerID]bool // members for whose reports the hold-off waits
 	ready       bool                    // the hold-off is over
@@ -31,7 +31,7 @@ type HolderTable struct {
 	commit      uint64
 	shortcut    uint64 // highest index that a distant proposer may itself treat as released; see AllowShortcut
 	holders     map[cluster.PeerID]*holderEntry
-	rounds      map[uint64]quorumRound // quorum rounds in progress, by number
+	rounds      map[uint64]leaderConfirmationRound // quorum rounds in progress, by number
 	lastRound   uint64
 	confirmedAt time.Duration                     // the latest time at which this peer certainly still led
 	renewals    map[cluster.PeerID]renewalRequest // renewals that the next round will answer
@@ -39,7 +39,7 @@ type HolderTable struct {
 	// had reached.
 	stuck         map[cluster.PeerID]uint64
 	shown         map[cluster.PeerID]uint64 // for each former holder, the highest index that it may have shown
-	released      IndexSet
+	released      LogIndexSet
 	pendingGrants []OutgoingGrant
 	releasedGrew  bool // more indexes were released since the last call of HolderTable.Released
 	lapsed        bool // since the last call of HolderTable.TakeLapsed, a lease or the hold-off has ended
@@ -54,7 +54,7 @@ type holderEntry struct {
 	lease   uint64
 	granted bool // the lease was granted, by this leader or an earlier one
 	end     time.Duration
-	acked   IndexSet
+	acked   LogIndexSet
 	// Normally only the leader releases entries. With a shortcut, a proposer releases its entry itself (AllowShortcut).
 	// That proposer does not know of mounts that join later. So a new mount must acknowledge the entry of the latest
 	// shortcut before it gets a lease.
@@ -63,8 +63,9 @@ type holderEntry struct {
 	missingSince  time.Duration // when the field "missing" last changed
 }
 
-// quorumRound is one request to a quorum to confirm the leader. Its renewals are granted when the quorum has answered.
-type quorumRound struct {
+// leaderConfirmationRound is one request to a quorum to confirm the leader. Its renewals are granted when the quorum
+// has answered.
+type leaderConfirmationRound struct {
 	began    time.Duration
 	renewals map[cluster.PeerID]renewalRequest
 }
@@ -86,15 +87,15 @@ type OutgoingGrant struct {
 // lease. A removed member never reports, so the table then waits for the whole hold-off.
 func NewHolderTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
 	t := &HolderTable{
-		lengthLimits: lengthLimits{elected: now, needs: map[cluster.PeerID]time.Duration{}},
-		holdOff:      now + LeaderWait(LengthMax),
-		unreported:   map[cluster.PeerID]bool{},
-		holders:      map[cluster.PeerID]*holderEntry{},
-		rounds:       map[uint64]quorumRound{},
-		renewals:     map[cluster.PeerID]renewalRequest{},
-		stuck:        map[cluster.PeerID]uint64{},
-		shown:        map[cluster.PeerID]uint64{},
-		confirmedAt:  now,
+		leaseDurationLimits: leaseDurationLimits{elected: now, needs: map[cluster.PeerID]time.Duration{}},
+		holdOff:             now + LeaderWait(LengthMax),
+		unreported:          map[cluster.PeerID]bool{},
+		holders:             map[cluster.PeerID]*holderEntry{},
+		rounds:              map[uint64]leaderConfirmationRound{},
+		renewals:            map[cluster.PeerID]renewalRequest{},
+		stuck:               map[cluster.PeerID]uint64{},
+		shown:               map[cluster.PeerID]uint64{},
+		confirmedAt:         now,
 	}
 	for _, id := range members {
 		t.unreported[id] = true
@@ -115,7 +116,7 @@ func (t *HolderTable) Committed(now time.Duration, index, termIndex uint64) {
 
 // HandleReport handles a mount's report. It records the changes that the mount has acknowledged, and queues a requested
 // renewal for the next quorum round.
-func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, report HolderReport) {
+func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, report RenewalAndAckReport) {
 	defer t.advance(now)
 	holder := t.holders[from]
 	if report.Lease == 0 { // the peer has no mount: it has given up any lease
@@ -169,7 +170,7 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, repor
 
 // HandlePrepareAck records that a mount has acknowledged all entries up to ack.Index, which may not be committed yet.
 // The caller must have checked that the entry at ack.Index is of this leader's term, and so is in the leader's log.
-func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, ack PrepareAck) {
+func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, ack EarlyInvalidationAck) {
 	if h := t.holders[from]; h != nil && h.lease == ack.Lease && h.granted {
 		h.acked = h.acked.union(NewIndexSet(ack.Index, nil))
 		t.advance(now)
@@ -219,7 +220,7 @@ func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) 
 	}
 
 	t.lastRound++
-	t.rounds[t.lastRound] = quorumRound{now, t.renewals}
+	t.rounds[t.lastRound] = leaderConfirmationRound{now, t.renewals}
 	t.renewals = map[cluster.PeerID]renewalRequest{}
 	for n, r := range t.rounds {
 		if n+64 < t.lastRound && now-r.began > t.limit {
@@ -338,7 +339,7 @@ func (t *HolderTable) TakeGrants() []OutgoingGrant {
 }
 
 // Released returns the released changes, and whether they have grown since the last call.
-func (t *HolderTable) Released() (released IndexSet, grown bool) {
+func (t *HolderTable) Released() (released LogIndexSet, grown bool) {
 	grown = t.releasedGrew
 	t.releasedGrew = false
 	return t.released, grown
@@ -376,7 +377,7 @@ func (t *HolderTable) FirstUnseen(id cluster.PeerID) uint64 {
 }
 
 // highest returns the highest index in the set.
-func (s IndexSet) highest() uint64 {
+func (s LogIndexSet) highest() uint64 {
 	if len(s.Above) > 0 {
 		return s.Above[len(s.Above)-1]
 	}
@@ -423,7 +424,7 @@ func (t *HolderTable) advance(now time.Duration) {
 		t.lapsed = true
 	}
 
-	sets := make([]IndexSet, 0, len(t.holders))
+	sets := make([]LogIndexSet, 0, len(t.holders))
 	for _, h := range t.holders {
 		sets = append(sets, h.acked)
 	}
@@ -438,12 +439,12 @@ func (t *HolderTable) advance(now time.Duration) {
 }
 
 // commonAbove returns the committed indexes that are in every set, sorted. It leaves out those up to minPrefix(sets).
-func (t *HolderTable) commonAbove(sets []IndexSet) []uint64 {
+func (t *HolderTable) commonAbove(sets []LogIndexSet) []uint64 {
 	if len(sets) == 0 {
 		return nil
 	}
-	slowest := slices.MinFunc(sets, func(a, b IndexSet) int { return cmp.Compare(a.Prefix, b.Prefix) })
+	slowest := slices.MinFunc(sets, func(a, b LogIndexSet) int { return cmp.Compare(a.Prefix, b.Prefix) })
 	return slices.DeleteFunc(slices.Clone(slowest.Above), func(i uint64) bool {
-		return i > t.commit || slices.ContainsFunc(sets, func(s IndexSet) bool { return !s.Has(i) })
+		return i > t.commit || slices.ContainsFunc(sets, func(s LogIndexSet) bool { return !s.Has(i) })
 	})
 }

@@ -18,8 +18,8 @@ func TestUnseen(t *testing.T) {
 	table.Committed(0, 10, 10)
 	check("it may have a lease of the last term", dead, 0)
 	now := Length
-	renew := func(id cluster.PeerID, seen IndexSet) {
-		table.HandleReport(now, id, HolderReport{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
+	renew := func(id cluster.PeerID, seen LogIndexSet) {
+		table.HandleReport(now, id, RenewalAndAckReport{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
 	}
 	confirm := func() {
 		round, _ := table.NextRound(now)

@@ -4,27 +4,27 @@
 // While a cluster is updated, different versions of dfs run side by side. A replica stops at an op that it does not
 // know, and a peer cannot read a message or a block in a later format. So each peer reports the highest level that it
 // understands. The leader raises the level of the cluster once every member has reported the next one
-// (state.SetLevel). Before that, nothing of the next level is proposed, sent or written. A level never goes down. A
-// new cluster begins at Newest.
+// (state.RaiseFormatLevel). Before that, nothing of the next level is proposed, sent or written. A level never goes
+// down. A new cluster begins at Newest.
 //
 // To change a format:
 //   - Add a level here with a comment that names the addition, and let Newest follow.
 //   - A new op, or a new field of an op, declares its level: see the descriptions of ops in fs/meta, and the level
 //     methods of facts and of the plane's ops. state.Machine keeps it out of the log until the cluster reaches that
 //     level. Its proposer gets fault.Unsupported.
-//   - Code that writes another format to a disk or a connection asks a Source first, each time.
+//   - Code that writes another format to a disk or a connection asks a FormatLevelSource first, each time.
 package level
 
 // The levels. The numbers are in logs and on disks: append only.
 const (
 	First  uint32 = 1 // the format of the first release; a peer that reports no level has this one
-	Levels uint32 = 2 // the log states the level of the cluster: state.SetLevel
+	Levels uint32 = 2 // the log states the level of the cluster: state.RaiseFormatLevel
 	// Stripes adds erasure coding: the ops MakeStripe and MoveShard, layouts with parity in maps and directories.
 	Stripes uint32 = 3
-	// Absences adds the facts SetAbsence and AddNotice. From this level on, members can be declared dead or draining.
-	// Their replicas then no longer count, which the first release would not know.
+	// Absences adds the facts SetMemberDowntime and AddNotice. From this level on, members can be declared dead or
+	// draining. Their replicas then no longer count, which the first release would not know.
 	Absences uint32 = 4
-	// Balance adds the fact SetBalancing: the leader moves replicas and shards from full members to emptier ones.
+	// Balance adds the fact SetRebalanceStatus: the leader moves replicas and shards from full members to emptier ones.
 	Balance uint32 = 5
 	// Addresses adds further addresses to members in the log.
 	Addresses uint32 = 6
@@ -54,15 +54,15 @@ const (
 	// Acquisitions adds the op Acquire: a mount gets the delegation of files and directories that exist.
 	Acquisitions uint32 = 13
 
-	// Encryption adds the encryption of data that was stored before the cluster had a data key: the fact SetEncryption,
-	// and the op Renew for shared extents.
+	// Encryption adds the encryption of data that was stored before the cluster had a data key: the fact
+	// SetEncryptionProgress, and the op Renew for shared extents.
 	Encryption uint32 = 14
 
 	// Shortcuts adds messages with which a distant proposer learns sooner that its entry is committed and released.
 	Shortcuts uint32 = 15
 
 	// Wrapping adds the wrapping key, which replaces the cluster's secret as the protection of data keys: the facts
-	// Rewrap and AdmitWithKey.
+	// Rewrap and AdmitWithWrappingKey.
 	Wrapping uint32 = 16
 
 	// Packs adds the op PackSmallFiles: small files share replicated extents.
@@ -78,7 +78,7 @@ const (
 	//   - Members can store nothing: NoStore in members, in SetMember and in join requests.
 	//   - A member that was declared dead may declare its return also if it is no admin.
 	//   - The op Lose of the control plane ends one attempt of a task.
-	//   - An idle peer asks for the log in batches (lease.HolderReport.Batches).
+	//   - An idle peer asks for the log in batches (lease.RenewalAndAckReport.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
 	//   - The trash: the ops SetTrash, Restore, DropTrash and RequestRoom, Unlink.Unflushed, and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
@@ -92,7 +92,7 @@ const (
 	Safety uint32 = 18
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
-	//   - The state keeps the history ranges of its history (state.HistoryRange).
+	//   - The state keeps the history ranges of its history (state.ChecksummedLogRange).
 	//   - The op AddRemainsHolder, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt
 	//     until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
@@ -121,11 +121,11 @@ const (
 	//   - The removal of a disk counts on room from the trash.
 	//   - The op ReserveLocks. The reservation of a database's map file counts as its presence lock.
 	//   - A sole voter passes acknowledgements on, and its logged extents await a second log.
-	//   - Peers go on standby: lease.HolderReport.Standby and Eager, check-ins and notices of loss.
+	//   - Peers go on standby: lease.RenewalAndAckReport.Standby and Eager, check-ins and notices of loss.
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
 	//   - Shared folders: meta.SetSharing, ConvertSharedFiles and Inode.Shared.
 	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.
-	//   - Peers tell each other which files they write (inspect.KindWriters), or none (state.SetNoWriters).
+	//   - Peers tell each other which files they write (inspect.KindWriters), or none (state.SetNoOpenWritersFlag).
 	//   - The trash keeps files that are written just before they would go: DropTrash.Seen.
 	Programs uint32 = 20
 
@@ -161,7 +161,7 @@ const (
 	//     full time (meta.ProlongTrash), and their bytes get no far copy (meta.KeepVersionsNear).
 	//   - Young files that are removed with an old directory get the trash's full time. The trash's losses record the
 	//     oldest birth among their files: meta.DroppedNames.Born.
-	//   - The state counts how often data was given up: state.CountLoss.
+	//   - The state counts how often data was given up: state.RecordAcceptedDataLoss.
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
@@ -179,6 +179,6 @@ const (
 	Newest = WayBack // the highest level that this program understands
 )
 
-// Source returns the level of the cluster as known to this peer. The level never goes down. state.Machine is a
-// Source.
-type Source interface{ Level() uint32 }
+// FormatLevelSource returns the level of the cluster as known to this peer. The level never goes down. state.Machine is
+// a FormatLevelSource.
+type FormatLevelSource interface{ Level() uint32 }

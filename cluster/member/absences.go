@@ -31,12 +31,12 @@ type AbsenceTracker struct {
 	Log     *slog.Logger
 	State   *statelog.Client
 	Roster  *roster.Roster
-	Levels  level.Source
+	Levels  level.FormatLevelSource
 	Group   *raft.Group
 	Grace   absence.GraceTimes
 	Started *atomic.Bool // set when this peer serves
 	Leading *atomic.Bool
-	Events  *events.List
+	Events  *events.RecentRing
 	Moving  chan struct{} // capacity 1: asks for a call of LeaderDuties.MoveVote
 
 	// RepairProblem says why the copies of an absent member cannot all be replaced, or returns "".
@@ -47,9 +47,9 @@ type AbsenceTracker struct {
 	leftIndex   atomic.Uint64  // see voters.LeaderView.Left
 }
 
-var _ suspend.Sleeper = (*AbsenceTracker)(nil)
+var _ suspend.SleepWakeListener = (*AbsenceTracker)(nil)
 
-// Sleep implements suspend.Sleeper: a suspended machine comes back like one that was stopped.
+// Sleep implements suspend.SleepWakeListener: a suspended machine comes back like one that was stopped.
 func (a *AbsenceTracker) Sleep(ctx context.Context) {
 	a.asleepUntil.Store(int64(clock.Boot() + suspend.SleepTimeout))
 	ctx, cancel := context.WithTimeout(ctx, AbsenceTimeout)
@@ -57,7 +57,7 @@ func (a *AbsenceTracker) Sleep(ctx context.Context) {
 	a.depart(ctx)
 }
 
-// Wake implements suspend.Sleeper.
+// Wake implements suspend.SleepWakeListener.
 func (a *AbsenceTracker) Wake() {
 	a.leftIndex.Store(0)
 	a.asleepUntil.Store(0)
@@ -66,7 +66,7 @@ func (a *AbsenceTracker) Wake() {
 // Run checks for absent members until ctx ends.
 func (a *AbsenceTracker) Run(ctx context.Context) error {
 	var tracker absence.Tracker
-	var changes memberWatch
+	var changes joinLeaveDetector
 	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 
@@ -76,7 +76,7 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 		}
 		if time.Since(lastCheck) > stage.StoppedAfter || !a.Leading.Load() {
 			tracker.Reset() // this process was stopped and heard nobody, so the next term counts anew
-			changes = memberWatch{}
+			changes = joinLeaveDetector{}
 		}
 
 		if a.Levels.Level() < level.Absences {
@@ -87,7 +87,7 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 			continue // the state is being fetched
 		}
 
-		var facts []state.Fact
+		var facts []state.ClusterFactOp
 
 		// The log says that this peer is away, but it serves and is not about to be suspended.
 		if own := absences[a.Self]; own.Since != 0 && a.Started.Load() &&
@@ -105,7 +105,7 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 	}
 }
 
-func (a *AbsenceTracker) propose(ctx context.Context, facts []state.Fact) {
+func (a *AbsenceTracker) propose(ctx context.Context, facts []state.ClusterFactOp) {
 	ctx, cancel := context.WithTimeout(ctx, AbsenceTimeout)
 	defer cancel()
 	for _, f := range facts {
@@ -130,7 +130,7 @@ func (a *AbsenceTracker) propose(ctx context.Context, facts []state.Fact) {
 }
 
 // Recorded returns the absences that the log records.
-func (a *AbsenceTracker) Recorded() (known map[cluster.PeerID]state.Absence, err error) {
+func (a *AbsenceTracker) Recorded() (known map[cluster.PeerID]state.MemberDowntime, err error) {
 	err = a.State.ReadFacts(func(v state.View) (err error) {
 		known, err = v.Absences()
 		return err
@@ -139,13 +139,16 @@ func (a *AbsenceTracker) Recorded() (known map[cluster.PeerID]state.Absence, err
 }
 
 // otherMembers returns the other members in the form that package absence needs.
-func (a *AbsenceTracker) otherMembers(known map[cluster.PeerID]state.Absence) (watched []absence.WatchedPeer) {
+func (a *AbsenceTracker) otherMembers(
+	known map[cluster.PeerID]state.MemberDowntime,
+) (watched []absence.PeerReachability) {
 	match := a.Group.Status().Match
 	for _, p := range a.Roster.View().Peers {
 		if p.ID != a.Self {
 			// A peer that answers Raft is present, even if gossip does not hear it.
 			present := p.Seen != cluster.Dead || match[p.ID].Recent
-			watched = append(watched, absence.WatchedPeer{ID: p.ID, State: p.State, There: present, Known: known[p.ID]})
+			watched = append(watched, absence.PeerReachability{ID: p.ID, State: p.State, There: present,
+				Known: known[p.ID]})
 		}
 	}
 	return watched
@@ -180,11 +183,11 @@ func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context) (ok bool) {
 // setMaintenance keeps the copies of a member as they are for the given duration, even if the member is away. 0 ends
 // that.
 func (a *AbsenceTracker) setMaintenance(ctx context.Context, p cluster.Peer, duration time.Duration) error {
-	next := state.Absence{Peer: p.ID}
+	next := state.MemberDowntime{Peer: p.ID}
 	if duration > 0 {
 		next.Until = time.Now().Add(duration).UnixNano()
 	}
-	_, err := a.State.Propose(ctx, state.SetAbsence{Mask: state.SetUntil, Absence: next})
+	_, err := a.State.Propose(ctx, state.SetMemberDowntime{Mask: state.SetUntil, MemberDowntime: next})
 	return err
 }
 

@@ -22,7 +22,7 @@ import (
 const anyUses = math.MaxUint32
 
 // usesLeft returns how many more machines may join with t; -1 is any number.
-func usesLeft(t state.Token) int {
+func usesLeft(t state.JoinToken) int {
 	if t.Uses > anyUses/2 {
 		return -1
 	}
@@ -36,7 +36,7 @@ type Admitter struct {
 	State     *statelog.Client
 	Roster    *roster.Roster
 	Members   *Membership
-	Levels    *roster.LevelTracker
+	Levels    *roster.FormatLevelNegotiator
 	Net       *peer.Net
 	Addresses roster.AddressBook
 }
@@ -54,7 +54,7 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 	}
 
 	find := func(v state.View) error {
-		t, err := v.Token(state.TokenID(id))
+		t, err := v.Token(state.JoinTokenID(id))
 		if err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 
 // Admit implements identity.Admitter.
 func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
-	fact := state.AdmitMember{Token: state.TokenID(req.TokenID), Member: cluster.Member{
+	fact := state.AdmitMember{Token: state.JoinTokenID(req.TokenID), Member: cluster.Member{
 		ID: req.ID(), Key: req.PublicKey, Name: req.Name, Addr: req.Addr, Zone: req.Zone, Host: req.Host,
 		Capacity: req.Capacity, NoStore: req.NoStore, CopyLater: req.CopyLater, Vote: req.Vote,
 	}}
@@ -98,7 +98,9 @@ func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply i
 	if req.Vote != cluster.VoteAuto && a.State.Machine.Level() < level.Homes {
 		return reply, identity.RefuseVote(whyLevelHeldBack(a.Levels))
 	}
-	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return newAdmitFact(a.ID, v, fact) })
+	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.ClusterFactOp, error) {
+		return newAdmitFact(a.ID, v, fact)
+	})
 	if errors.Is(err, statelog.ErrFetching) {
 		err = fault.WrapKind("join", fault.CutOff, err)
 	}

@@ -12,9 +12,9 @@ import (
 	"dfs/net/peer"
 )
 
-// LeaderCandidates tells the leader which peers are fit to lead in its place because they write most, see
+// LeaderEligibility tells the leader which peers are fit to lead in its place because they write most, see
 // raft.Group.FollowBusiest.
-type LeaderCandidates struct {
+type LeaderEligibility struct {
 	Roster   *roster.Roster
 	Absences *AbsenceTracker
 	Net      *peer.Net
@@ -22,31 +22,31 @@ type LeaderCandidates struct {
 }
 
 // MayLead reports whether a peer may get the leadership.
-func (c *LeaderCandidates) MayLead(id cluster.PeerID) bool {
-	v := c.Roster.View()
+func (e *LeaderEligibility) MayLead(id cluster.PeerID) bool {
+	v := e.Roster.View()
 	p := v.Find(id)
-	known, err := c.Absences.Recorded()
-	if p == nil || err != nil || !voters.StoresAtOnce(&p.Member) || roster.LacksDirectLink(c.Net, id) ||
-		!isFitToLead(p, c.Roster.AllHints()[id], known[id], time.Now()) {
+	known, err := e.Absences.Recorded()
+	if p == nil || err != nil || !voters.StoresAtOnce(&p.Member) || roster.LacksDirectLink(e.Net, id) ||
+		!isFitToLead(p, e.Roster.AllHints()[id], known[id], time.Now()) {
 		return false
 	}
 
 	var others []time.Duration
 	for _, o := range v.Peers {
 		if o.Voter && o.Seen == cluster.Alive && o.ID != id && o.ID != v.Self {
-			others = append(others, c.Pool.Stats(o.ID).Put)
+			others = append(others, e.Pool.Stats(o.ID).Put)
 		}
 	}
-	return !isMuchSlower(c.Pool.Stats(id).Put, others)
+	return !isMuchSlower(e.Pool.Stats(id).Put, others)
 }
 
 // isFitToLead reports whether a peer is well and will stay, also by its absence in the log.
-func isFitToLead(p *cluster.Peer, h roster.PeerHints, a state.Absence, now time.Time) bool {
+func isFitToLead(p *cluster.Peer, h roster.GossipedPeerStatus, a state.MemberDowntime, now time.Time) bool {
 	return isWellAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
 }
 
 // isWellAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
-func isWellAndStaying(p *cluster.Peer, h roster.PeerHints) bool {
+func isWellAndStaying(p *cluster.Peer, h roster.GossipedPeerStatus) bool {
 	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.NoLeader && h.Misses == 0
 	return well && p.State == cluster.Alive && !p.InMaintenance
 }

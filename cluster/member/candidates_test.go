@@ -14,20 +14,20 @@ func TestWhoIsFitToLead(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		peer cluster.Peer
-		hint roster.PeerHints
-		away state.Absence
+		hint roster.GossipedPeerStatus
+		away state.MemberDowntime
 		want bool
 	}{
 		{name: "a peer that is well", want: true},
-		{name: "after maintenance", away: state.Absence{Until: now.UnixNano()}, want: true},
-		{name: "in maintenance", away: state.Absence{Until: now.UnixNano() + 1}},
-		{name: "being stopped", away: state.Absence{Since: 1}},
+		{name: "after maintenance", away: state.MemberDowntime{Until: now.UnixNano()}, want: true},
+		{name: "in maintenance", away: state.MemberDowntime{Until: now.UnixNano() + 1}},
+		{name: "being stopped", away: state.MemberDowntime{Since: 1}},
 		{name: "being emptied", peer: cluster.Peer{Member: cluster.Member{State: cluster.Draining}}},
 		{name: "leaving", peer: cluster.Peer{Member: cluster.Member{State: cluster.Lost}}},
 		{name: "silent", peer: cluster.Peer{Seen: cluster.Suspect}},
 		{name: "with a failing disk", peer: cluster.Peer{Trouble: "disk"}},
-		{name: "cut off from a member", hint: roster.PeerHints{Misses: 1}},
-		{name: "cut off from the leader", hint: roster.PeerHints{NoLeader: true}},
+		{name: "cut off from a member", hint: roster.GossipedPeerStatus{Misses: 1}},
+		{name: "cut off from the leader", hint: roster.GossipedPeerStatus{NoLeader: true}},
 	} {
 		if got := isFitToLead(&c.peer, c.hint, c.away, now); got != c.want {
 			t.Errorf("%s: %v", c.name, got)

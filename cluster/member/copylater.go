@@ -11,7 +11,7 @@ import (
 )
 
 // CheckCopyLater returns fault.Refused unless this peer may get its copies later, if it is in the given zone.
-func CheckCopyLater(ctx context.Context, levels *roster.LevelTracker, zone string) error {
+func CheckCopyLater(ctx context.Context, levels *roster.FormatLevelNegotiator, zone string) error {
 	if !awaitLevel(ctx, levels, level.Homes) && ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -23,7 +23,7 @@ func CheckCopyLater(ctx context.Context, levels *roster.LevelTracker, zone strin
 }
 
 // whyNotFar says why a peer in a zone may not get its copies later, or returns "".
-func whyNotFar(levels *roster.LevelTracker, id cluster.PeerID, zone string) string {
+func whyNotFar(levels *roster.FormatLevelNegotiator, id cluster.PeerID, zone string) string {
 	if levels.Now.Level() < level.Homes {
 		return identity.CopyLaterNeedsUpdate + ": " + whyLevelHeldBack(levels)
 	}

@@ -26,7 +26,7 @@ func NewRing(id *identity.Identity, s *statelog.Client) *crypt.KeyRing {
 
 // NewDataKey returns the fact that adds the next data key, and wraps all data keys under a new wrapping key. The first
 // data key begins the encryption. While some member runs an older dfs, the fact only adds the data key.
-func NewDataKey(id *identity.Identity, v state.View) (state.Fact, error) {
+func NewDataKey(id *identity.Identity, v state.View) (state.ClusterFactOp, error) {
 	current, err := v.Level()
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (fact state.RewrapKey
 		if err != nil {
 			return fact, err
 		}
-		fact.Holders = append(fact.Holders, state.KeyCopy{Peer: m.ID, Wrapped: wrapped})
+		fact.Holders = append(fact.Holders, state.MemberWrappingKey{Peer: m.ID, Wrapped: wrapped})
 	}
 
 	next := uint32(len(keys)) + 1
@@ -79,7 +79,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (fact state.RewrapKey
 
 // checkRewrap reads the data keys back from fact, because fact replaces their only stored form on all peers.
 func checkRewrap(id *identity.Identity, fact state.RewrapKeys, keys map[uint32]crypt.Key) error {
-	own := slices.IndexFunc(fact.Holders, func(h state.KeyCopy) bool { return h.Peer == id.ID() })
+	own := slices.IndexFunc(fact.Holders, func(h state.MemberWrappingKey) bool { return h.Peer == id.ID() })
 	if own < 0 {
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
 	}
@@ -99,24 +99,24 @@ func checkRewrap(id *identity.Identity, fact state.RewrapKeys, keys map[uint32]c
 }
 
 // newAdmitFact returns the fact that admits a member, with its copy of the wrapping key if the cluster has one.
-func newAdmitFact(id *identity.Identity, v state.View, f state.AdmitMember) (state.Fact, error) {
+func newAdmitFact(id *identity.Identity, v state.View, f state.AdmitMember) (state.ClusterFactOp, error) {
 	generation, key, err := keyring.WrappingKey(id, v)
 	if err != nil || generation == 0 {
 		return f, err
 	}
 	wrapped, err := identity.WrapFor(f.Member.Key, id.Cluster, generation, key)
-	return state.AdmitWithKey{AdmitMember: f, Generation: generation, Wrapped: wrapped}, err
+	return state.AdmitWithWrappingKey{AdmitMember: f, Generation: generation, Wrapped: wrapped}, err
 }
 
 // renewKeys replaces keys that are due. Only the leader calls it.
 func renewKeys(ctx context.Context, id *identity.Identity, s *statelog.Client) error {
-	_, err := s.ProposeKeys(ctx, func(v state.View) (state.Fact, error) { return dueKeysFact(id, v) })
+	_, err := s.ProposeKeys(ctx, func(v state.View) (state.ClusterFactOp, error) { return dueKeysFact(id, v) })
 	return err
 }
 
 // dueKeysFact returns the fact that replaces keys that a removed peer knows, or that gives a wrapping key to a cluster
 // whose data keys are still wrapped under its secret. It returns nil if nothing is due.
-func dueKeysFact(id *identity.Identity, v state.View) (state.Fact, error) {
+func dueKeysFact(id *identity.Identity, v state.View) (state.ClusterFactOp, error) {
 	if due, err := v.NextDataKey(); err != nil {
 		return nil, err
 	} else if due != 0 {
@@ -137,7 +137,7 @@ func dueKeysFact(id *identity.Identity, v state.View) (state.Fact, error) {
 // InlinePolicy returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the
 // log and the state of every peer. So if the cluster encrypts, they stay in extents until this peer's state is
 // encrypted.
-func InlinePolicy(levels level.Source, keys *crypt.KeyRing, encrypted func() bool) func() bool {
+func InlinePolicy(levels level.FormatLevelSource, keys *crypt.KeyRing, encrypted func() bool) func() bool {
 	return func() bool {
 		if levels.Level() < level.Inline {
 			return false

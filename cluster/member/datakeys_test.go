@@ -26,7 +26,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 		t.Cleanup(func() { r.Close() })
 		return state.NewView(r)
 	}
-	apply := func(f state.Fact, err error) {
+	apply := func(f state.ClusterFactOp, err error) {
 		t.Helper()
 		must(t, err)
 		n := m.Applied() + 1
@@ -44,14 +44,14 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 
 	apply(state.OpenSession{Peer: id.ID()}, nil)
 	apply(state.Genesis{First: cluster.Member{ID: id.ID(), Key: id.PublicKey()}}, nil)
-	apply(state.SetLevel{Level: level.Wrapping - 1}, nil)
+	apply(state.RaiseFormatLevel{Level: level.Wrapping - 1}, nil)
 	apply(NewDataKey(id, view()))
 	apply(NewDataKey(id, view()))
 	nothingIsDue()
 	before, err := keyring.DataKeys(id, view())
 	must(t, err)
 
-	apply(state.SetLevel{Level: level.Wrapping}, nil)
+	apply(state.RaiseFormatLevel{Level: level.Wrapping}, nil)
 	apply(dueKeysFact(id, view()))
 	nothingIsDue()
 

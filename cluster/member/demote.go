@@ -20,20 +20,20 @@ const (
 	writeHoldTime = sendChangesTimeout + 2*time.Second
 )
 
-// sendChangesRequest asks a peer to send all changes, and is also the answer.
-type sendChangesRequest struct{ Hold bool }
+// flushBeforeDemoteRequest asks a peer to send all changes, and is also the answer.
+type flushBeforeDemoteRequest struct{ Hold bool }
 
-func (*sendChangesRequest) Kind() wire.Kind             { return KindSendChanges }
-func (m *sendChangesRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *sendChangesRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
-func (m *sendChangesRequest) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold) }
+func (*flushBeforeDemoteRequest) Kind() wire.Kind             { return KindSendChanges }
+func (m *flushBeforeDemoteRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *flushBeforeDemoteRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *flushBeforeDemoteRequest) fields(f *wire.FieldCodec) { wire.Bools(f, &m.Hold) }
 
 // ServeSendChanges answers a request to send all changes.
 func (mb *Membership) ServeSendChanges(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
-	var m sendChangesRequest
+	var m flushBeforeDemoteRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
@@ -60,12 +60,12 @@ func (mb *Membership) flushBeforeDemotion(ctx context.Context, p cluster.Peer, r
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendChangesTimeout)
 	defer cancel()
-	req := sendChangesRequest{Hold: role == cluster.Reader}
+	req := flushBeforeDemoteRequest{Hold: role == cluster.Reader}
 	if p.ID == mb.ID.ID() {
 		mb.SendChanges(ctx, req.Hold)
 		return
 	}
-	if err := mb.Net.Call(ctx, p.ID, &req, &sendChangesRequest{}); err != nil {
+	if err := mb.Net.Call(ctx, p.ID, &req, &flushBeforeDemoteRequest{}); err != nil {
 		mb.Log.Warn("a peer loses rights before it has sent its changes", "peer", p.Name, "err", err)
 	}
 }

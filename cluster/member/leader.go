@@ -23,7 +23,7 @@ type LeaderDuties struct {
 	Net        *peer.Net
 	Holdings   DataLocator
 	Verifier   CopyVerifier
-	Levels     *roster.LevelTracker
+	Levels     *roster.FormatLevelNegotiator
 	Absences   *AbsenceTracker
 	VoterGrace time.Duration // a voter that has been away for this time is replaced
 
@@ -38,7 +38,7 @@ type LeaderDuties struct {
 	acked          map[cluster.PeerID]uint64 // index up to which each mount has acknowledged changes in this term
 	hasUnsent      map[cluster.PeerID]bool   // whether a leaving member still has changes to send
 	leavingMembers map[cluster.PeerID]leavingMember
-	readmits       map[cluster.PeerID]*readmission
+	readmits       map[cluster.PeerID]*lostLogRejoinState
 }
 
 // NewTerm forgets all reports and requests. It is called when this peer becomes the leader or stops leading.
@@ -50,7 +50,7 @@ func (l *LeaderDuties) NewTerm(leading bool) {
 	l.acked = map[cluster.PeerID]uint64{}
 	l.hasUnsent = map[cluster.PeerID]bool{}
 	l.leavingMembers = nil
-	l.readmits = map[cluster.PeerID]*readmission{}
+	l.readmits = map[cluster.PeerID]*lostLogRejoinState{}
 }
 
 // RecordReport records up to which index a member has acknowledged changes, and whether it has changes to send.

@@ -17,11 +17,11 @@ type MaintenanceService struct {
 	Members  *Membership
 	Absences *AbsenceTracker
 	Holdings DataLocator
-	Levels   level.Source
+	Levels   level.FormatLevelSource
 	Copying  func() *float64 // estimates the seconds that repair still needs, which empties members too
 }
 
-// MaintainPeer implements admin.Node.
+// MaintainPeer implements admin.ManagedPeer.
 func (s *MaintenanceService) MaintainPeer(ctx context.Context, req admin.Maintenance) (admin.Maintenance, error) {
 	const op = "peer maintenance"
 	if req.For < 0 || req.For > admin.MaintenanceMax {
@@ -45,7 +45,7 @@ func (s *MaintenanceService) MaintainPeer(ctx context.Context, req admin.Mainten
 	return req, nil
 }
 
-// DrainPeer implements admin.Node.
+// DrainPeer implements admin.ManagedPeer.
 func (s *MaintenanceService) DrainPeer(ctx context.Context, req admin.Drain) (admin.Drain, error) {
 	const op = "peer drain"
 	if err := s.Members.State.Applied.CatchUp(ctx); err != nil {

@@ -3,11 +3,11 @@
 //	Admitter            tokens, joins and roles
 //	Membership          this peer's membership; leaving and removing
 //	MaintenanceService  planned absences and drains
-//	PresenceReporter    this peer's reports by gossip, and those of the other peers
+//	StatusGossiper    this peer's reports by gossip, and those of the other peers
 //	AbsenceTracker      records in the log who is away
 //	BeaconService       finds members whose addresses have changed
 //	NewcomerExchange    finds members that joined while this peer was away
-//	RecordUpdater       keeps this peer's certificate and the stored list of members up to date
+//	IdentityAndRosterUpdater       keeps this peer's certificate and the stored list of members up to date
 //	LeaderDuties        the leader's work: voters, ends of memberships, the format level, keys
 //
 // The package knows nothing of files. It asks a DataLocator which data depends on a member.
@@ -73,7 +73,7 @@ func NewMembership(deps Dependencies) *Membership {
 // ReadMembers updates the roster from the state.
 func (mb *Membership) ReadMembers() error {
 	var members []cluster.Member
-	var absences map[cluster.PeerID]state.Absence
+	var absences map[cluster.PeerID]state.MemberDowntime
 	err := mb.State.ReadFacts(func(v state.View) (err error) {
 		if members, err = v.Members(); err == nil {
 			absences, err = v.Absences()
@@ -95,14 +95,15 @@ func (mb *Membership) ReadMembers() error {
 	return nil
 }
 
-// DataAmount is a number of extents and their blocks.
-type DataAmount struct{ Extents, Blocks uint64 }
+// ExtentAndBlockCounts is a number of extents and their blocks.
+type ExtentAndBlockCounts struct{ Extents, Blocks uint64 }
 
-// RemovalEffect is the effect of removing a member.
-type RemovalEffect struct {
-	Held DataAmount // data that is placed on it
-	Only DataAmount // the part without a replica on the remaining peers, which would be lost
-	Less DataAmount // the part with fewer replicas than wanted, although the remaining peers are enough for more
+// RemovalDataRisk is the effect of removing a member.
+type RemovalDataRisk struct {
+	Held ExtentAndBlockCounts // data that is placed on it
+	Only ExtentAndBlockCounts // the part without a replica on the remaining peers, which would be lost
+	// the part with fewer replicas than wanted, although the remaining peers are enough for more
+	Less ExtentAndBlockCounts
 
 	TooFew bool // the members that count are too few for the copies of some of the held data
 }
@@ -113,11 +114,11 @@ type FarOffer = admin.FarOffer
 // DataLocator tells which data depends on which member. The file system knows that.
 type DataLocator interface {
 	// EffectOfRemoval returns the effect of removing a member if all others remain, and if only the present ones do.
-	EffectOfRemoval(id cluster.PeerID) (withAll, withPresent RemovalEffect, err error)
+	EffectOfRemoval(id cluster.PeerID) (withAll, withPresent RemovalDataRisk, err error)
 	// FilesLostWith returns the paths of up to limit files that would lose data with a member.
 	FilesLostWith(id cluster.PeerID, limit int) ([]string, error)
 	// LostWithout returns the data that only the members in gone have, and the paths of up to limit of its files.
-	LostWithout(gone, stay []cluster.PeerID, limit int) (DataAmount, []string, error)
+	LostWithout(gone, stay []cluster.PeerID, limit int) (ExtentAndBlockCounts, []string, error)
 	// FarOffer returns the earlier state that people get if only the members in stay remain, or nil.
 	FarOffer(stay []cluster.PeerID) (*FarOffer, error)
 }

@@ -21,7 +21,7 @@ const levelTimeout = 20 * time.Second
 
 // AwaitNoStore returns when the log can record that a member stores nothing. It returns fault.Refused if another member
 // prevents that.
-func AwaitNoStore(ctx context.Context, levels *roster.LevelTracker) error {
+func AwaitNoStore(ctx context.Context, levels *roster.FormatLevelNegotiator) error {
 	if awaitLevel(ctx, levels, level.Safety) || ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -30,7 +30,7 @@ func AwaitNoStore(ctx context.Context, levels *roster.LevelTracker) error {
 }
 
 // awaitLevel reports whether the cluster has a format level, or reaches it soon.
-func awaitLevel(ctx context.Context, levels *roster.LevelTracker, want uint32) bool {
+func awaitLevel(ctx context.Context, levels *roster.FormatLevelNegotiator, want uint32) bool {
 	isOlder := func(p cluster.Peer) bool { return p.Seen == cluster.Alive && p.Level > 0 && p.Level < want }
 	for began := clock.Boot(); levels.Now.Level() < want; {
 		if clock.Boot()-began >= levelTimeout || slices.ContainsFunc(levels.Roster.View().Peers, isOlder) ||
@@ -41,6 +41,6 @@ func awaitLevel(ctx context.Context, levels *roster.LevelTracker, want uint32) b
 	return true
 }
 
-func whyLevelHeldBack(levels *roster.LevelTracker) string {
+func whyLevelHeldBack(levels *roster.FormatLevelNegotiator) string {
 	return cmp.Or(levels.HeldBack(), "the leader has not noticed that yet")
 }

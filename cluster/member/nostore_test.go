@@ -9,9 +9,9 @@ import (
 
 // The hook is called for "peer returned", but not for "peer back".
 func TestTheReturnOfAPeerThatStoresNothingIsOrdinary(t *testing.T) {
-	var w memberWatch
+	var w joinLeaveDetector
 	laptop := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}, State: cluster.Dead, NoStore: true}}
-	w.detectChanges([]cluster.Peer{laptop}, map[cluster.PeerID]state.Absence{laptop.ID: {Since: 1}})
+	w.detectChanges([]cluster.Peer{laptop}, map[cluster.PeerID]state.MemberDowntime{laptop.ID: {Since: 1}})
 	if news := w.detectChanges([]cluster.Peer{laptop}, nil); len(news) != 1 || news[0].kind != "peer back" {
 		t.Errorf("%+v", news)
 	}

@@ -40,9 +40,10 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 	} {
 		st := raft.Status{Self: pid(1), Leading: true, Voters: pids(5, 4, 3, 2, 1), Commit: 5000,
 			Match: map[cluster.PeerID]raft.ReplicaProgress{}}
-		all := map[cluster.PeerID]roster.PeerHints{}
+		all := map[cluster.PeerID]roster.GossipedPeerStatus{}
 		for i := byte(1); i <= 5; i++ {
-			h := roster.PeerHints{Seen: cluster.Alive, NoLeader: slices.Contains(c.unled, i), Misses: c.misses[i]}
+			h := roster.GossipedPeerStatus{Seen: cluster.Alive, NoLeader: slices.Contains(c.unled, i),
+				Misses: c.misses[i]}
 			if slices.Contains(c.silent, i) {
 				h.Seen = cluster.Suspect
 			}
@@ -78,7 +79,7 @@ func TestWhenALeaderHandsOver(t *testing.T) {
 func TestNoSecondHandOverAtOnce(t *testing.T) {
 	st := raft.Status{Self: pid(1), Leading: true, Voters: pids(3, 2, 1),
 		Match: map[cluster.PeerID]raft.ReplicaProgress{pid(2): {Recent: true}}}
-	all := map[cluster.PeerID]roster.PeerHints{pid(2): {Seen: cluster.Alive},
+	all := map[cluster.PeerID]roster.GossipedPeerStatus{pid(2): {Seen: cluster.Alive},
 		pid(3): {Seen: cluster.Alive, NoLeader: true}}
 	silent := func(id cluster.PeerID) bool { return id == pid(3) }
 	now := time.Unix(1000, 0)

@@ -25,12 +25,12 @@ import (
 	"dfs/net/peer"
 )
 
-// PresenceReporter publishes this peer's reports by gossip, and receives the reports of the other peers.
-type PresenceReporter struct {
+// StatusGossiper publishes this peer's reports by gossip, and receives the reports of the other peers.
+type StatusGossiper struct {
 	ID       cluster.PeerID
 	Version  string
 	Log      *slog.Logger
-	Events   *events.List
+	Events   *events.RecentRing
 	Data     *datadir.Dir
 	State    *statelog.Client
 	Roster   *roster.Roster
@@ -40,11 +40,11 @@ type PresenceReporter struct {
 	Pool     *pool.Pool
 	Started  *atomic.Bool // set when this peer serves
 
-	Measure func() roster.PeerHints     // the condition of block store, tasks and disk
-	Trash   func() int64                // the room that the trash can give on this peer
-	Failed  func() error                // why the block store has stopped, or nil
-	Awaits  func() bool                 // whether a missing disk may soon be back, with its room
-	Round   func(context.Context) error // called before each regular report; an error ends the daemon
+	Measure func() roster.GossipedPeerStatus // the condition of block store, tasks and disk
+	Trash   func() int64                     // the room that the trash can give on this peer
+	Failed  func() error                     // why the block store has stopped, or nil
+	Awaits  func() bool                      // whether a missing disk may soon be back, with its room
+	Round   func(context.Context) error      // called before each regular report; an error ends the daemon
 
 	updating clock.Mutex // keeps an older measurement or hint from replacing a newer one
 
@@ -54,56 +54,56 @@ type PresenceReporter struct {
 
 // Run reports this peer's condition regularly to the others. It must never wait for the block store,
 // and not for long for the log, because everything that waits for these depends on presence.
-func (p *PresenceReporter) Run(ctx context.Context) error {
+func (g *StatusGossiper) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-p.Data.Stalls.Changed():
-			p.publish()
+		case <-g.Data.Stalls.Changed():
+			g.publish()
 			continue
 		case <-tick.C:
 		}
-		if p.Roster.Tick() {
-			p.Net.Recheck()
+		if g.Roster.Tick() {
+			g.Net.Recheck()
 		}
-		if err := p.Round(ctx); err != nil {
+		if err := g.Round(ctx); err != nil {
 			return err
 		}
-		p.publish()
+		g.publish()
 	}
 }
 
 // publish reports this peer's condition to the others, and logs its changes.
-func (p *PresenceReporter) publish() {
-	awaits := p.Awaits() // before the measurement, which may lack a disk that is just coming back
-	own := p.Report()
-	if self, _ := p.Roster.Member(p.ID); own.Trouble == "" && !self.NoStore && !awaits {
-		p.reportFull(own.Capacity-own.Reserve-own.Stored+p.Trash(), own.Capacity)
+func (g *StatusGossiper) publish() {
+	awaits := g.Awaits() // before the measurement, which may lack a disk that is just coming back
+	own := g.Report()
+	if self, _ := g.Roster.Member(g.ID); own.Trouble == "" && !self.NoStore && !awaits {
+		g.reportFull(own.Capacity-own.Reserve-own.Stored+g.Trash(), own.Capacity)
 	}
-	p.reportTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
+	g.reportTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
 }
 
 // Report measures this peer's condition now, and gives it to the gossip and the roster.
-func (p *PresenceReporter) Report() roster.PeerHints {
-	p.updating.Lock()
-	defer p.updating.Unlock()
-	own := p.measureSelf()
-	report := gossip.Report{
+func (g *StatusGossiper) Report() roster.GossipedPeerStatus {
+	g.updating.Lock()
+	defer g.updating.Unlock()
+	own := g.measureSelf()
+	report := gossip.PeerSelfReport{
 		Free:     own.Free,
 		Trouble:  own.Trouble,
 		Stalled:  own.Stalled,
 		Bad:      own.Bad,
 		Damaged:  own.Damaged,
-		Version:  p.Version,
+		Version:  g.Version,
 		Stored:   own.Stored,
 		Capacity: own.Capacity,
 		Reserve:  own.Reserve,
 		Load:     own.Load / float64(runtime.NumCPU()),
-		NoLeader: p.lacksLeader(),
-		Misses:   p.countMisses(),
+		NoLeader: g.lacksLeader(),
+		Misses:   g.countMisses(),
 		Work:     own.Work,
 		Level:    level.Newest,
 		Secrecy:  own.Secrecy,
@@ -117,37 +117,37 @@ func (p *PresenceReporter) Report() roster.PeerHints {
 		DiskTrouble: own.DiskTrouble,
 		Waits:       own.Waits,
 		Volumes:     own.Volumes,
-		Laggard:     p.laggard(),
+		Laggard:     g.laggard(),
 	}
 
-	report.SetAddrs(p.Location.Addrs())
-	p.Gossip.SetReport(report)
-	p.updateRoster(own)
+	report.SetAddrs(g.Location.Addrs())
+	g.Gossip.SetReport(report)
+	g.updateRoster(own)
 	return own
 }
 
 // measureSelf measures this peer's condition.
-func (p *PresenceReporter) measureSelf() roster.PeerHints {
-	h := p.Measure()
-	h.Version = p.Version
+func (g *StatusGossiper) measureSelf() roster.GossipedPeerStatus {
+	h := g.Measure()
+	h.Version = g.Version
 	h.Seen = cluster.Alive
 	h.Load = machine.Load()
-	h.Free = p.Data.FreeForState()
-	h.Trouble = p.describeTrouble(h.Free)
-	h.Stalled = p.Data.Stalls.Stalled(p.ID)
+	h.Free = g.Data.FreeForState()
+	h.Trouble = g.describeTrouble(h.Free)
+	h.Stalled = g.Data.Stalls.Stalled(g.ID)
 	return h
 }
 
 // lacksLeader reports whether this peer does not reach the leader without a relay, or knows of none.
-func (p *PresenceReporter) lacksLeader() bool {
-	lead := p.State.Group.Status().Leader
-	return p.Started.Load() && lead != p.ID && (lead.IsZero() || roster.LacksDirectLink(p.Net, lead))
+func (g *StatusGossiper) lacksLeader() bool {
+	lead := g.State.Group.Status().Leader
+	return g.Started.Load() && lead != g.ID && (lead.IsZero() || roster.LacksDirectLink(g.Net, lead))
 }
 
-// laggard returns gossip.Report.Laggard.
-func (p *PresenceReporter) laggard() uint64 {
-	id := p.State.Group.Status().Laggard
-	if id.IsZero() || p.State.Machine.Level() < level.Everyday {
+// laggard returns gossip.PeerSelfReport.Laggard.
+func (g *StatusGossiper) laggard() uint64 {
+	id := g.State.Group.Status().Laggard
+	if id.IsZero() || g.State.Machine.Level() < level.Everyday {
 		return 0
 	}
 	return id.Raft()
@@ -155,54 +155,54 @@ func (p *PresenceReporter) laggard() uint64 {
 
 // countMisses counts the members that others can hear and this peer cannot reach. Voters report the number, because
 // they may be asked to lead these members.
-func (p *PresenceReporter) countMisses() uint64 {
-	v := p.Roster.View()
+func (g *StatusGossiper) countMisses() uint64 {
+	v := g.Roster.View()
 	self := v.Find(v.Self)
 	return countMissed(v, func(id cluster.PeerID) bool {
 		if self != nil && self.Voter {
 			// An empty send opens the link, so that its silence is measured.
-			p.Net.Send(id)
+			g.Net.Send(id)
 		}
-		return roster.LacksDirectLink(p.Net, id)
+		return roster.LacksDirectLink(g.Net, id)
 	})
 }
 
 // reportTrouble logs a problem of this peer when it begins and when it ends.
-func (p *PresenceReporter) reportTrouble(current string) {
-	previous := p.lastTrouble
-	p.lastTrouble, _, _ = strings.Cut(current, ":") // the details change all the time
+func (g *StatusGossiper) reportTrouble(current string) {
+	previous := g.lastTrouble
+	g.lastTrouble, _, _ = strings.Cut(current, ":") // the details change all the time
 	switch kind := "disk"; {
-	case previous == p.lastTrouble:
+	case previous == g.lastTrouble:
 	case current == "":
-		p.Log.Info("the problem of this peer is solved")
-		p.Events.Add(kind, "the problem of this peer is solved")
+		g.Log.Info("the problem of this peer is solved")
+		g.Events.Add(kind, "the problem of this peer is solved")
 	default:
-		p.Log.Error("this peer has a problem", "what", current)
-		p.Events.Add(kind, current)
+		g.Log.Error("this peer has a problem", "what", current)
+		g.Events.Add(kind, current)
 	}
 }
 
 // reportFull reports when this peer's room for data runs out, and when it has room again.
-func (p *PresenceReporter) reportFull(room, capacity int64) {
-	wasFull := p.full
-	p.full = isFull(wasFull, room, capacity)
+func (g *StatusGossiper) reportFull(room, capacity int64) {
+	wasFull := g.full
+	g.full = isFull(wasFull, room, capacity)
 	switch {
-	case p.full == wasFull:
-	case p.full:
-		p.Log.Warn("this peer is full and takes no more data")
-		p.Events.Add("disk", "it is full and takes no more data")
+	case g.full == wasFull:
+	case g.full:
+		g.Log.Warn("this peer is full and takes no more data")
+		g.Events.Add("disk", "it is full and takes no more data")
 	default:
-		p.Log.Info("this peer has room again")
-		p.Events.Add("disk", "it has room again")
+		g.Log.Info("this peer has room again")
+		g.Events.Add("disk", "it has room again")
 	}
 }
 
 // describeTrouble describes this peer's present problem, or returns "". free is the room on the disk of the state.
-func (p *PresenceReporter) describeTrouble(free int64) string {
-	if err := p.Failed(); err != nil {
+func (g *StatusGossiper) describeTrouble(free int64) string {
+	if err := g.Failed(); err != nil {
 		return "its block store has stopped: " + datadir.RootCause(err)
 	}
-	if p.Data.Stalls.Verdict() != stall.Well {
+	if g.Data.Stalls.Verdict() != stall.Well {
 		return "its " + datadir.NoAnswer
 	}
 	if free > 0 && free < datadir.GrowReserve {
@@ -212,30 +212,30 @@ func (p *PresenceReporter) describeTrouble(free int64) string {
 }
 
 // UpdateHints updates the roster from the newest reports.
-func (p *PresenceReporter) UpdateHints() {
-	p.updating.Lock()
-	defer p.updating.Unlock()
-	p.updateRoster(p.measureSelf())
+func (g *StatusGossiper) UpdateHints() {
+	g.updating.Lock()
+	defer g.updating.Unlock()
+	g.updateRoster(g.measureSelf())
 }
 
 // Refresh renews the hints that are old because of a standby or a start.
-func (p *PresenceReporter) Refresh(ctx context.Context) {
-	if p.Gossip.Refresh(ctx) {
-		p.UpdateHints()
+func (g *StatusGossiper) Refresh(ctx context.Context) {
+	if g.Gossip.Refresh(ctx) {
+		g.UpdateHints()
 	}
 }
 
 // updateRoster updates the roster from the newest reports, and from this peer's own condition.
-func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
-	hints := map[cluster.PeerID]roster.PeerHints{}
-	for id, h := range p.Gossip.Hints() {
-		if h.Report.Addr != "" && id != p.ID {
-			p.Roster.SetReportedAddrs(id, h.Report.Addrs()...)
+func (g *StatusGossiper) updateRoster(own roster.GossipedPeerStatus) {
+	hints := map[cluster.PeerID]roster.GossipedPeerStatus{}
+	for id, h := range g.Gossip.Hints() {
+		if h.Report.Addr != "" && id != g.ID {
+			g.Roster.SetReportedAddrs(id, h.Report.Addrs()...)
 		}
 		if h.Reports > 0 {
-			p.Pool.RecordReport(id, h.Report.Stored)
+			g.Pool.RecordReport(id, h.Report.Stored)
 		}
-		if id == p.ID {
+		if id == g.ID {
 			own.Work = h.Report.Work // as the other peers know it
 		}
 
@@ -244,7 +244,7 @@ func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
 			h.Report.Reserve = 0
 		}
 
-		hints[id] = roster.PeerHints{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity,
+		hints[id] = roster.GossipedPeerStatus{Seen: h.Seen, Stored: h.Report.Stored, Capacity: h.Report.Capacity,
 			Load: h.Report.Load,
 			Bad:  h.Report.Bad, Damaged: h.Report.Damaged, Free: h.Report.Free, Trouble: h.Report.Trouble,
 			NoLeader: h.Report.NoLeader, Misses: h.Report.Misses, Work: h.Report.Work, Level: roster.LevelOf(h),
@@ -255,12 +255,12 @@ func (p *PresenceReporter) updateRoster(own roster.PeerHints) {
 			Volumes: h.Report.Volumes, Laggard: h.Report.Laggard}
 	}
 
-	hints[p.ID] = own
-	p.Roster.SetHints(hints)
+	hints[g.ID] = own
+	g.Roster.SetHints(hints)
 
-	voters := p.State.Group.Status().Voters
-	p.Roster.SetVoters(voters)
-	p.State.Cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return hints[id].Free }))
+	voters := g.State.Group.Status().Voters
+	g.Roster.SetVoters(voters)
+	g.State.Cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return hints[id].Free }))
 }
 
 // fullBelow is the room below which a peer counts as full: the largest extent does not fit any more.

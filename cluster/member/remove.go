@@ -22,7 +22,7 @@ import (
 
 const LossPathsMax = 10 // maximum of files listed in a refusal
 
-// RemovePeer implements admin.Node.
+// RemovePeer implements admin.ManagedPeer.
 func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (removal admin.Removal, err error) {
 	const op = "peer remove"
 	if err := mb.State.Applied.CatchUp(ctx); err != nil {
@@ -148,7 +148,7 @@ func absentHolders(v cluster.View, lost []cluster.PeerID) (names []string) {
 // lackingDisk names another member's disk that is out of use while the maps still count its copies, or returns "". The
 // maps then do not show which data would be lost with the member id, so it must stay if it holds any.
 func lackingDisk(
-	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, effect RemovalEffect,
+	v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus, id cluster.PeerID, effect RemovalDataRisk,
 ) string {
 	for _, p := range v.Peers {
 		h := hints[p.ID]
@@ -163,7 +163,7 @@ func lackingDisk(
 // awaitsSurvey reports whether the member id holds data while another one still checks its store. That one may have
 // lost copies that the maps still count.
 func awaitsSurvey(
-	v cluster.View, hints map[cluster.PeerID]roster.PeerHints, id cluster.PeerID, effect RemovalEffect,
+	v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus, id cluster.PeerID, effect RemovalDataRisk,
 ) bool {
 	return effect.Held.Extents > 0 && slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool {
 		return p.ID != id && p.Counts() && p.Seen != cluster.Dead && hints[p.ID].Surveying
@@ -183,7 +183,7 @@ func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
 }
 
 // refuseLoss lists the data that would be lost with p.
-func (mb *Membership) refuseLoss(p cluster.Peer, withAll, withPresent RemovalEffect, removal admin.Removal) error {
+func (mb *Membership) refuseLoss(p cluster.Peer, withAll, withPresent RemovalDataRisk, removal admin.Removal) error {
 	where := "only there"
 	if withAll.Only.Extents < withPresent.Only.Extents {
 		where = "only there or on peers that are away too"
@@ -202,7 +202,7 @@ func (mb *Membership) refuseLoss(p cluster.Peer, withAll, withPresent RemovalEff
 		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
 }
 
-// Leave implements admin.Node. It copies data that only this peer has, and then ends the peer's membership.
+// Leave implements admin.ManagedPeer. It copies data that only this peer has, and then ends the peer's membership.
 func (mb *Membership) Leave(ctx context.Context) error {
 	members := mb.Roster.View()
 	if !roster.OthersAcceptData(&members, mb.ID.ID()) {
@@ -270,14 +270,14 @@ var errLeaving = fault.New("change", fault.ReadOnly,
 // leaveIdleTimeout is how long a leaving peer waits while nothing is copied, verified or healed.
 const leaveIdleTimeout = time.Minute
 
-// stallDetector detects work that makes no progress. Its zero value is ready to use.
-type stallDetector struct {
+// stuckProgressDetector detects work that makes no progress. Its zero value is ready to use.
+type stuckProgressDetector struct {
 	left  uint64 // at the last check; it may grow, as by a snapshot
 	since time.Time
 }
 
 // isStalled reports whether the remaining amount has not decreased for timeout. 0 means no limit.
-func (s *stallDetector) isStalled(now time.Time, left uint64, timeout time.Duration) bool {
+func (s *stuckProgressDetector) isStalled(now time.Time, left uint64, timeout time.Duration) bool {
 	if s.since.IsZero() || left < s.left {
 		s.since = now
 	}
@@ -287,10 +287,10 @@ func (s *stallDetector) isStalled(now time.Time, left uint64, timeout time.Durat
 
 // isLeaveStalled reports whether nothing was done with the data of a leaving member for timeout.
 func (mb *Membership) isLeaveStalled(
-	ctx context.Context, id cluster.PeerID, detector *stallDetector, timeout time.Duration,
+	ctx context.Context, id cluster.PeerID, detector *stuckProgressDetector, timeout time.Duration,
 ) bool {
 	if timeout > 0 && mb.isVerifying(ctx, id) {
-		*detector = stallDetector{}
+		*detector = stuckProgressDetector{}
 	}
 
 	timedOut := func() bool {
@@ -321,7 +321,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, idleTimeout
 
 	tick := time.NewTicker(stage.CheckInterval)
 	defer tick.Stop()
-	var stall stallDetector
+	var stall stuckProgressDetector
 	for {
 		m, ok, err := mb.LookupMember(id)
 		switch {
@@ -515,7 +515,7 @@ const waitForSilent = 10 * time.Second
 
 // mayLeave reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
-func mayLeave(withAll, withPresent RemovalEffect, waited time.Duration) bool {
+func mayLeave(withAll, withPresent RemovalDataRisk, waited time.Duration) bool {
 	return withAll.Less.Extents == 0 ||
 		(waited >= waitForSilent && withPresent.Less.Extents == 0 && withPresent.Only.Extents == 0)
 }

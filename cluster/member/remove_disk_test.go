@@ -14,19 +14,19 @@ func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
 	v := cluster.NewView(nas, 1, []cluster.Peer{
 		{Member: cluster.Member{ID: nas, Name: "nas"}}, {Member: cluster.Member{ID: other}}})
 	for _, c := range []struct {
-		hints roster.PeerHints
+		hints roster.GossipedPeerStatus
 		goes  cluster.PeerID
 		held  uint64
 		stays bool
 	}{
-		{roster.PeerHints{DiskTrouble: trouble, Surveying: true}, other, 1, true},
-		{roster.PeerHints{DiskTrouble: trouble, Bad: 1}, other, 1, true},
-		{roster.PeerHints{DiskTrouble: trouble}, other, 1, false}, // the maps are right again
-		{roster.PeerHints{DiskTrouble: trouble, Surveying: true}, other, 0, false},
-		{roster.PeerHints{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
+		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, other, 1, true},
+		{roster.GossipedPeerStatus{DiskTrouble: trouble, Bad: 1}, other, 1, true},
+		{roster.GossipedPeerStatus{DiskTrouble: trouble}, other, 1, false}, // the maps are right again
+		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, other, 0, false},
+		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
 	} {
-		got := lackingDisk(v, map[cluster.PeerID]roster.PeerHints{nas: c.hints}, c.goes,
-			RemovalEffect{Held: DataAmount{Extents: c.held}})
+		got := lackingDisk(v, map[cluster.PeerID]roster.GossipedPeerStatus{nas: c.hints}, c.goes,
+			RemovalDataRisk{Held: ExtentAndBlockCounts{Extents: c.held}})
 		if (got != "") != c.stays {
 			t.Errorf("%+v: %q", c, got)
 		}
@@ -41,14 +41,14 @@ func TestNoRemovalDuringASurvey(t *testing.T) {
 	for bits := range 8 {
 		surveying, holds, itself := bits&1 != 0, bits&2 != 0, bits&4 != 0
 		goes := other
-		all := RemovalEffect{}
+		all := RemovalDataRisk{}
 		if itself {
 			goes = started
 		}
 		if holds {
 			all.Held.Extents = 1
 		}
-		got := awaitsSurvey(v, map[cluster.PeerID]roster.PeerHints{started: {Surveying: surveying}}, goes, all)
+		got := awaitsSurvey(v, map[cluster.PeerID]roster.GossipedPeerStatus{started: {Surveying: surveying}}, goes, all)
 		if got != (surveying && holds && !itself) {
 			t.Errorf("surveying %v, holds %v, itself %v: %v", surveying, holds, itself, got)
 		}

@@ -31,10 +31,10 @@ func TestFarewell(t *testing.T) {
 }
 
 func TestConditionsForLeaving(t *testing.T) {
-	none, some := RemovalEffect{}, RemovalEffect{Less: DataAmount{Extents: 1}}
-	lost := RemovalEffect{Only: DataAmount{Extents: 1}}
+	none, some := RemovalDataRisk{}, RemovalDataRisk{Less: ExtentAndBlockCounts{Extents: 1}}
+	lost := RemovalDataRisk{Only: ExtentAndBlockCounts{Extents: 1}}
 	for _, c := range []struct {
-		all, there RemovalEffect
+		all, there RemovalDataRisk
 		waited     time.Duration
 		want       bool
 	}{
@@ -51,7 +51,7 @@ func TestConditionsForLeaving(t *testing.T) {
 }
 
 func TestAStall(t *testing.T) {
-	var s stallDetector
+	var s stuckProgressDetector
 	now := time.Unix(100, 0)
 	for i, c := range []struct {
 		after time.Duration

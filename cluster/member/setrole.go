@@ -15,12 +15,12 @@ import (
 
 var errReader = fault.New("change", fault.ReadOnly, "this peer has the role reader")
 
-// Rank implements admin.Node.
+// Rank implements admin.ManagedPeer.
 func (a *Admitter) Rank() (role string, admins []string) {
 	return a.Roster.Role().String(), roster.RoleChecker{Roster: a.Roster}.Admins()
 }
 
-// SetRole implements admin.Node.
+// SetRole implements admin.ManagedPeer.
 func (a *Admitter) SetRole(ctx context.Context, req admin.PeerRole) (admin.PeerRole, error) {
 	const op = "peer role"
 	role, err := cluster.ParseRole(req.Role)

@@ -17,7 +17,7 @@ import (
 
 const tokenTTL = 24 * time.Hour
 
-// CreateToken implements admin.Node.
+// CreateToken implements admin.ManagedPeer.
 func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.Token, error) {
 	if err := a.State.CutOff.Err(); err != nil {
 		return admin.Token{}, err
@@ -42,13 +42,14 @@ func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.T
 
 	now := time.Now()
 	token := a.ID.NewToken(now.Add(req.TTL), a.reachableAddrs())
-	stored := state.Token{ID: state.TokenID(token.ID), Key: token.Key(), Expiry: token.Expiry.UnixNano(), Uses: anyUses,
+	stored := state.JoinToken{ID: state.JoinTokenID(token.ID), Key: token.Key(), Expiry: token.Expiry.UnixNano(),
+		Uses:    anyUses,
 		Created: now.UnixNano(), Role: role}
 	if req.Uses > 0 {
 		stored.Uses = uint32(min(req.Uses, anyUses/2))
 	}
 
-	if _, err := a.State.Propose(ctx, state.CreateToken{Token: stored}); err != nil {
+	if _, err := a.State.Propose(ctx, state.CreateJoinToken{Token: stored}); err != nil {
 		return admin.Token{}, err
 	}
 
@@ -78,7 +79,7 @@ func (a *Admitter) reachableAddrs() []string {
 	return addr.Merge(own[:min(2, len(own))], others, own, undialable)
 }
 
-// Tokens implements admin.Node.
+// Tokens implements admin.ManagedPeer.
 func (a *Admitter) Tokens(context.Context) (out []admin.Token, err error) {
 	err = a.State.ReadFacts(func(v state.View) error {
 		tokens, err := v.Tokens()
@@ -92,12 +93,12 @@ func (a *Admitter) Tokens(context.Context) (out []admin.Token, err error) {
 	return out, err
 }
 
-func toAdminToken(t state.Token) admin.Token {
+func toAdminToken(t state.JoinToken) admin.Token {
 	return admin.Token{ID: identity.TokenID(t.ID).String(), Expires: time.Unix(0, t.Expiry).UTC(),
 		Uses: max(usesLeft(t), 0), Role: t.Role.String()}
 }
 
-// RevokeToken implements admin.Node.
+// RevokeToken implements admin.ManagedPeer.
 func (a *Admitter) RevokeToken(ctx context.Context, id string) error {
 	tokens, err := a.Tokens(ctx)
 	if err != nil {
@@ -121,6 +122,6 @@ func (a *Admitter) RevokeToken(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.State.Propose(ctx, state.RevokeToken{ID: state.TokenID(t)})
+	_, err = a.State.Propose(ctx, state.RevokeJoinToken{ID: state.JoinTokenID(t)})
 	return err
 }

@@ -46,7 +46,7 @@ func (mb *Membership) AwaitsVerification() bool {
 }
 
 // IsFullyCopied reports whether a member's data has as many other copies as all members, or the present ones, can hold.
-func IsFullyCopied(withAll, withPresent RemovalEffect) bool {
+func IsFullyCopied(withAll, withPresent RemovalDataRisk) bool {
 	return mayLeave(withAll, withPresent, waitForSilent)
 }
 
@@ -79,7 +79,9 @@ func (mb *Membership) isLeaderCopying(ctx context.Context) bool {
 
 // freshHints returns the members' hints, corrected by the answers of those that store data and can be asked.
 // unverified describes one of them whose answer has Unverified, or is "".
-func (mb *Membership) freshHints(ctx context.Context) (_ map[cluster.PeerID]roster.PeerHints, unverified string) {
+func (mb *Membership) freshHints(
+	ctx context.Context,
+) (_ map[cluster.PeerID]roster.GossipedPeerStatus, unverified string) {
 	hints := maps.Clone(mb.Roster.AllHints())
 	var mu sync.Mutex // guards the results
 	var calls sync.WaitGroup
@@ -135,7 +137,7 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 }
 
 // describeUnhealed names a living member with bad copies that an absent one might heal, or returns "".
-func describeUnhealed(v cluster.View, hints map[cluster.PeerID]roster.PeerHints) string {
+func describeUnhealed(v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus) string {
 	for _, p := range v.Peers {
 		if h := hints[p.ID]; p.Seen != cluster.Dead && h.Bad > h.Damaged {
 			return p.Name + " has bad copies that are not healed yet"

@@ -88,7 +88,7 @@ func (l *LeaderDuties) passLeadToStoringVoter(ctx context.Context) error {
 
 // AwaitVote returns when the log can record a member's --vote. It returns fault.Refused if another member prevents
 // that.
-func AwaitVote(ctx context.Context, levels *roster.LevelTracker) error {
+func AwaitVote(ctx context.Context, levels *roster.FormatLevelNegotiator) error {
 	if awaitLevel(ctx, levels, level.Homes) || ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -22,7 +22,7 @@ type Conflict struct {
 	Shared bool   `json:"shared"` // one number means two accounts
 
 	Peer   string `json:"peer,omitempty"`   // the machine of the account that Text names last
-	Former string `json:"former,omitempty"` // the other one is only in the NumberRegister, with this name
+	Former string `json:"former,omitempty"` // the other one is only in the UnixIDRegistry, with this name
 }
 
 // Fix is a setting that a peer needs.
@@ -38,10 +38,10 @@ type Fix struct {
 
 // Compare returns the conflicts between machines, the worst first, and the settings that end all of them. Accounts are
 // the same if they have the same name. The people of reg keep their numbers, and then those of earlier machines.
-func (reg NumberRegister) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
+func (u UnixIDRegistry) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
 	var split []Conflict
 	for _, k := range []Kind{User, Group} {
-		t := newNumberTable(k, machines, reg)
+		t := newNumberTable(k, machines, u)
 		conflicts = append(conflicts, t.shared...)
 		split = append(split, t.split...)
 		for i, m := range machines {
@@ -86,8 +86,8 @@ func accountsOf(k Kind, m MachineLogins) (accounts []account) {
 	return accounts
 }
 
-// numberTable gives each person one number, and each number one person.
-type numberTable struct {
+// uidAssignmentTable gives each person one number, and each number one person.
+type uidAssignmentTable struct {
 	kind          Kind
 	accounts      [][]account // by machine
 	number        map[string]uint32
@@ -96,8 +96,9 @@ type numberTable struct {
 	shared, split []Conflict
 }
 
-func newNumberTable(k Kind, machines []MachineLogins, reg NumberRegister) *numberTable {
-	t := &numberTable{kind: k, number: map[string]uint32{}, person: map[uint32]string{}, invented: map[string]bool{}}
+func newNumberTable(k Kind, machines []MachineLogins, reg UnixIDRegistry) *uidAssignmentTable {
+	t := &uidAssignmentTable{kind: k, number: map[string]uint32{}, person: map[uint32]string{},
+		invented: map[string]bool{}}
 	used := map[uint32]bool{}
 	for _, m := range machines {
 		t.accounts = append(t.accounts, accountsOf(k, m))
@@ -130,7 +131,7 @@ func newNumberTable(k Kind, machines []MachineLogins, reg NumberRegister) *numbe
 	return t
 }
 
-func (t *numberTable) findConflicts(accounts []account) {
+func (t *uidAssignmentTable) findConflicts(accounts []account) {
 	byNumber := map[uint32]account{}
 	byPerson := map[string]account{}
 	for _, a := range accounts {
@@ -151,7 +152,7 @@ func (t *numberTable) findConflicts(accounts []account) {
 }
 
 // addRegistered enters the people of reg, and adds the conflicts with those who have no account.
-func (t *numberTable) addRegistered(reg NumberRegister, accounts []account) {
+func (t *uidAssignmentTable) addRegistered(reg UnixIDRegistry, accounts []account) {
 	for _, r := range reg {
 		if r.Kind == t.kind && r.Name != "" {
 			t.person[r.Number] = r.Name
@@ -182,7 +183,7 @@ func (t *numberTable) addRegistered(reg NumberRegister, accounts []account) {
 
 // settingFor returns the setting that gives the accounts of m their numbers. It names all that need another number than
 // their own, because Parse might give the displaced ones the number of a third person.
-func (t *numberTable) settingFor(m MachineLogins, accounts []account) (_ Fix, needed bool) {
+func (t *uidAssignmentTable) settingFor(m MachineLogins, accounts []account) (_ Fix, needed bool) {
 	var ifDistinct, ifSame, guesses []string
 	for _, a := range accounts {
 		p := Pair{a.Here, t.number[a.person], a.Alias}

@@ -1,7 +1,7 @@
 // Package people relates the users and groups of one machine to those of the drive.
 //
 // The drive, its log and all messages have only the drive's numbers. A machine translates at its edges: the mount, the
-// control socket, and the start of a task. Peers also tell each other their logins and their NumberRegister, but only
+// control socket, and the start of a task. Peers also tell each other their logins and their UnixIDRegistry, but only
 // to advise people: no answer of another peer ever changes a right.
 package people
 

@@ -65,7 +65,7 @@ func TestAdvice(t *testing.T) {
 		{"eve=ann:1000", "eve ann", "eve=20000,ann=1000"},
 		{"ann=5", "ann", "off"},
 	} {
-		conflicts, fixes := NumberRegister{}.Compare([]MachineLogins{machine(t, "desktop", "", "ann", "bob"),
+		conflicts, fixes := UnixIDRegistry{}.Compare([]MachineLogins{machine(t, "desktop", "", "ann", "bob"),
 			machine(t, "laptop", c.pairs, strings.Fields(c.users)...)})
 		got := ""
 		for _, f := range fixes {
@@ -90,7 +90,7 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			users = append(users, all)
 			machines = append(machines, machine(t, name, pair, all...))
 		}
-		reg := NumberRegister{}.Learn(machines[:r.IntN(5)], time.Time{})
+		reg := UnixIDRegistry{}.Learn(machines[:r.IntN(5)], time.Time{})
 		_, fixes := reg.Compare(machines)
 		for _, f := range fixes {
 			i := int(f.Peer[0] - 'a')
@@ -119,7 +119,7 @@ func TestConflictsNameThePersonOfAnAccount(t *testing.T) {
 		"user 1000 is pi (with the account ann) on desk and ann on lap": {desk, lap},
 		"user 1000 was ann and is pi (with the account ann) on desk":    {desk},
 	} {
-		conflicts, _ := NumberRegister{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines)
+		conflicts, _ := UnixIDRegistry{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines)
 		if len(conflicts) != 1 || conflicts[0].Text != want {
 			t.Errorf("%+v, want %q", conflicts, want)
 		}

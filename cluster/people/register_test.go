@@ -11,7 +11,7 @@ import (
 )
 
 func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
-	before := NumberRegister{}.Learn([]MachineLogins{machine(t, "server", "", "ann", "carl")}, time.Unix(1, 0))
+	before := UnixIDRegistry{}.Learn([]MachineLogins{machine(t, "server", "", "ann", "carl")}, time.Unix(1, 0))
 	for _, c := range []struct{ pairs, server, laptop, conflict, fix string }{
 		{"", "ann", "ann", "", ""},
 		{"", "ann dave", "ann", "user 1001 was carl and is dave on server", "server dave=20000 dave=carl:1001"},
@@ -41,15 +41,15 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 func TestOnlyForgettingReplacesAName(t *testing.T) {
 	then := []MachineLogins{machine(t, "a", "", "carl")}
 	now := []MachineLogins{machine(t, "a", "", "bea")}
-	old := NumberRegister{}.Learn(then, time.Unix(1, 0))
-	wins := func(a, b NumberRegister) {
+	old := UnixIDRegistry{}.Learn(then, time.Unix(1, 0))
+	wins := func(a, b UnixIDRegistry) {
 		t.Helper()
 		if !slices.Equal(a.Merge(b), a) || !slices.Equal(b.Merge(a), a) {
 			t.Errorf("%v does not win over %v", a, b)
 		}
 	}
-	wins(old, NumberRegister{}.Learn(now, time.Unix(2, 0)))
-	wins(old, NumberRegister{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
+	wins(old, UnixIDRegistry{}.Learn(now, time.Unix(2, 0)))
+	wins(old, UnixIDRegistry{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
 	if _, err := old.Add(User, "bea", 1000, time.Time{}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("a taken number: %v", err)
 	}

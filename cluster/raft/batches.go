@@ -26,30 +26,30 @@ const (
 	wakeGap = 2 * time.Millisecond
 )
 
-// idlePeers is the leader's record of the peers without a lease, for one term.
-type idlePeers struct {
-	byID        map[uint64]*idlePeer
+// leaselessPeerTable is the leader's record of the peers without a lease, for one term.
+type leaselessPeerTable struct {
+	byID        map[uint64]*leaselessPeerState
 	urgent      uint64        // the newest entry that no peer may learn late
 	wakingUntil time.Duration // until this time a mount may be waiting for its first grant after an idle period
 }
 
-// idlePeer is a peer whose last report asked for no lease.
-type idlePeer struct {
+// leaselessPeerState is a peer whose last report asked for no lease.
+type leaselessPeerState struct {
 	lastReport    time.Duration
-	batches       bool          // see lease.HolderReport.Batches
+	batches       bool          // see lease.RenewalAndAckReport.Batches
 	promptUntil   time.Duration // until this time it waits for something, and its messages are not held
 	lastHeartbeat time.Duration // its last heartbeat
 	sentUpTo      uint64        // it was sent the entries up to this index, and their commit
 	readIndex     uint64        // the index of its newest read
 
-	standby, eager bool          // see lease.HolderReport
+	standby, eager bool          // see lease.RenewalAndAckReport
 	ackedUpTo      uint64        // it has reported on the entries up to this index
 	askedUpTo      uint64        // see RequestReports
 	askedAt        time.Duration // since then ackedUpTo is below askedUpTo
 }
 
 // recordIdleReport records at the leader whether a peer is idle.
-func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
+func (c *Core) recordIdleReport(from cluster.PeerID, r lease.RenewalAndAckReport) {
 	id := from.Raft()
 	idle := c.idlePeers.byID[id]
 
@@ -67,7 +67,7 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 		c.idlePeers.wakingUntil = c.now + lease.Length
 		return
 	case idle == nil:
-		idle = &idlePeer{}
+		idle = &leaselessPeerState{}
 		c.idlePeers.byID[id] = idle
 	}
 
@@ -88,7 +88,7 @@ func (c *Core) servePromptly(id cluster.PeerID) {
 
 // dormantLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
 // leader must know at each moment which peers answer.
-func (c *Core) dormantLearner(id uint64) *idlePeer {
+func (c *Core) dormantLearner(id uint64) *leaselessPeerState {
 	idle := c.idlePeers.byID[id]
 	if idle == nil || !idle.batches || c.change != nil || !c.isLearner(id) ||
 		c.now-idle.lastReport >= idleSilenceMax+extraSilence(idle.standby) {
@@ -142,7 +142,7 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 			return true
 		}
 		if dormant && idle.standby { // the answer to its next report may be a whole period later
-			c.delayedFor(to).release = &lease.ReleaseNotice{Released: c.holder.Released()}
+			c.delayedFor(to).release = &lease.AllAckedChangesNotice{Released: c.holder.Released()}
 		}
 		idle.lastHeartbeat = c.now
 	case pb.MsgReadIndexResp:

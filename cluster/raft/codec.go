@@ -89,12 +89,12 @@ func (m *forwardedProposals) Decode(b []byte) (err error) {
 	return err
 }
 
-// libraryMessage carries one message of the consensus library.
-type libraryMessage struct{ msg *pb.Message }
+// etcdMessageEnvelope carries one message of the consensus library.
+type etcdMessageEnvelope struct{ msg *pb.Message }
 
-func (*libraryMessage) Kind() wire.Kind { return kindRaft }
+func (*etcdMessageEnvelope) Kind() wire.Kind { return kindRaft }
 
-func (m *libraryMessage) Append(b []byte) []byte {
+func (m *etcdMessageEnvelope) Append(b []byte) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.msg)
 	if err != nil {
 		panic(err) // unreachable: the message has no required fields and no invalid text
@@ -102,7 +102,7 @@ func (m *libraryMessage) Append(b []byte) []byte {
 	return b
 }
 
-func (m *libraryMessage) Decode(b []byte) error {
+func (m *etcdMessageEnvelope) Decode(b []byte) error {
 	m.msg = &pb.Message{}
 	if len(b) > messageMax {
 		return fault.New("raft message", fault.TooBig, "%d bytes", len(b))

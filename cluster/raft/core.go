@@ -51,7 +51,7 @@ type Core struct {
 	id      uint64
 	node    *etcd.RawNode
 	log     *wal.Log
-	storage *libraryStorage
+	storage *etcdStorageAdapter
 	now     time.Duration
 
 	conf      groupConfig
@@ -74,7 +74,7 @@ type Core struct {
 	// when the next lease round begins; 0: no renewal waits for one
 	nextLeaseRound time.Duration
 	lastRemoval    time.Duration // time of the last removal of a peer: it may still hold a lease
-	kernelAcked    lease.IndexSet
+	kernelAcked    lease.LogIndexSet
 	note           []byte
 	emptyEntries   []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
 
@@ -93,26 +93,26 @@ type Core struct {
 	// at the leader: number of proposals that each peer has made in this term
 	proposed      map[cluster.PeerID]uint64
 	soloEntry     uint64 // at the leader: the newest entry that was written when all earlier ones were committed
-	delayed       []*delayedMessages
+	delayed       []*peerCoalescingBuffer
 	ackedToLeader uint64 // the newest index acknowledged to this term's leader
 
-	handedToApply  uint64          // the newest entry that Next has returned for applying
-	tail           *pb.Entry       // the newest entry written since the last Next; nil if it has no proposals
-	prepared       *PrepareRequest // the entry last handed out for preparing, until it is applied or dropped
-	preparedLogged bool            // the prepared entry is synced, or written if this peer syncs it late
+	handedToApply  uint64                  // the newest entry that Next has returned for applying
+	tail           *pb.Entry               // the newest entry written since the last Next; nil if it has no proposals
+	prepared       *EarlyCacheInvalidation // the entry last handed out for preparing, until it is applied or dropped
+	preparedLogged bool                    // the prepared entry is synced, or written if this peer syncs it late
 	prepareSeq     uint64
-	shortcut       shortcutState
-	matches        matchTracker
+	shortcut       fastCommitPathState
+	matches        relayedAckTracker
 
 	reads    []uint64 // tokens that wait for a round
-	rounds   []*readRound
+	rounds   []*readIndexQuorumRound
 	roundSeq uint64
 	tokens   uint64
 
 	change          *memberChange
-	bid             electionBid // this peer's last request for pre-votes
-	wonTie          electionBid // the last one that has won a tie
-	takeOver        electionBid // see retryTakeOver
+	bid             sentVoteRequest // this peer's last request for pre-votes
+	wonTie          sentVoteRequest // the last one that has won a tie
+	takeOver        sentVoteRequest // see retryTakeOver
 	catchUps        catchUpChooser
 	lastPull        map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
 	lastAnswer      map[uint64]time.Duration // at the leader: the last answer of each follower
@@ -120,19 +120,19 @@ type Core struct {
 	snapFrom        cluster.PeerID
 	snapSize        int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag             lagTracker
-	laggards        laggardTracker
-	lateSync        lateSyncState
-	delays          delayState
+	laggards        slowAckMountTracker
+	lateSync        deferredFsyncState
+	delays          latencyAdaptiveTiming
 	idle            idleState
-	idlePeers       idlePeers
-	pendingWrites   []*LogWrite          // handed out and not yet persisted, oldest first
-	hard            wal.HardState        // the hard state in the newest write, or in the next one
-	hardUnsaved     bool                 // hard has a commit index that is in no write yet
-	awaitingRelease []unreleasedProposal // applied here, not known to be released
+	idlePeers       leaselessPeerTable
+	pendingWrites   []*LogWrite                 // handed out and not yet persisted, oldest first
+	hard            wal.HardState               // the hard state in the newest write, or in the next one
+	hardUnsaved     bool                        // hard has a commit index that is in no write yet
+	awaitingRelease []proposalAwaitingLeaseAcks // applied here, not known to be released
 	ticks           int
 	heartbeatTick   int // tick at which the leader's last heartbeat arrived
 
-	out Effects
+	out PendingIOActions
 }
 
 // CoreOptions are the options of a Core. Self and Session are required.
@@ -146,11 +146,12 @@ type CoreOptions struct {
 
 	SnapshotWeight int64 // fixed cost of a snapshot besides its bytes, see balance.go; default 16 MiB
 
-	Knows  func(body []byte) bool  // reports whether a proposal may enter the log, see OpRecognizer; nil: all may
-	Admits func(body []byte) error // returns why a proposal must not enter the log yet, see LevelFilter; nil: all may
-	// reports whether a peer may propose in a session, see SessionAuthority; nil: every peer may
+	Knows func(body []byte) bool // reports whether a proposal may enter the log, see UnknownOpDetector; nil: all may
+	// returns why a proposal must not enter the log yet, see OpCompatibilityChecker; nil: all may
+	Admits func(body []byte) error
+	// reports whether a peer may propose in a session, see SessionOwnerChecker; nil: every peer may
 	Owns func(peer cluster.PeerID, session uint64, body []byte) bool
-	// reports whether a peer without a vote may become the leader, see SessionAuthority; nil: every peer may
+	// reports whether a peer without a vote may become the leader, see SessionOwnerChecker; nil: every peer may
 	MayLead func(peer cluster.PeerID) bool
 	// reports whether a proposer is so far away that it gets shortcuts, see shortcut.go; nil: none is
 	Far   func(peer cluster.PeerID) bool
@@ -158,9 +159,9 @@ type CoreOptions struct {
 
 	StoresNothing func() bool // see Options
 
-	Stalls StallSource // nil: no stalled disk is known
-	Delays DelaySource // nil: no peer is slow
-	Rests  IdlePolicy  // nil: idle peers get the log like all others
+	Stalls DiskStallReporter // nil: no stalled disk is known
+	Delays PeerLatencySource // nil: no peer is slow
+	Rests  IdlePolicy        // nil: idle peers get the log like all others
 }
 
 type proposalKey struct{ session, seq uint64 }
@@ -172,11 +173,11 @@ type pendingProposal struct {
 	retry    time.Duration
 }
 
-// unreleasedProposal is a proposal that was applied here.
-type unreleasedProposal struct{ seq, index uint64 }
+// proposalAwaitingLeaseAcks is a proposal that was applied here.
+type proposalAwaitingLeaseAcks struct{ seq, index uint64 }
 
-// readRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
-type readRound struct {
+// readIndexQuorumRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
+type readIndexQuorumRound struct {
 	ctx    string
 	began  time.Duration
 	tokens []uint64
@@ -202,7 +203,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 	// The state and the configuration contain only committed entries, even if the stored index lags.
 	hard.Commit = min(max(hard.Commit, start, opts.Applied), log.Last())
-	storage := &libraryStorage{log: log, conf: conf.state}
+	storage := &etcdStorageAdapter{log: log, conf: conf.state}
 	if hard != (wal.HardState{}) {
 		storage.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
 	}
@@ -227,9 +228,9 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 		proposed:  map[cluster.PeerID]uint64{},
 		matches:   newMatchTracker(),
-		lateSync:  lateSyncState{settled: log.Last()},
+		lateSync:  deferredFsyncState{settled: log.Last()},
 		idle:      idleState{began: now, lastDoze: -1},
-		idlePeers: idlePeers{byID: map[uint64]*idlePeer{}},
+		idlePeers: leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
 	}
 
 	c.registerPeers(conf.peers...)
@@ -256,7 +257,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		ReadOnlyOption:            etcd.ReadOnlySafe,
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
-		Logger:                    libraryLogger{opts.Log},
+		Logger:                    etcdSlogAdapter{opts.Log},
 	})
 	if err != nil {
 		return nil, fault.Wrap("raft open", err)
@@ -379,7 +380,7 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 
 	switch kind {
 	case kindRaft:
-		var m libraryMessage
+		var m etcdMessageEnvelope
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
@@ -393,14 +394,14 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		c.enqueue(from, c.filterProposals(from, m.proposals))
 		return nil
 	case kindCopyTo:
-		var m copyAckRequest
+		var m ackToProposerRequest
 		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader {
 			c.shortcut.copyTo = m
 		}
 		return err
 	case kindConditions:
-		var m shortcutConditions
+		var m fastCommitRequiredAcks
 		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader && m.term == c.term {
 			c.shortcut.conditions = &m
@@ -455,7 +456,7 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 		c.snapSize = snapshotSize(m)
 		c.lag.observe(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
 	case pb.MsgTimeoutNow:
-		c.takeOver = electionBid{m, c.now}
+		c.takeOver = sentVoteRequest{m, c.now}
 	case pb.MsgApp:
 		c.lag.observe(c.applied, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
@@ -542,7 +543,7 @@ func (c *Core) send(m *pb.Message) {
 		m.Index = new(max(m.GetIndex(), c.shortcut.promised))
 	}
 	if m.GetType() == pb.MsgPreVote {
-		c.bid = electionBid{m, c.now}
+		c.bid = sentVoteRequest{m, c.now}
 	}
 	if m.GetType() == pb.MsgSnap {
 		c.lastPull[m.GetTo()] = c.now
@@ -598,7 +599,7 @@ func (c *Core) applyOne(e *Entry) {
 
 		c.inFlight = slices.Delete(c.inFlight, n, n+1)
 		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.Seq, Index: e.Index, Result: e.Results[i]})
-		c.awaitingRelease = append(c.awaitingRelease, unreleasedProposal{p.Seq, e.Index})
+		c.awaitingRelease = append(c.awaitingRelease, proposalAwaitingLeaseAcks{p.Seq, e.Index})
 	}
 }
 
@@ -632,4 +633,6 @@ func (c *Core) SnapshotPulled(now time.Duration, by cluster.PeerID) {
 }
 
 // Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.
-func (c *Core) Conf() wal.Conf { return wal.Conf{Index: c.applied, Data: c.conf.appendTo(nil)} }
+func (c *Core) Conf() wal.EncodedMembership {
+	return wal.EncodedMembership{Index: c.applied, Data: c.conf.appendTo(nil)}
+}

@@ -12,7 +12,7 @@ import (
 )
 
 // Next returns the actions to carry out now.
-func (c *Core) Next() Effects {
+func (c *Core) Next() PendingIOActions {
 	c.observeLeader()
 	c.takeShortcut()
 	c.flushQueue()
@@ -40,7 +40,7 @@ func (c *Core) Next() Effects {
 
 	out := c.out
 	out.Send = c.withoutShunned(out.Send)
-	c.out = Effects{}
+	c.out = PendingIOActions{}
 	return out
 }
 
@@ -98,12 +98,12 @@ func (c *Core) queueWrite(m *pb.Message) {
 	if s := m.GetSnapshot(); !etcd.IsEmptySnap(s) {
 		conf, err := readConfig(s.GetData())
 		if err != nil {
-			panic(libraryPanic{"snapshot: " + err.Error()}) // unreachable: it was checked on arrival
+			panic(etcdRaftPanic{"snapshot: " + err.Error()}) // unreachable: it was checked on arrival
 		}
 		conf.state = s.GetMetadata().GetConfState()
 		base := wal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 		w.Batch.Base = &base
-		w.Batch.Conf = &wal.Conf{Index: base.Index, Data: conf.appendTo(nil)}
+		w.Batch.Conf = &wal.EncodedMembership{Index: base.Index, Data: conf.appendTo(nil)}
 
 		c.handedToApply = max(c.handedToApply, base.Index)
 		c.tail = nil
@@ -133,7 +133,7 @@ func (c *Core) queueApply(m *pb.Message) {
 	for _, e := range m.GetEntries() {
 		entry, err := decodeEntry(e.GetIndex(), e.GetType(), e.GetData())
 		if err != nil {
-			panic(libraryPanic{err.Error()})
+			panic(etcdRaftPanic{err.Error()})
 		}
 		batch.Entries = append(batch.Entries, entry)
 		c.handedToApply = entry.Index
@@ -215,7 +215,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		clear(c.acksEarly)
 		clear(c.hurried)
 		clear(c.proposed)
-		c.idlePeers = idlePeers{byID: map[uint64]*idlePeer{}}
+		c.idlePeers = leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}}
 	}
 
 	if changed {
@@ -229,7 +229,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	if newlyLeading {
 		removedLately := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
 		c.delays.limitKnown = false
-		c.laggards = laggardTracker{mounts: map[cluster.PeerID]ackLateness{}}
+		c.laggards = slowAckMountTracker{mounts: map[cluster.PeerID]ackLateness{}}
 		c.table = lease.NewHolderTable(c.now, c.conf.peers, removedLately)
 	}
 

@@ -24,22 +24,22 @@ const (
 	shortDelay = time.Millisecond
 )
 
-// delayedMessages holds the delayed messages for one peer. Of each kind only the newest matters.
-type delayedMessages struct {
+// peerCoalescingBuffer holds the delayed messages for one peer. Of each kind only the newest matters.
+type peerCoalescingBuffer struct {
 	to      cluster.PeerID
 	due     time.Duration
 	app     *pb.Message // MsgApp without entries, or a batch for an idle learner
 	bytes   int         // of the entries in app
 	resp    *pb.Message // MsgAppResp that acknowledges nothing new
-	release *lease.ReleaseNotice
+	release *lease.AllAckedChangesNotice
 }
 
 // delayedFor returns the delayed messages for a peer. It creates the record if there is none.
-func (c *Core) delayedFor(to cluster.PeerID) *delayedMessages {
-	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
+func (c *Core) delayedFor(to cluster.PeerID) *peerCoalescingBuffer {
+	n := slices.IndexFunc(c.delayed, func(w *peerCoalescingBuffer) bool { return w.to == to })
 	if n < 0 {
 		n = len(c.delayed)
-		c.delayed = append(c.delayed, &delayedMessages{to: to, due: c.now + c.maxDelayFor(to.Raft())})
+		c.delayed = append(c.delayed, &peerCoalescingBuffer{to: to, due: c.now + c.maxDelayFor(to.Raft())})
 	}
 
 	delayed := c.delayed[n]
@@ -56,14 +56,14 @@ func (c *Core) delayedFor(to cluster.PeerID) *delayedMessages {
 func (c *Core) Hurry(now time.Duration) {
 	c.now = now
 	if !c.leading && !c.leader.IsZero() {
-		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &lease.ReleaseRequest{}})
+		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &lease.AllAckedChangesRequest{}})
 	}
 }
 
 // takeDelayed removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller
 // is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
 func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []OutgoingMessage) {
-	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
+	n := slices.IndexFunc(c.delayed, func(w *peerCoalescingBuffer) bool { return w.to == to })
 	if n < 0 {
 		return nil
 	}
@@ -76,10 +76,10 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []Outgoing
 	}
 
 	if m := delayed.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
-		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
+		out = append(out, OutgoingMessage{to, &etcdMessageEnvelope{m}})
 	}
 	if m := delayed.resp; m != nil && !covers(m, pb.MsgAppResp) {
-		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
+		out = append(out, OutgoingMessage{to, &etcdMessageEnvelope{m}})
 	}
 	if delayed.release != nil {
 		out = append(out, OutgoingMessage{to, delayed.release})
@@ -87,7 +87,7 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []Outgoing
 	return out
 }
 
-// Flush sends the messages whose delay has ended. Call it at Effects.Wake.
+// Flush sends the messages whose delay has ended. Call it at PendingIOActions.Wake.
 func (c *Core) Flush(now time.Duration) {
 	c.now = now
 	for _, delayed := range slices.Clone(c.delayed) {
@@ -104,7 +104,7 @@ func (c *Core) Flush(now time.Duration) {
 // sendNow sends m after the delayed messages for its receiver.
 func (c *Core) sendNow(to cluster.PeerID, m *pb.Message) {
 	c.out.Send = append(c.out.Send, c.takeDelayed(to, m)...)
-	c.out.Send = append(c.out.Send, OutgoingMessage{to, &libraryMessage{m}})
+	c.out.Send = append(c.out.Send, OutgoingMessage{to, &etcdMessageEnvelope{m}})
 }
 
 // delayIfNotUrgent reports whether m is not urgent, and then keeps it for later.

@@ -11,7 +11,7 @@
 // There are two layers:
 //
 //   - Core decides. It owns the consensus library (etcd's, as a pure state machine), this peer's lease, the leader's
-//     table of leases, the pending proposals and the membership. Events go in and Effects come out. It has no
+//     table of leases, the pending proposals and the membership. Events go in and PendingIOActions come out. It has no
 //     goroutine, clock, network or disk, so a simulator can run several Cores against each other and repeat a run
 //     exactly.
 //   - Group acts. It passes events, such as received messages, to the Core, and carries out the effects. Handling one
@@ -24,9 +24,9 @@
 //
 // An op that is proposed on the leader costs one round trip and one sync, because the leader and the followers sync in
 // parallel. The release needs no further round trip. While a follower syncs an entry, it also prepares the entry: it
-// computes the changes and makes its kernel drop the affected caches (EntryPreparer). It then tells the leader of the
-// sync and of the dropped caches together (lease.PrepareAck). The leader's own kernel drops its caches after the
-// commit.
+// computes the changes and makes its kernel drop the affected caches (SpeculativeApplier). It then tells the leader of
+// the sync and of the dropped caches together (lease.EarlyInvalidationAck). The leader's own kernel drops its caches
+// after the commit.
 //
 // The leader does not send a new commit index or a release immediately. They travel with the next entry, or alone after
 // 20 ms (MaxDelay). So in a stream of ops, each follower receives one message and sends one message per op. If a caller

@@ -42,7 +42,7 @@ type Options struct {
 	// admit this peer again. Members returns the peers that may have a snapshot. Readmitted is called once Lost no
 	// longer applies.
 	Lost       bool
-	Readmit    func(ctx context.Context) (Readmission, error)
+	Readmit    func(ctx context.Context) (LostLogRejoinGrant, error)
 	Members    func() []cluster.PeerID
 	Readmitted func() error
 
@@ -65,9 +65,9 @@ type Options struct {
 	// It must not block. nil: never. The Machine must use SyncUpTo.
 	StoresNothing func() bool
 
-	Stalls StallSource // nil: no stalled disk is known
-	Delays DelaySource // nil: no peer is slow
-	Rests  IdlePolicy  // nil: idle peers get the log like all others
+	Stalls DiskStallReporter // nil: no stalled disk is known
+	Delays PeerLatencySource // nil: no peer is slow
+	Rests  IdlePolicy        // nil: idle peers get the log like all others
 
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
@@ -82,7 +82,7 @@ type Options struct {
 	OnUnprepared func()
 	OnReset      func(index uint64)
 	OnFetched    func() // whenever bytes of a snapshot have arrived; on any goroutine
-	OnReleased   func(lease.IndexSet)
+	OnReleased   func(lease.LogIndexSet)
 	OnLease      func(until time.Duration) // 0: the lease is lost; drop every cache, then call Rejoin
 	OnLeader     func(term uint64, leading bool)
 	OnNote       func(from cluster.PeerID, note []byte) // on the leader
@@ -108,14 +108,14 @@ type Group struct {
 
 	inbox         *eventQueue
 	writer        *jobQueue[writeJob]
-	syncDue       chan struct{} // one slot: see Effects.Sync
+	syncDue       chan struct{} // one slot: see PendingIOActions.Sync
 	applier       *jobQueue[applyJob]
-	repeats       repeatFilter
+	repeats       duplicateAppendFilter
 	served        servedSnapshots
 	durable       atomic.Uint64 // the machine's checkpoint
 	size          atomic.Int64  // size of the machine's state in bytes
 	flusher       *stateFlusher // nil if the machine cannot flush
-	pullProgress  pullProgress
+	pullProgress  snapshotDownloadProgress
 	appliedAtOpen uint64      // newest entry in the machine when the group was opened
 	looping       atomic.Bool // the core runs
 	// newest index passed to OnApplied; this field and the next two belong to the goroutine that applies
@@ -145,7 +145,7 @@ type Group struct {
 	reads           map[uint64]chan uint64
 	changes         map[uint64]chan error
 	conditions      []*conditionWaiter
-	released        lease.IndexSet
+	released        lease.LogIndexSet
 	leaseState      lease.State
 	leaseUntil      time.Duration
 	term            uint64
@@ -235,7 +235,7 @@ func (g *Group) createCore() (err error) {
 		err := g.log.Save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
 			Hard:    &wal.HardState{Term: 1, Commit: 1},
-			Conf:    &wal.Conf{Index: 1, Data: conf},
+			Conf:    &wal.EncodedMembership{Index: 1, Data: conf},
 		})
 		if err != nil {
 			return err
@@ -260,13 +260,13 @@ func (g *Group) createCore() (err error) {
 		StoresNothing: g.options.StoresNothing,
 	}
 
-	if m, ok := g.options.Machine.(OpRecognizer); ok {
+	if m, ok := g.options.Machine.(UnknownOpDetector); ok {
 		opts.Knows = m.Knows
 	}
-	if m, ok := g.options.Machine.(LevelFilter); ok {
+	if m, ok := g.options.Machine.(OpCompatibilityChecker); ok {
 		opts.Admits = m.Admits
 	}
-	if m, ok := g.options.Machine.(SessionAuthority); ok {
+	if m, ok := g.options.Machine.(SessionOwnerChecker); ok {
 		opts.Owns = m.Owns
 		opts.MayLead = m.MayLead
 	}
@@ -375,7 +375,7 @@ func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, 
 	if len(body) > BodyMax {
 		return 0, nil, fault.New(op, fault.TooBig, "%d bytes", len(body))
 	}
-	if m, ok := g.options.Machine.(LevelFilter); ok {
+	if m, ok := g.options.Machine.(OpCompatibilityChecker); ok {
 		if err := m.Admits(body); err != nil {
 			return 0, nil, err
 		}

@@ -13,8 +13,9 @@ import (
 
 // MergedLog joins the stopped logs of peers of one epoch, so that each fills the holes of the others.
 //
-// The log that would win an election decides. As for a SurvivorLog, all its entries count. An entry from another log is
-// used only if it provably belongs to the same history, because it may be one that a later leader has replaced.
+// The log that would win an election decides. As for a QuorumLossSurvivorLog, all its entries count. An entry from
+// another log is used only if it provably belongs to the same history, because it may be one that a later leader has
+// replaced.
 type MergedLog struct {
 	logs []*wal.ReadOnlyLog // the most recent first
 }

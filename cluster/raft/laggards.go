@@ -15,8 +15,8 @@ const (
 	laggardMemory = time.Minute
 )
 
-// laggardTracker has the measurements of one term.
-type laggardTracker struct {
+// slowAckMountTracker has the measurements of one term.
+type slowAckMountTracker struct {
 	index     uint64           // of the entry that is measured
 	committed time.Duration    // its time
 	awaited   []cluster.PeerID // the mounts that still lack it
@@ -59,9 +59,9 @@ func (c *Core) watchLaggards() {
 }
 
 // record notes that the measured entry no longer waits for a mount.
-func (l *laggardTracker) record(id cluster.PeerID, now time.Duration) {
-	lateness := l.mounts[id]
-	wait := now - l.committed
+func (t *slowAckMountTracker) record(id cluster.PeerID, now time.Duration) {
+	lateness := t.mounts[id]
+	wait := now - t.committed
 	switch {
 	case wait < laggardWait:
 		lateness.score = max(lateness.score-1, 0)
@@ -70,7 +70,7 @@ func (l *laggardTracker) record(id cluster.PeerID, now time.Duration) {
 	default:
 		lateness = ackLateness{min(lateness.score+1, 2*laggardScore), (3*lateness.wait + wait) / 4, now}
 	}
-	l.mounts[id] = lateness
+	t.mounts[id] = lateness
 }
 
 // worstLaggard returns the laggard with the longest waits, or the zero id.

@@ -26,8 +26,8 @@ const (
 	lateBytesMax  = inflightBytes / 4
 )
 
-// lateSyncState is the part of a Core that syncs late.
-type lateSyncState struct {
+// deferredFsyncState is the part of a Core that syncs late.
+type deferredFsyncState struct {
 	settled uint64 // no entry of the log above this index changes the members
 	probed  bool   // this peer has refused entries, so the leader waits for an answer to the next ones
 
@@ -35,7 +35,7 @@ type lateSyncState struct {
 	handed, written, begun, synced uint64
 	wanted                         uint64 // somebody waits for the sync of this one
 
-	running bool          // Effects.Sync is not answered yet
+	running bool          // PendingIOActions.Sync is not answered yet
 	since   time.Duration // of the first write after begun
 	bytes   int           // of the entries after begun
 
@@ -161,7 +161,7 @@ func (c *Core) syncIfDue() {
 	}
 }
 
-// Synced answers Effects.Sync.
+// Synced answers PendingIOActions.Sync.
 func (c *Core) Synced(now time.Duration) {
 	c.now = now
 	c.lateSync.running = false
@@ -176,7 +176,7 @@ func (c *Core) hurrySync() (synced func() bool) {
 	return func() bool { return c.lateSync.synced >= newest }
 }
 
-// syncLate is the goroutine that carries out Effects.Sync.
+// syncLate is the goroutine that carries out PendingIOActions.Sync.
 func (g *Group) syncLate(ctx context.Context) error {
 	for clock.Await(ctx, g.syncDue) {
 		if err := g.log.Sync(); err != nil {

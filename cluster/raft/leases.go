@@ -12,13 +12,14 @@ import (
 )
 
 // KernelAcked reports the entries that this peer's kernel has acknowledged.
-func (c *Core) KernelAcked(now time.Duration, acked lease.IndexSet) {
+func (c *Core) KernelAcked(now time.Duration, acked lease.LogIndexSet) {
 	c.now = now
 	c.kernelAcked = acked
 	c.updateHolder()
 }
 
-// SendNote attaches a note of at most 48 KiB to this peer's next report. The leader gets it in Effects.Reports.
+// SendNote attaches a note of at most 48 KiB to this peer's next report. The leader gets it in
+// PendingIOActions.Reports.
 func (c *Core) SendNote(now time.Duration, note []byte) {
 	c.now = now
 	c.note = note
@@ -63,7 +64,7 @@ func (c *Core) updateHolder() {
 func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) error {
 	switch kind {
 	case lease.KindReport:
-		var m lease.HolderReport
+		var m lease.RenewalAndAckReport
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
@@ -77,14 +78,14 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 		c.holder.HandleGrant(c.now, m)
 
 	case lease.KindPrepared:
-		var m lease.PrepareAck
+		var m lease.EarlyInvalidationAck
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.peerAckedPrepared(from, m)
 
 	case lease.KindHurry:
-		var m lease.ReleaseRequest
+		var m lease.AllAckedChangesRequest
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
@@ -95,7 +96,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 		}
 
 	case lease.KindRelease:
-		var m lease.ReleaseNotice
+		var m lease.AllAckedChangesNotice
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
@@ -108,25 +109,25 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 }
 
 // handleReport handles a peer's report at the leader.
-func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
+func (c *Core) handleReport(from cluster.PeerID, report lease.RenewalAndAckReport) {
 	if !c.leading || !slices.Contains(c.conf.peers, from) {
 		return
 	}
 	c.recordIdleReport(from, report)
 	c.table.HandleReport(c.now, from, report)
 	if len(report.Note) > 0 {
-		c.out.Reports = append(c.out.Reports, PeerNote{from, report.Note})
+		c.out.Reports = append(c.out.Reports, OpaqueNoteToLeader{from, report.Note})
 	}
 
 	// A renewal is answered by a grant, which has the released entries. Other reports need their own answer.
 	if report.Seq == 0 && from != c.opts.Self {
 		released := c.collectReleased() // first, because it may send and remove the delayed messages for this peer
-		c.delayedFor(from).release = &lease.ReleaseNotice{Released: released}
+		c.delayedFor(from).release = &lease.AllAckedChangesNotice{Released: released}
 	}
 }
 
 // collectReleased returns the released entries according to the lease table. It tells every peer if there are new ones.
-func (c *Core) collectReleased() lease.IndexSet {
+func (c *Core) collectReleased() lease.LogIndexSet {
 	released, grown := c.table.Released()
 	if grown {
 		c.broadcastRelease(released)
@@ -136,8 +137,8 @@ func (c *Core) collectReleased() lease.IndexSet {
 
 // broadcastRelease tells every peer which entries are released. The message goes out at once to a peer that proposed
 // one of these entries, or that sent Hurry. For other peers it is delayed (see MaxDelay).
-func (c *Core) broadcastRelease(released lease.IndexSet) {
-	m := &lease.ReleaseNotice{Released: released}
+func (c *Core) broadcastRelease(released lease.LogIndexSet) {
+	m := &lease.AllAckedChangesNotice{Released: released}
 	c.holder.HandleRelease(*m)
 	for _, id := range c.conf.peers {
 		if id == c.opts.Self {
@@ -224,17 +225,17 @@ func (c *Core) startRenewalRound() {
 	c.nextLeaseRound = 0
 	if n, wanted := c.table.NextRound(c.now); wanted {
 		c.leaseRoundBegan = c.now
-		c.beginRound(&readRound{lease: n})
+		c.beginRound(&readIndexQuorumRound{lease: n})
 	}
 }
 
-// completeReleased adds this peer's proposals to Effects.Released, once their entries are released.
+// completeReleased adds this peer's proposals to PendingIOActions.Released, once their entries are released.
 func (c *Core) completeReleased() {
 	if len(c.awaitingRelease) == 0 {
 		return
 	}
 	released := c.holder.Released()
-	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u unreleasedProposal) bool {
+	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u proposalAwaitingLeaseAcks) bool {
 		if !released.Has(u.index) {
 			return false
 		}
@@ -245,7 +246,9 @@ func (c *Core) completeReleased() {
 
 // Forget reports that the caller no longer waits for the release of a proposal.
 func (c *Core) Forget(seq uint64) {
-	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u unreleasedProposal) bool { return u.seq == seq })
+	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u proposalAwaitingLeaseAcks) bool {
+		return u.seq == seq
+	})
 }
 
 // Lease returns the state of this peer's lease and its end.
@@ -254,7 +257,7 @@ func (c *Core) Lease(now time.Duration) (lease.State, time.Duration) {
 }
 
 // Released returns the entries that are known to be released.
-func (c *Core) Released() lease.IndexSet { return c.holder.Released() }
+func (c *Core) Released() lease.LogIndexSet { return c.holder.Released() }
 
 // ReadIndex asks for a log index whose state contains everything that happened before the call. The answer is a
 // ReadIndexResult with the returned token. It may arrive only after a leader is elected.
@@ -290,11 +293,11 @@ func (c *Core) startRounds() {
 		return
 	}
 
-	c.beginRound(&readRound{tokens: c.reads})
+	c.beginRound(&readIndexQuorumRound{tokens: c.reads})
 	c.reads = nil
 }
 
-func (c *Core) beginRound(r *readRound) {
+func (c *Core) beginRound(r *readIndexQuorumRound) {
 	c.roundSeq++
 	ctx := binary.BigEndian.AppendUint64(nil, c.opts.Session)
 	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
@@ -307,7 +310,7 @@ func (c *Core) beginRound(r *readRound) {
 
 // roundConfirmed handles the answer to a round.
 func (c *Core) roundConfirmed(ctx string, index uint64) {
-	n := slices.IndexFunc(c.rounds, func(r *readRound) bool { return r.ctx == ctx })
+	n := slices.IndexFunc(c.rounds, func(r *readIndexQuorumRound) bool { return r.ctx == ctx })
 	if n < 0 {
 		return
 	}
@@ -327,7 +330,7 @@ func (c *Core) roundConfirmed(ctx string, index uint64) {
 // retryRounds gives up rounds that got no answer in time, or that began in an earlier term. Their readers wait for the
 // next round. A round for leases is not repeated, because the next renewal begins another one.
 func (c *Core) retryRounds() {
-	c.rounds = slices.DeleteFunc(c.rounds, func(r *readRound) bool {
+	c.rounds = slices.DeleteFunc(c.rounds, func(r *readIndexQuorumRound) bool {
 		if r.term == c.term && c.now-r.began < roundRetry+3*c.delays.delay { // a follower needs two round trips
 			return false
 		}

@@ -6,40 +6,40 @@ import (
 	"log/slog"
 )
 
-// libraryLogger passes the consensus library's messages to slog, one level lower than the library's own level.
-type libraryLogger struct{ log *slog.Logger }
+// etcdSlogAdapter passes the consensus library's messages to slog, one level lower than the library's own level.
+type etcdSlogAdapter struct{ log *slog.Logger }
 
-// libraryPanic is the panic of the consensus library when the log does not contain the entries that it promised. It
+// etcdRaftPanic is the panic of the consensus library when the log does not contain the entries that it promised. It
 // ends the replica, not the process.
-type libraryPanic struct{ text string }
+type etcdRaftPanic struct{ text string }
 
-func (l libraryLogger) write(level slog.Level, text string) {
-	l.log.Log(context.Background(), level, text)
+func (a etcdSlogAdapter) write(level slog.Level, text string) {
+	a.log.Log(context.Background(), level, text)
 }
 
-func (l libraryLogger) enabled(level slog.Level) bool {
-	return l.log.Enabled(context.Background(), level)
+func (a etcdSlogAdapter) enabled(level slog.Level) bool {
+	return a.log.Enabled(context.Background(), level)
 }
 
-func (l libraryLogger) Debug(...any)          {}
-func (l libraryLogger) Debugf(string, ...any) {}
+func (a etcdSlogAdapter) Debug(...any)          {}
+func (a etcdSlogAdapter) Debugf(string, ...any) {}
 
-func (l libraryLogger) Info(v ...any) {
-	if l.enabled(slog.LevelDebug) {
-		l.write(slog.LevelDebug, fmt.Sprint(v...))
+func (a etcdSlogAdapter) Info(v ...any) {
+	if a.enabled(slog.LevelDebug) {
+		a.write(slog.LevelDebug, fmt.Sprint(v...))
 	}
 }
 
-func (l libraryLogger) Infof(f string, v ...any) {
-	if l.enabled(slog.LevelDebug) {
-		l.write(slog.LevelDebug, fmt.Sprintf(f, v...))
+func (a etcdSlogAdapter) Infof(f string, v ...any) {
+	if a.enabled(slog.LevelDebug) {
+		a.write(slog.LevelDebug, fmt.Sprintf(f, v...))
 	}
 }
-func (l libraryLogger) Warning(v ...any)            { l.Info(v...) }
-func (l libraryLogger) Warningf(f string, v ...any) { l.Infof(f, v...) }
-func (l libraryLogger) Error(v ...any)              { l.write(slog.LevelWarn, fmt.Sprint(v...)) }
-func (l libraryLogger) Errorf(f string, v ...any)   { l.write(slog.LevelWarn, fmt.Sprintf(f, v...)) }
-func (l libraryLogger) Fatal(v ...any)              { l.Panic(v...) }
-func (l libraryLogger) Fatalf(f string, v ...any)   { l.Panicf(f, v...) }
-func (l libraryLogger) Panic(v ...any)              { panic(libraryPanic{fmt.Sprint(v...)}) }
-func (l libraryLogger) Panicf(f string, v ...any)   { panic(libraryPanic{fmt.Sprintf(f, v...)}) }
+func (a etcdSlogAdapter) Warning(v ...any)            { a.Info(v...) }
+func (a etcdSlogAdapter) Warningf(f string, v ...any) { a.Infof(f, v...) }
+func (a etcdSlogAdapter) Error(v ...any)              { a.write(slog.LevelWarn, fmt.Sprint(v...)) }
+func (a etcdSlogAdapter) Errorf(f string, v ...any)   { a.write(slog.LevelWarn, fmt.Sprintf(f, v...)) }
+func (a etcdSlogAdapter) Fatal(v ...any)              { a.Panic(v...) }
+func (a etcdSlogAdapter) Fatalf(f string, v ...any)   { a.Panicf(f, v...) }
+func (a etcdSlogAdapter) Panic(v ...any)              { panic(etcdRaftPanic{fmt.Sprint(v...)}) }
+func (a etcdSlogAdapter) Panicf(f string, v ...any)   { panic(etcdRaftPanic{fmt.Sprintf(f, v...)}) }

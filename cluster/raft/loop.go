@@ -193,14 +193,14 @@ func (g *Group) endLoop(err error) {
 func (g *Group) runTurn(fns []func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			libPanic, ok := p.(libraryPanic)
+			libPanic, ok := p.(etcdRaftPanic)
 			if !ok {
 				panic(p)
 			}
 			g.failed = true
 			err := fault.New("raft", fault.Corrupt, "%s", libPanic.text)
 			if strings.HasPrefix(libPanic.text, beyondLogPrefix) {
-				err = &RolledBackError{err}
+				err = &ReplicaRolledBackError{err}
 			}
 			g.endLoop(err)
 		}
@@ -226,7 +226,7 @@ func (g *Group) runTurn(fns []func()) {
 }
 
 // runEffects performs the core's effects.
-func (g *Group) runEffects(effects Effects) {
+func (g *Group) runEffects(effects PendingIOActions) {
 	for _, w := range effects.Write {
 		g.writer.push(writeJob{write: w})
 	}

@@ -29,28 +29,28 @@ import (
 //      vote given to that leader.
 //   4. The voter joins as a learner with an empty record. It becomes a voter like any other once it has caught up.
 
-// RolledBackError is the error of a replica that was reset to an earlier state, for example from a backup or a snapshot
-// of its virtual machine. The leader knows that the replica had acknowledged more entries than its log has. The replica
-// must not continue with that log. It must start again with Options.Lost.
-type RolledBackError struct{ error }
+// ReplicaRolledBackError is the error of a replica that was reset to an earlier state, for example from a backup or a
+// snapshot of its virtual machine. The leader knows that the replica had acknowledged more entries than its log has.
+// The replica must not continue with that log. It must start again with Options.Lost.
+type ReplicaRolledBackError struct{ error }
 
-func (e *RolledBackError) Unwrap() error { return e.error }
+func (e *ReplicaRolledBackError) Unwrap() error { return e.error }
 
 // beyondLogPrefix is the beginning of the consensus library's message when the leader relies on entries that the log
 // does not have.
 const beyondLogPrefix = "tocommit("
 
-// Readmission is the leader's answer to a peer that lost its log.
-type Readmission struct {
+// LostLogRejoinGrant is the leader's answer to a peer that lost its log.
+type LostLogRejoinGrant struct {
 	Index  uint64 // the configuration without the peer is committed and applied up to here
 	Term   uint64 // of the leader
 	Leader cluster.PeerID
 }
 
-// localError is an error of this peer's log or machine, against which another admission does not help.
-type localError struct{ error }
+// localStorageError is an error of this peer's log or machine, against which another admission does not help.
+type localStorageError struct{ error }
 
-func (e localError) Unwrap() error { return e.error }
+func (e localStorageError) Unwrap() error { return e.error }
 
 // readmitRetryDelay is the time between two requests for admission.
 const readmitRetryDelay = 500 * time.Millisecond
@@ -60,7 +60,7 @@ func (g *Group) readmit(ctx context.Context) error {
 	lastWarning := time.Duration(-time.Hour)
 	for ctx.Err() == nil {
 		err := g.readmitOnce(ctx)
-		if err == nil || fault.KindOf(err) == fault.Corrupt || errors.As(err, &localError{}) {
+		if err == nil || fault.KindOf(err) == fault.Corrupt || errors.As(err, &localStorageError{}) {
 			return err
 		}
 		if now := g.options.Now(); now-lastWarning > time.Minute && ctx.Err() == nil {
@@ -85,7 +85,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 
 	// pullFromAny retries all errors of peers, so one before the timeout comes from this machine.
 	if err != nil && pullCtx.Err() == nil {
-		return localError{err}
+		return localStorageError{err}
 	}
 	if err != nil {
 		return err
@@ -111,11 +111,11 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	}
 	err = g.log.Save(wal.Batch{
 		Base: &wal.LogPosition{Index: opened.index, Term: opened.term},
-		Conf: &wal.Conf{Index: opened.index, Data: opened.conf},
+		Conf: &wal.EncodedMembership{Index: opened.index, Data: opened.conf},
 		Hard: &hard,
 	})
 	if err != nil {
-		return localError{fault.Wrap("readmit", err)}
+		return localStorageError{fault.Wrap("readmit", err)}
 	}
 
 	g.options.Log.Info("admitted again", "index", opened.index, "term", hard.Term)
@@ -230,5 +230,5 @@ func RestartLog(dir string, self cluster.PeerID, index uint64, salvaged Salvaged
 	term := max(salvaged.Term, 1)
 	return wal.RestartAfter(disk.Dir(dir), wal.LogPosition{Index: index, Term: term},
 		wal.HardState{Term: term, Commit: index},
-		wal.Conf{Index: index, Data: conf})
+		wal.EncodedMembership{Index: index, Data: conf})
 }

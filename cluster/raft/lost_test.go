@@ -29,13 +29,13 @@ func (c *peers) lose(r *replica) {
 		}
 		return ids
 	}
-	r.opts.Readmit = func(ctx context.Context) (raft.Readmission, error) { return c.readmit(ctx, r) }
+	r.opts.Readmit = func(ctx context.Context) (raft.LostLogRejoinGrant, error) { return c.readmit(ctx, r) }
 	r.opts.Readmitted = func() error { r.opts.Lost = false; return nil }
 	r.start()
 }
 
 // readmit is the leader's part. It removes the replica from the configuration, and then adds it as a learner.
-func (c *peers) readmit(ctx context.Context, returning *replica) (raft.Readmission, error) {
+func (c *peers) readmit(ctx context.Context, returning *replica) (raft.LostLogRejoinGrant, error) {
 	for _, r := range c.all {
 		l := r.latest.Load()
 		st := l.Status()
@@ -46,16 +46,16 @@ func (c *peers) readmit(ctx context.Context, returning *replica) (raft.Readmissi
 			return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return id == returning.id })
 		}
 		if err := l.SetMembers(ctx, out(st.Voters), out(st.Learners)); err != nil {
-			return raft.Readmission{}, err
+			return raft.LostLogRejoinGrant{}, err
 		}
 		at := l.Status()
 		if !at.Leading || slices.Contains(at.Voters, returning.id) {
-			return raft.Readmission{}, fault.New("readmit", fault.NotLeader, "")
+			return raft.LostLogRejoinGrant{}, fault.New("readmit", fault.NotLeader, "")
 		}
-		return raft.Readmission{Index: at.Applied, Term: at.Term, Leader: r.id},
+		return raft.LostLogRejoinGrant{Index: at.Applied, Term: at.Term, Leader: r.id},
 			l.SetMembers(ctx, at.Voters, append(at.Learners, returning.id))
 	}
-	return raft.Readmission{}, fault.New("readmit", fault.NotLeader, "")
+	return raft.LostLogRejoinGrant{}, fault.New("readmit", fault.NotLeader, "")
 }
 
 // A voter that lost its log stays silent until the leader has admitted it again. Together with a replica that lacks
@@ -188,7 +188,7 @@ func TestReplicaSetBack(t *testing.T) {
 		back.machine = machine
 		back.start()
 		time.Sleep(time.Second)
-		var is *raft.RolledBackError
+		var is *raft.ReplicaRolledBackError
 		if err := back.stop(); !errors.As(err, &is) || !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}

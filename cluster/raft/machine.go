@@ -47,29 +47,29 @@ type StateFlusher interface {
 	Size() int64
 }
 
-// EntryPreparer is a Machine that can do the work of an entry before the entry is known to be committed. The goroutine
-// that calls Apply also calls these methods.
-type EntryPreparer interface {
+// SpeculativeApplier is a Machine that can do the work of an entry before the entry is known to be committed. The
+// goroutine that calls Apply also calls these methods.
+type SpeculativeApplier interface {
 	// Prepare computes the changes of entry index, the next one to apply. Readers do not see them yet. The next Apply
 	// publishes the changes if it is for the same entry. Unprepare, or the Apply of another entry, discards them.
 	Prepare(index uint64, ps []Proposal) error
 	Unprepare()
 }
 
-// OpRecognizer is a Machine that recognizes proposals which only a later version of the program can apply. A leader
-// keeps such proposals out of the log, where they would stop every replica of this version.
-type OpRecognizer interface{ Knows(body []byte) bool }
+// UnknownOpDetector is a Machine that recognizes proposals which only a later version of the program can apply. A
+// leader keeps such proposals out of the log, where they would stop every replica of this version.
+type UnknownOpDetector interface{ Knows(body []byte) bool }
 
-// LevelFilter is a Machine that recognizes proposals which some member's version cannot apply yet. The proposer's peer
-// refuses them with the error of Admits, and a leader keeps them out of the log.
-type LevelFilter interface{ Admits(body []byte) error }
+// OpCompatibilityChecker is a Machine that recognizes proposals which some member's version cannot apply yet. The
+// proposer's peer refuses them with the error of Admits, and a leader keeps them out of the log.
+type OpCompatibilityChecker interface{ Admits(body []byte) error }
 
-// SessionAuthority is a Machine that knows which peer owns each session. A leader accepts the proposals of a session
+// SessionOwnerChecker is a Machine that knows which peer owns each session. A leader accepts the proposals of a session
 // only from its owner, so that a member cannot act with the rights of another. Owns is true for an unknown session,
 // unless body opens that session for another peer.
 //
 // MayLead reports whether a peer may ever be the leader. It is true for peers that the machine does not know yet.
-type SessionAuthority interface {
+type SessionOwnerChecker interface {
 	Owns(peer cluster.PeerID, session uint64, body []byte) bool
 	MayLead(peer cluster.PeerID) bool
 }

@@ -15,14 +15,14 @@ import (
 // With a sole voter, a commit proves only that one disk has the entry. A proposer that needs more waits for the logs of
 // other followers. The leader passes their acknowledgements on to a distant proposer, which saves it a question.
 
-// matchTracker records the acknowledgements that are passed on, for one leader and term.
-type matchTracker struct {
+// relayedAckTracker records the acknowledgements that are passed on, for one leader and term.
+type relayedAckTracker struct {
 	synced   map[uint64]uint64         // the newest entry that each follower has acknowledged
 	proposed map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
 }
 
-func newMatchTracker() matchTracker {
-	return matchTracker{map[uint64]uint64{}, map[cluster.PeerID]uint64{}}
+func newMatchTracker() relayedAckTracker {
+	return relayedAckTracker{map[uint64]uint64{}, map[cluster.PeerID]uint64{}}
 }
 
 // forwardMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
@@ -38,13 +38,13 @@ func (c *Core) forwardMatch(m *pb.Message) {
 	c.matches.synced[m.GetFrom()] = m.GetIndex()
 	for _, id := range c.conf.peers {
 		if id.Raft() != m.GetFrom() && c.matches.proposed[id] > before && c.opts.Far(id) {
-			c.out.Send = append(c.out.Send, OutgoingMessage{id, &matchNotice{c.term, m.GetFrom(), m.GetIndex()}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{id, &relayedFollowerAck{c.term, m.GetFrom(), m.GetIndex()}})
 		}
 	}
 }
 
 func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) error {
-	var m matchNotice
+	var m relayedFollowerAck
 	err := body.DecodeInto(&m)
 	if _, known := c.peerIDs[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
 		c.matches.synced[m.peer] = max(c.matches.synced[m.peer], m.index)
@@ -93,17 +93,17 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	}
 }
 
-// matchNotice is the leader's message that a follower has synced the log of this term up to index.
-type matchNotice struct{ term, peer, index uint64 }
+// relayedFollowerAck is the leader's message that a follower has synced the log of this term up to index.
+type relayedFollowerAck struct{ term, peer, index uint64 }
 
-func (*matchNotice) Kind() wire.Kind { return kindMatch }
+func (*relayedFollowerAck) Kind() wire.Kind { return kindMatch }
 
-func (m *matchNotice) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, m.term), m.peer), m.index)
+func (a *relayedFollowerAck) Append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, a.term), a.peer), a.index)
 }
 
-func (m *matchNotice) Decode(b []byte) error {
+func (a *relayedFollowerAck) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = matchNotice{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
+	*a = relayedFollowerAck{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
 	return r.Err()
 }

@@ -241,7 +241,7 @@ func (c *Core) retryTakeOver() {
 		c.now-c.takeOver.sentAt < c.scaleTimeout(electionTicks*Tick) {
 		_ = c.node.Step(m)
 	}
-	c.takeOver = electionBid{}
+	c.takeOver = sentVoteRequest{}
 }
 
 // Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log, among those
@@ -320,7 +320,7 @@ type Status struct {
 	Voters, Learners []cluster.PeerID
 	Joint            bool // a change of voters is in progress
 	Changing         bool // on the leader: the last SetMembers is not met yet
-	Released         lease.IndexSet
+	Released         lease.LogIndexSet
 	Lease            lease.State
 	LeaseUntil       time.Duration
 	Behind           []cluster.PeerID // on the leader: mounts that have not acknowledged all entries

@@ -44,7 +44,7 @@ type journal struct {
 	restored func()       // nil, or called when a snapshot is installed, before any caller knows of it
 }
 
-// Prepare and Unprepare implement raft.EntryPreparer.
+// Prepare and Unprepare implement raft.SpeculativeApplier.
 func (j *journal) Prepare(index uint64, _ []raft.Proposal) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -64,14 +64,14 @@ func (j *journal) prepared() uint64 {
 	return j.next
 }
 
-// Knows implements raft.OpRecognizer.
+// Knows implements raft.UnknownOpDetector.
 func (j *journal) Knows(body []byte) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.later == "" || string(body) != j.later
 }
 
-// Admits implements raft.LevelFilter.
+// Admits implements raft.OpCompatibilityChecker.
 func (j *journal) Admits(body []byte) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -97,7 +97,7 @@ func (c *Core) prepareNext() {
 	}
 
 	c.prepareSeq++
-	c.prepared = &PrepareRequest{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
+	c.prepared = &EarlyCacheInvalidation{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
 	c.preparedLogged = false
 
 	// The applier gets a copy, because turns go on changing c.prepared.
@@ -148,7 +148,7 @@ func (c *Core) sendPrepared() {
 // peerAckedPrepared handles a peer's report that its kernel has acknowledged a prepared entry. The leader uses the
 // report only for an entry of its own term, because only such an entry is certain to be in its log. A follower gets
 // such reports when it counts the acknowledgements of its own proposal (shortcut.go).
-func (c *Core) peerAckedPrepared(from cluster.PeerID, ack lease.PrepareAck) {
+func (c *Core) peerAckedPrepared(from cluster.PeerID, ack lease.EarlyInvalidationAck) {
 	if !c.leading {
 		c.recordPrepareAck(from, ack)
 	} else if ack.Term == c.term {

@@ -48,20 +48,20 @@ func (l *lagTracker) progress(applied uint64) CatchUpProgress {
 	return CatchUpProgress{Active: true, Done: applied - min(l.from, applied), Total: l.to - l.from}
 }
 
-// pullProgress counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
-type pullProgress struct {
+// snapshotDownloadProgress counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
+type snapshotDownloadProgress struct {
 	active      atomic.Bool
 	done, total atomic.Int64 // total is an estimate, 0: unknown
 }
 
-func (p *pullProgress) begin() {
+func (p *snapshotDownloadProgress) begin() {
 	p.done.Store(0)
 	p.active.Store(true)
 }
 
-func (p *pullProgress) end() { p.active.Store(false) }
+func (p *snapshotDownloadProgress) end() { p.active.Store(false) }
 
-func (p *pullProgress) progress() CatchUpProgress {
+func (p *snapshotDownloadProgress) progress() CatchUpProgress {
 	return CatchUpProgress{Active: p.active.Load(), Done: uint64(p.done.Load()), Total: uint64(p.total.Load())}
 }
 

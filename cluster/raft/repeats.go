@@ -13,21 +13,22 @@ import (
 // delay everything behind them, leases too.
 const largeBytes = 128 << 10
 
-// repeatFilter thins out large probes. The library repeats a probe for each answer to a heartbeat, and the heartbeats
-// that have waited behind the probe are all answered before it is on the follower's disk. The zero value is ready.
-type repeatFilter struct {
+// duplicateAppendFilter thins out large probes. The library repeats a probe for each answer to a heartbeat, and the
+// heartbeats that have waited behind the probe are all answered before it is on the follower's disk. The zero value is
+// ready.
+type duplicateAppendFilter struct {
 	mu   sync.Mutex
-	last map[cluster.PeerID]largeAppend
+	last map[cluster.PeerID]lastLargeAppendSent
 }
 
-type largeAppend struct {
+type lastLargeAppendSent struct {
 	term, index uint64
 	sentAt      time.Duration
 }
 
 // isTooSoon reports whether outgoing repeats the last large append to its peer within a second.
-func (r *repeatFilter) isTooSoon(outgoing OutgoingMessage, now func() time.Duration) bool {
-	m, ok := outgoing.Message.(*libraryMessage)
+func (f *duplicateAppendFilter) isTooSoon(outgoing OutgoingMessage, now func() time.Duration) bool {
+	m, ok := outgoing.Message.(*etcdMessageEnvelope)
 	if !ok || m.msg.GetType() != pb.MsgApp {
 		return false
 	}
@@ -40,16 +41,16 @@ func (r *repeatFilter) isTooSoon(outgoing OutgoingMessage, now func() time.Durat
 		return false
 	}
 
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	current := largeAppend{m.msg.GetTerm(), m.msg.GetIndex(), now()}
-	last := r.last[outgoing.To]
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	current := lastLargeAppendSent{m.msg.GetTerm(), m.msg.GetIndex(), now()}
+	last := f.last[outgoing.To]
 	if current.term == last.term && current.index == last.index && current.sentAt-last.sentAt < time.Second {
 		return true
 	}
-	if r.last == nil {
-		r.last = map[cluster.PeerID]largeAppend{}
+	if f.last == nil {
+		f.last = map[cluster.PeerID]lastLargeAppendSent{}
 	}
-	r.last[outgoing.To] = current
+	f.last[outgoing.To] = current
 	return false
 }

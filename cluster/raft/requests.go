@@ -180,7 +180,7 @@ func (g *Group) Hurry() {
 }
 
 // KernelAcked reports the entries that this peer's kernel has acknowledged.
-func (g *Group) KernelAcked(acked lease.IndexSet) {
+func (g *Group) KernelAcked(acked lease.LogIndexSet) {
 	g.inbox.post(func() { g.core.KernelAcked(g.now, acked) })
 }
 

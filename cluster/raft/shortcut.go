@@ -15,17 +15,18 @@ import (
 // acknowledgements go to the leader, and the release goes to the proposer. With a shortcut, the proposer counts the
 // acknowledgements itself, by the leader's rules:
 //
-//  1. With the entry, the leader asks the other followers to send their lease.PrepareAck to the proposer too
-//     (copyAckRequest).
+//  1. With the entry, the leader asks the other followers to send their lease.EarlyInvalidationAck to the proposer too
+//     (ackToProposerRequest).
 //  2. The leader prepares the entry like a follower. When it has synced the entry, it tells the proposer whose
 //     acknowledgements to count. It sends a list of the voters and a list of the holders of leases
-//     (shortcutConditions).
+//     (fastCommitRequiredAcks).
 //  3. The proposer applies the entry when a majority of the voters has synced it. With three voters, the leader and the
-//     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.PrepareAck of a voter.
-//  4. The proposer treats the entry as released when it has the lease.PrepareAck of all holders. These messages arrive
-//     after one and a half round trips.
+//     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.EarlyInvalidationAck
+//     of a voter.
+//  4. The proposer treats the entry as released when it has the lease.EarlyInvalidationAck of all holders. These
+//     messages arrive after one and a half round trips.
 //
-// A voter without a mount has no lease and sends no lease.PrepareAck, so the proposer cannot count it.
+// A voter without a mount has no lease and sends no lease.EarlyInvalidationAck, so the proposer cannot count it.
 //
 // A sole voter has committed the entry in step 2 already. The shortcut then saves the way of the proposer's own
 // acknowledgement. If all other holders are near the leader, the proposal takes one round trip.
@@ -36,23 +37,23 @@ import (
 // shortcutPeersMax is the size of the largest group with shortcuts. They need a link between any two peers.
 const shortcutPeersMax = 16
 
-// shortcutState is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer, or as
-// another follower.
-type shortcutState struct {
+// fastCommitPathState is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer,
+// or as another follower.
+type fastCommitPathState struct {
 	synced wal.LogPosition // the newest entry that this process has synced
 
-	offered *shortcutOffer // at the leader
+	offered *fastCommitOffer // at the leader
 	// at the leader: a proposer may already know that this index is committed; reads must include it
 	promised uint64
 
-	copyTo copyAckRequest // at another follower
+	copyTo ackToProposerRequest // at another follower
 
-	conditions  *shortcutConditions         // at the proposer, until the entry is released
-	prepareAcks map[uint64]lease.PrepareAck // at the proposer: the newest one of each follower
+	conditions  *fastCommitRequiredAcks               // at the proposer, until the entry is released
+	prepareAcks map[uint64]lease.EarlyInvalidationAck // at the proposer: the newest one of each follower
 }
 
-// shortcutOffer is a shortcut at the leader, until the leader has sent all its conditions.
-type shortcutOffer struct {
+// fastCommitOffer is a shortcut at the leader, until the leader has sent all its conditions.
+type fastCommitOffer struct {
 	index     uint64
 	to        cluster.PeerID
 	committed bool // the list of voters was sent
@@ -74,10 +75,10 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 
 	to := c.conf.peers[n]
-	c.shortcut.offered = &shortcutOffer{index: index, to: to}
+	c.shortcut.offered = &fastCommitOffer{index: index, to: to}
 	for _, id := range c.conf.peers {
 		if id != to && id != c.opts.Self {
-			c.out.Send = append(c.out.Send, OutgoingMessage{id, &copyAckRequest{index, to.Raft()}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{id, &ackToProposerRequest{index, to.Raft()}})
 		}
 	}
 }
@@ -101,7 +102,7 @@ func (c *Core) sendConditions() {
 		return
 	}
 
-	cond := &shortcutConditions{term: c.term, index: offer.index, voters: slices.Clone(c.conf.state.GetVoters())}
+	cond := &fastCommitRequiredAcks{term: c.term, index: offer.index, voters: slices.Clone(c.conf.state.GetVoters())}
 	if !c.table.LacksAck(c.opts.Self, offer.index) {
 		var holders []lease.AwaitedHolder
 		holders, cond.releases = c.table.AllowShortcut(offer.index)
@@ -132,17 +133,17 @@ func (c *Core) hasSynced(term, index uint64) bool {
 }
 
 // copyPrepared sends a follower's acknowledgement to the proposer, if the leader has asked for that.
-func (c *Core) copyPrepared(m lease.PrepareAck) {
+func (c *Core) copyPrepared(m lease.EarlyInvalidationAck) {
 	if to, ok := c.peerIDs[c.shortcut.copyTo.peer]; ok && c.shortcut.copyTo.index == m.Index {
 		c.out.Send = append(c.out.Send, OutgoingMessage{to, &m})
 	}
 }
 
 // recordPrepareAck records a copy of another follower's acknowledgement.
-func (c *Core) recordPrepareAck(from cluster.PeerID, m lease.PrepareAck) {
+func (c *Core) recordPrepareAck(from cluster.PeerID, m lease.EarlyInvalidationAck) {
 	// forget peers that have left
 	if c.shortcut.prepareAcks == nil || len(c.shortcut.prepareAcks) > 2*shortcutPeersMax {
-		c.shortcut.prepareAcks = map[uint64]lease.PrepareAck{}
+		c.shortcut.prepareAcks = map[uint64]lease.EarlyInvalidationAck{}
 	}
 	c.shortcut.prepareAcks[from.Raft()] = m
 }
@@ -172,14 +173,14 @@ func (c *Core) takeShortcut() {
 	}
 	isAwaited := func(h leaseHolder) bool { return c.lacksAck(cond, h) }
 	if c.applied >= cond.index && cond.releases && !slices.ContainsFunc(cond.holders, isAwaited) {
-		c.holder.HandleRelease(lease.ReleaseNotice{Released: lease.NewIndexSet(cond.index, nil)})
+		c.holder.HandleRelease(lease.AllAckedChangesNotice{Released: lease.NewIndexSet(cond.index, nil)})
 		c.shortcut.conditions = nil
 	}
 }
 
 // hasMajority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
 // this peer have synced it.
-func (c *Core) hasMajority(cond *shortcutConditions) bool {
+func (c *Core) hasMajority(cond *fastCommitRequiredAcks) bool {
 	n := 0
 	for _, v := range cond.voters {
 		if m := c.shortcut.prepareAcks[v]; v == c.id || v == c.leader.Raft() ||
@@ -191,7 +192,7 @@ func (c *Core) hasMajority(cond *shortcutConditions) bool {
 }
 
 // lacksAck reports whether the proposer still waits for a holder's acknowledgement of the entry.
-func (c *Core) lacksAck(cond *shortcutConditions, h leaseHolder) bool {
+func (c *Core) lacksAck(cond *fastCommitRequiredAcks, h leaseHolder) bool {
 	if h.peer == c.id {
 		return !c.holder.HasAcknowledged(c.now, h.lease, cond.index)
 	}
@@ -199,24 +200,24 @@ func (c *Core) lacksAck(cond *shortcutConditions, h leaseHolder) bool {
 	return m.Lease != h.lease || m.Term != cond.term || m.Index < cond.index
 }
 
-// copyAckRequest asks a follower to send its lease.PrepareAck of an entry to another peer, too.
-type copyAckRequest struct{ index, peer uint64 }
+// ackToProposerRequest asks a follower to send its lease.EarlyInvalidationAck of an entry to another peer, too.
+type ackToProposerRequest struct{ index, peer uint64 }
 
-func (*copyAckRequest) Kind() wire.Kind { return kindCopyTo }
+func (*ackToProposerRequest) Kind() wire.Kind { return kindCopyTo }
 
-func (m *copyAckRequest) Append(b []byte) []byte {
+func (m *ackToProposerRequest) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, m.index), m.peer)
 }
 
-func (m *copyAckRequest) Decode(b []byte) error {
+func (m *ackToProposerRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = copyAckRequest{index: r.Uint(), peer: r.Uint()}
+	*m = ackToProposerRequest{index: r.Uint(), peer: r.Uint()}
 	return r.Err()
 }
 
-// shortcutConditions is the leader's message to the proposer. It says that the leader has synced an entry, and names
-// the peers that must acknowledge the entry.
-type shortcutConditions struct {
+// fastCommitRequiredAcks is the leader's message to the proposer. It says that the leader has synced an entry, and
+// names the peers that must acknowledge the entry.
+type fastCommitRequiredAcks struct {
 	term, index uint64
 	voters      []uint64 // the entry is committed when a majority of these has synced it
 	releases    bool     // holders is valid: the committed entry is released when all of them have acknowledged it
@@ -228,9 +229,9 @@ type shortcutConditions struct {
 // leaseHolder is a peer with a lease of this number.
 type leaseHolder struct{ peer, lease uint64 }
 
-func (*shortcutConditions) Kind() wire.Kind { return kindConditions }
+func (*fastCommitRequiredAcks) Kind() wire.Kind { return kindConditions }
 
-func (m *shortcutConditions) Append(b []byte) []byte {
+func (m *fastCommitRequiredAcks) Append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(b, m.term), m.index)
 	b = wire.AppendUint(b, uint64(len(m.voters)))
 	for _, v := range m.voters {
@@ -243,9 +244,9 @@ func (m *shortcutConditions) Append(b []byte) []byte {
 	return b
 }
 
-func (m *shortcutConditions) Decode(b []byte) error {
+func (m *fastCommitRequiredAcks) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = shortcutConditions{term: r.Uint(), index: r.Uint()}
+	*m = fastCommitRequiredAcks{term: r.Uint(), index: r.Uint()}
 	for range r.Count(membersMax) {
 		m.voters = append(m.voters, r.Uint())
 	}

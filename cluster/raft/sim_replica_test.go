@@ -22,7 +22,7 @@ type simReplica struct {
 	indexes map[uint64]uint64
 	reads   map[uint64]uint64 // by token: the newest index of which a proposer knew when the read began
 	acked   uint64
-	prep    *raft.PrepareRequest
+	prep    *raft.EarlyCacheInvalidation
 	early   uint64 // index that is acknowledged before it is applied; 0: none
 	guess   string // the contents of that entry, if it is committed
 }
@@ -74,7 +74,7 @@ func (r *simReplica) propose() {
 	r.bodies[seq] = body
 }
 
-func (r *simReplica) Prepared(p *raft.PrepareRequest) {
+func (r *simReplica) Prepared(p *raft.EarlyCacheInvalidation) {
 	r.prep = p
 	r.ackPrepared()
 }
@@ -121,7 +121,7 @@ func (r *simReplica) ackPrepared() {
 	r.Core.KernelAckedPrepared(r.Clock(), r.prep.ID)
 }
 
-func (r *simReplica) Worked(e raft.Effects) {
+func (r *simReplica) Worked(e raft.PendingIOActions) {
 	for _, out := range e.Applied {
 		r.indexes[out.Seq] = out.Index
 		r.applied(out.Index)

@@ -9,8 +9,8 @@ import (
 	"dfs/net/latency"
 )
 
-// DelaySource tells how slow peers and their links are. Its methods are called in turns, so they must not block.
-type DelaySource interface {
+// PeerLatencySource tells how slow peers and their links are. Its methods are called in turns, so they must not block.
+type PeerLatencySource interface {
 	// Delay returns how long a peer, which may be this one, often takes to answer. See latency.DelayEstimator.
 	Delay(cluster.PeerID) time.Duration
 	// LongLeases reports whether all members understand leases that are longer than lease.Length.
@@ -19,8 +19,8 @@ type DelaySource interface {
 	PassesMatches() bool
 }
 
-// delayState is the part of a Core that follows the delays.
-type delayState struct {
+// latencyAdaptiveTiming is the part of a Core that follows the delays.
+type latencyAdaptiveTiming struct {
 	delay      time.Duration // of the leader and a majority of the voters
 	tickedUpTo time.Duration // the library has had all ticks up to this time
 	limitKnown bool          // while leading: the lease table knows the limit
@@ -84,7 +84,7 @@ func (c *Core) tickLibrary() {
 
 	// The library's heartbeats are rarer now, but a follower with a fast link still expects them. A round sends some.
 	if c.leading && c.termIndex > 0 && c.ticks%heartbeatTicks == 0 && c.now-c.leaseRoundBegan > 2*lease.RenewInterval {
-		c.beginRound(&readRound{})
+		c.beginRound(&readIndexQuorumRound{})
 	}
 }
 

@@ -191,20 +191,20 @@ func (m *snapshotOpenReply) Decode(b []byte) error {
 	return r.Done()
 }
 
-// chunkRequest asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
-type chunkRequest struct{ id, number uint64 }
+// snapshotChunkRequest asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
+type snapshotChunkRequest struct{ id, number uint64 }
 
-func (*chunkRequest) Kind() wire.Kind { return kindSnapNext }
-func (m *chunkRequest) Append(b []byte) []byte {
+func (*snapshotChunkRequest) Kind() wire.Kind { return kindSnapNext }
+func (m *snapshotChunkRequest) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, m.id), m.number)
 }
-func (m *chunkRequest) Decode(b []byte) error {
+func (m *snapshotChunkRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = chunkRequest{id: r.Uint(), number: r.Uint()}
+	*m = snapshotChunkRequest{id: r.Uint(), number: r.Uint()}
 	return r.Done()
 }
-func (m *chunkRequest) Payload() [][]byte         { return [][]byte{{0}} }
-func (m *chunkRequest) SetPayload(p []byte) error { return nil }
+func (m *snapshotChunkRequest) Payload() [][]byte         { return [][]byte{{0}} }
+func (m *snapshotChunkRequest) SetPayload(p []byte) error { return nil }
 
 // snapshotChunk is a chunk. An empty one marks the end.
 type snapshotChunk struct {
@@ -284,7 +284,7 @@ func (g *Group) serveSnapshotOpen(
 
 // serveChunk sends one chunk.
 func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.UndecodedMessage) (wire.Message, error) {
-	var req chunkRequest
+	var req snapshotChunkRequest
 	if err := body.DecodeInto(&req); err != nil {
 		return nil, err
 	}
@@ -369,7 +369,8 @@ func (g *Group) pullSnapshot(
 		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
 		for end := g.options.Now() + min(invested, pulledTimeout); ; {
 			began := g.options.Now()
-			if callErr = g.callWithRetries(ctx, from, &chunkRequest{opened.id, number}, &chunk); callErr == nil {
+			if callErr = g.callWithRetries(ctx, from, &snapshotChunkRequest{opened.id, number},
+				&chunk); callErr == nil {
 				invested += g.options.Now() - began
 			}
 			if !isUnanswered(callErr) || g.options.Now()+chunkRetryDelay > end || !clock.Sleep(ctx, chunkRetryDelay) {
@@ -454,6 +455,6 @@ func (g *Group) beginAfter(opened *snapshotOpenReply) error {
 	}
 	return g.log.Save(wal.Batch{
 		Base: &wal.LogPosition{Index: opened.index, Term: opened.term},
-		Conf: &wal.Conf{Index: opened.index, Data: opened.conf},
+		Conf: &wal.EncodedMembership{Index: opened.index, Data: opened.conf},
 	})
 }

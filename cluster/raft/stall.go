@@ -2,9 +2,9 @@ package raft
 
 import "dfs/net/cluster"
 
-// StallSource tells which peers have a disk that does not answer while the disks of others do. Its methods are called
-// in turns, so they must not block.
-type StallSource interface {
+// DiskStallReporter tells which peers have a disk that does not answer while the disks of others do. Its methods are
+// called in turns, so they must not block.
+type DiskStallReporter interface {
 	// Stalled reports that about any disk of a peer, which may be this one. Such a peer should not lead.
 	Stalled(cluster.PeerID) bool
 	// LogStalled reports that about the disk of this peer's log, also if it is busy. The peer applies no entry then.

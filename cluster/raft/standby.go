@@ -47,7 +47,7 @@ func (c *Core) OnStandby() bool { return c.idle.standby }
 
 // heartbeatInterval returns the time between two heartbeats for a dormant learner. Each takes the learner's batch
 // along, and reveals a lost one.
-func (c *Core) heartbeatInterval(idle *idlePeer) time.Duration {
+func (c *Core) heartbeatInterval(idle *leaselessPeerState) time.Duration {
 	lacks := idle.ackedUpTo < max(c.idlePeers.urgent, idle.askedUpTo) ||
 		(idle.ackedUpTo < c.commit && (idle.eager || !c.logHasCopy()))
 	if idle.standby && !lacks {

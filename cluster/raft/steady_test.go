@@ -61,7 +61,7 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 	}{{0, a, nil, true}, {0, a, []byte{1}, true}, {1, a, []byte{2}, true}, {3, a, nil, false}, {3, b, nil, true},
 		{5, a, nil, true}, {7, a, nil, true}} {
 		c.now = step.ticks * Tick
-		c.out = Effects{}
+		c.out = PendingIOActions{}
 		c.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
 		sent := slices.ContainsFunc(c.out.Send, func(l OutgoingMessage) bool { return l.To == step.to })
 		if sent != step.sent {

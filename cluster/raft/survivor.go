@@ -23,19 +23,19 @@ const proposalsKind = uint8(pb.EntryNormal)
 // without the survivor hearing of them.
 const RecoveryIndexGap = 1 << 32
 
-// SurvivorLog is the log of a stopped replica from which a cluster starts again, because the majority of its voters is
-// lost.
+// QuorumLossSurvivorLog is the log of a stopped replica from which a cluster starts again, because the majority of its
+// voters is lost.
 //
 // All its entries count, including those that it does not know to be committed. They may have been committed and
 // acknowledged. An entry that never was committed may take effect this way, as it might have under the next leader.
-type SurvivorLog struct {
+type QuorumLossSurvivorLog struct {
 	log  *wal.Log
 	self cluster.PeerID
 }
 
 // OpenSurvivor opens the log in dir, which must not be open. The cipher is that of Options. It returns the errors of
 // Open.
-func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*SurvivorLog, error) {
+func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*QuorumLossSurvivorLog, error) {
 	log, err := wal.Open(disk.Dir(dir), ownerText(cluster, self), wal.Options{Cipher: cipher, Secret: proposalsKind})
 	if err != nil {
 		return nil, err
@@ -44,20 +44,22 @@ func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalC
 }
 
 // SurvivorOf is OpenSurvivor for a log that is already open.
-func SurvivorOf(log *wal.Log, self cluster.PeerID) *SurvivorLog { return &SurvivorLog{log, self} }
+func SurvivorOf(log *wal.Log, self cluster.PeerID) *QuorumLossSurvivorLog {
+	return &QuorumLossSurvivorLog{log, self}
+}
 
 // Close closes the log.
-func (s *SurvivorLog) Close() error { return s.log.Close() }
+func (s *QuorumLossSurvivorLog) Close() error { return s.log.Close() }
 
 // End returns the last entry of the log, and the highest term that this peer knows.
-func (s *SurvivorLog) End() (last wal.LogPosition, term uint64) {
+func (s *QuorumLossSurvivorLog) End() (last wal.LogPosition, term uint64) {
 	last.Index = s.log.Last()
 	last.Term, _ = s.log.Term(last.Index) // the last entry exists
 	return last, max(s.log.Hard().Term, last.Term)
 }
 
 // Check reports why Replay into m would fail, as far as that can be known in advance.
-func (s *SurvivorLog) Check(m Machine) error {
+func (s *QuorumLossSurvivorLog) Check(m Machine) error {
 	const op = "recover"
 	applied := m.Applied()
 	if applied == 0 && s.log.Last() == 0 {
@@ -69,7 +71,7 @@ func (s *SurvivorLog) Check(m Machine) error {
 			applied, s.log.First())
 	}
 
-	recognizer, canRecognize := m.(OpRecognizer)
+	recognizer, canRecognize := m.(UnknownOpDetector)
 	return s.forEachEntry(applied, func(e *Entry) error {
 		for _, p := range e.Proposals {
 			if canRecognize && !recognizer.Knows(p.Body) {
@@ -82,7 +84,7 @@ func (s *SurvivorLog) Check(m Machine) error {
 }
 
 // Replay applies to m every entry that it lacks.
-func (s *SurvivorLog) Replay(m Machine) error {
+func (s *QuorumLossSurvivorLog) Replay(m Machine) error {
 	return s.forEachEntry(m.Applied(), func(e *Entry) error {
 		if len(e.Proposals) == 0 {
 			return nil
@@ -93,7 +95,9 @@ func (s *SurvivorLog) Replay(m Machine) error {
 }
 
 // Find reports whether the log has a proposal that matches.
-func (s *SurvivorLog) Find(match func(body []byte) bool) (bool, error) { return findIn(s.log, match) }
+func (s *QuorumLossSurvivorLog) Find(match func(body []byte) bool) (bool, error) {
+	return findIn(s.log, match)
+}
 
 // Find reports whether the log has a proposal that matches. It may be called at any time.
 func (g *Group) Find(match func(body []byte) bool) (bool, error) { return findIn(g.log, match) }
@@ -112,7 +116,7 @@ func findIn(log *wal.Log, match func(body []byte) bool) (bool, error) {
 	return false, err
 }
 
-func (s *SurvivorLog) forEachEntry(after uint64, fn func(*Entry) error) error {
+func (s *QuorumLossSurvivorLog) forEachEntry(after uint64, fn func(*Entry) error) error {
 	return forEachEntry(s.log, after, fn)
 }
 
@@ -140,17 +144,17 @@ func forEachEntry(log *wal.Log, after uint64, fn func(*Entry) error) error {
 // RestartAfter replaces the log with one that begins after base, in its term, with this peer as the
 // only voter. The state of base.Index must be on disk, because the old log is deleted. The replacement is atomic: a
 // crash leaves either the old log or the new one.
-func (s *SurvivorLog) RestartAfter(base wal.LogPosition) error {
+func (s *QuorumLossSurvivorLog) RestartAfter(base wal.LogPosition) error {
 	_, conf := Bootstrap(s.self)
 	return s.log.Save(wal.Batch{
 		Base: &base,
-		Conf: &wal.Conf{Index: base.Index, Data: conf},
+		Conf: &wal.EncodedMembership{Index: base.Index, Data: conf},
 		Hard: &wal.HardState{Term: base.Term, Commit: base.Index},
 	})
 }
 
-// LogTail describes the end of a replica's log for people.
-type LogTail struct {
+// LastEntrySummary describes the end of a replica's log for people.
+type LastEntrySummary struct {
 	Last    uint64    // the newest entry, 0: none
 	Term    uint64    // its term
 	Written time.Time // when the newest proposal was made, by its proposer's clock; zero: unknown
@@ -161,9 +165,9 @@ type LogTail struct {
 const tailSearchMax = 4096
 
 // Tail describes the end of the log. It may be called at any time.
-func (g *Group) Tail() LogTail { return tailOf(g.log) }
+func (g *Group) Tail() LastEntrySummary { return tailOf(g.log) }
 
-func tailOf(log *wal.Log) (t LogTail) {
+func tailOf(log *wal.Log) (t LastEntrySummary) {
 	t.Last = log.Last()
 	t.Term, _ = log.Term(t.Last) // 0 if the entry has just been removed
 	for i := t.Last; i >= log.First() && t.Last-i < tailSearchMax; i-- {

@@ -31,7 +31,7 @@ func TestAloneAfterCompaction(t *testing.T) {
 		b := wal.Batch{Hard: &wal.HardState{Term: 2}}
 		if c.base > 0 {
 			b.Base = &wal.LogPosition{Index: c.base, Term: 2}
-			b.Conf = &wal.Conf{Index: c.base, Data: []byte{1}}
+			b.Conf = &wal.EncodedMembership{Index: c.base, Data: []byte{1}}
 			b.Hard.Commit = c.base
 		}
 		if err := log.Save(b); err != nil {

@@ -17,8 +17,8 @@ import (
 // tieWindow is far shorter than an election timeout, so that a voter that cannot win holds up nobody for long.
 const tieWindow = 4 * Tick
 
-// electionBid is a message that begins an election, with its time.
-type electionBid struct {
+// sentVoteRequest is a message that begins an election, with its time.
+type sentVoteRequest struct {
 	msg    *pb.Message
 	sentAt time.Duration
 }

@@ -41,7 +41,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 
 		c.send(preVote(c.id, test.from.Raft(), 0))
 		c.now += test.after
-		c.out = Effects{}
+		c.out = PendingIOActions{}
 		if err := c.stepLibrary(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 			c.Persisted(c.now, w)
 		}
 		answered := slices.ContainsFunc(slices.Concat(first.Send, c.Next().Send), func(l OutgoingMessage) bool {
-			m, ok := l.Message.(*libraryMessage)
+			m, ok := l.Message.(*etcdMessageEnvelope)
 			return ok && m.msg.GetType() == pb.MsgPreVoteResp && !m.msg.GetReject()
 		})
 		if answered != test.answered {

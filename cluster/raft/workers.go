@@ -17,7 +17,7 @@ type writeJob struct {
 
 type compactionJob struct {
 	to, toMax uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
-	conf      wal.Conf
+	conf      wal.EncodedMembership
 }
 
 // compact marks the log as synced, and deletes entries that neither this machine nor a reasonably slow follower needs.
@@ -158,7 +158,7 @@ func (g *Group) awaitInstall(ctx context.Context, install *SnapshotInstall) erro
 // applyJob is one job for the goroutine that owns the machine.
 type applyJob struct {
 	apply   *ApplyBatch
-	prepare *PrepareRequest
+	prepare *EarlyCacheInvalidation
 	drop    bool // discard the prepared entry
 	then    func()
 	measure bool // measure how far the machine is durable
@@ -223,8 +223,8 @@ func (g *Group) applyLoop(ctx context.Context) error {
 }
 
 // prepareEntry makes the machine prepare an entry, if it can.
-func (g *Group) prepareEntry(req *PrepareRequest, handedUpTo uint64) {
-	m, ok := g.options.Machine.(EntryPreparer)
+func (g *Group) prepareEntry(req *EarlyCacheInvalidation, handedUpTo uint64) {
+	m, ok := g.options.Machine.(SpeculativeApplier)
 	if !ok || g.options.OnPrepared == nil || req.Index != handedUpTo+1 {
 		return
 	}
@@ -240,7 +240,7 @@ func (g *Group) unprepare() {
 		return
 	}
 	g.prepared = false
-	g.options.Machine.(EntryPreparer).Unprepare()
+	g.options.Machine.(SpeculativeApplier).Unprepare()
 	g.options.OnUnprepared()
 }
 

@@ -6,22 +6,22 @@ import (
 	"dfs/net/cluster"
 )
 
-// loggedRoles has the roles in the committed entries that the state lacked at the start. A peer that is held back never
-// applies them. The state would refuse some of them, so the lower role wins wherever they disagree.
-type loggedRoles struct {
-	last     uint64                  // index of the last entry
-	tokens   map[state.TokenID]bool  // whether a token admits admins
-	admitted map[cluster.PeerID]bool // whether a member has joined as an admin
+// unappliedRoleChanges has the roles in the committed entries that the state lacked at the start. A peer that is held
+// back never applies them. The state would refuse some of them, so the lower role wins wherever they disagree.
+type unappliedRoleChanges struct {
+	last     uint64                     // index of the last entry
+	tokens   map[state.JoinTokenID]bool // whether a token admits admins
+	admitted map[cluster.PeerID]bool    // whether a member has joined as an admin
 	demoted  map[cluster.PeerID]bool
 }
 
-func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
-	if l.last == 0 {
-		l.tokens = map[state.TokenID]bool{}
-		l.admitted = map[cluster.PeerID]bool{}
-		l.demoted = map[cluster.PeerID]bool{}
+func (c *unappliedRoleChanges) add(index uint64, ps []raft.Proposal) {
+	if c.last == 0 {
+		c.tokens = map[state.JoinTokenID]bool{}
+		c.admitted = map[cluster.PeerID]bool{}
+		c.demoted = map[cluster.PeerID]bool{}
 	}
-	l.last = index
+	c.last = index
 
 	for _, p := range ps {
 		if len(p.Body) == 0 || p.Body[0] != state.TagFacts {
@@ -31,17 +31,17 @@ func (l *loggedRoles) add(index uint64, ps []raft.Proposal) {
 		fact, _ := state.Decode(p.Body) // a malformed one changes nothing
 		switch f := fact.(type) {
 		case state.Genesis:
-			recordRole(l.admitted, f.First.ID, true)
-		case state.CreateToken:
-			recordRole(l.tokens, f.Token.ID, f.Token.Role == cluster.Admin)
+			recordRole(c.admitted, f.First.ID, true)
+		case state.CreateJoinToken:
+			recordRole(c.tokens, f.Token.ID, f.Token.Role == cluster.Admin)
 		case state.AdmitMember:
-			recordRole(l.admitted, f.Member.ID, l.tokens[f.Token])
-		case state.AdmitWithKey:
-			recordRole(l.admitted, f.Member.ID, l.tokens[f.Token])
+			recordRole(c.admitted, f.Member.ID, c.tokens[f.Token])
+		case state.AdmitWithWrappingKey:
+			recordRole(c.admitted, f.Member.ID, c.tokens[f.Token])
 		case state.SetRole:
-			l.demoted[f.ID] = l.demoted[f.ID] || f.Role != cluster.Admin
+			c.demoted[f.ID] = c.demoted[f.ID] || f.Role != cluster.Admin
 		case state.RemoveMember:
-			l.demoted[f.ID] = true
+			c.demoted[f.ID] = true
 		}
 	}
 }

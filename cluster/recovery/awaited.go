@@ -13,12 +13,14 @@ const (
 	rejoinGrace = time.Minute // most survivors rejoin by themselves in this time, and need no alert
 )
 
-// awaitedSurvivors says since when each survivor is known not to have rejoined.
-type awaitedSurvivors map[cluster.PeerID]time.Time
+// survivorsNotYetRejoined says since when each survivor is known not to have rejoined.
+type survivorsNotYetRejoined map[cluster.PeerID]time.Time
 
 // withhold removes the survivors within rejoinGrace from problems, and returns all that are awaited now.
-func (before awaitedSurvivors) withhold(problems map[cluster.PeerID]string, now time.Time) awaitedSurvivors {
-	current := awaitedSurvivors{}
+func (before survivorsNotYetRejoined) withhold(
+	problems map[cluster.PeerID]string, now time.Time,
+) survivorsNotYetRejoined {
+	current := survivorsNotYetRejoined{}
 	for id, text := range problems {
 		if !strings.HasSuffix(text, notRejoinedText) {
 			continue

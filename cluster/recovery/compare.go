@@ -8,19 +8,19 @@ import (
 	"dfs/net/wire"
 )
 
-// historyGreeting describes a peer's history. Peers exchange it on each new connection.
-type historyGreeting struct {
-	tip     state.HistoryRange // of the committed entries
-	end     raft.EntryID       // the last entry of the log
-	serves  bool               // the peer has a leader
-	answer  bool               // it answers another greeting
-	differs bool               // that greeting provably belongs to another history
+// logHistoryHandshake describes a peer's history. Peers exchange it on each new connection.
+type logHistoryHandshake struct {
+	tip     state.ChecksummedLogRange // of the committed entries
+	end     raft.EntryID              // the last entry of the log
+	serves  bool                      // the peer has a leader
+	answer  bool                      // it answers another greeting
+	differs bool                      // that greeting provably belongs to another history
 }
 
-func (g *historyGreeting) fields(f *wire.FieldCodec) {
-	g.tip.Fields(f)
-	wire.Uints(f, &g.end.Index, &g.end.Term, &g.end.Fingerprint)
-	wire.Bools(f, &g.serves, &g.answer, &g.differs)
+func (h *logHistoryHandshake) fields(f *wire.FieldCodec) {
+	h.tip.Fields(f)
+	wire.Uints(f, &h.end.Index, &h.end.Term, &h.end.Fingerprint)
+	wire.Bools(f, &h.serves, &h.answer, &h.differs)
 }
 
 // historyRelation is the relation of another peer's history to that of this peer.
@@ -38,7 +38,7 @@ type ownHistory struct {
 	entryIDAt func(index uint64) raft.EntryID
 	// The history ranges of committed entries that the state lacked at the start. After a power cut they may hold the
 	// whole difference, and other peers call before they are applied.
-	replay         []state.HistoryRange
+	replay         []state.ChecksummedLogRange
 	replayComplete bool // replay has all history ranges, because the state had none
 }
 
@@ -59,13 +59,13 @@ func (h *ownHistory) addUnapplied(unapplied func(func(uint64, []raft.Proposal)) 
 }
 
 // tip returns the newest history range of the committed entries.
-func (h *ownHistory) tip() (state.HistoryRange, error) {
+func (h *ownHistory) tip() (state.ChecksummedLogRange, error) {
 	r, _ := h.machine.At(0)
 	defer r.Close()
 	return h.tipOf(state.NewView(r))
 }
 
-func (h *ownHistory) tipOf(v state.View) (state.HistoryRange, error) {
+func (h *ownHistory) tipOf(v state.View) (state.ChecksummedLogRange, error) {
 	tip, err := v.Tip()
 	if n := len(h.replay); n > 0 && h.replay[n-1].Last > tip.Last {
 		tip = h.replay[n-1]
@@ -74,14 +74,14 @@ func (h *ownHistory) tipOf(v state.View) (state.HistoryRange, error) {
 }
 
 // logHasEnd reports whether the log has the last entry of a history range.
-func (h *ownHistory) logHasEnd(c state.HistoryRange) bool {
+func (h *ownHistory) logHasEnd(c state.ChecksummedLogRange) bool {
 	p := h.entryIDAt(c.Last)
 	return p.Index != 0 && p.Fingerprint == c.LastPrint
 }
 
 // compare returns the relation to the history of the peer that sent greeting. It calls a history different only with
 // proof.
-func (h *ownHistory) compare(greeting historyGreeting) (historyRelation, error) {
+func (h *ownHistory) compare(greeting logHistoryHandshake) (historyRelation, error) {
 	if p := h.entryIDAt(greeting.end.Index); greeting.differs ||
 		(p.Index != 0 && p.Term == greeting.end.Term && p != greeting.end) {
 		return historyDiffers, nil // Raft replaces an uncommitted entry only if its term differs
@@ -99,7 +99,9 @@ func (h *ownHistory) compare(greeting historyGreeting) (historyRelation, error) 
 	switch {
 	case err != nil:
 		return historyAhead, err
-	case has || slices.ContainsFunc(h.replay, func(c state.HistoryRange) bool { return c.Continues(greeting.tip) }):
+	case has || slices.ContainsFunc(h.replay, func(c state.ChecksummedLogRange) bool {
+		return c.Continues(greeting.tip)
+	}):
 	case applied == 0 && !h.replayComplete: // a snapshot is being installed, so history ranges are missing
 		return historyAhead, nil
 	default:

@@ -14,7 +14,7 @@ import (
 
 // historyOf returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".
 // The letter l begins a chapter. Capitals are entries of a later term. With cut, the log lacks the applied entries.
-func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreeting) {
+func historyOf(t *testing.T, text string, cut bool) (*ownHistory, logHistoryHandshake) {
 	m, err := state.New(mem.New(), state.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreetin
 			ps := []raft.Proposal{{Session: 1, Seq: index, Time: int64(c)}}
 			term := uint64(1)
 			if c == 'l' {
-				ps[0].Body = state.Encode(state.SetLevel{Level: level.Homes})
+				ps[0].Body = state.Encode(state.RaiseFormatLevel{Level: level.Homes})
 			} else if unicode.IsUpper(c) {
 				term++
 			}
@@ -60,7 +60,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, historyGreetin
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h, historyGreeting{tip: tip, end: log[index]}
+	return h, logHistoryHandshake{tip: tip, end: log[index]}
 }
 
 func TestCompareHistories(t *testing.T) {
@@ -126,7 +126,7 @@ func TestWhoStops(t *testing.T) {
 func TestMajorityGoesOnWhenItsVotersChange(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	type ids = []cluster.PeerID
-	var o outvotedAdmins
+	var o divergedMinorityAdmins
 	for i, step := range []struct {
 		voters, different ids
 		stop              bool

@@ -33,7 +33,7 @@ var ErrRestart = fault.New("daemon", fault.Closed, "it must be restarted")
 
 // Dependencies are the parts and settings of a peer that EpochManager uses.
 type Dependencies struct {
-	LocalPeer
+	EarlyStartupDependencies
 	State   *statelog.Client
 	Members *member.Membership
 	OwnLog  *LogRepairer
@@ -47,12 +47,12 @@ type Dependencies struct {
 // next start carry one out, and knows which members belong to another epoch.
 type EpochManager struct {
 	Dependencies
-	Histories *HistoryGuard
+	Histories *SplitBrainGuard
 	removal   removalState
 
 	recovered atomic.Pointer[recoveryRecord] // nil unless the epoch has begun on this peer
 	givingUp  clock.Mutex                    // orders its changes
-	roles     loggedRoles
+	roles     unappliedRoleChanges
 	outdated  chan struct{} // wakes Follow while a member belongs to a later epoch
 	announced atomic.Bool   // an event has said that this peer is held back
 
@@ -61,7 +61,7 @@ type EpochManager struct {
 	held []peer.OtherEpochPeer
 
 	reported map[cluster.PeerID]string // last message about each member of another epoch
-	awaited  awaitedSurvivors
+	awaited  survivorsNotYetRejoined
 
 	away             majorityOutage
 	majorityLongAway bool // most voters have been away for long
@@ -80,9 +80,11 @@ func OpenEpochs(deps Dependencies) (_ *EpochManager, err error) {
 }
 
 // FinishRequest carries out the request that a person gave to the last daemon. No part of this peer is open yet.
-func FinishRequest(data *datadir.Dir, parts map[byte]state.Part, eventList *events.List, log *slog.Logger) error {
+func FinishRequest(
+	data *datadir.Dir, parts map[byte]state.SubStateMachine, eventList *events.RecentRing, log *slog.Logger,
+) error {
 	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
-	stopped := StoppedPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
+	stopped := OfflineSurvivorPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
 		Begun: func() error { return errors.Join(data.FinishRecovery(), clearDivergence(data)) },
 		Dropped: func(why error) {
 			eventList.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
@@ -116,7 +118,7 @@ func (e *EpochManager) restartAfter(store func() error) error {
 	return nil
 }
 
-// Recover implements admin.Node.
+// Recover implements admin.ManagedPeer.
 func (e *EpochManager) Recover(ctx context.Context, yes bool) (report admin.Recovery, err error) {
 	members := e.Roster.View()
 	self, others := e.survey(ctx, members)

@@ -16,7 +16,7 @@ import (
 func TestConditionsForARecovery(t *testing.T) {
 	see := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
 		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, answers: true,
-			logSummary: logSummary{tail: raft.LogTail{Last: last, Term: term}}}
+			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}}}
 		for _, f := range change {
 			f(&w)
 		}
@@ -112,7 +112,8 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 
 // A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
 func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
-	e := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{Exit: &stage.ExitSwitch{}}}}
+	e :=
+		&EpochManager{Dependencies: Dependencies{EarlyStartupDependencies: EarlyStartupDependencies{Exit: &stage.DaemonShutdownTrigger{}}}}
 	asked := 0
 	ask := func() error { asked++; return nil }
 	if err := e.restartAfter(ask); !errors.Is(err, fault.Busy) || asked != 0 {

@@ -44,10 +44,11 @@ type divergenceRecord struct {
 	Spare  bool             `json:"spare,omitempty"`
 }
 
-// HistoryGuard keeps apart the peers of one epoch that have committed different entries. That happens when a majority
-// of the voters, usually the only one, starts from a backup. Such peers refuse each other's connections. A peer also
-// stops unless it can belong to a majority: it restarts, and does not open its log until a person has chosen one side.
-type HistoryGuard struct {
+// SplitBrainGuard keeps apart the peers of one epoch that have committed different entries. That happens when a
+// majority of the voters, usually the only one, starts from a backup. Such peers refuse each other's connections. A
+// peer also stops unless it can belong to a majority: it restarts, and does not open its log until a person has chosen
+// one side.
+type SplitBrainGuard struct {
 	epochs  *EpochManager
 	own     ownHistory
 	stopped bool             // since the start
@@ -56,23 +57,23 @@ type HistoryGuard struct {
 	wake    chan struct{}
 
 	mu     sync.Mutex
-	others map[cluster.PeerID]peerComparison
+	others map[cluster.PeerID]peerDivergenceResult
 }
 
-// peerComparison is the last greeting of a peer, and the result.
-type peerComparison struct {
-	historyGreeting
+// peerDivergenceResult is the last greeting of a peer, and the result.
+type peerDivergenceResult struct {
+	logHistoryHandshake
 	relation   historyRelation
 	receivedAt time.Time
 }
 
-var _ peer.CompatibilityChecker = (*HistoryGuard)(nil)
+var _ peer.CompatibilityChecker = (*SplitBrainGuard)(nil)
 
 // openHistories returns the history guard of epochs, which greets each new connection.
-func openHistories(epochs *EpochManager) (*HistoryGuard, error) {
-	h := &HistoryGuard{epochs: epochs,
+func openHistories(epochs *EpochManager) (*SplitBrainGuard, error) {
+	h := &SplitBrainGuard{epochs: epochs,
 		own:  ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},
-		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerComparison{}}
+		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerDivergenceResult{}}
 
 	unapplied := func(expect func(uint64, []raft.Proposal)) error {
 		return epochs.State.Group.ForEachUnapplied(func(index uint64, ps []raft.Proposal) {
@@ -92,7 +93,7 @@ func openHistories(epochs *EpochManager) (*HistoryGuard, error) {
 			record.Peers = epochs.Roster.IDs()
 		}
 		for _, id := range record.Peers {
-			h.others[id] = peerComparison{relation: historyDiffers}
+			h.others[id] = peerDivergenceResult{relation: historyDiffers}
 		}
 		delete(h.others, epochs.ID.ID())
 		h.voters = record.Voters
@@ -112,99 +113,99 @@ func clearDivergence(data *datadir.Dir) error {
 }
 
 // Greeting implements peer.CompatibilityChecker.
-func (h *HistoryGuard) Greeting() []byte { return h.encodeGreeting(historyGreeting{}) }
+func (s *SplitBrainGuard) Greeting() []byte { return s.encodeGreeting(logHistoryHandshake{}) }
 
 // encodeGreeting completes and encodes g. If the state cannot be read, it returns nothing, which the other side
 // refuses.
-func (h *HistoryGuard) encodeGreeting(g historyGreeting) []byte {
+func (s *SplitBrainGuard) encodeGreeting(g logHistoryHandshake) []byte {
 	var err error
-	g.tip, err = h.own.tip()
+	g.tip, err = s.own.tip()
 	if err != nil {
 		return nil
 	}
-	st := h.epochs.State.Group.Status()
-	g.end = h.own.entryIDAt(st.Last)
+	st := s.epochs.State.Group.Status()
+	g.end = s.own.entryIDAt(st.Last)
 	g.serves = !st.Leader.IsZero()
 	return wire.AppendFields(nil, g.fields)
 }
 
 // Greeted implements peer.CompatibilityChecker.
-func (h *HistoryGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
-	comparison := peerComparison{receivedAt: time.Now()}
+func (s *SplitBrainGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte, err error) {
+	comparison := peerDivergenceResult{receivedAt: time.Now()}
 	if err := wire.ReadKnownFields(b, comparison.fields); err != nil {
 		return nil, err
 	}
 
-	comparison.relation, err = h.own.compare(comparison.historyGreeting)
+	comparison.relation, err = s.own.compare(comparison.logHistoryHandshake)
 	if err != nil {
 		return nil, err
 	}
 
-	h.mu.Lock()
+	s.mu.Lock()
 	// Often only one side has the proof. So only an answer, for which both have compared, ends a difference.
-	if comparison.answer || h.others[from].relation != historyDiffers {
-		h.others[from] = comparison
+	if comparison.answer || s.others[from].relation != historyDiffers {
+		s.others[from] = comparison
 	}
-	h.mu.Unlock()
+	s.mu.Unlock()
 
 	if comparison.relation != historyContained {
-		clock.Wake(h.wake)
+		clock.Wake(s.wake)
 	}
 	if comparison.relation == historyDiffers {
 		err = errDifferent
 	}
 	if !comparison.answer {
-		answer = h.encodeGreeting(historyGreeting{answer: true, differs: err != nil})
+		answer = s.encodeGreeting(logHistoryHandshake{answer: true, differs: err != nil})
 	}
 	return answer, err
 }
 
 // Ahead implements raft.Options.Ahead.
-func (h *HistoryGuard) Ahead(id cluster.PeerID) bool {
-	h.mu.Lock()
-	c := h.others[id]
-	h.mu.Unlock()
-	return c.relation == historyDiffers || (c.relation == historyAhead && !h.own.logHasEnd(c.tip))
+func (s *SplitBrainGuard) Ahead(id cluster.PeerID) bool {
+	s.mu.Lock()
+	c := s.others[id]
+	s.mu.Unlock()
+	return c.relation == historyDiffers || (c.relation == historyAhead && !s.own.logHasEnd(c.tip))
 }
 
 // peersWith returns the members whose histories have one relation to this peer's.
-func (h *HistoryGuard) peersWith(relation historyRelation) map[cluster.PeerID]peerComparison {
-	h.mu.Lock()
-	matching := maps.Clone(h.others)
-	h.mu.Unlock()
-	maps.DeleteFunc(matching, func(id cluster.PeerID, c peerComparison) bool {
-		return c.relation != relation || (!h.stopped && !h.epochs.Roster.IsMember(id))
+func (s *SplitBrainGuard) peersWith(relation historyRelation) map[cluster.PeerID]peerDivergenceResult {
+	s.mu.Lock()
+	matching := maps.Clone(s.others)
+	s.mu.Unlock()
+	maps.DeleteFunc(matching, func(id cluster.PeerID, c peerDivergenceResult) bool {
+		return c.relation != relation || (!s.stopped && !s.epochs.Roster.IsMember(id))
 	})
 	return matching
 }
 
-func (h *HistoryGuard) differentPeers() []cluster.PeerID {
-	return slices.Collect(maps.Keys(h.peersWith(historyDiffers)))
+func (s *SplitBrainGuard) differentPeers() []cluster.PeerID {
+	return slices.Collect(maps.Keys(s.peersWith(historyDiffers)))
 }
 
 // Run compares again with the peers that are ahead or different, and stops or releases this peer.
-func (h *HistoryGuard) Run(ctx context.Context) error {
+func (s *SplitBrainGuard) Run(ctx context.Context) error {
 	marked := false
-	var majority outvotedAdmins
+	var majority divergedMinorityAdmins
 	for {
-		longer := h.compareAgain()
-		others := h.differentPeers()
+		longer := s.compareAgain()
+		others := s.differentPeers()
 		for _, id := range slices.Concat(longer, others) {
-			h.epochs.Net.Greet(id)
+			s.epochs.Net.Greet(id)
 		}
 
-		status := h.epochs.State.Group.Status()
+		status := s.epochs.State.Group.Status()
 		switch {
-		case h.stopped && len(h.admins(others)) == 0:
-			h.epochs.Log.Info("the other peers have this peer's history again")
-			return h.epochs.restartAfter(func() error { return clearDivergence(h.epochs.Data) })
-		case !h.stopped && status.Applied >= status.Commit && majority.mustStop(status.Voters, h.admins(others)):
-			return h.epochs.restartAfter(func() error { return h.recordDivergence(others, status.Voters) })
+		case s.stopped && len(s.admins(others)) == 0:
+			s.epochs.Log.Info("the other peers have this peer's history again")
+			return s.epochs.restartAfter(func() error { return clearDivergence(s.epochs.Data) })
+		case !s.stopped && status.Applied >= status.Commit && majority.mustStop(status.Voters, s.admins(others)):
+			return s.epochs.restartAfter(func() error { return s.recordDivergence(others, status.Voters) })
 		}
 
-		marked = status.Leading && slices.ContainsFunc(longer, h.Ahead) && (marked || h.beginHistoryRange(ctx))
+		marked = status.Leading && slices.ContainsFunc(longer, s.Ahead) && (marked || s.beginHistoryRange(ctx))
 		if len(longer)+len(others) == 0 {
-			clock.Await(ctx, h.wake)
+			clock.Await(ctx, s.wake)
 		} else {
 			clock.Sleep(ctx, compareInterval)
 		}
@@ -215,20 +216,20 @@ func (h *HistoryGuard) Run(ctx context.Context) error {
 }
 
 // compareAgain judges the peers that were ahead, because this one may have caught up. It returns those that still are.
-func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
-	for id, old := range h.peersWith(historyAhead) {
+func (s *SplitBrainGuard) compareAgain() (longer []cluster.PeerID) {
+	for id, old := range s.peersWith(historyAhead) {
 		c := old
-		c.relation, _ = h.own.compare(c.historyGreeting)
+		c.relation, _ = s.own.compare(c.logHistoryHandshake)
 		if c.relation == historyAhead { // also after an error
 			longer = append(longer, id)
 		}
-		h.mu.Lock()
+		s.mu.Lock()
 
 		// A new greeting may have replaced the old one while the mutex was free.
-		if h.others[id] == old {
-			h.others[id] = c
+		if s.others[id] == old {
+			s.others[id] = c
 		}
-		h.mu.Unlock()
+		s.mu.Unlock()
 	}
 	return longer
 }
@@ -236,20 +237,20 @@ func (h *HistoryGuard) compareAgain() (longer []cluster.PeerID) {
 // beginHistoryRange begins a new history range, and changes nothing else. A leader that was set back while it ran only
 // seems to be behind. The history range gives the others their proof. A leader that was merely deposed cannot commit
 // it.
-func (h *HistoryGuard) beginHistoryRange(ctx context.Context) bool {
-	if h.epochs.State.Machine.Level() < level.Homes {
+func (s *SplitBrainGuard) beginHistoryRange(ctx context.Context) bool {
+	if s.epochs.State.Machine.Level() < level.Homes {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	_, err := h.epochs.State.Propose(ctx, state.SetLevel{Level: level.Homes})
+	_, err := s.epochs.State.Propose(ctx, state.RaiseFormatLevel{Level: level.Homes})
 	return err == nil
 }
 
-func (h *HistoryGuard) admins(ids []cluster.PeerID) []cluster.PeerID {
+func (s *SplitBrainGuard) admins(ids []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
-		m, ok := h.epochs.Roster.Member(id)
-		return (ok && m.Role != cluster.Admin) || (!ok && !h.stopped) // a stopped peer has not replayed its log
+		m, ok := s.epochs.Roster.Member(id)
+		return (ok && m.Role != cluster.Admin) || (!ok && !s.stopped) // a stopped peer has not replayed its log
 	})
 }
 
@@ -264,102 +265,102 @@ func mustStop(voters, admins []cluster.PeerID) bool {
 	return len(voters) < 3 || 2*len(agree) <= len(voters)
 }
 
-// outvotedAdmins lists the admins with a different history that a majority has gone on without.
-type outvotedAdmins []cluster.PeerID
+// divergedMinorityAdmins lists the admins with a different history that a majority has gone on without.
+type divergedMinorityAdmins []cluster.PeerID
 
 // mustStop judges each difference once. The majority may later change its voters, as it does while an admin rejoins.
-func (o *outvotedAdmins) mustStop(voters, admins []cluster.PeerID) bool {
-	isNew := func(id cluster.PeerID) bool { return !slices.Contains(*o, id) }
+func (a *divergedMinorityAdmins) mustStop(voters, admins []cluster.PeerID) bool {
+	isNew := func(id cluster.PeerID) bool { return !slices.Contains(*a, id) }
 	if slices.ContainsFunc(admins, isNew) && mustStop(voters, admins) {
 		return true
 	}
 	if len(voters) > 0 {
-		*o = admins
+		*a = admins
 	}
 	return false
 }
 
-func (h *HistoryGuard) recordDivergence(others, voting []cluster.PeerID) error {
-	h.epochs.Log.Error("stopping: other peers have a different history", "peers", strings.Join(h.names(others), ", "))
-	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: h.admins(others), Voters: voting,
-		Spare: voters.HasSpare(h.epochs.Roster.View().Peers)})
+func (s *SplitBrainGuard) recordDivergence(others, voting []cluster.PeerID) error {
+	s.epochs.Log.Error("stopping: other peers have a different history", "peers", strings.Join(s.names(others), ", "))
+	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: s.admins(others), Voters: voting,
+		Spare: voters.HasSpare(s.epochs.Roster.View().Peers)})
 	if err != nil {
 		return err
 	}
-	return disk.Replace(h.epochs.Data.Path, stopFile, append(text, '\n'))
+	return disk.Replace(s.epochs.Data.Path, stopFile, append(text, '\n'))
 }
 
-func (h *HistoryGuard) names(ids []cluster.PeerID) (names []string) {
+func (s *SplitBrainGuard) names(ids []cluster.PeerID) (names []string) {
 	for _, id := range ids {
-		names = append(names, h.epochs.nameOf(id))
+		names = append(names, s.epochs.nameOf(id))
 	}
 	slices.Sort(names)
 	return names
 }
 
 // Stopped reports whether this daemon does not open its log because of a different history.
-func (h *HistoryGuard) Stopped() bool { return h.stopped }
+func (s *SplitBrainGuard) Stopped() bool { return s.stopped }
 
 // restoredPeer returns the name of the peer that was set back, or "" if that is unknown. Only a majority can begin a
 // second history, so it is the only voter. But if the vote moves with each stop, both sides may have it.
-func (h *HistoryGuard) restoredPeer() string {
-	if len(h.voters) != 1 || h.spare {
+func (s *SplitBrainGuard) restoredPeer() string {
+	if len(s.voters) != 1 || s.spare {
 		return ""
 	}
-	return h.epochs.nameOf(h.voters[0])
+	return s.epochs.nameOf(s.voters[0])
 }
 
 // GossipKey returns the key of this daemon's gossip. A stopped peer gets a key of its own, so that the others do not
 // count on it or its copies.
-func (h *HistoryGuard) GossipKey() []byte {
-	epoch := h.epochs.ID.Epoch
-	if h.stopped {
+func (s *SplitBrainGuard) GossipKey() []byte {
+	epoch := s.epochs.ID.Epoch
+	if s.stopped {
 		epoch = epoch.Next(0, 0, time.Time{})
 	}
-	return identity.GossipKey(h.epochs.ID.Secret, epoch)
+	return identity.GossipKey(s.epochs.ID.Secret, epoch)
 }
 
 // Confirmed reports whether no storing peer can have a different history unnoticed. Until then an extent that the state
 // does not name may belong to files that were written after this peer's backup.
-func (h *HistoryGuard) Confirmed() bool {
-	if h.epochs.State.Machine.Level() < level.Homes || len(h.epochs.State.Group.Status().Voters) >= 3 {
+func (s *SplitBrainGuard) Confirmed() bool {
+	if s.epochs.State.Machine.Level() < level.Homes || len(s.epochs.State.Group.Status().Voters) >= 3 {
 		return true
 	}
-	agree := h.peersWith(historyContained)
-	return !slices.ContainsFunc(h.epochs.Roster.View().Peers, func(p cluster.Peer) bool {
+	agree := s.peersWith(historyContained)
+	return !slices.ContainsFunc(s.epochs.Roster.View().Peers, func(p cluster.Peer) bool {
 		_, ok := agree[p.ID]
-		return !ok && !p.NoStore && p.ID != h.epochs.ID.ID()
+		return !ok && !p.NoStore && p.ID != s.epochs.ID.ID()
 	})
 }
 
 // servingRivals returns the names of the admins that have just reported a different history and a leader.
-func (h *HistoryGuard) servingRivals() []string {
-	others := h.peersWith(historyDiffers)
-	maps.DeleteFunc(others, func(_ cluster.PeerID, c peerComparison) bool {
+func (s *SplitBrainGuard) servingRivals() []string {
+	others := s.peersWith(historyDiffers)
+	maps.DeleteFunc(others, func(_ cluster.PeerID, c peerDivergenceResult) bool {
 		return !c.serves || time.Since(c.receivedAt) > surveyTimeout
 	})
-	return h.names(h.admins(slices.Collect(maps.Keys(others))))
+	return s.names(s.admins(slices.Collect(maps.Keys(others))))
 }
 
 // problem explains why a different history keeps this peer from serving, and returns the command that helps. Both are
 // "" if there is no such problem.
-func (h *HistoryGuard) problem() (why, next string) {
-	others := h.admins(h.differentPeers())
+func (s *SplitBrainGuard) problem() (why, next string) {
+	others := s.admins(s.differentPeers())
 	if len(others) == 0 {
 		return "", ""
 	}
-	if st := h.epochs.State.Group.Status(); !h.stopped && !h.epochs.OwnLog.Lost.Load() &&
+	if st := s.epochs.State.Group.Status(); !s.stopped && !s.epochs.OwnLog.Lost.Load() &&
 		(!st.Leader.IsZero() || len(st.Voters) < 3 || mustStop(st.Voters, others)) { // it goes on, or is about to stop
 		return "", ""
 	}
 
 	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of %s from a backup",
-		strings.Join(h.names(others), ", "), cmp.Or(h.restoredPeer(), "a machine"))
-	if len(h.servingRivals()) > 0 {
+		strings.Join(s.names(others), ", "), cmp.Or(s.restoredPeer(), "a machine"))
+	if len(s.servingRivals()) > 0 {
 		return why + ": the others go on, and `" + adviceRejoin + "` puts this peer's history aside", adviceRejoin
 	}
 	why += ": both are kept; "
-	if !h.stopped {
+	if !s.stopped {
 		why += "start the other voters, or "
 	}
 	return why + "run `" + adviceRecover + "` on the machine whose files are to stay, then `" + adviceRejoin +

@@ -23,7 +23,7 @@ const (
 	linkPollInterval = 10 * time.Millisecond
 )
 
-// Rejoin implements admin.Node.
+// Rejoin implements admin.ManagedPeer.
 func (e *EpochManager) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
 	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasFollowed() {
 		return admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: own, To: own, By: []string{}, Already: true}, nil
@@ -118,7 +118,7 @@ func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to clu
 		}
 	}
 
-	others := otherDrives{own: e.ID.Epoch, members: e.otherEpochMembers(), holders: e.holderNames(), asked: asked,
+	others := otherEpochMembers{own: e.ID.Epoch, members: e.otherEpochMembers(), holders: e.holderNames(), asked: asked,
 		name:      e.nameOf,
 		startOver: e.adviceRemoved()}
 	return others.choose(prefix)

@@ -30,7 +30,7 @@ type recoveryRecord struct {
 // rejoinInvitation is the recovering peer's answer to the greeting of a member from an earlier epoch. No other peer
 // sends one, so the connection proves who has recovered the drive.
 type rejoinInvitation struct {
-	contains state.HistoryRange // the caller's tip, if the recovered drive has that history; otherwise zero
+	contains state.ChecksummedLogRange // the caller's tip, if the recovered drive has that history; otherwise zero
 	givenUp  []cluster.PeerID
 }
 
@@ -52,7 +52,7 @@ func (e *EpochManager) readRecovered() {
 
 // invite returns the encoded invitation for the sender of a greeting, or nil.
 func (e *EpochManager) invite(greeted []byte) []byte {
-	var g historyGreeting
+	var g logHistoryHandshake
 	if wire.ReadKnownFields(greeted, g.fields) != nil {
 		return nil
 	}

@@ -10,8 +10,8 @@ import (
 	"dfs/net/peer"
 )
 
-// otherDrives describes the members of other epochs. A rejoining peer gets its state from them.
-type otherDrives struct {
+// otherEpochMembers describes the members of other epochs. A rejoining peer gets its state from them.
+type otherEpochMembers struct {
 	own       cluster.Epoch
 	members   []peer.OtherEpochPeer
 	holders   []string  // names of the members that keep this peer from serving
@@ -22,7 +22,7 @@ type otherDrives struct {
 
 // choose returns the epoch that begins with prefix, and the names of its members. Exactly one epoch must match, and one
 // of its members must answer.
-func (o *otherDrives) choose(prefix string) (to cluster.Epoch, by []string, err error) {
+func (o *otherEpochMembers) choose(prefix string) (to cluster.Epoch, by []string, err error) {
 	const op = "rejoin"
 	var found []string
 	answers := false

@@ -39,7 +39,7 @@ func TestRejoinNeedsADriveThatAnswers(t *testing.T) {
 		{"a person chose", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", two, -1)}, nil, one.String(), "b", ""},
 		{"it was removed", []peer.OtherEpochPeer{removed}, nil, "", "", "has removed this peer"},
 	} {
-		o := otherDrives{members: c.apart, holders: c.holders, asked: asked,
+		o := otherEpochMembers{members: c.apart, holders: c.holders, asked: asked,
 			name: func(id cluster.PeerID) string { return string(id[:1]) }}
 		to, by, err := o.choose(c.prefix)
 		if c.refused != "" {

@@ -33,27 +33,27 @@ type CorruptLogError struct{ Err error }
 func (e *CorruptLogError) Error() string { return e.Err.Error() }
 func (e *CorruptLogError) Unwrap() error { return e.Err }
 
-// LocalPeer has the parts of a peer that exist before its log and its state are open.
-type LocalPeer struct {
+// EarlyStartupDependencies has the parts of a peer that exist before its log and its state are open.
+type EarlyStartupDependencies struct {
 	ID     *identity.Identity
 	Data   *datadir.Dir
 	Log    *slog.Logger
-	Events *events.List
+	Events *events.RecentRing
 	Net    *peer.Net
 	Roster *roster.Roster
-	Exit   *stage.ExitSwitch
+	Exit   *stage.DaemonShutdownTrigger
 }
 
 // LogRepairer recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
 type LogRepairer struct {
-	LocalPeer
+	EarlyStartupDependencies
 	Lost  atomic.Bool // the log was put aside, and this peer is not readmitted yet
 	nonce uint64      // of this start
 }
 
 // OpenLogRepairer finds out whether the log is lost. Call it before the log is opened.
-func OpenLogRepairer(local LocalPeer) (*LogRepairer, error) {
-	repairer := &LogRepairer{LocalPeer: local, nonce: statelog.Random()}
+func OpenLogRepairer(local EarlyStartupDependencies) (*LogRepairer, error) {
+	repairer := &LogRepairer{EarlyStartupDependencies: local, nonce: statelog.Random()}
 	return repairer, repairer.readLost()
 }
 
@@ -168,7 +168,7 @@ func (l *LogRepairer) discard(cause error) error {
 // acknowledgements from earlier terms.
 func (l *LogRepairer) Run(ctx context.Context, g *raft.Group) error {
 	err := g.Run(ctx)
-	var rolledBack *raft.RolledBackError
+	var rolledBack *raft.ReplicaRolledBackError
 	if !errors.As(err, &rolledBack) {
 		return err
 	}
@@ -196,28 +196,28 @@ func (l *LogRepairer) Readmitted() error {
 }
 
 // RequestReadmission asks all members, until one is the leader and agrees.
-func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.Readmission, error) {
+func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.LostLogRejoinGrant, error) {
 	lastErr := error(fault.New("readmit", fault.Unreachable, "no other member is known"))
 	for _, id := range l.Roster.PeersToDial() {
 		if id == l.ID.ID() {
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, readmitTimeout)
-		var reply member.ReadmitReply
-		err := l.Net.Call(callCtx, id, &member.ReadmitRequest{Nonce: l.nonce}, &reply)
+		var reply member.LostLogRejoinReply
+		err := l.Net.Call(callCtx, id, &member.LostLogRejoinRequest{Nonce: l.nonce}, &reply)
 		cancel()
 		if err == nil {
-			return reply.Readmission, nil
+			return reply.LostLogRejoinGrant, nil
 		}
 		if ctx.Err() != nil {
-			return raft.Readmission{}, ctx.Err()
+			return raft.LostLogRejoinGrant{}, ctx.Err()
 		}
 		lastErr = err
 		if fault.KindOf(err) != fault.NotLeader && fault.KindOf(err) != fault.Unreachable {
-			return raft.Readmission{}, err
+			return raft.LostLogRejoinGrant{}, err
 		}
 	}
-	return raft.Readmission{}, lastErr
+	return raft.LostLogRejoinGrant{}, lastErr
 }
 
 // WaitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if

@@ -18,7 +18,7 @@
 // In a running daemon, EpochManager says when a recovery would help, stores the request, and holds back a peer whose
 // cluster was recovered without it, until that peer rejoins. LogRepairer replaces the log of one peer if it is corrupt,
 // or was restored from a backup.
-// HistoryGuard notices peers that have committed different entries, because the voters were restored from backups.
+// SplitBrainGuard notices peers that have committed different entries, because the voters were restored from backups.
 package recovery
 
 import (
@@ -106,12 +106,12 @@ func readRequest(data string) (req recoveryRequest, found bool, err error) {
 	return req, true, nil
 }
 
-// StoppedPeer is the stopped peer from which the cluster restarts.
-type StoppedPeer struct {
+// OfflineSurvivorPeer is the stopped peer from which the cluster restarts.
+type OfflineSurvivorPeer struct {
 	Data  string      // its data directory, with identity/ and log/
 	Lock  keylock.Key // of the identity; zero if it is not locked
 	State func(*identity.Identity) (kv.Store, error)
-	Parts map[byte]state.Part
+	Parts map[byte]state.SubStateMachine
 	// called after the last step, and again if the process ends before the request is deleted; nil: none
 	Begun   func() error
 	Dropped func(why error) // called when a request is dropped; nil: none
@@ -121,7 +121,7 @@ type StoppedPeer struct {
 }
 
 // stepDone reports the name of a finished step.
-func (p *StoppedPeer) stepDone(name string) error {
+func (p *OfflineSurvivorPeer) stepDone(name string) error {
 	if p.interrupt == nil {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (p *StoppedPeer) stepDone(name string) error {
 // Finish carries out the request. The result done means that a new epoch has begun. It is false if there was no
 // request, or if the request was dropped; the log then gives the reason. After an error, the next start must continue
 // the recovery.
-func (p *StoppedPeer) Finish() (done bool, err error) {
+func (p *OfflineSurvivorPeer) Finish() (done bool, err error) {
 	req, found, err := readRequest(p.Data)
 	if err != nil || !found {
 		return false, err
@@ -199,10 +199,10 @@ func (p *StoppedPeer) Finish() (done bool, err error) {
 	return true, removeRequest(p.Data)
 }
 
-func (p *StoppedPeer) dir(name string) string { return filepath.Join(p.Data, name) }
+func (p *OfflineSurvivorPeer) dir(name string) string { return filepath.Join(p.Data, name) }
 
 // dropRequest drops a request of which nothing has been carried out.
-func (p *StoppedPeer) dropRequest(req recoveryRequest, why error) error {
+func (p *OfflineSurvivorPeer) dropRequest(req recoveryRequest, why error) error {
 	if req.From != 0 {
 		return why
 	}
@@ -219,7 +219,9 @@ func removeRequest(data string) error {
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.
-func (p *StoppedPeer) inspect(survivor *raft.SurvivorLog, id *identity.Identity, req *recoveryRequest) error {
+func (p *OfflineSurvivorPeer) inspect(
+	survivor *raft.QuorumLossSurvivorLog, id *identity.Identity, req *recoveryRequest,
+) error {
 	m, close, err := p.openState(id)
 	if err != nil {
 		return err
@@ -242,7 +244,7 @@ func (p *StoppedPeer) inspect(survivor *raft.SurvivorLog, id *identity.Identity,
 	return writeRequest(p.Data, *req)
 }
 
-func (p *StoppedPeer) openState(id *identity.Identity) (m *state.Machine, close func() error, err error) {
+func (p *OfflineSurvivorPeer) openState(id *identity.Identity) (m *state.Machine, close func() error, err error) {
 	store, err := p.State(id)
 	if err != nil {
 		return nil, nil, err
@@ -255,8 +257,8 @@ func (p *StoppedPeer) openState(id *identity.Identity) (m *state.Machine, close 
 }
 
 // advanceState applies entries up to the beginning of the new log. It returns that index once the state is on disk.
-func (p *StoppedPeer) advanceState(
-	survivor *raft.SurvivorLog, id *identity.Identity, req recoveryRequest,
+func (p *OfflineSurvivorPeer) advanceState(
+	survivor *raft.QuorumLossSurvivorLog, id *identity.Identity, req recoveryRequest,
 ) (applied uint64, err error) {
 	m, close, err := p.openState(id)
 	if err != nil {
@@ -312,7 +314,7 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 	}
 
 	own := state.OpenSession{Peer: self, Incarnation: uint64(time.Now().UnixNano())}
-	var facts []state.Fact
+	var facts []state.ClusterFactOp
 	for _, s := range sessions {
 		if s.Peer == self {
 			own.Incarnation = max(own.Incarnation, s.Incarnation+1)
@@ -330,7 +332,7 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 	if len(facts) == 0 && m.Applied() >= from {
 		return nil
 	}
-	return applyFacts(m, from, append([]state.Fact{own}, facts...), step)
+	return applyFacts(m, from, append([]state.ClusterFactOp{own}, facts...), step)
 }
 
 // membersAndSessions returns the members and sessions in the state.
@@ -366,13 +368,14 @@ func promoteToAdmin(m *state.Machine, self cluster.PeerID, from uint64) error {
 			session.Incarnation = max(session.Incarnation, s.Incarnation+1)
 		}
 	}
-	return applyFacts(m, from, []state.Fact{session, state.SetRole{ID: self, Role: cluster.Admin}}, func() error {
-		return nil
-	})
+	return applyFacts(m, from, []state.ClusterFactOp{session, state.SetRole{ID: self, Role: cluster.Admin}},
+		func() error {
+			return nil
+		})
 }
 
 // applyFacts applies facts from index from on, in a session that the first of them opens.
-func applyFacts(m *state.Machine, from uint64, facts []state.Fact, step func() error) error {
+func applyFacts(m *state.Machine, from uint64, facts []state.ClusterFactOp, step func() error) error {
 	session := rand.Uint64() | 1
 	now := time.Now().UnixNano()
 	for i, f := range facts {

@@ -67,17 +67,17 @@ func newHome(t *testing.T, tokens int) *home {
 	h.must(h.identity().Save(id))
 	public, _, _ := ed25519.GenerateKey(nil)
 	h.other = cluster.Member{ID: cluster.IDOf(public), Key: public, Name: "lost"}
-	h.live(1, func(propose func(state.Fact)) {
+	h.live(1, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: 1})
 		first := cluster.Member{ID: id.ID(), Key: id.PublicKey(), Name: "left"}
 		propose(state.Genesis{ClusterID: id.Cluster, Name: id.Name, First: first})
-		propose(state.CreateToken{Token: state.Token{ID: state.TokenID{0xff}, Uses: 1}})
-		propose(state.AdmitMember{Token: state.TokenID{0xff}, Member: h.other})
+		propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{0xff}, Uses: 1}})
+		propose(state.AdmitMember{Token: state.JoinTokenID{0xff}, Member: h.other})
 		for i := range tokens {
-			propose(state.CreateToken{Token: state.Token{ID: state.TokenID{byte(i)}, Uses: 1}})
+			propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{byte(i)}, Uses: 1}})
 		}
 	})
-	h.live(2, func(propose func(state.Fact)) { propose(state.OpenSession{Peer: h.other.ID, Incarnation: 1}) })
+	h.live(2, func(propose func(state.ClusterFactOp)) { propose(state.OpenSession{Peer: h.other.ID, Incarnation: 1}) })
 	return h
 }
 
@@ -96,7 +96,7 @@ func (h *home) must(err error) {
 }
 
 // live runs the log in a session.
-func (h *home) live(session uint64, do func(propose func(state.Fact))) {
+func (h *home) live(session uint64, do func(propose func(state.ClusterFactOp))) {
 	h.Helper()
 	store, err := openState(h.data)(h.id)
 	h.must(err)
@@ -112,7 +112,7 @@ func (h *home) live(session uint64, do func(propose func(state.Fact))) {
 	ctx, cancel := context.WithCancel(h.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- g.Run(ctx) }()
-	do(func(f state.Fact) {
+	do(func(f state.ClusterFactOp) {
 		_, raw, err := g.Propose(ctx, state.Encode(f))
 		h.must(err)
 		if _, err := state.DecodeResult(raw); err != nil {
@@ -139,8 +139,8 @@ func (h *home) view(inspect func(m *state.Machine, v state.View)) {
 	inspect(m, state.NewView(r))
 }
 
-func (h *home) peer(cut func(string) error) *StoppedPeer {
-	return &StoppedPeer{Data: h.data, Lock: lock, State: openState(h.data), Log: slog.New(slog.DiscardHandler),
+func (h *home) peer(cut func(string) error) *OfflineSurvivorPeer {
+	return &OfflineSurvivorPeer{Data: h.data, Lock: lock, State: openState(h.data), Log: slog.New(slog.DiscardHandler),
 		interrupt: cut}
 }
 
@@ -172,9 +172,9 @@ func (h *home) recovered(tokens int, last uint64) {
 			}
 		}
 	})
-	h.live(9, func(propose func(state.Fact)) {
+	h.live(9, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: uint64(time.Now().UnixNano())})
-		propose(state.CreateToken{Token: state.Token{ID: state.TokenID{0xfe}, Uses: 1}})
+		propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{0xfe}, Uses: 1}})
 	})
 }
 
@@ -247,9 +247,9 @@ func TestRecoveryReplaysLog(t *testing.T) {
 // the last admin.
 func TestRecoveryFromAUser(t *testing.T) {
 	h := newHome(t, 1)
-	h.live(3, func(propose func(state.Fact)) {
+	h.live(3, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: h.id.ID(), Incarnation: uint64(time.Now().UnixNano())})
-		propose(state.SetLevel{Level: level.Newest})
+		propose(state.RaiseFormatLevel{Level: level.Newest})
 		propose(state.SetRole{ID: h.id.ID(), Role: cluster.User})
 	})
 	last := h.last()
@@ -334,7 +334,7 @@ func TestInterruptedRejoin(t *testing.T) {
 }
 
 // dropped asks for a recovery from p, and checks that the request is dropped and the peer stays in its epoch.
-func (h *home) dropped(p *StoppedPeer, epoch cluster.Epoch) {
+func (h *home) dropped(p *OfflineSurvivorPeer, epoch cluster.Epoch) {
 	h.Helper()
 	last := h.last()
 	said := error(nil)
@@ -371,7 +371,7 @@ func TestLogWithoutGenesisIsNoSurvivor(t *testing.T) {
 	h := newHome(t, 1)
 	h.must(os.RemoveAll(filepath.Join(h.data, "log")))
 	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
-	h.live(3, func(propose func(state.Fact)) { propose(state.OpenSession{Peer: h.id.ID(), Incarnation: 1}) })
+	h.live(3, func(propose func(state.ClusterFactOp)) { propose(state.OpenSession{Peer: h.id.ID(), Incarnation: 1}) })
 	h.must(StoreRequest(h.data))
 	h.dropped(h.peer(nil), cluster.Epoch{})
 }

@@ -21,10 +21,10 @@ var errRemoved = fault.New("change", fault.ReadOnly,
 
 // removalState is this peer's knowledge that a recovered drive has removed it.
 type removalState struct {
-	enforced atomic.Pointer[datadir.Removal] // known, while it makes this peer read-only
+	enforced atomic.Pointer[datadir.PeerEvictionNotice] // known, while it makes this peer read-only
 
 	mu            clock.Mutex
-	known         *datadir.Removal
+	known         *datadir.PeerEvictionNotice
 	lastWithVoter time.Time // when this peer last served with another voter
 }
 
@@ -55,7 +55,7 @@ func (e *EpochManager) CannotRejoin() bool {
 	return e.RemovedErr() != nil || slices.ContainsFunc(e.laterEpochMembers(), hasRemoved)
 }
 
-func (e *EpochManager) describeRemoval(r *datadir.Removal) string {
+func (e *EpochManager) describeRemoval(r *datadir.PeerEvictionNotice) string {
 	return fmt.Sprintf("there are two drives: %s has removed this peer, which takes no more changes; "+
 		"its files stay here, and the other drive may lack the newest ones", e.nameOf(r.By))
 }
@@ -100,13 +100,13 @@ func (e *EpochManager) watchRemoval() {
 
 // reportedRemoval returns the removal that an admin has just reported, or nil. Other peers do not count, because any
 // peer can recover a drive of its own. Nor does the drive that this peer has left behind by a recovery.
-func (e *EpochManager) reportedRemoval() *datadir.Removal {
+func (e *EpochManager) reportedRemoval() *datadir.PeerEvictionNotice {
 	own := e.ID.Epoch
 	for _, a := range e.otherEpochMembers() {
 		if !hasRemoved(a) || a.Epoch.Number < own.Number || !e.knowsAsAdmin(a.Peer) {
 			continue
 		}
-		r := &datadir.Removal{By: a.Peer, Epoch: own, Shared: a.Epoch.Index,
+		r := &datadir.PeerEvictionNotice{By: a.Peer, Epoch: own, Shared: a.Epoch.Index,
 			Index: max(e.State.Machine.Applied(), e.roles.last)}
 		if a.Epoch.Number != own.Number+1 { // that index is not from this peer's epoch
 			r.Shared = min(own.Index, a.Epoch.Index)
@@ -117,7 +117,7 @@ func (e *EpochManager) reportedRemoval() *datadir.Removal {
 }
 
 // isVoid reports whether a person has overruled a removal: one side has rejoined, or this one has removed the other.
-func (e *EpochManager) isVoid(r *datadir.Removal) bool {
+func (e *EpochManager) isVoid(r *datadir.PeerEvictionNotice) bool {
 	replayed := e.State.Machine.Applied() > r.Index // an earlier state may not know the admin yet
 	_, isMember, err := e.Members.LookupMember(r.By)
 	linked := slices.ContainsFunc(e.Net.Links(), func(l peer.LinkState) bool { return l.Peer == r.By && l.Up })

@@ -20,7 +20,7 @@ const (
 // logSummary is a member's description of its log. It is used when a person looks for the best survivor of a lost
 // majority.
 type logSummary struct {
-	tail      raft.LogTail
+	tail      raft.LastEntrySummary
 	leader    string // name of the leader that it knows, or ""
 	logless   bool   // its log was deleted
 	stateless bool   // it has no state
@@ -49,7 +49,7 @@ func (w *logSummary) Append(b []byte) []byte {
 
 func (w *logSummary) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	w.tail = raft.LogTail{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
+	w.tail = raft.LastEntrySummary{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
 	w.leader = r.String(300)
 	w.logless = r.Bool()
 	w.stateless = r.Bool()
@@ -69,7 +69,7 @@ func (e *EpochManager) ownLogSummary() logSummary {
 	summary := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
 		held: len(e.holderNames()) > 0 || e.Histories.Stopped()}
 	if summary.logless { // its state has all that it knows
-		summary.tail = raft.LogTail{Last: e.State.Machine.Applied()}
+		summary.tail = raft.LastEntrySummary{Last: e.State.Machine.Applied()}
 	}
 	// An empty state is no loss while the log begins with its first entry.
 	summary.stateless = (err == nil && !hasDrive) || (e.State.Machine.Applied() == 0 && st.First > 1)

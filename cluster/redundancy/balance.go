@@ -47,12 +47,13 @@ func (w *simulation) startBalanceWalk(p *balance.Plan) {
 			continue
 		}
 		if !e.location.IsStriped() {
-			w.planMove(e, balance.Extent{Bytes: e.bytes, Holders: e.location.Peers})
+			w.planMove(e, balance.MoveCandidate{Bytes: e.bytes, Holders: e.location.Peers})
 			continue
 		}
 		others := slices.Clone(e.location.Peers)
 		for i := range e.location.Peers {
-			item := balance.Extent{Bytes: e.bytesPerHolder(), Holders: e.location.Peers[i : i+1 : i+1], Others: others}
+			item := balance.MoveCandidate{Bytes: e.bytesPerHolder(), Holders: e.location.Peers[i : i+1 : i+1],
+				Others: others}
 			if to, ok := w.planMove(e, item); ok {
 				others = append(others, to)
 			}
@@ -70,7 +71,7 @@ func (w *simulation) fillGranularity() float64 {
 	return 2 * float64(w.extents[len(w.extents)-1].bytesPerHolder()) / float64(w.Capacity)
 }
 
-func (w *simulation) planMove(e *extent, item balance.Extent) (to cluster.PeerID, ok bool) {
+func (w *simulation) planMove(e *simulatedExtent, item balance.MoveCandidate) (to cluster.PeerID, ok bool) {
 	from, to, ok := w.plan.Move(item)
 	if ok {
 		w.moves = append(w.moves, moveJob{e, from, to, item})

@@ -28,8 +28,8 @@ func (w *simulation) convert() {
 		return // listRepairs schedules a walk once there are enough members
 	}
 
-	var collector striping.Collector[*extent]
-	var stripes []striping.PendingStripe[*extent]
+	var collector striping.Collector[*simulatedExtent]
+	var stripes []striping.PendingStripe[*simulatedExtent]
 	before := w.time().Add(-striping.QuietTime)
 	young := false
 	for _, e := range w.extents {
@@ -66,7 +66,7 @@ func (w *simulation) convert() {
 
 // makeStripe makes a stripe of extents. One that is larger than a real stripe stands for many of them on the same
 // peers.
-func (w *simulation) makeStripe(stripe striping.PendingStripe[*extent]) error {
+func (w *simulation) makeStripe(stripe striping.PendingStripe[*simulatedExtent]) error {
 	bytes := int64(0)
 	for _, e := range stripe.Pieces {
 		bytes += e.bytes

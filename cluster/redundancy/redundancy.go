@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Limits of a Config.
+// Limits of a SimulationConfig.
 const (
 	PeersMax = 1000
 	YearsMax = 100
@@ -26,8 +26,8 @@ const (
 // Year is a year of virtual time.
 const Year = 365 * 24 * time.Hour
 
-// Config describes a cluster and the events in its life.
-type Config struct {
+// SimulationConfig describes a cluster and the events in its life.
+type SimulationConfig struct {
 	Peers    int // at the start
 	Capacity int64
 	Zones    int     // number of zones, with equally many peers; 0: one
@@ -62,26 +62,26 @@ type ScenarioEvent struct {
 	Bytes int64 // of new or deleted data, or the capacity of a new peer; 0: like the others
 }
 
-// Result is the state of a cluster at the end, and what happened before.
-type Result struct {
+// SimulationResult is the state of a cluster at the end, and what happened before.
+type SimulationResult struct {
 	Peers   int // at the end
 	Extents int // simulated ones
 	// The lowest, mean and highest share of a capacity that is used at the end.
 	Least, Mean, Most float64
 
-	Traffic Traffic // since the data was written
+	Traffic DiskWriteTotals // since the data was written
 	Deaths  int
-	Repairs []time.Duration // from each death until all data had its copies again
-	Lost    int64           // bytes of data
-	Rests   int             // how many times balancing finished
-	Log     []LogEntry      // the last logMax events
+	Repairs []time.Duration      // from each death until all data had its copies again
+	Lost    int64                // bytes of data
+	Rests   int                  // how many times balancing finished
+	Log     []SimulatedEventLine // the last logMax events
 }
 
-// Traffic is what was written to disks, in bytes.
-type Traffic struct{ Written, Converted, Repaired, Balanced int64 }
+// DiskWriteTotals is what was written to disks, in bytes.
+type DiskWriteTotals struct{ Written, Converted, Repaired, Balanced int64 }
 
-// LogEntry is something that happened.
-type LogEntry struct {
+// SimulatedEventLine is something that happened.
+type SimulatedEventLine struct {
 	At   time.Duration
 	Text string
 }
@@ -89,7 +89,7 @@ type LogEntry struct {
 const logMax = 1000
 
 // Check returns fault.Invalid if the cluster cannot be simulated.
-func (c *Config) Check() error {
+func (c *SimulationConfig) Check() error {
 	bad := func(format string, args ...any) error {
 		return fault.New("sim redundancy", fault.Invalid, format, args...)
 	}
@@ -111,13 +111,13 @@ func (c *Config) Check() error {
 }
 
 // Run simulates a cluster to its end. Equal configurations have equal results.
-func Run(c Config) (Result, error) {
+func Run(c SimulationConfig) (SimulationResult, error) {
 	sim, err := newSimulation(c)
 	if err != nil {
-		return Result{}, err
+		return SimulationResult{}, err
 	}
 	if err := sim.run(); err != nil {
-		return Result{}, err
+		return SimulationResult{}, err
 	}
 	return sim.result(), nil
 }

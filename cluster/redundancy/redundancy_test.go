@@ -23,15 +23,16 @@ func parse(t *testing.T, text string) placement.Layout {
 }
 
 // usual is a cluster with the given number of peers and layout.
-func usual(t *testing.T, peers int, layout string) Config {
+func usual(t *testing.T, peers int, layout string) SimulationConfig {
 	t.Helper()
-	return Config{Peers: peers, Capacity: 4 << 40, Fill: 0.5, Layout: parse(t, layout), Years: 1, Failures: 0.04,
-		Replace: 24 * time.Hour, Grace: absence.Default, Rate: 100 << 20, Seed: 1}
+	return SimulationConfig{Peers: peers, Capacity: 4 << 40, Fill: 0.5, Layout: parse(t, layout), Years: 1,
+		Failures: 0.04,
+		Replace:  24 * time.Hour, Grace: absence.Default, Rate: 100 << 20, Seed: 1}
 }
 
 // play simulates a cluster. After each event it checks that the peers hold exactly the parts that the extents name,
 // that no peer has two parts of one extent, and that copies made by the cluster leave a tenth of each peer free.
-func play(t *testing.T, c Config) Result {
+func play(t *testing.T, c SimulationConfig) SimulationResult {
 	t.Helper()
 	w, err := newSimulation(c)
 	if err != nil {
@@ -76,7 +77,7 @@ func play(t *testing.T, c Config) Result {
 	return w.result()
 }
 
-func run(t *testing.T, c Config) Result {
+func run(t *testing.T, c SimulationConfig) SimulationResult {
 	t.Helper()
 	r, err := Run(c)
 	if err != nil {
@@ -86,7 +87,7 @@ func run(t *testing.T, c Config) Result {
 }
 
 // said returns the log as text.
-func said(r Result) string {
+func said(r SimulationResult) string {
 	var b strings.Builder
 	for _, e := range r.Log {
 		fmt.Fprintf(&b, "%v %s\n", e.At.Round(time.Minute), e.Text)

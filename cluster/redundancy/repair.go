@@ -12,15 +12,15 @@ import (
 
 // repairJob is an extent that lacks replicas or shards.
 type repairJob struct {
-	extent *extent
+	extent *simulatedExtent
 	spare  int // how many more parts it can lose
 }
 
 // moveJob is a replica or shard that goes from one peer to another.
 type moveJob struct {
-	extent   *extent
+	extent   *simulatedExtent
 	from, to cluster.PeerID
-	item     balance.Extent
+	item     balance.MoveCandidate
 }
 
 // membersChanged is called when members have joined, left or changed.
@@ -37,7 +37,7 @@ func (w *simulation) peerCounts(id cluster.PeerID) bool {
 
 // partCounts returns how many replicas or shards of e count, and how many there should be. mustUnstripe reports that e
 // is a stripe with more shards than there are members, so that it must become replicas again.
-func (w *simulation) partCounts(e *extent, members int) (have, want int, mustUnstripe bool) {
+func (w *simulation) partCounts(e *simulatedExtent, members int) (have, want int, mustUnstripe bool) {
 	for _, id := range e.location.Peers {
 		if w.peerCounts(id) {
 			have++
@@ -50,7 +50,7 @@ func (w *simulation) partCounts(e *extent, members int) (have, want int, mustUns
 }
 
 // needsRepair reports whether e needs repair.
-func (w *simulation) needsRepair(e *extent, members int) bool {
+func (w *simulation) needsRepair(e *simulatedExtent, members int) bool {
 	have, want, mustUnstripe := w.partCounts(e, members)
 	return !e.lost && (have < want || mustUnstripe)
 }
@@ -162,7 +162,7 @@ func (w *simulation) scheduleRetry() {
 
 // prepareRepair returns how to complete an extent, and how many bytes that copies. It returns nil if nothing can be
 // done.
-func (w *simulation) prepareRepair(e *extent) (bytes int64, do func()) {
+func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, do func()) {
 	if !w.needsRepair(e, w.countingMembers()) {
 		return 0, nil
 	}
@@ -206,7 +206,7 @@ func (w *simulation) prepareRepair(e *extent) (bytes int64, do func()) {
 
 // replaceHolder names a new holder of e. It replaces one that does not count: any such shard, or a replica that is lost
 // or on a drained peer.
-func (w *simulation) replaceHolder(e *extent, id cluster.PeerID) {
+func (w *simulation) replaceHolder(e *simulatedExtent, id cluster.PeerID) {
 	i := slices.IndexFunc(e.location.Peers, func(old cluster.PeerID) bool {
 		p := w.peer(old)
 		return p == nil || (!p.Counts() && (e.location.IsStriped() || w.gone[old] || p.State == cluster.Draining))
@@ -220,7 +220,7 @@ func (w *simulation) replaceHolder(e *extent, id cluster.PeerID) {
 }
 
 // unstripe turns an extent into replicas if its stripe has more shards than there are members.
-func (w *simulation) unstripe(e *extent) (bytes int64, do func()) {
+func (w *simulation) unstripe(e *simulatedExtent) (bytes int64, do func()) {
 	want := min(placement.TargetCopies(w.Layout, w.countingMembers()), w.countingMembers())
 	picked, _, err := w.policy(w.Layout, nil).Pick(placement.KeepFree(w.members), want, blocksOf(e.bytes), nil)
 	if err != nil || len(picked) < want {

@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/striping"
 )
 
-// LossOdds is the probability that any data is lost within Config.Years.
+// LossOdds is the probability that any data is lost within SimulationConfig.Years.
 type LossOdds struct {
 	Simulated float64
 	Runs      int // number of simulated clusters
@@ -22,7 +22,7 @@ type LossOdds struct {
 // Risk simulates the failures of many clusters, and computes the probability of data loss in two ways. A run does not
 // wait for the last failure, which hardly ever happens. Instead it adds up, for each moment, how probable that failure
 // is.
-func Risk(c Config, runs int) (LossOdds, error) {
+func Risk(c SimulationConfig, runs int) (LossOdds, error) {
 	if err := c.Check(); err != nil {
 		return LossOdds{}, err
 	}
@@ -51,7 +51,7 @@ type riskModel struct {
 	extents float64
 }
 
-func newRiskModel(c Config) *riskModel {
+func newRiskModel(c SimulationConfig) *riskModel {
 	n, bytesPerByte := storageShape(c.Layout, c.Peers)
 	data := c.Fill * float64(c.Capacity) * float64(c.Peers) / (float64(n) * bytesPerByte)
 	r := &riskModel{peers: float64(c.Peers), n: n, k: 1, rate: c.Failures, years: c.Years,

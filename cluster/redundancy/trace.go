@@ -13,8 +13,8 @@ var verbs = map[string]string{Join: "size?", Die: "peer", Away: "peer", Stop: "p
 // Verbs lists the verbs of a ScenarioEvent.
 func Verbs() []string { return []string{Join, Die, Away, Stop, Back, Drain, Write, Delete} }
 
-// EventParser reads the words of an event.
-type EventParser struct {
+// ScenarioEventParser reads the words of an event.
+type ScenarioEventParser struct {
 	Duration func(string) (time.Duration, error)
 	Size     func(string) (int64, error)
 	Number   func(word, what string, low int64) (int64, error)
@@ -22,7 +22,7 @@ type EventParser struct {
 }
 
 // Read returns the event that the words of a line describe: TIME VERB [PEER or SIZE].
-func (p EventParser) Read(words []string) (event ScenarioEvent, err error) {
+func (p ScenarioEventParser) Read(words []string) (event ScenarioEvent, err error) {
 	if len(words) < 2 {
 		return event, p.Wrong("want TIME VERB [PEER or SIZE]")
 	}

@@ -30,8 +30,8 @@ const (
 	retryDelay   = 24 * time.Hour // time after which a failed repair is tried again
 )
 
-// extent is data that is stored on the same peers.
-type extent struct {
+// simulatedExtent is data that is stored on the same peers.
+type simulatedExtent struct {
 	bytes    int64
 	location placement.ExtentLocation
 	written  time.Time // also when it became replicas again
@@ -39,13 +39,13 @@ type extent struct {
 }
 
 // bytesPerHolder returns how many bytes each holder stores.
-func (e *extent) bytesPerHolder() int64 { return e.bytes / int64(max(1, e.location.Data)) }
+func (e *simulatedExtent) bytesPerHolder() int64 { return e.bytes / int64(max(1, e.location.Data)) }
 
 func blocksOf(bytes int64) uint32 { return uint32(min(math.MaxUint32, max(1, bytes/blockstore.Size))) }
 
 // simulation is the state of a cluster at one moment.
 type simulation struct {
-	Config
+	SimulationConfig
 	rng   *rand.Rand
 	now   time.Duration
 	began time.Duration // when all data was written
@@ -54,10 +54,10 @@ type simulation struct {
 	members        cluster.View
 	lastNumber     int   // number of the newest peer
 	memberIndex    []int // index in members, by number; -1: not a member
-	absences       map[cluster.PeerID]state.Absence
+	absences       map[cluster.PeerID]state.MemberDowntime
 	gone           map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
 	absenceTracker absence.Tracker
-	extents        []*extent
+	extents        []*simulatedExtent
 
 	repairs       []repairJob
 	stale         bool // members or their states have changed since the last list of repairs
@@ -78,16 +78,16 @@ type simulation struct {
 	residualSpread float64 // the difference that balancing could not remove
 
 	deathTimes []time.Duration // failures that are not repaired yet
-	outcome    Result
+	outcome    SimulationResult
 
 	check func() // called after each event; may be nil (for tests)
 }
 
-func newSimulation(c Config) (*simulation, error) {
+func newSimulation(c SimulationConfig) (*simulation, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	sim := &simulation{Config: c, rng: newRand(c.Seed), absences: map[cluster.PeerID]state.Absence{},
+	sim := &simulation{SimulationConfig: c, rng: newRand(c.Seed), absences: map[cluster.PeerID]state.MemberDowntime{},
 		gone: map[cluster.PeerID]bool{}}
 	for range c.Peers {
 		sim.join(0)
@@ -134,7 +134,7 @@ func (w *simulation) run() error {
 
 // startStatistics is called when the data is written. Statistics start there.
 func (w *simulation) startStatistics() {
-	w.outcome.Traffic = Traffic{}
+	w.outcome.Traffic = DiskWriteTotals{}
 	w.outcome.Log = nil
 	w.outcome.Rests = 0
 	w.scheduleDeath()
@@ -228,10 +228,10 @@ func (w *simulation) leave(p *cluster.Peer, planned bool) {
 
 // checkAbsences lets the leader check which peers are away, and schedules the next check that can matter.
 func (w *simulation) checkAbsences() {
-	var away []absence.WatchedPeer
+	var away []absence.PeerReachability
 	for i := range w.members.Peers {
 		if p := &w.members.Peers[i]; p.Seen == cluster.Dead {
-			away = append(away, absence.WatchedPeer{ID: p.ID, State: p.State, Known: w.absences[p.ID]})
+			away = append(away, absence.PeerReachability{ID: p.ID, State: p.State, Known: w.absences[p.ID]})
 		}
 	}
 
@@ -260,10 +260,10 @@ func (w *simulation) checkAbsences() {
 }
 
 // apply carries out a fact about a member that the leader has logged.
-func (w *simulation) apply(f state.Fact) {
+func (w *simulation) apply(f state.ClusterFactOp) {
 	switch f := f.(type) {
-	case state.SetAbsence:
-		w.absences[f.Peer] = f.Absence
+	case state.SetMemberDowntime:
+		w.absences[f.Peer] = f.MemberDowntime
 	case state.SetMember:
 		if p := w.peer(f.ID); p != nil && p.State != f.State {
 			p.State = f.State
@@ -322,7 +322,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 }
 
 // survivingDisks returns the number of disks that have a part of e, on peers that are present or may return.
-func (w *simulation) survivingDisks(e *extent) (n int) {
+func (w *simulation) survivingDisks(e *simulatedExtent) (n int) {
 	for _, id := range e.location.Peers {
 		if !w.gone[id] {
 			n++
@@ -349,7 +349,8 @@ func (w *simulation) writeData(bytes, extentSize int64) {
 			w.logf("no room for new data")
 			break
 		}
-		e := &extent{bytes: extentSize, location: placement.ExtentLocation{Data: 1, Peers: picked}, written: w.time()}
+		e := &simulatedExtent{bytes: extentSize, location: placement.ExtentLocation{Data: 1, Peers: picked},
+			written: w.time()}
 		for _, id := range picked {
 			w.addStored(id, extentSize)
 			w.outcome.Traffic.Written += extentSize
@@ -393,7 +394,7 @@ func (w *simulation) countingMembers() (n int) {
 	return n
 }
 
-func (w *simulation) result() Result {
+func (w *simulation) result() SimulationResult {
 	r := w.outcome
 	r.Peers = len(w.members.Peers)
 	r.Extents = len(w.extents)
@@ -408,7 +409,7 @@ func (w *simulation) result() Result {
 }
 
 func (w *simulation) logf(format string, args ...any) {
-	w.outcome.Log = append(w.outcome.Log, LogEntry{w.now - w.began, fmt.Sprintf(format, args...)})
+	w.outcome.Log = append(w.outcome.Log, SimulatedEventLine{w.now - w.began, fmt.Sprintf(format, args...)})
 	if len(w.outcome.Log) > logMax {
 		w.outcome.Log = w.outcome.Log[1:]
 	}

@@ -19,24 +19,24 @@ const levelDelay = 2 * time.Second
 // levelRepeatInterval is how often the level is logged again for a member that was downgraded.
 const levelRepeatInterval = 10 * time.Second
 
-// LevelTracker knows which format levels the members support, and raises the cluster's level.
-type LevelTracker struct {
+// FormatLevelNegotiator knows which format levels the members support, and raises the cluster's level.
+type FormatLevelNegotiator struct {
 	Roster *Roster
-	Now    level.Source
+	Now    level.FormatLevelSource
 
 	Since  time.Time // used only by the leader: since then all support the next level; zero: they do not
 	warned time.Time // used only by the leader: when the level was last logged again
 }
 
-var _ state.MemberLevels = (*Roster)(nil)
+var _ state.SupportedFormatSource = (*Roster)(nil)
 
-// Understood implements state.MemberLevels.
+// Understood implements state.SupportedFormatSource.
 func (r *Roster) Understood() (lowest uint32, behind string) {
 	return lowestSupported(r.View().Peers)
 }
 
 // HeldBack names the members that keep the cluster at an earlier level than this program's, or "".
-func (l *LevelTracker) HeldBack() string {
+func (l *FormatLevelNegotiator) HeldBack() string {
 	if l.Now.Level() >= level.Newest {
 		return ""
 	}
@@ -46,21 +46,21 @@ func (l *LevelTracker) HeldBack() string {
 
 // Needed returns the level that a new member must support: the cluster's, or the next one if only the new member would
 // prevent it. An older peer that is admitted just before the level rises would be stopped by the new level.
-func (l *LevelTracker) Needed() uint32 {
+func (l *FormatLevelNegotiator) Needed() uint32 {
 	next, _ := l.Roster.Understood()
 	return max(next, l.Now.Level())
 }
 
 // proposeFunc carries a fact through the log and returns its result.
-type proposeFunc func(context.Context, state.Fact) ([]byte, error)
+type proposeFunc func(context.Context, state.ClusterFactOp) ([]byte, error)
 
 // Raise begins the next level once all members support it, including absent ones. Only the leader calls it.
-func (l *LevelTracker) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
+func (l *FormatLevelNegotiator) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
 	next, _ := l.Roster.Understood()
 	current := l.Now.Level()
 	if l.hasDowngraded(current) && now.Sub(l.warned) >= levelRepeatInterval {
 		l.warned = now
-		_, err := propose(ctx, state.SetLevel{Level: current})
+		_, err := propose(ctx, state.RaiseFormatLevel{Level: current})
 		return err
 	}
 
@@ -76,14 +76,14 @@ func (l *LevelTracker) Raise(ctx context.Context, now time.Time, propose propose
 	}
 
 	l.Since = time.Time{}
-	_, err := propose(ctx, state.SetLevel{Level: next})
+	_, err := propose(ctx, state.RaiseFormatLevel{Level: next})
 	return err
 }
 
 // hasDowngraded reports whether a present member runs a version that does not support the cluster's level. All members
 // supported the level when it began, so such a member was downgraded. It would continue until it misreads something. An
 // op of the cluster's level stops it instead, with an error that says what to do.
-func (l *LevelTracker) hasDowngraded(current uint32) bool {
+func (l *FormatLevelNegotiator) hasDowngraded(current uint32) bool {
 	return slices.ContainsFunc(l.Roster.View().Peers, func(p cluster.Peer) bool {
 		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < current
 	})
@@ -108,7 +108,7 @@ func lowestSupported(members []cluster.Peer) (lowest uint32, behind string) {
 }
 
 // LevelOf returns the level that a member has reported.
-func LevelOf(h gossip.Hint) uint32 {
+func LevelOf(h gossip.PeerLivenessHint) uint32 {
 	if h.Reports == 0 {
 		return 0
 	}

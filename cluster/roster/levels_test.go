@@ -19,8 +19,9 @@ func (l *atLevel) Level() uint32 { return uint32(*l) }
 func TestTheLevelWaitsForAllMembers(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	members := []cluster.Member{{ID: a, Name: "a"}, {ID: b, Name: "b"}, {ID: c, Name: "c"}}
-	heard := func(reported uint32) PeerHints {
-		return PeerHints{Level: LevelOf(gossip.Hint{Reports: 1, Report: gossip.Report{Level: reported}})}
+	heard := func(reported uint32) GossipedPeerStatus {
+		return GossipedPeerStatus{Level: LevelOf(gossip.PeerLivenessHint{Reports: 1,
+			Report: gossip.PeerSelfReport{Level: reported}})}
 	}
 	newest := heard(level.Newest)
 	away := newest
@@ -28,25 +29,26 @@ func TestTheLevelWaitsForAllMembers(t *testing.T) {
 
 	for name, test := range map[string]struct {
 		members []cluster.Member
-		hints   map[cluster.PeerID]PeerHints
+		hints   map[cluster.PeerID]GossipedPeerStatus
 		raised  bool
 		says    string
 	}{
-		"one is older": {members, map[cluster.PeerID]PeerHints{b: heard(0), c: newest}, false,
+		"one is older": {members, map[cluster.PeerID]GossipedPeerStatus{b: heard(0), c: newest}, false,
 			"b runs an older dfs"},
-		"one was never heard": {members, map[cluster.PeerID]PeerHints{b: newest}, false,
+		"one was never heard": {members, map[cluster.PeerID]GossipedPeerStatus{b: newest}, false,
 			"c has not been heard yet"},
-		"one is away and was heard": {members, map[cluster.PeerID]PeerHints{b: newest, c: away}, true, ""},
-		"the older one was removed": {members[:2], map[cluster.PeerID]PeerHints{b: newest, c: heard(0)}, true, ""},
-		"it is alone":               {members[:1], nil, true, ""},
+		"one is away and was heard": {members, map[cluster.PeerID]GossipedPeerStatus{b: newest, c: away}, true, ""},
+		"the older one was removed": {members[:2], map[cluster.PeerID]GossipedPeerStatus{b: newest, c: heard(0)}, true,
+			""},
+		"it is alone": {members[:1], nil, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := New(a, test.members)
 			now := atLevel(level.First)
 			r.SetHints(test.hints)
-			l := &LevelTracker{Roster: r, Now: &now}
-			propose := func(_ context.Context, f state.Fact) ([]byte, error) {
-				now = atLevel(f.(state.SetLevel).Level)
+			l := &FormatLevelNegotiator{Roster: r, Now: &now}
+			propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
+				now = atLevel(f.(state.RaiseFormatLevel).Level)
 				return nil, nil
 			}
 
@@ -74,8 +76,8 @@ func TestAMemberThatJoinsMeanwhileIsWaitedFor(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a})
 	now := atLevel(level.First)
-	l := &LevelTracker{Roster: r, Now: &now}
-	propose := func(context.Context, state.Fact) ([]byte, error) { t.Error("raised"); return nil, nil }
+	l := &FormatLevelNegotiator{Roster: r, Now: &now}
+	propose := func(context.Context, state.ClusterFactOp) ([]byte, error) { t.Error("raised"); return nil, nil }
 	start := time.Unix(1e9, 0)
 	for i, ms := range [][]cluster.Member{{a}, {a, b}, {a}} {
 		r.SetMembers(uint64(i), ms)
@@ -90,13 +92,13 @@ func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a, b})
 	now := atLevel(level.Newest)
-	l := &LevelTracker{Roster: r, Now: &now}
-	var logged []state.Fact
-	raise := func(after time.Duration, b PeerHints) {
+	l := &FormatLevelNegotiator{Roster: r, Now: &now}
+	var logged []state.ClusterFactOp
+	raise := func(after time.Duration, b GossipedPeerStatus) {
 		t.Helper()
-		r.SetHints(map[cluster.PeerID]PeerHints{{2}: b})
+		r.SetHints(map[cluster.PeerID]GossipedPeerStatus{{2}: b})
 		err := l.Raise(t.Context(), time.Unix(1e9, 0).Add(after),
-			func(_ context.Context, f state.Fact) ([]byte, error) {
+			func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
 				logged = append(logged, f)
 				return nil, nil
 			})
@@ -104,16 +106,16 @@ func TestAMemberThatWasSetBackIsStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	raise(0, PeerHints{Level: level.Newest})
-	raise(0, PeerHints{Seen: cluster.Dead, Level: level.First})
+	raise(0, GossipedPeerStatus{Level: level.Newest})
+	raise(0, GossipedPeerStatus{Seen: cluster.Dead, Level: level.First})
 	if len(logged) > 0 {
 		t.Fatal(logged)
 	}
 	for _, after := range []time.Duration{0, time.Second, levelRepeatInterval} {
-		raise(after, PeerHints{Level: level.First})
+		raise(after, GossipedPeerStatus{Level: level.First})
 	}
-	if want := []state.Fact{state.SetLevel{Level: level.Newest},
-		state.SetLevel{Level: level.Newest}}; !slices.Equal(logged, want) {
+	if want := []state.ClusterFactOp{state.RaiseFormatLevel{Level: level.Newest},
+		state.RaiseFormatLevel{Level: level.Newest}}; !slices.Equal(logged, want) {
 		t.Errorf("%v, want %v", logged, want)
 	}
 }

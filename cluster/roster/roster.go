@@ -19,8 +19,8 @@ import (
 	"dfs/net/fault"
 )
 
-// PeerHints is a peer's last report, and whether the peer seems alive.
-type PeerHints struct {
+// GossipedPeerStatus is a peer's last report, and whether the peer seems alive.
+type GossipedPeerStatus struct {
 	Seen      cluster.State
 	Stored    int64
 	Capacity  int64
@@ -48,7 +48,7 @@ type PeerHints struct {
 	Waits     cluster.Waits
 	ScrubLeft cluster.ScrubMinutesLeft // while it is Unverified
 	Volumes   cluster.Volumes
-	Laggard   uint64 // see gossip.Report
+	Laggard   uint64 // see gossip.PeerSelfReport
 }
 
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every
@@ -60,13 +60,13 @@ type Roster struct {
 	mu      sync.Mutex
 	index   uint64 // index of the newest facts
 	members map[cluster.PeerID]cluster.Member
-	absent  map[cluster.PeerID]state.Absence // a fact, too
+	absent  map[cluster.PeerID]state.MemberDowntime // a fact, too
 	voters  map[cluster.PeerID]bool
 	addrs   map[cluster.PeerID][]string // addresses from members' reports, newer than the facts
 	// see RecordSighting; they may be newer than a member's last report
 	sightings map[cluster.PeerID][]string
 
-	hints   map[cluster.PeerID]PeerHints
+	hints   map[cluster.PeerID]GossipedPeerStatus
 	leaving map[cluster.PeerID]int // removed members, with the ticks until their links are cut
 	// Members that only others know, see Introduce, with the ticks until they are forgotten.
 	newcomers  map[cluster.PeerID]int
@@ -85,7 +85,7 @@ func New(self cluster.PeerID, known []cluster.Member) *Roster {
 		Self:   self,
 		voters: map[cluster.PeerID]bool{},
 		addrs:  map[cluster.PeerID][]string{},
-		hints:  map[cluster.PeerID]PeerHints{},
+		hints:  map[cluster.PeerID]GossipedPeerStatus{},
 
 		sightings: map[cluster.PeerID][]string{},
 
@@ -119,7 +119,7 @@ func (r *Roster) SetMembers(index uint64, members []cluster.Member) {
 }
 
 // SetAbsences replaces the absences that the log records.
-func (r *Roster) SetAbsences(absences map[cluster.PeerID]state.Absence) {
+func (r *Roster) SetAbsences(absences map[cluster.PeerID]state.MemberDowntime) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.absent = absences
@@ -229,14 +229,14 @@ func (r *Roster) SetReportedAddrs(id cluster.PeerID, addrs ...string) {
 }
 
 // SetHints replaces the hints about all members. The caller must not change the map afterwards.
-func (r *Roster) SetHints(hints map[cluster.PeerID]PeerHints) {
+func (r *Roster) SetHints(hints map[cluster.PeerID]GossipedPeerStatus) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hints = hints
 }
 
 // AllHints returns the hints about each member. The caller must not change the map.
-func (r *Roster) AllHints() map[cluster.PeerID]PeerHints {
+func (r *Roster) AllHints() map[cluster.PeerID]GossipedPeerStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.hints

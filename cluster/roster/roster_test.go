@@ -44,7 +44,7 @@ func TestTheRosterJoinsFactsAndHints(t *testing.T) {
 	})
 	r.SetVoters(pids(1, 2))
 	r.SetVoters(pids(2))
-	r.SetHints(map[cluster.PeerID]PeerHints{
+	r.SetHints(map[cluster.PeerID]GossipedPeerStatus{
 		pid(1): {Seen: cluster.Dead, Stored: 5},
 		pid(2): {Seen: cluster.Alive, Stored: 6, Capacity: 5000, Load: 2},
 		pid(9): {Seen: cluster.Alive},

@@ -5,31 +5,31 @@ import (
 	"sync"
 )
 
-// ExitSwitch ends a running daemon.
-type ExitSwitch struct {
+// DaemonShutdownTrigger ends a running daemon.
+type DaemonShutdownTrigger struct {
 	mu   sync.Mutex
 	fail context.CancelCauseFunc // nil before Run
 }
 
 // Set names the function that ends the daemon.
-func (e *ExitSwitch) Set(fail context.CancelCauseFunc) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.fail = fail
+func (t *DaemonShutdownTrigger) Set(fail context.CancelCauseFunc) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.fail = fail
 }
 
 // CanQuit reports whether the daemon runs.
-func (e *ExitSwitch) CanQuit() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.fail != nil
+func (t *DaemonShutdownTrigger) CanQuit() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.fail != nil
 }
 
 // Quit ends Run with an error.
-func (e *ExitSwitch) Quit(err error) {
-	e.mu.Lock()
-	fail := e.fail
-	e.mu.Unlock()
+func (t *DaemonShutdownTrigger) Quit(err error) {
+	t.mu.Lock()
+	fail := t.fail
+	t.mu.Unlock()
 	if fail != nil {
 		fail(err)
 	}

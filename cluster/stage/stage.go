@@ -17,9 +17,9 @@ const CheckInterval = 250 * time.Millisecond
 // suspended.
 const StoppedAfter = 3 * time.Second
 
-// Stage is a group of goroutines that begin and end together. The stages of a node end in the opposite order of their
-// beginning, so that each goroutine outlives those that use it.
-type Stage struct {
+// GoroutineGroup is a group of goroutines that begin and end together. The stages of a node end in the opposite order
+// of their beginning, so that each goroutine outlives those that use it.
+type GoroutineGroup struct {
 	ctx  context.Context
 	stop context.CancelFunc
 	wg   sync.WaitGroup
@@ -27,23 +27,23 @@ type Stage struct {
 }
 
 // New returns a stage whose goroutines get the values of ctx, but outlive it. The first one that fails calls fail.
-func New(ctx context.Context, fail context.CancelCauseFunc) *Stage {
-	s := &Stage{fail: fail}
+func New(ctx context.Context, fail context.CancelCauseFunc) *GoroutineGroup {
+	s := &GoroutineGroup{fail: fail}
 	s.ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return s
 }
 
 // Run starts fn. An error before the stage's end fails the daemon, with what as its subject.
-func (s *Stage) Run(what string, fn func(context.Context) error) {
-	s.wg.Go(func() {
-		if err := fn(s.ctx); err != nil && s.ctx.Err() == nil {
-			s.fail(fault.Wrap(what, err))
+func (g *GoroutineGroup) Run(what string, fn func(context.Context) error) {
+	g.wg.Go(func() {
+		if err := fn(g.ctx); err != nil && g.ctx.Err() == nil {
+			g.fail(fault.Wrap(what, err))
 		}
 	})
 }
 
 // End cancels the goroutines and waits for them.
-func (s *Stage) End() {
-	s.stop()
-	s.wg.Wait()
+func (g *GoroutineGroup) End() {
+	g.stop()
+	g.wg.Wait()
 }

@@ -16,13 +16,14 @@ package stall
 
 import "time"
 
-// Verdict is the condition of a peer's disk.
-type Verdict uint32
+// DiskHealthVerdict is the condition of a peer's disk.
+type DiskHealthVerdict uint32
 
 const (
-	Well    Verdict = iota
-	Late            // it does not answer, but other peers' disks are not known to be better: report it, and wait for it
-	Stalled         // it does not answer, and other peers' disks do: avoid this peer
+	Well DiskHealthVerdict = iota
+	// it does not answer, but other peers' disks are not known to be better: report it, and wait for it
+	Late
+	Stalled // it does not answer, and other peers' disks do: avoid this peer
 )
 
 const (
@@ -40,7 +41,7 @@ const (
 
 // stallJudge decides on the verdict. The zero value is ready to use.
 type stallJudge struct {
-	verdict Verdict
+	verdict DiskHealthVerdict
 	busy    bool // probes are late, but the disk makes progress; the verdict is Well
 	behind  bool // it is busy, and the other disks are prompt
 	age     int  // polls for which the oldest probe has been waiting
@@ -51,7 +52,7 @@ type stallJudge struct {
 
 // update takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
 // progress. It returns the verdict.
-func (j *stallJudge) update(polls, age, sinceProgress int) Verdict {
+func (j *stallJudge) update(polls, age, sinceProgress int) DiskHealthVerdict {
 	if polls <= j.age { // that probe has returned
 		j.rounds = 0
 		j.shared = false

@@ -37,7 +37,7 @@ type Disk interface {
 type Options struct {
 	Log, Blocks Disk
 	View        func() cluster.View
-	Levels      level.Source
+	Levels      level.FormatLevelSource
 	Net         peer.Caller
 	// how slow a peer is, see latency.DelayEstimator; this one is the zero id
 	Delay func(cluster.PeerID) time.Duration
@@ -62,7 +62,7 @@ func New(opts Options) *DiskMonitor {
 }
 
 // Verdict returns the present condition of the disks.
-func (m *DiskMonitor) Verdict() Verdict { return Verdict(m.verdict.Load()) }
+func (m *DiskMonitor) Verdict() DiskHealthVerdict { return DiskHealthVerdict(m.verdict.Load()) }
 
 // LogStalled reports whether the disk of the log does not answer at the moment, and is stalled or much busier than the
 // disks of other peers.
@@ -77,8 +77,8 @@ func (m *DiskMonitor) Shared() bool { return m.shared.Load() }
 // Changed returns a channel that receives after the verdict has changed. It is for one receiver.
 func (m *DiskMonitor) Changed() <-chan struct{} { return m.changed }
 
-// roundResult is the result of asking other peers.
-type roundResult struct{ asked, prompt int }
+// peerDiskPollCounts is the result of asking other peers.
+type peerDiskPollCounts struct{ asked, prompt int }
 
 // Run watches until ctx ends and the last probe has returned.
 func (m *DiskMonitor) Run(ctx context.Context) error {
@@ -91,7 +91,7 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 	tick := clock.NewTicker(ctx, pollInterval)
 	defer tick.Stop()
 	var judge stallJudge
-	var answers chan roundResult // of the round in progress; nil: there is none
+	var answers chan peerDiskPollCounts // of the round in progress; nil: there is none
 	for {
 		select {
 		case <-ctx.Done():
@@ -120,7 +120,7 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 		if judge.age == 0 {
 			answers = nil // the round says nothing about the next wait
 		} else if answers == nil && judge.shouldAskPeers() {
-			c := make(chan roundResult, 1)
+			c := make(chan peerDiskPollCounts, 1)
 			answers = c
 			wg.Go(func() { c <- m.askPeers(ctx) })
 		}
@@ -147,7 +147,7 @@ func (m *DiskMonitor) scaledAge(polls int) int {
 }
 
 // askPeers makes some other peers probe their disks. It returns as soon as half of them were prompt.
-func (m *DiskMonitor) askPeers(ctx context.Context) (r roundResult) {
+func (m *DiskMonitor) askPeers(ctx context.Context) (r peerDiskPollCounts) {
 	if m.opts.Levels.Level() < level.Safety {
 		return r
 	}
@@ -161,8 +161,8 @@ func (m *DiskMonitor) askPeers(ctx context.Context) (r roundResult) {
 	answers := make(chan bool, len(others))
 	for _, id := range others {
 		wg.Go(func() {
-			var reply probeMessage
-			answers <- m.opts.Net.Call(ctx, id, &probeMessage{}, &reply) == nil && reply.prompt
+			var reply remoteDiskProbeMessage
+			answers <- m.opts.Net.Call(ctx, id, &remoteDiskProbeMessage{}, &reply) == nil && reply.prompt
 		})
 	}
 
@@ -199,7 +199,7 @@ func peersToAsk(v cluster.View) []cluster.PeerID {
 func (m *DiskMonitor) Serve(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
-	if err := body.DecodeInto(&probeMessage{}); err != nil {
+	if err := body.DecodeInto(&remoteDiskProbeMessage{}); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, promptWithin)
@@ -207,19 +207,19 @@ func (m *DiskMonitor) Serve(
 	blocks := make(chan bool, 1)
 	go func() { blocks <- m.parts[1].probeSucceeds(ctx) }()
 	log := m.parts[0].probeSucceeds(ctx)
-	return &probeMessage{prompt: <-blocks && log}, nil
+	return &remoteDiskProbeMessage{prompt: <-blocks && log}, nil
 }
 
 // KindProbe is the kind of the request to probe, which needs level.Safety.
 const KindProbe = wire.KindAdmin + 30
 
-// probeMessage is the request to probe, and also the answer.
-type probeMessage struct{ prompt bool }
+// remoteDiskProbeMessage is the request to probe, and also the answer.
+type remoteDiskProbeMessage struct{ prompt bool }
 
-func (*probeMessage) Kind() wire.Kind             { return KindProbe }
-func (m *probeMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *probeMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *probeMessage) fields(f *wire.FieldCodec) { wire.Bools(f, &m.prompt) }
+func (*remoteDiskProbeMessage) Kind() wire.Kind             { return KindProbe }
+func (m *remoteDiskProbeMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *remoteDiskProbeMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *remoteDiskProbeMessage) fields(f *wire.FieldCodec) { wire.Bools(f, &m.prompt) }
 
 // diskProber probes one disk, with one goroutine, so that probes do not pile up while the disk hangs.
 type diskProber struct {

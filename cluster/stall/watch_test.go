@@ -109,7 +109,7 @@ func start(t *testing.T, n int, at uint32) *peers {
 }
 
 // verdicts lets time pass, and returns the changes of a peer's verdict with their times.
-func (c *peers) verdicts(peer int, length time.Duration) (list []Verdict, at []time.Duration) {
+func (c *peers) verdicts(peer int, length time.Duration) (list []DiskHealthVerdict, at []time.Duration) {
 	began := time.Now()
 	end := time.After(length)
 	for {
@@ -161,7 +161,7 @@ func TestVerdicts(t *testing.T) {
 		peers int
 		level uint32
 		fault func(*peers)
-		want  Verdict // between two times Well
+		want  DiskHealthVerdict // between two times Well
 		by    time.Duration
 	}{
 		{"the log hangs", 3, level.Safety, first, Stalled, 3 * s / 2},

@@ -6,55 +6,55 @@ import (
 	"dfs/net/wire"
 )
 
-// Absence describes a member that is away, or may soon be. Times are UTC nanoseconds.
-type Absence struct {
+// MemberDowntime describes a member that is away, or may soon be. Times are UTC nanoseconds.
+type MemberDowntime struct {
 	Peer    cluster.PeerID
 	Since   int64 // when it went away; 0: it is there
 	Planned bool  // it said that it was going: it was stopped or suspended
 	Until   int64 // end of its maintenance, before which its copies are not made elsewhere; 0: none
 }
 
-// Bits of SetAbsence.Mask.
+// Bits of SetMemberDowntime.Mask.
 const (
 	SetAway  = 1 << iota // Since and Planned
 	SetUntil             // Until
 )
 
-// SetAbsence changes the Absence of a member. fault.NotExist: there is no such member.
-type SetAbsence struct {
+// SetMemberDowntime changes the MemberDowntime of a member. fault.NotExist: there is no such member.
+type SetMemberDowntime struct {
 	Mask uint32
-	Absence
+	MemberDowntime
 }
 
-func (SetAbsence) factNumber() byte { return 10 }
-func (SetAbsence) level() uint32    { return level.Absences }
+func (SetMemberDowntime) factNumber() byte { return 10 }
+func (SetMemberDowntime) level() uint32    { return level.Absences }
 
-func (s *SetAbsence) fields(f *wire.FieldCodec) {
+func (s *SetMemberDowntime) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
-	s.Absence.fields(f)
+	s.MemberDowntime.fields(f)
 }
 
-func (a *Absence) fields(f *wire.FieldCodec) {
-	wire.Fixed(f, a.Peer[:])
-	wire.Ints(f, &a.Since)
-	wire.Bools(f, &a.Planned)
-	wire.Ints(f, &a.Until)
+func (d *MemberDowntime) fields(f *wire.FieldCodec) {
+	wire.Fixed(f, d.Peer[:])
+	wire.Ints(f, &d.Since)
+	wire.Bools(f, &d.Planned)
+	wire.Ints(f, &d.Until)
 }
 
-// storedAbsence is an Absence in the state.
-type storedAbsence struct {
-	Absence
+// storedMemberDowntime is a MemberDowntime in the state.
+type storedMemberDowntime struct {
+	MemberDowntime
 	Index uint64 // of the entry that recorded Since; 0 before level.Programs
 }
 
-func (a *storedAbsence) fields(f *wire.FieldCodec) {
-	a.Absence.fields(f)
-	if f.More(a.Index != 0) {
-		wire.Uints(f, &a.Index)
+func (d *storedMemberDowntime) fields(f *wire.FieldCodec) {
+	d.MemberDowntime.fields(f)
+	if f.More(d.Index != 0) {
+		wire.Uints(f, &d.Index)
 	}
 }
 
-func (a *factApplier) setAbsence(fact SetAbsence) error {
+func (a *clusterOpApplier) setAbsence(fact SetMemberDowntime) error {
 	_, ok, err := a.member(fact.Peer)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (a *factApplier) setAbsence(fact SetAbsence) error {
 	if err != nil {
 		return err
 	}
-	next := storedAbsence{Absence: Absence{Peer: fact.Peer}}
+	next := storedMemberDowntime{MemberDowntime: MemberDowntime{Peer: fact.Peer}}
 	if known {
 		if err := wrapCorrupt("absence", wire.ReadFields(b, next.fields)); err != nil {
 			return err
@@ -101,24 +101,24 @@ func (a *factApplier) setAbsence(fact SetAbsence) error {
 }
 
 // Absences returns the members that are away or in maintenance.
-func (v View) Absences() (map[cluster.PeerID]Absence, error) {
-	absences := map[cluster.PeerID]Absence{}
-	return absences, v.eachAbsence(func(a storedAbsence) { absences[a.Peer] = a.Absence })
+func (v View) Absences() (map[cluster.PeerID]MemberDowntime, error) {
+	absences := map[cluster.PeerID]MemberDowntime{}
+	return absences, v.eachAbsence(func(a storedMemberDowntime) { absences[a.Peer] = a.MemberDowntime })
 }
 
 // AwayFrom returns the members that are away, each with the log index at which it went, or 0 if that is unknown.
 func (v View) AwayFrom() (map[cluster.PeerID]uint64, error) {
 	indexes := map[cluster.PeerID]uint64{}
-	return indexes, v.eachAbsence(func(a storedAbsence) {
+	return indexes, v.eachAbsence(func(a storedMemberDowntime) {
 		if a.Since != 0 {
 			indexes[a.Peer] = a.Index
 		}
 	})
 }
 
-func (v View) eachAbsence(fn func(storedAbsence)) error {
+func (v View) eachAbsence(fn func(storedMemberDowntime)) error {
 	return v.scanPrefix(absencePrefix, func(_, b []byte) error {
-		var a storedAbsence
+		var a storedMemberDowntime
 		err := wire.ReadFields(b, a.fields)
 		fn(a)
 		return wrapCorrupt("absence", err)

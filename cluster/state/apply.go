@@ -43,7 +43,7 @@ func (m *Machine) Apply(index uint64, proposals []raft.Proposal) ([][]byte, erro
 	m.setApplied(index)
 	applied := prepared.applied()
 	for _, c := range applied.Changes {
-		if f, ok := c.What.(*FactChanges); ok && f.Level > 0 {
+		if f, ok := c.What.(*ClusterChangeSummary); ok && f.Level > 0 {
 			m.level.Store(f.Level)
 		}
 	}
@@ -54,30 +54,30 @@ func (m *Machine) Apply(index uint64, proposals []raft.Proposal) ([][]byte, erro
 	return prepared.results, nil
 }
 
-// preparedEntry is an entry that was applied in a transaction that is not committed yet.
-type preparedEntry struct {
+// speculativelyAppliedEntry is an entry that was applied in a transaction that is not committed yet.
+type speculativelyAppliedEntry struct {
 	entry     entryApplier
 	proposals []raft.Proposal
 	results   [][]byte
 }
 
-// matches reports whether p is the entry at index with these proposals.
-func (p *preparedEntry) matches(index uint64, ps []raft.Proposal) bool {
-	return p.entry.index == index && slices.EqualFunc(p.proposals, ps, func(a, b raft.Proposal) bool {
+// matches reports whether e is the entry at index with these proposals.
+func (e *speculativelyAppliedEntry) matches(index uint64, ps []raft.Proposal) bool {
+	return e.entry.index == index && slices.EqualFunc(e.proposals, ps, func(a, b raft.Proposal) bool {
 		return a.Session == b.Session && a.Seq == b.Seq && a.Low == b.Low && a.Time == b.Time &&
 			bytes.Equal(a.Body, b.Body)
 	})
 }
 
-func (p *preparedEntry) applied() AppliedEntry {
-	return AppliedEntry{Index: p.entry.index, Changes: p.entry.changes, Keys: p.entry.keys,
-		ShowsEarlier: p.entry.showsEarlier,
-		Stamp:        p.entry.stamp}
+func (e *speculativelyAppliedEntry) applied() AppliedEntry {
+	return AppliedEntry{Index: e.entry.index, Changes: e.entry.changes, Keys: e.entry.keys,
+		ShowsEarlier: e.entry.showsEarlier,
+		Stamp:        e.entry.stamp}
 }
 
 // applyUncommitted applies an entry in a new transaction and does not commit it.
-func (m *Machine) applyUncommitted(index uint64, proposals []raft.Proposal) (_ *preparedEntry, err error) {
-	p := &preparedEntry{proposals: proposals, results: make([][]byte, len(proposals)),
+func (m *Machine) applyUncommitted(index uint64, proposals []raft.Proposal) (_ *speculativelyAppliedEntry, err error) {
+	p := &speculativelyAppliedEntry{proposals: proposals, results: make([][]byte, len(proposals)),
 		entry: entryApplier{machine: m, tx: m.store.Begin(index), index: index}}
 	defer func() {
 		if err != nil {
@@ -101,7 +101,7 @@ func (m *Machine) applyUncommitted(index uint64, proposals []raft.Proposal) (_ *
 	return p, nil
 }
 
-// Prepare implements raft.EntryPreparer.
+// Prepare implements raft.SpeculativeApplier.
 func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 	m.Unprepare()
 	if index <= m.Applied() {
@@ -115,14 +115,14 @@ func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 	m.prepared = p
 	a := p.applied()
 	for _, subscriber := range m.subscribers {
-		if f, ok := subscriber.(PrepareSubscriber); ok {
+		if f, ok := subscriber.(PreCommitSubscriber); ok {
 			f.Prepared(a)
 		}
 	}
 	return nil
 }
 
-// Unprepare implements raft.EntryPreparer.
+// Unprepare implements raft.SpeculativeApplier.
 func (m *Machine) Unprepare() {
 	if m.prepared != nil {
 		m.prepared.entry.tx.Close()
@@ -135,10 +135,10 @@ type entryApplier struct {
 	machine      *Machine
 	tx           kv.Txn
 	index        uint64
-	changes      []PartChange
+	changes      []SubMachineChange
 	keys         []string
 	showsEarlier bool
-	stamp        ProposalStamp
+	stamp        ProposerAndTime
 	bytes        int // written so far
 	writes       int
 }
@@ -171,7 +171,7 @@ func (e *entryApplier) applyProposal(opNumber uint32, p raft.Proposal) ([]byte, 
 		}
 	}
 
-	e.stamp = ProposalStamp{Peer: propCtx.Peer, Time: propCtx.Time}
+	e.stamp = ProposerAndTime{Peer: propCtx.Peer, Time: propCtx.Time}
 	payload, changes, opErr := e.dispatch(tx, propCtx, p.Body)
 
 	// A part may have swallowed a failure of the store, so the transaction is asked, not the part.
@@ -217,7 +217,9 @@ func (e *entryApplier) applyProposal(opNumber uint32, p raft.Proposal) ([]byte, 
 }
 
 // dispatch passes the body to the part that its tag names.
-func (e *entryApplier) dispatch(tx *proposalTx, propCtx ProposalContext, body []byte) ([]byte, []PartChange, error) {
+func (e *entryApplier) dispatch(
+	tx *proposalWriteOverlay, propCtx ProposalContext, body []byte,
+) ([]byte, []SubMachineChange, error) {
 	if len(body) == 0 {
 		return nil, nil, fault.New("apply", fault.Invalid, "no body")
 	}
@@ -233,19 +235,21 @@ func (e *entryApplier) dispatch(tx *proposalTx, propCtx ProposalContext, body []
 	if err != nil || what == nil {
 		return payload, nil, err
 	}
-	return payload, []PartChange{{Tag: tag, What: what}}, nil
+	return payload, []SubMachineChange{{Tag: tag, What: what}}, nil
 }
 
 // notifyParts sends an event to all parts.
-func (e *entryApplier) notifyParts(tx *proposalTx, propCtx ProposalContext, ev FactEvent) ([]PartChange, error) {
-	var changes []PartChange
+func (e *entryApplier) notifyParts(
+	tx *proposalWriteOverlay, propCtx ProposalContext, ev SessionOrMemberEvent,
+) ([]SubMachineChange, error) {
+	var changes []SubMachineChange
 	for _, tag := range e.machine.tags {
 		what, err := e.machine.parts[tag].Event(tx, propCtx, ev)
 		if err != nil {
 			return nil, err
 		}
 		if what != nil {
-			changes = append(changes, PartChange{Tag: tag, What: what})
+			changes = append(changes, SubMachineChange{Tag: tag, What: what})
 		}
 	}
 	return changes, nil

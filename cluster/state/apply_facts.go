@@ -9,13 +9,15 @@ import (
 )
 
 // applyFact applies one proposal with TagFacts. If sessions ended or members changed, it notifies the parts.
-func (e *entryApplier) applyFact(tx *proposalTx, propCtx ProposalContext, body []byte) ([]byte, []PartChange, error) {
+func (e *entryApplier) applyFact(
+	tx *proposalWriteOverlay, propCtx ProposalContext, body []byte,
+) ([]byte, []SubMachineChange, error) {
 	fact, err := decodeFact(wire.NewReader(body))
 	if err != nil {
 		return nil, nil, err
 	}
 
-	applier := factApplier{tx: tx, proposal: propCtx}
+	applier := clusterOpApplier{tx: tx, proposal: propCtx}
 	if err := applier.checkRole(fact); err != nil {
 		return nil, nil, err
 	}
@@ -28,7 +30,7 @@ func (e *entryApplier) applyFact(tx *proposalTx, propCtx ProposalContext, body [
 		e.machine.hasNonAdmins.Store(true) // before the next proposal of this entry
 	}
 
-	changes := []PartChange{{Tag: TagFacts, What: &applier.changed}}
+	changes := []SubMachineChange{{Tag: TagFacts, What: &applier.changed}}
 	open, _ := fact.(OpenSession)
 	for _, s := range applier.changed.Ended {
 		more, err := e.notifyParts(tx, propCtx, SessionEnded{Session: s, Inherited: open.Inherits})
@@ -53,46 +55,46 @@ func (e *entryApplier) applyFact(tx *proposalTx, propCtx ProposalContext, body [
 	return payload, changes, nil
 }
 
-// factApplier applies one fact.
-type factApplier struct {
+// clusterOpApplier applies one fact.
+type clusterOpApplier struct {
 	tx       Tx
 	proposal ProposalContext
-	changed  FactChanges
+	changed  ClusterChangeSummary
 }
 
-func (a *factApplier) apply(f Fact) ([]byte, error) {
+func (a *clusterOpApplier) apply(f ClusterFactOp) ([]byte, error) {
 	switch f := f.(type) {
 	case Genesis:
 		return nil, a.genesis(f)
 	case AdmitMember:
-		return a.admit(AdmitWithKey{AdmitMember: f})
-	case AdmitWithKey:
+		return a.admit(AdmitWithWrappingKey{AdmitMember: f})
+	case AdmitWithWrappingKey:
 		return a.admit(f)
 	case SetMember:
 		return a.setMember(f)
 	case RemoveMember:
 		return nil, a.removeMember(f)
-	case CreateToken:
+	case CreateJoinToken:
 		return nil, a.createToken(f)
-	case RevokeToken:
+	case RevokeJoinToken:
 		return nil, a.revokeToken(f)
 	case OpenSession:
 		return nil, a.openSession(f)
 	case EndSession:
 		return nil, a.endSession(f)
-	case SetNoWriters:
+	case SetNoOpenWritersFlag:
 		return nil, a.setNoWriters(f)
-	case CountLoss:
+	case RecordAcceptedDataLoss:
 		return nil, a.countLoss()
-	case SetLevel:
+	case RaiseFormatLevel:
 		return nil, a.setLevel(f)
 	case AddNotice:
 		return nil, a.addNotice(f)
-	case SetAbsence:
+	case SetMemberDowntime:
 		return nil, a.setAbsence(f)
-	case SetEncryption:
+	case SetEncryptionProgress:
 		return nil, a.setEncryption(f)
-	case SetBalancing:
+	case SetRebalanceStatus:
 		return nil, a.setBalancing(f)
 	case SetBackup:
 		return nil, a.setBackup(f)
@@ -106,7 +108,7 @@ func (a *factApplier) apply(f Fact) ([]byte, error) {
 	return nil, invalidError("fact %T", f)
 }
 
-func (a *factApplier) genesis(f Genesis) error {
+func (a *clusterOpApplier) genesis(f Genesis) error {
 	if _, ok, err := a.tx.Get(genesisKey); err != nil {
 		return err
 	} else if ok {
@@ -120,7 +122,7 @@ func (a *factApplier) genesis(f Genesis) error {
 	return err
 }
 
-func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
+func (a *clusterOpApplier) admit(f AdmitWithWrappingKey) ([]byte, error) {
 	old, known, err := a.member(f.Member.ID)
 	if err != nil {
 		return nil, err
@@ -144,7 +146,7 @@ func (a *factApplier) admit(f AdmitWithKey) ([]byte, error) {
 }
 
 // useToken lowers a token's remaining uses by one, and returns the role that it gives.
-func (a *factApplier) useToken(id TokenID) (cluster.Role, error) {
+func (a *clusterOpApplier) useToken(id JoinTokenID) (cluster.Role, error) {
 	v, ok, err := a.tx.Get(tokenKey(id))
 	if err != nil {
 		return 0, err
@@ -167,7 +169,7 @@ func (a *factApplier) useToken(id TokenID) (cluster.Role, error) {
 }
 
 // addMember makes m a new member.
-func (a *factApplier) addMember(m cluster.Member, role cluster.Role) ([]byte, error) {
+func (a *clusterOpApplier) addMember(m cluster.Member, role cluster.Role) ([]byte, error) {
 	if len(m.Key) != 32 || cluster.IDOf(m.Key) != m.ID {
 		return nil, invalidError("the key is not that of peer %s", m.ID)
 	}
@@ -193,7 +195,7 @@ func (a *factApplier) addMember(m cluster.Member, role cluster.Role) ([]byte, er
 }
 
 // saveMember stores m. It copies Key, State, Joined and Role from old, and makes the name unique.
-func (a *factApplier) saveMember(m, old cluster.Member) ([]byte, error) {
+func (a *clusterOpApplier) saveMember(m, old cluster.Member) ([]byte, error) {
 	name, err := a.uniqueName(m.Name, m.ID)
 	if err != nil {
 		return nil, err
@@ -210,7 +212,7 @@ func (a *factApplier) saveMember(m, old cluster.Member) ([]byte, error) {
 }
 
 // uniqueName returns name, or name-2, name-3 and so on if another member has it.
-func (a *factApplier) uniqueName(name string, id cluster.PeerID) (string, error) {
+func (a *clusterOpApplier) uniqueName(name string, id cluster.PeerID) (string, error) {
 	v := View{r: a.tx}
 	members, err := v.Members()
 	if err != nil {
@@ -234,7 +236,7 @@ func (a *factApplier) uniqueName(name string, id cluster.PeerID) (string, error)
 	return candidate, nil
 }
 
-func (a *factApplier) setMember(f SetMember) ([]byte, error) {
+func (a *clusterOpApplier) setMember(f SetMember) ([]byte, error) {
 	m, ok, err := a.member(f.ID)
 	if err != nil {
 		return nil, err
@@ -292,7 +294,7 @@ func (a *factApplier) setMember(f SetMember) ([]byte, error) {
 	return a.saveMember(m, m)
 }
 
-func (a *factApplier) removeMember(f RemoveMember) error {
+func (a *clusterOpApplier) removeMember(f RemoveMember) error {
 	m, ok, err := a.member(f.ID)
 	if err != nil {
 		return err
@@ -334,7 +336,7 @@ func (a *factApplier) removeMember(f RemoveMember) error {
 	return err
 }
 
-func (a *factApplier) createToken(f CreateToken) error {
+func (a *clusterOpApplier) createToken(f CreateJoinToken) error {
 	v := View{r: a.tx}
 	tokens, err := v.Tokens()
 	if err != nil {
@@ -363,7 +365,7 @@ func (a *factApplier) createToken(f CreateToken) error {
 	return a.tx.Set(tokenKey(f.Token.ID), wire.AppendFields(nil, f.fields))
 }
 
-func (a *factApplier) revokeToken(f RevokeToken) error {
+func (a *clusterOpApplier) revokeToken(f RevokeJoinToken) error {
 	if _, ok, err := a.tx.Get(tokenKey(f.ID)); err != nil {
 		return err
 	} else if !ok {
@@ -373,7 +375,7 @@ func (a *factApplier) revokeToken(f RevokeToken) error {
 	return a.tx.Delete(tokenKey(f.ID))
 }
 
-func (a *factApplier) openSession(f OpenSession) error {
+func (a *clusterOpApplier) openSession(f OpenSession) error {
 	if s, known, err := readSession(a.tx, a.proposal.Session); err != nil {
 		return err
 	} else if known && s.Peer == f.Peer && s.Incarnation == f.Incarnation {
@@ -412,7 +414,7 @@ func (a *factApplier) openSession(f OpenSession) error {
 }
 
 // endSessionsOf ends a peer's sessions up to an incarnation and reports whether there is a newer one.
-func (a *factApplier) endSessionsOf(id cluster.PeerID, incarnation uint64) (newer bool, err error) {
+func (a *clusterOpApplier) endSessionsOf(id cluster.PeerID, incarnation uint64) (newer bool, err error) {
 	v := View{r: a.tx}
 	sessions, err := v.Sessions()
 	if err != nil {
@@ -431,7 +433,7 @@ func (a *factApplier) endSessionsOf(id cluster.PeerID, incarnation uint64) (newe
 	return newer, nil
 }
 
-func (a *factApplier) endSession(f EndSession) error {
+func (a *clusterOpApplier) endSession(f EndSession) error {
 	s, known, err := readSession(a.tx, f.Session)
 	if err != nil || !known {
 		return err
@@ -440,7 +442,7 @@ func (a *factApplier) endSession(f EndSession) error {
 	return endSession(a.tx, a.proposal.Index, s, f.Silent)
 }
 
-func (a *factApplier) member(id cluster.PeerID) (cluster.Member, bool, error) {
+func (a *clusterOpApplier) member(id cluster.PeerID) (cluster.Member, bool, error) {
 	return readMemberAt(a.tx, id)
 }
 

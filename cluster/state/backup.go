@@ -38,22 +38,22 @@ type Backup struct {
 	Reminded bool // an event has said that the next complete run is overdue
 }
 
-// BackupChange is the kind of a SetBackup. The numbers are in logs: append only.
-type BackupChange uint8
+// BackupUpdateKind is the kind of a SetBackup. The numbers are in logs: append only.
+type BackupUpdateKind uint8
 
 // The changes, and the fields that they take besides ID.
 const (
-	BackupDefined  BackupChange = iota // Peer, Dir, Repository, Every, Since; it creates the record if necessary
-	BackupGood                         // Good, Took, Files, Bytes
-	BackupFailed                       // Failed, Cause
-	BackupReminded                     // Good, which must still be that of the record
+	BackupDefined  BackupUpdateKind = iota // Peer, Dir, Repository, Every, Since; it creates the record if necessary
+	BackupGood                             // Good, Took, Files, Bytes
+	BackupFailed                           // Failed, Cause
+	BackupReminded                         // Good, which must still be that of the record
 	BackupRemoved
 )
 
 // SetBackup changes the record of a backup. It returns fault.NotExist if there is none, and fault.Conflict if the id
 // belongs to another backup, or if a reminder is no longer needed.
 type SetBackup struct {
-	Change BackupChange
+	Change BackupUpdateKind
 	Backup
 }
 
@@ -76,7 +76,7 @@ func (b *Backup) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &b.Reminded)
 }
 
-func (a *factApplier) setBackup(f SetBackup) error {
+func (a *clusterOpApplier) setBackup(f SetBackup) error {
 	b, known, err := View{r: a.tx}.Backup(f.ID)
 	switch {
 	case err != nil:

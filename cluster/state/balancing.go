@@ -22,22 +22,22 @@ type BalanceStatus struct {
 // IsRunning reports whether a run has begun and not ended.
 func (b BalanceStatus) IsRunning() bool { return b.Began != 0 && b.Ended == 0 }
 
-// Bits of SetBalancing.Mask.
+// Bits of SetRebalanceStatus.Mask.
 const (
 	SetWanted = 1 << iota // Held and Wanted, which users set
 	SetRun                // all others, which the leader sets
 )
 
-// SetBalancing changes the state of rebalancing. The start of a run clears Wanted.
-type SetBalancing struct {
+// SetRebalanceStatus changes the state of rebalancing. The start of a run clears Wanted.
+type SetRebalanceStatus struct {
 	Mask uint32
 	BalanceStatus
 }
 
-func (SetBalancing) factNumber() byte { return 12 }
-func (SetBalancing) level() uint32    { return level.Balance }
+func (SetRebalanceStatus) factNumber() byte { return 12 }
+func (SetRebalanceStatus) level() uint32    { return level.Balance }
 
-func (s *SetBalancing) fields(f *wire.FieldCodec) {
+func (s *SetRebalanceStatus) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
 	s.BalanceStatus.fields(f)
 }
@@ -48,7 +48,7 @@ func (b *BalanceStatus) fields(f *wire.FieldCodec) {
 	wire.Clipped(f, &b.Note, textMax)
 }
 
-func (a *factApplier) setBalancing(f SetBalancing) error {
+func (a *clusterOpApplier) setBalancing(f SetRebalanceStatus) error {
 	next, err := View{r: a.tx}.Balancing()
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ func TestBalancing(t *testing.T) {
 	set := func(mask uint32, b, want BalanceStatus) {
 		t.Helper()
 		seq++
-		l.ok(fact(1, seq, SetBalancing{Mask: mask, BalanceStatus: b}))
+		l.ok(fact(1, seq, SetRebalanceStatus{Mask: mask, BalanceStatus: b}))
 		if got, err := l.view().Balancing(); err != nil || got != want {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}

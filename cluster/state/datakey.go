@@ -33,7 +33,7 @@ func dataKeyKey(generation uint32) []byte {
 	return binary.BigEndian.AppendUint32(append([]byte{}, dataKeyPrefix...), generation)
 }
 
-func (a *factApplier) addDataKey(f AddDataKey) error {
+func (a *clusterOpApplier) addDataKey(f AddDataKey) error {
 	if err := a.checkWrappingGeneration(0); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (a *factApplier) addDataKey(f AddDataKey) error {
 
 // markDataKeyDue records that a new data key is needed, because a removed peer knows the newest one. The leader then
 // adds the next key. In a cluster without encryption it does nothing.
-func (a *factApplier) markDataKeyDue() error {
+func (a *clusterOpApplier) markDataKeyDue() error {
 	keys, err := View{r: a.tx}.DataKeys()
 	if err != nil || len(keys) == 0 {
 		return err

@@ -7,7 +7,7 @@ import (
 // Data keys are added one after the other, and none is ever replaced.
 func TestDataKeys(t *testing.T) {
 	l := begun(t)
-	add := func(g uint32, text string) Fact { return AddDataKey{DataKey{g, []byte(text)}} }
+	add := func(g uint32, text string) ClusterFactOp { return AddDataKey{DataKey{g, []byte(text)}} }
 	l.want([]string{"conflict"}, fact(1, 3, add(2, "b")))
 	l.ok(fact(1, 4, add(1, "a")), fact(1, 5, add(2, "b")))
 	l.want([]string{"conflict", "invalid"}, fact(1, 6, add(1, "c")), fact(1, 7, add(3, "")))
@@ -28,8 +28,9 @@ func TestRemovalMakesADataKeyDue(t *testing.T) {
 		}
 	}
 	b, c := member(2, "b"), member(3, "c")
-	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, AdmitMember{TokenID{1}, b}),
-		fact(1, 5, AdmitMember{TokenID{1}, c}), fact(1, 6, RemoveMember{b.ID}))
+	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),
+		fact(1, 4, AdmitMember{JoinTokenID{1}, b}),
+		fact(1, 5, AdmitMember{JoinTokenID{1}, c}), fact(1, 6, RemoveMember{b.ID}))
 	due(0)
 	l.ok(fact(1, 7, AddDataKey{DataKey{1, []byte("a")}}), fact(1, 8, RemoveMember{c.ID}))
 	due(2)

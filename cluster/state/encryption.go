@@ -18,18 +18,18 @@ type EncryptionProgress struct {
 // IsRunning reports whether a run has begun and not ended.
 func (e EncryptionProgress) IsRunning() bool { return e.Began != 0 && e.Ended == 0 }
 
-// SetEncryption changes the progress of the encryption.
-type SetEncryption struct{ EncryptionProgress }
+// SetEncryptionProgress changes the progress of the encryption.
+type SetEncryptionProgress struct{ EncryptionProgress }
 
-func (SetEncryption) factNumber() byte { return 15 }
-func (SetEncryption) level() uint32    { return level.Encryption }
+func (SetEncryptionProgress) factNumber() byte { return 15 }
+func (SetEncryptionProgress) level() uint32    { return level.Encryption }
 
 func (e *EncryptionProgress) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Began, &e.Ended, &e.Done, &e.Left)
 	wire.Clipped(f, &e.Note, textMax)
 }
 
-func (a *factApplier) setEncryption(f SetEncryption) error {
+func (a *clusterOpApplier) setEncryption(f SetEncryptionProgress) error {
 	return a.tx.Set(encryptionKey, wire.AppendFields(nil, f.fields))
 }
 

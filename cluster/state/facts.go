@@ -8,13 +8,13 @@ import (
 	"dfs/net/wire"
 )
 
-// Fact is one change of the facts. Encode returns the body of its proposal.
-type Fact interface {
+// ClusterFactOp is one change of the facts. Encode returns the body of its proposal.
+type ClusterFactOp interface {
 	factNumber() byte // number of the fact in the encoding; append-only
 }
 
-// TokenID identifies a join token. It does not contain the secret.
-type TokenID [8]byte
+// JoinTokenID identifies a join token. It does not contain the secret.
+type JoinTokenID [8]byte
 
 // Genesis starts the cluster and adds its first member. It succeeds only once; later ones return fault.Exist.
 type Genesis struct {
@@ -26,9 +26,9 @@ type Genesis struct {
 	First      cluster.Member // the state machine sets State and Joined
 }
 
-// Token allows Uses more machines to join until Expiry.
-type Token struct {
-	ID      TokenID
+// JoinToken allows Uses more machines to join until Expiry.
+type JoinToken struct {
+	ID      JoinTokenID
 	Key     [32]byte     // SHA-256 of the secret
 	Expiry  int64        // UTC nanoseconds; 0: never
 	Uses    uint32       // remaining
@@ -43,10 +43,10 @@ type Token struct {
 //
 // The result is the current member (see DecodeMember); its name may have got a number to be unique. It returns
 // fault.NotExist for an unknown token, fault.Refused for an expired or used-up one, and fault.Invalid if ID does not
-// match the key. Once the cluster has a wrapping key, a new member needs AdmitWithKey, and AdmitMember is
+// match the key. Once the cluster has a wrapping key, a new member needs AdmitWithWrappingKey, and AdmitMember is
 // fault.Conflict.
 type AdmitMember struct {
-	Token  TokenID
+	Token  JoinTokenID
 	Member cluster.Member
 }
 
@@ -84,17 +84,17 @@ type SetMember struct {
 }
 
 // IsDead reports whether t is used up or has expired. now is in UTC nanoseconds.
-func (t Token) IsDead(now int64) bool { return t.Uses == 0 || (t.Expiry != 0 && t.Expiry <= now) }
+func (t JoinToken) IsDead(now int64) bool { return t.Uses == 0 || (t.Expiry != 0 && t.Expiry <= now) }
 
 // RemoveMember ends a membership and the member's sessions. It returns fault.NotExist if there is no such member, and
 // fault.Refused for the last one, and for the last admin.
 type RemoveMember struct{ ID cluster.PeerID }
 
-// CreateToken stores a new token. It returns fault.Exist if the id is taken.
-type CreateToken struct{ Token Token }
+// CreateJoinToken stores a new token. It returns fault.Exist if the id is taken.
+type CreateJoinToken struct{ Token JoinToken }
 
-// RevokeToken removes a token. It returns fault.NotExist if there is none.
-type RevokeToken struct{ ID TokenID }
+// RevokeJoinToken removes a token. It returns fault.NotExist if there is none.
+type RevokeJoinToken struct{ ID JoinTokenID }
 
 // OpenSession opens the session in which it is proposed. The number of that session must be new and random. It ends all
 // earlier sessions of the peer, because a peer runs one daemon at a time.
@@ -125,51 +125,51 @@ const (
 	othersMax = 16 // further addresses of a member
 
 	membersMax = 1024 // beyond it, AdmitMember returns fault.Quota
-	tokensMax  = 1024 // beyond it, CreateToken returns fault.Quota
+	tokensMax  = 1024 // beyond it, CreateJoinToken returns fault.Quota
 
 	expiredTokenRetention = int64(24 * time.Hour) // how long an expired token is kept while there is room
 )
 
-// factCodec writes and reads one type of fact.
-type factCodec struct {
-	append func([]byte, Fact) []byte
-	read   func(*wire.Reader) Fact
+// clusterOpCodec writes and reads one type of fact.
+type clusterOpCodec struct {
+	append func([]byte, ClusterFactOp) []byte
+	read   func(*wire.Reader) ClusterFactOp
 }
 
 // factCodecs has all facts by their numbers.
-var factCodecs = map[byte]factCodec{}
+var factCodecs = map[byte]clusterOpCodec{}
 
 func init() {
 	register[Genesis]()
 	register[AdmitMember]()
 	register[SetMember]()
 	register[RemoveMember]()
-	register[CreateToken]()
-	register[RevokeToken]()
+	register[CreateJoinToken]()
+	register[RevokeJoinToken]()
 	register[OpenSession]()
 	register[EndSession]()
-	register[SetLevel]()
-	register[SetAbsence]()
+	register[RaiseFormatLevel]()
+	register[SetMemberDowntime]()
 	register[AddNotice]()
-	register[SetBalancing]()
+	register[SetRebalanceStatus]()
 	register[AddDataKey]()
 	register[SetRole]()
-	register[SetEncryption]()
+	register[SetEncryptionProgress]()
 	register[RewrapKeys]()
-	register[AdmitWithKey]()
+	register[AdmitWithWrappingKey]()
 	register[SetBackup]()
-	register[SetNoWriters]()
-	register[CountLoss]()
+	register[SetNoOpenWritersFlag]()
+	register[RecordAcceptedDataLoss]()
 }
 
-func register[T Fact, P interface {
+func register[T ClusterFactOp, P interface {
 	*T
 	fields(*wire.FieldCodec)
 }]() {
 	var zero T
-	factCodecs[zero.factNumber()] = factCodec{
-		append: func(b []byte, f Fact) []byte { return wire.AppendFields(b, P(new(f.(T))).fields) },
-		read: func(d *wire.Reader) Fact {
+	factCodecs[zero.factNumber()] = clusterOpCodec{
+		append: func(b []byte, f ClusterFactOp) []byte { return wire.AppendFields(b, P(new(f.(T))).fields) },
+		read: func(d *wire.Reader) ClusterFactOp {
 			var f T
 			P(&f).fields(d.Fields())
 			return f
@@ -178,12 +178,12 @@ func register[T Fact, P interface {
 }
 
 // Encode returns the body of a proposal.
-func Encode(f Fact) []byte {
+func Encode(f ClusterFactOp) []byte {
 	return factCodecs[f.factNumber()].append([]byte{TagFacts, f.factNumber()}, f)
 }
 
 // Decode is the inverse of Encode. It returns fault.Invalid, or a NewerVersionError for a fact of a later version.
-func Decode(body []byte) (Fact, error) {
+func Decode(body []byte) (ClusterFactOp, error) {
 	d := wire.NewReader(body)
 	if tag := d.Byte(); d.Err() == nil && tag != TagFacts {
 		return nil, invalidError("tag %d is no fact", tag)
@@ -191,7 +191,7 @@ func Decode(body []byte) (Fact, error) {
 	return decodeFact(d)
 }
 
-func decodeFact(d *wire.Reader) (Fact, error) {
+func decodeFact(d *wire.Reader) (ClusterFactOp, error) {
 	n := d.Byte()
 	if err := d.Err(); err != nil {
 		return nil, err
@@ -212,14 +212,14 @@ func isOpenSession(body []byte) bool {
 	return len(body) > 1 && body[0] == TagFacts && body[1] == OpenSession{}.factNumber()
 }
 
-func (Genesis) factNumber() byte      { return 1 }
-func (AdmitMember) factNumber() byte  { return 2 }
-func (SetMember) factNumber() byte    { return 3 }
-func (RemoveMember) factNumber() byte { return 4 }
-func (CreateToken) factNumber() byte  { return 5 }
-func (RevokeToken) factNumber() byte  { return 6 }
-func (OpenSession) factNumber() byte  { return 7 }
-func (EndSession) factNumber() byte   { return 8 }
+func (Genesis) factNumber() byte         { return 1 }
+func (AdmitMember) factNumber() byte     { return 2 }
+func (SetMember) factNumber() byte       { return 3 }
+func (RemoveMember) factNumber() byte    { return 4 }
+func (CreateJoinToken) factNumber() byte { return 5 }
+func (RevokeJoinToken) factNumber() byte { return 6 }
+func (OpenSession) factNumber() byte     { return 7 }
+func (EndSession) factNumber() byte      { return 8 }
 
 func (g *Genesis) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, g.ClusterID[:])
@@ -263,9 +263,9 @@ func (s *SetMember) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (r *RemoveMember) fields(f *wire.FieldCodec) { wire.Fixed(f, r.ID[:]) }
-func (t *CreateToken) fields(f *wire.FieldCodec)  { t.Token.fields(f) }
-func (t *RevokeToken) fields(f *wire.FieldCodec)  { wire.Fixed(f, t.ID[:]) }
+func (r *RemoveMember) fields(f *wire.FieldCodec)    { wire.Fixed(f, r.ID[:]) }
+func (t *CreateJoinToken) fields(f *wire.FieldCodec) { t.Token.fields(f) }
+func (t *RevokeJoinToken) fields(f *wire.FieldCodec) { wire.Fixed(f, t.ID[:]) }
 
 func (e *EndSession) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Session)
@@ -384,7 +384,7 @@ func DecodeMember(b []byte) (m cluster.Member, err error) {
 	return m, err
 }
 
-func (t *Token) fields(f *wire.FieldCodec) {
+func (t *JoinToken) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, t.ID[:])
 	wire.Fixed(f, t.Key[:])
 	wire.Ints(f, &t.Expiry)

@@ -15,32 +15,33 @@ import (
 	"dfs/net/fault"
 )
 
-func every() []Fact {
-	return []Fact{
+func every() []ClusterFactOp {
+	return []ClusterFactOp{
 		genesis(),
-		AdmitMember{Token: TokenID{1}, Member: member(2, "b")},
+		AdmitMember{Token: JoinTokenID{1}, Member: member(2, "b")},
 		SetMember{ID: cluster.PeerID{1}, Mask: 63, Name: "n", Addr: "a", Zone: "z", Host: "h", Capacity: -5,
 			State: cluster.Lost},
 		RemoveMember{ID: cluster.PeerID{2}},
-		CreateToken{Token: Token{ID: TokenID{3}, Key: [32]byte{4}, Expiry: 5, Uses: 6, Created: 7}},
-		RevokeToken{ID: TokenID{8}},
+		CreateJoinToken{Token: JoinToken{ID: JoinTokenID{3}, Key: [32]byte{4}, Expiry: 5, Uses: 6, Created: 7}},
+		RevokeJoinToken{ID: JoinTokenID{8}},
 		OpenSession{Peer: cluster.PeerID{9}, Incarnation: 10},
 		EndSession{Session: 11},
-		SetNoWriters{On: true},
-		CountLoss{},
-		SetLevel{Level: level.Newest},
-		AddNotice{Notice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
-		SetAbsence{Mask: SetAway | SetUntil, Absence: Absence{Peer: cluster.PeerID{4}, Since: 7,
+		SetNoOpenWritersFlag{On: true},
+		RecordAcceptedDataLoss{},
+		RaiseFormatLevel{Level: level.Newest},
+		AddNotice{ClusterEventNotice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
+		SetMemberDowntime{Mask: SetAway | SetUntil, MemberDowntime: MemberDowntime{Peer: cluster.PeerID{4}, Since: 7,
 			Planned: true, Until: 9}},
-		SetBalancing{Mask: SetWanted | SetRun,
+		SetRebalanceStatus{Mask: SetWanted | SetRun,
 			BalanceStatus: BalanceStatus{Held: true, Wanted: true, Began: 1, Ended: 2,
 				Moved: 3, Left: 4, Rest: 5, Note: "x"}},
 		SetBackup{BackupDefined, Backup{ID: BackupID{1}, Peer: cluster.PeerID{2}, Dir: "/d", Repository: "/r", Every: 3,
 			Since: 4, Good: 5, Took: 6, Files: 7, Bytes: 8, Failed: 9, Failures: 10, Cause: "c", Reminded: true}},
 		AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}},
-		RewrapKeys{Generation: 2, Holders: []KeyCopy{{cluster.PeerID{1}, []byte("h")}}, Keys: [][]byte{[]byte("k")},
+		RewrapKeys{Generation: 2, Holders: []MemberWrappingKey{{cluster.PeerID{1}, []byte("h")}},
+			Keys:  [][]byte{[]byte("k")},
 			Added: []byte("a")},
-		AdmitWithKey{AdmitMember{Token: TokenID{1}, Member: member(2, "b")}, 2, []byte("h")},
+		AdmitWithWrappingKey{AdmitMember{Token: JoinTokenID{1}, Member: member(2, "b")}, 2, []byte("h")},
 	}
 }
 
@@ -66,7 +67,7 @@ func TestProposalOfLaterVersionStopsReplica(t *testing.T) {
 		"a part":  {99, 1},
 		"a fact":  {TagFacts, 99},
 		"a field": append(Encode(EndSession{Session: 11, Silent: true}), 1),
-		"a level": Encode(SetLevel{Level: level.Newest + 1}),
+		"a level": Encode(RaiseFormatLevel{Level: level.Newest + 1}),
 	} {
 		at := l.m.Applied()
 		_, err := l.m.Apply(at+1, []raft.Proposal{{Session: 1, Seq: 3, Low: 1, Body: body}})
@@ -124,18 +125,18 @@ func TestGenesisSucceedsOnce(t *testing.T) {
 func TestAdmission(t *testing.T) {
 	l := begun(t)
 	b, c, d := member(2, "host-a"), member(3, "host-a"), member(4, "")
-	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2, Expiry: 2000}}),
-		fact(1, 4, CreateToken{Token{ID: TokenID{3}, Uses: 1}}),
-		fact(1, 5, CreateToken{Token{ID: TokenID{2}, Uses: 9, Expiry: 1000}}))
+	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2, Expiry: 2000}}),
+		fact(1, 4, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
+		fact(1, 5, CreateJoinToken{JoinToken{ID: JoinTokenID{2}, Uses: 9, Expiry: 1000}}))
 
-	l.want([]string{"exists"}, fact(1, 6, CreateToken{Token{ID: TokenID{1}, Uses: 2}}))
-	l.want([]string{"does not exist", "refused", "invalid"}, fact(1, 7, AdmitMember{TokenID{9}, b}),
-		fact(1, 8, AdmitMember{TokenID{2}, b}),
-		fact(1, 9, AdmitMember{TokenID{1}, cluster.Member{ID: b.ID, Key: c.Key}}))
+	l.want([]string{"exists"}, fact(1, 6, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}))
+	l.want([]string{"does not exist", "refused", "invalid"}, fact(1, 7, AdmitMember{JoinTokenID{9}, b}),
+		fact(1, 8, AdmitMember{JoinTokenID{2}, b}),
+		fact(1, 9, AdmitMember{JoinTokenID{1}, cluster.Member{ID: b.ID, Key: c.Key}}))
 
-	l.ok(fact(1, 10, AdmitMember{TokenID{1}, b}))
+	l.ok(fact(1, 10, AdmitMember{JoinTokenID{1}, b}))
 	a := l.applied[len(l.applied)-1].Changes
-	if f := a[0].What.(*FactChanges); !f.Members || !f.Tokens || f.Admitted == nil || f.Admitted.ID != b.ID ||
+	if f := a[0].What.(*ClusterChangeSummary); !f.Members || !f.Tokens || f.Admitted == nil || f.Admitted.ID != b.ID ||
 		f.Admitted.Name != "host-a-2" {
 		t.Fatalf("%+v", f)
 	}
@@ -144,10 +145,10 @@ func TestAdmission(t *testing.T) {
 	}
 
 	b.Addr = "elsewhere:1"
-	l.ok(fact(1, 11, AdmitMember{TokenID{1}, b})) // the same machine again: only its address changes
-	l.ok(fact(1, 12, AdmitMember{TokenID{1}, c}))
-	l.want([]string{"refused"}, fact(1, 13, AdmitMember{TokenID{1}, d}))
-	l.ok(fact(1, 14, AdmitMember{TokenID{3}, d}))
+	l.ok(fact(1, 11, AdmitMember{JoinTokenID{1}, b})) // the same machine again: only its address changes
+	l.ok(fact(1, 12, AdmitMember{JoinTokenID{1}, c}))
+	l.want([]string{"refused"}, fact(1, 13, AdmitMember{JoinTokenID{1}, d}))
+	l.ok(fact(1, 14, AdmitMember{JoinTokenID{3}, d}))
 
 	all, err := l.view().Members()
 	if err != nil || len(all) != 4 {
@@ -166,12 +167,13 @@ func TestAdmission(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 
-	l.want([]string{"ok", "does not exist"}, fact(1, 15, RevokeToken{TokenID{3}}), fact(1, 16, RevokeToken{TokenID{3}}))
+	l.want([]string{"ok", "does not exist"}, fact(1, 15, RevokeJoinToken{JoinTokenID{3}}),
+		fact(1, 16, RevokeJoinToken{JoinTokenID{3}}))
 	tokens, err := l.view().Tokens()
 	if err != nil || len(tokens) != 2 || tokens[0].Uses != 0 || tokens[1].Uses != 9 {
 		t.Fatalf("%+v %v", tokens, err)
 	}
-	if tok, err := l.view().Token(TokenID{2}); err != nil || tok.Uses != 9 {
+	if tok, err := l.view().Token(JoinTokenID{2}); err != nil || tok.Uses != 9 {
 		t.Fatal(tok, err)
 	}
 }
@@ -180,42 +182,43 @@ func TestAdmission(t *testing.T) {
 func TestDeadTokensAreKeptForADay(t *testing.T) {
 	l := begun(t)
 	day := int64(24 * time.Hour)
-	at := func(time int64, seq uint64, f Fact) raft.Proposal {
+	at := func(time int64, seq uint64, f ClusterFactOp) raft.Proposal {
 		p := fact(1, seq, f)
 		p.Time = time
 		return p
 	}
 	has := func(id byte) bool {
-		_, err := l.view().Token(TokenID{id})
+		_, err := l.view().Token(JoinTokenID{id})
 		return err == nil
 	}
-	l.ok(at(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 1, Expiry: 2000}}),
-		at(1, 4, CreateToken{Token{ID: TokenID{2}, Uses: 0, Expiry: 2 * day}}),
-		at(3000, 5, CreateToken{Token{ID: TokenID{3}, Uses: 1}}))
+	l.ok(at(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 1, Expiry: 2000}}),
+		at(1, 4, CreateJoinToken{JoinToken{ID: JoinTokenID{2}, Uses: 0, Expiry: 2 * day}}),
+		at(3000, 5, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}))
 	if !has(1) || !has(2) {
 		t.Error("forgotten at once")
 	}
-	l.ok(at(2001+day, 6, CreateToken{Token{ID: TokenID{4}, Uses: 1}}))
+	l.ok(at(2001+day, 6, CreateJoinToken{JoinToken{ID: JoinTokenID{4}, Uses: 1}}))
 	if has(1) || !has(2) || !has(3) {
 		t.Error("after a day: an expired one is there, or another is not")
 	}
 	for i := range tokensMax - 3 {
-		l.ok(at(day, uint64(7+i), CreateToken{Token{ID: TokenID{9, byte(i >> 8), byte(i)}, Uses: 1}}))
+		l.ok(at(day, uint64(7+i), CreateJoinToken{JoinToken{ID: JoinTokenID{9, byte(i >> 8), byte(i)}, Uses: 1}}))
 	}
 	if !has(2) {
 		t.Error("forgotten while there is room")
 	}
-	l.ok(at(day, tokensMax+4, CreateToken{Token{ID: TokenID{5}, Uses: 1}}))
+	l.ok(at(day, tokensMax+4, CreateJoinToken{JoinToken{ID: JoinTokenID{5}, Uses: 1}}))
 	if has(2) || !has(3) {
 		t.Error("a dead one is in the way, or a live one is gone")
 	}
-	l.want([]string{"over quota"}, at(day, tokensMax+5, CreateToken{Token{ID: TokenID{6}, Uses: 1}}))
+	l.want([]string{"over quota"}, at(day, tokensMax+5, CreateJoinToken{JoinToken{ID: JoinTokenID{6}, Uses: 1}}))
 }
 
 func TestSetAndRemoveMember(t *testing.T) {
 	l := begun(t)
 	b := member(2, "b")
-	l.ok(fact(1, 3, CreateToken{Token{ID: TokenID{1}, Uses: 2}}), fact(1, 4, AdmitMember{TokenID{1}, b}))
+	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}}),
+		fact(1, 4, AdmitMember{JoinTokenID{1}, b}))
 	l.ok(fact(1, 5, SetMember{ID: b.ID, Mask: SetName | SetZone | SetState | SetCapacity | SetAddr | SetHost,
 		Name: "host-a", Zone: "z", State: cluster.Draining,
 		Capacity: 5, Addr: "x:1", Host: "h"}))
@@ -239,8 +242,8 @@ func TestSessions(t *testing.T) {
 	l := begun(t)
 	a := member(1, "").ID
 	l.ok(fact(2, 1, OpenSession{Peer: a, Incarnation: 5}))
-	if f := l.applied[len(l.applied)-1].Changes; f[0].What.(*FactChanges).Opened != 2 ||
-		!slices.Equal(f[0].What.(*FactChanges).Ended, []uint64{1}) ||
+	if f := l.applied[len(l.applied)-1].Changes; f[0].What.(*ClusterChangeSummary).Opened != 2 ||
+		!slices.Equal(f[0].What.(*ClusterChangeSummary).Ended, []uint64{1}) ||
 		f[1].What.(SessionEnded).Session != 1 {
 		t.Fatalf("%+v", f)
 	}

@@ -22,9 +22,9 @@ func life() [][]raft.Proposal {
 	return [][]raft.Proposal{
 		{fact(1, 1, OpenSession{Peer: member(1, "").ID})},
 		{fact(1, 2, genesis())},
-		{fact(1, 3, CreateToken{Token{ID: TokenID{7}, Uses: 2}}), note(1, 4, 1, "sxsy")},
+		{fact(1, 3, CreateJoinToken{JoinToken{ID: JoinTokenID{7}, Uses: 2}}), note(1, 4, 1, "sxsy")},
 		{note(1, 5, 1, "gxdxsz"), note(1, 4, 1, "sxsy"), note(1, 6, 1, "syf\x03")},
-		{fact(1, 7, AdmitMember{Token: TokenID{7}, Member: b})},
+		{fact(1, 7, AdmitMember{Token: JoinTokenID{7}, Member: b})},
 		{fact(2, 1, OpenSession{Peer: b.ID})},
 		{note(2, 2, 1, "sa"), fact(1, 8, SetMember{ID: b.ID, Mask: SetZone, Zone: "z"}), note(1, 9, 8, "gagz")},
 		{fact(1, 10, RemoveMember{ID: b.ID})},
@@ -35,7 +35,7 @@ func life() [][]raft.Proposal {
 // live applies the entries of life that s lacks, as a replica does. It prepares every other entry first and stops at
 // the first error.
 func live(s kv.Store) error {
-	m, err := New(s, Options{Parts: map[byte]Part{TagMeta: notes{}}})
+	m, err := New(s, Options{Parts: map[byte]SubStateMachine{TagMeta: notes{}}})
 	if err != nil {
 		return err
 	}

@@ -15,14 +15,14 @@ import (
 // is never idle stores 3 MB of history ranges a year.
 const rangeDuration = 10 * time.Minute
 
-// HistoryRange is a run of entries with proposals. The state keeps all history ranges, by which two peers can tell
-// whether they have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that,
+// ChecksummedLogRange is a run of entries with proposals. The state keeps all history ranges, by which two peers can
+// tell whether they have applied the same entries, long after their logs were cut. Terms and indexes cannot tell that,
 // because a voter that was restored from a backup uses them again.
 //
 // The first history range begins with the entry that sets level.Homes. A new one begins with each OpenSession or
-// SetLevel, and after rangeDuration. The newest history range, the tip, identifies the whole history. The zero
-// HistoryRange is the tip of a state without history ranges.
-type HistoryRange struct {
+// RaiseFormatLevel, and after rangeDuration. The newest history range, the tip, identifies the whole history. The zero
+// ChecksummedLogRange is the tip of a state without history ranges.
+type ChecksummedLogRange struct {
 	First, Last       uint64 // indexes
 	FirstSum, LastSum uint64 // of all entries from the first history range up to these two
 	LastPrint         uint64 // raft.Fingerprint of the last entry
@@ -30,13 +30,13 @@ type HistoryRange struct {
 }
 
 // Fields lists the fields for package wire.
-func (r *HistoryRange) Fields(f *wire.FieldCodec) {
+func (r *ChecksummedLogRange) Fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.First, &r.Last, &r.FirstSum, &r.LastSum, &r.LastPrint)
 	wire.Ints(f, &r.Began, &r.Ended)
 }
 
 // Next returns the tip after the next entry with proposals.
-func (r HistoryRange) Next(index uint64, ps []raft.Proposal) HistoryRange {
+func (r ChecksummedLogRange) Next(index uint64, ps []raft.Proposal) ChecksummedLogRange {
 	if r.First == 0 && !slices.ContainsFunc(ps, beginsHistory) {
 		return r
 	}
@@ -64,21 +64,21 @@ func beginsHistory(p raft.Proposal) bool {
 		return false
 	}
 	f, err := Decode(p.Body)
-	return err == nil && f.(SetLevel).Level >= level.Homes
+	return err == nil && f.(RaiseFormatLevel).Level >= level.Homes
 }
 
 // Continues reports whether r is the history range tip, perhaps with further entries. If tip ends inside r, only the
 // beginnings can be compared.
-func (r HistoryRange) Continues(tip HistoryRange) bool {
+func (r ChecksummedLogRange) Continues(tip ChecksummedLogRange) bool {
 	return r == tip || (r.First == tip.First && r.FirstSum == tip.FirstSum && r.Last > tip.Last)
 }
 
 // Tip returns the newest history range.
-func (v View) Tip() (HistoryRange, error) { return v.rangeAt(tipKey) }
+func (v View) Tip() (ChecksummedLogRange, error) { return v.rangeAt(tipKey) }
 
 // Contains reports whether this state has the history that ends with another state's tip. If neither of two states
-// contains the tip of the other, they have different histories. Every state contains the zero HistoryRange.
-func (v View) Contains(tip HistoryRange) (bool, error) {
+// contains the tip of the other, they have different histories. Every state contains the zero ChecksummedLogRange.
+func (v View) Contains(tip ChecksummedLogRange) (bool, error) {
 	own, err := v.Tip()
 	if err == nil && own.First != tip.First {
 		own, err = v.rangeAt(historyRangeKey(tip.First))
@@ -86,8 +86,8 @@ func (v View) Contains(tip HistoryRange) (bool, error) {
 	return err == nil && own.Continues(tip), err
 }
 
-// rangeAt returns the history range under a key, or the zero HistoryRange.
-func (v View) rangeAt(key []byte) (r HistoryRange, err error) {
+// rangeAt returns the history range under a key, or the zero ChecksummedLogRange.
+func (v View) rangeAt(key []byte) (r ChecksummedLogRange, err error) {
 	b, ok, err := v.r.Get(key)
 	if err != nil || !ok {
 		return r, err

@@ -18,7 +18,7 @@ func TestChaptersTellHistoriesApart(t *testing.T) {
 			var p raft.Proposal
 			switch seq := uint64(i + 2); c {
 			case 'l':
-				p = fact(1, seq, SetLevel{Level: level.Homes})
+				p = fact(1, seq, RaiseFormatLevel{Level: level.Homes})
 			case 'o', 'p':
 				p = fact(uint64(c), 1, OpenSession{Peer: member(byte(c), "b").ID})
 			case 'w':

@@ -67,7 +67,7 @@ func absenceKey(id cluster.PeerID) []byte { return append([]byte{TagFacts, 'w'},
 
 func backupKey(id BackupID) []byte { return append([]byte{TagFacts, 'B'}, id[:]...) }
 
-func tokenKey(id TokenID) []byte { return append([]byte{TagFacts, 't'}, id[:]...) }
+func tokenKey(id JoinTokenID) []byte { return append([]byte{TagFacts, 't'}, id[:]...) }
 
 func sessionKey(s uint64) []byte { return binary.BigEndian.AppendUint64([]byte{TagFacts, 's'}, s) }
 

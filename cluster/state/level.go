@@ -9,15 +9,15 @@ import (
 	"dfs/net/wire"
 )
 
-// SetLevel raises the format level of the cluster, see package level. A level that is not higher than the current one
-// changes nothing. Other ops may enter the log only after their level has begun. SetLevel may enter it as soon as all
-// members support the new level (see MemberLevels).
-type SetLevel struct{ Level uint32 }
+// RaiseFormatLevel raises the format level of the cluster, see package level. A level that is not higher than the
+// current one changes nothing. Other ops may enter the log only after their level has begun. RaiseFormatLevel may enter
+// it as soon as all members support the new level (see SupportedFormatSource).
+type RaiseFormatLevel struct{ Level uint32 }
 
-func (SetLevel) factNumber() byte { return 9 }
-func (f SetLevel) level() uint32  { return f.Level }
+func (RaiseFormatLevel) factNumber() byte { return 9 }
+func (f RaiseFormatLevel) level() uint32  { return f.Level }
 
-func (s *SetLevel) fields(f *wire.FieldCodec) {
+func (s *RaiseFormatLevel) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Level)
 	switch {
 	case s.Level == 0:
@@ -27,7 +27,7 @@ func (s *SetLevel) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (a *factApplier) setLevel(f SetLevel) error {
+func (a *clusterOpApplier) setLevel(f RaiseFormatLevel) error {
 	current, err := View{r: a.tx}.Level()
 	if err != nil || f.Level <= current {
 		return err
@@ -47,27 +47,27 @@ func (v View) Level() (uint32, error) {
 	return n, wrapCorrupt("format level", d.Done())
 }
 
-// LeveledPart is a Part whose ops, or fields of ops, were added in different format levels. LevelOf returns the lowest
-// level at which all members know the proposal. body is the part after the tag.
-type LeveledPart interface{ LevelOf(body []byte) uint32 }
+// OpMinFormatReporter is a SubStateMachine whose ops, or fields of ops, were added in different format levels. LevelOf
+// returns the lowest level at which all members know the proposal. body is the part after the tag.
+type OpMinFormatReporter interface{ LevelOf(body []byte) uint32 }
 
-// leveledFact is a Fact that may need a format level above level.First.
-type leveledFact interface{ level() uint32 }
+// versionGatedOp is a ClusterFactOp that may need a format level above level.First.
+type versionGatedOp interface{ level() uint32 }
 
-// MemberLevels reports which format levels the members support, as far as this peer knows.
-type MemberLevels interface {
+// SupportedFormatSource reports which format levels the members support, as far as this peer knows.
+type SupportedFormatSource interface {
 	// Understood returns the highest format level that every member supports, and a text that names the members that
 	// keep it from rising.
 	Understood() (lowest uint32, behind string)
 }
 
 var (
-	_ level.Source     = (*Machine)(nil)
-	_ raft.LevelFilter = (*Machine)(nil)
-	_ leveledFact      = SetLevel{}
+	_ level.FormatLevelSource     = (*Machine)(nil)
+	_ raft.OpCompatibilityChecker = (*Machine)(nil)
+	_ versionGatedOp              = RaiseFormatLevel{}
 )
 
-// Level implements level.Source. It returns level.First before the first entry.
+// Level implements level.FormatLevelSource. It returns level.First before the first entry.
 func (m *Machine) Level() uint32 { return m.level.Load() }
 
 // loadLevel loads Level from the state. It refuses a state that only a later version can have written.
@@ -84,7 +84,8 @@ func (m *Machine) loadLevel() error {
 	return err
 }
 
-// Admits implements raft.LevelFilter. It returns fault.Unsupported for an op of a later level than the cluster's.
+// Admits implements raft.OpCompatibilityChecker. It returns fault.Unsupported for an op of a later level than the
+// cluster's.
 func (m *Machine) Admits(body []byte) error {
 	current := m.Level()
 	if current >= level.Newest || len(body) == 0 {
@@ -114,19 +115,19 @@ func (m *Machine) Admits(body []byte) error {
 // levelOf returns the lowest level at which a proposal may be in the log.
 func (m *Machine) levelOf(body []byte) uint32 {
 	if body[0] != TagFacts {
-		if p, ok := m.parts[body[0]].(LeveledPart); ok {
+		if p, ok := m.parts[body[0]].(OpMinFormatReporter); ok {
 			return p.LevelOf(body[1:])
 		}
 		return level.First
 	}
 	f, err := Decode(body)
-	if l, ok := f.(leveledFact); ok && err == nil {
+	if l, ok := f.(versionGatedOp); ok && err == nil {
 		return l.level()
 	}
 	return level.First
 }
 
-// isSetLevel reports whether a body is a SetLevel.
+// isSetLevel reports whether a body is a RaiseFormatLevel.
 func isSetLevel(body []byte) bool {
-	return len(body) > 1 && body[0] == TagFacts && body[1] == SetLevel{}.factNumber()
+	return len(body) > 1 && body[0] == TagFacts && body[1] == RaiseFormatLevel{}.factNumber()
 }

@@ -19,7 +19,7 @@ type fixedMembers struct {
 
 func (t *fixedMembers) Understood() (uint32, string) { return t.lowest, t.behind }
 
-// later is a Part with one op, 'n', that came with the newest level.
+// later is a SubStateMachine with one op, 'n', that came with the newest level.
 type later struct{ notes }
 
 func (later) LevelOf(body []byte) uint32 {
@@ -29,9 +29,9 @@ func (later) LevelOf(body []byte) uint32 {
 	return level.First
 }
 
-func (l *log) openIn(members MemberLevels) {
+func (l *log) openIn(members SupportedFormatSource) {
 	l.t.Helper()
-	m, err := New(l.kv, Options{Parts: map[byte]Part{TagMeta: later{}}, Members: members})
+	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: later{}}, Members: members})
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 	l.openIn(members)
 	l.wantLevel(level.First)
 	op := []byte{TagMeta, 'n', 'x'}
-	up := Encode(SetLevel{Level: level.Newest})
+	up := Encode(RaiseFormatLevel{Level: level.Newest})
 	for _, body := range [][]byte{op, up} {
 		err := l.m.Admits(body)
 		says := err != nil && strings.Contains(err.Error(), "host-b runs an older dfs") && fault.NextStep(err) != ""
@@ -61,7 +61,7 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 		}
 	}
 	for _, f := range every() {
-		leveled, later := f.(leveledFact)
+		leveled, later := f.(versionGatedOp)
 		later = later && leveled.level() > level.First
 		if err := l.m.Admits(Encode(f)); (err != nil) != later {
 			t.Errorf("%T: %v", f, err)
@@ -78,9 +78,9 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 	if err := l.m.Admits(op); !errors.Is(err, fault.Unsupported) {
 		t.Error("the level has not begun:", err)
 	}
-	l.ok(fact(1, 3, SetLevel{Level: level.Newest}))
+	l.ok(fact(1, 3, RaiseFormatLevel{Level: level.Newest}))
 	l.wantLevel(level.Newest)
-	if f := l.applied[len(l.applied)-1].Changes[0].What.(*FactChanges); f.Level != level.Newest {
+	if f := l.applied[len(l.applied)-1].Changes[0].What.(*ClusterChangeSummary); f.Level != level.Newest {
 		t.Errorf("%+v", f)
 	}
 	if err := l.m.Admits(op); err != nil {
@@ -90,8 +90,8 @@ func TestOpsWaitForTheirLevel(t *testing.T) {
 
 func TestLevelNeverGoesDown(t *testing.T) {
 	l := begun(t)
-	l.ok(fact(1, 3, SetLevel{Level: level.Newest}))
-	l.ok(fact(1, 4, SetLevel{Level: level.First}))
+	l.ok(fact(1, 3, RaiseFormatLevel{Level: level.Newest}))
+	l.ok(fact(1, 4, RaiseFormatLevel{Level: level.First}))
 	l.wantLevel(level.Newest)
 	l.open()
 	l.wantLevel(level.Newest)
@@ -112,7 +112,8 @@ func TestStateOfLaterLevelIsRefused(t *testing.T) {
 	l := begun(t)
 	tx := l.kv.Begin(l.m.Applied() + 1)
 	defer tx.Close()
-	if err := errors.Join(tx.Set(levelKey, Encode(SetLevel{Level: level.Newest + 1})[2:]), tx.Commit()); err != nil {
+	if err := errors.Join(tx.Set(levelKey, Encode(RaiseFormatLevel{Level: level.Newest + 1})[2:]),
+		tx.Commit()); err != nil {
 		t.Fatal(err)
 	}
 	l.index++
@@ -137,7 +138,7 @@ func TestFactsOfEarlierLevels(t *testing.T) {
 	leveltest.Check(t, leveltest.OpCodec{
 		Tag: TagFacts, First: 8,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
-		Encode:  func(f any) []byte { return Encode(f.(Fact)) },
+		Encode:  func(f any) []byte { return Encode(f.(ClusterFactOp)) },
 		Knows:   (&Machine{}).Knows,
 		LevelOf: (&Machine{}).levelOf,
 	})

@@ -5,15 +5,15 @@ import (
 	"dfs/net/wire"
 )
 
-// CountLoss records that a person gives up data which may have no other copy. Its files keep their names and
-// attributes, so only this count tells a synced folder that it may have the last good copies.
-type CountLoss struct{}
+// RecordAcceptedDataLoss records that a person gives up data which may have no other copy. Its files keep their names
+// and attributes, so only this count tells a synced folder that it may have the last good copies.
+type RecordAcceptedDataLoss struct{}
 
-func (CountLoss) factNumber() byte         { return 20 }
-func (CountLoss) level() uint32            { return level.Everyday }
-func (*CountLoss) fields(*wire.FieldCodec) {}
+func (RecordAcceptedDataLoss) factNumber() byte         { return 20 }
+func (RecordAcceptedDataLoss) level() uint32            { return level.Everyday }
+func (*RecordAcceptedDataLoss) fields(*wire.FieldCodec) {}
 
-func (a *factApplier) countLoss() error {
+func (a *clusterOpApplier) countLoss() error {
 	n, err := View{r: a.tx}.Losses()
 	if err != nil {
 		return err

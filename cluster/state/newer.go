@@ -14,19 +14,20 @@ import (
 // differ from theirs. So the older replica stops at that proposal, and continues once it is updated. To avoid such
 // stops, a later version makes new kinds of proposals only when all members know them: see package level.
 
-// newerError is the error for data that only a later version writes.
-type newerError struct{ what string }
+// newerFormatError is the error for data that only a later version writes.
+type newerFormatError struct{ what string }
 
-func (e *newerError) Error() string {
+func (e *newerFormatError) Error() string {
 	return e.what + " is unknown: this machine runs an older dfs than others; update it"
 }
 
-func (*newerError) Unwrap() error { return fault.Unsupported }
+func (*newerFormatError) Unwrap() error { return fault.Unsupported }
 
 // NewerVersionError returns the error for a part of a proposal that only a later version of the program can have
 // written. It does not become the proposal's result, but stops the replica.
 func NewerVersionError(format string, args ...any) error {
-	return fault.Advise(&newerError{fmt.Sprintf(format, args...)}, "install the dfs that the others run, then dfsd up")
+	return fault.Advise(&newerFormatError{fmt.Sprintf(format, args...)},
+		"install the dfs that the others run, then dfsd up")
 }
 
 // CheckNoNewerFields ends the decoding of an op. It returns the error of d, if any. If bytes are left over, it returns
@@ -41,17 +42,17 @@ func CheckNoNewerFields(d *wire.Reader) error {
 // IsKnown takes the error from decoding a proposal, and reports whether this version of dfs knows the proposal. It is
 // false only for an error from NewerVersionError.
 func IsKnown(err error) bool {
-	var n *newerError
+	var n *newerFormatError
 	return !errors.As(err, &n)
 }
 
-// RecognizingPart is a Part that can recognize proposals of a later version of dfs; Knows is false for those. body is
-// the part after the tag.
-type RecognizingPart interface{ Knows(body []byte) bool }
+// UnknownOpDetector is a SubStateMachine that can recognize proposals of a later version of dfs; Knows is false for
+// those. body is the part after the tag.
+type UnknownOpDetector interface{ Knows(body []byte) bool }
 
-var _ raft.OpRecognizer = (*Machine)(nil)
+var _ raft.UnknownOpDetector = (*Machine)(nil)
 
-// Knows implements raft.OpRecognizer.
+// Knows implements raft.UnknownOpDetector.
 func (m *Machine) Knows(body []byte) bool {
 	if len(body) == 0 {
 		return true // every version refuses an empty body
@@ -61,7 +62,7 @@ func (m *Machine) Knows(body []byte) bool {
 		return IsKnown(err)
 	}
 	part, ok := m.parts[body[0]]
-	if k, canRecognize := part.(RecognizingPart); canRecognize {
+	if k, canRecognize := part.(UnknownOpDetector); canRecognize {
 		return k.Knows(body[1:])
 	}
 	return ok

@@ -9,8 +9,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Notice is a message to the people who use the cluster. The log keeps the last EventsMax.
-type Notice struct {
+// ClusterEventNotice is a message to the people who use the cluster. The log keeps the last EventsMax.
+type ClusterEventNotice struct {
 	Seq  uint64 // from 1 on; given by the log
 	Time int64  // UTC nanoseconds
 	Peer cluster.PeerID
@@ -27,7 +27,7 @@ const EventsMax = 1000
 const Audit = "audit"
 
 // AddNotice adds a notice. The state machine assigns Seq.
-type AddNotice struct{ Notice }
+type AddNotice struct{ ClusterEventNotice }
 
 func (AddNotice) factNumber() byte { return 11 }
 
@@ -38,7 +38,7 @@ func (f AddNotice) level() uint32 {
 	return level.Absences
 }
 
-func (e *Notice) fields(f *wire.FieldCodec) {
+func (e *ClusterEventNotice) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Seq)
 	wire.Ints(f, &e.Time)
 	wire.Fixed(f, e.Peer[:])
@@ -46,19 +46,19 @@ func (e *Notice) fields(f *wire.FieldCodec) {
 	wire.Clipped(f, &e.Text, textMax)
 }
 
-// noticeList holds the keys of one list of notices.
-type noticeList struct{ prefix, last []byte }
+// noticeListKeys holds the keys of one list of notices.
+type noticeListKeys struct{ prefix, last []byte }
 
 var (
-	generalNotices = noticeList{noticePrefix, lastNoticeKey}
-	auditNotices   = noticeList{auditPrefix, lastAuditKey}
+	generalNotices = noticeListKeys{noticePrefix, lastNoticeKey}
+	auditNotices   = noticeListKeys{auditPrefix, lastAuditKey}
 )
 
-func (e noticeList) key(seq uint64) []byte {
-	return binary.BigEndian.AppendUint64(e.prefix[:len(e.prefix):len(e.prefix)], seq)
+func (k noticeListKeys) key(seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(k.prefix[:len(k.prefix):len(k.prefix)], seq)
 }
 
-func (a *factApplier) addNotice(f AddNotice) error {
+func (a *clusterOpApplier) addNotice(f AddNotice) error {
 	list := generalNotices
 	last := uint64(0)
 	if f.Kind == Audit && a.proposal.Role == cluster.Admin {
@@ -90,23 +90,25 @@ func (a *factApplier) addNotice(f AddNotice) error {
 }
 
 // Notices returns the remaining notices after a number, oldest first.
-func (v View) Notices(after uint64) ([]Notice, error) { return v.notices(generalNotices, after) }
+func (v View) Notices(after uint64) ([]ClusterEventNotice, error) {
+	return v.notices(generalNotices, after)
+}
 
 // Audit returns the remaining notices about administrative acts, those of admins first, each the oldest first.
-func (v View) Audit() ([]Notice, error) {
+func (v View) Audit() ([]ClusterEventNotice, error) {
 	ofAdmins, err := v.notices(auditNotices, 0)
 	if err != nil {
 		return nil, err
 	}
 	others, err := v.notices(generalNotices, 0)
-	others = slices.DeleteFunc(others, func(e Notice) bool { return e.Kind != Audit })
+	others = slices.DeleteFunc(others, func(e ClusterEventNotice) bool { return e.Kind != Audit })
 	return append(ofAdmins, others...), err
 }
 
-func (v View) notices(list noticeList, after uint64) (notices []Notice, err error) {
+func (v View) notices(list noticeListKeys, after uint64) (notices []ClusterEventNotice, err error) {
 	var failed error
 	err = v.r.Scan(list.prefix, list.key(after+1), func(_, b []byte) bool {
-		var e Notice
+		var e ClusterEventNotice
 		failed = wrapCorrupt("event", wire.ReadFields(b, e.fields))
 		notices = append(notices, e)
 		return failed == nil

@@ -5,14 +5,14 @@ import (
 	"dfs/net/wire"
 )
 
-// SetNoWriters sets Session.NoWriters of the proposer.
-type SetNoWriters struct{ On bool }
+// SetNoOpenWritersFlag sets Session.NoWriters of the proposer.
+type SetNoOpenWritersFlag struct{ On bool }
 
-func (SetNoWriters) factNumber() byte             { return 19 }
-func (SetNoWriters) level() uint32                { return level.Programs }
-func (s *SetNoWriters) fields(f *wire.FieldCodec) { wire.Bools(f, &s.On) }
+func (SetNoOpenWritersFlag) factNumber() byte             { return 19 }
+func (SetNoOpenWritersFlag) level() uint32                { return level.Programs }
+func (s *SetNoOpenWritersFlag) fields(f *wire.FieldCodec) { wire.Bools(f, &s.On) }
 
-func (a *factApplier) setNoWriters(f SetNoWriters) error {
+func (a *clusterOpApplier) setNoWriters(f SetNoOpenWritersFlag) error {
 	s, known, err := readSession(a.tx, a.proposal.Session)
 	if !known {
 		return err

@@ -8,9 +8,10 @@ import (
 	"dfs/net/fault"
 )
 
-// proposalTx collects one proposal's writes over the entry's transaction, so that they can be dropped together. It
-// remembers the first failure of the store below. The replica must stop then, whatever the part does with the error.
-type proposalTx struct {
+// proposalWriteOverlay collects one proposal's writes over the entry's transaction, so that they can be dropped
+// together. It remembers the first failure of the store below. The replica must stop then, whatever the part does with
+// the error.
+type proposalWriteOverlay struct {
 	below       Tx
 	writes      map[string][]byte // nil: deleted
 	keys        []string          // of writes
@@ -20,45 +21,45 @@ type proposalTx struct {
 	storeErr    error
 }
 
-var _ Tx = (*proposalTx)(nil)
+var _ Tx = (*proposalWriteOverlay)(nil)
 
-func newProposalTx(below Tx) *proposalTx {
-	return &proposalTx{below: below, writes: map[string][]byte{}}
+func newProposalTx(below Tx) *proposalWriteOverlay {
+	return &proposalWriteOverlay{below: below, writes: map[string][]byte{}}
 }
 
-func (t *proposalTx) recordErr(err error) error {
-	if err != nil && t.storeErr == nil {
-		t.storeErr = err
+func (o *proposalWriteOverlay) recordErr(err error) error {
+	if err != nil && o.storeErr == nil {
+		o.storeErr = err
 	}
 	return err
 }
 
-func (t *proposalTx) Get(key []byte) ([]byte, bool, error) {
-	if v, ok := t.writes[string(key)]; ok {
+func (o *proposalWriteOverlay) Get(key []byte) ([]byte, bool, error) {
+	if v, ok := o.writes[string(key)]; ok {
 		return bytes.Clone(v), v != nil, nil
 	}
-	v, ok, err := t.below.Get(key)
-	return v, ok, t.recordErr(err)
+	v, ok, err := o.below.Get(key)
+	return v, ok, o.recordErr(err)
 }
 
-func (t *proposalTx) Set(key, value []byte) error {
+func (o *proposalWriteOverlay) Set(key, value []byte) error {
 	v := make([]byte, len(value)) // never nil, because nil means deleted
 	copy(v, value)
-	return t.put(key, v)
+	return o.put(key, v)
 }
 
-func (t *proposalTx) Delete(key []byte) error { return t.put(key, nil) }
+func (o *proposalWriteOverlay) Delete(key []byte) error { return o.put(key, nil) }
 
-func (t *proposalTx) put(key, value []byte) error {
+func (o *proposalWriteOverlay) put(key, value []byte) error {
 	k := string(key)
-	if old, ok := t.writes[k]; ok {
-		t.bytes -= len(key) + len(old)
+	if old, ok := o.writes[k]; ok {
+		o.bytes -= len(key) + len(old)
 	} else {
-		t.keys = append(t.keys, k)
+		o.keys = append(o.keys, k)
 	}
-	t.bytes += len(key) + len(value)
-	t.writes[k] = value
-	if !t.unlimited && (t.bytes > OpBytes || len(t.writes) > OpWrites) {
+	o.bytes += len(key) + len(value)
+	o.writes[k] = value
+	if !o.unlimited && (o.bytes > OpBytes || len(o.writes) > OpWrites) {
 		return fault.New("state write", fault.TooBig, "one proposal writes more than %d keys or %d bytes", OpWrites,
 			OpBytes)
 	}
@@ -66,40 +67,40 @@ func (t *proposalTx) put(key, value []byte) error {
 }
 
 // sortedKeys returns the keys of the writes in order. Many proposals never scan, so their keys are sorted only once.
-func (t *proposalTx) sortedKeys() []string {
+func (o *proposalWriteOverlay) sortedKeys() []string {
 	const fewKeys = 32 // inserting them costs less than sorting all
-	if len(t.keys)-t.sortedCount > fewKeys {
-		slices.Sort(t.keys)
-		t.sortedCount = len(t.keys)
+	if len(o.keys)-o.sortedCount > fewKeys {
+		slices.Sort(o.keys)
+		o.sortedCount = len(o.keys)
 	}
-	for ; t.sortedCount < len(t.keys); t.sortedCount++ {
-		k := t.keys[t.sortedCount]
-		i, _ := slices.BinarySearch(t.keys[:t.sortedCount], k)
-		copy(t.keys[i+1:], t.keys[i:t.sortedCount])
-		t.keys[i] = k
+	for ; o.sortedCount < len(o.keys); o.sortedCount++ {
+		k := o.keys[o.sortedCount]
+		i, _ := slices.BinarySearch(o.keys[:o.sortedCount], k)
+		copy(o.keys[i+1:], o.keys[i:o.sortedCount])
+		o.keys[i] = k
 	}
-	return t.keys
+	return o.keys
 }
 
 // Scan merges the writes with the pairs below, in order.
-func (t *proposalTx) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	if len(t.writes) == 0 {
-		return t.recordErr(t.below.Scan(prefix, from, fn))
+func (o *proposalWriteOverlay) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	if len(o.writes) == 0 {
+		return o.recordErr(o.below.Scan(prefix, from, fn))
 	}
 
 	begin := string(prefix)
-	i, _ := slices.BinarySearch(t.sortedKeys(), max(begin, string(from)))
-	own := t.keys[i:]
+	i, _ := slices.BinarySearch(o.sortedKeys(), max(begin, string(from)))
+	own := o.keys[i:]
 	hasOwn := func() bool { return len(own) > 0 && strings.HasPrefix(own[0], begin) }
 	wantsMore := true
 	emit := func() { // passes on the first key of own
-		if v := t.writes[own[0]]; v != nil {
+		if v := o.writes[own[0]]; v != nil {
 			wantsMore = fn([]byte(own[0]), v)
 		}
 		own = own[1:]
 	}
 
-	err := t.below.Scan(prefix, from, func(key, value []byte) bool {
+	err := o.below.Scan(prefix, from, func(key, value []byte) bool {
 		for wantsMore && hasOwn() && own[0] < string(key) {
 			emit()
 		}
@@ -116,20 +117,20 @@ func (t *proposalTx) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 	for err == nil && wantsMore && hasOwn() {
 		emit()
 	}
-	return t.recordErr(err)
+	return o.recordErr(err)
 }
 
 // flush copies the writes into the entry's transaction.
-func (t *proposalTx) flush() error {
-	for _, k := range t.sortedKeys() {
+func (o *proposalWriteOverlay) flush() error {
+	for _, k := range o.sortedKeys() {
 		var err error
-		if v := t.writes[k]; v != nil {
-			err = t.below.Set([]byte(k), v)
+		if v := o.writes[k]; v != nil {
+			err = o.below.Set([]byte(k), v)
 		} else {
-			err = t.below.Delete([]byte(k))
+			err = o.below.Delete([]byte(k))
 		}
 		if err != nil {
-			return t.recordErr(err)
+			return o.recordErr(err)
 		}
 	}
 	return nil

@@ -26,9 +26,9 @@ type ProposalContext struct {
 	Role    cluster.Role   // of Peer; a part refuses what the role does not permit
 }
 
-// Part is one state machine behind the log. It must be deterministic, and must not keep tx, body or any value read
-// from them after the call.
-type Part interface {
+// SubStateMachine is one state machine behind the log. It must be deterministic, and must not keep tx, body or any
+// value read from them after the call.
+type SubStateMachine interface {
 	// Apply applies one proposal. body is the part after the tag; it comes from a peer and may contain any bytes. The
 	// subscribers receive change; nil means that the state did not change. An error becomes the proposal's result and
 	// undoes its writes. Two kinds of error stop the replica instead: a failure of tx itself, and an error from
@@ -36,11 +36,11 @@ type Part interface {
 	Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change any, err error)
 
 	// Event reports a fact that has just changed, in the same transaction. An error undoes the fact's change.
-	Event(tx Tx, c ProposalContext, e FactEvent) (change any, err error)
+	Event(tx Tx, c ProposalContext, e SessionOrMemberEvent) (change any, err error)
 }
 
-// FactEvent is a fact that concerns parts: SessionEnded or MembersChanged.
-type FactEvent interface{ event() }
+// SessionOrMemberEvent is a fact that concerns parts: SessionEnded or MembersChanged.
+type SessionOrMemberEvent interface{ event() }
 
 // SessionEnded reports that a session will never propose again, so a part frees everything that the session holds.
 type SessionEnded struct {
@@ -54,8 +54,8 @@ type MembersChanged struct{ Members []cluster.Member }
 func (SessionEnded) event()   {}
 func (MembersChanged) event() {}
 
-// FactChanges lists the changes of a proposal with TagFacts.
-type FactChanges struct {
+// ClusterChangeSummary lists the changes of a proposal with TagFacts.
+type ClusterChangeSummary struct {
 	Members  bool     // a member was added, changed or removed
 	Tokens   bool     // a token was created, used or revoked
 	Genesis  bool     // the cluster began

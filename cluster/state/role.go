@@ -25,14 +25,14 @@ func (s *SetRole) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &s.Role)
 }
 
-func (f CreateToken) level() uint32 {
+func (f CreateJoinToken) level() uint32 {
 	if f.Token.Role != cluster.Admin {
 		return level.Roles
 	}
 	return level.First
 }
 
-func (a *factApplier) setRole(f SetRole) ([]byte, error) {
+func (a *clusterOpApplier) setRole(f SetRole) ([]byte, error) {
 	if f.Role > cluster.Reader {
 		return nil, invalidError("role %d", f.Role)
 	}
@@ -54,7 +54,7 @@ func (a *factApplier) setRole(f SetRole) ([]byte, error) {
 
 // checkNotLastAdmin returns fault.Refused if the other members would be left without an admin when m stops being one.
 // Dead and lost members are ignored.
-func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
+func (a *clusterOpApplier) checkNotLastAdmin(m cluster.Member) error {
 	if m.Role != cluster.Admin {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (a *factApplier) checkNotLastAdmin(m cluster.Member) error {
 
 // checkRole returns fault.Permission if the proposer's role does not allow f. An admin may propose every fact. Other
 // members may propose only some facts about themselves. The leader is always an admin, because only admins vote.
-func (a *factApplier) checkRole(f Fact) error {
+func (a *clusterOpApplier) checkRole(f ClusterFactOp) error {
 	if a.proposal.Role == cluster.Admin {
 		return nil
 	}
@@ -111,11 +111,11 @@ func (a *factApplier) checkRole(f Fact) error {
 			mayReturn := m.State == cluster.Lost || (m.State == cluster.Dead && current >= level.Safety)
 			allowed = f.State == cluster.Lost || (mayReturn && f.State == cluster.Alive)
 		}
-	case SetAbsence:
+	case SetMemberDowntime:
 		allowed = f.Peer == a.proposal.Peer && f.Mask == SetAway
-	case SetNoWriters:
+	case SetNoOpenWritersFlag:
 		allowed = true
-	case CountLoss: // it may give up a disk of its own
+	case RecordAcceptedDataLoss: // it may give up a disk of its own
 		allowed = true
 	case AddNotice:
 		allowed = f.Peer == a.proposal.Peer
@@ -149,9 +149,9 @@ func (m *Machine) loadHasNonAdmins() error {
 	return err
 }
 
-var _ raft.SessionAuthority = (*Machine)(nil)
+var _ raft.SessionOwnerChecker = (*Machine)(nil)
 
-// MayLead implements raft.SessionAuthority.
+// MayLead implements raft.SessionOwnerChecker.
 func (m *Machine) MayLead(peer cluster.PeerID) bool {
 	if !m.hasNonAdmins.Load() {
 		return true
@@ -162,7 +162,7 @@ func (m *Machine) MayLead(peer cluster.PeerID) bool {
 	return err == nil && (!known || member.MayVote())
 }
 
-// Owns implements raft.SessionAuthority.
+// Owns implements raft.SessionOwnerChecker.
 func (m *Machine) Owns(peer cluster.PeerID, session uint64, body []byte) bool {
 	if isOpenSession(body) && !bytes.HasPrefix(body[2:], peer[:]) {
 		return false

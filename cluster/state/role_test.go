@@ -9,9 +9,9 @@ import (
 // ranked returns a log with the admin host-a (session 1), a user (session 2) and a reader (session 3).
 func ranked(t *testing.T) *log {
 	l := begun(t)
-	users, readers := TokenID{1}, TokenID{2}
-	l.ok(fact(1, 3, CreateToken{Token{ID: users, Uses: 9, Role: cluster.User}}),
-		fact(1, 4, CreateToken{Token{ID: readers, Uses: 9, Role: cluster.Reader}}),
+	users, readers := JoinTokenID{1}, JoinTokenID{2}
+	l.ok(fact(1, 3, CreateJoinToken{JoinToken{ID: users, Uses: 9, Role: cluster.User}}),
+		fact(1, 4, CreateJoinToken{JoinToken{ID: readers, Uses: 9, Role: cluster.Reader}}),
 		fact(1, 5, AdmitMember{Token: users, Member: member(2, "host-b")}),
 		fact(1, 6, AdmitMember{Token: readers, Member: member(3, "host-c")}),
 		fact(2, 1, OpenSession{Peer: member(2, "").ID}), fact(3, 1, OpenSession{Peer: member(3, "").ID}))
@@ -29,9 +29,9 @@ func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
 	l := ranked(t)
 	claims := member(4, "host-d")
 	claims.Role = cluster.Admin // what a joiner says does not count
-	l.ok(fact(1, 7, AdmitMember{Token: TokenID{1}, Member: claims}),
-		fact(1, 8, CreateToken{Token{ID: TokenID{3}, Uses: 1}}),
-		fact(1, 9, AdmitMember{Token: TokenID{3}, Member: member(2, "host-b")}))
+	l.ok(fact(1, 7, AdmitMember{Token: JoinTokenID{1}, Member: claims}),
+		fact(1, 8, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
+		fact(1, 9, AdmitMember{Token: JoinTokenID{3}, Member: member(2, "host-b")}))
 	for range 2 {
 		l.wantRole(1, cluster.Admin)
 		l.wantRole(2, cluster.User) // it was a member already
@@ -39,19 +39,19 @@ func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
 		l.wantRole(4, cluster.User)
 		l.open() // as after a restart
 	}
-	l.want([]string{"permission denied"}, fact(2, 2, CreateToken{Token{ID: TokenID{9}, Uses: 1}}))
+	l.want([]string{"permission denied"}, fact(2, 2, CreateJoinToken{JoinToken{ID: JoinTokenID{9}, Uses: 1}}))
 }
 
 func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 	self, other := member(2, "").ID, member(1, "").ID
 	const no, ok = "permission denied", "ok"
 	for _, x := range []struct {
-		f    Fact
+		f    ClusterFactOp
 		want string
 	}{
-		{CreateToken{Token{ID: TokenID{9}, Uses: 1}}, no},
-		{RevokeToken{TokenID{1}}, no},
-		{AdmitMember{Token: TokenID{1}, Member: member(5, "host-e")}, no},
+		{CreateJoinToken{JoinToken{ID: JoinTokenID{9}, Uses: 1}}, no},
+		{RevokeJoinToken{JoinTokenID{1}}, no},
+		{AdmitMember{Token: JoinTokenID{1}, Member: member(5, "host-e")}, no},
 		{RemoveMember{other}, no},
 		{RemoveMember{self}, no},
 		{SetRole{self, cluster.Admin}, no},
@@ -61,18 +61,18 @@ func TestFactsOfMembersWithoutTheRoleAdmin(t *testing.T) {
 		{SetMember{ID: self, Mask: SetAddr, Addr: "h:1"}, ok},
 		{SetMember{ID: self, Mask: SetState, State: cluster.Lost}, ok},
 		{SetMember{ID: self, Mask: SetState, State: cluster.Alive}, ok},
-		{SetAbsence{Mask: SetAway, Absence: Absence{Peer: self, Since: 1}}, ok},
-		{SetNoWriters{On: true}, ok},
-		{CountLoss{}, ok},
-		{SetAbsence{Mask: SetUntil, Absence: Absence{Peer: self, Until: 1}}, no},
-		{SetAbsence{Mask: SetAway, Absence: Absence{Peer: other, Since: 1}}, no},
-		{AddNotice{Notice{Peer: self, Kind: "disk"}}, ok},
-		{AddNotice{Notice{Peer: other, Kind: "disk"}}, no},
-		{SetBalancing{Mask: SetWanted}, no},
+		{SetMemberDowntime{Mask: SetAway, MemberDowntime: MemberDowntime{Peer: self, Since: 1}}, ok},
+		{SetNoOpenWritersFlag{On: true}, ok},
+		{RecordAcceptedDataLoss{}, ok},
+		{SetMemberDowntime{Mask: SetUntil, MemberDowntime: MemberDowntime{Peer: self, Until: 1}}, no},
+		{SetMemberDowntime{Mask: SetAway, MemberDowntime: MemberDowntime{Peer: other, Since: 1}}, no},
+		{AddNotice{ClusterEventNotice{Peer: self, Kind: "disk"}}, ok},
+		{AddNotice{ClusterEventNotice{Peer: other, Kind: "disk"}}, no},
+		{SetRebalanceStatus{Mask: SetWanted}, no},
 		{SetBackup{Backup: Backup{Peer: self}}, no},
 		{AddDataKey{DataKey{Generation: 1, Wrapped: []byte("w")}}, no},
 		{RewrapKeys{Generation: 1}, no},
-		{AdmitWithKey{AdmitMember: AdmitMember{Token: TokenID{1}, Member: member(5, "host-e")}}, no},
+		{AdmitWithWrappingKey{AdmitMember: AdmitMember{Token: JoinTokenID{1}, Member: member(5, "host-e")}}, no},
 		{EndSession{Session: 1}, no},
 		{OpenSession{Peer: other, Incarnation: 9}, no},
 	} {
@@ -93,12 +93,12 @@ func TestOneAdminRemains(t *testing.T) {
 	l.want([]string{"refused", "refused", "refused", "ok"},
 		fact(1, 7, SetRole{a, cluster.User}), fact(1, 8, RemoveMember{a}),
 		fact(1, 9, SetMember{ID: a, Mask: SetState, State: cluster.Lost}),
-		fact(1, 10, RevokeToken{TokenID{1}}))
+		fact(1, 10, RevokeJoinToken{JoinTokenID{1}}))
 	l.ok(fact(1, 11, SetRole{member(2, "").ID, cluster.Admin}), fact(1, 12, SetRole{a, cluster.User}))
 	l.wantRole(1, cluster.User)
 	// the new roles hold at once, also in the same entry
-	l.want([]string{"permission denied", "ok"}, fact(1, 13, RevokeToken{TokenID{2}}),
-		fact(2, 2, RevokeToken{TokenID{2}}))
+	l.want([]string{"permission denied", "ok"}, fact(1, 13, RevokeJoinToken{JoinTokenID{2}}),
+		fact(2, 2, RevokeJoinToken{JoinTokenID{2}}))
 }
 
 func TestSessionsBelongToTheirPeer(t *testing.T) {

@@ -6,9 +6,9 @@
 // # Facts and parts
 //
 // The first byte of a proposal, its tag, says which code applies the proposal. This package itself applies the facts
-// (TagFacts): the records of the cluster's members, join tokens, sessions and keys. Every other tag belongs to a Part,
-// which is a state machine from another package: the file system's metadata or the control plane. A part owns the keys
-// of the map that begin with its tag.
+// (TagFacts): the records of the cluster's members, join tokens, sessions and keys. Every other tag belongs to a
+// SubStateMachine, which is a state machine from another package: the file system's metadata or the control plane. A
+// part owns the keys of the map that begin with its tag.
 //
 // The writes of each proposal are first collected in an overlay. They enter the entry's transaction only if the
 // proposal succeeds. If it fails, only its error is stored, as the proposal's result.
@@ -68,34 +68,34 @@ const (
 // Options configure a Machine. Parts lists the state machines besides the facts, by tag; it must not change
 // afterwards.
 type Options struct {
-	Parts   map[byte]Part
-	Members MemberLevels // nil: all members support level.Newest
-	Log     *slog.Logger // nil: discard
+	Parts   map[byte]SubStateMachine
+	Members SupportedFormatSource // nil: all members support level.Newest
+	Log     *slog.Logger          // nil: discard
 }
 
 // Machine implements raft.Machine. Apply, Restore and Subscribe are for one goroutine; all other methods are safe
 // for concurrent use.
 type Machine struct {
 	store kv.Store
-	parts map[byte]Part
+	parts map[byte]SubStateMachine
 	tags  []byte // tags of parts, sorted
 	log   *slog.Logger
 
-	members      MemberLevels // used by Admits; may be nil
+	members      SupportedFormatSource // used by Admits; may be nil
 	level        atomic.Uint32
 	hasNonAdmins atomic.Bool // some member may have another role than admin
 
 	subscribers []Subscriber
-	prepared    *preparedEntry // the entry after applied, if it was prepared
+	prepared    *speculativelyAppliedEntry // the entry after applied, if it was prepared
 
 	mu      sync.Mutex
 	applied uint64 // guarded by mu
 }
 
 var (
-	_ raft.Machine       = (*Machine)(nil)
-	_ raft.EntryPreparer = (*Machine)(nil)
-	_ raft.StateFlusher  = (*Machine)(nil)
+	_ raft.Machine            = (*Machine)(nil)
+	_ raft.SpeculativeApplier = (*Machine)(nil)
+	_ raft.StateFlusher       = (*Machine)(nil)
 )
 
 // Subscriber receives every change of the state, in log order, on the goroutine that applies. It must be quick.
@@ -106,33 +106,34 @@ type Subscriber interface {
 	Reset(index uint64)
 }
 
-// PrepareSubscriber is a Subscriber that also receives the changes of the next entry early, before the entry is known
+// PreCommitSubscriber is a Subscriber that also receives the changes of the next entry early, before the entry is known
 // to be committed. If a new leader replaces that entry, Applied never follows for it.
-type PrepareSubscriber interface{ Prepared(a AppliedEntry) }
+type PreCommitSubscriber interface{ Prepared(a AppliedEntry) }
 
-// AppliedEntry lists the changes of one entry: one PartChange for each proposal that succeeded and changed the state.
+// AppliedEntry lists the changes of one entry: one SubMachineChange for each proposal that succeeded and changed the
+// state.
 type AppliedEntry struct {
 	Index   uint64
-	Changes []PartChange
-	Keys    []string // that the entry has set or deleted, also if it lists no PartChange; some may be repeated
+	Changes []SubMachineChange
+	Keys    []string // that the entry has set or deleted, also if it lists no SubMachineChange; some may be repeated
 	// ShowsEarlier is true if a proposal failed, was a repeat, or changed nothing. The result of such a proposal
 	// depends on earlier entries: for example, fault.Exist reveals that an earlier entry has created a name.
 	ShowsEarlier bool
-	Stamp        ProposalStamp // of the entry's last proposal that was no repeat; zero if there is none
+	Stamp        ProposerAndTime // of the entry's last proposal that was no repeat; zero if there is none
 }
 
-// ProposalStamp says who made a proposal, and when.
-type ProposalStamp struct {
+// ProposerAndTime says who made a proposal, and when.
+type ProposerAndTime struct {
 	Peer cluster.PeerID // zero if the proposal opens its session
 	Time int64          // that peer's clock, UTC nanoseconds
 }
 
-// PartChange is the change that one proposal made to one part.
-type PartChange struct {
+// SubMachineChange is the change that one proposal made to one part.
+type SubMachineChange struct {
 	Tag     byte
 	Session uint64 // session of the proposal
 	Seq     uint64
-	What    any // a type of the part; *FactChanges for TagFacts
+	What    any // a type of the part; *ClusterChangeSummary for TagFacts
 }
 
 // New returns a machine over store. fault.Corrupt means that the process ended while a snapshot was being installed.

@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// notes is a Part for tests. A body is a list of commands, each with one letter and one byte. notes also counts
-// events.
+// notes is a SubStateMachine for tests. A body is a list of commands, each with one letter and one byte. notes also
+// counts events.
 //
 //	s k   set key k to the entry's index        d k   delete key k
 //	f k   fail with fault.Kind k                w k   write k*1000 keys
@@ -54,7 +54,7 @@ func (notes) Apply(tx Tx, c ProposalContext, body []byte) (result []byte, change
 	return result, change, nil
 }
 
-func (notes) Event(tx Tx, c ProposalContext, e FactEvent) (any, error) {
+func (notes) Event(tx Tx, c ProposalContext, e SessionOrMemberEvent) (any, error) {
 	switch e := e.(type) {
 	case SessionEnded:
 		return e, tx.Set(fmt.Appendf([]byte{TagMeta}, "ended%d", e.Session), nil)
@@ -87,7 +87,7 @@ func newLog(t *testing.T) *log {
 // open opens the machine again, as after a restart.
 func (l *log) open() {
 	l.t.Helper()
-	m, err := New(l.kv, Options{Parts: map[byte]Part{TagMeta: notes{}}})
+	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: notes{}}})
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func note(session, seq, low uint64, body string) raft.Proposal {
 	return raft.Proposal{Session: session, Seq: seq, Low: low, Time: 1000, Body: append([]byte{TagMeta}, body...)}
 }
 
-func fact(session, seq uint64, f Fact) raft.Proposal {
+func fact(session, seq uint64, f ClusterFactOp) raft.Proposal {
 	return raft.Proposal{Session: session, Seq: seq, Low: 1, Time: 1000, Body: Encode(f)}
 }
 

@@ -56,7 +56,7 @@ func (v View) Member(id cluster.PeerID) (cluster.Member, error) {
 }
 
 // Tokens returns all tokens that were not revoked, sorted by ID. Used-up and expired ones are included.
-func (v View) Tokens() (tokens []Token, err error) {
+func (v View) Tokens() (tokens []JoinToken, err error) {
 	err = v.scanPrefix(tokenPrefix, func(_, b []byte) error {
 		t, err := decodeToken(b)
 		tokens = append(tokens, t)
@@ -66,18 +66,18 @@ func (v View) Tokens() (tokens []Token, err error) {
 }
 
 // Token returns one token, or fault.NotExist.
-func (v View) Token(id TokenID) (Token, error) {
+func (v View) Token(id JoinTokenID) (JoinToken, error) {
 	b, ok, err := v.r.Get(tokenKey(id))
 	if err != nil {
-		return Token{}, err
+		return JoinToken{}, err
 	}
 	if !ok {
-		return Token{}, fault.New("token", fault.NotExist, "%x", id)
+		return JoinToken{}, fault.New("token", fault.NotExist, "%x", id)
 	}
 	return decodeToken(b)
 }
 
-func decodeToken(b []byte) (t Token, err error) {
+func decodeToken(b []byte) (t JoinToken, err error) {
 	err = wire.ReadFields(b, t.fields)
 	return t, wrapCorrupt("token", err)
 }

@@ -18,8 +18,8 @@ import (
 // dataKeysMax is more data keys than fit into a proposal.
 const dataKeysMax = 1 << 16
 
-// KeyCopy is a member's copy of the wrapping key.
-type KeyCopy struct {
+// MemberWrappingKey is a member's copy of the wrapping key.
+type MemberWrappingKey struct {
 	Peer    cluster.PeerID
 	Wrapped []byte
 }
@@ -28,10 +28,10 @@ type KeyCopy struct {
 // extents get from then on. It returns fault.Conflict if the wrapping key, the data keys or the members are not those
 // that the proposer saw.
 type RewrapKeys struct {
-	Generation uint32    // of the new wrapping key; 1 for the first
-	Holders    []KeyCopy // one for each member, in the order of View.Members
-	Keys       [][]byte  // the data keys that the cluster has, oldest first
-	Added      []byte    // the next data key; empty: none
+	Generation uint32              // of the new wrapping key; 1 for the first
+	Holders    []MemberWrappingKey // one for each member, in the order of View.Members
+	Keys       [][]byte            // the data keys that the cluster has, oldest first
+	Added      []byte              // the next data key; empty: none
 }
 
 func (RewrapKeys) factNumber() byte { return 16 }
@@ -39,7 +39,7 @@ func (RewrapKeys) level() uint32    { return level.Wrapping }
 
 func (r *RewrapKeys) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &r.Generation)
-	wire.List(f, &r.Holders, membersMax, func(h *KeyCopy) {
+	wire.List(f, &r.Holders, membersMax, func(h *MemberWrappingKey) {
 		wire.Fixed(f, h.Peer[:])
 		wire.Bytes(f, &h.Wrapped, bytesMax)
 	})
@@ -47,18 +47,18 @@ func (r *RewrapKeys) fields(f *wire.FieldCodec) {
 	wire.Bytes(f, &r.Added, bytesMax)
 }
 
-// AdmitWithKey is AdmitMember in a cluster that has a wrapping key. It returns fault.Conflict if the wrapping key was
-// replaced since the proposer read it.
-type AdmitWithKey struct {
+// AdmitWithWrappingKey is AdmitMember in a cluster that has a wrapping key. It returns fault.Conflict if the wrapping
+// key was replaced since the proposer read it.
+type AdmitWithWrappingKey struct {
 	AdmitMember
 	Generation uint32 // of the wrapping key
 	Wrapped    []byte // the new member's copy
 }
 
-func (AdmitWithKey) factNumber() byte { return 17 }
-func (a AdmitWithKey) level() uint32  { return max(level.Wrapping, a.AdmitMember.level()) }
+func (AdmitWithWrappingKey) factNumber() byte { return 17 }
+func (a AdmitWithWrappingKey) level() uint32  { return max(level.Wrapping, a.AdmitMember.level()) }
 
-func (a *AdmitWithKey) fields(f *wire.FieldCodec) {
+func (a *AdmitWithWrappingKey) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &a.Generation)
 	wire.Bytes(f, &a.Wrapped, bytesMax)
 	a.AdmitMember.fields(f)
@@ -67,7 +67,7 @@ func (a *AdmitWithKey) fields(f *wire.FieldCodec) {
 func keyCopyKey(id cluster.PeerID) []byte { return append(bytes.Clone(keyCopyPrefix), id[:]...) }
 
 // checkWrappingGeneration returns fault.Conflict unless the wrapping key has the given generation. 0 stands for no key.
-func (a *factApplier) checkWrappingGeneration(generation uint32) error {
+func (a *clusterOpApplier) checkWrappingGeneration(generation uint32) error {
 	current, err := View{r: a.tx}.WrappingGeneration()
 	if err == nil && current != generation {
 		err = fault.New("wrapping key", fault.Conflict, "it has generation %d, not %d", current, generation)
@@ -76,21 +76,21 @@ func (a *factApplier) checkWrappingGeneration(generation uint32) error {
 }
 
 // storeKeyCopy stores a new member's copy of the wrapping key, if the cluster has one.
-func (a *factApplier) storeKeyCopy(f AdmitWithKey) error {
+func (a *clusterOpApplier) storeKeyCopy(f AdmitWithWrappingKey) error {
 	if err := a.checkWrappingGeneration(f.Generation); err != nil || f.Generation == 0 {
 		return err
 	}
 	return a.setWrapped(keyCopyKey(f.Member.ID), f.Wrapped)
 }
 
-func (a *factApplier) setWrapped(key, wrapped []byte) error {
+func (a *clusterOpApplier) setWrapped(key, wrapped []byte) error {
 	if len(wrapped) == 0 {
 		return invalidError("an empty key")
 	}
 	return a.tx.Set(key, bytes.Clone(wrapped))
 }
 
-func (a *factApplier) rewrap(f RewrapKeys) error {
+func (a *clusterOpApplier) rewrap(f RewrapKeys) error {
 	if err := a.checkWrappingGeneration(f.Generation - 1); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (a *factApplier) rewrap(f RewrapKeys) error {
 	if err != nil {
 		return err
 	}
-	holds := func(m cluster.Member, h KeyCopy) bool { return m.ID == h.Peer }
+	holds := func(m cluster.Member, h MemberWrappingKey) bool { return m.ID == h.Peer }
 	if len(oldKeys) != len(f.Keys) || !slices.EqualFunc(members, f.Holders, holds) {
 		return fault.New("rewrap", fault.Conflict, "the data keys or the members have changed")
 	}
@@ -130,7 +130,7 @@ func (a *factApplier) rewrap(f RewrapKeys) error {
 }
 
 // setKeyCopies replaces all copies of the wrapping key, also those of removed peers.
-func (a *factApplier) setKeyCopies(holders []KeyCopy) error {
+func (a *clusterOpApplier) setKeyCopies(holders []MemberWrappingKey) error {
 	var old [][]byte
 	err := View{r: a.tx}.scanPrefix(keyCopyPrefix, func(k, _ []byte) error {
 		old = append(old, bytes.Clone(k))

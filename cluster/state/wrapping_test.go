@@ -15,7 +15,7 @@ func (l *log) rewrapOf(generation uint32, keys int, added bool, mark string) Rew
 	}
 	f := RewrapKeys{Generation: generation}
 	for _, m := range members {
-		f.Holders = append(f.Holders, KeyCopy{m.ID, []byte(mark)})
+		f.Holders = append(f.Holders, MemberWrappingKey{m.ID, []byte(mark)})
 	}
 	for range keys {
 		f.Keys = append(f.Keys, []byte(mark))
@@ -52,7 +52,7 @@ func (l *log) wantWrapped(keys int, mark string) {
 func TestRewrap(t *testing.T) {
 	l := begun(t)
 	seq := uint64(2)
-	try := func(want string, f Fact) {
+	try := func(want string, f ClusterFactOp) {
 		t.Helper()
 		seq++
 		if want == "" {
@@ -61,8 +61,8 @@ func TestRewrap(t *testing.T) {
 			l.want([]string{want}, fact(1, seq, f))
 		}
 	}
-	b, c := AdmitMember{TokenID{1}, member(2, "b")}, AdmitMember{TokenID{1}, member(3, "c")}
-	try("", CreateToken{Token{ID: TokenID{1}, Uses: 2}})
+	b, c := AdmitMember{JoinTokenID{1}, member(2, "b")}, AdmitMember{JoinTokenID{1}, member(3, "c")}
+	try("", CreateJoinToken{JoinToken{ID: JoinTokenID{1}, Uses: 2}})
 	first := l.rewrapOf(1, 0, true, "x")
 	try("", AddDataKey{DataKey{1, []byte("secret")}})
 	try("conflict", first) // it would replace the data key
@@ -75,13 +75,13 @@ func TestRewrap(t *testing.T) {
 	try("conflict", l.rewrapOf(1, 1, true, "x"))
 	try("conflict", AddDataKey{DataKey{2, []byte("secret")}})
 	try("conflict", c)
-	try("invalid", AdmitWithKey{c, 1, nil})
+	try("invalid", AdmitWithWrappingKey{c, 1, nil})
 	try("invalid", l.rewrapOf(2, 1, false, ""))
 	l.wantWrapped(1, "one")
 	try("", l.rewrapOf(2, 1, true, "two"))
-	try("conflict", AdmitWithKey{c, 1, []byte("one")})
-	try("", AdmitWithKey{c, 2, []byte("two")}) // the refusals have not used the token up
-	try("", AdmitWithKey{c, 1, []byte("one")}) // a repeat keeps the member's copy
+	try("conflict", AdmitWithWrappingKey{c, 1, []byte("one")})
+	try("", AdmitWithWrappingKey{c, 2, []byte("two")}) // the refusals have not used the token up
+	try("", AdmitWithWrappingKey{c, 1, []byte("one")}) // a repeat keeps the member's copy
 	l.wantWrapped(2, "two")
 
 	withB := l.rewrapOf(3, 2, true, "x")

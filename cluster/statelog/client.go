@@ -20,10 +20,10 @@ const keyTries = 8
 
 // ProposeKeys proposes the fact that decide makes from the newest state, unless that is nil. After a conflict this peer
 // has applied the change that came between, so decide is asked again.
-func (s *Client) ProposeKeys(ctx context.Context, decide func(state.View) (state.Fact, error)) (raw []byte,
+func (s *Client) ProposeKeys(ctx context.Context, decide func(state.View) (state.ClusterFactOp, error)) (raw []byte,
 	err error) {
 	for range keyTries {
-		var f state.Fact
+		var f state.ClusterFactOp
 		err = s.ReadFacts(func(v state.View) (err error) {
 			f, err = decide(v)
 			return err
@@ -48,9 +48,9 @@ const EntryFullDelay = 5 * time.Millisecond
 type Client struct {
 	Group    *raft.Group
 	Machine  *state.Machine
-	Releases *ReleaseTracker
+	Releases *ReleasedLogIndexTracker
 	Applied  *AppliedIndex // index up to which the log is applied here
-	CutOff   *CutOffGuard
+	CutOff   *PartitionWriteGuard
 	Session  *Session
 	Cramped  atomic.Bool // the voters' disks are nearly full, so ops that need space are refused
 
@@ -79,8 +79,9 @@ func (s *Client) Sessions() (sessions []state.Session, err error) {
 	return sessions, err
 }
 
-// Propose sends a state.Fact through the log: an op about the cluster itself, such as its members, tokens or sessions.
-func (s *Client) Propose(ctx context.Context, f state.Fact) ([]byte, error) {
+// Propose sends a state.ClusterFactOp through the log: an op about the cluster itself, such as its members, tokens or
+// sessions.
+func (s *Client) Propose(ctx context.Context, f state.ClusterFactOp) ([]byte, error) {
 	body := state.Encode(f)
 	return retryWhileBusy(ctx, func() ([]byte, error) {
 		_, raw, err := s.Group.Propose(ctx, body)
@@ -88,8 +89,8 @@ func (s *Client) Propose(ctx context.Context, f state.Fact) ([]byte, error) {
 	})
 }
 
-// retryWhileBusy calls the given function, which proposes a state.Fact, and returns the decoded result. It calls the
-// function again after fault.Busy, which means that the log entry had no room for more changes.
+// retryWhileBusy calls the given function, which proposes a state.ClusterFactOp, and returns the decoded result. It
+// calls the function again after fault.Busy, which means that the log entry had no room for more changes.
 func retryWhileBusy(ctx context.Context, propose func() ([]byte, error)) ([]byte, error) {
 	for {
 		raw, err := propose()

@@ -8,10 +8,10 @@ import (
 	"dfs/net/fault"
 )
 
-// CutOffGuard refuses changes while this peer is cut off, if the peer is configured that way. It refuses new changes at
-// once, and ends waiting ones when Check finds the peer cut off. A peer whose log has ended is cut off for good. It is
-// safe for concurrent use.
-type CutOffGuard struct {
+// PartitionWriteGuard refuses changes while this peer is cut off, if the peer is configured that way. It refuses new
+// changes at once, and ends waiting ones when Check finds the peer cut off. A peer whose log has ended is cut off for
+// good. It is safe for concurrent use.
+type PartitionWriteGuard struct {
 	isCutOff func() bool // the peer is cut off now
 	closed   atomic.Bool // the log has ended
 
@@ -21,61 +21,61 @@ type CutOffGuard struct {
 	cancel context.CancelCauseFunc
 }
 
-// NewCutOffGuard returns a CutOffGuard that asks the given function whether the peer is cut off now.
-func NewCutOffGuard(isCutOff func() bool) *CutOffGuard {
-	c := &CutOffGuard{isCutOff: isCutOff, reason: fault.CutOff}
+// NewCutOffGuard returns a PartitionWriteGuard that asks the given function whether the peer is cut off now.
+func NewCutOffGuard(isCutOff func() bool) *PartitionWriteGuard {
+	c := &PartitionWriteGuard{isCutOff: isCutOff, reason: fault.CutOff}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	return c
 }
 
 // Err returns the reason why changes are refused now, or nil.
-func (c *CutOffGuard) Err() error {
-	if c.closed.Load() {
+func (g *PartitionWriteGuard) Err() error {
+	if g.closed.Load() {
 		return errClosed
 	}
-	if !c.isCutOff() {
+	if !g.isCutOff() {
 		return nil
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.reason
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.reason
 }
 
 // Check ends waiting changes if the peer is cut off. They and later ones fail with reason.
-func (c *CutOffGuard) Check(reason error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.reason = reason
-	if c.isCutOff() {
-		c.cancel(reason)
+func (g *PartitionWriteGuard) Check(reason error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.reason = reason
+	if g.isCutOff() {
+		g.cancel(reason)
 	}
 }
 
 var errClosed = fault.New("log", fault.Closed, "")
 
 // Close ends all waits, and refuses later ones, with fault.Closed. Call it when the log has ended.
-func (c *CutOffGuard) Close() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.closed.Store(true)
-	c.cancel(errClosed)
+func (g *PartitionWriteGuard) Close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.closed.Store(true)
+	g.cancel(errClosed)
 }
 
 // Context returns a context that ends when the peer is cut off, and a function that releases it. It fails if the peer
 // is already cut off.
-func (c *CutOffGuard) Context(ctx context.Context) (context.Context, func(), error) {
-	if err := c.Err(); err != nil {
+func (g *PartitionWriteGuard) Context(ctx context.Context) (context.Context, func(), error) {
+	if err := g.Err(); err != nil {
 		return nil, nil, err
 	}
 
-	c.mu.Lock()
+	g.mu.Lock()
 
 	// An earlier cut-off has ended the shared context, and the peer is in touch again.
-	if c.ctx.Err() != nil && !c.closed.Load() {
-		c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	if g.ctx.Err() != nil && !g.closed.Load() {
+		g.ctx, g.cancel = context.WithCancelCause(context.Background())
 	}
-	cut := c.ctx
-	c.mu.Unlock()
+	cut := g.ctx
+	g.mu.Unlock()
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(cut, func() { cancel(cutOffError{context.Cause(cut)}) })
@@ -88,8 +88,8 @@ func (c *CutOffGuard) Context(ctx context.Context) (context.Context, func(), err
 // cutOffError is the cause of a context that ended because the peer was cut off.
 type cutOffError struct{ error }
 
-// CutOffCause returns the error of a change made under a context from CutOffGuard.Context: err, or the reason if the
-// peer was cut off meanwhile.
+// CutOffCause returns the error of a change made under a context from PartitionWriteGuard.Context: err, or the reason
+// if the peer was cut off meanwhile.
 func CutOffCause(ctx context.Context, err error) error {
 	if cutOff, ok := context.Cause(ctx).(cutOffError); ok && err != nil {
 		return cutOff.error

@@ -19,7 +19,7 @@ func (s *Client) CountLoss(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	if _, err := s.Propose(ctx, state.CountLoss{}); err != nil {
+	if _, err := s.Propose(ctx, state.RecordAcceptedDataLoss{}); err != nil {
 		return fault.Advise(fault.Wrap("record the loss", err), "dfsctl status; try again when the drive works")
 	}
 	return nil

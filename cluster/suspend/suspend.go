@@ -10,8 +10,8 @@ import (
 // SleepTimeout is how long a machine may take to fall asleep. Afterwards it is awake, whether or not it says so.
 const SleepTimeout = time.Minute
 
-// Sleeper is told of suspensions, in turn.
-type Sleeper interface {
+// SleepWakeListener is told of suspensions, in turn.
+type SleepWakeListener interface {
 	// Sleep is called before the machine is suspended, which waits for it, but only for a few seconds (logind's
 	// InhibitDelayMaxSec; two on Windows).
 	Sleep(ctx context.Context)
@@ -19,23 +19,23 @@ type Sleeper interface {
 	Wake()
 }
 
-// MultiSleeper tells several sleepers. They prepare at the same time, because the machine waits only briefly.
-type MultiSleeper []Sleeper
+// SleepWakeBroadcaster tells several sleepers. They prepare at the same time, because the machine waits only briefly.
+type SleepWakeBroadcaster []SleepWakeListener
 
-var _ Sleeper = MultiSleeper(nil)
+var _ SleepWakeListener = SleepWakeBroadcaster(nil)
 
-// Sleep implements Sleeper.
-func (m MultiSleeper) Sleep(ctx context.Context) {
+// Sleep implements SleepWakeListener.
+func (b SleepWakeBroadcaster) Sleep(ctx context.Context) {
 	var preparing sync.WaitGroup
-	for _, s := range m {
+	for _, s := range b {
 		preparing.Go(func() { s.Sleep(ctx) })
 	}
 	preparing.Wait()
 }
 
-// Wake implements Sleeper.
-func (m MultiSleeper) Wake() {
-	for _, s := range m {
+// Wake implements SleepWakeListener.
+func (b SleepWakeBroadcaster) Wake() {
+	for _, s := range b {
 		s.Wake()
 	}
 }

@@ -17,14 +17,14 @@ const (
 
 // Watch tells s of suspensions until ctx ends. It asks systemd-logind over the system's D-Bus. It returns
 // fault.Unsupported on machines without one of them.
-func Watch(ctx context.Context, s Sleeper) error {
+func Watch(ctx context.Context, s SleepWakeListener) error {
 	if err := watch(ctx, s); ctx.Err() == nil {
 		return err
 	}
 	return nil // the end of ctx closes the connection, which is no failure
 }
 
-func watch(ctx context.Context, s Sleeper) error {
+func watch(ctx context.Context, s SleepWakeListener) error {
 	bus, err := dbus.ConnectSystemBus(dbus.WithContext(ctx))
 	if err != nil {
 		return fault.WrapKind("D-Bus", fault.Unsupported, err)

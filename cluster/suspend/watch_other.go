@@ -5,4 +5,4 @@ package suspend
 import "context"
 
 // Watch does nothing on this operating system.
-func Watch(context.Context, Sleeper) error { return nil }
+func Watch(context.Context, SleepWakeListener) error { return nil }

@@ -41,7 +41,7 @@ var callback = windows.NewCallback(func(watcher, event, _ uintptr) uintptr {
 })
 
 // Watch tells s of suspensions until ctx ends.
-func Watch(ctx context.Context, s Sleeper) error {
+func Watch(ctx context.Context, s SleepWakeListener) error {
 	if err := register.Find(); err != nil {
 		return fault.WrapKind("power notices", fault.Unsupported, err)
 	}

@@ -6,13 +6,14 @@ import (
 	"dfs/net/cluster"
 )
 
-// voteRank orders members by their claim to the only vote. Less is better.
-type voteRank int
+// soleVoterPreference orders members by their claim to the only vote. Less is better.
+type soleVoterPreference int
 
 const (
-	rankWanted  voteRank = iota // --vote yes, and it stores at once
-	rankServer                  // --vote auto, and it stores at once
-	rankWitness                 // any other --vote yes. The ranks up to this one count for the number of voters
+	rankWanted soleVoterPreference = iota // --vote yes, and it stores at once
+	rankServer                            // --vote auto, and it stores at once
+	// any other --vote yes. The ranks up to this one count for the number of voters
+	rankWitness
 	rankSpare
 	rankEmptySpare // it stores nothing, or later. The ranks up to this one take the vote of a holder that leaves
 	rankUnwilling  // --vote no, and it stores at once
@@ -22,7 +23,7 @@ const (
 	rankNever
 )
 
-func rankOf(m *cluster.Member) voteRank {
+func rankOf(m *cluster.Member) soleVoterPreference {
 	switch stores := StoresAtOnce(m); {
 	case !m.MayVote():
 		return rankNever
@@ -50,7 +51,7 @@ func rankOf(m *cluster.Member) voteRank {
 func StoresAtOnce(m *cluster.Member) bool { return !m.NoStore && m.CopyLater == 0 }
 
 // withRanks returns the peers with the ranks from best to worst.
-func withRanks(peers []cluster.Peer, best, worst voteRank) (matching []cluster.Peer) {
+func withRanks(peers []cluster.Peer, best, worst soleVoterPreference) (matching []cluster.Peer) {
 	for i := range peers {
 		if r := rankOf(&peers[i].Member); best <= r && r <= worst {
 			matching = append(matching, peers[i])

@@ -6,18 +6,20 @@ import (
 	"dfs/net/cluster"
 )
 
-// crowdingScore measures how badly voters are spread. Less is better, and the earlier numbers matter more:
+// failureDomainCrowding measures how badly voters are spread. Less is better, and the earlier numbers matter more:
 //
 //   - the voters without --vote yes, which may all go off in the same evening;
 //   - how many more votes the largest machine has than the cluster can lose;
 //   - the pairs of voters that share a zone;
 //   - the pairs of voters that share a machine.
-type crowdingScore [4]int
+type failureDomainCrowding [4]int
 
-func (c crowdingScore) less(o crowdingScore) bool { return slices.Compare(c[:], o[:]) < 0 }
+func (c failureDomainCrowding) less(o failureDomainCrowding) bool {
+	return slices.Compare(c[:], o[:]) < 0
+}
 
 // crowdingOf measures voters. A peer that names no machine is alone on its own.
-func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowdingScore) {
+func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c failureDomainCrowding) {
 	zones := map[string]int{}
 	hosts := map[string]int{}
 	largest := 1
@@ -45,7 +47,7 @@ func crowdingOf(peers []cluster.Peer, voters []cluster.PeerID) (c crowdingScore)
 // votersFor returns the voters for one of them.
 func leastCrowded(peers []cluster.Peer, choices []cluster.PeerID, votersFor func(cluster.PeerID) []cluster.PeerID) int {
 	bestIndex := -1
-	least := crowdingScore{}
+	least := failureDomainCrowding{}
 	for i, id := range choices {
 		if c := crowdingOf(peers, votersFor(id)); bestIndex < 0 || c.less(least) {
 			bestIndex = i

@@ -22,7 +22,7 @@ func (withoutHistory) Sources(context.Context, admin.VersionAsk) (admin.Sources,
 }
 
 func TestStatusAndRestoreNameAWrongClock(t *testing.T) {
-	b := serveAs(t, func(f *admintest.Fake) admin.Node { return withoutHistory{f} })
+	b := serveAs(t, func(f *admintest.Fake) admin.ManagedPeer { return withoutHistory{f} })
 	for _, args := range [][]string{
 		{"status", "--data", b.data},
 		{"restore", b.mnt, "--at", "10 minutes ago"},

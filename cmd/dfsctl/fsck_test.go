@@ -36,7 +36,7 @@ func (r ruined) FsckParts(_ context.Context, _ string, _ bool, send func(admin.F
 }
 
 func TestFsckCountsAndListsAllFiles(t *testing.T) {
-	b := serveAs(t, func(f *admintest.Fake) admin.Node { return ruined{Fake: f} })
+	b := serveAs(t, func(f *admintest.Fake) admin.ManagedPeer { return ruined{Fake: f} })
 	code, out, errs := b.ctl(t, "fsck", b.mnt)
 	first, _, _ := strings.Cut(strings.ReplaceAll(out, ",", ""), "\n")
 	if code != cli.Degraded || !strings.Contains(first, "12000 files cannot") || !strings.Contains(errs, "--all") {
@@ -59,7 +59,9 @@ func TestFsckCountsAndListsAllFiles(t *testing.T) {
 }
 
 func TestFsckThatBreaksOffHasNoResult(t *testing.T) {
-	b := serveAs(t, func(f *admintest.Fake) admin.Node { return ruined{f, fault.New("map", fault.Corrupt, "rotten")} })
+	b := serveAs(t, func(f *admintest.Fake) admin.ManagedPeer {
+		return ruined{f, fault.New("map", fault.Corrupt, "rotten")}
+	})
 	if code, out, errs := b.ctl(t, "fsck", b.mnt); code == 0 || out != "" || !strings.Contains(errs, "rotten") {
 		t.Errorf("%d %.80q %q", code, out, errs)
 	}

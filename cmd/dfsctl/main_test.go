@@ -22,10 +22,12 @@ type bench struct {
 	data, mnt string
 }
 
-func serve(t *testing.T) bench { return serveAs(t, func(f *admintest.Fake) admin.Node { return f }) }
+func serve(t *testing.T) bench {
+	return serveAs(t, func(f *admintest.Fake) admin.ManagedPeer { return f })
+}
 
 // serveAs is serve for a peer that adds methods to the fake.
-func serveAs(t *testing.T, peer func(*admintest.Fake) admin.Node) bench {
+func serveAs(t *testing.T, peer func(*admintest.Fake) admin.ManagedPeer) bench {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")

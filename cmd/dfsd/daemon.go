@@ -21,7 +21,7 @@ import (
 
 // Daemon is one peer. It answers requests as soon as it is created, and does its work while Run runs.
 type Daemon interface {
-	admin.Node
+	admin.ManagedPeer
 
 	// Run returns when the peer has ended. It returns nil if ctx has ended: then dirty bytes are flushed, the drive is
 	// unmounted, and lease and leadership are given up. It returns an error if the peer cannot continue.

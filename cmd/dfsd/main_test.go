@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	switch strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") {
 	case "dfsd":
 		newDaemon = newFake
-		keyLockCost = keylock.Cost{Passes: 1, KiB: 8, Threads: 1}
+		keyLockCost = keylock.Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
 		systemd.MachineUnits = os.Getenv(testUnits)
 		main()
 	case "dfsplane":

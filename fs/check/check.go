@@ -48,7 +48,7 @@ func CountStoring(v *cluster.View) (n int) {
 }
 
 // UnverifiedDisk names a member with a disk that may have changed, and that no scrub has read since, or returns "".
-func UnverifiedDisk(members cluster.View, hints map[cluster.PeerID]roster.PeerHints) string {
+func UnverifiedDisk(members cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus) string {
 	for _, p := range members.Peers {
 		if h := hints[p.ID]; p.Seen != cluster.Dead && h.Unverified {
 			return h.ScrubLeft.Describe(p.Name)

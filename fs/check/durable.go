@@ -77,7 +77,7 @@ type durabilityCheck struct {
 	view     *meta.FullView
 	members  cluster.View
 	judge    *placement.RedundancyChecker
-	hints    map[cluster.PeerID]roster.PeerHints
+	hints    map[cluster.PeerID]roster.GossipedPeerStatus
 	verified verifiedCache
 	pending  PendingChanges
 	hurried  []cluster.PeerID

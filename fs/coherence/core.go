@@ -55,8 +55,8 @@ type Core struct {
 	// lease. Nothing is cached in that time.
 	cacheEmpty bool
 	applied    uint64
-	acked      lease.IndexSet // changes that the kernel has acknowledged
-	released   lease.IndexSet
+	acked      lease.LogIndexSet // changes that the kernel has acknowledged
+	released   lease.LogIndexSet
 	// barrier is the log index at which Core started, or at which a snapshot replaced the state (Reset). Core does not
 	// know which objects changed up to that index, so it answers nothing until all those changes are released. Then
 	// barrier becomes 0.

@@ -94,7 +94,7 @@ func (m *Core) removeChange(pending *pendingChange) {
 }
 
 // Release sets the indexes known to be released.
-func (m *Core) Release(released lease.IndexSet) {
+func (m *Core) Release(released lease.LogIndexSet) {
 	m.released = released
 	if released.Prefix >= m.barrier {
 		m.barrier = 0
@@ -107,7 +107,7 @@ func (m *Core) Release(released lease.IndexSet) {
 }
 
 // Acked returns the changes that the kernel has acknowledged.
-func (m *Core) Acked() lease.IndexSet { return m.acked }
+func (m *Core) Acked() lease.LogIndexSet { return m.acked }
 
 // Applied returns the index of the last applied change.
 func (m *Core) Applied() uint64 { return m.applied }
@@ -121,7 +121,7 @@ func (m *Core) Floor() uint64 {
 }
 
 // withIndex returns s with index.
-func withIndex(s lease.IndexSet, index uint64) lease.IndexSet {
+func withIndex(s lease.LogIndexSet, index uint64) lease.LogIndexSet {
 	if s.Has(index) {
 		return s
 	}

@@ -51,7 +51,7 @@ const (
 type Options struct {
 	Session uint64
 	Views   func(index uint64) (meta.View, error)
-	Acked   func(lease.IndexSet) // called whenever the set of acknowledged changes has grown
+	Acked   func(lease.LogIndexSet) // called whenever the set of acknowledged changes has grown
 	// Lost is called when the lease is lost, because the mount's delegations may then end. It may be nil.
 	Lost          func()
 	AckedPrepared func(id uint64)      // called when the entry that was prepared under id is acknowledged; may be nil
@@ -90,9 +90,9 @@ const (
 type Driver struct {
 	opts Options
 
-	reporting  sync.Mutex     // serialises calls of Acked; locked before mu
-	reported   lease.IndexSet // last value passed to Acked; guarded by reporting
-	reportedID uint64         // last value passed to AckedPrepared; guarded by reporting
+	reporting  sync.Mutex        // serialises calls of Acked; locked before mu
+	reported   lease.LogIndexSet // last value passed to Acked; guarded by reporting
+	reportedID uint64            // last value passed to AckedPrepared; guarded by reporting
 
 	leasesLost atomic.Uint64 // number of leases lost; changed under mu
 	shortening atomic.Bool   // a round of shortenNames runs
@@ -300,7 +300,7 @@ func (d *Driver) Reset(index uint64) {
 }
 
 // Released records which log entries the leader has released, and wakes the requests that wait for a release.
-func (d *Driver) Released(released lease.IndexSet) {
+func (d *Driver) Released(released lease.LogIndexSet) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.Release(released)
@@ -322,7 +322,7 @@ func (d *Driver) Floor() uint64 {
 }
 
 // Acked returns the changes that the kernel has acknowledged.
-func (d *Driver) Acked() lease.IndexSet {
+func (d *Driver) Acked() lease.LogIndexSet {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.core.Acked()

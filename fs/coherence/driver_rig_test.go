@@ -86,7 +86,7 @@ type bench struct {
 	start   time.Time
 	away    atomic.Int64 // total time for which this process was stopped, or its machine suspended
 	rejoins int
-	acked   []lease.IndexSet
+	acked   []lease.LogIndexSet
 	stop    func()
 }
 
@@ -103,7 +103,7 @@ func drive(t *testing.T, opts Options, epoch bool, test func(*bench)) {
 		}
 		opts.Now = b.now
 		opts.Rejoin = func() { b.rejoins++ }
-		opts.Acked = func(s lease.IndexSet) { b.acked = append(b.acked, s) }
+		opts.Acked = func(s lease.LogIndexSet) { b.acked = append(b.acked, s) }
 		b.Driver = NewDriver(4, opts)
 		b.Released(lease.NewIndexSet(4, nil))
 		b.Attach(b.k, epoch, nil)

@@ -5,7 +5,7 @@ import (
 	"dfs/cluster/state"
 )
 
-var _ level.Source = (*Manager)(nil)
+var _ level.FormatLevelSource = (*Manager)(nil)
 
 // Level returns a format level that the cluster has certainly reached.
 func (m *Manager) Level() uint32 {

@@ -51,7 +51,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	release := func() { driver.Released(lease.NewIndexSet(newest(), nil)) }
 	driver = coherence.NewDriver(newest(), coherence.Options{
 		Session: l.Session(), Views: local.At, Now: func() time.Duration { return time.Hour },
-		Acked: func(lease.IndexSet) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },
+		Acked: func(lease.LogIndexSet) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },
 	})
 	driver.SetLease(2 * time.Hour)
 	m := delegate.New(l, driver, delegate.Options{Session: l.Session()})

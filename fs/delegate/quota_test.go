@@ -23,7 +23,7 @@ func (r *rig) limit(bytes, files int64) meta.Ino {
 	r.t.Helper()
 	st, err := fstest.Paths(r.fs).Stat("own")
 	if err == nil {
-		_, err = r.log.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+		_, err = r.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	}
 	if err == nil {
 		op := meta.SetQuota{Dir: meta.Ino(st.Ino), MaxBytes: bytes, MaxFiles: files}

@@ -247,7 +247,7 @@ func (e *events) expect(t *testing.T, want ...string) {
 
 func raise(t testing.TB, l *metatest.Local, format uint32) {
 	t.Helper()
-	if _, err := l.Propose(state.Encode(state.SetLevel{Level: format})); err != nil {
+	if _, err := l.Propose(state.Encode(state.RaiseFormatLevel{Level: format})); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -199,7 +199,7 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 		p.log = &townLog{&log{Local: l}, p}
 		p.driver = coherence.NewDriver(w.index(), coherence.Options{
 			Session: l.Session(), Views: l.At, Now: w.now, WhenCutOff: coherence.Wait,
-			Acked:  func(lease.IndexSet) {},
+			Acked:  func(lease.LogIndexSet) {},
 			Rejoin: func() {},
 		})
 

@@ -32,7 +32,7 @@ func TestRefusedWhiteoutIsNotAcknowledged(t *testing.T) {
 	if _, err := r.m.Apply(ctx, whiteout); !errors.Is(err, fault.Permission) {
 		t.Fatalf("below the level: %v; then the log says: %v", err, r.m.WaitLogged(ctx))
 	}
-	_, err = admin.Propose(state.Encode(state.SetLevel{Level: level.Safety}))
+	_, err = admin.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Safety}))
 	must(t, err)
 	if res, err := r.m.Apply(ctx, whiteout); err != nil || res.Index != 0 {
 		t.Errorf("at the level, a whiteout is no local change: index %d, %v", res.Index, err)

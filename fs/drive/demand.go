@@ -7,8 +7,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// DemandCounter counts the work of programs, for job.Yielder: the requests to this peer's mount, and the changes that
-// all mounts make. It does not see the reads of other mounts.
+// DemandCounter counts the work of programs, for job.ForegroundLoadYielder: the requests to this peer's mount, and the
+// changes that all mounts make. It does not see the reads of other mounts.
 type DemandCounter struct {
 	Mount *Mount
 

@@ -85,7 +85,7 @@ func (e *EarlyMount) RemoveMount(keep bool) error {
 
 // mountStage is the drive's mount, from its early beginning until the unmount.
 type mountStage struct {
-	*stage.Stage
+	*stage.GoroutineGroup
 	keepMount bool // see Config.KeepMount
 	ended     bool // guarded by Mount.beginMu
 }
@@ -100,7 +100,7 @@ var _ disconnecter = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
 func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountStage, error) {
-	mounting := &mountStage{Stage: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
+	mounting := &mountStage{GoroutineGroup: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
 	if d.FS == nil {
 		return mounting, nil
 	}
@@ -165,7 +165,7 @@ func (d *Mount) End(ctx context.Context, mounting *mountStage, err error) {
 		}
 	}
 
-	mounting.Stage.End()
+	mounting.GoroutineGroup.End()
 }
 
 // runFailed reports whether a run that returned err ended by itself, and not because ctx was canceled.

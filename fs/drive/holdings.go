@@ -20,17 +20,18 @@ type DataHoldings struct {
 var _ member.DataLocator = (*DataHoldings)(nil)
 
 // EffectOfRemoval implements member.DataLocator.
-func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (amongAll, amongPresent member.RemovalEffect, err error) {
+func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (amongAll, amongPresent member.RemovalDataRisk, err error) {
 	v, err := h.Store.NewestFullView()
 	if err != nil {
 		return amongAll, amongPresent, err
 	}
 	defer v.Close()
 
-	without := func(stay []cluster.PeerID) (member.RemovalEffect, error) {
+	without := func(stay []cluster.PeerID) (member.RemovalDataRisk, error) {
 		e, err := v.EffectOfRemoving([]cluster.PeerID{id}, stay)
-		return member.RemovalEffect{Held: member.DataAmount(e.Held), Only: member.DataAmount(e.Only),
-			Less: member.DataAmount(e.Less), TooFew: e.TooFew}, err
+		return member.RemovalDataRisk{Held: member.ExtentAndBlockCounts(e.Held),
+			Only: member.ExtentAndBlockCounts(e.Only),
+			Less: member.ExtentAndBlockCounts(e.Less), TooFew: e.TooFew}, err
 	}
 
 	members := h.Roster.View()
@@ -42,19 +43,21 @@ func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (amongAll, amongPresen
 }
 
 // LostWithout implements member.DataLocator.
-func (h *DataHoldings) LostWithout(gone, stay []cluster.PeerID, limit int) (member.DataAmount, []string, error) {
+func (h *DataHoldings) LostWithout(
+	gone, stay []cluster.PeerID, limit int,
+) (member.ExtentAndBlockCounts, []string, error) {
 	v, err := h.Store.NewestFullView()
 	if err != nil {
-		return member.DataAmount{}, nil, err
+		return member.ExtentAndBlockCounts{}, nil, err
 	}
 	defer v.Close()
 
 	e, err := v.EffectOfRemoving(gone, stay)
 	if err != nil || e.Only.Extents == 0 {
-		return member.DataAmount{}, nil, err
+		return member.ExtentAndBlockCounts{}, nil, err
 	}
 	paths, err := filesWithoutReplica(v, stay, limit)
-	return member.DataAmount(e.Only), paths, err
+	return member.ExtentAndBlockCounts(e.Only), paths, err
 }
 
 // FarOffer implements member.DataLocator.

@@ -17,7 +17,7 @@ const (
 
 // IdlePolicy implements raft.IdlePolicy.
 type IdlePolicy struct {
-	Levels level.Source
+	Levels level.FormatLevelSource
 	After  time.Duration            // see coherence.Options.RestAfter
 	May    func() (may, eager bool) // see Standby
 }

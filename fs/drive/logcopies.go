@@ -34,7 +34,8 @@ var _ ReplicatedLog = (*raft.Group)(nil)
 type LogReplicaWaiter struct {
 	Log     ReplicatedLog
 	Members func() cluster.View
-	TailOf  func(context.Context, cluster.PeerID) (raft.LogTail, error) // asks a peer for the synced end of its log
+	// asks a peer for the synced end of its log
+	TailOf  func(context.Context, cluster.PeerID) (raft.LastEntrySummary, error)
 	Silent  func(cluster.PeerID) bool
 	Loaded  func(cluster.PeerID) bool // its link is up and may be full, so that its silence proves nothing
 	CutOff  func() error

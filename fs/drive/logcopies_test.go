@@ -62,8 +62,8 @@ func TestHowLongFsyncAwaitsTheSecondLog(t *testing.T) {
 				Members: func() cluster.View { return members },
 				Silent:  func(cluster.PeerID) bool { return after(c.silent) },
 				Loaded:  func(cluster.PeerID) bool { return c.loaded },
-				TailOf: func(context.Context, cluster.PeerID) (raft.LogTail, error) {
-					return raft.LogTail{Last: min(10, uint64(time.Since(began)/c.perEntry)), Term: c.term}, nil
+				TailOf: func(context.Context, cluster.PeerID) (raft.LastEntrySummary, error) {
+					return raft.LastEntrySummary{Last: min(10, uint64(time.Since(began)/c.perEntry)), Term: c.term}, nil
 				},
 				CutOff: func() error {
 					if after(c.cutOff) {

@@ -35,7 +35,7 @@ type MountDeps struct {
 	ID      *identity.Identity
 	Data    *datadir.Dir
 	Log     *slog.Logger
-	Events  *events.List
+	Events  *events.RecentRing
 	Net     *peer.Net
 	Roster  *roster.Roster
 	Members *member.Membership

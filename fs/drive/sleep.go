@@ -45,9 +45,10 @@ type SuspendHandler struct {
 	ending sync.WaitGroup
 }
 
-var _ suspend.Sleeper = (*SuspendHandler)(nil)
+var _ suspend.SleepWakeListener = (*SuspendHandler)(nil)
 
-// Sleep implements suspend.Sleeper. It flushes, and makes waiting requests fail until the machine is suspended.
+// Sleep implements suspend.SleepWakeListener. It flushes, and makes waiting requests fail until the machine is
+// suspended.
 func (s *SuspendHandler) Sleep(ctx context.Context) {
 	s.Wake()
 	d := s.Mounted
@@ -79,7 +80,7 @@ func (s *SuspendHandler) Sleep(ctx context.Context) {
 	<-quiet
 }
 
-// Wake implements suspend.Sleeper.
+// Wake implements suspend.SleepWakeListener.
 func (s *SuspendHandler) Wake() {
 	if s.stop != nil {
 		s.stop()
@@ -123,7 +124,7 @@ func (s *MetaStore) setNoWriters(ctx context.Context, on bool) error {
 		return err
 	}
 	defer end()
-	if _, err = s.Propose(ctx, state.SetNoWriters{On: on}); errors.Is(err, fault.Ended) {
+	if _, err = s.Propose(ctx, state.SetNoOpenWritersFlag{On: on}); errors.Is(err, fault.Ended) {
 		err = s.Session.Wait(ctx, s.Client) // a new session has promised nothing
 	}
 	return statelog.CutOffCause(ctx, err)

@@ -28,7 +28,7 @@ type LogSubscriber struct {
 	entryChanges []meta.Change // the changes of the present entry
 }
 
-var _ state.PrepareSubscriber = (*LogSubscriber)(nil)
+var _ state.PreCommitSubscriber = (*LogSubscriber)(nil)
 
 // Applied implements state.Subscriber.
 func (f *LogSubscriber) Applied(e state.AppliedEntry) {
@@ -42,7 +42,7 @@ func (f *LogSubscriber) Applied(e state.AppliedEntry) {
 			if f.Mounted.Delegations != nil {
 				f.Mounted.Delegations.Applied(*what)
 			}
-		case *state.FactChanges:
+		case *state.ClusterChangeSummary:
 			if session := f.Store.Session.ID.Load(); f.Mounted.FS != nil && slices.Contains(what.Ended, session) {
 				// Other mounts may have the locks now. This mount must know that before it can get a lease again.
 				f.Mounted.FS.Locks().SessionEnded(session)
@@ -59,7 +59,7 @@ func (f *LogSubscriber) Applied(e state.AppliedEntry) {
 	}
 }
 
-// Prepared implements state.PrepareSubscriber.
+// Prepared implements state.PreCommitSubscriber.
 func (f *LogSubscriber) Prepared(e state.AppliedEntry) {
 	f.entryChanges = f.entryChanges[:0]
 	if e.ShowsEarlier {

@@ -102,7 +102,7 @@ func (*visitStore) LeaseNumber() uint64                 { return 0 }
 func (*visitStore) AwaitFresh(context.Context) error    { return nil }
 func (*visitStore) Wake(context.Context)                {}
 
-// Level implements level.Source.
+// Level implements level.FormatLevelSource.
 func (v *visitStore) Level() uint32 { return v.Machine.Level() }
 
 func (v *visitStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {

@@ -43,7 +43,7 @@ func NewDrive(t testing.TB, opts vfs.Options) *Drive {
 	m, err := metatest.NewLocal(pruningStore{mem.New()}, metatest.LocalOptions{Peers: 2, UID: Me.UID, GID: Me.GID})
 	d := &Drive{Meta: m, Blocks: NewBlocks(), t: t}
 	d.must(err)
-	_, err = m.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err = m.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	d.must(err)
 	m.Machine().Subscribe(&d.mounts)
 	opts.CloneMin = cmp.Or(opts.CloneMin, 64<<10)

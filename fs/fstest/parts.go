@@ -39,7 +39,7 @@ func NewFS(m *state.Machine, s meta.Store, b vfs.BlockPool, c vfs.Coherence, opt
 
 type leveledStore struct {
 	meta.Store
-	level.Source
+	level.FormatLevelSource
 }
 
 // addLog completes opts with a log that is never behind, and that holds no bytes of files.

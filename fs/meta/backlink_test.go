@@ -74,7 +74,7 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 	}
 	before := d.stat(file)
 
-	d.fact(state.SetLevel{Level: level.Safety})
+	d.fact(state.RaiseFormatLevel{Level: level.Safety})
 	if !d.do(AddBacklinks{}).More {
 		t.Fatal("one op did everything")
 	}
@@ -116,7 +116,7 @@ func TestBacklinksOfNamesWithOneHash(t *testing.T) {
 	hashName = func(bool, string) uint64 { return 5 << 40 }
 	defer func() { hashName = was }()
 	d := newDrive(t, 1)
-	d.fact(state.SetLevel{Level: level.Safety})
+	d.fact(state.RaiseFormatLevel{Level: level.Safety})
 	a, b := d.dir(Root, "a"), d.dir(Root, "b")
 	d.do(Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "c"})
 	v := d.view()
@@ -131,7 +131,7 @@ func TestHardLinksInTheRangeOfARoughBacklink(t *testing.T) {
 	names := []string{"abc", "Abc", "aBc", "ABC"} // they differ only in case, so they are adjacent
 	for first := range names {
 		d := newDrive(t, 1)
-		d.fact(state.SetLevel{Level: level.Safety})
+		d.fact(state.RaiseFormatLevel{Level: level.Safety})
 		d.file("abC")
 		ino := d.file(names[first])
 		left := slices.Clone(names)

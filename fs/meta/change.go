@@ -75,7 +75,7 @@ func ChangeOf(e state.AppliedEntry) Change {
 	first := true
 	for _, ch := range e.Changes {
 		switch what := ch.What.(type) {
-		case *state.FactChanges:
+		case *state.ClusterChangeSummary:
 			c.Members = c.Members || what.Members
 		case *Change:
 			if first {

@@ -21,7 +21,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 		{level.Packs, 30 * 24 * time.Hour, false},
 	} {
 		d := newDrive(t, 2)
-		d.fact(state.SetLevel{Level: c.level})
+		d.fact(state.RaiseFormatLevel{Level: c.level})
 		d.clock = int64(now)
 		wrong := now + Time(c.ahead)
 
@@ -57,7 +57,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 func TestLateChangesKeepLaterTimes(t *testing.T) {
 	const now = Time(1000 * 24 * time.Hour)
 	d := newDrive(t, 1)
-	d.fact(state.SetLevel{Level: level.Safety})
+	d.fact(state.RaiseFormatLevel{Level: level.Safety})
 	d.clock = int64(now)
 	ino := d.do(Create{Dir: Root, Name: "f", Type: File, Time: now}).Inode.Ino
 	d.do(SetAttr{Ino: ino, Mask: SetAtime, Atime: 2 * now, Time: now - Time(time.Hour)})
@@ -71,7 +71,7 @@ func TestAFileRecordsTheTimeOfItsLastWrite(t *testing.T) {
 	const born, written, renamed, now = Time(1e18), Time(1e18 + 2e9), Time(1e18 + 3e9), Time(1e18 + 4e9)
 	for _, format := range []uint32{level.WayBack - 1, level.WayBack} {
 		d := newDrive(t, 2)
-		d.fact(state.SetLevel{Level: format})
+		d.fact(state.RaiseFormatLevel{Level: format})
 		d.clock = int64(now)
 		source := d.do(Create{Dir: Root, Name: "source", Type: File, Time: born}).Inode.Ino
 		d.do(Commit{Ino: source, End: 512, Time: born})

@@ -86,7 +86,7 @@ func tinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Propose(state.Encode(state.SetLevel{Level: now})); err != nil {
+	if _, err := l.Propose(state.Encode(state.RaiseFormatLevel{Level: now})); err != nil {
 		t.Fatal(err)
 	}
 

@@ -40,9 +40,10 @@ func newHistory(seed uint64) *history {
 // begin makes the peers members.
 func (h *history) begin() (ps []raft.Proposal) {
 	h.index++
-	token := state.Token{ID: state.TokenID{1}, Uses: 2}
-	for _, f := range []state.Fact{
-		state.OpenSession{Peer: h.peers[0]}, state.Genesis{First: statetest.Member(0)}, state.CreateToken{Token: token},
+	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: 2}
+	for _, f := range []state.ClusterFactOp{
+		state.OpenSession{Peer: h.peers[0]}, state.Genesis{First: statetest.Member(0)},
+		state.CreateJoinToken{Token: token},
 		state.AdmitMember{Token: token.ID, Member: statetest.Member(1)},
 		state.AdmitMember{Token: token.ID, Member: statetest.Member(2)},
 	} {
@@ -70,7 +71,7 @@ func (h *history) entry() (uint64, []raft.Proposal) {
 			tiny := extent.NewInline(h.r.Uint32(), "tiny")
 			p.Body = Encode(Commit{Ino: h.ino(), Extents: []extent.Extent{tiny}, End: 4})
 		case n == 38 && h.index > 300:
-			p.Body = state.Encode(state.SetLevel{Level: level.Newest})
+			p.Body = state.Encode(state.RaiseFormatLevel{Level: level.Newest})
 		case n == 1:
 			p.Body = make([]byte, h.r.IntN(20))
 			for i := range p.Body {
@@ -174,7 +175,7 @@ func dumpOf(t *testing.T, s kv.Store) []byte {
 
 func machine(t *testing.T, s kv.Store) *state.Machine {
 	t.Helper()
-	m, err := state.New(s, state.Options{Parts: map[byte]state.Part{state.TagMeta: StatePart{}}})
+	m, err := state.New(s, state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: StatePart{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -520,8 +520,8 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	key := make([]byte, 32)
 	key[5] = 1
 	second := cluster.Member{ID: cluster.IDOf(key), Key: key}
-	d.fact(state.CreateToken{Token: state.Token{ID: state.TokenID{9}, Uses: 1}})
-	d.fact(state.AdmitMember{Token: state.TokenID{9}, Member: second})
+	d.fact(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{9}, Uses: 1}})
+	d.fact(state.AdmitMember{Token: state.JoinTokenID{9}, Member: second})
 	if c := d.last(); !c.Members {
 		t.Fatalf("%+v", c)
 	}

@@ -166,7 +166,7 @@ func (d *drive) entry(ps ...raft.Proposal) [][]byte {
 }
 
 // fact applies a fact.
-func (d *drive) fact(f state.Fact) []byte {
+func (d *drive) fact(f state.ClusterFactOp) []byte {
 	d.t.Helper()
 	raw, err := d.Propose(state.Encode(f))
 	if err == nil {

@@ -16,7 +16,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 	reservation := lock.Lock{Owner: lock.Owner{ID: lock.Reservation}, End: lock.EndOfAll}
 	for _, now := range []uint32{level.Homes, level.Programs} {
 		d := newDrive(t, 3)
-		d.fact(state.SetLevel{Level: now})
+		d.fact(state.RaiseFormatLevel{Level: now})
 		a, b := d.join(10, 1), d.join(20, 2)
 
 		for _, tc := range []struct {

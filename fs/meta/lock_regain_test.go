@@ -12,7 +12,7 @@ import (
 
 func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.SetLevel{Level: level.Homes})
+	d.fact(state.RaiseFormatLevel{Level: level.Homes})
 	f, g := d.file("f"), d.file("g")
 	a, b := d.join(10, 1), d.join(20, 2)
 	held := []lock.Lock{{Owner: lock.Owner{ID: 1}, Write: true, End: 10}}
@@ -34,7 +34,7 @@ func TestRegainIsAtomicAndCanBeRepeated(t *testing.T) {
 
 func TestRegainReplacesAReservationBeforeItsWaiters(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.SetLevel{Level: level.Homes})
+	d.fact(state.RaiseFormatLevel{Level: level.Homes})
 	f := d.file("f")
 	a, b := d.join(10, 1), d.join(20, 2)
 	part := func(owner, from, end uint64) lock.Lock {

@@ -12,7 +12,7 @@ import (
 
 func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.SetLevel{Level: level.Programs})
+	d.fact(state.RaiseFormatLevel{Level: level.Programs})
 	a, b := d.join(10, 1), d.join(20, 2)
 	for _, tc := range []struct {
 		name       string

@@ -12,7 +12,7 @@ import (
 // driveOfCopies returns a drive with the directories "1", "2" and "3", which ask for so many copies.
 func driveOfCopies(t *testing.T, at uint32) (*drive, [4]Ino) {
 	d := newDrive(t, 3)
-	d.fact(state.SetLevel{Level: at})
+	d.fact(state.RaiseFormatLevel{Level: at})
 	var dirs [4]Ino
 	for n := 1; n <= 3; n++ {
 		dirs[n] = d.dir(Root, fmt.Sprint(n))

@@ -10,23 +10,23 @@ import (
 	"dfs/net/fault"
 )
 
-// StatePart is the metadata of the file system behind the log: a state.Part under state.TagMeta. Its changes have the
-// type *Change.
+// StatePart is the metadata of the file system behind the log: a state.SubStateMachine under state.TagMeta. Its changes
+// have the type *Change.
 type StatePart struct{}
 
 var (
-	_ state.Part            = StatePart{}
-	_ state.RecognizingPart = StatePart{}
-	_ state.LeveledPart     = StatePart{}
+	_ state.SubStateMachine     = StatePart{}
+	_ state.UnknownOpDetector   = StatePart{}
+	_ state.OpMinFormatReporter = StatePart{}
 )
 
-// Knows implements state.RecognizingPart.
+// Knows implements state.UnknownOpDetector.
 func (StatePart) Knows(body []byte) bool {
 	_, err := decodeOp(body)
 	return state.IsKnown(err)
 }
 
-// LevelOf implements state.LeveledPart.
+// LevelOf implements state.OpMinFormatReporter.
 func (StatePart) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
 	if err != nil {
@@ -92,7 +92,7 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 
 // Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
 // too few copies.
-func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.FactEvent) (any, error) {
+func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.SessionOrMemberEvent) (any, error) {
 	a := newOpApplier(tx, c)
 	var err error
 	switch e := e.(type) {

@@ -19,7 +19,7 @@ import (
 
 func newQuotaDrive(t *testing.T) *drive {
 	d := newDrive(t, 2)
-	d.fact(state.SetLevel{Level: level.Newest})
+	d.fact(state.RaiseFormatLevel{Level: level.Newest})
 	return d
 }
 

@@ -35,7 +35,7 @@ func (d *drive) relayout() (ops int) {
 // A new layout reaches everything below a directory, except for what was set separately.
 func TestEntriesFollowTheirDirectory(t *testing.T) {
 	d := newDrive(t, 3)
-	d.fact(state.SetLevel{Level: level.Relayouts})
+	d.fact(state.RaiseFormatLevel{Level: level.Relayouts})
 	dir := d.do(Create{Dir: Root, Name: "dir", Type: Dir}).Inode.Ino
 	sub := d.do(Create{Dir: dir, Name: "sub", Type: Dir}).Inode.Ino
 	own := d.do(Create{Dir: dir, Name: "own", Type: Dir}).Inode.Ino
@@ -116,7 +116,7 @@ func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
 	for depth := range 3 {
 		for steps := range depth + 2 {
 			d := newDrive(t, 3)
-			d.fact(state.SetLevel{Level: level.Homes})
+			d.fact(state.RaiseFormatLevel{Level: level.Homes})
 			d.setLayout(Root, three)
 			d.relayout()
 			way := []Ino{Root}

@@ -188,7 +188,8 @@ func TestUserMayRescueIntoTheRootOfRoot(t *testing.T) {
 	g := newGuarded(t)
 	user := g.roles[cluster.User]
 	apply := func(op Op) (Result, error) { return user.Apply(t.Context(), op) }
-	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.SetLevel{Level: level.Programs})); err != nil {
+	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs})); err !=
+		nil {
 		t.Fatal(err)
 	}
 	g.must(Create{Dir: Root, Name: "lost+found-7", Type: Dir, Mode: 0o700, UID: 8, GID: 8})

@@ -17,7 +17,7 @@ import (
 
 func newDriveForSnapshots(t *testing.T) *drive {
 	d := newDrive(t, 4)
-	d.fact(state.SetLevel{Level: level.Newest})
+	d.fact(state.RaiseFormatLevel{Level: level.Newest})
 	return d
 }
 

@@ -53,7 +53,7 @@ func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 			for range 200 * (i % 2) { // these files have no backlinks at first
 				w.step()
 			}
-			w.fact(state.SetLevel{Level: level.Newest})
+			w.fact(state.RaiseFormatLevel{Level: level.Newest})
 			w.both(SetTrash{Dir: Root, Keep: 7 * 24 * 3600})
 			for n := range testenv.ByTier(500, 1500, 1500) {
 				if n == 50 {

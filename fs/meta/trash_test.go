@@ -17,7 +17,7 @@ import (
 
 func newTrashDrive(t *testing.T) *drive {
 	d := newDrive(t, 3)
-	d.fact(state.SetLevel{Level: level.Newest})
+	d.fact(state.RaiseFormatLevel{Level: level.Newest})
 	d.do(SetTrash{Dir: Root, Keep: 3600})
 	return d
 }

@@ -34,7 +34,7 @@ func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
 	}
 	create := Create{Dir: tmp, Name: "hidden", Type: CharDev, UID: 7, GID: 7}
 	want("a whiteout, which older peers refuse", create, false)
-	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.SetLevel{Level: level.Safety})); err != nil {
+	if _, err := g.roles[cluster.Admin].Propose(state.Encode(state.RaiseFormatLevel{Level: level.Safety})); err != nil {
 		t.Fatal(err)
 	}
 	want("a whiteout", create, true)

@@ -70,11 +70,11 @@ func TestTheMachineIsATree(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			w := newWorld(t, s, i)
 			if i%2 == 0 {
-				w.fact(state.SetLevel{Level: level.Newest})
+				w.fact(state.RaiseFormatLevel{Level: level.Newest})
 			}
 			for n := range 1500 {
 				if i == 1 && n == 1000 { // an update
-					w.fact(state.SetLevel{Level: level.Newest})
+					w.fact(state.RaiseFormatLevel{Level: level.Newest})
 				}
 				w.step()
 				if n%100 == 99 {

@@ -49,7 +49,7 @@ type rig struct {
 func newRig(t *testing.T, size int64) *rig {
 	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	must(t, err)
-	_, err = l.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	r := &rig{Local: l, t: t, dir: t.TempDir(), stop: func() {}}
 	l.Machine().Subscribe(&r.touched)

@@ -46,7 +46,7 @@ func TestOldDataIsEncrypted(t *testing.T) {
 		return map[uint32]crypt.Key{1: {1}}, nil
 	})
 	r := newRigWith(t, 4, ring)
-	r.fact(state.SetLevel{Level: level.Newest})
+	r.fact(state.RaiseFormatLevel{Level: level.Newest})
 	want := map[meta.Ino][]byte{}
 	var inos, striped []meta.Ino
 	add := func(name string, w placement.Layout, data []byte) meta.Ino {
@@ -130,7 +130,7 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
 	})
 	r := newRigWith(t, 2, ring)
-	r.fact(state.SetLevel{Level: level.Newest})
+	r.fact(state.RaiseFormatLevel{Level: level.Newest})
 	a, b := r.file("a", placement.Layout{Copies: 2}), r.file("b", placement.Layout{Copies: 2})
 	data := blocks(16, 3)
 	r.mustWrite(a, 0, data)

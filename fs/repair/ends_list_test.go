@@ -63,7 +63,7 @@ func TestShortenedFileStaysNamed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newEndRig(t, two)
-			r.fact(state.SetLevel{Level: level.OnlyCopy})
+			r.fact(state.RaiseFormatLevel{Level: level.OnlyCopy})
 			r.loseEnd()
 			if !r.named(false) {
 				t.Fatal("the file is not named")
@@ -83,7 +83,7 @@ func TestFileThatAReleaseHasShortenedIsNamed(t *testing.T) {
 	if r.named(false) || !r.named(true) {
 		t.Fatal("the file has a key at a released level, or no search finds it")
 	}
-	r.fact(state.SetLevel{Level: level.OnlyCopy})
+	r.fact(state.RaiseFormatLevel{Level: level.OnlyCopy})
 	r.do(meta.NoteLostEnds{Inos: []meta.Ino{r.ino, meta.Root, 999}})
 	r.do(r.growth())
 	if !r.named(false) {

@@ -23,7 +23,7 @@ type endRig struct {
 
 func newEndRig(t *testing.T, w placement.Layout) endRig {
 	r := endRig{rig: newRig(t, 2)}
-	r.fact(state.SetLevel{Level: level.Programs})
+	r.fact(state.RaiseFormatLevel{Level: level.Programs})
 	r.ino = r.file("f", w)
 	r.session = 2
 	r.fact(state.OpenSession{Peer: r.ids[1]})

@@ -19,7 +19,7 @@ type ClusterHooks struct {
 	Safety  func() meta.SafetySummary // zero while the state cannot be read
 	Cramped func() bool               // the disks of the metadata are so full that new names are refused
 	Event   func(kind, text string, pairs ...any)
-	Record  func(context.Context, state.Fact) ([]byte, error)
+	Record  func(context.Context, state.ClusterFactOp) ([]byte, error)
 
 	TrashSize *trash.SizeEstimator
 	Gain      trash.GainFunc

@@ -21,7 +21,7 @@ func TestDataFollowsAMove(t *testing.T) {
 	} {
 		t.Run(c.from+" to "+c.to, func(t *testing.T) {
 			r := newRig(t, 4)
-			r.fact(state.SetLevel{Level: level.Safety})
+			r.fact(state.RaiseFormatLevel{Level: level.Safety})
 			create := func(dir meta.Ino, name string, typ meta.InodeType) meta.Ino {
 				return r.do(meta.Create{Dir: dir, Name: name, Type: typ}).Inode.Ino
 			}

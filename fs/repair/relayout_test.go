@@ -29,7 +29,7 @@ func (r *rig) copiesOf(ino meta.Ino) (least, most int) {
 // number of them. Nothing of the earlier layout remains on any peer.
 func TestDataFollowsTheLayout(t *testing.T) {
 	r := newRig(t, 6)
-	r.fact(state.SetLevel{Level: level.Relayouts})
+	r.fact(state.RaiseFormatLevel{Level: level.Relayouts})
 	dir := r.do(meta.Create{Dir: meta.Root, Name: "dir", Type: meta.Dir, Mode: 0o755}).Inode.Ino
 	sub := r.do(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755}).Inode.Ino
 

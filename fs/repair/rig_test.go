@@ -68,7 +68,8 @@ func newRig(t *testing.T, peers int) *rig {
 func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	t.Helper()
 	r := &rig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
-	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}})
+	m, err := state.New(mem.New(),
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,12 +113,12 @@ func (r *rig) join() cluster.PeerID {
 	r.joined++
 	key[0] = byte(r.joined)
 	m := cluster.Member{ID: cluster.IDOf(key), Key: key, Host: fmt.Sprint("host", r.joined), Capacity: 1 << 30}
-	token := state.Token{ID: state.TokenID{key[0]}, Uses: 1}
+	token := state.JoinToken{ID: state.JoinTokenID{key[0]}, Uses: 1}
 	if len(r.ids) == 0 {
 		r.fact(state.OpenSession{Peer: m.ID})
 		r.fact(state.Genesis{First: m})
 	} else {
-		r.fact(state.CreateToken{Token: token})
+		r.fact(state.CreateJoinToken{Token: token})
 		r.fact(state.AdmitMember{Token: token.ID, Member: m})
 	}
 	s := blockmem.New()
@@ -225,7 +226,7 @@ func (r *rig) entry(session uint64, body []byte) ([]byte, error) {
 	return rs[0], nil
 }
 
-func (r *rig) fact(f state.Fact) {
+func (r *rig) fact(f state.ClusterFactOp) {
 	r.t.Helper()
 	raw, err := r.entry(r.session, state.Encode(f))
 	if err == nil {

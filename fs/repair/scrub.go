@@ -42,7 +42,7 @@ type Scrubber struct {
 	View    func() (*meta.FullView, error) // this peer's newest state, which has all deletes that it has carried out
 	Suspect func(id blockstore.ID, ino meta.Ino)
 	Stored  func() int64 // number of bytes in the store
-	Burst   *job.DailyBurst
+	Burst   *job.DailyMaintenanceWindow
 
 	// Index is called at the beginning of a pass. It verifies the peer's data outside the blocks. An error ends the
 	// pass.

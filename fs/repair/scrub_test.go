@@ -32,7 +32,7 @@ func newScrubbed(r *rig, kept repair.ScrubState) *scrubbed {
 	x.Scrubber = &repair.Scrubber{
 		Self: r.ids[0], Store: r.stores[0], Stored: func() int64 { return r.stores[0].Usage().Live },
 		Disks:   idleDisk{},
-		Burst:   &job.DailyBurst{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
+		Burst:   &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
 		Latest:  func(context.Context) (*meta.FullView, error) { return r.newest() },
 		View:    r.newest,
 		Suspect: func(id blockstore.ID, _ meta.Ino) { x.mu.Lock(); defer x.mu.Unlock(); x.found = append(x.found, id) },

@@ -26,7 +26,7 @@ type yesterday struct {
 }
 
 func newYesterday(r *rig) *yesterday {
-	r.fact(state.SetLevel{Level: level.Newest})
+	r.fact(state.RaiseFormatLevel{Level: level.Newest})
 	r.do(meta.AddBacklinks{})
 	return &yesterday{r, map[string]meta.Ino{}, map[meta.Ino][]byte{}}
 }

@@ -14,7 +14,7 @@ import (
 // newZones returns a rig with one member for each of the zones, at the newest level.
 func newZones(t *testing.T, zones ...string) *rig {
 	r := newRig(t, len(zones))
-	r.fact(state.SetLevel{Level: level.Newest})
+	r.fact(state.RaiseFormatLevel{Level: level.Newest})
 	for i, zone := range zones {
 		r.setZone(i, zone)
 	}

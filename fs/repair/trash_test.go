@@ -11,7 +11,7 @@ import (
 )
 
 func (r *rig) startTrash() {
-	r.fact(state.SetLevel{Level: level.Newest})
+	r.fact(state.RaiseFormatLevel{Level: level.Newest})
 	r.do(meta.SetTrash{Dir: meta.Root, Keep: 60})
 }
 

@@ -92,7 +92,7 @@ func (s *SharedMoves) priorMove(record meta.MapEntry) (from, to cluster.PeerID, 
 type replicaMove struct {
 	repair.CopyPlan
 	from, to cluster.PeerID
-	item     balance.Extent
+	item     balance.MoveCandidate
 	shared   bool       // other records name it, too
 	follows  bool       // another record has moved already, so that there is a replica
 	packed   bool       // it is a piece of a pack, and moves by unpack
@@ -237,9 +237,9 @@ func (rw *Rewriter) chooseMoves(
 }
 
 // balanceExtentOf returns an extent as a plan wants it.
-func balanceExtentOf(v *meta.FullView, record meta.MapEntry) (balance.Extent, error) {
+func balanceExtentOf(v *meta.FullView, record meta.MapEntry) (balance.MoveCandidate, error) {
 	e := record.Extent
-	item := balance.Extent{Bytes: e.Span.Bytes(), Holders: e.Holders()}
+	item := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if record.Ino == meta.Striped {
 		item.Others, item.Goal = slices.Concat(e.Location.Peers, e.Location.Far), placement.Layout{}.GoalOf(e.Location)
 		return item, nil

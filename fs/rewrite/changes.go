@@ -46,7 +46,7 @@ func (c *ChangedPlaces) Applied(e state.AppliedEntry) {
 	}
 	for _, change := range e.Changes {
 		switch what := change.What.(type) {
-		case *state.FactChanges:
+		case *state.ClusterChangeSummary:
 			if what.Level > 0 || what.DataKeys {
 				c.files.MarkAll()
 			}

@@ -17,10 +17,10 @@ import (
 type Options struct {
 	repair.ClusterHooks
 	Repair   *repair.Jobs
-	Levels   level.Source
+	Levels   level.FormatLevelSource
 	Facts    func(func(state.View) error) error // calls its argument with the newest facts
-	Propose  func(context.Context, state.Fact) ([]byte, error)
-	Requests func() uint64 // see job.Yielder
+	Propose  func(context.Context, state.ClusterFactOp) ([]byte, error)
+	Requests func() uint64 // see job.ForegroundLoadYielder
 
 	SurplusAfter time.Duration // everything must have been well for this duration before surplus copies are deleted
 	BalanceAfter time.Duration // data moves once peers have been unevenly full for this duration
@@ -78,7 +78,7 @@ func readFact[T any](j *Jobs, read func(state.View) (T, error)) (known T, err er
 const recordTimeout = 5 * time.Second
 
 // record proposes a fact about a run. A new leader continues the run from it, and all peers show its progress.
-func (j *Jobs) record(ctx context.Context, f state.Fact) error {
+func (j *Jobs) record(ctx context.Context, f state.ClusterFactOp) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	_, err := j.opts.Propose(ctx, f)

@@ -30,11 +30,11 @@ import (
 type Rewriter struct {
 	repairer    *repair.Repairer
 	repairOpts  repair.Options
-	moveRate    job.RateLimiter // of Balance, AlignReplicas and DropSurplus
-	encryptRate job.RateLimiter // of Encrypt
-	courtesy    job.Yielder     // of Defragment and Convert
-	defragSlot  chan struct{}   // full while a window is defragmented, and during the pause after it
-	committing  clock.Mutex     // see commitStripe
+	moveRate    job.RateLimiter           // of Balance, AlignReplicas and DropSurplus
+	encryptRate job.RateLimiter           // of Encrypt
+	courtesy    job.ForegroundLoadYielder // of Defragment and Convert
+	defragSlot  chan struct{}             // full while a window is defragmented, and during the pause after it
+	committing  clock.Mutex               // see commitStripe
 }
 
 // New returns a Rewriter with the options and the session of rp.

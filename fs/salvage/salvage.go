@@ -42,7 +42,7 @@ type Options struct {
 	// in its aside/. "": those of all peers of the newest epoch that have one history.
 	MetadataFrom string
 
-	Parts map[byte]state.Part // of the replicated state, as in the daemon
+	Parts map[byte]state.SubStateMachine // of the replicated state, as in the daemon
 
 	// Unlock returns the key in the slots of a locked identity. After fault.Locked that identity is left out; any other
 	// error ends the run. nil: all locked identities are left out.

@@ -13,7 +13,7 @@ import (
 
 func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	c := newCrashed(t)
-	_, err := c.log.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err := c.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	dir := c.logged(meta.Create{Dir: meta.Root, Name: "work", Type: meta.Dir, Mode: 0o755})
 	sub := c.logged(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755})

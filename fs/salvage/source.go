@@ -47,12 +47,12 @@ var (
 
 func (s *sourceDir) join(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
 
-func (s *sourceDir) identity() identity.SalvageReader {
+func (s *sourceDir) identity() identity.DamagedKeyFileReader {
 	dir := s.join("identity")
 	if s.keysOnly {
 		dir = s.path
 	}
-	return identity.SalvageReader{Path: dir, Read: disk.ReadOnlyDir(dir).ReadFile}
+	return identity.DamagedKeyFileReader{Path: dir, Read: disk.ReadOnlyDir(dir).ReadFile}
 }
 
 // cipher returns the cipher of the log, the checkpoint and the journal, or nil.

@@ -45,7 +45,7 @@ func newRig(t *testing.T) *rig {
 	var err error
 	r.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Now: now})
 	r.must(err)
-	_, err = r.log.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err = r.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
 	r.Scheduler = &Scheduler{Now: now, Event: func(kind, _ string, _ ...any) { r.events = append(r.events, kind) },
 		Members: func() cluster.View {

@@ -37,7 +37,7 @@ func newRig(t *testing.T) *rig {
 	var err error
 	r.Local, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	r.must(err)
-	_, err = r.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
 	r.do(meta.SetTrash{Dir: meta.Root, Keep: DefaultRetention})
 	return r

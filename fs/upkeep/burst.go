@@ -21,9 +21,9 @@ const (
 	saveBurstInterval = 10 * time.Minute
 )
 
-func (sm *StoreMaintainer) newBurst() *job.DailyBurst {
-	b := &job.DailyBurst{Hours: cmp.Or(sm.Hours, DefaultHours), Now: sm.Now}
-	if st := new(job.BurstState); sm.loadProgress(burstFile, st) {
+func (sm *StoreMaintainer) newBurst() *job.DailyMaintenanceWindow {
+	b := &job.DailyMaintenanceWindow{Hours: cmp.Or(sm.Hours, DefaultHours), Now: sm.Now}
+	if st := new(job.MaintenanceWindowProgress); sm.loadProgress(burstFile, st) {
 		b.Resume(*st)
 	}
 	return b

@@ -42,7 +42,7 @@ type Dependencies struct {
 	ID          *identity.Identity
 	Data        *datadir.Dir
 	Log         *slog.Logger
-	Events      *events.List
+	Events      *events.RecentRing
 	KV          *badger.Store // the replicated state on disk
 	Checkpoints *checkpoint.Saver
 	Store       *drive.MetaStore
@@ -72,7 +72,7 @@ type StoreMaintainer struct {
 	Dependencies
 
 	Blocks     *disks.Store
-	Burst      *job.DailyBurst
+	Burst      *job.DailyMaintenanceWindow
 	Claims     *repair.HoldingChecker
 	Gate       *repair.DropCheck
 	Healer     *repair.Healer
@@ -166,7 +166,7 @@ func (sm *StoreMaintainer) newClaims() *repair.HoldingChecker {
 }
 
 // Start runs the upkeep as a part of s. It also purges plain remains from the journal of the mount.
-func (sm *StoreMaintainer) Start(s *stage.Stage, mounted *drive.Mount) {
+func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) {
 	s.Run("own replicas", sm.run)
 	s.Run("unsynced ends", sm.followEnds)
 	s.Run("daily burst", sm.followBurst)

@@ -43,7 +43,7 @@ func newBench(b *testing.B) *bench {
 	b.Cleanup(func() { r.store.Close() })
 	r.Local, err = metatest.NewLocal(r.store, metatest.LocalOptions{Peers: 2, Now: r.clock})
 	r.must(err)
-	_, err = r.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
 	r.do(meta.SetTrash{Dir: meta.Root, Keep: trash.DefaultRetention})
 	return r

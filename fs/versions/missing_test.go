@@ -218,7 +218,7 @@ func TestLossesOfAnOlderLevelHaveNoBirth(t *testing.T) {
 	s.tree("/p/a /p/b")
 	s.removeTree("/p/ /p/a /p/b")
 	s.drop("/p/a")
-	_, err := s.Propose(state.Encode(state.SetLevel{Level: level.Everyday}))
+	_, err := s.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Everyday}))
 	s.must(err)
 	s.drop("/p/b")
 	s.plans(teacher, ask, "/p /p:dropped")

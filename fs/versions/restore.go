@@ -36,7 +36,7 @@ type Restorer struct {
 	Apply func(context.Context, meta.Op) (meta.Result, error)
 	Now   func() meta.Time
 	Space func(placement.Layout) placement.DriveSpace // with the trash as free
-	Level level.Source
+	Level level.FormatLevelSource
 
 	// Undelegate returns when none of the inodes is delegated.
 	Undelegate func(context.Context, ...meta.Ino) error

@@ -34,7 +34,7 @@ func newSchoolAt(t *testing.T, format uint32) *school {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 	s := &school{Local: local, t: t}
 	s.must(err)
-	_, err = s.Propose(state.Encode(state.SetLevel{Level: format}))
+	_, err = s.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
 	s.must(err)
 	s.do(meta.SetTrash{Dir: meta.Root, Keep: trash.DefaultRetention})
 	s.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})

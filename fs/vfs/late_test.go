@@ -25,7 +25,7 @@ type rivals struct {
 
 func newRivals(t *testing.T) rivals {
 	r := rivals{MountPair: vfstest.NewMountPair(t), t: t}
-	_, err := r.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err := r.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	r.B = fstest.NewFS(r.MetaA.Machine(), r.StoreOfB(), r.Blocks, coherencetest.SingleMount{Store: r.MetaB},
 		vfs.Options{Session: vfstest.SessionOfB})

@@ -78,7 +78,7 @@ import (
 // MetaStore is the metadata. Its level says which ops and fields the cluster understands.
 type MetaStore interface {
 	meta.Store
-	level.Source
+	level.FormatLevelSource
 }
 
 // BlockPool stores extents at peers and reads them.

@@ -27,7 +27,7 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err == nil {
-		_, err = l.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+		_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -243,7 +243,7 @@ func TestRingKnowsWhatItLacks(t *testing.T) {
 	for range 2 * RingCapacity / each {
 		last++
 		r.ring.Applied(state.AppliedEntry{Index: last,
-			Changes: []state.PartChange{{What: &meta.Change{Events: events}}}})
+			Changes: []state.SubMachineChange{{What: &meta.Change{Events: events}}}})
 	}
 	first := last - RingCapacity/each + 1
 	list, whole := r.ring.Between(first, last-1)

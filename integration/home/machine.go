@@ -57,7 +57,7 @@ type Machine struct {
 	stop    context.CancelFunc
 	stopped chan struct{}
 	daemon  atomic.Pointer[daemon] // the last one that has mounted the drive
-	sleeper atomic.Value           // the suspend.Sleeper of the last daemon
+	sleeper atomic.Value           // the suspend.SleepWakeListener of the last daemon
 
 	programs, loops clock.SuspendSimulator // frozen during a sleep
 	online          time.Time              // the end of the last waking
@@ -153,7 +153,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 		Machine: &node.Machine{
 			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Disks: m.disks, Committing: m.home.checkSynced,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
-			WatchSleep:  func(_ context.Context, s suspend.Sleeper) error { m.sleeper.Store(s); return nil },
+			WatchSleep:  func(_ context.Context, s suspend.SleepWakeListener) error { m.sleeper.Store(s); return nil },
 			ListenLocal: func(_, _ string) (net.Listener, error) { return m.host.Listen(m.host.Addr(0)) },
 		},
 	}
@@ -230,7 +230,7 @@ func (m *Machine) prepareRestart(files DiskImage) {
 // network returns after the time offline.
 func (m *Machine) Sleep(announced bool, offline time.Duration) (wake func()) {
 	m.home.Logf("%s falls asleep, announced: %v", m, announced)
-	s := m.sleeper.Load().(suspend.Sleeper)
+	s := m.sleeper.Load().(suspend.SleepWakeListener)
 	if announced {
 		s.Sleep(context.Background())
 	}

@@ -36,7 +36,7 @@ func (s *study) mismatch(format string, args ...any) {
 // command is dfsctl, typed by a user on any machine.
 func (s *study) command(uid uint32, request func(context.Context, *node.Node) error) error {
 	return pick(s.dice, s.members...).Ctl(func(ctx context.Context, n *node.Node) error {
-		return request(admin.WithCaller(ctx, admin.Caller{UID: uid, Groups: []uint32{uid, teamID}}), n)
+		return request(admin.WithCaller(ctx, admin.CallerCredentials{UID: uid, Groups: []uint32{uid, teamID}}), n)
 	})
 }
 

@@ -85,7 +85,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		return nil, fmt.Errorf("state: %w", err)
 	}
 	s.machine, err = state.New(s.kv,
-		state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}, Log: log})
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}, Log: log})
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
@@ -175,7 +175,7 @@ func (s *stack) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	return v.Awaits(id, p)
 }
 
-func (s *stack) fact(ctx context.Context, f state.Fact) error {
+func (s *stack) fact(ctx context.Context, f state.ClusterFactOp) error {
 	_, raw, err := s.group.Propose(ctx, state.Encode(f))
 	if err == nil {
 		_, err = state.DecodeResult(raw)
@@ -196,9 +196,9 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 	if _, err := v.Stat(meta.Root); !errors.Is(err, fault.NotExist) {
 		return err
 	}
-	token := state.Token{ID: state.TokenID{1}, Uses: uint32(len(s.peers))}
-	facts := []state.Fact{state.Genesis{First: s.self}, state.SetLevel{Level: level.Newest},
-		state.CreateToken{Token: token}}
+	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: uint32(len(s.peers))}
+	facts := []state.ClusterFactOp{state.Genesis{First: s.self}, state.RaiseFormatLevel{Level: level.Newest},
+		state.CreateJoinToken{Token: token}}
 	for _, h := range s.peers[1:] {
 		facts = append(facts, state.AdmitMember{Token: token.ID, Member: h.Member})
 	}
@@ -236,7 +236,7 @@ func (s *stack) verify(ctx context.Context) error {
 	return nil
 }
 
-// Level implements level.Source.
+// Level implements level.FormatLevelSource.
 func (s *stack) Level() uint32 { return s.machine.Level() }
 
 // chores runs the background work of a peer and its leader at a high rate: it marks synced extents as stable and

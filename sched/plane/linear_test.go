@@ -91,7 +91,7 @@ func (c *peers) insist(what string, fn func(context.Context) error) {
 
 // start starts a replica from its disk; the log rebuilds its state.
 func (c *peers) start(r *replica, first bool) {
-	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagPlane: plane.Part{}}})
+	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -48,12 +48,12 @@ type Part struct {
 }
 
 var (
-	_ state.Part            = Part{}
-	_ state.RecognizingPart = Part{}
-	_ state.LeveledPart     = Part{}
+	_ state.SubStateMachine     = Part{}
+	_ state.UnknownOpDetector   = Part{}
+	_ state.OpMinFormatReporter = Part{}
 )
 
-// Knows implements state.RecognizingPart.
+// Knows implements state.UnknownOpDetector.
 func (Part) Knows(body []byte) bool {
 	_, err := decodeOp(body)
 	return state.IsKnown(err)
@@ -64,7 +64,7 @@ func (Part) Knows(body []byte) bool {
 // may be used.
 type leveledOp interface{ level() uint32 }
 
-// LevelOf implements state.LeveledPart.
+// LevelOf implements state.OpMinFormatReporter.
 func (Part) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
 	if l, ok := op.(leveledOp); ok && err == nil {
@@ -99,7 +99,7 @@ func TopicQueue(name string) string { return "q" + name }
 // broadcast.
 func TopicCopies(session uint64) string { return "c" + strconv.FormatUint(session, 10) }
 
-// Apply implements state.Part.
+// Apply implements state.SubStateMachine.
 func (p Part) Apply(tx state.Tx, opCtx state.ProposalContext, body []byte) ([]byte, any, error) {
 	op, err := decodeOp(body)
 	if err != nil {
@@ -142,9 +142,11 @@ func (p Part) Apply(tx state.Tx, opCtx state.ProposalContext, body []byte) ([]by
 	return answer, m.change.orNil(), nil
 }
 
-// Event implements state.Part. It is called when a daemon's session ends, and does nothing. This package has sessions
-// of its own, which belong to sidecars and clients, and which outlive a restart of the daemon.
-func (Part) Event(state.Tx, state.ProposalContext, state.FactEvent) (any, error) { return nil, nil }
+// Event implements state.SubStateMachine. It is called when a daemon's session ends, and does nothing. This package has
+// sessions of its own, which belong to sidecars and clients, and which outlive a restart of the daemon.
+func (Part) Event(state.Tx, state.ProposalContext, state.SessionOrMemberEvent) (any, error) {
+	return nil, nil
+}
 
 func (c *Change) orNil() any {
 	if len(c.Topics)+len(c.Armed)+len(c.Disarmed) == 0 {

@@ -12,7 +12,7 @@ import (
 func TestResultFromTheFutureIsNotUsed(t *testing.T) {
 	for now, used := range map[uint32]bool{level.Packs: true, level.Safety: false} {
 		w := newWorld(t)
-		w.raw(state.Encode(state.SetLevel{Level: now}))
+		w.raw(state.Encode(state.RaiseFormatLevel{Level: now}))
 		spec := program("sq.py")
 		spec.Same = []byte("a")
 		spec.TrustCache = true

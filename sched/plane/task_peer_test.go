@@ -10,7 +10,7 @@ import (
 )
 
 func (w *world) raiseLevel(format uint32) {
-	w.raw(state.Encode(state.SetLevel{Level: format})) // its result is not one of the plane
+	w.raw(state.Encode(state.RaiseFormatLevel{Level: format})) // its result is not one of the plane
 }
 
 func programWith(opts RunOptions) Spec {

@@ -29,7 +29,7 @@ type world struct {
 func newWorld(t testing.TB) *world {
 	w := &world{kv: mem.New(), alarms: map[uint64]Alarm{}}
 	w.t, _ = t.(*testing.T)
-	m, err := state.New(w.kv, state.Options{Parts: map[byte]state.Part{state.TagPlane: Part{}}})
+	m, err := state.New(w.kv, state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: Part{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ type Fake struct {
 	damaged   []admin.DamagedFile
 }
 
-var _ admin.Node = (*Fake)(nil)
+var _ admin.ManagedPeer = (*Fake)(nil)
 
 // File is the only file of a Fake.
 const File = "/a.txt"

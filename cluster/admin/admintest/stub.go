@@ -10,7 +10,7 @@ import (
 // nil if the method has none.
 type Stub func(method string, doc any, args ...any) error
 
-var _ admin.Node = Stub(nil)
+var _ admin.ManagedPeer = Stub(nil)
 
 func result[D any](s Stub, method string, args ...any) (doc D, err error) {
 	err = s(method, &doc, args...)

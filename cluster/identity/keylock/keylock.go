@@ -87,19 +87,19 @@ type Slot struct {
 	Way     UnlockMethod `json:"way"`
 	Created time.Time    `json:"created"`
 	Salt    []byte       `json:"salt"`
-	Cost    Cost         `json:"argon2id"`
+	Cost    Argon2Cost   `json:"argon2id"`
 	Key     []byte       `json:"key"`
 }
 
-// Cost is the work that argon2id needs for one attempt.
-type Cost struct {
+// Argon2Cost is the work that argon2id needs for one attempt.
+type Argon2Cost struct {
 	Passes  uint32 `json:"passes"`
 	KiB     uint32 `json:"kib"` // memory
 	Threads uint8  `json:"threads"`
 }
 
 // DefaultCost is the second choice of RFC 9106. An attempt takes a tenth of a second.
-var DefaultCost = Cost{Passes: 3, KiB: 64 << 10, Threads: 4}
+var DefaultCost = Argon2Cost{Passes: 3, KiB: 64 << 10, Threads: 4}
 
 // A damaged file must not make this process use all memory.
 const (
@@ -137,7 +137,7 @@ func (s Slots) Encode() []byte {
 }
 
 // With returns the slots with one for a secret, which replaces an earlier one of the same method.
-func (s Slots) With(k Key, method UnlockMethod, secret []byte, cost Cost, now time.Time) Slots {
+func (s Slots) With(k Key, method UnlockMethod, secret []byte, cost Argon2Cost, now time.Time) Slots {
 	slot := Slot{Way: method, Created: now.UTC().Truncate(time.Second), Salt: make([]byte, 16), Cost: cost}
 	rand.Read(slot.Salt)
 	slot.Key = slot.wrappingKey(secret).Seal(string(method), k[:])

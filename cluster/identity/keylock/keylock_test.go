@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-var cheap = Cost{Passes: 1, KiB: 8, Threads: 1}
+var cheap = Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
 
 // Each way opens the slots, whether its secret ends with a line break or not, and no other secret does.
 func TestEachWayOpens(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"dfs/net/latency"
 )
 
-// Delay implements raft.DelaySource.
+// Delay implements raft.PeerLatencySource.
 func (r *Replica) Delay(id cluster.PeerID) time.Duration { return r.delays[id] }
 
-// LongLeases implements raft.DelaySource.
+// LongLeases implements raft.PeerLatencySource.
 func (r *Replica) LongLeases() bool { return true }
 
 // SetDelay sets the delay that the replica has measured for a peer. The network does not change.

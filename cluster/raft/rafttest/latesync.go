@@ -19,7 +19,7 @@ const (
 	LatePromoted BrokenRule = "a promoted learner goes on syncing late"
 )
 
-// syncLate carries out Effects.Sync. The writes between the sync and its report stay unsynced.
+// syncLate carries out PendingIOActions.Sync. The writes between the sync and its report stay unsynced.
 func (r *Replica) syncLate() {
 	c := r.c
 	r.After(c.Between(0, 300*time.Millisecond), func() {
@@ -54,7 +54,7 @@ func (r *Replica) batchOf(w *raft.LogWrite) wal.Batch {
 }
 
 // checkUnsynced checks that nothing counts on entries which a power cut could take from this replica now.
-func (r *Replica) checkUnsynced(e raft.Effects) {
+func (r *Replica) checkUnsynced(e raft.PendingIOActions) {
 	c := r.c
 	first := r.log.FirstUnsynced()
 	if first == wal.AllSynced {
@@ -88,7 +88,7 @@ func (r *Replica) checkLeader(leader raft.Status, first uint64, sent []raft.Outg
 		r.c.failf("the leader counts on entry %d, which replica %d has not synced", first, r.N)
 	}
 	for _, out := range sent {
-		p, is := out.Message.(*lease.PrepareAck)
+		p, is := out.Message.(*lease.EarlyInvalidationAck)
 		if is && p.Index >= first && leader.Applied+1 == p.Index && slices.Contains(leader.Voters, r.ID) {
 			r.c.failf("replica %d votes, and has prepared entry %d without a sync", r.N, p.Index)
 		}

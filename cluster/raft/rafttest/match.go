@@ -1,6 +1,6 @@
 package rafttest
 
-// PassesMatches implements raft.DelaySource.
+// PassesMatches implements raft.PeerLatencySource.
 func (r *Replica) PassesMatches() bool { return true }
 
 // CheckMatches checks that other replicas have the applied entries that this follower believes to be in their logs. It

@@ -30,13 +30,13 @@ type Storage interface {
 
 // Mount follows the log, and reports to the Core what its kernel has acknowledged.
 type Mount interface {
-	Started()                        // there is a new Core, with a new Session
-	Prepared(p *raft.PrepareRequest) // p is the next entry, if it is committed
-	Unprepared()                     // the prepared entry, if there is one, will not be applied
-	Applied(e *raft.Entry)           // the machine has e; perhaps it had it before
-	Reset(index uint64)              // a snapshot has replaced the state
-	DropCaches()                     // the lease is lost; the replica asks for another one afterwards
-	Worked(e raft.Effects)           // the Core has returned e
+	Started()                                // there is a new Core, with a new Session
+	Prepared(p *raft.EarlyCacheInvalidation) // p is the next entry, if it is committed
+	Unprepared()                             // the prepared entry, if there is one, will not be applied
+	Applied(e *raft.Entry)                   // the machine has e; perhaps it had it before
+	Reset(index uint64)                      // a snapshot has replaced the state
+	DropCaches()                             // the lease is lost; the replica asks for another one afterwards
+	Worked(e raft.PendingIOActions)          // the Core has returned e
 }
 
 // Replica is one peer. It carries out the effects of its Core, as raft.Group does.
@@ -135,7 +135,7 @@ func (r *Replica) Start() {
 		entry, conf := raft.Bootstrap(r.ID)
 		r.save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
-			Hard:    &wal.HardState{Term: 1, Commit: 1}, Conf: &wal.Conf{Index: 1, Data: conf},
+			Hard:    &wal.HardState{Term: 1, Commit: 1}, Conf: &wal.EncodedMembership{Index: 1, Data: conf},
 		})
 	}
 

@@ -28,7 +28,7 @@ func script(l *Log) (promised []Entry, term uint64, err error) {
 		}
 		promised = append(promised, b.Entries...)
 		if i%50 == 1 && i > 1 {
-			if err := l.Compact(i-20, Conf{i - 20, []byte("conf")}); err != nil {
+			if err := l.Compact(i-20, EncodedMembership{i - 20, []byte("conf")}); err != nil {
 				return promised, term, err
 			}
 		}

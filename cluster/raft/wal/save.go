@@ -315,7 +315,7 @@ func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 
 // Compact deletes the segments whose entries are all up to index. Conf is the configuration as of index or later, but
 // of an applied entry at most. It is saved first, because the records that it came from may be deleted.
-func (l *Log) Compact(index uint64, conf Conf) error {
+func (l *Log) Compact(index uint64, conf EncodedMembership) error {
 	if l.failure != nil {
 		return l.failure
 	}

@@ -77,7 +77,7 @@ func TestALogBecomesEncrypted(t *testing.T) {
 		}
 	}
 	mustSave(t, l, one(5, 0, "the latest name"))
-	if err := l.Compact(4, Conf{4, []byte("conf")}); err != nil {
+	if err := l.Compact(4, EncodedMembership{4, []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {

@@ -49,8 +49,8 @@ type Entry struct {
 // HardState is the election state that a peer must not forget.
 type HardState struct{ Term, Vote, Commit uint64 }
 
-// Conf is the configuration as of an index. Its encoding is opaque to this package.
-type Conf struct {
+// EncodedMembership is the configuration as of an index. Its encoding is opaque to this package.
+type EncodedMembership struct {
 	Index uint64
 	Data  []byte
 }
@@ -68,7 +68,7 @@ type Batch struct {
 	// they overlap.
 	Entries []Entry
 	Hard    *HardState
-	Conf    *Conf
+	Conf    *EncodedMembership
 	// Lazy means that no promise depends on the batch yet. It may wait for the next batch that is not lazy.
 	Lazy bool
 	// SyncLater means that Save only writes the batch. Its entries can be read at once. They are durable after Sync, or
@@ -111,7 +111,7 @@ type Log struct {
 	base        LogPosition // the entry before the first
 	slots       []entrySlot // slots[i] is entry base.Index+1+i
 	hard        HardState
-	conf        Conf
+	conf        EncodedMembership
 	firstCached int   // slots before it have no data in memory
 	cachedBytes int64 // bytes of data in memory
 }
@@ -176,7 +176,7 @@ func (l *Log) Hard() HardState {
 }
 
 // Conf returns the newest saved configuration.
-func (l *Log) Conf() Conf {
+func (l *Log) Conf() EncodedMembership {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.conf

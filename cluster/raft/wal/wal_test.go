@@ -71,7 +71,7 @@ func TestReopen(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := mustOpen(t, d)
 			mustSave(t, l, Batch{Entries: entries(1, 300, 1), Hard: &HardState{1, 7, 12},
-				Conf: &Conf{1, []byte("conf")}})
+				Conf: &EncodedMembership{1, []byte("conf")}})
 			mustSave(t, l, Batch{Entries: entries(200, 210, 2), Hard: &HardState{2, 9, 150}})
 			want := append(entries(1, 200, 1), entries(200, 210, 2)...)
 			if got := contents(t, l); !same(got, want) {
@@ -96,7 +96,7 @@ func TestReopen(t *testing.T) {
 				t.Fatal(l.Hard(), l.Conf())
 			}
 
-			if err := l.Compact(150, Conf{150, []byte("later")}); err != nil {
+			if err := l.Compact(150, EncodedMembership{150, []byte("later")}); err != nil {
 				t.Fatal(err)
 			}
 			if l.First() == 1 || l.First() > 151 {
@@ -111,7 +111,7 @@ func TestReopen(t *testing.T) {
 				t.Fatal("after compaction:", l.First(), l.Last(), l.Conf())
 			}
 
-			mustSave(t, l, Batch{Base: &LogPosition{1000, 5}, Conf: &Conf{1000, []byte("snap")},
+			mustSave(t, l, Batch{Base: &LogPosition{1000, 5}, Conf: &EncodedMembership{1000, []byte("snap")},
 				Entries: entries(1001, 1003, 5)})
 			l.Close()
 			l = mustOpen(t, d)
@@ -154,7 +154,7 @@ func powerCuts(t *testing.T, seed uint64) error {
 	var log []Entry // confirmed entries
 	term := uint64(1)
 	hard := HardState{}
-	conf := Conf{}
+	conf := EncodedMembership{}
 	var l *Log
 
 	for range 12 {
@@ -209,13 +209,13 @@ func powerCuts(t *testing.T, seed uint64) error {
 				continue
 			case 2:
 				if len(log) > 0 {
-					c := Conf{Index: l.Last(), Data: []byte("conf")}
+					c := EncodedMembership{Index: l.Last(), Data: []byte("conf")}
 					b.Conf = &c
 				}
 			case 3:
 				if rng.IntN(4) == 0 {
 					at := LogPosition{l.Last() + 10, term}
-					b = Batch{Base: &at, Conf: &Conf{at.Index, []byte("snap")}}
+					b = Batch{Base: &at, Conf: &EncodedMembership{at.Index, []byte("snap")}}
 					next = at.Index + 1
 				}
 			}
@@ -410,7 +410,7 @@ func rebuilt(t *testing.T) *disktest.Memory {
 }
 
 func FuzzRecord(f *testing.F) {
-	h := segmentHead{seq: 3, base: LogPosition{4, 2}, hard: HardState{2, 1, 3}, conf: Conf{4, []byte("c")}}
+	h := segmentHead{seq: 3, base: LogPosition{4, 2}, hard: HardState{2, 1, 3}, conf: EncodedMembership{4, []byte("c")}}
 	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindHead, h.appendTo))
 	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindEntry,
 		func(b []byte) []byte { return appendEntry(b, Entry{5, 2, 0, []byte("x")}) }))

@@ -53,7 +53,7 @@ func TestWeight(t *testing.T) {
 	save(41, 80, 30)
 	check("replaced")
 
-	if err := l.Compact(50, Conf{Index: 50}); err != nil || l.First() == 1 {
+	if err := l.Compact(50, EncodedMembership{Index: 50}); err != nil || l.First() == 1 {
 		t.Fatal(l.First(), err)
 	}
 	check("cut")

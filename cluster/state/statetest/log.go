@@ -23,7 +23,7 @@ type Log struct {
 // sharedLog is the part that the sessions of one machine share.
 type sharedLog struct {
 	machine *state.Machine
-	parts   map[byte]state.Part
+	parts   map[byte]state.SubStateMachine
 	peers   []cluster.PeerID
 	now     func() time.Time
 
@@ -40,15 +40,17 @@ type recordedEntry struct {
 }
 
 // New begins a cluster of invented members on an empty store. The session belongs to the first member.
-func New(kvs kv.Store, parts map[byte]state.Part, members int, session uint64, now func() time.Time) (*Log, error) {
+func New(
+	kvs kv.Store, parts map[byte]state.SubStateMachine, members int, session uint64, now func() time.Time,
+) (*Log, error) {
 	m, err := state.New(kvs, state.Options{Parts: parts})
 	if err != nil {
 		return nil, err
 	}
 	l := &Log{sharedLog: &sharedLog{machine: m, parts: parts, now: now}, session: session}
-	token := state.Token{ID: state.TokenID{1}, Uses: uint32(members)}
-	facts := []state.Fact{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},
-		state.CreateToken{Token: token}}
+	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: uint32(members)}
+	facts := []state.ClusterFactOp{state.OpenSession{Peer: Member(0).ID}, state.Genesis{First: Member(0)},
+		state.CreateJoinToken{Token: token}}
 	for i := range members {
 		l.peers = append(l.peers, Member(i).ID)
 		if i > 0 {
@@ -71,7 +73,7 @@ func (l *Log) Join(session uint64, member int) (*Log, error) {
 	return j, j.proposeFacts(state.OpenSession{Peer: l.peers[member], Incarnation: session})
 }
 
-func (l *Log) proposeFacts(facts ...state.Fact) error {
+func (l *Log) proposeFacts(facts ...state.ClusterFactOp) error {
 	for _, f := range facts {
 		raw, err := l.Propose(state.Encode(f))
 		if err == nil {

@@ -158,7 +158,7 @@ func simulateRedundancy(c *cobra.Command, flags *pflag.FlagSet) (doc redundancyR
 }
 
 // redundancyConfig reads the flags and the trace.
-func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy.Config, err error) {
+func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy.SimulationConfig, err error) {
 	config.Peers, _ = flags.GetInt("peers")
 	config.Years, _ = flags.GetFloat64("years")
 	config.Failures, _ = flags.GetFloat64("failures")
@@ -225,8 +225,9 @@ func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.Scena
 	}
 
 	for _, l := range lines {
-		s, err := redundancy.EventParser{Duration: human.ParseDuration, Size: human.ParseSize, Number: l.Number64,
-			Wrong: l.Errorf}.Read(l.Words)
+		s, err := redundancy.ScenarioEventParser{Duration: human.ParseDuration, Size: human.ParseSize,
+			Number: l.Number64,
+			Wrong:  l.Errorf}.Read(l.Words)
 		if err != nil {
 			return nil, err
 		}

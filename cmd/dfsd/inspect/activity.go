@@ -15,7 +15,7 @@ const (
 	dayStep        = 5 * time.Minute
 )
 
-// Activity implements admin.Node.
+// Activity implements admin.ManagedPeer.
 func (o *Observer) Activity(_ context.Context, day bool) (admin.Activity, error) {
 	return o.activity.report(time.Now(), day), nil
 }

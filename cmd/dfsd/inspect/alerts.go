@@ -32,7 +32,7 @@ func (m *receiptsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Words
 type AlertReceipts struct {
 	Roster   *roster.Roster
 	Net      *peer.Net
-	Levels   level.Source
+	Levels   level.FormatLevelSource
 	Data     string
 	Receipts func(data string) []string // of this peer's hook; may be nil
 }
@@ -47,7 +47,7 @@ func (a *AlertReceipts) ServeReceipts(
 	return &receiptsMessage{[]byte(strings.Join(a.Receipts(a.Data), " "))}, nil
 }
 
-// SentAlerts implements admin.Node. A peer that does not answer has sent nothing.
+// SentAlerts implements admin.ManagedPeer. A peer that does not answer has sent nothing.
 func (a *AlertReceipts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
 	if a.Levels.Level() < level.NoSurprises {
 		return sent, nil

@@ -35,22 +35,22 @@ type Auditor struct {
 	store  *drive.MetaStore
 	roster *roster.Roster
 	users  *people.Map
-	queue  chan state.Notice
+	queue  chan state.ClusterEventNotice
 }
 
 // NewAuditor returns the auditor of the peer that has this roster.
 func NewAuditor(store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger) *Auditor {
 	return &Auditor{log: log, store: store, roster: members, users: users,
-		queue: make(chan state.Notice, auditQueueMax)}
+		queue: make(chan state.ClusterEventNotice, auditQueueMax)}
 }
 
-// Record implements admin.Node.
+// Record implements admin.ManagedPeer.
 func (a *Auditor) Record(act admin.Act) {
 	act.Peer = a.roster.NameOf(a.roster.Self)
 	object, result := redactAct(act)
 	a.log.Info("audit", "who", act.Who, "what", act.What, "on", object, "result", result)
 	select {
-	case a.queue <- state.Notice{Time: time.Now().UnixNano(), Peer: a.roster.Self, Kind: state.Audit,
+	case a.queue <- state.ClusterEventNotice{Time: time.Now().UnixNano(), Peer: a.roster.Self, Kind: state.Audit,
 		Text: encodeAct(act)}:
 	default:
 		a.log.Warn("too many administrative acts: the last one is in this log only")
@@ -82,19 +82,19 @@ func (a *Auditor) Run(ctx context.Context) error {
 	}
 }
 
-func (a *Auditor) proposeNotice(ctx context.Context, notice state.Notice) bool {
+func (a *Auditor) proposeNotice(ctx context.Context, notice state.ClusterEventNotice) bool {
 	if a.store.Machine.Level() < level.Roles {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
-	_, err := a.store.Propose(ctx, state.AddNotice{Notice: notice})
+	_, err := a.store.Propose(ctx, state.AddNotice{ClusterEventNotice: notice})
 	return err == nil
 }
 
-// Audit implements admin.Node.
+// Audit implements admin.ManagedPeer.
 func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
-	var notices []state.Notice
+	var notices []state.ClusterEventNotice
 	err = a.store.ReadFacts(func(v state.View) (err error) {
 		notices, err = v.Audit()
 		return err
@@ -121,7 +121,7 @@ func (a *Auditor) RecordJoin(from string, req identity.JoinRequest, err error) {
 // RecordLayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does
 // for them. Other users can only set that of their own directories. They must not fill the audit.
 func (a *Auditor) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
-	who := admin.Caller{UID: a.users.Here(c.UID)}
+	who := admin.CallerCredentials{UID: a.users.Here(c.UID)}
 	if who.IsOrdinary() {
 		return
 	}

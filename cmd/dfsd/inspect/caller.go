@@ -35,8 +35,8 @@ func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) driveUser {
 }
 
 // toDriveIDs returns a user of this machine with the numbers of the drive.
-func toDriveIDs(ids people.IDs, c admin.Caller) admin.Caller {
-	mapped := admin.Caller{UID: ids.Users.Drive(c.UID)}
+func toDriveIDs(ids people.IDs, c admin.CallerCredentials) admin.CallerCredentials {
+	mapped := admin.CallerCredentials{UID: ids.Users.Drive(c.UID)}
 	for _, g := range c.Groups {
 		mapped.Groups = append(mapped.Groups, ids.Groups.Drive(g))
 	}
@@ -44,7 +44,7 @@ func toDriveIDs(ids people.IDs, c admin.Caller) admin.Caller {
 }
 
 // newDriveUser returns c as a user of a machine with this role.
-func newDriveUser(c admin.Caller, role cluster.Role) driveUser {
+func newDriveUser(c admin.CallerCredentials, role cluster.Role) driveUser {
 	groups := slices.Clone(c.Groups)
 	if role != cluster.Admin {
 		if c.UID == 0 {

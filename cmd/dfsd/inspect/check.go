@@ -15,7 +15,7 @@ func (in *Inspector) checker() check.Checker {
 	return check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
 }
 
-// Fsck implements admin.Node.
+// Fsck implements admin.ManagedPeer.
 func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
 	err = in.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
 		doc.Add(p, admin.DamagedMax)
@@ -24,7 +24,7 @@ func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc adm
 	return doc, err
 }
 
-// FsckParts implements admin.Node.
+// FsckParts implements admin.ManagedPeer.
 func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
 	var top meta.Inode
 	err := in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
@@ -66,7 +66,7 @@ func (in *Inspector) markSafeExtents(
 	}
 }
 
-// Durable implements admin.Node.
+// Durable implements admin.ManagedPeer.
 func (in *Inspector) Durable(ctx context.Context, path string) (bool, error) {
 	if err := in.checkStuck(ctx, path); err != nil {
 		return false, err

@@ -52,7 +52,7 @@ func TestStampsShowTheClockOfAPeerThatCannotBeAsked(t *testing.T) {
 		clocks := &ClockMonitor{Now: func() time.Time { return time.Now().Add(ownOffset) }}
 		apply := func(pause, offset time.Duration) {
 			time.Sleep(pause)
-			stamp := state.ProposalStamp{Peer: v.Peers[1].ID, Time: time.Now().Add(offset).UnixNano()}
+			stamp := state.ProposerAndTime{Peer: v.Peers[1].ID, Time: time.Now().Add(offset).UnixNano()}
 			clocks.Applied(state.AppliedEntry{Stamp: stamp})
 		}
 		expect := func(when, want string) {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// TreeSettings implements admin.Node. Layouts have no index, so it reads all names and each directory.
+// TreeSettings implements admin.ManagedPeer. Layouts have no index, so it reads all names and each directory.
 func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool) (doc admin.TreeSettings, err error) {
 	if err := in.Rewrites.SpreadLayouts(ctx); err != nil {
 		return doc, err

@@ -70,7 +70,7 @@ func (o *Observer) diskTrouble(p cluster.Peer) string {
 	return admin.Printable(o.Roster.AllHints()[p.ID].DiskTrouble)
 }
 
-// Disks implements admin.Node.
+// Disks implements admin.ManagedPeer.
 func (o *Observer) Disks(ctx context.Context, localOnly bool) (admin.Disks, error) {
 	peers := slices.DeleteFunc(o.Roster.View().Peers, func(p cluster.Peer) bool {
 		return localOnly || p.ID == o.ID.ID()
@@ -121,7 +121,7 @@ func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.Pee
 	return doc
 }
 
-// AddDisk implements admin.Node.
+// AddDisk implements admin.ManagedPeer.
 func (o *Observer) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
 	if o.Store.Machine.Level() < level.Safety {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "all peers must be updated first: %s",
@@ -140,12 +140,12 @@ func (o *Observer) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, er
 	return DescribeDisk(i), err
 }
 
-// RaiseCapacity implements admin.Node.
+// RaiseCapacity implements admin.ManagedPeer.
 func (o *Observer) RaiseCapacity(_ context.Context, bytes int64) error {
 	return o.Upkeep.Blocks.RaiseCapacity(bytes)
 }
 
-// RemoveDisk implements admin.Node.
+// RemoveDisk implements admin.ManagedPeer.
 func (o *Observer) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
 	info, err := o.Upkeep.Blocks.Find(req.Path)
 	if err == nil {

@@ -28,13 +28,13 @@ const (
 type Encrypter struct {
 	ID     *identity.Identity
 	Store  *drive.MetaStore
-	Levels *roster.LevelTracker
+	Levels *roster.FormatLevelNegotiator
 	Roster *roster.Roster
 	Jobs   *rewrite.Jobs
 	Rate   int64 // bytes a second that are rewritten; 0: no limit
 }
 
-// Encrypt implements admin.Node.
+// Encrypt implements admin.ManagedPeer.
 func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
 	if e.Levels.Now.Level() < level.Encryption {
@@ -46,7 +46,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 
 	run, keys, err := e.Jobs.Encryption()
 	if err == nil {
-		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.Fact, error) {
+		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.ClusterFactOp, error) {
 			if all, err := v.DataKeys(); err != nil || (len(all) > 0 && !rotate) {
 				return nil, err
 			}
@@ -89,7 +89,7 @@ func (e *Encrypter) Progress() admin.Encryption {
 		return status
 	}
 
-	var absences map[cluster.PeerID]state.Absence
+	var absences map[cluster.PeerID]state.MemberDowntime
 	_ = e.Store.ReadFacts(func(v state.View) (err error) { // without them, more peers count
 		absences, err = v.Absences()
 		return err

@@ -15,7 +15,7 @@ import (
 
 const opDropState = "peer drop-state"
 
-// DropFarState implements admin.Node.
+// DropFarState implements admin.ManagedPeer.
 func (s *Snapshotter) DropFarState(ctx context.Context, req admin.DropStateAsk) (doc admin.StateDropped, err error) {
 	p, err := s.Roster.Find(opDropState, req.Peer)
 	if err != nil {

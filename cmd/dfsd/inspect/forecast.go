@@ -30,7 +30,7 @@ type dataRisk struct {
 
 // assessDataRisk reads the histogram and the reports of the members in v.
 func assessDataRisk(
-	store *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.PeerHints,
+	store *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus,
 ) (risk dataRisk, err error) {
 	var serving, notDead []cluster.PeerID
 	var lacking string // a peer that lacks a disk
@@ -84,8 +84,8 @@ func isServing(p *cluster.Peer) bool { return p.Seen == cluster.Alive && !p.Stal
 
 // forgetEmptySurveys returns hints in which only peers with replicas survey their stores. A new peer cannot lack any.
 func forgetEmptySurveys(
-	store *drive.MetaStore, hints map[cluster.PeerID]roster.PeerHints,
-) map[cluster.PeerID]roster.PeerHints {
+	store *drive.MetaStore, hints map[cluster.PeerID]roster.GossipedPeerStatus,
+) map[cluster.PeerID]roster.GossipedPeerStatus {
 	v := store.FullView(0)
 	defer v.Close()
 	hints = maps.Clone(hints)
@@ -130,7 +130,7 @@ func fewStoringClause(v *cluster.View) string {
 }
 
 // SurveyingPeers returns the names of the members that are still checking their stores after a start.
-func SurveyingPeers(members cluster.View, hints map[cluster.PeerID]roster.PeerHints) (names []string) {
+func SurveyingPeers(members cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus) (names []string) {
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Dead && hints[p.ID].Surveying {
 			names = append(names, p.Name)

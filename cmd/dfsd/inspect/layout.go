@@ -21,7 +21,7 @@ import (
 
 const layoutChangesMax = 64 // maximum of files whose layout changes at once
 
-// ConvertLayout implements admin.Node.
+// ConvertLayout implements admin.ManagedPeer.
 func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
 	top, err := in.lookupDir(ctx, path)
 	if err != nil {
@@ -57,7 +57,7 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	return conversionOf(in.Rewrites.RequestConversion(path, files))
 }
 
-// Conversion implements admin.Node.
+// Conversion implements admin.ManagedPeer.
 func (in *Inspector) Conversion(_ context.Context, path string) (admin.Conversion, error) {
 	return conversionOf(in.Rewrites.ConversionStatus(path))
 }
@@ -67,7 +67,7 @@ func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) 
 		Packed: r.Packed, Left: r.Left, Note: r.Note}, err
 }
 
-// PlanLayout implements admin.Node.
+// PlanLayout implements admin.ManagedPeer.
 func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
 	top, err := in.lookupDir(ctx, path)
 	if err != nil {

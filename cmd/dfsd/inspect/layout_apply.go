@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-// ApplyLayouts implements admin.Node.
+// ApplyLayouts implements admin.ManagedPeer.
 func (in *Inspector) ApplyLayouts(ctx context.Context, path string) (admin.Conversion, error) {
 	if role := in.Roster.Role(); role != cluster.Admin {
 		return admin.Conversion{}, fault.New("convert", fault.Permission, "this peer has the role %s", role)

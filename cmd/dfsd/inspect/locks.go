@@ -22,7 +22,7 @@ const (
 // silentSessions have not answered during one listing, and are not asked again.
 type silentSessions map[uint64]bool
 
-// Locks implements admin.Node.
+// Locks implements admin.ManagedPeer.
 func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
 	doc.Files = []admin.LockedFile{}
 	if path == "" {

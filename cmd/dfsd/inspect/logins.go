@@ -37,7 +37,7 @@ const (
 // loginsDoc is all that a peer knows of its people. Versions up to 0.5.0 ignore the register.
 type loginsDoc struct {
 	people.Logins
-	Register people.NumberRegister `json:"register,omitempty"`
+	Register people.UnixIDRegistry `json:"register,omitempty"`
 
 	Who    string           `json:"who,omitempty"`    // a question for the Person with this name
 	Person *mount.DriveUser `json:"person,omitempty"` // nil: the answering machine has no such account
@@ -66,7 +66,7 @@ type LoginExchange struct {
 	Store     *drive.MetaStore
 	Roster    *roster.Roster
 	Net       *peer.Net
-	Events    *events.List
+	Events    *events.RecentRing
 	Register  *RegisterFile
 	IDs       people.IDs
 	Everybody bool // other users than the daemon's can use this peer
@@ -193,7 +193,7 @@ func (l *LoginExchange) compare(v cluster.View) admin.Logins {
 	return doc
 }
 
-// CompareLogins implements admin.Node.
+// CompareLogins implements admin.ManagedPeer.
 func (l *LoginExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
 	l.exchange(ctx, true)
 	doc := l.compare(l.Roster.View())
@@ -213,7 +213,7 @@ func (l *LoginExchange) lockedOutNote() string {
 	}
 	defer v.Close()
 
-	me := admin.Caller{UID: uint32(os.Getuid()), Groups: []uint32{uint32(os.Getgid())}}
+	me := admin.CallerCredentials{UID: uint32(os.Getuid()), Groups: []uint32{uint32(os.Getgid())}}
 	extraGroups, _ := os.Getgroups() // without them the note may be needless
 	for _, g := range extraGroups {
 		me.Groups = append(me.Groups, uint32(g))

@@ -12,7 +12,7 @@ import (
 	"dfs/net/latency"
 )
 
-// Metrics implements admin.Node.
+// Metrics implements admin.ManagedPeer.
 func (o *Observer) Metrics() []admin.Metric {
 	logStatus := o.Store.Group.Status()
 	usage := o.Store.Usage()

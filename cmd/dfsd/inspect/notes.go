@@ -29,7 +29,7 @@ func asideNote(data string) string {
 }
 
 // slowMount returns the name of the peer for which changes keep waiting, or "". Only the leader can measure that.
-func slowMount(v cluster.View, logStatus raft.Status, leader roster.PeerHints) string {
+func slowMount(v cluster.View, logStatus raft.Status, leader roster.GossipedPeerStatus) string {
 	for _, p := range v.Peers {
 		if p.ID == logStatus.Laggard || p.ID.Raft() == leader.Laggard {
 			return p.Name

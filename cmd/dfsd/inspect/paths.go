@@ -186,7 +186,7 @@ func (in *Inspector) requireQuorum(op string) error {
 	return err
 }
 
-// Stat implements admin.Node.
+// Stat implements admin.ManagedPeer.
 func (in *Inspector) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
 	in.catchUpUnmounted(ctx)
 	err = in.WithInode(ctx, path, func(v *meta.FullView, inode meta.Inode) error {
@@ -264,7 +264,7 @@ func peerCount(n int) string {
 	return fmt.Sprintf("%d peers", n)
 }
 
-// Layout implements admin.Node.
+// Layout implements admin.ManagedPeer.
 func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
 	in.catchUpUnmounted(ctx)
 	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
@@ -274,8 +274,8 @@ func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, e
 	return l, err
 }
 
-// SetLayout implements admin.Node. New files and directories in it get the whole layout. Existing ones follow its
-// number of copies or shards: see meta.PropagateLayout.
+// SetLayout implements admin.ManagedPeer. New files and directories in it get the whole layout. Existing ones follow
+// its number of copies or shards: see meta.PropagateLayout.
 func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
 	in.catchUp(ctx) // the path may just have got another directory
 
@@ -366,7 +366,7 @@ func (q *peerQuery) add(id blockstore.ID, piece pieceQuery) {
 	q.pieces[id] = append(q.pieces[id], piece)
 }
 
-// WhereFrom implements admin.Node.
+// WhereFrom implements admin.ManagedPeer.
 func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
 	in.catchUpUnmounted(ctx)
 	err = in.WithInode(ctx, path, func(v *meta.FullView, inode meta.Inode) error {

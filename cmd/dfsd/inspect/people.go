@@ -17,12 +17,12 @@ const (
 
 // updateRegister merges records into the register. An admin also adds the new accounts of all machines. But it first
 // waits for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
-func (l *LoginExchange) updateRegister(received people.NumberRegister) {
+func (l *LoginExchange) updateRegister(received people.UnixIDRegistry) {
 	v := l.Roster.View()
 	machines, _ := l.knownMachines(v)
 	hasEldest := len(machines) > 0 && machines[0].Name == peersByRank(v)[0].Name
 	learns := l.Roster.Role() == cluster.Admin
-	_ = l.Register.Change(func(reg people.NumberRegister) (people.NumberRegister, error) { // the next call saves again
+	_ = l.Register.Change(func(reg people.UnixIDRegistry) (people.UnixIDRegistry, error) { // the next call saves again
 		if reg = reg.Merge(received); learns && (hasEldest || (len(reg) > 0 && l.waited.Load())) {
 			reg = reg.Learn(machines, time.Now())
 		}
@@ -62,7 +62,7 @@ func sharedNumberText(c people.Conflict) string {
 	return c.Text + ", so each can use the other's files (dfsd doctor)"
 }
 
-// People implements admin.Node.
+// People implements admin.ManagedPeer.
 func (l *LoginExchange) People(context.Context) (admin.People, error) {
 	own := l.readOwn()
 	machines, _ := l.knownMachines(l.Roster.View())
@@ -77,11 +77,11 @@ func (l *LoginExchange) People(context.Context) (admin.People, error) {
 	return doc, nil
 }
 
-// RememberPeople implements admin.Node.
+// RememberPeople implements admin.ManagedPeer.
 func (l *LoginExchange) RememberPeople(ctx context.Context, persons []admin.Person) error {
 	l.readOwn()
 	defer l.exchange(ctx, false)
-	return l.Register.Change(func(reg people.NumberRegister) (_ people.NumberRegister, err error) {
+	return l.Register.Change(func(reg people.UnixIDRegistry) (_ people.UnixIDRegistry, err error) {
 		for _, p := range persons {
 			if reg, err = reg.Add(p.Kind, p.Name, l.IDs.Of(p.Kind).Drive(p.Number), time.Now()); err != nil {
 				break
@@ -91,12 +91,12 @@ func (l *LoginExchange) RememberPeople(ctx context.Context, persons []admin.Pers
 	})
 }
 
-// ForgetPerson implements admin.Node.
+// ForgetPerson implements admin.ManagedPeer.
 func (l *LoginExchange) ForgetPerson(ctx context.Context, name string) error {
 	l.exchange(ctx, true)
 	defer l.exchange(ctx, false)
 	machines, _ := l.knownMachines(l.Roster.View())
-	return l.Register.Change(func(reg people.NumberRegister) (people.NumberRegister, error) {
+	return l.Register.Change(func(reg people.UnixIDRegistry) (people.UnixIDRegistry, error) {
 		return reg.Forget(name, machines)
 	})
 }

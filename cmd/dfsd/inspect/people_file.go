@@ -19,27 +19,27 @@ import (
 
 const peopleFile = "people"
 
-// RegisterFile is this peer's copy of the people.NumberRegister.
+// RegisterFile is this peer's copy of the people.UnixIDRegistry.
 type RegisterFile struct {
 	Dir    string
 	Cipher *crypt.LocalCipher
 	Log    *slog.Logger
 
-	newest atomic.Value // a people.NumberRegister; readers never wait for the disk
+	newest atomic.Value // a people.UnixIDRegistry; readers never wait for the disk
 
 	changeMu        sync.Mutex
-	saved           people.NumberRegister
+	saved           people.UnixIDRegistry
 	loaded, failing bool
 }
 
 // Get returns the result of the last Change.
-func (f *RegisterFile) Get() people.NumberRegister {
-	reg, _ := f.newest.Load().(people.NumberRegister)
+func (f *RegisterFile) Get() people.UnixIDRegistry {
+	reg, _ := f.newest.Load().(people.UnixIDRegistry)
 	return reg
 }
 
 // Change replaces the register, unless fn fails. If the disk fails, the change holds, and the next one saves it.
-func (f *RegisterFile) Change(fn func(people.NumberRegister) (people.NumberRegister, error)) error {
+func (f *RegisterFile) Change(fn func(people.UnixIDRegistry) (people.UnixIDRegistry, error)) error {
 	f.changeMu.Lock()
 	defer f.changeMu.Unlock()
 	err := f.load()

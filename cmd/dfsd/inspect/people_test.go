@@ -43,8 +43,8 @@ func TestDamagedRegisterMovesAside(t *testing.T) {
 	if err := os.WriteFile(path, []byte("rotten"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	err := f.Change(func(people.NumberRegister) (people.NumberRegister, error) {
-		return make(people.NumberRegister, 1), nil
+	err := f.Change(func(people.UnixIDRegistry) (people.UnixIDRegistry, error) {
+		return make(people.UnixIDRegistry, 1), nil
 	})
 	if kept, _ := os.ReadFile(path + ".damaged"); err != nil || string(kept) != "rotten" {
 		t.Errorf("%q is kept: %v", kept, err)

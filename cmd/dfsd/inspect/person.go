@@ -84,17 +84,18 @@ func (l *LoginExchange) queryAdmins(ctx context.Context, name string) []*loginsD
 	return answers
 }
 
-func (l *LoginExchange) userNamed(name string) (people.NumberRecord, error) {
-	found := slices.DeleteFunc(slices.Clone(l.Register.Get()), func(r people.NumberRecord) bool {
+func (l *LoginExchange) userNamed(name string) (people.UnixIDOwnerRecord, error) {
+	found := slices.DeleteFunc(slices.Clone(l.Register.Get()), func(r people.UnixIDOwnerRecord) bool {
 		return r.Kind != people.User || r.Name != name || name == ""
 	})
 	switch len(found) {
 	case 0:
-		return people.NumberRecord{}, fault.New("mount-as", fault.NotExist, "this peer knows no user called %q", name)
+		return people.UnixIDOwnerRecord{}, fault.New("mount-as", fault.NotExist, "this peer knows no user called %q",
+			name)
 	case 1:
 		return found[0], nil
 	}
-	return people.NumberRecord{}, fault.New("mount-as", fault.Conflict, "the users %d and %d are both called %s",
+	return people.UnixIDOwnerRecord{}, fault.New("mount-as", fault.Conflict, "the users %d and %d are both called %s",
 		found[0].Number, found[1].Number, name)
 }
 

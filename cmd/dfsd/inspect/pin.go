@@ -28,7 +28,8 @@ type Pinner struct {
 // PinRights returns the rights of a pin's user.
 func (in *Inspector) PinRights(owner pin.Pin) pin.Rights {
 	return pinRights{func() driveUser {
-		return newDriveUser(toDriveIDs(in.IDs, admin.Caller{UID: owner.UID, Groups: owner.Groups}), in.Roster.Role())
+		return newDriveUser(toDriveIDs(in.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
+			in.Roster.Role())
 	}}
 }
 
@@ -46,7 +47,7 @@ func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
 	return r.who().canAccess(v, n, acl.MayRead)
 }
 
-// Pin implements admin.Node.
+// Pin implements admin.ManagedPeer.
 func (p *Pinner) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) {
 	who := admin.CallerOf(ctx)
 	pinPath := path.Join("/", string(req.Path))

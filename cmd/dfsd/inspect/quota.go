@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Quotas implements admin.Node.
+// Quotas implements admin.ManagedPeer.
 func (in *Inspector) Quotas(ctx context.Context, path string) (doc admin.DirQuotas, err error) {
 	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) (err error) {
 		if path == "" {
@@ -82,7 +82,7 @@ func countFullQuotas(s *drive.MetaStore) int {
 	return len(slices.DeleteFunc(list, func(q meta.Quota) bool { return !isQuotaFull(q) }))
 }
 
-// SetQuota implements admin.Node.
+// SetQuota implements admin.ManagedPeer.
 func (in *Inspector) SetQuota(ctx context.Context, path string, limits admin.QuotaLimits) (admin.DirQuotas, error) {
 	if in.Machine.Level() < level.Safety {
 		return admin.DirQuotas{}, fault.Advise(fault.New("quota", fault.Unsupported,

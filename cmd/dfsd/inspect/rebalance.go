@@ -20,7 +20,7 @@ type Balancer struct {
 	Jobs  *rewrite.Jobs
 }
 
-// Rebalance implements admin.Node.
+// Rebalance implements admin.ManagedPeer.
 func (b *Balancer) Rebalance(ctx context.Context, verb string) (doc admin.Rebalance, err error) {
 	switch verb {
 	case admin.RebalanceStatus, admin.RebalancePlan:

@@ -55,7 +55,7 @@ func (s scrubService) serve(
 	return &scrubResponse{b}, err
 }
 
-// Scrub implements admin.Node.
+// Scrub implements admin.ManagedPeer.
 func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
 	local, err := scrubService{in.Upkeep}.scrubLocal(verb)
 	if err != nil {

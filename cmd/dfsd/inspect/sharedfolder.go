@@ -22,7 +22,7 @@ var stageText = map[meta.SharingStage]string{
 	meta.FullyShared: admin.FolderShared, meta.SharingEnds: admin.FolderRemoving,
 }
 
-// SharedFolders implements admin.Node.
+// SharedFolders implements admin.ManagedPeer.
 func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	in.catchUp(ctx)
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
@@ -75,7 +75,7 @@ type shareOperation struct {
 	sharing.FolderConversion
 }
 
-// Share implements admin.Node.
+// Share implements admin.ManagedPeer.
 func (in *Inspector) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
 	if in.Machine.Level() < level.Programs {
 		return admin.Sharing{}, fault.Advise(fault.New("shared", fault.Unsupported,

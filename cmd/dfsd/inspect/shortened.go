@@ -44,7 +44,7 @@ func pathOrNumber(v *meta.FullView, ino meta.Ino) string {
 	return cmp.Or(filePath, fmt.Sprintf("/(inode %d)", ino))
 }
 
-// AcceptShortened implements admin.Node.
+// AcceptShortened implements admin.ManagedPeer.
 func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (doc admin.Shortened, err error) {
 	const op = "repair accept"
 	if err := o.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {

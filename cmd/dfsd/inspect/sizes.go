@@ -22,7 +22,7 @@ const (
 	sizesParallelMax = 2       // trees that are added up at a time; every user may ask for that
 )
 
-// Sizes implements admin.Node. It ends no delegation.
+// Sizes implements admin.ManagedPeer. It ends no delegation.
 func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes, error) {
 	note, err := in.collectChanges(ctx)
 	if err != nil {

@@ -30,7 +30,7 @@ type tree struct {
 func newTree(t testing.TB, s kv.Store) tree {
 	l, err := metatest.NewLocal(s, metatest.LocalOptions{})
 	if err == nil {
-		_, err = l.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+		_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -93,9 +93,9 @@ func TestSizes(t *testing.T) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
 
-	ann := newDriveUser(admin.Caller{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
-	bob := newDriveUser(admin.Caller{UID: 1001}, cluster.Admin)
-	squashed := newDriveUser(admin.Caller{Groups: []uint32{0, 50}}, cluster.User)
+	ann := newDriveUser(admin.CallerCredentials{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
+	bob := newDriveUser(admin.CallerCredentials{UID: 1001}, cluster.Admin)
+	squashed := newDriveUser(admin.CallerCredentials{Groups: []uint32{0, 50}}, cluster.User)
 	size := func(bytes, files, dirs, unlisted int64) admin.Size {
 		return admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
 	}

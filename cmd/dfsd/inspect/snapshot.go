@@ -25,7 +25,7 @@ import (
 type Snapshotter struct {
 	Store   *drive.MetaStore
 	Roster  *roster.Roster
-	Levels  *roster.LevelTracker
+	Levels  *roster.FormatLevelNegotiator
 	Flushes *drive.ClusterFlusher
 	Taker   *snapshot.Taker
 	Counter *snapshot.SizeCounter
@@ -105,7 +105,7 @@ func (s *Snapshotter) checkForUser(op string, who driveUser, name string) error 
 	return nil
 }
 
-// CreateSnapshot implements admin.Node.
+// CreateSnapshot implements admin.ManagedPeer.
 func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
 	doc admin.SnapshotTaken, err error,
 ) {
@@ -172,7 +172,7 @@ func errInSnapshot(op, path string) error {
 		"the same command with the path that it has outside of %s", meta.SnapshotsName)
 }
 
-// DeleteSnapshots implements admin.Node.
+// DeleteSnapshots implements admin.ManagedPeer.
 func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
 	doc admin.SnapshotsDeleted, err error,
 ) {
@@ -213,7 +213,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 	return doc, err
 }
 
-// ScheduleSnapshots implements admin.Node.
+// ScheduleSnapshots implements admin.ManagedPeer.
 func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (doc admin.SnapshotSchedule, err error) {
 	const op = "snapshot schedule"
 	schedule, err := meta.ParseSchedule(text)

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// ExcludeFromSchedules implements admin.Node.
+// ExcludeFromSchedules implements admin.ManagedPeer.
 func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (
 	doc admin.SnapshotExclusion, err error,
 ) {

@@ -18,7 +18,7 @@ func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*snap
 	return s.withCatalog(ctx, op, newDriveUser(toDriveIDs(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
-// Snapshots implements admin.Node.
+// Snapshots implements admin.ManagedPeer.
 func (s *Snapshotter) Snapshots(ctx context.Context, at string) (doc admin.Snapshots, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot list", func(c *snapshotCatalog) (err error) {
 		doc, err = c.list(path.Clean("/" + at))
@@ -100,7 +100,7 @@ func (c *snapshotCatalog) schedules(at string) ([]admin.SnapshotSchedule, error)
 	return list, err
 }
 
-// FindInSnapshot implements admin.Node.
+// FindInSnapshot implements admin.ManagedPeer.
 func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *snapshotCatalog) error {
 		f, err := c.find(path.Clean("/"+at), name)
@@ -125,7 +125,7 @@ func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc 
 	return doc, err
 }
 
-// DiffSnapshots implements admin.Node.
+// DiffSnapshots implements admin.ManagedPeer.
 func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, fromName, toName string, after *admin.Path) (
 	doc admin.SnapshotDiff, err error,
 ) {

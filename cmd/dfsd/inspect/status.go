@@ -33,7 +33,7 @@ import (
 
 // Observer describes this peer and the cluster for people and for monitoring. Only AcceptShortened changes anything.
 type Observer struct {
-	RefreshHints func(context.Context) // member.PresenceReporter.Refresh
+	RefreshHints func(context.Context) // member.StatusGossiper.Refresh
 
 	Name      string // of this peer, until the state names it
 	ID        *identity.Identity
@@ -44,7 +44,7 @@ type Observer struct {
 	Members   *member.Membership
 	Net       *peer.Net
 	Addresses roster.AddressBook
-	Levels    *roster.LevelTracker
+	Levels    *roster.FormatLevelNegotiator
 	Keys      *crypt.KeyRing
 	Pool      *pool.Pool
 	Upkeep    *upkeep.StoreMaintainer
@@ -52,7 +52,7 @@ type Observer struct {
 	Plane     *planehost.Host
 	Rewrites  *rewrite.Jobs
 	Balancer  *Balancer
-	Registry  *backups.Registry
+	Registry  *backups.PlanAndRunRegistry
 	Holdings  member.DataLocator
 	Absences  *member.AbsenceTracker
 	Repairs   *repair.Jobs
@@ -68,7 +68,7 @@ type Observer struct {
 	activity activityHistory
 }
 
-// Status implements admin.Node.
+// Status implements admin.ManagedPeer.
 func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	o.RefreshHints(ctx)
 	clocks := o.Clocks.describeSkew(ctx, o.Roster.View()) // it may wait, so it comes before all that must be current
@@ -288,7 +288,9 @@ func (o *Observer) meanwhileAdvice(v cluster.View) string {
 }
 
 // addForecast adds to s what cannot be read now, and what the next failure would cost.
-func (o *Observer) addForecast(s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.PeerHints) error {
+func (o *Observer) addForecast(
+	s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus,
+) error {
 	risk, err := assessDataRisk(o.Store, v, hints)
 	if err != nil {
 		return err
@@ -336,7 +338,7 @@ func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
 	}
 }
 
-// PeerInfo implements admin.Node.
+// PeerInfo implements admin.ManagedPeer.
 func (o *Observer) PeerInfo(ctx context.Context, who string) (info admin.PeerInfo, err error) {
 	o.RefreshHints(ctx)
 	p, err := o.Roster.Find("peer info", who)

@@ -54,7 +54,7 @@ func trashBytes(inode meta.Inode) int64 {
 	return int64(inode.Blocks) * blockstore.Size
 }
 
-// ListTrash implements admin.Node.
+// ListTrash implements admin.ManagedPeer.
 func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
 	list = admin.TrashList{Path: cleanPath(req.Path), Entries: []admin.TrashEntry{}}
 	if req.Limit <= 0 || req.Limit > admin.TrashPage {
@@ -127,7 +127,7 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, li
 	return errors.Join(err, belowErr)
 }
 
-// RestoreTrash implements admin.Node.
+// RestoreTrash implements admin.ManagedPeer.
 func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
 	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
 	if req.To != "" {
@@ -279,7 +279,7 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 	return nil
 }
 
-// EmptyTrash implements admin.Node.
+// EmptyTrash implements admin.ManagedPeer.
 func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
 	var drop []meta.TrashEntry

@@ -85,7 +85,7 @@ func (in *Inspector) localOpeners(ino meta.Ino) (openers []admin.User) {
 	return openers
 }
 
-// Users implements admin.Node.
+// Users implements admin.ManagedPeer.
 func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
 	err = in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
@@ -131,7 +131,7 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	return doc, nil
 }
 
-// EvictSession implements admin.Node.
+// EvictSession implements admin.ManagedPeer.
 func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
 	matches, err := in.Sessions(ctx)
@@ -163,7 +163,7 @@ func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 	return s, err
 }
 
-// Sessions implements admin.Node.
+// Sessions implements admin.ManagedPeer.
 func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
 	r, index := in.Machine.At(0) // all from one state

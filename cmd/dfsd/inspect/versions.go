@@ -78,7 +78,7 @@ func describeVersion(v versions.Version) admin.FileVersion {
 	return doc
 }
 
-// Versions implements admin.Node.
+// Versions implements admin.ManagedPeer.
 func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{},
 		OldPeer: in.Machine.Level() < level.NoSurprises}
@@ -101,7 +101,7 @@ func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.
 	return doc, err
 }
 
-// Sources implements admin.Node.
+// Sources implements admin.ManagedPeer.
 func (in *Inspector) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
 	var sources versions.RestoreSources
 	err = in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
@@ -135,7 +135,7 @@ func describeMove(m *versions.MovedError) *admin.Move {
 	return &admin.Move{To: admin.Path(m.To), Removed: m.Removed}
 }
 
-// ReadVersion implements admin.Node.
+// ReadVersion implements admin.ManagedPeer.
 func (in *Inspector) ReadVersion(ctx context.Context, req admin.VersionAsk) (part admin.VersionPart, err error) {
 	if in.FS == nil {
 		return part, errNoMount
@@ -160,7 +160,7 @@ func (in *Inspector) ReadVersion(ctx context.Context, req admin.VersionAsk) (par
 	return part, err
 }
 
-// RestoreVersions implements admin.Node.
+// RestoreVersions implements admin.ManagedPeer.
 func (in *Inspector) RestoreVersions(ctx context.Context, req admin.VersionAsk) (none admin.VersionsRestored, _ error) {
 	plan, err := in.planRestore(ctx, req)
 	if err != nil {

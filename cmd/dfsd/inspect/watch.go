@@ -25,7 +25,7 @@ var eventText = map[meta.EventKind]string{
 	meta.EventExchange: "exchange",
 }
 
-// Watch implements admin.Node. It ends no delegation.
+// Watch implements admin.ManagedPeer. It ends no delegation.
 func (in *Inspector) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
 	who := in.callerOf(ctx)
 	if !req.Again {

@@ -65,7 +65,7 @@ func (in *Inspector) writtenLocally(inos []meta.Ino) (open, unflushed []meta.Ino
 	return open, unflushed, nil
 }
 
-// Writers implements admin.Node.
+// Writers implements admin.ManagedPeer.
 func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
 	ctx, end, err := in.Store.CutOff.Context(ctx)
 	if err != nil {

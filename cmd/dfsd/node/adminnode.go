@@ -10,7 +10,7 @@ import (
 	"dfs/cmd/dfsd/transfer"
 )
 
-// adminNode implements admin.Node: each part answers the requests that concern it.
+// adminNode implements admin.ManagedPeer: each part answers the requests that concern it.
 type adminNode struct {
 	*inspect.Inspector // paths, locks and sessions
 	*inspect.Observer
@@ -18,7 +18,7 @@ type adminNode struct {
 	*member.Membership
 	*member.MaintenanceService
 	*inspect.Balancer
-	*backups.Registry
+	*backups.PlanAndRunRegistry
 	*member.BeaconService
 	*inspect.Auditor
 	*inspect.Encrypter
@@ -29,9 +29,9 @@ type adminNode struct {
 	*transfer.FileService
 }
 
-var _ admin.Node = (*Node)(nil)
+var _ admin.ManagedPeer = (*Node)(nil)
 
-// Attend implements admin.Node.
+// Attend implements admin.ManagedPeer.
 func (n *Node) Attend(ctx context.Context) (end func()) {
 	if n.standby.On() {
 		defer n.presence.Refresh(ctx)
@@ -39,23 +39,23 @@ func (n *Node) Attend(ctx context.Context) (end func()) {
 	return n.mounted.Attend(ctx)
 }
 
-// Unmount implements admin.Node.
+// Unmount implements admin.ManagedPeer.
 func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx) }
 
-// Events implements admin.Node.
+// Events implements admin.ManagedPeer.
 func (n *Node) Events(_ context.Context, after uint64) (admin.Events, error) {
 	return n.events.Since(after), nil
 }
 
-// Recover implements admin.Node.
+// Recover implements admin.ManagedPeer.
 func (n *Node) Recover(ctx context.Context, yes bool) (admin.Recovery, error) {
 	return n.epochs.Recover(ctx, yes)
 }
 
-// Rejoin implements admin.Node.
+// Rejoin implements admin.ManagedPeer.
 func (n *Node) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
 	return n.epochs.Rejoin(ctx, epoch, yes)
 }
 
-// RemovedErr implements admin.Node.
+// RemovedErr implements admin.ManagedPeer.
 func (n *Node) RemovedErr() error { return n.epochs.RemovedErr() }

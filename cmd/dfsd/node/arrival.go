@@ -31,7 +31,7 @@ type announcer struct {
 	data       *datadir.Dir
 	store      *drive.MetaStore
 	roster     *roster.Roster
-	levels     *roster.LevelTracker
+	levels     *roster.FormatLevelNegotiator
 	location   *roster.OwnAddresses
 	membership *member.Membership
 	blocks     segment.StoreIdentity
@@ -134,7 +134,7 @@ func (a *announcer) announceProcessor(ctx context.Context) error {
 }
 
 // proposeUntilLogged proposes a fact until it is in the log or ctx ends.
-func (a *announcer) proposeUntilLogged(ctx context.Context, f state.Fact) error {
+func (a *announcer) proposeUntilLogged(ctx context.Context, f state.ClusterFactOp) error {
 	return a.retryOnTimeout(ctx, func(ctx context.Context) error {
 		_, err := a.store.Propose(ctx, f)
 		return err
@@ -225,10 +225,10 @@ func (a *announcer) createCluster(ctx context.Context) error {
 
 // setLevelAndKey gives a new cluster the newest format level, and its first data key.
 func (a *announcer) setLevelAndKey(ctx context.Context) error {
-	if err := a.proposeUntilLogged(ctx, state.SetLevel{Level: level.Newest}); err != nil {
+	if err := a.proposeUntilLogged(ctx, state.RaiseFormatLevel{Level: level.Newest}); err != nil {
 		return err
 	}
-	var firstKey state.Fact
+	var firstKey state.ClusterFactOp
 	if err := a.store.ReadFacts(func(v state.View) (err error) {
 		firstKey, err = member.NewDataKey(a.id, v)
 		return err

@@ -12,7 +12,7 @@ import (
 )
 
 // keysNow returns the wrapping key in a peer's state, and the data keys as they are stored.
-func (l *live) keysNow() (generation uint32, key identity.Secret, stored []state.DataKey) {
+func (l *live) keysNow() (generation uint32, key identity.ClusterSecret, stored []state.DataKey) {
 	l.t.Helper()
 	must(l.t, l.store.ReadFacts(func(v state.View) (err error) {
 		if generation, key, err = keyring.WrappingKey(l.id, v); err == nil {
@@ -33,7 +33,7 @@ func TestRetiredKeysOpenNothing(t *testing.T) {
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		a.write("f", content(7))
 
-		retired := []identity.Secret{a.id.Secret}
+		retired := []identity.ClusterSecret{a.id.Secret}
 		check := func(x *live, want uint32) {
 			t.Helper()
 			x.until("it has the next keys", func() bool { g, _, _ := x.keysNow(); return g == want })

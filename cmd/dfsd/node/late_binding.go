@@ -37,7 +37,7 @@ func (l lateBinding) followLog(opts raft.Options) raft.Options {
 	opts.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
 	opts.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
 	opts.OnFetched = l.catchingUp
-	opts.OnReleased = func(s lease.IndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
+	opts.OnReleased = func(s lease.LogIndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
 	opts.OnLease = func(until time.Duration) { n.mounted.Driver.SetLease(until) }
 	opts.OnLeader = func(term uint64, leading bool) { n.leader.onLeaderChange(term, leading) }
 	opts.OnStandby = l.setStandby
@@ -58,7 +58,7 @@ func (l lateBinding) burst() (began time.Time, open bool) {
 	return l.node.upkeep.Burst.State().Began, l.node.upkeep.Burst.IsOpen()
 }
 
-func (l lateBinding) checkpointDisks() (list []checkpoint.Disk) {
+func (l lateBinding) checkpointDisks() (list []checkpoint.CopyTargetDisk) {
 	if l.node.store.Machine.Level() >= level.Homes {
 		for _, d := range l.node.upkeep.Blocks.ExtraDisks() {
 			list = append(list, d)

@@ -27,10 +27,10 @@ type Machine struct {
 	Disks   disk.Interceptor // nil: files are on the disks of the operating system
 	NoAES   bool             // the processor has no instructions for AES
 
-	FollowAddrs func(context.Context, func([]netip.Addr))    // see addr.Follow
-	WatchSleep  func(context.Context, suspend.Sleeper) error // see suspend.Watch
-	ListenLocal func(dir, name string) (net.Listener, error) // see localrpc.Listen
-	Committing  func(meta.Commit)                            // see vfs.Options
+	FollowAddrs func(context.Context, func([]netip.Addr))              // see addr.Follow
+	WatchSleep  func(context.Context, suspend.SleepWakeListener) error // see suspend.Watch
+	ListenLocal func(dir, name string) (net.Listener, error)           // see localrpc.Listen
+	Committing  func(meta.Commit)                                      // see vfs.Options
 }
 
 // thisMachine returns the machine on which this process runs.

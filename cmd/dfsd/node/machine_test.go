@@ -53,7 +53,7 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 		cfg.Machine = &Machine{
 			ID: "test", Network: host, Now: time.Now,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
-			WatchSleep:  func(context.Context, suspend.Sleeper) error { return nil },
+			WatchSleep:  func(context.Context, suspend.SleepWakeListener) error { return nil },
 			ListenLocal: func(_, _ string) (net.Listener, error) { return host.Listen(local) },
 		}
 	} else {

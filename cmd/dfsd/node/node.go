@@ -143,17 +143,17 @@ type Node struct {
 	net         *peer.Net
 	ownAddrs    *roster.OwnAddresses
 	roster      *roster.Roster
-	levels      *roster.LevelTracker
-	presence    *member.PresenceReporter
+	levels      *roster.FormatLevelNegotiator
+	presence    *member.StatusGossiper
 	newcomers   *member.NewcomerExchange
 	epochs      *recovery.EpochManager
 	absences    *member.AbsenceTracker
-	records     *member.RecordUpdater
-	eventSharer *events.Sharer
+	records     *member.IdentityAndRosterUpdater
+	eventSharer *events.ClusterBroadcaster
 
 	// The log and the state.
 	ownLog      *recovery.LogRepairer
-	state       *datadir.StateStore
+	state       *datadir.ReplicatedStateStore
 	checkpoints *checkpoint.Saver
 	store       *drive.MetaStore
 	subscriber  *drive.LogSubscriber
@@ -174,11 +174,11 @@ type Node struct {
 
 	adminNode
 
-	events  *events.List
+	events  *events.RecentRing
 	started atomic.Bool // this peer serves
 	leading atomic.Bool
 	standby clock.StandbyTickerSlower
-	stage.ExitSwitch
+	stage.DaemonShutdownTrigger
 }
 
 // Open opens the data directory or fills a new one. With a token it joins that cluster, and without one it can create a

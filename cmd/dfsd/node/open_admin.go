@@ -57,9 +57,10 @@ func (n *Node) openAdmin() (err error) {
 		Members: n.Membership, Net: n.net, Addresses: addresses, Levels: n.levels, Keys: n.keys, Pool: n.pool,
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
 		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
-		Repairs: n.repairs, Registry: n.Registry, Encrypter: n.Encrypter, Epochs: n.epochs, Started: &n.started,
-		Clocks: &inspect.ClockMonitor{Net: n.net, Now: n.cfg.Machine.Now},
-		Logins: n.LoginExchange, RefreshHints: lateBinding{n}.refreshPresence,
+		Repairs: n.repairs, Registry: n.PlanAndRunRegistry, Encrypter: n.Encrypter, Epochs: n.epochs,
+		Started: &n.started,
+		Clocks:  &inspect.ClockMonitor{Net: n.net, Now: n.cfg.Machine.Now},
+		Logins:  n.LoginExchange, RefreshHints: lateBinding{n}.refreshPresence,
 	}
 	return nil
 }

@@ -44,14 +44,16 @@ func (n *Node) openJobs() {
 		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
 	})
 
-	n.Registry = &backups.Registry{Self: n.id.ID(), Levels: n.store.Machine, Facts: n.store.ReadFacts,
+	n.PlanAndRunRegistry = &backups.PlanAndRunRegistry{Self: n.id.ID(), Levels: n.store.Machine,
+		Facts:   n.store.ReadFacts,
 		Propose: n.store.Propose,
 		Member:  n.roster.Member, Serving: n.started.Load, Event: n.events.Add, Expected: n.expectedPeers,
 		Secrets: backups.SecretStore{Data: n.data.Path, Cipher: n.data.Cipher}}
 }
 
 func (n *Node) runJobs(ctx context.Context) error {
-	n.leader.jobs.Run(ctx, slices.Concat(n.Registry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(), n.snapshotJobs())...)
+	n.leader.jobs.Run(ctx, slices.Concat(n.PlanAndRunRegistry.Jobs(), n.repairs.Jobs(), n.rewrites.Jobs(),
+		n.snapshotJobs())...)
 	return nil
 }
 

@@ -19,12 +19,13 @@ import (
 func (n *Node) openMembers(known []cluster.Member) (err error) {
 	self := n.id.ID()
 	facts := n.store.Client
-	n.levels = &roster.LevelTracker{Roster: n.roster, Now: facts.Machine}
+	n.levels = &roster.FormatLevelNegotiator{Roster: n.roster, Now: facts.Machine}
 	n.keys = member.NewRing(n.id, facts)
 	n.keys.AvoidAES = n.roster.AnyLacksAES
 	n.newcomers = &member.NewcomerExchange{Self: self, Net: n.net, State: facts, Roster: n.roster}
-	n.eventSharer = &events.Sharer{Self: self, Log: n.log, State: facts, Levels: facts.Machine, Roster: n.roster,
-		Events: n.events, Paths: events.PathStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
+	n.eventSharer = &events.ClusterBroadcaster{Self: self, Log: n.log, State: facts, Levels: facts.Machine,
+		Roster: n.roster,
+		Events: n.events, Paths: events.PrivateDetailStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
 
 	holdings := &drive.DataHoldings{Store: n.store, Roster: n.roster}
 	n.absences = &member.AbsenceTracker{
@@ -49,9 +50,10 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		return err
 	}
 
-	n.epochs, err = recovery.OpenEpochs(recovery.Dependencies{LocalPeer: n.ownLog.LocalPeer, State: facts,
-		Members: n.Membership,
-		OwnLog:  n.ownLog, Unsent: lateBinding{n}.describeUnsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
+	n.epochs, err = recovery.OpenEpochs(
+		recovery.Dependencies{EarlyStartupDependencies: n.ownLog.EarlyStartupDependencies, State: facts,
+			Members: n.Membership,
+			OwnLog:  n.ownLog, Unsent: lateBinding{n}.describeUnsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
 	if err != nil {
 		return err
 	}
@@ -65,7 +67,8 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 
 // openRecords brings this peer's identity up to date.
 func (n *Node) openRecords() error {
-	n.records = &member.RecordUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk, State: n.store.Client,
+	n.records = &member.IdentityAndRosterUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk,
+		State:  n.store.Client,
 		Roster: n.roster, Keys: n.keys, Events: n.events}
 	if err := n.records.EncryptLocalData(); err != nil {
 		return err
@@ -96,7 +99,7 @@ func (n *Node) openGossip() error {
 		return err
 	}
 
-	n.presence = &member.PresenceReporter{
+	n.presence = &member.StatusGossiper{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.ownAddrs, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
 		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk, Round: n.runRound,

@@ -27,8 +27,9 @@ import (
 // openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() (err error) {
 	n.session.ID.Store(statelog.RandomSession())
-	n.ownLog, err = recovery.OpenLogRepairer(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log, Events: n.events,
-		Net: n.net, Roster: n.roster, Exit: &n.ExitSwitch})
+	n.ownLog, err = recovery.OpenLogRepairer(recovery.EarlyStartupDependencies{ID: n.id, Data: n.data, Log: n.log,
+		Events: n.events,
+		Net:    n.net, Roster: n.roster, Exit: &n.DaemonShutdownTrigger})
 	if err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func (n *Node) tryOpenState(mayBeEmpty bool) error {
 
 	n.state.GateOnLog(group)
 	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leavingErr, Client: &statelog.Client{
-		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleaseTracker{},
+		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleasedLogIndexTracker{},
 		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.ScaleTimeout),
 		CutOff:  statelog.NewCutOffGuard(lateBinding{n}.cutOff),
 	}}
@@ -180,10 +181,10 @@ const farDistanceMin = time.Millisecond
 // connections while it travels needs hundreds of pings to reach farDistanceMin.
 const movedRTTMin = 10 * time.Millisecond
 
-// linkDelays implements raft.DelaySource.
+// linkDelays implements raft.PeerLatencySource.
 type linkDelays struct {
 	*peer.Net
-	levels level.Source
+	levels level.FormatLevelSource
 }
 
 func (d linkDelays) LongLeases() bool { return d.levels.Level() >= level.Safety }
@@ -196,9 +197,9 @@ func (d linkDelays) isFar(id cluster.PeerID) bool {
 }
 
 // stateParts returns the parts of the state that follow the log, besides the facts.
-func stateParts(log *slog.Logger) map[byte]state.Part {
-	return map[byte]state.Part{state.TagMeta: meta.StatePart{}, state.TagPlane: plane.Part{Log: log}}
+func stateParts(log *slog.Logger) map[byte]state.SubStateMachine {
+	return map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}, state.TagPlane: plane.Part{Log: log}}
 }
 
 // StateParts returns the parts of the replicated state, for a program that applies the log of a stopped peer.
-func StateParts() map[byte]state.Part { return stateParts(slog.New(slog.DiscardHandler)) }
+func StateParts() map[byte]state.SubStateMachine { return stateParts(slog.New(slog.DiscardHandler)) }

@@ -24,13 +24,13 @@ func (n *Node) secrecy() cluster.Secrecy {
 }
 
 // measure returns the part of this peer's report that comes from its block store, its tasks and its disk.
-func (n *Node) measure() roster.PeerHints {
+func (n *Node) measure() roster.GossipedPeerStatus {
 	diskTrouble := n.upkeep.DiskTrouble() // also before the measurement, which may lack a disk that is just coming back
 	stored, capacity, reserve := n.upkeep.Blocks.Measure()
 	surveying := n.upkeep.Claims.Surveying() // before the healer, which gets what the survey finds
 	unverified := n.upkeep.Unverified()      // after the survey, whose end may set it
 	health := n.upkeep.Healer.Stats()
-	return roster.PeerHints{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
+	return roster.GossipedPeerStatus{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
 		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), diskTrouble),
 		Waits: n.waits(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft(),

@@ -39,7 +39,7 @@ func TestRolesOfPeers(t *testing.T) {
 		}
 		mine := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
 		roots := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}
-		token := state.CreateToken{}
+		token := state.CreateJoinToken{}
 		deletes := func(l *live) error {
 			if l == a {
 				return nil // a peer does not call itself

@@ -32,7 +32,7 @@ func (n *Node) Remainder() drive.UnsentAtStop { return n.mounted.UnsentAtStop() 
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	n.ExitSwitch.Set(fail)
+	n.DaemonShutdownTrigger.Set(fail)
 
 	stopped := n.mounted.SealInTime(ctx)
 	err := n.run(ctx, fail)
@@ -47,7 +47,7 @@ func (n *Node) runToEnd(ctx context.Context) error {
 		err = nil // it was stopped while it waited for the others
 	}
 
-	var mismatch *datadir.PartMismatchError
+	var mismatch *datadir.ForeignOrMissingDataError
 	if err != nil && !errors.As(err, &mismatch) {
 		if gone := n.data.CheckInPlace(); gone != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
@@ -101,7 +101,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	chores.Run("leader's chores", n.leader.run)
 	chores.Run("jobs", n.runJobs)
 	chores.Run("busiest leads", func(ctx context.Context) error {
-		next := &member.LeaderCandidates{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
+		next := &member.LeaderEligibility{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
 		return n.store.Group.FollowBusiest(ctx, next.MayLead)
 	})
 	chores.Run("audit", n.Auditor.Run)
@@ -270,7 +270,7 @@ func (n *Node) spreadSessionEnd(ctx context.Context) {
 func (n *Node) watchSleep(ctx context.Context) error {
 	mount := &drive.SuspendHandler{Mounted: n.mounted}
 	defer mount.Wake()
-	if err := n.cfg.Machine.WatchSleep(ctx, suspend.MultiSleeper{n.absences, n.plane, mount}); err != nil {
+	if err := n.cfg.Machine.WatchSleep(ctx, suspend.SleepWakeBroadcaster{n.absences, n.plane, mount}); err != nil {
 		n.log.Info("the others will not be told when this machine is suspended", "err", err)
 	}
 	return nil

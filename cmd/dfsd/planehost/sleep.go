@@ -10,9 +10,10 @@ import (
 
 const excuseTimeout = 2 * time.Second // how long the machine waits before it sleeps
 
-var _ suspend.Sleeper = (*Host)(nil)
+var _ suspend.SleepWakeListener = (*Host)(nil)
 
-// Sleep implements suspend.Sleeper. It tells the log that this peer's attempts are not about to be lost by a crash.
+// Sleep implements suspend.SleepWakeListener. It tells the log that this peer's attempts are not about to be lost by a
+// crash.
 func (p *Host) Sleep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, excuseTimeout)
 	defer cancel()
@@ -21,7 +22,7 @@ func (p *Host) Sleep(ctx context.Context) {
 	}
 }
 
-// Wake implements suspend.Sleeper.
+// Wake implements suspend.SleepWakeListener.
 func (*Host) Wake() {}
 
 func (p *Host) excuseWorker(ctx context.Context) error {

@@ -18,12 +18,12 @@ const doubling = 4 * latency.Usual // the delay that doubles the times of sessio
 
 // hostWithSession returns a Host whose only session was last renewed at time 0.
 func hostWithSession(t *testing.T, format uint32, delay time.Duration, home string) (p *Host, session uint64) {
-	l, err := statetest.New(mem.New(), map[byte]state.Part{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
+	l, err := statetest.New(mem.New(), map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	open := &plane.Open{TTL: int64(shortestTTL), Owner: "owner", Home: home}
-	for _, body := range [][]byte{state.Encode(state.SetLevel{Level: format}), plane.Encode(open)} {
+	for _, body := range [][]byte{state.Encode(state.RaiseFormatLevel{Level: format}), plane.Encode(open)} {
 		if _, err := l.Propose(body); err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-// RemoveFile implements admin.Node.
+// RemoveFile implements admin.ManagedPeer.
 func (s *FileService) RemoveFile(ctx context.Context, file string) error {
 	return s.changeName(ctx, file, func(ctx context.Context, files requestFS, dir meta.Ino, name string) error {
 		e, err := files.Lookup(ctx, dir, name, nil)
@@ -22,7 +22,7 @@ func (s *FileService) RemoveFile(ctx context.Context, file string) error {
 	})
 }
 
-// MakePrivateDir implements admin.Node.
+// MakePrivateDir implements admin.ManagedPeer.
 func (s *FileService) MakePrivateDir(ctx context.Context, file string) error {
 	user := s.userOf(ctx)
 	return s.changeName(ctx, file, func(ctx context.Context, files requestFS, dir meta.Ino, name string) error {

@@ -16,7 +16,7 @@ import (
 
 const listPage = 1024 // entries that are read at once
 
-// GetFile implements admin.Node.
+// GetFile implements admin.ManagedPeer.
 func (s *FileService) GetFile(
 	ctx context.Context, req admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
@@ -81,7 +81,7 @@ func (f requestFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, of
 	return nil
 }
 
-// ListFiles implements admin.Node.
+// ListFiles implements admin.ManagedPeer.
 func (s *FileService) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
 	err = s.withRequestFS(ctx, func(ctx context.Context, files requestFS) error {
 		inode, err := files.resolvePath(ctx, name, nil)

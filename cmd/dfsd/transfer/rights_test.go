@@ -25,7 +25,7 @@ func bobsView(t *testing.T, dirMode, fileMode uint32) (requestFS, meta.Ino) {
 		must(t, err)
 	}
 
-	request := admin.WithCaller(t.Context(), admin.Caller{UID: bob, Groups: []uint32{bob}})
+	request := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: bob, Groups: []uint32{bob}})
 	files.limitedTo = newKeeper(t, cluster.Admin).subjectOf(request)
 	return files, file.Ino
 }

@@ -24,7 +24,7 @@ const (
 	pieceBytes  = 1 << 20 // of one read or write
 )
 
-// FileService stores and reads whole files for admin.Node.
+// FileService stores and reads whole files for admin.ManagedPeer.
 type FileService struct {
 	drive    *drive.Mount
 	slots    *semaphore.Weighted

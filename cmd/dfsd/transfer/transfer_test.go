@@ -75,11 +75,12 @@ func (fn atEnd) Read([]byte) (int, error) {
 }
 
 func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
-	must(t, newKeeper(t, cluster.Admin).admit(admin.WithCaller(t.Context(), admin.Caller{UID: fstest.Me.UID})))
+	must(t,
+		newKeeper(t, cluster.Admin).admit(admin.WithCaller(t.Context(), admin.CallerCredentials{UID: fstest.Me.UID})))
 	refused := map[cluster.Role]uint32{cluster.Admin: fstest.Me.UID + 1, cluster.User: 0, cluster.Reader: 0}
 	for role, uid := range refused {
 		k := newKeeper(t, role)
-		ctx := admin.WithCaller(t.Context(), admin.Caller{UID: uid})
+		ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: uid})
 		_, listed := k.ListFiles(ctx, "/")
 		for verb, err := range map[string]error{
 			"list":   listed,

@@ -255,7 +255,7 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, files
 		return err
 	}
 
-	begun := backups.RestoreNote{Mark: admin.Path(filepath.ToSlash(markPath(r.Dir, files.ID))),
+	begun := backups.UnfinishedRestore{Mark: admin.Path(filepath.ToSlash(markPath(r.Dir, files.ID))),
 		Command: r.commandLine(files)}
 	if err := begun.Save(r.Client.Data()); err != nil {
 		r.Note("dfsctl status will not show this restore: " + fault.Text(err))

@@ -14,7 +14,7 @@ import (
 
 // sleeper is a peer with three snapshots. It counts the questions that would end its standby.
 type sleeper struct {
-	admin.Node
+	admin.ManagedPeer
 	woken atomic.Int64
 }
 
@@ -28,7 +28,7 @@ func (s *sleeper) Attend(context.Context) (end func()) {
 func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	data := t.TempDir()
 	c := admin.NewClient(data)
-	peer := &sleeper{Node: admintest.New(data, "/mnt/dfs")}
+	peer := &sleeper{ManagedPeer: admintest.New(data, "/mnt/dfs")}
 	server, err := admin.NewServer(admin.Options{Data: data})
 	lock := filepath.Join(stateDirOf(c), "0123456789abcdef"+lockSuffix)
 	if err = errors.Join(err, os.Mkdir(stateDirOf(c), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {

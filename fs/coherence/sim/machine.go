@@ -40,7 +40,8 @@ func (m *realMachine) Reset(uint64) {}
 func newMachine(sessions int, appends bool) (*realMachine, error) {
 	m := &realMachine{peer: statetest.Member(0).ID}
 	var err error
-	m.Machine, err = state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}})
+	m.Machine, err = state.New(mem.New(),
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}})
 	if err != nil {
 		return nil, err
 	}

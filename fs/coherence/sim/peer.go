@@ -316,8 +316,8 @@ func (p *peer) loseLease() {
 	p.s.wakeAll(&p.work)
 }
 
-func (p *peer) release(seen lease.IndexSet) {
-	p.holder.HandleRelease(lease.ReleaseNotice{Released: seen})
+func (p *peer) release(seen lease.LogIndexSet) {
+	p.holder.HandleRelease(lease.AllAckedChangesNotice{Released: seen})
 	if p.mount != nil {
 		p.mount.Release(p.holder.Released())
 	}
@@ -326,7 +326,7 @@ func (p *peer) release(seen lease.IndexSet) {
 
 // run is the loop of Driver.Run and of the replica's reports.
 func (p *peer) run() {
-	var reported lease.IndexSet
+	var reported lease.LogIndexSet
 	for {
 		p.s.waitFor(&p.work, 20*time.Millisecond)
 		p.waitWhileFrozen()

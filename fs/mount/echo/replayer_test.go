@@ -44,7 +44,7 @@ type rig struct {
 func replaying(t *testing.T, test func(*rig)) {
 	clocktest.RunFor(t, 2*clock.Day, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		if _, err := d.Meta.Propose(state.Encode(state.SetLevel{Level: level.Newest})); err != nil {
+		if _, err := d.Meta.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})); err != nil {
 			t.Fatal(err)
 		}
 		r := &rig{Tree: fstest.Paths(d.FS), t: t, drive: d, marks: map[meta.Ino]bool{meta.Root: true}}

@@ -60,7 +60,7 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		rejoined := make(chan struct{}, 1)
 		driver := slowLookups{coherence.NewDriver(0, coherence.Options{
 			Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
-			Acked: func(lease.IndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
+			Acked: func(lease.LogIndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
 		}), make(chan struct{}, 1), make(chan struct{})}
 		proceed := sync.OnceFunc(func() { close(driver.proceed) })
 		defer proceed()
@@ -147,7 +147,7 @@ func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 	rejoined := make(chan struct{}, 1)
 	driver := slowReads{coherence.NewDriver(0, coherence.Options{
 		Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
-		Acked: func(lease.IndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
+		Acked: func(lease.LogIndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
 	}), ino, make(chan struct{}, 1), make(chan struct{})}
 	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), opts)
 	must(err)

@@ -61,7 +61,7 @@ func mountLong(t *testing.T, opts Options) *longMount {
 	var fs *vfs.FS
 	m.Driver = coherence.NewDriver(longStart, coherence.Options{
 		Session: 1, Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
-		Acked: func(lease.IndexSet) {}, Rejoin: func() {}, Now: clock.Boot, Open: func() []meta.Ino {
+		Acked: func(lease.LogIndexSet) {}, Rejoin: func() {}, Now: clock.Boot, Open: func() []meta.Ino {
 			return fs.OpenInodes()
 		},
 	})

@@ -103,7 +103,7 @@ func (m *fenced) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Res
 
 func newFenced(t *testing.T, exclusive bool) *fenced {
 	m := &fenced{MountPair: vfstest.NewMountPair(t), t: t, memory: make([]byte, ledger.SizeFor(300))}
-	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Newest}))
+	_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	ledger.New(m.memory, ledger.MountTerms{})
 	m.reload()

@@ -23,7 +23,7 @@ func presence(l lock.Lock) lock.Lock {
 // withMappedDatabase returns mates of which a has the presence lock on db-shm.
 func withMappedDatabase(t *testing.T) (*vfstest.MountPair, meta.Ino, vfs.Handle) {
 	m := vfstest.NewMountPair(t)
-	_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+	_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 	must(t, err)
 	ino, h := create(t, m.A, "db-shm")
 	must(t, m.A.Locks().Lock(bg, h, presence(shar(1)), false, nil))

@@ -27,7 +27,7 @@ import (
 func withTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
-		_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+		_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 		must(t, err)
 		m.Tying.Store(true)
 		running(t, m.A)

@@ -180,7 +180,7 @@ func TestUnlockSkipsFilesThatHadMegabytesUnsentBefore(t *testing.T) {
 	} {
 		for _, reserved := range []bool{false, true} {
 			m := vfstest.NewMountPair(t)
-			_, err := m.MetaA.Propose(state.Encode(state.SetLevel{Level: level.Programs}))
+			_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 			must(t, err)
 			m.Tying.Store(reserved)
 			locked, lockFile, _ := m.OpenOnBoth(t, "lock")

@@ -39,7 +39,7 @@ type mountCoherence struct {
 	nextChange int                // the first change in sim.changes that this replica does not have
 	sent       []coherence.Notify // to the kernel
 	begun      map[uint64]bool    // those that it is carrying out
-	released   lease.IndexSet     // as far as this mount knows
+	released   lease.LogIndexSet  // as far as this mount knows
 }
 
 // Applied implements state.Subscriber.

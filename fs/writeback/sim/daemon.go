@@ -27,7 +27,7 @@ type daemon struct {
 	ended        []uint64      // sessions that this entry ends
 
 	prepared  uint64 // ID of the prepared entry
-	reported  lease.IndexSet
+	reported  lease.LogIndexSet
 	proposals map[uint64]*proposal // by Seq, until their outcome is known
 	opening   *proposal            // of the session
 	skips     int                  // installed snapshots
@@ -38,8 +38,8 @@ type daemon struct {
 }
 
 var (
-	_ rafttest.Host           = (*daemon)(nil)
-	_ state.PrepareSubscriber = stateSubscriber{}
+	_ rafttest.Host             = (*daemon)(nil)
+	_ state.PreCommitSubscriber = stateSubscriber{}
 )
 
 // proposal is an op on its way through the log.
@@ -54,7 +54,8 @@ type proposal struct {
 // Open implements rafttest.Storage.
 func (d *daemon) Open() raft.Machine {
 	var err error
-	d.machine, err = state.New(d.store, state.Options{Parts: map[byte]state.Part{state.TagMeta: meta.StatePart{}}})
+	d.machine, err = state.New(d.store,
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}})
 	if err != nil {
 		panic(err) // unreachable: a store in memory is always whole
 	}
@@ -95,7 +96,7 @@ func (d *daemon) Started() {
 		begun: map[uint64]bool{}}
 	d.entry = nil
 	d.ended = nil
-	d.reported = lease.IndexSet{}
+	d.reported = lease.LogIndexSet{}
 	d.pages = nil
 	d.leaseUntil = 0
 	d.proposals = map[uint64]*proposal{}
@@ -151,14 +152,14 @@ func (s stateSubscriber) Prepared(a state.AppliedEntry) {
 func (s stateSubscriber) Applied(a state.AppliedEntry) {
 	s.Prepared(a)
 	for _, c := range a.Changes {
-		if facts, ok := c.What.(*state.FactChanges); ok {
+		if facts, ok := c.What.(*state.ClusterChangeSummary); ok {
 			s.d.ended = append(s.d.ended, facts.Ended...)
 		}
 	}
 }
 
 // Prepared implements rafttest.Mount.
-func (d *daemon) Prepared(p *raft.PrepareRequest) {
+func (d *daemon) Prepared(p *raft.EarlyCacheInvalidation) {
 	if d.machine.Prepare(p.Index, p.Proposals) != nil {
 		return // the machine has the entry from a snapshot
 	}
@@ -234,7 +235,7 @@ func (d *daemon) acknowledge() {
 }
 
 // Worked implements rafttest.Mount.
-func (d *daemon) Worked(e raft.Effects) {
+func (d *daemon) Worked(e raft.PendingIOActions) {
 	m := d.m
 	for _, out := range e.Applied {
 		p := d.proposals[out.Seq]

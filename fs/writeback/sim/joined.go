@@ -113,9 +113,9 @@ func (s *sim) startCluster() {
 		return p.result
 	}
 
-	token := state.Token{ID: state.TokenID{1}, Uses: raftPeers + 1}
+	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: raftPeers + 1}
 	apply(state.Encode(state.Genesis{First: statetest.Member(0)}))
-	apply(state.Encode(state.CreateToken{Token: token}))
+	apply(state.Encode(state.CreateJoinToken{Token: token}))
 	for n := 1; n < peers; n++ {
 		apply(state.Encode(state.AdmitMember{Token: token.ID, Member: statetest.Member(n)}))
 	}

@@ -204,7 +204,7 @@ func (s *sim) begin() error {
 	if err != nil {
 		return err
 	}
-	if _, err := l.Propose(state.Encode(state.SetLevel{Level: level.Newest})); err != nil {
+	if _, err := l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})); err != nil {
 		return err
 	}
 

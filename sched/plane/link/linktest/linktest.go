@@ -43,7 +43,7 @@ type armedAlarm struct {
 // New makes a cluster without peers.
 func New(t testing.TB) *Cluster {
 	c := &Cluster{t: t, peers: map[string]*Peer{}, inputs: map[string]plane.Input{}, alarms: map[uint64]armedAlarm{}}
-	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.Part{state.TagPlane: plane.Part{}}})
+	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
