@@ -80,7 +80,8 @@ const (
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - An idle peer asks for the log in batches (lease.RenewalAndAckReport.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
-	//   - The trash: the ops SetTrash, Restore, DropTrash and RequestRoom, Unlink.Unflushed, and their keys and fields.
+	//   - The trash: the ops SetTrashRetention, Restore, DropTrash and RequestTrashEviction, Unlink.Unflushed, and
+	//     their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
 	//   - Snapshots: the ops TakeSnapshot, DropSnapshot and Prune, their history, and the ages of records.
@@ -93,15 +94,15 @@ const (
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
 	//   - The state keeps the history ranges of its history (state.ChecksummedLogRange).
-	//   - The op AddRemainsHolder, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports a debt
-	//     until the remaining copies of its data are verified.
+	//   - The op AddDamagedExtentReplica, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports
+	//     a debt until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
 	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (inspect.KindLogins).
 	//   - Holders forward the bytes of puts (remote.ReplicationChain), and answer probes of their links.
 	//   - Members can get their copies later: CopyLater and BehindSince in members, SetMember and join requests.
 	//   - Members choose whether they vote: Vote in the same places.
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
-	//   - The op CountNameless counts open files without a name for their quotas.
+	//   - The op ChargeUnlinkedFilesToQuota counts open files without a name for their quotas.
 	//   - A commit names its journal record, and inodes record the session that last set their attributes.
 	//   - A pending Relayout does not weaken a directory whose layout was set since.
 	//   - Prune merges no shadow into a deleted snapshot.
@@ -110,20 +111,20 @@ const (
 	Homes uint32 = 19
 
 	// Programs adds rules that keep files whole which programs change in place, such as databases.
-	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops Fsynced, ReportMissingEnd, CutLostEnd,
-	//     PunchLostEnd.
+	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops Fsynced, ReportMissingFileTail,
+	//     TruncateLostFileTail, PunchLostFileTail.
 	//   - The locks of different machines on a mapped database conflict.
-	//   - Far peers keep a whole earlier state (meta.FarState), and the data shards of stripes.
+	//   - Far peers keep a whole earlier state (meta.FarSiteSnapshot), and the data shards of stripes.
 	//   - Inodes carry the identities to which shared links bind, and Rename names its user.
 	//   - Restricted members may create lost+found-UID, and conflict copies in the journal have a name and an owner.
 	//   - The state lists the refused ops of a batch until its sender has rescued their bytes.
 	//   - An absence records its log index.
 	//   - The removal of a disk counts on room from the trash.
-	//   - The op ReserveLocks. The reservation of a database's map file counts as its presence lock.
+	//   - The op SwapLocksForReservation. The reservation of a database's map file counts as its presence lock.
 	//   - A sole voter passes acknowledgements on, and its logged extents await a second log.
 	//   - Peers go on standby: lease.RenewalAndAckReport.Standby and Eager, check-ins and notices of loss.
 	//   - Members say that they lack AES instructions: NoAES in members and in SetMember.
-	//   - Shared folders: meta.SetSharing, ConvertSharedFiles and Inode.Shared.
+	//   - Shared folders: meta.SetFolderSharingStage, ApplyFolderSharingToFiles and Inode.Shared.
 	//   - Tasks of the members of a task group (plane.MemberOwner), and the op CancelAll.
 	//   - Peers tell each other which files they write (inspect.KindWriters), or none (state.SetNoOpenWritersFlag).
 	//   - The trash keeps files that are written just before they would go: DropTrash.Seen.
@@ -132,7 +133,7 @@ const (
 	// OnlyCopy adds rules with which the drive can hold the only copy of a file.
 	//   - Late bytes yield only to writes of the same bytes: Commit.Written, Over and Races.
 	//   - Schedules say whether their snapshots give way: meta.SnapshotSchedule.Yields.
-	//   - The state lists the files that have lost their ends: meta.NoteLostEnds.
+	//   - The state lists the files that have lost their ends: meta.RecordLostFileTails.
 	//   - Peers tell which of their disks have some extents: upkeep.KindLocate.
 	//   - Peers gather a trickle of logged extents, and upkeep.Hurry ends that.
 	//   - A recall can ask a mount only to finish its closes, or to end only the delegations of files in use.
@@ -151,28 +152,31 @@ const (
 	NoSurprises uint32 = 22
 
 	// Everyday adds rules for ordinary days, on which drives fill up and machines differ.
-	//   - The old contents of a file outlast shortages during its save: meta.SaveFallback, Saving and the op EndSaves.
+	//   - The old contents of a file outlast shortages during its save: meta.VersionBeforeUnfinishedSave, Saving and
+	//     the op ReportFileSaveOutcomes.
 	//   - One request can ask a peer about many extents: upkeep.KindExamineMany.
-	//   - Saves borrow from an allowance of full stores: blockstore.Borrows, and meta.RequestRoom.Loan.
+	//   - Saves borrow from an allowance of full stores: blockstore.Borrows, and meta.RequestTrashEviction.Loan.
 	//   - Tasks can be meant for the peers of `dfsd dev` that lack a sandbox: plane.ForTrusting.
 	//   - Tasks wait for a chosen peer (plane.RunOptions.Peer), and root's avoid squashed peers. Both have their own
 	//     lists of ready tasks. A planned absence costs no attempt: plane.Excuse. Take notes each member's turn.
 	//   - Versions of all saves have an index with their sizes. One of each minute and the last before a pause get the
 	//     full time (meta.ProlongTrash), and their bytes get no far copy (meta.KeepVersionsNear).
 	//   - Young files that are removed with an old directory get the trash's full time. The trash's losses record the
-	//     oldest birth among their files: meta.DroppedNames.Born.
+	//     oldest birth among their files: meta.PurgedTrashEntryCount.Born.
 	//   - The state counts how often data was given up: state.RecordAcceptedDataLoss.
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
 	// WayBack adds rules that keep the earlier contents that people want back.
-	//   - A file that was moved aside for a successor records its former name, and the time: meta.MovedAsideMarks.
+	//   - A file that was moved aside for a successor records its former name, and the time: meta.SaveByRenameHistory.
 	//     A successor that comes by a rename records that time too.
 	//   - A file records the time of its last write, which outlasts its removal: meta.Inode.DataTime.
 	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.LinkAndReplace.
-	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and meta.SaveFallback.Held.
+	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and
+	//     meta.VersionBeforeUnfinishedSave.Held.
 	//   - The index of versions says how long their contents have lasted: meta.TrashVersion.Lasted.
-	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain, meta.DenyRoom.
+	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain,
+	//     meta.DenyTrashEviction.
 	//   - Peers tell each other their times: inspect.KindClock. Only the two peers need this level.
 	WayBack uint32 = 24
 

@@ -180,7 +180,7 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 type salvageProgress struct {
 	out              io.Writer
 	terminal         bool
-	step             salvage.Step
+	step             salvage.ProgressPhase
 	began, lastShown time.Time
 }
 

@@ -15,8 +15,8 @@ import (
 	"dfs/net/wire"
 )
 
-// PendingChanges tells which changes a view of the state may lack.
-type PendingChanges struct {
+// UnflushedChangeProbes tells which changes a view of the state may lack.
+type UnflushedChangeProbes struct {
 	Unflushed func(meta.Ino) bool   // this peer's mount has newer bytes of the file
 	Current   func(meta.Inode) bool // the mount with the inode's delegation has logged its changes
 	// RecallBelow asks the other mounts to end their delegations of an inode and below it.
@@ -24,7 +24,9 @@ type PendingChanges struct {
 }
 
 // Durable reports whether a file, or everything below a directory, is as safe as its layout asks.
-func (c Checker) Durable(ctx context.Context, v *meta.FullView, top meta.Inode, pending PendingChanges) (bool, error) {
+func (c Checker) Durable(
+	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
+) (bool, error) {
 	if top.Ino == meta.Root {
 		return c.durableBy(ctx, v, top, pending, (*durabilityCheck).wholeDriveDurable)
 	}
@@ -33,13 +35,13 @@ func (c Checker) Durable(ctx context.Context, v *meta.FullView, top meta.Inode, 
 
 // DurableByWalk is Durable by a walk through the directories, which is slower for the root.
 func (c Checker) DurableByWalk(
-	ctx context.Context, v *meta.FullView, top meta.Inode, pending PendingChanges,
+	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
 ) (bool, error) {
 	return c.durableBy(ctx, v, top, pending, (*durabilityCheck).treeDurable)
 }
 
 func (c Checker) durableBy(
-	ctx context.Context, v *meta.FullView, top meta.Inode, pending PendingChanges,
+	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
 	judge func(*durabilityCheck, context.Context, meta.Inode) (bool, error),
 ) (bool, error) {
 	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
@@ -74,17 +76,17 @@ func (d *durabilityCheck) treeDurable(ctx context.Context, top meta.Inode) (ok b
 // durabilityCheck is one answer to Durable.
 type durabilityCheck struct {
 	Checker
-	view     *meta.FullView
+	view     *meta.MaintenanceQueryView
 	members  cluster.View
 	judge    *placement.RedundancyChecker
 	hints    map[cluster.PeerID]roster.GossipedPeerStatus
 	verified verifiedCache
-	pending  PendingChanges
+	pending  UnflushedChangeProbes
 	hurried  []cluster.PeerID
 
 	unsynced       inoListCursor
 	missed         map[cluster.PeerID]*inoListCursor // files with commits that became stable while a member was away
-	safePlacements map[placementKey]bool             // at most placementsMax
+	safePlacements map[safetyVerdictCacheKey]bool    // at most placementsMax
 
 	namesOnTwo bool                              // two storing members are known to have the log up to view
 	namesOnFar bool                              // so are the far members
@@ -93,8 +95,8 @@ type durabilityCheck struct {
 	changed    uint64                            // index of the last change of the inodes seen that far peers get
 }
 
-// placementKey is all that the verdict on an extent depends on.
-type placementKey struct {
+// safetyVerdictCacheKey is all that the verdict on an extent depends on.
+type safetyVerdictCacheKey struct {
 	layout       placement.Layout
 	data, parity uint8
 	peers        string // each followed by whether it has its replica or shard
@@ -102,7 +104,7 @@ type placementKey struct {
 
 const placementsMax = 1 << 12
 
-func (c Checker) newDurabilityCheck(v *meta.FullView) *durabilityCheck {
+func (c Checker) newDurabilityCheck(v *meta.MaintenanceQueryView) *durabilityCheck {
 	members := c.Roster.View()
 	missed := map[cluster.PeerID]*inoListCursor{}
 	for _, p := range members.Peers {
@@ -112,8 +114,9 @@ func (c Checker) newDurabilityCheck(v *meta.FullView) *durabilityCheck {
 	}
 	return &durabilityCheck{Checker: c, view: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
 		hints: c.Roster.AllHints(), inlined: map[placement.RedundancyGoal]bool{}, hasLog: map[cluster.PeerID]bool{},
-		unsynced: inoListCursor{after: v.UnsyncedInos}, missed: missed, safePlacements: map[placementKey]bool{},
-		verified: verifiedCache{once: true}}
+		unsynced: inoListCursor{after: v.UnsyncedInos}, missed: missed,
+		safePlacements: map[safetyVerdictCacheKey]bool{},
+		verified:       verifiedCache{once: true}}
 }
 
 // awaitLogCopies reports whether enough peers have the log up to d.view. It waits for those that are present. If that
@@ -251,7 +254,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 	}
 
 	// Many extents share one placement, so a verdict of safe is remembered.
-	if !d.safePlacements[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
+	if !d.safePlacements[safetyVerdictCacheKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] {
 		answers := func(k int) bool {
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
@@ -266,7 +269,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 			return false, nil
 		}
 		if len(d.safePlacements) < placementsMax {
-			d.safePlacements[placementKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
+			d.safePlacements[safetyVerdictCacheKey{i.Layout, e.Location.Data, e.Location.Parity, string(peers)}] = true
 		}
 	}
 

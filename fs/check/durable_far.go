@@ -20,7 +20,7 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	}
 
 	states, err := d.view.FarStates()
-	covers := func(s *meta.FarState) bool {
+	covers := func(s *meta.FarSiteSnapshot) bool {
 		return s != nil && (d.changed < s.Index || (states.Current && s == states.Newest()))
 	}
 	if err != nil || !slices.ContainsFunc(d.judge.FarMembers(), func(id cluster.PeerID) bool {
@@ -36,7 +36,7 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	}
 	if !states.Wanted && !states.Current &&
 		(!covers(newest) || len(newest.Gapped) > 0 || slices.ContainsFunc(d.judge.FarMembers(), joinedLater)) {
-		_, _ = d.Store.Apply(ctx, meta.RequestFarState{}) // the caller asks again
+		_, _ = d.Store.Apply(ctx, meta.RequestFarSiteSnapshot{}) // the caller asks again
 	}
 	return false, nil
 }

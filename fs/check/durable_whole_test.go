@@ -15,7 +15,7 @@ func TestDurableCoversSnapshotsAndTrash(t *testing.T) {
 	for name, keep := range map[string]meta.Op{
 		"nothing":  nil,
 		"snapshot": meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/", Time: 1},
-		"trash":    meta.SetTrash{Dir: meta.Root, Keep: 1 << 20},
+		"trash":    meta.SetTrashRetention{Dir: meta.Root, Keep: 1 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
@@ -39,7 +39,7 @@ func TestDurableCoversSnapshotsAndTrash(t *testing.T) {
 			defer v.Close()
 			root, err := v.Stat(meta.Root)
 			c := Checker{Roster: &roster.Roster{}}
-			idle := PendingChanges{Unflushed: func(meta.Ino) bool { return false },
+			idle := UnflushedChangeProbes{Unflushed: func(meta.Ino) bool { return false },
 				Current: func(meta.Inode) bool { return true }}
 			scanned, scanErr := c.Durable(t.Context(), v, root, idle)
 			walked, walkErr := c.DurableByWalk(t.Context(), v, root, idle)

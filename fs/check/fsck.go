@@ -58,8 +58,8 @@ type DamagedRange struct {
 type fsckRun struct {
 	Checker
 	replicaReader
-	pieces []filePiece // the batch
-	index  uint64      // of the view from which its first piece was read
+	pieces []checkedFileExtent // the batch
+	index  uint64              // of the view from which its first piece was read
 
 	send        func(FsckReport)
 	tick        <-chan time.Time
@@ -77,8 +77,8 @@ type checkedFile struct {
 	inTrash bool
 }
 
-// filePiece is an entry of a file's map.
-type filePiece struct {
+// checkedFileExtent is an entry of a file's map.
+type checkedFileExtent struct {
 	*checkedFile
 	extent.Extent
 }
@@ -156,7 +156,7 @@ func (f *fsckRun) addFile(ctx context.Context, file *checkedFile) error {
 			if e.Inline != "" { // its bytes came with the map
 				f.checkedBytes.Add(e.Span.Bytes())
 			} else {
-				f.pieces = append(f.pieces, filePiece{file, e})
+				f.pieces = append(f.pieces, checkedFileExtent{file, e})
 			}
 		}
 
@@ -246,7 +246,7 @@ func (f *fsckRun) awaitAnswers(ctx context.Context) {
 // judgePiece notes the lost ranges of piece that its file still has. Blocks that have left the map during the check
 // were deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged there.
 func (f *fsckRun) judgePiece(
-	ctx context.Context, piece filePiece, members *cluster.View, catchUp func(), moves int,
+	ctx context.Context, piece checkedFileExtent, members *cluster.View, catchUp func(), moves int,
 ) error {
 	var bad uint64
 	lost, state := f.lostBlocks(ctx, WithoutReplaced(piece.Extent, piece.layout, members), &bad)
@@ -283,7 +283,7 @@ func (f *fsckRun) judgePiece(
 	}
 
 	for i := 0; i < len(moved) && err == nil; i++ {
-		err = f.judgePiece(ctx, filePiece{piece.checkedFile, moved[i]}, members, catchUp, moves-1)
+		err = f.judgePiece(ctx, checkedFileExtent{piece.checkedFile, moved[i]}, members, catchUp, moves-1)
 	}
 	return err
 }

@@ -14,8 +14,8 @@ import (
 // quickStreams is the number of concurrent questions to a peer that only looks into its index.
 const quickStreams = 16
 
-// peerStores is upkeep.StoreMaintainer.
-type peerStores interface {
+// peerReplicaExaminer is upkeep.StoreMaintainer.
+type peerReplicaExaminer interface {
 	extentExaminer
 	DisksOf(context.Context, cluster.PeerID, []blockstore.ID) []byte
 	ReportBad(context.Context, cluster.PeerID, blockstore.ID)
@@ -34,7 +34,7 @@ type replicaQuery struct {
 // replicaReader reads replicas on all peers and disks at once. Each disk gets one question at a time, in the order of
 // the files, because a hard disk would seek between two streams.
 type replicaReader struct {
-	stores       peerStores
+	stores       peerReplicaExaminer
 	quick        bool
 	away         sync.Map     // peers that did not answer; they are not asked again
 	checkedBytes atomic.Int64 // bytes of files that are checked

@@ -23,15 +23,15 @@
 //
 // If an object changes all the time, it always has an unreleased change, and a request could wait for ever. So a
 // request for attributes or a listing waits only for the changes that this mount knew when the request arrived. It then
-// gets the state after these changes, without any later ones. The type ReadQuery remembers that limit.
+// gets the state after these changes, without any later ones. The type RetriableObjectRead remembers that limit.
 //
 // To save a round trip, a mount may acknowledge a change whose log entry is not committed yet. Such a change is called
 // prepared. After the acknowledgement, a request about the changed objects waits until the change is applied and
 // released, or until another entry replaces it in the log.
 //
 // Core implements these rules as a pure state machine. Its outputs are notifies: messages that make the kernel drop
-// something from its cache. Its inputs are changes, finished notifies, requests and releases. Driver connects Core with
-// the kernel and the log.
+// something from its cache. Its inputs are changes, finished notifies, requests and releases. Driver connects
+// InvalidationTracker with the kernel and the log.
 //
 // A mount acknowledges the changes of one object in log order. Together with the kernel's directory locks, this order
 // can deadlock. Suppose that a local program creates a file. The kernel locks the directory until the daemon replies,

@@ -29,7 +29,8 @@ const (
 func (k NotifyKind) needsDirLock() bool { return k == InvalEntry || k == InvalNames }
 
 // Notify is one message for the kernel. The driver may send notifies in any order, and the kernel may take any time.
-// The driver calls Core.NotifyBegun just before it sends a notify, and Core.NotifyDone when the kernel has handled it.
+// The driver calls InvalidationTracker.NotifyBegun just before it sends a notify, and InvalidationTracker.NotifyDone
+// when the kernel has handled it.
 type Notify struct {
 	ID   uint64
 	Kind NotifyKind
@@ -48,8 +49,8 @@ type ReadDecision struct {
 	Cache bool   // the kernel may cache the answer
 }
 
-// Core records which changes one mount's kernel has acknowledged. It is not safe for concurrent use.
-type Core struct {
+// InvalidationTracker records which changes one mount's kernel has acknowledged. It is not safe for concurrent use.
+type InvalidationTracker struct {
 	session uint64
 	// cacheEmpty is true from the moment at which the kernel has dropped its whole cache until the mount gets its next
 	// lease. Nothing is cached in that time.
@@ -57,9 +58,9 @@ type Core struct {
 	applied    uint64
 	acked      lease.LogIndexSet // changes that the kernel has acknowledged
 	released   lease.LogIndexSet
-	// barrier is the log index at which Core started, or at which a snapshot replaced the state (Reset). Core does not
-	// know which objects changed up to that index, so it answers nothing until all those changes are released. Then
-	// barrier becomes 0.
+	// barrier is the log index at which InvalidationTracker started, or at which a snapshot replaced the state (Reset).
+	// Core does not know which objects changed up to that index, so it answers nothing until all those changes are
+	// released. Then barrier becomes 0.
 	barrier uint64
 
 	prepared *pendingChange // the prepared log entry, whose index is applied+1; nil if there is none
@@ -69,11 +70,11 @@ type Core struct {
 	objects     map[CachedObject][]uint64 // per object, the indexes of the ops that changed it, ascending
 	showEarlier []uint64                  // unacknowledged ops that have showsEarlier set, by ascending index
 	notifies    map[uint64]*pendingNotify // notifies that are not done
-	dirs        map[meta.Ino]*dirState
+	dirs        map[meta.Ino]*dirLockAndCacheState
 	lastID      uint64
 	queued      []Notify
 
-	marks       *LongNameMarks
+	marks       *LongTTLDentryTable
 	requested   map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see BeginNameChange
 	nameChanges atomic.Uint64
 }
@@ -97,15 +98,15 @@ type pendingNotify struct {
 	change     *pendingChange
 	begun      bool
 	resend     bool          // a request has read old bytes since the notify was sent, so it must be sent again
-	seenByTick bool          // Core.Tick has seen it unfinished at least once
-	since      time.Duration // when Core.Tick first saw it unfinished
+	seenByTick bool          // InvalidationTracker.Tick has seen it unfinished at least once
+	since      time.Duration // when InvalidationTracker.Tick first saw it unfinished
 	obsolete   bool          // the op no longer waits for it
 	returned   bool          // InvalNames only: the kernel has handled it, but the names must still time out
 }
 
-// dirState is a directory that the kernel has locked for a request in progress, or whose names the kernel may have
-// cached.
-type dirState struct {
+// dirLockAndCacheState is a directory that the kernel has locked for a request in progress, or whose names the kernel
+// may have cached.
+type dirLockAndCacheState struct {
 	lockHolders int           // number of requests in the daemon for which the kernel locks it exclusively
 	validUntil  time.Duration // latest end of a validity given for one of its names
 	pending     int           // number of name notifies that are neither done nor obsolete
@@ -118,15 +119,16 @@ type dirState struct {
 
 // NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
 // the mount's own changes.
-func NewCore(session, applied uint64) *Core {
-	core := &Core{session: session, cacheEmpty: true, marks: new(LongNameMarks),
+func NewCore(session, applied uint64) *InvalidationTracker {
+	core := &InvalidationTracker{session: session, cacheEmpty: true, marks: new(LongTTLDentryTable),
 		requested: map[meta.Ino][]meta.NameChange{}}
 	core.Reset(applied)
 	return core
 }
 
-// Reset restarts Core at index, with an empty kernel cache. Core does not learn what the changes up to index were.
-func (m *Core) Reset(index uint64) {
+// Reset restarts InvalidationTracker at index, with an empty kernel cache. Core does not learn what the changes up to
+// index were.
+func (m *InvalidationTracker) Reset(index uint64) {
 	m.applied = index
 	m.barrier = index
 	m.acked = lease.NewIndexSet(index, nil)
@@ -137,7 +139,7 @@ func (m *Core) Reset(index uint64) {
 	m.objects = map[CachedObject][]uint64{}
 	m.notifies = map[uint64]*pendingNotify{}
 	if m.dirs == nil {
-		m.dirs = map[meta.Ino]*dirState{}
+		m.dirs = map[meta.Ino]*dirLockAndCacheState{}
 	}
 	for ino, d := range m.dirs {
 		d.pending = 0
@@ -148,7 +150,7 @@ func (m *Core) Reset(index uint64) {
 
 // Apply records the changes of the next log entry, after the replica has applied it. An entry may have ops of several
 // sessions, so there may be several changes with the same index.
-func (m *Core) Apply(changes ...meta.Change) {
+func (m *InvalidationTracker) Apply(changes ...meta.Change) {
 	index := changes[0].Index
 	pending := m.prepared
 	if pending != nil && pending.index != index {
@@ -174,7 +176,7 @@ func (m *Core) Apply(changes ...meta.Change) {
 // Prepare records the changes of the next log entry before that entry is committed. Apply must follow, or Unprepare if
 // another entry replaces it. Once the changes are acknowledged, requests about their objects wait until the entry is
 // applied.
-func (m *Core) Prepare(changes ...meta.Change) {
+func (m *InvalidationTracker) Prepare(changes ...meta.Change) {
 	m.Unprepare()
 	if changes[0].Index != m.applied+1 {
 		return
@@ -184,12 +186,12 @@ func (m *Core) Prepare(changes ...meta.Change) {
 }
 
 // AckedPrepared reports whether the prepared entry, and everything before it, is acknowledged.
-func (m *Core) AckedPrepared() bool {
+func (m *InvalidationTracker) AckedPrepared() bool {
 	return m.prepared != nil && m.prepared.acked && m.acked.Prefix+1 == m.prepared.index
 }
 
 // Unprepare reports that the prepared entry will not be applied.
-func (m *Core) Unprepare() {
+func (m *InvalidationTracker) Unprepare() {
 	pending := m.prepared
 	if pending == nil {
 		return
@@ -212,7 +214,7 @@ func (m *Core) Unprepare() {
 }
 
 // beginChange records the changes of a log entry and queues their notifies.
-func (m *Core) beginChange(pending *pendingChange, changes []meta.Change) {
+func (m *InvalidationTracker) beginChange(pending *pendingChange, changes []meta.Change) {
 	for _, c := range changes {
 		m.addChange(pending, c)
 	}
@@ -237,7 +239,7 @@ func (m *Core) beginChange(pending *pendingChange, changes []meta.Change) {
 }
 
 // addChange records one change and queues its notifies.
-func (m *Core) addChange(pending *pendingChange, c meta.Change) {
+func (m *InvalidationTracker) addChange(pending *pendingChange, c meta.Change) {
 	pending.showsEarlier = pending.showsEarlier || c.ShowsEarlier
 	own := c.Session == m.session
 	if own && (c.Local || c.Batched) {
@@ -310,7 +312,7 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 // addLocal records a change that this mount made under a delegation. No other kernel has cached its objects, and this
 // mount's kernel already knows the new names and bytes. But this kernel may have old attributes of inodes that changed
 // as a side effect, such as the parent directory.
-func (m *Core) addLocal(pending *pendingChange, c meta.Change) {
+func (m *InvalidationTracker) addLocal(pending *pendingChange, c meta.Change) {
 	m.carryValidity(c.Names)
 	handled := make(map[meta.Ino]bool, len(c.Delegated))
 	for _, ino := range c.Delegated {
@@ -329,9 +331,9 @@ func (m *Core) addLocal(pending *pendingChange, c meta.Change) {
 }
 
 // carryValidity handles a rename by this mount. The kernel moves the cached name to the new directory, where it stays
-// valid as long as it would have in the old one. So carryValidity copies what Core knows about cached names from each
-// of the two directories to the other.
-func (m *Core) carryValidity(names []meta.NameChange) {
+// valid as long as it would have in the old one. So carryValidity copies what InvalidationTracker knows about cached
+// names from each of the two directories to the other.
+func (m *InvalidationTracker) carryValidity(names []meta.NameChange) {
 	var until, late time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {

@@ -18,10 +18,10 @@ import (
 // validity.
 const contendedFor = 5 * time.Second
 
-func (d *dirState) isContended() bool { return d.conflict || d.calmAt != 0 }
+func (d *dirLockAndCacheState) isContended() bool { return d.conflict || d.calmAt != 0 }
 
 // ageContention counts the time since the last conflict.
-func (d *dirState) ageContention(now time.Duration) {
+func (d *dirLockAndCacheState) ageContention(now time.Duration) {
 	switch {
 	case d.conflict:
 		d.conflict = false
@@ -33,21 +33,21 @@ func (d *dirState) ageContention(now time.Duration) {
 
 // MayCacheNames reports whether a reply may allow the kernel to cache a name in the directory. Ask after the name was
 // read, and call RecordCachedName before any other method.
-func (m *Core) MayCacheNames(ino meta.Ino) bool {
+func (m *InvalidationTracker) MayCacheNames(ino meta.Ino) bool {
 	// A pending notify may have to wait until the cached names time out. Another name would prolong that wait.
 	d := m.dirs[ino]
 	return d == nil || (d.pending == 0 && !d.isContended() && !d.closed)
 }
 
 // isUncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.
-func (m *Core) isUncached(ino meta.Ino) bool {
+func (m *InvalidationTracker) isUncached(ino meta.Ino) bool {
 	d := m.dirs[ino]
 	return d != nil && d.isContended() && d.validUntil == 0 && !d.hasLateNames()
 }
 
 // skipUncached marks the directories in which notifies are blocked (see Hold) as contended, and stops waiting for the
 // notifies that have nothing to drop. They are still sent, so that the kernel lets go of removed files.
-func (m *Core) skipUncached() (skipped bool) {
+func (m *InvalidationTracker) skipUncached() (skipped bool) {
 	var needless []*pendingNotify
 	for _, n := range m.notifies {
 		if d := m.dirs[n.Ino]; n.Kind.needsDirLock() && !n.obsolete && d.lockHolders > 0 {

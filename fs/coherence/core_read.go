@@ -8,9 +8,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// ReadQuery is one request about an object. While Core.Answer tells the request to wait, the request asks again with
-// the same ReadQuery.
-type ReadQuery struct {
+// RetriableObjectRead is one request about an object. While InvalidationTracker.Answer tells the request to wait, the
+// request asks again with the same RetriableObjectRead.
+type RetriableObjectRead struct {
 	object    CachedObject
 	continues bool   // it continues a listing
 	fixed     bool   // the fields below have been set, and do not change any more
@@ -19,8 +19,8 @@ type ReadQuery struct {
 }
 
 // NewReadQuery returns a query about obj.
-func NewReadQuery(obj CachedObject) *ReadQuery {
-	return &ReadQuery{object: obj.changeKey(), continues: obj.kind == kindListRest, seen: obj.seen}
+func NewReadQuery(obj CachedObject) *RetriableObjectRead {
+	return &RetriableObjectRead{object: obj.changeKey(), continues: obj.kind == kindListRest, seen: obj.seen}
 }
 
 // fixWaitLimit decides for which changes a query may have to wait, and stores the index of the last one in q.waitUpTo.
@@ -31,7 +31,7 @@ func NewReadQuery(obj CachedObject) *ReadQuery {
 // Queries about a file's bytes or a single name have no such limit. They wait for the release of every change that
 // this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
 // acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
-func (m *Core) fixWaitLimit(q *ReadQuery) {
+func (m *InvalidationTracker) fixWaitLimit(q *RetriableObjectRead) {
 	if q.fixed {
 		return
 	}
@@ -49,7 +49,7 @@ func (m *Core) fixWaitLimit(q *ReadQuery) {
 
 // lastShown returns the index of the newest pending change that this mount has made and shown while ino was delegated
 // to it, or 0. Every change of an inode's names or bytes also changes its attributes.
-func (m *Core) lastShown(ino meta.Ino) uint64 {
+func (m *InvalidationTracker) lastShown(ino meta.Ino) uint64 {
 	for _, i := range slices.Backward(m.objects[Attr(ino)]) {
 		if o := m.changes[i]; !o.prepared && slices.Contains(o.shown, ino) {
 			return i
@@ -59,7 +59,7 @@ func (m *Core) lastShown(ino meta.Ino) uint64 {
 }
 
 // Read answers a new query about one object.
-func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(NewReadQuery(obj)) }
+func (m *InvalidationTracker) Read(obj CachedObject) ReadDecision { return m.Answer(NewReadQuery(obj)) }
 
 // Answer decides how to answer a query. Call it only under a lease, because without a lease this replica may lack
 // released changes.
@@ -67,7 +67,7 @@ func (m *Core) Read(obj CachedObject) ReadDecision { return m.Answer(NewReadQuer
 // While a change of a file's bytes is not acknowledged, a read gets the old bytes. The kernel caches them, perhaps
 // after it has already dropped the file's pages for that change. So in this case Answer makes the kernel drop the pages
 // again.
-func (m *Core) Answer(q *ReadQuery) ReadDecision {
+func (m *InvalidationTracker) Answer(q *RetriableObjectRead) ReadDecision {
 	m.fixWaitLimit(q)
 	obj := q.object
 	if m.released.Prefix < m.barrier || m.applied < q.seen {
@@ -104,7 +104,7 @@ func (m *Core) Answer(q *ReadQuery) ReadDecision {
 
 // dropAgain makes sure that a notify which drops the pages of ino starts after this call. The change is not
 // acknowledged until that notify is done.
-func (m *Core) dropAgain(pending *pendingChange, ino meta.Ino) {
+func (m *InvalidationTracker) dropAgain(pending *pendingChange, ino meta.Ino) {
 	for _, n := range m.notifies {
 		if n.change == pending && n.Kind == InvalBytes && n.Ino == ino {
 			n.resend = n.begun
@@ -117,20 +117,20 @@ func (m *Core) dropAgain(pending *pendingChange, ino meta.Ino) {
 }
 
 // IsClean reports whether every change of obj is acknowledged and released.
-func (m *Core) IsClean(obj CachedObject) bool {
+func (m *InvalidationTracker) IsClean(obj CachedObject) bool {
 	return len(m.objects[obj]) == 0 && (obj.kind != kindEntry || len(m.objects[allNames(obj.ino)]) == 0)
 }
 
 // RecordCachedName records that a reply has allowed the kernel to cache a name in dir until the given time.
-func (m *Core) RecordCachedName(dir meta.Ino, until time.Duration) {
+func (m *InvalidationTracker) RecordCachedName(dir meta.Ino, until time.Duration) {
 	d := m.dirOf(dir)
 	d.validUntil = max(d.validUntil, until)
 }
 
-func (m *Core) dirOf(ino meta.Ino) *dirState {
+func (m *InvalidationTracker) dirOf(ino meta.Ino) *dirLockAndCacheState {
 	d := m.dirs[ino]
 	if d == nil {
-		d = &dirState{}
+		d = &dirLockAndCacheState{}
 		m.dirs[ino] = d
 	}
 	return d
@@ -138,7 +138,7 @@ func (m *Core) dirOf(ino meta.Ino) *dirState {
 
 // prune forgets a directory once no request locks it, no notify for it is pending, it is not contended, and none of its
 // names is recorded as cached. Sweep clears the last two when their time has passed.
-func (m *Core) prune(ino meta.Ino) {
+func (m *InvalidationTracker) prune(ino meta.Ino) {
 	d := m.dirs[ino]
 	if d != nil && d.lockHolders+d.lookups == 0 && d.pending == 0 && d.validUntil == 0 && !d.isContended() &&
 		!d.hasLateNames() {
@@ -147,7 +147,7 @@ func (m *Core) prune(ino meta.Ino) {
 }
 
 // Sweep clears the records of cached names whose validity has ended, and of conflicts that are long past.
-func (m *Core) Sweep(now time.Duration) {
+func (m *InvalidationTracker) Sweep(now time.Duration) {
 	for ino, d := range m.dirs {
 		if now > d.validUntil+DeliverySlack {
 			d.validUntil = 0

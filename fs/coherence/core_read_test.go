@@ -61,7 +61,9 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 }
 
 func TestBatchStaysHiddenIfItIsForeignOrOnlyPrepared(t *testing.T) {
-	for session, record := range map[uint64]func(*Core, ...meta.Change){other: (*Core).Apply, me: (*Core).Prepare} {
+	for session, record := range map[uint64]func(
+		*InvalidationTracker, ...meta.Change,
+	){other: (*InvalidationTracker).Apply, me: (*InvalidationTracker).Prepare} {
 		m := leased(me, 0)
 		c := writeAndCreate(1, session)
 		c.Batched = true

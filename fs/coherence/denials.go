@@ -11,18 +11,18 @@ import (
 // log has no lease.
 const denialsTimeout = 10 * time.Second
 
-// DenialTracker ends a recall that can never succeed: this peer's state has a delegation, and the holder's state does
-// not. The zero value is ready for use.
-type DenialTracker struct {
+// FutileRecallDetector ends a recall that can never succeed: this peer's state has a delegation, and the holder's state
+// does not. The zero value is ready for use.
+type FutileRecallDetector struct {
 	ino    meta.Ino
 	paused time.Duration // not read from a clock, because the holder may be slow, or this machine asleep
 }
 
 // Add notes a holder's answer that ino is not delegated, and the pause before the next recall. Call it only if this
 // mount has seen the delegation under a lease. It returns an error once the pauses add up to the scaled denialsTimeout.
-func (d *DenialTracker) Add(ino meta.Ino, pause time.Duration, scale func(time.Duration) time.Duration) error {
+func (d *FutileRecallDetector) Add(ino meta.Ino, pause time.Duration, scale func(time.Duration) time.Duration) error {
 	if ino != d.ino {
-		*d = DenialTracker{ino: ino}
+		*d = FutileRecallDetector{ino: ino}
 	}
 	d.paused += pause
 	if d.paused < scale(denialsTimeout) {

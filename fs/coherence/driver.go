@@ -82,11 +82,12 @@ const (
 	suspendGap = time.Second
 )
 
-// Options.Views, Kernel.Has, Kernel.Moved and the Guard are called while Driver.mu is held, so they must not call the
-// driver. Options.Acked is called while Driver.reporting is held, so it must not wait for the driver.
+// Options.Views, Kernel.Has, Kernel.Moved and the LeaseExpiryWatchdog are called while Driver.mu is held, so they must
+// not call the driver. Options.Acked is called while Driver.reporting is held, so it must not wait for the driver.
 
-// Driver runs one Core. It passes applied changes to the Core, and sends the Core's notifies to the kernel. It makes
-// requests wait until they may be answered. It is safe for concurrent use.
+// Driver runs one InvalidationTracker. It passes applied changes to the InvalidationTracker, and sends the
+// InvalidationTracker's notifies to the kernel. It makes requests wait until they may be answered. It is safe for
+// concurrent use.
 type Driver struct {
 	opts Options
 
@@ -98,14 +99,14 @@ type Driver struct {
 	shortening atomic.Bool   // a round of shortenNames runs
 
 	mu             sync.Mutex
-	kernel         Kernel        // nil: there is no cache to invalidate
-	pruner         PruningKernel // the kernel, if it can have long names
-	canExpire      bool          // the kernel can expire all names without a lock
-	guard          Guard         // nil: the mount has no guard process
-	guarded        bool          // the guard was working when Run last checked
-	core           *Core
+	kernel         Kernel              // nil: there is no cache to invalidate
+	pruner         PruningKernel       // the kernel, if it can have long names
+	canExpire      bool                // the kernel can expire all names without a lock
+	guard          LeaseExpiryWatchdog // nil: the mount has no guard process
+	guarded        bool                // the guard was working when Run last checked
+	core           *InvalidationTracker
 	pushes         pushTable
-	oldPageSets    []*oldPageSet
+	oldPageSets    []*inodesWithStalePages
 	idling         idleState
 	early          bool                    // Options.Early is set, and Serve has not been called yet
 	newestLeaseEnd time.Duration           // end of the newest granted lease, even if it is still ignored; 0 none
@@ -158,7 +159,7 @@ func NewDriver(applied uint64, opts Options) *Driver {
 
 // Attach sets the kernel. Call it before the first reply to that kernel. canExpire says that the kernel can expire all
 // names without a lock. Only such a kernel can have a guard; guard is nil if there is none.
-func (d *Driver) Attach(kernel Kernel, canExpire bool, guard Guard) {
+func (d *Driver) Attach(kernel Kernel, canExpire bool, guard LeaseExpiryWatchdog) {
 	if barrierKernel, ok := kernel.(BarrierKernel); ok {
 		barrierKernel.UseBarriers(d)
 	}

@@ -7,10 +7,10 @@ import (
 )
 
 // BarrierKernel is a Kernel that checks the mode of a directory before it uses a name in it. Attach calls UseBarriers.
-type BarrierKernel interface{ UseBarriers(DirBarriers) }
+type BarrierKernel interface{ UseBarriers(DirBarrierController) }
 
-// DirBarriers is the driver, as far as a BarrierKernel uses it.
-type DirBarriers interface {
+// DirBarrierController is the driver, as far as a BarrierKernel uses it.
+type DirBarrierController interface {
 	// DirsUntil limits the validity of the attributes of directories. They end with the lease, so that no program
 	// passes a barrier while a frozen daemon cannot close it.
 	DirsUntil() time.Duration
@@ -19,13 +19,13 @@ type DirBarriers interface {
 	InheritListings(dirs []meta.Ino)
 }
 
-// DirsUntil implements DirBarriers.
+// DirsUntil implements DirBarrierController.
 func (d *Driver) DirsUntil() time.Duration {
 	until, _ := d.LeaseUntil()
 	return max(0, until-DeliverySlack)
 }
 
-// InheritListings implements DirBarriers.
+// InheritListings implements DirBarrierController.
 func (d *Driver) InheritListings(dirs []meta.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

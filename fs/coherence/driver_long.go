@@ -14,18 +14,18 @@ import (
 // PruningKernel is a Kernel that can have long names. Attach calls UseLongNames.
 type PruningKernel interface {
 	// UseLongNames returns the table of marks, to which the PruningKernel reports renames and forgotten files.
-	UseLongNames(LongNameGranter) *LongNameMarks
-	// Prune drops the names of a file that no program uses. It locks no directory. Only LongNameMarks.Forget proves
-	// success.
+	UseLongNames(LongTTLDentryGranter) *LongTTLDentryTable
+	// Prune drops the names of a file that no program uses. It locks no directory. Only LongTTLDentryTable.Forget
+	// proves success.
 	Prune(ino meta.Ino)
 	// Shorten ends the validity of a name and of its file's attributes, also if the file is in use. It waits for the
 	// lock of the directory.
 	Shorten(name meta.NameChange) (done bool)
 }
 
-// LongNameGranter is the driver, as far as a PruningKernel uses it.
-type LongNameGranter interface {
-	// These four are like the methods of Core. Lengthen also needs MayGrantLongName.
+// LongTTLDentryGranter is the driver, as far as a PruningKernel uses it.
+type LongTTLDentryGranter interface {
+	// These four are like the methods of InvalidationTracker. Lengthen also needs MayGrantLongName.
 	NameChanges() uint64
 	GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64) bool
 	BeginNameChange(names ...meta.NameInDir)
@@ -37,10 +37,10 @@ type LongNameGranter interface {
 // EvictTimeout is how long the kernel may take to forget a pruned file. After that the file counts as in use.
 const EvictTimeout = 60 * time.Millisecond
 
-// NameChanges implements LongNameGranter.
+// NameChanges implements LongTTLDentryGranter.
 func (d *Driver) NameChanges() uint64 { return d.core.NameChanges() }
 
-// GrantLongName implements LongNameGranter.
+// GrantLongName implements LongTTLDentryGranter.
 func (d *Driver) GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -49,7 +49,7 @@ func (d *Driver) GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64
 	return d.mayGrantLongName(now) && d.core.GrantLongName(ino, name, changes, now)
 }
 
-// MayGrantLongName implements LongNameGranter.
+// MayGrantLongName implements LongTTLDentryGranter.
 func (d *Driver) MayGrantLongName() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -60,14 +60,14 @@ func (d *Driver) mayGrantLongName(now time.Duration) bool {
 	return d.guarded && d.canExpire && d.leaseHeld && d.leaseEnd-now > GuardMargin
 }
 
-// BeginNameChange implements LongNameGranter.
+// BeginNameChange implements LongTTLDentryGranter.
 func (d *Driver) BeginNameChange(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.core.BeginNameChange(names...)
 }
 
-// EndNameChange implements LongNameGranter.
+// EndNameChange implements LongTTLDentryGranter.
 func (d *Driver) EndNameChange(names ...meta.NameInDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

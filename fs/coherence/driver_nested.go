@@ -13,8 +13,8 @@ import (
 // a name in it. So once the attributes last no longer than the lease, these names are out of reach without a lease. If
 // the lease is lost, the mount takes no new one until they have timed out, and shortenNames has ended the long ones.
 
-// NestingKernel is a Kernel on whose names other file systems can depend.
-type NestingKernel interface {
+// SubmountAwareKernel is a Kernel on whose names other file systems can depend.
+type SubmountAwareKernel interface {
 	// Nested reports whether a file system is mounted inside the drive, or has a layer there. It may take milliseconds.
 	Nested() bool
 	// InvalOwnEntry is InvalEntry after a change by this mount. Under a delegation the change may be long done, so a
@@ -47,7 +47,7 @@ func (d *Driver) mayExpire() bool {
 	k := d.kernel
 	ok := d.canExpire
 	d.mu.Unlock()
-	if n, is := k.(NestingKernel); is && ok && n.Nested() {
+	if n, is := k.(SubmountAwareKernel); is && ok && n.Nested() {
 		d.SetCanExpire(false)
 		return false
 	}

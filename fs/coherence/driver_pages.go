@@ -15,15 +15,16 @@ import (
 // So until a file's pages are gone, the kernel may not cache its attributes. Then each open drops the pages (fs/vfs),
 // and each read asks for the attributes first. If the file was open already, that request waits.
 
-// oldPageSet has the inodes whose pages must still be dropped after one lost lease. The value is true for open files.
-type oldPageSet struct {
+// inodesWithStalePages has the inodes whose pages must still be dropped after one lost lease. The value is true for
+// open files.
+type inodesWithStalePages struct {
 	left map[meta.Ino]bool
 	open int // true values in left
 }
 
 // dropPages starts to drop the pages of inos. Open files do not wait for one another.
 func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
-	old := &oldPageSet{left: make(map[meta.Ino]bool, len(inos))}
+	old := &inodesWithStalePages{left: make(map[meta.Ino]bool, len(inos))}
 	var open, others []meta.Ino
 	if d.opts.Open != nil {
 		open = d.opts.Open()
@@ -73,7 +74,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 		dropping.Wait()
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.oldPageSets = slices.DeleteFunc(d.oldPageSets, func(o *oldPageSet) bool { return o == old })
+		d.oldPageSets = slices.DeleteFunc(d.oldPageSets, func(o *inodesWithStalePages) bool { return o == old })
 	})
 }
 
@@ -81,21 +82,21 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 // caller holds mu.
 func (d *Driver) hasOldPages(obj CachedObject) bool {
 	return (obj.kind == kindAttr || obj.kind == kindBytes) &&
-		slices.ContainsFunc(d.oldPageSets, func(o *oldPageSet) bool {
+		slices.ContainsFunc(d.oldPageSets, func(o *inodesWithStalePages) bool {
 			_, left := o.left[obj.ino]
 			return left
 		})
 }
 
-// awaitCache makes a PageCheckRequest wait until the old pages of its open file are gone, or the barrier of its
-// directory is open. Other requests must not wait: the drop and the barrier may wait for them.
+// awaitCache makes a RevalidatingGetattrContext wait until the old pages of its open file are gone, or the barrier of
+// its directory is open. Other requests must not wait: the drop and the barrier may wait for them.
 func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
-	if request, ok := ctx.(PageCheckRequest); !ok || !request.ChecksPages() {
+	if request, ok := ctx.(RevalidatingGetattrContext); !ok || !request.ChecksPages() {
 		return nil
 	}
 	for {
 		d.mu.Lock()
-		if !d.core.IsBarrierClosed(obj) && !slices.ContainsFunc(d.oldPageSets, func(o *oldPageSet) bool {
+		if !d.core.IsBarrierClosed(obj) && !slices.ContainsFunc(d.oldPageSets, func(o *inodesWithStalePages) bool {
 			return o.left[obj.ino]
 		}) {
 			d.mu.Unlock()
@@ -117,7 +118,9 @@ func (d *Driver) AwaitFresh(ctx context.Context) error {
 			return err
 		}
 		d.mu.Lock()
-		if d.leaseHeld && !slices.ContainsFunc(d.oldPageSets, func(o *oldPageSet) bool { return o.open > 0 }) {
+		if d.leaseHeld && !slices.ContainsFunc(d.oldPageSets, func(o *inodesWithStalePages) bool {
+			return o.open > 0
+		}) {
 			d.mu.Unlock()
 			return nil
 		}

@@ -165,7 +165,7 @@ func (d *Driver) cutOffError() error {
 // awaitView waits until q may be answered, and opens the view for the answer. The result "cache" says that the kernel
 // may cache the answer. The result "stale" says that the mount has no lease and answers anyway, so the view may be out
 // of date.
-func (d *Driver) awaitView(ctx context.Context, q *ReadQuery) (v meta.View, cache, stale bool, err error) {
+func (d *Driver) awaitView(ctx context.Context, q *RetriableObjectRead) (v meta.View, cache, stale bool, err error) {
 	for {
 		d.mu.Lock()
 		d.markUsed()

@@ -158,7 +158,7 @@ func (d *Driver) callKernel(k Kernel, n Notify) error {
 	case Evict:
 		return d.evict(k, n)
 	case InvalEntry:
-		if nester, ok := k.(NestingKernel); ok && n.Own {
+		if nester, ok := k.(SubmountAwareKernel); ok && n.Own {
 			return nester.InvalOwnEntry(n.Ino, n.Name)
 		}
 		return k.InvalEntry(n.Ino, n.Name)

@@ -15,8 +15,8 @@ import (
 // lease ends. Programs then need the daemon for every path, and the daemon gives no answer without a lease.
 //
 // Expiring names does not help for inodes that programs reach without a look-up. The attributes of directories
-// are therefore never cached beyond the lease (DirBarriers). For open files, and for files that are mounted somewhere
-// else, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
+// are therefore never cached beyond the lease (DirBarrierController). For open files, and for files that are mounted
+// somewhere else, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
 // their attributes can then be stale (docs/limits.md). The guard drops the attributes of the open directories that use
 // a cached listing (ListingCache), so a new listing waits for the daemon. It also drops those of marked files, which
 // would last for minutes.
@@ -30,9 +30,9 @@ const (
 	GuardMargin = 150 * time.Millisecond
 )
 
-// Guard makes the kernel forget its names when a lease ends, even if this process is frozen or dead. The kernel must be
-// able to expire names without a lock. Neither method may block.
-type Guard interface {
+// LeaseExpiryWatchdog makes the kernel forget its names when a lease ends, even if this process is frozen or dead. The
+// kernel must be able to expire names without a lock. Neither method may block.
+type LeaseExpiryWatchdog interface {
 	// Watch tells the guard when the current lease ends.
 	Watch(lease time.Duration)
 	// Working reports whether the guard's process is running. If that process ends, a new process is started, which is

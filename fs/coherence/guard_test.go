@@ -47,7 +47,7 @@ func TestGuardNoticesEveryLease(t *testing.T) {
 	}
 }
 
-// guard is a fake Guard that records its calls.
+// guard is a fake LeaseExpiryWatchdog that records its calls.
 type guard struct {
 	mu      sync.Mutex
 	watched time.Duration

@@ -46,13 +46,13 @@ type DirVersion struct {
 type ListingCache struct {
 	mu                sync.Mutex
 	open              map[meta.Ino]*ListingHandle
-	current, previous map[meta.Ino]cachedPages // begun in the current and in the previous period
+	current, previous map[meta.Ino]cachedListingValidity // begun in the current and in the previous period
 	rotated           time.Duration
-	kept              map[meta.Ino]cachedPages // see ListingHandle.Keep
+	kept              map[meta.Ino]cachedListingValidity // see ListingHandle.Keep
 }
 
-// cachedPages describes the pages of a directory.
-type cachedPages struct {
+// cachedListingValidity describes the pages of a directory.
+type cachedListingValidity struct {
 	state DirVersion
 	until time.Duration
 }
@@ -104,7 +104,7 @@ func (h *ListingHandle) Open(state DirVersion, now, until time.Duration) (use, k
 
 	if cache.current == nil || now-cache.rotated > keepPagesFor {
 		cache.previous = cache.current
-		cache.current = map[meta.Ino]cachedPages{}
+		cache.current = map[meta.Ino]cachedListingValidity{}
 		cache.rotated = now
 	}
 
@@ -120,7 +120,7 @@ func (h *ListingHandle) Open(state DirVersion, now, until time.Duration) (use, k
 	h.complete = pages.state == state && now < pages.until
 	if !h.complete {
 		delete(cache.kept, h.dir)
-		cache.current[h.dir] = cachedPages{state, min(until, now+keepPagesFor)}
+		cache.current[h.dir] = cachedListingValidity{state, min(until, now+keepPagesFor)}
 	}
 	return true, h.complete
 }
@@ -140,9 +140,9 @@ func (h *ListingHandle) Keep(until time.Duration) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if cache.kept == nil || len(cache.kept) >= keptMax {
-		cache.kept = map[meta.Ino]cachedPages{}
+		cache.kept = map[meta.Ino]cachedListingValidity{}
 	}
-	cache.kept[h.dir] = cachedPages{h.state, until}
+	cache.kept[h.dir] = cachedListingValidity{h.state, until}
 }
 
 // Close lets another handle use the pages.

@@ -20,10 +20,10 @@ func removal(session uint64) meta.Change {
 }
 
 func TestNameThatMayHaveChangedStaysShort(t *testing.T) {
-	for what, meanwhile := range map[string]func(*Core){
-		"a change":          func(m *Core) { m.Apply(removal(other)) },
-		"a running request": func(m *Core) { m.BeginNameChange(nameA) },
-		"a request under a delegation": func(m *Core) {
+	for what, meanwhile := range map[string]func(*InvalidationTracker){
+		"a change":          func(m *InvalidationTracker) { m.Apply(removal(other)) },
+		"a running request": func(m *InvalidationTracker) { m.BeginNameChange(nameA) },
+		"a request under a delegation": func(m *InvalidationTracker) {
 			m.BeginNameChange(nameA)
 			m.EndNameChange(nameA)
 		},
@@ -98,13 +98,13 @@ func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 // pruner is a fake PruningKernel whose files are all in use.
 type pruner struct {
 	*kernel
-	marks  LongNameMarks
+	marks  LongTTLDentryTable
 	locked atomic.Bool // Shorten fails
 }
 
-func (p *pruner) UseLongNames(LongNameGranter) *LongNameMarks { return &p.marks }
-func (p *pruner) Prune(meta.Ino)                              {}
-func (p *pruner) Shorten(meta.NameChange) bool                { return !p.locked.Load() }
+func (p *pruner) UseLongNames(LongTTLDentryGranter) *LongTTLDentryTable { return &p.marks }
+func (p *pruner) Prune(meta.Ino)                                        {}
+func (p *pruner) Shorten(meta.NameChange) bool                          { return !p.locked.Load() }
 
 // withLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
 func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {
@@ -200,12 +200,12 @@ func TestMarkOutlastsItsNameAndASuspension(t *testing.T) {
 }
 
 func TestMarkStaysIfItsNameEscapesTheExpiry(t *testing.T) {
-	for what, escape := range map[string]func(*LongNameMarks){
-		"a rename":    func(m *LongNameMarks) { m.Renamed(nameA, nameB, false) },
-		"an exchange": func(m *LongNameMarks) { m.Renamed(nameB, nameA, true) },
-		"a new grant": func(m *LongNameMarks) { m.set(fileF, nameB, 0) },
+	for what, escape := range map[string]func(*LongTTLDentryTable){
+		"a rename":    func(m *LongTTLDentryTable) { m.Renamed(nameA, nameB, false) },
+		"an exchange": func(m *LongTTLDentryTable) { m.Renamed(nameB, nameA, true) },
+		"a new grant": func(m *LongTTLDentryTable) { m.set(fileF, nameB, 0) },
 	} {
-		var m LongNameMarks
+		var m LongTTLDentryTable
 		m.set(fileF, nameA, 0)
 		m.beginEnding(m.All())
 		escape(&m)

@@ -23,22 +23,22 @@ const (
 	marksSweepInterval = 10 * time.Second // between two searches for marks that have timed out
 )
 
-// LongNameMarks has the files of which the kernel may have a long name. The zero value works. It is safe for concurrent
-// use. Its lock comes after all others, except those of Record.
-type LongNameMarks struct {
+// LongTTLDentryTable has the files of which the kernel may have a long name. The zero value works. It is safe for
+// concurrent use. Its lock comes after all others, except those of Record.
+type LongTTLDentryTable struct {
 	// Record notes a new mark for other processes, and returns the function that erases the note. If it returns nil,
 	// there is no room for the mark. Record may be nil.
 	Record func(meta.Ino) (erase func())
 
 	mu      sync.Mutex
-	files   map[meta.Ino]*longNameMark
+	files   map[meta.Ino]*longTTLDentry
 	names   map[meta.Ino]map[string]meta.Ino // the marked files by directory and name
 	revoked map[meta.Ino]bool                // see Revoke
 	swept   time.Duration
 }
 
-// longNameMark describes the long name of one file.
-type longNameMark struct {
+// longTTLDentry describes the long name of one file.
+type longTTLDentry struct {
 	name    meta.NameInDir
 	granted time.Duration
 	sweeps  int  // since then
@@ -47,141 +47,141 @@ type longNameMark struct {
 }
 
 // set marks a file, and reports whether there was room.
-func (m *LongNameMarks) set(ino meta.Ino, name meta.NameInDir, now time.Duration) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.files == nil {
-		m.files = map[meta.Ino]*longNameMark{}
-		m.names = map[meta.Ino]map[string]meta.Ino{}
-		m.revoked = map[meta.Ino]bool{}
+func (t *LongTTLDentryTable) set(ino meta.Ino, name meta.NameInDir, now time.Duration) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.files == nil {
+		t.files = map[meta.Ino]*longTTLDentry{}
+		t.names = map[meta.Ino]map[string]meta.Ino{}
+		t.revoked = map[meta.Ino]bool{}
 	}
 
-	if m.files[ino] == nil {
+	if t.files[ino] == nil {
 		erase := func() {}
-		if m.Record != nil {
-			erase = m.Record(ino)
+		if t.Record != nil {
+			erase = t.Record(ino)
 		}
 		if erase == nil {
 			return false
 		}
-		m.files[ino] = &longNameMark{erase: erase}
+		t.files[ino] = &longTTLDentry{erase: erase}
 	}
 
-	m.files[ino].granted = now
-	m.files[ino].sweeps = 0
-	m.setName(ino, name)
+	t.files[ino].granted = now
+	t.files[ino].sweeps = 0
+	t.setName(ino, name)
 	return true
 }
 
 // setName sets the name of a marked file. The caller holds mu.
-func (m *LongNameMarks) setName(ino meta.Ino, name meta.NameInDir) {
-	m.unsetName(ino)
-	m.files[ino].name = name
-	m.files[ino].ending = false
-	if m.names[name.Dir] == nil {
-		m.names[name.Dir] = map[string]meta.Ino{}
+func (t *LongTTLDentryTable) setName(ino meta.Ino, name meta.NameInDir) {
+	t.unsetName(ino)
+	t.files[ino].name = name
+	t.files[ino].ending = false
+	if t.names[name.Dir] == nil {
+		t.names[name.Dir] = map[string]meta.Ino{}
 	}
-	m.names[name.Dir][name.Name] = ino
+	t.names[name.Dir][name.Name] = ino
 }
 
-// unsetName removes a marked file from m.names, unless another file has taken its place. The caller holds mu.
-func (m *LongNameMarks) unsetName(ino meta.Ino) {
-	name := m.files[ino].name
-	inDir := m.names[name.Dir]
+// unsetName removes a marked file from t.names, unless another file has taken its place. The caller holds mu.
+func (t *LongTTLDentryTable) unsetName(ino meta.Ino) {
+	name := t.files[ino].name
+	inDir := t.names[name.Dir]
 	if inDir[name.Name] == ino {
 		delete(inDir, name.Name)
 	}
 	if len(inDir) == 0 {
-		delete(m.names, name.Dir)
+		delete(t.names, name.Dir)
 	}
 }
 
 // remove removes the mark of a file, if it has one. The caller holds mu.
-func (m *LongNameMarks) remove(ino meta.Ino) {
-	if mark := m.files[ino]; mark != nil {
-		m.unsetName(ino)
+func (t *LongTTLDentryTable) remove(ino meta.Ino) {
+	if mark := t.files[ino]; mark != nil {
+		t.unsetName(ino)
 		mark.erase()
-		delete(m.files, ino)
-		delete(m.revoked, ino)
+		delete(t.files, ino)
+		delete(t.revoked, ino)
 	}
 }
 
 // Forget reports that the kernel has no name of a file any more, and that no reply with one is on its way.
-func (m *LongNameMarks) Forget(ino meta.Ino) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.remove(ino)
+func (t *LongTTLDentryTable) Forget(ino meta.Ino) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.remove(ino)
 }
 
 // Renamed must precede the reply to a successful rename, after which the kernel moves a name with its validity.
-func (m *LongNameMarks) Renamed(from, to meta.NameInDir, exchange bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	source := m.names[from.Dir][from.Name]
-	target := m.names[to.Dir][to.Name]
+func (t *LongTTLDentryTable) Renamed(from, to meta.NameInDir, exchange bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	source := t.names[from.Dir][from.Name]
+	target := t.names[to.Dir][to.Name]
 	if source != 0 {
-		m.setName(source, to)
+		t.setName(source, to)
 	}
 	if target != 0 && exchange {
-		m.setName(target, from)
+		t.setName(target, from)
 	}
 }
 
 // Has reports whether a file is marked.
-func (m *LongNameMarks) Has(ino meta.Ino) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.files[ino] != nil
+func (t *LongTTLDentryTable) Has(ino meta.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.files[ino] != nil
 }
 
 // fileAt returns the marked file that last had this long name, or 0. The kernel may have dropped the name since.
-func (m *LongNameMarks) fileAt(name meta.NameInDir) meta.Ino {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.names[name.Dir][name.Name]
+func (t *LongTTLDentryTable) fileAt(name meta.NameInDir) meta.Ino {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.names[name.Dir][name.Name]
 }
 
 // Any reports whether any file is marked.
-func (m *LongNameMarks) Any() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return len(m.files) > 0
+func (t *LongTTLDentryTable) Any() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.files) > 0
 }
 
 // All returns the marked files.
-func (m *LongNameMarks) All() []meta.Ino {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.Collect(maps.Keys(m.files))
+func (t *LongTTLDentryTable) All() []meta.Ino {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.files))
 }
 
 // Until returns the end of the validity of a file's long name. It returns 0 if there is none, or if it is ending.
-func (m *LongNameMarks) Until(ino meta.Ino) time.Duration {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if mark := m.files[ino]; mark != nil && !mark.ending {
+func (t *LongTTLDentryTable) Until(ino meta.Ino) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if mark := t.files[ino]; mark != nil && !mark.ending {
 		return mark.granted + LongValidity
 	}
 	return 0
 }
 
 // Revoke makes the driver end the long names in a directory, as it ends those of open files. It returns their files.
-func (m *LongNameMarks) Revoke(dir meta.Ino) (files []meta.Ino) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, ino := range m.names[dir] {
-		m.revoked[ino] = true
+func (t *LongTTLDentryTable) Revoke(dir meta.Ino) (files []meta.Ino) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, ino := range t.names[dir] {
+		t.revoked[ino] = true
 		files = append(files, ino)
 	}
 	return files
 }
 
 // beginEnding returns the long names of the given files and of the revoked ones, and notes that they are ending.
-func (m *LongNameMarks) beginEnding(inos []meta.Ino) (names []meta.NameChange) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, ino := range slices.AppendSeq(slices.Clip(inos), maps.Keys(m.revoked)) {
-		if mark := m.files[ino]; mark != nil {
+func (t *LongTTLDentryTable) beginEnding(inos []meta.Ino) (names []meta.NameChange) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, ino := range slices.AppendSeq(slices.Clip(inos), maps.Keys(t.revoked)) {
+		if mark := t.files[ino]; mark != nil {
 			mark.ending = true
 			names = append(names, meta.NameChange{Dir: mark.name.Dir, Name: mark.name.Name, Child: ino})
 		}
@@ -190,27 +190,27 @@ func (m *LongNameMarks) beginEnding(inos []meta.Ino) (names []meta.NameChange) {
 }
 
 // finishEnding reports that the kernel has expired a name that the last call of beginEnding has returned.
-func (m *LongNameMarks) finishEnding(ino meta.Ino) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if mark := m.files[ino]; mark != nil && mark.ending {
-		m.remove(ino)
+func (t *LongTTLDentryTable) finishEnding(ino meta.Ino) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if mark := t.files[ino]; mark != nil && mark.ending {
+		t.remove(ino)
 	}
 }
 
 // sweep removes the marks that have timed out. It counts its own runs, because the kernel's validities stand still
 // while the machine is suspended.
-func (m *LongNameMarks) sweep(now time.Duration) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if now-m.swept < marksSweepInterval {
+func (t *LongTTLDentryTable) sweep(now time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now-t.swept < marksSweepInterval {
 		return
 	}
-	m.swept = now
-	for ino, mark := range m.files {
+	t.swept = now
+	for ino, mark := range t.files {
 		mark.sweeps++
 		if mark.sweeps > int(MarkLifetime/marksSweepInterval) {
-			m.remove(ino)
+			t.remove(ino)
 		}
 	}
 }

@@ -2,15 +2,15 @@ package coherence
 
 import "dfs/fs/meta"
 
-// NameChangeRequest may be implemented by the context of a request that changes a name.
-type NameChangeRequest interface {
+// InvalidatingReplyContext may be implemented by the context of a request that changes a name.
+type InvalidatingReplyContext interface {
 	// ReplyInvalidates reports whether a successful reply is enough to make the kernel drop the changed attributes of
 	// dir. If it is not, the caller must invalidate them before that reply. Call it once new reads see the change.
 	ReplyInvalidates(dir meta.Ino) bool
 }
 
-// PageCheckRequest may be implemented by the context of a request for attributes.
-type PageCheckRequest interface {
+// RevalidatingGetattrContext may be implemented by the context of a request for attributes.
+type RevalidatingGetattrContext interface {
 	// ChecksPages reports whether the kernel may use cached pages or names after the reply. It locks no page for it.
 	ChecksPages() bool
 }

@@ -23,13 +23,13 @@ const (
 	acquireTimeout   = 5 * time.Second  // time limit for the release of an Acquire
 	backoffFirst     = 10 * time.Second // pause after the first recall of a directory
 	backoffMax       = 10 * time.Minute
-	trackedMax       = 4096        // maximum directories in each map of acquireState
+	trackedMax       = 4096        // maximum directories in each map of dirAcquisitionPlanner
 	depthMax         = 16          // ancestors of a directory that are checked for recent recalls
 	acquireRetry     = time.Minute // pause after a failure
 )
 
-// acquireState decides which directories to acquire. Manager.mu guards it.
-type acquireState struct {
+// dirAcquisitionPlanner decides which directories to acquire. Manager.mu guards it.
+type dirAcquisitionPlanner struct {
 	inFlight    bool // an Acquire is in flight, so the inodes of every op must be inspected
 	uninspected int  // ops in flight whose inodes were not inspected
 	want        meta.Ino
@@ -37,14 +37,14 @@ type acquireState struct {
 	nextAt      time.Duration // earliest time of the next op
 	lastSize    int           // inodes in the last op
 	lastAt      time.Duration // its time
-	changes     map[meta.Ino]changeCount
+	changes     map[meta.Ino]recentDirChangeCount
 	backoff     map[meta.Ino]recallBackoff
 	dirOf       map[meta.Ino]meta.Ino // directories of the inodes in the op under way
 	failed      bool                  // an Acquire has failed, but may still have delegated its inodes
 }
 
-// changeCount is the recent changes of one directory.
-type changeCount struct {
+// recentDirChangeCount is the recent changes of one directory.
+type recentDirChangeCount struct {
 	since   time.Duration
 	changes int
 }
@@ -53,40 +53,40 @@ type changeCount struct {
 type recallBackoff struct{ until, pause time.Duration }
 
 // newDelegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
-func (t *acquireState) newDelegation(inode meta.AcquiredInode, now time.Duration) *delegation {
+func (p *dirAcquisitionPlanner) newDelegation(inode meta.AcquiredInode, now time.Duration) *delegation {
 	return &delegation{
-		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: t.dirOf[inode.Ino],
+		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: p.dirOf[inode.Ino],
 	}
 }
 
 // recordChange notes a change of a directory's names that went through the log. It reports whether to acquire the
 // directory.
-func (t *acquireState) recordChange(dir meta.Ino, now time.Duration) bool {
-	count := t.changes[dir]
+func (p *dirAcquisitionPlanner) recordChange(dir meta.Ino, now time.Duration) bool {
+	count := p.changes[dir]
 	if count.changes == 0 || now-count.since > acquireWindow {
-		count = changeCount{since: now}
+		count = recentDirChangeCount{since: now}
 	}
 	count.changes++
-	if t.changes == nil || len(t.changes) >= trackedMax {
-		t.changes = map[meta.Ino]changeCount{}
+	if p.changes == nil || len(p.changes) >= trackedMax {
+		p.changes = map[meta.Ino]recentDirChangeCount{}
 	}
-	t.changes[dir] = count
-	return count.changes >= acquireAfter && !t.inFlight && now >= t.nextAt && t.mayAcquire(dir, now)
+	p.changes[dir] = count
+	return count.changes >= acquireAfter && !p.inFlight && now >= p.nextAt && p.mayAcquire(dir, now)
 }
 
 // mayAcquire reports whether no other mount has recalled dir lately.
-func (t *acquireState) mayAcquire(dir meta.Ino, now time.Duration) bool {
-	return dir != meta.Root && now >= t.backoff[dir].until
+func (p *dirAcquisitionPlanner) mayAcquire(dir meta.Ino, now time.Duration) bool {
+	return dir != meta.Root && now >= p.backoff[dir].until
 }
 
 // recordRecall records a recall of ino, whose delegation is held. Neither ino nor its directory is acquired again for a
 // while. Each recall makes this pause four times as long.
-func (t *acquireState) recordRecall(now time.Duration, ino meta.Ino, held *delegation) {
+func (p *dirAcquisitionPlanner) recordRecall(now time.Duration, ino meta.Ino, held *delegation) {
 	if held == nil {
 		return
 	}
 	for _, dir := range []meta.Ino{ino, held.dir} {
-		backoff := t.backoff[dir]
+		backoff := p.backoff[dir]
 		if dir == 0 || now < backoff.until {
 			continue
 		}
@@ -95,26 +95,26 @@ func (t *acquireState) recordRecall(now time.Duration, ino meta.Ino, held *deleg
 		}
 		backoff.pause = min(max(backoffFirst, 4*backoff.pause), backoffMax)
 		backoff.until = now + backoff.pause
-		if t.backoff == nil || len(t.backoff) >= trackedMax {
-			t.backoff = map[meta.Ino]recallBackoff{}
+		if p.backoff == nil || len(p.backoff) >= trackedMax {
+			p.backoff = map[meta.Ino]recallBackoff{}
 		}
-		t.backoff[dir] = backoff
+		p.backoff[dir] = backoff
 	}
 }
 
 // nextSize returns the number of inodes for the next op.
-func (t *acquireState) nextSize(now time.Duration) int {
-	if t.lastSize == 0 || now-t.lastAt > acquireSeriesGap {
-		t.lastSize = acquireFirst / 2
+func (p *dirAcquisitionPlanner) nextSize(now time.Duration) int {
+	if p.lastSize == 0 || now-p.lastAt > acquireSeriesGap {
+		p.lastSize = acquireFirst / 2
 	}
-	t.lastSize = min(2*t.lastSize, meta.ListMax)
-	t.lastAt = now
-	return t.lastSize
+	p.lastSize = min(2*p.lastSize, meta.ListMax)
+	p.lastAt = now
+	return p.lastSize
 }
 
 // proposeUninspected proposes an op without inspecting its inodes, because this mount has no delegations. The caller
 // holds mu, which proposeUninspected unlocks.
-func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
+func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below submitOpFunc) (meta.Result, error) {
 	m.recordDirChanges(op)
 	m.acquiring.uninspected++
 	m.mu.Unlock()
@@ -260,7 +260,7 @@ func (m *Manager) acquireAll(ctx context.Context, candidates []acquireCandidate)
 }
 
 // recentlyRecalled reports whether another mount has lately recalled a directory or one above it.
-func (m *Manager) recentlyRecalled(v *meta.FullView, dir meta.Ino, now time.Duration) bool {
+func (m *Manager) recentlyRecalled(v *meta.MaintenanceQueryView, dir meta.Ino, now time.Duration) bool {
 	for range depthMax {
 		if dir == meta.Root || dir == 0 {
 			return false

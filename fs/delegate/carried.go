@@ -41,7 +41,7 @@ func (m *Manager) offerCarried(commits []meta.Commit) (end func()) {
 }
 
 // OfferStranded lets CarriedExtent find the bytes of the commits in s until end is called.
-func (m *Manager) OfferStranded(s StrandedFile) (end func()) {
+func (m *Manager) OfferStranded(s UnsentFileFromEarlierBoot) (end func()) {
 	var commits []meta.Commit
 	for _, change := range s.Changes {
 		if c, is := change.Op.(meta.Commit); is {

@@ -34,16 +34,16 @@ func (m *Manager) isNamelessInLog(ino meta.Ino) bool {
 	return isNameless(meta.NewView(m.metadata.Newest()), ino)
 }
 
-// rescuedNames has the inodes that were created after all. Their later ops may come in further batches. Only the sender
-// of batches uses it.
-type rescuedNames struct {
+// rescuedFileLocations has the inodes that were created after all. Their later ops may come in further batches. Only
+// the sender of batches uses it.
+type rescuedFileLocations struct {
 	actual map[meta.Ino]meta.NameInDir // where they are
 	wanted map[meta.Ino]meta.NameInDir // where programs have put them
 }
 
-// batchRescue keeps the files of one late batch.
-type batchRescue struct {
-	rescuedNames
+// lateBatchFileRescuer keeps the files of one late batch.
+type lateBatchFileRescuer struct {
+	rescuedFileLocations
 	manager *Manager
 	apply   func(meta.Op) (meta.Result, error)
 	commits map[meta.Ino][]meta.Commit
@@ -56,10 +56,10 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 		return
 	}
 	if m.rescued.actual == nil {
-		m.rescued = rescuedNames{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
+		m.rescued = rescuedFileLocations{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return m.applyWithRetries(ctx, op) }
-	rescue := batchRescue{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
+	rescue := lateBatchFileRescuer{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
 	wanted := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
 	for _, refusal := range refused {
 		if err := rescue.rescueOp(refusal); err != nil {
@@ -83,7 +83,7 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 }
 
 // rescueOp carries out a refused op in another place, or notes it for a copy.
-func (k *batchRescue) rescueOp(refusal refusedOp) (err error) {
+func (k *lateBatchFileRescuer) rescueOp(refusal refusedOp) (err error) {
 	commit, writes := refusal.op.(meta.Commit)
 	if refusal.awaited && !(writes && placeIsGone(refusal.err) && k.isRescued(commit.Ino)) {
 		return nil // the caller is told, unless the file of a commit seems gone
@@ -116,7 +116,7 @@ func (k *batchRescue) rescueOp(refusal refusedOp) (err error) {
 	return err
 }
 
-func (k *batchRescue) isRescued(ino meta.Ino) bool {
+func (k *lateBatchFileRescuer) isRescued(ino meta.Ino) bool {
 	return k.actual[ino].Dir != 0 && !k.manager.isNamelessInLog(ino)
 }
 
@@ -127,7 +127,7 @@ func placeIsGone(err error) bool {
 }
 
 // create creates an inode that the log has refused for the given reason.
-func (k *batchRescue) create(op meta.Create, reason error) (err error) {
+func (k *lateBatchFileRescuer) create(op meta.Create, reason error) (err error) {
 	place := meta.NameInDir{Dir: op.Dir, Name: op.Name}
 	k.wanted[op.Ino] = place
 	op.Delegate = false
@@ -149,7 +149,7 @@ func (k *batchRescue) create(op meta.Create, reason error) (err error) {
 }
 
 // rename renames an inode that was created after all. If the new directory is gone, it stays in its present one.
-func (k *batchRescue) rename(op meta.Rename) error {
+func (k *lateBatchFileRescuer) rename(op meta.Rename) error {
 	if !k.isRescued(op.Ino) {
 		return nil
 	}

@@ -134,7 +134,7 @@ type Options struct {
 	UID, GID uint32         // own a rescued file whose owner nobody knows any more
 	// Overtaken makes a copy from the late commits of a file that another mount has written to or removed. Unless wait
 	// is set, it must not block. It calls done when a later daemon need not try again. nil: there are no copies.
-	Overtaken func(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool, done func())
+	Overtaken func(ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool, done func())
 	// Rescued is called for an inode that is kept under another name than programs have given it. It may be nil.
 	Rescued func(ino meta.Ino, partial bool)
 	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
@@ -161,7 +161,7 @@ type Manager struct {
 	coherence CoherenceDriver
 	opts      Options
 	began     time.Time
-	rescued   rescuedNames
+	rescued   rescuedFileLocations
 	// unsettled says why the sender has left a rescue to the next daemon. It must not send that batch again.
 	unsettled error
 
@@ -169,26 +169,27 @@ type Manager struct {
 	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
 	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
 	delegations map[meta.Ino]*delegation
-	lostFiles   map[meta.Ino]meta.LastKnownFile // of files whose delegations were taken away; see last_known.go
-	busy        map[meta.Ino]int                // number of ops that go through the log, by inode
-	overlay     *meta.Overlay                   // writes of the ops that the log has not applied yet
-	lastWriteOf map[string]uint64               // for each key of the overlay: number of the newest op that wrote it
-	lastOpOn    map[meta.Ino]uint64             // for each inode with unapplied ops: number of the newest one
-	queue       []queuedOp                      // ops that must be sent, in order
-	undecided   []undecidedOp                   // awaited ops that are not applied yet, in order
-	bytes       int                             // size of the ops that are not applied yet
-	fileBytes   int64                           // that these ops commit
-	lastOp      uint64                          // number of the newest op
-	applied     uint64                          // the log has applied all ops up to this number
+	lostFiles   map[meta.Ino]meta.LastKnownFileAttrs // of files whose delegations were taken away; see last_known.go
+	busy        map[meta.Ino]int                     // number of ops that go through the log, by inode
+	overlay     *meta.Overlay                        // writes of the ops that the log has not applied yet
+	// for each key of the overlay: number of the newest op that wrote it
+	lastWriteOf map[string]uint64
+	lastOpOn    map[meta.Ino]uint64 // for each inode with unapplied ops: number of the newest one
+	queue       []queuedOp          // ops that must be sent, in order
+	undecided   []undecidedOp       // awaited ops that are not applied yet, in order
+	bytes       int                 // size of the ops that are not applied yet
+	fileBytes   int64               // that these ops commit
+	lastOp      uint64              // number of the newest op
+	applied     uint64              // the log has applied all ops up to this number
 	// the overlay is outdated until this op is applied; see noteQuotaChange
 	outdatedUntil uint64
 	oldest        time.Time               // time of the oldest op that is not applied yet
 	progress      clock.ChangeBroadcaster // sent when the field "applied" has grown
 	waiters       map[*opWaiter]bool      // callers that wait for ops
-	ends          endTracker
-	slots         commitSlots
+	ends          endingDelegationTracker
+	slots         queuedCommitPlaceholders
 	tries         uint64 // number of ops that were tried here
-	acquiring     acquireState
+	acquiring     dirAcquisitionPlanner
 	nextIno       meta.Ino // reserved inode numbers are [nextIno, endIno)
 	endIno        meta.Ino
 	begun         []uint64      // sessions for which BeginJournal has succeeded
@@ -223,8 +224,8 @@ type delegation struct {
 	harmlessUpTo uint64 // the queued ops on it up to this number only create it or set its atime
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir       meta.Ino
-	lastUsed  time.Duration      // time of the last op on it (see Manager.now)
-	lastKnown meta.LastKnownFile // of a file in a new directory
+	lastUsed  time.Duration           // time of the last op on it (see Manager.now)
+	lastKnown meta.LastKnownFileAttrs // of a file in a new directory
 }
 
 // queuedOp is a local op that the log has not applied yet.
@@ -262,8 +263,8 @@ func New(below Metadata, coh CoherenceDriver, opts Options) *Manager {
 		metadata: below, coherence: coh, opts: opts, began: opts.Now(),
 		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
 		acquireWanted: make(chan struct{}, 1),
-		slots:         commitSlots{byFile: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
-		ends:          endTracker{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
+		slots:         queuedCommitPlaceholders{byFile: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
+		ends:          endingDelegationTracker{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
 		session:       opts.Session, waiters: map[*opWaiter]bool{},
 		lastOp: beginOp, applied: beginOp,
 	}
@@ -273,7 +274,7 @@ func New(below Metadata, coh CoherenceDriver, opts Options) *Manager {
 }
 
 func (m *Manager) initTables() {
-	m.lostFiles = map[meta.Ino]meta.LastKnownFile{}
+	m.lostFiles = map[meta.Ino]meta.LastKnownFileAttrs{}
 	m.delegations = map[meta.Ino]*delegation{}
 	m.busy = map[meta.Ino]int{}
 	m.overlay = new(meta.Overlay)

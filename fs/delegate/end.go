@@ -54,8 +54,8 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	return err
 }
 
-// endTracker tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
-type endTracker struct {
+// endingDelegationTracker tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
+type endingDelegationTracker struct {
 	inFlight   map[meta.Ino]int        // number of these ops, by inode
 	done       clock.ChangeBroadcaster // one of them has returned
 	background chan []meta.Ino         // capacity 1: the delegations that endInBackground will end
@@ -64,13 +64,13 @@ type endTracker struct {
 }
 
 // begin notes an op that ends delegations. end must follow.
-func (e *endTracker) begin(inos []meta.Ino) {
+func (e *endingDelegationTracker) begin(inos []meta.Ino) {
 	for _, ino := range inos {
 		e.inFlight[ino]++
 	}
 }
 
-func (e *endTracker) end(inos []meta.Ino) {
+func (e *endingDelegationTracker) end(inos []meta.Ino) {
 	for _, ino := range inos {
 		e.inFlight[ino]--
 		if e.inFlight[ino] == 0 {

@@ -78,8 +78,8 @@ func (m *Manager) forgetLostFiles() {
 	}
 }
 
-// Label implements vfs.LastKnownFiles.
-func (m *Manager) Label(ino meta.Ino) meta.LastKnownFile {
+// Label implements vfs.LastKnownNameLookup.
+func (m *Manager) Label(ino meta.Ino) meta.LastKnownFileAttrs {
 	m.lock()
 	defer m.mu.Unlock()
 	if h := m.delegations[ino]; h != nil && h.newDir {
@@ -88,7 +88,7 @@ func (m *Manager) Label(ino meta.Ino) meta.LastKnownFile {
 	return m.lostFiles[ino]
 }
 
-// RemovedByOthers implements vfs.LastKnownFiles.
+// RemovedByOthers implements vfs.LastKnownNameLookup.
 func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
@@ -96,7 +96,7 @@ func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 }
 
 // isNameless reports whether ino is gone in v or has no name there. It closes v.
-func isNameless(v *meta.FullView, ino meta.Ino) bool {
+func isNameless(v *meta.MaintenanceQueryView, ino meta.Ino) bool {
 	defer v.Close()
 	st, err := v.Stat(ino)
 	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0))
@@ -110,17 +110,18 @@ func (m *Manager) restoreLastKnown(left journal.Leftover, files FileReplayer, lo
 	m.replayLastKnown(m.lostFiles, left, files, logged)
 }
 
-func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFile {
-	return meta.LastKnownFile{Name: fmt.Sprint("file-", ino), UID: m.opts.UID, GID: m.opts.GID, Size: meta.SizeMax}
+func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFileAttrs {
+	return meta.LastKnownFileAttrs{Name: fmt.Sprint("file-", ino), UID: m.opts.UID, GID: m.opts.GID, Size: meta.SizeMax}
 }
 
 // replayLastKnown applies the ops of a journal to the states in lastKnown, and deletes those of the files that they
 // remove.
 func (m *Manager) replayLastKnown(
-	lastKnown map[meta.Ino]meta.LastKnownFile, left journal.Leftover, files FileReplayer, logged func(op uint64) bool,
+	lastKnown map[meta.Ino]meta.LastKnownFileAttrs, left journal.Leftover, files FileReplayer,
+	logged func(op uint64) bool,
 ) {
 	links := map[meta.Ino]int{} // beyond the first name
-	change := func(ino meta.Ino, fn func(*meta.LastKnownFile)) {
+	change := func(ino meta.Ino, fn func(*meta.LastKnownFileAttrs)) {
 		file, found := lastKnown[ino]
 		if !found {
 			file = m.placeholderLastKnown(ino)
@@ -134,7 +135,7 @@ func (m *Manager) replayLastKnown(
 			rec = readOutdated(rec)
 		}
 		if ino, kept := files.FileOf(rec); kept {
-			change(ino, func(*meta.LastKnownFile) {})
+			change(ino, func(*meta.LastKnownFileAttrs) {})
 		}
 		if rec.Kind != KindOp {
 			continue
@@ -143,11 +144,11 @@ func (m *Manager) replayLastKnown(
 		_, op := readCompletedOp(rec, logged)
 		switch o := op.(type) {
 		case meta.Create:
-			lastKnown[o.Ino] = meta.LastKnownFile{UID: o.UID, GID: o.GID}
+			lastKnown[o.Ino] = meta.LastKnownFileAttrs{UID: o.UID, GID: o.GID}
 		case meta.Commit:
-			change(o.Ino, func(l *meta.LastKnownFile) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
+			change(o.Ino, func(l *meta.LastKnownFileAttrs) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
 		case meta.SetAttr:
-			change(o.Ino, func(l *meta.LastKnownFile) { l.Set(o) })
+			change(o.Ino, func(l *meta.LastKnownFileAttrs) { l.Set(o) })
 		case meta.Link:
 			links[o.Ino]++
 		case meta.Unlink:
@@ -159,8 +160,8 @@ func (m *Manager) replayLastKnown(
 		}
 
 		if ino, e := nameGivenBy(op); ino != 0 {
-			change(ino, func(l *meta.LastKnownFile) { l.Name = e.Name })
+			change(ino, func(l *meta.LastKnownFileAttrs) { l.Name = e.Name })
 		}
 	}
-	maps.DeleteFunc(lastKnown, func(ino meta.Ino, _ meta.LastKnownFile) bool { return links[ino] < 0 })
+	maps.DeleteFunc(lastKnown, func(ino meta.Ino, _ meta.LastKnownFileAttrs) bool { return links[ino] < 0 })
 }

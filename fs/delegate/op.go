@@ -41,9 +41,9 @@ func (m *Manager) Released(ctx context.Context, index uint64) error {
 	return m.metadata.Released(ctx, index)
 }
 
-type applyFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
+type submitOpFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
 
-func (m *Manager) applyOp(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
+func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (meta.Result, error) {
 	var recalls recallAttempts
 	below = m.retryAfterRemovals(m.withRecalls(below))
 
@@ -169,7 +169,7 @@ func isOvertaken(op meta.Op, err error) bool {
 }
 
 // forceThroughLog sends op through the log, even if all its inodes are delegated.
-func (m *Manager) forceThroughLog(ctx context.Context, op meta.Op, below applyFunc) (meta.Result, error) {
+func (m *Manager) forceThroughLog(ctx context.Context, op meta.Op, below submitOpFunc) (meta.Result, error) {
 	m.lock()
 	t, err := m.inspectDecided(ctx, op)
 	t.local = false
@@ -179,7 +179,7 @@ func (m *Manager) forceThroughLog(ctx context.Context, op meta.Op, below applyFu
 // invalidateAttrs makes the kernel drop the attributes that a local op has changed. certain says that the op's request
 // will succeed. The reply to such a change of a name may do that for the parent directory.
 func (m *Manager) invalidateAttrs(ctx context.Context, op meta.Op, inos []meta.Ino, certain bool) {
-	request, ok := ctx.(coherence.NameChangeRequest)
+	request, ok := ctx.(coherence.InvalidatingReplyContext)
 	ok = ok && certain && meta.TraitsOf(op).Effect.ChangesNames()
 	for _, ino := range inos {
 		if !ok || !request.ReplyInvalidates(ino) {
@@ -304,7 +304,7 @@ func (m *Manager) isDir(ino meta.Ino) bool {
 }
 
 // view returns the newest state with the overlay. The caller holds mu.
-func (m *Manager) view() *meta.FullView {
+func (m *Manager) view() *meta.MaintenanceQueryView {
 	r, index := m.metadata.Newest()
 	m.uncoverAccepted(r)
 	return m.overlay.View(r, index)
@@ -494,7 +494,7 @@ func isKnownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.
 // proposeThroughLog proposes op, once the log has applied the queued ops on the same inodes. touched and err are the
 // results of Manager.inspectOp. The caller holds mu, which proposeThroughLog unlocks.
 func (m *Manager) proposeThroughLog(
-	ctx context.Context, op meta.Op, touched touchedInodes, err error, below applyFunc,
+	ctx context.Context, op meta.Op, touched touchedInodes, err error, below submitOpFunc,
 ) (meta.Result, error) {
 	if err != nil {
 		m.mu.Unlock()
@@ -547,7 +547,7 @@ const directExtents = 256
 // cached it. Result.Index is then 0, so that the caller does not wait for a release. The caller holds mu, which
 // commitDirectly unlocks.
 func (m *Manager) commitDirectly(
-	ctx context.Context, op meta.Commit, touched touchedInodes, below applyFunc,
+	ctx context.Context, op meta.Commit, touched touchedInodes, below submitOpFunc,
 ) (meta.Result, error) {
 	r, err := m.proposeThroughLog(ctx, op, touched, nil, below)
 	m.lock() // this also updates m.delegations, in case the delegation has ended meanwhile

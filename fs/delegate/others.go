@@ -56,13 +56,13 @@ const (
 // recallAttempts recalls inodes for one request.
 type recallAttempts struct {
 	tries   int
-	denials coherence.DenialTracker
+	denials coherence.FutileRecallDetector
 }
 
 // recall asks the holder once to give up an inode. A nil result does not mean that the delegation has ended, so the
 // caller must check again. The leader ends the delegations of a mount that stays without a lease, so a dead holder
 // does not block for long. If ctx has ended, the error is fault.Timeout. Other errors come from
-// coherence.DenialTracker.
+// coherence.FutileRecallDetector.
 func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64, ino meta.Ino) error {
 	if ctx.Err() == nil {
 		tryCtx, cancel := context.WithTimeout(ctx, recallTimeout)
@@ -75,7 +75,7 @@ func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64,
 		case a.tries > 0:
 			pause := min(recallPoll, time.Millisecond<<min(a.tries-1, 5))
 			if !m.hasLease() {
-				a.denials = coherence.DenialTracker{}
+				a.denials = coherence.FutileRecallDetector{}
 			} else if err := a.denials.Add(ino, pause, m.opts.Stretch); err != nil {
 				m.opts.Log.Error("cannot recall a delegation", "err", err)
 				return err
@@ -93,7 +93,7 @@ func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64,
 
 // withRecalls wraps a function that proposes ops. If the log refuses an op because one of its inodes is delegated to
 // another mount, the wrapper recalls the inode and proposes the op again.
-func (m *Manager) withRecalls(below applyFunc) applyFunc {
+func (m *Manager) withRecalls(below submitOpFunc) submitOpFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		var recalls recallAttempts
 		for {

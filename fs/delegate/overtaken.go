@@ -57,7 +57,7 @@ func (m *Manager) journalCopy(kind byte, minLevel uint32, body []byte) (done fun
 func (m *Manager) OwesCopies() bool { return m.owedCopyCount.Load() > 0 }
 
 // copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
-func (m *Manager) copyOvertaken(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool) {
+func (m *Manager) copyOvertaken(ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool) {
 	done := m.journalCopy(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits))
 	end := m.offerCarried(commits)
 	m.opts.Overtaken(ctx, file, commits, wait, func() {
@@ -84,7 +84,7 @@ func readOutdated(rec journal.Record) journal.Record {
 	return journal.Record{Kind: writeback.KindChanges, Body: d.Rest()}
 }
 
-func (m *Manager) encodeOvertaken(file meta.LastKnownFile, commits []meta.Commit) []byte {
+func (m *Manager) encodeOvertaken(file meta.LastKnownFileAttrs, commits []meta.Commit) []byte {
 	var ops []meta.Op
 	if m.Level() >= level.Programs {
 		ops = append(ops, meta.Create{Name: file.Name, Type: meta.File, UID: file.UID, GID: file.GID})
@@ -101,7 +101,7 @@ func (m *Manager) encodeOvertaken(file meta.LastKnownFile, commits []meta.Commit
 	return b
 }
 
-func readOvertaken(rec journal.Record) (file meta.LastKnownFile, commits []meta.Commit, err error) {
+func readOvertaken(rec journal.Record) (file meta.LastKnownFileAttrs, commits []meta.Commit, err error) {
 	d := wire.NewReader(rec.Body)
 	d.Uint()
 	for range d.Count(meta.BatchMax + 1) {
@@ -111,7 +111,7 @@ func readOvertaken(rec journal.Record) (file meta.LastKnownFile, commits []meta.
 		}
 		switch o := op.(type) {
 		case meta.Create:
-			file = meta.LastKnownFile{Name: o.Name, UID: o.UID, GID: o.GID, Size: meta.SizeMax}
+			file = meta.LastKnownFileAttrs{Name: o.Name, UID: o.UID, GID: o.GID, Size: meta.SizeMax}
 		case meta.Commit:
 			commits = append(commits, o)
 		}

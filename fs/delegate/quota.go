@@ -31,7 +31,7 @@ func (m *Manager) waitQueue(ctx context.Context) error {
 }
 
 // retryAfterRemovals proposes an op again that a quota has refused, once the log has the queued removals.
-func (m *Manager) retryAfterRemovals(below applyFunc) applyFunc {
+func (m *Manager) retryAfterRemovals(below submitOpFunc) submitOpFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		r, err := below(ctx, op)
 		if !errors.Is(err, fault.Quota) || m.waitQueue(ctx) != nil {

@@ -238,7 +238,7 @@ func (m *Manager) changedSince(
 	if err != nil {
 		return nil, false, err
 	}
-	marked = slices.ContainsFunc(journals, func(j meta.JournalInfo) bool {
+	marked = slices.ContainsFunc(journals, func(j meta.SessionJournalLocation) bool {
 		return j.Session == left.Session && j.Marked
 	})
 	marks := m.Level() >= level.Homes

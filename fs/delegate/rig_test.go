@@ -303,7 +303,9 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
-			Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
+			Overtaken: func(
+				ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func(),
+			) {
 				r.fs.Overtaken(ctx, file, cs, wait, done)
 			},
 			LockedIn: func(dir meta.Ino) bool { return r.fs.Locks().LockedIn(dir) },

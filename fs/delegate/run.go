@@ -347,7 +347,7 @@ func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 	if len(m.queue) > 0 {
 		m.oldest = m.queue[0].queuedAt
 	} else {
-		m.rescued = rescuedNames{}
+		m.rescued = rescuedFileLocations{}
 	}
 	m.progress.Send()
 }

@@ -21,8 +21,8 @@ import (
 // cost a batch.
 const slotTimeout = oldestMax * 7 / 8
 
-// commitSlots are the empty slots in the queue. Manager.mu guards them.
-type commitSlots struct {
+// queuedCommitPlaceholders are the empty slots in the queue. Manager.mu guards them.
+type queuedCommitPlaceholders struct {
 	byFile      map[meta.Ino]uint64 // the slot of a file's next commit: the number of its op
 	flushWanted chan struct{}       // capacity 1: the sender has stopped at a slot, and a caller waits for later ops
 }

@@ -29,7 +29,7 @@ func (m *Manager) reportUndone(refused []refusedOp) {
 }
 
 // undonePaths returns the paths that lack the effect of a refused op.
-func (m *Manager) undonePaths(v *meta.FullView, op meta.Op) (paths []string) {
+func (m *Manager) undonePaths(v *meta.MaintenanceQueryView, op meta.Op) (paths []string) {
 	uses := meta.Touches(op)
 	_, commit := op.(meta.Commit)
 	if (commit && !uses.AttrsOnly) || removedAnyway(v, op) {
@@ -47,7 +47,7 @@ func (m *Manager) undonePaths(v *meta.FullView, op meta.Op) (paths []string) {
 }
 
 // removedAnyway reports whether op is a removal, and others have removed both its name and its file.
-func removedAnyway(v *meta.FullView, op meta.Op) bool {
+func removedAnyway(v *meta.MaintenanceQueryView, op meta.Op) bool {
 	if meta.TraitsOf(op).Effect != meta.Removal {
 		return false
 	}
@@ -60,7 +60,7 @@ func removedAnyway(v *meta.FullView, op meta.Op) bool {
 }
 
 // pathOf names an inode for people, even if others have removed it.
-func (m *Manager) pathOf(v *meta.FullView, ino meta.Ino) string {
+func (m *Manager) pathOf(v *meta.MaintenanceQueryView, ino meta.Ino) string {
 	if p, err := v.Path(ino); err == nil && p != "" {
 		return p
 	}
@@ -79,6 +79,6 @@ func (m *Manager) isWrittenElsewhere(ino meta.Ino) bool {
 		return false
 	}
 	journals, err := v.Journals()
-	ours := func(j meta.JournalInfo) bool { return j.Session == st.Writer && j.Peer == m.opts.Peer }
+	ours := func(j meta.SessionJournalLocation) bool { return j.Session == st.Writer && j.Peer == m.opts.Peer }
 	return err == nil && !slices.ContainsFunc(journals, ours)
 }

@@ -11,16 +11,17 @@ import (
 	"dfs/net/fault"
 )
 
-// StrandedFile has the changes of one file that are in an unsealed journal of another boot, and perhaps nowhere else.
-type StrandedFile struct {
+// UnsentFileFromEarlierBoot has the changes of one file that are in an unsealed journal of another boot, and perhaps
+// nowhere else.
+type UnsentFileFromEarlierBoot struct {
 	Key     int // the same each time that the journal is read
 	Ino     meta.Ino
-	Label   meta.LastKnownFile
-	Changes []writeback.JournalEntry // in order
+	Label   meta.LastKnownFileAttrs
+	Changes []writeback.JournaledWriteOrOp // in order
 }
 
 // StrandedIn returns the changes in left that are not known to be committed or revoked.
-func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]StrandedFile, error) {
+func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]UnsentFileFromEarlierBoot, error) {
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
@@ -34,7 +35,7 @@ func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]Stran
 	}
 
 	stranded := append(uncommittedFiles(left, logged), unfinishedCopies(left)...)
-	lastKnown := map[meta.Ino]meta.LastKnownFile{}
+	lastKnown := map[meta.Ino]meta.LastKnownFileAttrs{}
 	for _, s := range stranded {
 		if st, err := v.Stat(s.Ino); err == nil {
 			file := m.placeholderLastKnown(s.Ino)
@@ -57,15 +58,15 @@ func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]Stran
 		}
 	}
 	// This mount removed them.
-	return slices.DeleteFunc(stranded, func(s StrandedFile) bool { return s.Label.Name == "" }), nil
+	return slices.DeleteFunc(stranded, func(s UnsentFileFromEarlierBoot) bool { return s.Label.Name == "" }), nil
 }
 
 // uncommittedFiles collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit
 // that is not logged keeps the record, whose bytes its peers may have lost.
-func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stranded []StrandedFile) {
+func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stranded []UnsentFileFromEarlierBoot) {
 	type file struct {
-		StrandedFile
-		newest []writeback.JournalEntry // the record that is not revoked, if any
+		UnsentFileFromEarlierBoot
+		newest []writeback.JournaledWriteOrOp // the record that is not revoked, if any
 		number uint64
 	}
 
@@ -73,7 +74,7 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stran
 	for at, rec := range left.Records {
 		fileOf := func(ino meta.Ino) *file {
 			if files[ino] == nil {
-				files[ino] = &file{StrandedFile: StrandedFile{Key: at, Ino: ino}}
+				files[ino] = &file{UnsentFileFromEarlierBoot: UnsentFileFromEarlierBoot{Key: at, Ino: ino}}
 			}
 			return files[ino]
 		}
@@ -81,7 +82,7 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stran
 		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
 		case writeback.KindChanges:
 			f := fileOf(ino)
-			f.newest = []writeback.JournalEntry{{Record: rec.Body}}
+			f.newest = []writeback.JournaledWriteOrOp{{Record: rec.Body}}
 			f.number = number
 		case writeback.KindRevoke:
 			if f := fileOf(ino); f.number <= number {
@@ -92,14 +93,14 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stran
 			switch o := op.(type) {
 			case meta.Commit:
 				if f := fileOf(o.Ino); !logged(n) {
-					f.Changes = append(append(f.Changes, f.newest...), writeback.JournalEntry{Op: o})
+					f.Changes = append(append(f.Changes, f.newest...), writeback.JournaledWriteOrOp{Op: o})
 					f.newest = nil
 				} else if o.Record == f.number && !o.Partial {
 					f.newest = nil
 				}
 			case meta.SetAttr:
 				if f := fileOf(o.Ino); o.Mask&meta.SetSize != 0 && len(f.Changes) > 0 {
-					f.Changes = append(f.Changes, writeback.JournalEntry{Op: o})
+					f.Changes = append(f.Changes, writeback.JournaledWriteOrOp{Op: o})
 				}
 			}
 		}
@@ -109,25 +110,25 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stran
 		f := files[ino]
 		f.Changes = append(f.Changes, f.newest...)
 		if len(f.Changes) > 0 {
-			stranded = append(stranded, f.StrandedFile)
+			stranded = append(stranded, f.UnsentFileFromEarlierBoot)
 		}
 	}
 	return stranded
 }
 
 // unfinishedCopies returns the conflict copies that were not finished.
-func unfinishedCopies(left journal.Leftover) (stranded []StrandedFile) {
+func unfinishedCopies(left journal.Leftover) (stranded []UnsentFileFromEarlierBoot) {
 	for i, rec := range owedCopies(left) {
-		s := StrandedFile{Key: len(left.Records) + i}
+		s := UnsentFileFromEarlierBoot{Key: len(left.Records) + i}
 		if rec.Kind == kindOutdated {
 			body := readOutdated(rec).Body
 			s.Ino, _, _ = writeback.ReadNumbers(body)
-			s.Changes = []writeback.JournalEntry{{Record: body}}
+			s.Changes = []writeback.JournaledWriteOrOp{{Record: body}}
 		} else if lastKnown, commits, err := readOvertaken(rec); err == nil {
 			s.Ino = commits[0].Ino
 			s.Label = lastKnown
 			for _, c := range commits {
-				s.Changes = append(s.Changes, writeback.JournalEntry{Op: c})
+				s.Changes = append(s.Changes, writeback.JournaledWriteOrOp{Op: c})
 			}
 		}
 		stranded = append(stranded, s)

@@ -17,15 +17,15 @@ import (
 	"dfs/net/fault"
 )
 
-// Blocks adapts the pool for the file system. It turns spans into extents.
-type Blocks struct {
+// BlockPoolAdapter adapts the pool for the file system. It turns spans into extents.
+type BlockPoolAdapter struct {
 	*pool.Pool
 	Store *MetaStore
 }
 
 var (
-	_ vfs.BlockPool   = Blocks{}
-	_ vfs.RoomChecker = Blocks{}
+	_ vfs.BlockPool   = BlockPoolAdapter{}
+	_ vfs.RoomChecker = BlockPoolAdapter{}
 )
 
 const (
@@ -34,7 +34,7 @@ const (
 )
 
 // AwaitReports implements vfs.RoomChecker.
-func (d Blocks) AwaitReports(ctx context.Context, layout placement.Layout, bytes int64) {
+func (d BlockPoolAdapter) AwaitReports(ctx context.Context, layout placement.Layout, bytes int64) {
 	for range reportDelayMax / reportPoll {
 		if certainly, perhaps := d.IsFull(ctx, layout, bytes); certainly == perhaps || !clock.Sleep(ctx, reportPoll) {
 			return
@@ -43,7 +43,7 @@ func (d Blocks) AwaitReports(ctx context.Context, layout placement.Layout, bytes
 }
 
 // AwaitRoom implements vfs.RoomChecker.
-func (d Blocks) AwaitRoom(ctx context.Context, layout placement.Layout, bytes int64) error {
+func (d BlockPoolAdapter) AwaitRoom(ctx context.Context, layout placement.Layout, bytes int64) error {
 	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
 	full, _ := d.IsFull(ctx, layout, bytes)
 	room := d.newRoomWaiter(ctx, layout, int(bytes))
@@ -61,13 +61,13 @@ func (d Blocks) AwaitRoom(ctx context.Context, layout placement.Layout, bytes in
 }
 
 // diskAway implements vfs.Options.DiskAway.
-func (d Blocks) diskAway(l placement.ExtentLocation) bool {
+func (d BlockPoolAdapter) diskAway(l placement.ExtentLocation) bool {
 	return slices.ContainsFunc(d.View().Peers, func(p cluster.Peer) bool {
 		return p.DiskAway && slices.Contains(l.Peers, p.ID)
 	})
 }
 
-func (d Blocks) newRoomWaiter(ctx context.Context, layout placement.Layout, bytes int) *trash.RoomWaiter {
+func (d BlockPoolAdapter) newRoomWaiter(ctx context.Context, layout placement.Layout, bytes int) *trash.RoomWaiter {
 	loan := blockstore.LoanOf(ctx)
 	coming := func() bool { return d.Store.roomIsComing(placement.WithLoan(d.View(), loan), layout, int64(bytes)) }
 	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
@@ -75,7 +75,7 @@ func (d Blocks) newRoomWaiter(ctx context.Context, layout placement.Layout, byte
 }
 
 // Write implements vfs.BlockPool. If the drive is full, it waits while the trash gives way.
-func (d Blocks) Write(
+func (d BlockPoolAdapter) Write(
 	ctx context.Context, p []byte, owner blockstore.ExtentOwner, layout placement.Layout, withSync bool,
 ) ([]extent.Extent,
 	error) {
@@ -111,7 +111,7 @@ func (d Blocks) Write(
 }
 
 // WriteAll implements vfs.BlockPool.
-func (d Blocks) WriteAll(
+func (d BlockPoolAdapter) WriteAll(
 	ctx context.Context, p [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) ([][]extent.Extent, error) {
 	pieces, err := d.Pool.WriteAll(ctx, p, owners, layout)
@@ -134,12 +134,12 @@ func piecesToExtents(pieces []pool.WrittenExtent) []extent.Extent {
 }
 
 // Read implements vfs.BlockPool.
-func (d Blocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+func (d BlockPoolAdapter) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	return d.Pool.Read(ctx, s, l, p)
 }
 
 // Sync implements vfs.BlockPool.
-func (d Blocks) Sync(
+func (d BlockPoolAdapter) Sync(
 	ctx context.Context, locations []placement.ExtentLocation, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	if !patient {

@@ -20,7 +20,7 @@ func TestSyncAsksEachHolderAndNamesThoseThatFail(t *testing.T) {
 			good: faulty.New(mem.New()),
 			bad:  faulty.New(mem.New(), faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly}),
 		}
-		blocks := Blocks{Pool: pool.New(pool.Options{
+		blocks := BlockPoolAdapter{Pool: pool.New(pool.Options{
 			View:  func() cluster.View { return cluster.View{} },
 			Store: func(id cluster.PeerID) blockstore.Store { return stores[id] },
 		})}

@@ -14,15 +14,15 @@ import (
 	"dfs/net/fault"
 )
 
-// EarlyMount limits what programs may do on a mount that is not served yet. The mount appears when the daemon starts,
-// so that no program writes into the directory below it while this peer waits for the others. The coherence driver
-// handles reads: no lease counts before Serve. EarlyMount refuses changes until the last daemon's journal is replayed.
-// The zero value refuses nothing. It is safe for concurrent use.
-type EarlyMount struct {
+// StartupWriteGate limits what programs may do on a mount that is not served yet. The mount appears when the daemon
+// starts, so that no program writes into the directory below it while this peer waits for the others. The coherence
+// driver handles reads: no lease counts before Serve. StartupWriteGate refuses changes until the last daemon's journal
+// is replayed. The zero value refuses nothing. It is safe for concurrent use.
+type StartupWriteGate struct {
 	phase      atomic.Int32
-	unreplayed atomic.Bool   // see Replayed
-	server     Front         // from the mount until Run; nil: there is no early mount
-	served     chan struct{} // closed by Serve
+	unreplayed atomic.Bool     // see Replayed
+	server     OSMountFrontend // from the mount until Run; nil: there is no early mount
+	served     chan struct{}   // closed by Serve
 }
 
 // Phases of an early mount.
@@ -33,8 +33,10 @@ const (
 )
 
 // MountEarly makes the drive appear, if c has a mount point. Requests wait until there is a Mount to answer them.
-func MountEarly(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (_ *EarlyMount, err error) {
-	e := &EarlyMount{served: make(chan struct{})}
+func MountEarly(
+	ctx context.Context, c Config, members *roster.Roster, log *slog.Logger,
+) (_ *StartupWriteGate, err error) {
+	e := &StartupWriteGate{served: make(chan struct{})}
 	if c.Mount == "" {
 		return e, nil
 	}
@@ -48,14 +50,14 @@ func MountEarly(ctx context.Context, c Config, members *roster.Roster, log *slog
 }
 
 // Replayed reports whether the mount has no journal of the last daemon left to replay.
-func (e *EarlyMount) Replayed() bool { return !e.unreplayed.Load() }
+func (g *StartupWriteGate) Replayed() bool { return !g.unreplayed.Load() }
 
 var errEarly = fault.New("change", fault.ReadOnly,
 	"this peer is starting, and the drive is read-only here until it has reached the others")
 
 // CheckWritable returns the reason why programs cannot change anything yet, or nil.
-func (e *EarlyMount) CheckWritable() error {
-	if e.phase.Load() == phaseServing {
+func (g *StartupWriteGate) CheckWritable() error {
+	if g.phase.Load() == phaseServing {
 		return nil
 	}
 	return errEarly
@@ -76,15 +78,15 @@ func (d *Mount) showsLastState() bool {
 }
 
 // RemoveMount removes the mount of a peer that never ran. If another daemon follows, the mount stays for it.
-func (e *EarlyMount) RemoveMount(keep bool) error {
-	if e.server == nil || keep {
+func (g *StartupWriteGate) RemoveMount(keep bool) error {
+	if g.server == nil || keep {
 		return nil
 	}
-	return e.server.Unmount()
+	return g.server.Unmount()
 }
 
-// mountStage is the drive's mount, from its early beginning until the unmount.
-type mountStage struct {
+// mountLifecycle is the drive's mount, from its early beginning until the unmount.
+type mountLifecycle struct {
 	*stage.GoroutineGroup
 	keepMount bool // see Config.KeepMount
 	ended     bool // guarded by Mount.beginMu
@@ -99,13 +101,13 @@ type disconnecter interface {
 var _ disconnecter = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
-func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountStage, error) {
-	mounting := &mountStage{GoroutineGroup: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
+func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountLifecycle, error) {
+	mounting := &mountLifecycle{GoroutineGroup: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
 	if d.FS == nil {
 		return mounting, nil
 	}
 
-	begin := func() (Front, error) {
+	begin := func() (OSMountFrontend, error) {
 		d.beginMu.Lock()
 		defer d.beginMu.Unlock()
 		if mounting.ended || d.HandedOver.Load() {
@@ -114,7 +116,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 		return d.attachFront(ctx)
 	}
 
-	var server Front
+	var server OSMountFrontend
 	var err error
 	inherited := d.Early.ledger().Inherited()
 
@@ -148,7 +150,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 // End unmounts the drive. If this peer fails and another daemon follows, the mount stays in place until that
 // daemon has its own, because programs must not see the directory below it. err is the result of the peer's run, and
 // ctx its context.
-func (d *Mount) End(ctx context.Context, mounting *mountStage, err error) {
+func (d *Mount) End(ctx context.Context, mounting *mountLifecycle, err error) {
 	d.beginMu.Lock()
 	alreadyEnded := mounting.ended
 	mounting.ended = true

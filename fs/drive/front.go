@@ -9,24 +9,24 @@ import (
 	"dfs/fs/vfs"
 )
 
-// Kernel mounts a file system in place of the operating system. Tests on a fake clock have one.
-type Kernel interface {
-	Mount(*vfs.FS) Front
+// FakeKernelMounter mounts a file system in place of the operating system. Tests on a fake clock have one.
+type FakeKernelMounter interface {
+	Mount(*vfs.FS) OSMountFrontend
 }
 
-// Front is a mount of this peer's operating system. mountFront and connectFront create it; they are in front_windows.go
-// and front_other.go.
-type Front interface {
+// OSMountFrontend is a mount of this peer's operating system. mountFront and connectFront create it; they are in
+// front_windows.go and front_other.go.
+type OSMountFrontend interface {
 	coherence.Kernel
-	Run(ctx context.Context) error // until ctx ends or somebody unmounts it
-	Unmount() error                // ends Run
-	CanExpire() bool               // ExpireNames works
-	NestedLately() bool            // another file system builds on the drive, see coherence.NestingKernel
-	Guard() coherence.Guard        // nil: there is none
-	Figures() driver.Stats         // what programs have asked
+	Run(ctx context.Context) error        // until ctx ends or somebody unmounts it
+	Unmount() error                       // ends Run
+	CanExpire() bool                      // ExpireNames works
+	NestedLately() bool                   // another file system builds on the drive, see coherence.SubmountAwareKernel
+	Guard() coherence.LeaseExpiryWatchdog // nil: there is none
+	Figures() driver.Stats                // what programs have asked
 }
 
-// changeNotifier is a Front that tells programs about the changes of other mounts.
+// changeNotifier is an OSMountFrontend that tells programs about the changes of other mounts.
 type changeNotifier interface {
 	Changed(*meta.Change) // must not block
 }
@@ -42,7 +42,7 @@ func (d *Mount) notify(cs []meta.Change) {
 }
 
 // attachFront lets d.FS answer the drive's mount.
-func (d *Mount) attachFront(ctx context.Context) (s Front, err error) {
+func (d *Mount) attachFront(ctx context.Context) (s OSMountFrontend, err error) {
 	if k := d.Config.Kernel; k != nil {
 		s = k.Mount(d.FS)
 	} else if s, err = d.connectFront(ctx); err != nil {
@@ -57,7 +57,7 @@ func (d *Mount) attachFront(ctx context.Context) (s Front, err error) {
 }
 
 // front returns the mount, or nil before it answers requests.
-func (d *Mount) front() Front {
+func (d *Mount) front() OSMountFrontend {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.server

@@ -6,7 +6,7 @@ import (
 	"dfs/fs/mount/fuse"
 )
 
-var _ inheritableFront = (*fuse.Server)(nil)
+var _ handoverCapableMount = (*fuse.Server)(nil)
 
 // Protocol describes the agreement of this program with the kernel, which lasts as long as a mount.
 func Protocol() string { return fuse.Protocol() }

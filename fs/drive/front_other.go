@@ -14,7 +14,7 @@ import (
 )
 
 // mountFront makes the drive appear before there is a file system to answer with: requests wait.
-func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (Front, error) {
+func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog.Logger) (OSMountFrontend, error) {
 	timeout := c.cutOffTimeout()
 	if WhenCutOff(c.WhenCutOff) == coherence.Wait {
 		timeout = 0
@@ -37,7 +37,7 @@ func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog
 }
 
 // connectFront gives the mount its file system.
-func (d *Mount) connectFront(context.Context) (Front, error) {
+func (d *Mount) connectFront(context.Context) (OSMountFrontend, error) {
 	s := d.Early.server.(*fuse.Server)
 	s.Use(d.FS)
 	s.UseEvents(d.echoes)

@@ -15,12 +15,12 @@ import (
 var _ changeNotifier = (*winfsp.Server)(nil)
 
 // mountFront does nothing: cgofuse cannot mount before there is a file system.
-func mountFront(context.Context, Config, *roster.Roster, *slog.Logger) (Front, error) {
+func mountFront(context.Context, Config, *roster.Roster, *slog.Logger) (OSMountFrontend, error) {
 	return nil, nil
 }
 
 // connectFront makes the drive appear.
-func (d *Mount) connectFront(ctx context.Context) (Front, error) {
+func (d *Mount) connectFront(ctx context.Context) (OSMountFrontend, error) {
 	var users []string
 	for _, name := range []string{d.Config.MountUser, ""} { // tasks and backups run as this process's user
 		sid, err := mount.Account(name)

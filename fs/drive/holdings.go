@@ -11,17 +11,19 @@ import (
 	"dfs/net/cluster"
 )
 
-// DataHoldings finds out from the replicated state which data depends on which member.
-type DataHoldings struct {
+// MemberDataDependencies finds out from the replicated state which data depends on which member.
+type MemberDataDependencies struct {
 	Store  *MetaStore
 	Roster *roster.Roster
 }
 
-var _ member.DataLocator = (*DataHoldings)(nil)
+var _ member.DataLocator = (*MemberDataDependencies)(nil)
 
 // EffectOfRemoval implements member.DataLocator.
-func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (amongAll, amongPresent member.RemovalDataRisk, err error) {
-	v, err := h.Store.NewestFullView()
+func (d *MemberDataDependencies) EffectOfRemoval(
+	id cluster.PeerID,
+) (amongAll, amongPresent member.RemovalDataRisk, err error) {
+	v, err := d.Store.NewestFullView()
 	if err != nil {
 		return amongAll, amongPresent, err
 	}
@@ -34,7 +36,7 @@ func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (amongAll, amongPresen
 			Less: member.ExtentAndBlockCounts(e.Less), TooFew: e.TooFew}, err
 	}
 
-	members := h.Roster.View()
+	members := d.Roster.View()
 	stay, present := roster.Others(&members, id)
 	if amongAll, err = without(stay); err == nil {
 		amongPresent, err = without(present)
@@ -43,10 +45,10 @@ func (h *DataHoldings) EffectOfRemoval(id cluster.PeerID) (amongAll, amongPresen
 }
 
 // LostWithout implements member.DataLocator.
-func (h *DataHoldings) LostWithout(
+func (d *MemberDataDependencies) LostWithout(
 	gone, stay []cluster.PeerID, limit int,
 ) (member.ExtentAndBlockCounts, []string, error) {
-	v, err := h.Store.NewestFullView()
+	v, err := d.Store.NewestFullView()
 	if err != nil {
 		return member.ExtentAndBlockCounts{}, nil, err
 	}
@@ -61,8 +63,8 @@ func (h *DataHoldings) LostWithout(
 }
 
 // FarOffer implements member.DataLocator.
-func (h *DataHoldings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
-	v, err := h.Store.NewestFullView()
+func (d *MemberDataDependencies) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error) {
+	v, err := d.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}
@@ -79,22 +81,22 @@ func (h *DataHoldings) FarOffer(stay []cluster.PeerID) (*member.FarOffer, error)
 }
 
 // FilesLostWith implements member.DataLocator.
-func (h *DataHoldings) FilesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
-	v, err := h.Store.NewestFullView()
+func (d *MemberDataDependencies) FilesLostWith(id cluster.PeerID, limit int) (paths []string, err error) {
+	v, err := d.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
-	members := h.Roster.View()
+	members := d.Roster.View()
 	_, present := roster.Others(&members, id)
 	return filesWithoutReplica(v, present, limit)
 }
 
 // filesWithoutReplica returns the paths of up to limit files with an extent that has no replica on any of the given
 // peers. For a file whose name it does not find, it returns the inode number.
-func filesWithoutReplica(v *meta.FullView, peers []cluster.PeerID, limit int) (paths []string, err error) {
+func filesWithoutReplica(v *meta.MaintenanceQueryView, peers []cluster.PeerID, limit int) (paths []string, err error) {
 	var inos []meta.Ino
-	for at, done := (meta.WalkPosition{}), false; !done && len(inos) < limit; {
+	for at, done := (meta.ExtentScanCursor{}), false; !done && len(inos) < limit; {
 		var more []meta.Ino
 		if more, at, done, err = v.WithoutReplicaOn(peers, at, 1<<16, limit-len(inos)); err != nil {
 			return nil, err
@@ -125,8 +127,8 @@ var obstacleTexts = map[meta.RepairObstacle]string{
 }
 
 // RepairProblem says why the present members cannot replace all copies of an absent one, or returns "".
-func (h *DataHoldings) RepairProblem(id cluster.PeerID) string {
-	members := h.Roster.View()
+func (d *MemberDataDependencies) RepairProblem(id cluster.PeerID) string {
+	members := d.Roster.View()
 	if members.Far(id) {
 		return "no other peer replaces its far copies"
 	}
@@ -142,7 +144,7 @@ func (h *DataHoldings) RepairProblem(id cluster.PeerID) string {
 		}
 	}
 
-	v := h.Store.FullView(0)
+	v := d.Store.FullView(0)
 	defer v.Close()
 	worst, err := v.ObstacleWithout(id, stay, full)
 	if err != nil {

@@ -23,16 +23,16 @@ import (
 // and the journal is replayed, so programs wait instead of meeting a read-only drive. If a change or a lock turns out
 // to be lost meanwhile, the daemon starts again, with a new mount.
 
-// inheritableFront is a Front that can outlive its daemon.
-type inheritableFront interface {
+// handoverCapableMount is an OSMountFrontend that can outlive its daemon.
+type handoverCapableMount interface {
 	Ledger() *ledger.Ledger
 	KeepWaiting()
 	HandOver(ctx context.Context, settle func(context.Context) error) error
 }
 
 // ledger returns the mount's ledger, or nil.
-func (e *EarlyMount) ledger() *ledger.Ledger {
-	if h, ok := e.server.(inheritableFront); ok {
+func (g *StartupWriteGate) ledger() *ledger.Ledger {
+	if h, ok := g.server.(handoverCapableMount); ok {
 		return h.Ledger()
 	}
 	return nil
@@ -137,7 +137,7 @@ func (d *Mount) resume(ctx context.Context) error {
 	if err := d.Delegations.Replaying(func() error { return d.FS.Resume(ctx) }); err != nil {
 		return err
 	}
-	d.Early.server.(inheritableFront).KeepWaiting() // first, because the refusal of mapped pages is a loss, too
+	d.Early.server.(handoverCapableMount).KeepWaiting() // first, because the refusal of mapped pages is a loss, too
 	if l.Inherited() && !l.Valid() {
 		return d.abandonMount("changes were lost with that daemon")
 	}
@@ -157,7 +157,7 @@ func (d *Mount) resume(ctx context.Context) error {
 // the mount must end.
 func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Read { // reads will be answered in any case
-		d.Early.server.(inheritableFront).KeepWaiting()
+		d.Early.server.(handoverCapableMount).KeepWaiting()
 	}
 
 	tick := clock.NewTicker(ctx, sleepPoll)
@@ -219,7 +219,7 @@ func (d *Mount) flushForHandover(ctx context.Context) error {
 func (d *Mount) HandOver(ctx context.Context) error {
 	d.beginMu.Lock()
 	defer d.beginMu.Unlock()
-	if h, ok := d.front().(inheritableFront); ok && !d.Unmounted.Load() {
+	if h, ok := d.front().(handoverCapableMount); ok && !d.Unmounted.Load() {
 		if err := h.HandOver(ctx, d.flushForHandover); err != nil {
 			return err
 		}

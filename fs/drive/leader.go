@@ -40,16 +40,16 @@ type LeaderDuties struct {
 	nextSettle time.Time // used only by RunRound: before that, commits are not settled again
 
 	mu          sync.Mutex
-	peerReports map[cluster.PeerID]repair.PeerReport // reports of the peers in this term
-	reportedAt  map[uint64]time.Time                 // see lastReport
-	lapses      map[uint64]leaseLapse                // of the sessions that have delegations and no lease
+	peerReports map[cluster.PeerID]repair.PeerSyncWatermarks // reports of the peers in this term
+	reportedAt  map[uint64]time.Time                         // see lastReport
+	lapses      map[uint64]leaseLapse                        // of the sessions that have delegations and no lease
 }
 
 // NewTerm forgets all reports. It is called when this peer becomes the leader or stops leading.
 func (l *LeaderDuties) NewTerm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.peerReports = map[cluster.PeerID]repair.PeerReport{}
+	l.peerReports = map[cluster.PeerID]repair.PeerSyncWatermarks{}
 	l.reportedAt = map[uint64]time.Time{}
 	l.lapses = nil
 }
@@ -63,7 +63,7 @@ func (l *LeaderDuties) HandleReport(from cluster.PeerID, report message.PeerRepo
 	if report.Many {
 		session = 0 // then no deleted file is removed, because the list of this session is missing
 	}
-	l.peerReports[from] = repair.PeerReport{
+	l.peerReports[from] = repair.PeerSyncWatermarks{
 		Peer: from, Session: session, Acked: report.Acked, Synced: report.Synced, Dropped: report.Confirmed,
 		Held: slices.Clone(report.Held), NoMount: !report.Mounted,
 	}
@@ -204,7 +204,7 @@ func (l *LeaderDuties) lastReport(session uint64) time.Time {
 // ReportsOnOpenFiles is AllReports for the deletion of files without a name. The last report of a member that stores
 // nothing and is away counts as current. So only the files that it lists wait for that member. On standby, its
 // silence may have begun lease.StandbyReportInterval before its absence.
-func (l *LeaderDuties) ReportsOnOpenFiles() []repair.PeerReport {
+func (l *LeaderDuties) ReportsOnOpenFiles() []repair.PeerSyncWatermarks {
 	members := l.Roster.View()
 	return excuseStorelessPeers(l.AllReports(), &members, func(session uint64) bool {
 		return time.Since(l.lastReport(session)) >= l.Stretch(lockExpiry)+lease.StandbyReportInterval
@@ -212,8 +212,8 @@ func (l *LeaderDuties) ReportsOnOpenFiles() []repair.PeerReport {
 }
 
 func excuseStorelessPeers(
-	reports []repair.PeerReport, members *cluster.View, silentForLong func(session uint64) bool,
-) []repair.PeerReport {
+	reports []repair.PeerSyncWatermarks, members *cluster.View, silentForLong func(session uint64) bool,
+) []repair.PeerSyncWatermarks {
 	for i, r := range reports {
 		if p := members.Find(r.Peer); p != nil && p.NoStore && p.Seen == cluster.Dead && silentForLong(r.Session) {
 			reports[i].Acked = math.MaxUint64
@@ -223,10 +223,10 @@ func excuseStorelessPeers(
 }
 
 // AllReports returns the newest report of each peer in this term.
-func (l *LeaderDuties) AllReports() []repair.PeerReport {
+func (l *LeaderDuties) AllReports() []repair.PeerSyncWatermarks {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := slices.Collect(maps.Values(l.peerReports))
-	slices.SortFunc(out, func(a, b repair.PeerReport) int { return a.Peer.Compare(b.Peer) })
+	slices.SortFunc(out, func(a, b repair.PeerSyncWatermarks) int { return a.Peer.Compare(b.Peer) })
 	return out
 }

@@ -18,7 +18,7 @@ func TestRemovedFilesDoNotWaitForAnAbsentPeerThatStoresNothing(t *testing.T) {
 		if away {
 			p.Seen = cluster.Dead
 		}
-		reports := []repair.PeerReport{{Peer: p.ID, Session: 7, Acked: 5, Held: []meta.Ino{9}}}
+		reports := []repair.PeerSyncWatermarks{{Peer: p.ID, Session: 7, Acked: 5, Held: []meta.Ino{9}}}
 		got := excuseStorelessPeers(reports, &cluster.View{Peers: []cluster.Peer{p}}, func(uint64) bool {
 			return long
 		})[0]

@@ -27,49 +27,49 @@ const (
 // to eight members it excludes nothing.
 const broadcastMax = 256 << 10
 
-// LogCarrier decides which synced writes travel in the log.
-type LogCarrier struct {
+// WriteViaLogPolicy decides which synced writes travel in the log.
+type WriteViaLogPolicy struct {
 	Pool  *pool.Pool
 	Store *MetaStore
 	Logs  *LogReplicaWaiter
 }
 
-var _ vfs.LogCarrier = LogCarrier{}
+var _ vfs.InlineLogWriter = WriteViaLogPolicy{}
 
-// Seal implements vfs.LogCarrier.
-func (c LogCarrier) Seal(
+// Seal implements vfs.InlineLogWriter.
+func (wvlp WriteViaLogPolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
-	if c.Store.Machine.Level() < level.Safety || c.Store.Cramped.Load() {
+	if wvlp.Store.Machine.Level() < level.Safety || wvlp.Store.Cramped.Load() {
 		return nil, extent.Extent{}
 	}
-	if len(data)*len(c.Pool.View().Peers) > broadcastMax {
-		return nil, extent.Extent{}
-	}
-
-	meets, awaited := c.logMeetsLayout(layout)
-	if n, err := c.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meets {
+	if len(data)*len(wvlp.Pool.View().Peers) > broadcastMax {
 		return nil, extent.Extent{}
 	}
 
-	x, piece := c.Pool.SealForLog(data, owner, layout)
-	if awaited && slices.ContainsFunc(piece.Location.Peers, c.Logs.wouldSkip) {
+	meets, awaited := wvlp.logMeetsLayout(layout)
+	if n, err := wvlp.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meets {
+		return nil, extent.Extent{}
+	}
+
+	x, piece := wvlp.Pool.SealForLog(data, owner, layout)
+	if awaited && slices.ContainsFunc(piece.Location.Peers, wvlp.Logs.wouldSkip) {
 		return nil, extent.Extent{}
 	}
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
-func (c LogCarrier) loggedBlocks() (blocks uint64, err error) {
-	v := c.Store.FullView(0)
+func (wvlp WriteViaLogPolicy) loggedBlocks() (blocks uint64, err error) {
+	v := wvlp.Store.FullView(0)
 	defer v.Close()
 	return v.LoggedBlocks()
 }
 
 // logMeetsLayout reports whether the entries of an fsync are on enough disks for the layout w when it returns. awaited
 // says that this takes a log for which LogReplicaWaiter.SecureNames waits; otherwise the commit is enough.
-func (c LogCarrier) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
-	s := c.Store.Group.Status()
-	members := c.Pool.View()
+func (wvlp WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
+	s := wvlp.Store.Group.Status()
+	members := wvlp.Pool.View()
 	if s.Joint {
 		return false, false
 	}
@@ -77,7 +77,7 @@ func (c LogCarrier) logMeetsLayout(w placement.Layout) (meets, awaited bool) {
 	if majoritiesMeet(placement.JudgeOf(members), w.Goal(), s.Self, s.Voters) {
 		return true, false
 	}
-	sole := len(s.Voters) == 1 && c.Store.Machine.Level() >= level.Programs
+	sole := len(s.Voters) == 1 && wvlp.Store.Machine.Level() >= level.Programs
 	return sole && secondLogMeets(members, w, s.Voters[0]), true
 }
 
@@ -122,15 +122,15 @@ func everyMajority(self cluster.PeerID, voters []cluster.PeerID, enough func([]c
 	return true
 }
 
-// Secure implements vfs.LogCarrier. Like any fsync, it does without peers that are away or do not sync in time: this
-// peer's own log has the bytes.
-func (c LogCarrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
-	if meets, _ := c.logMeetsLayout(w); meets {
+// Secure implements vfs.InlineLogWriter. Like any fsync, it does without peers that are away or do not sync in time:
+// this peer's own log has the bytes.
+func (wvlp WriteViaLogPolicy) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
+	if meets, _ := wvlp.logMeetsLayout(w); meets {
 		return nil
 	}
 
 	for end := time.Now().Add(secureTimeout); time.Now().Before(end); {
-		if waits, err := c.hasPendingStore(ino); err != nil || !waits {
+		if waits, err := wvlp.hasPendingStore(ino); err != nil || !waits {
 			return err
 		}
 		if !clock.Sleep(ctx, securePoll) {
@@ -141,11 +141,11 @@ func (c LogCarrier) Secure(ctx context.Context, ino meta.Ino, w placement.Layout
 }
 
 // hasPendingStore reports whether a peer that is present has yet to store a logged extent of a file.
-func (c LogCarrier) hasPendingStore(ino meta.Ino) (bool, error) {
-	v := c.Store.FullView(0)
+func (wvlp WriteViaLogPolicy) hasPendingStore(ino meta.Ino) (bool, error) {
+	v := wvlp.Store.FullView(0)
 	defer v.Close()
 	list, err := v.AllLogged()
-	members := c.Pool.View()
+	members := wvlp.Pool.View()
 	return slices.ContainsFunc(list, func(w meta.LoggedExtentInfo) bool {
 		return w.Note.Ino == uint64(ino) && slices.ContainsFunc(w.Waiting, func(id cluster.PeerID) bool {
 			p := members.Find(id)

@@ -16,8 +16,8 @@ import (
 
 const markInterval = time.Second
 
-// riskMarks has the files that are marked on the disk.
-type riskMarks struct {
+// atRiskFileMarkers has the files that are marked on the disk.
+type atRiskFileMarkers struct {
 	mu                sync.Mutex
 	inheritedReported bool // the marks of the last daemon have been reported
 	final             bool // the stop has taken them over

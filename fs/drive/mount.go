@@ -2,7 +2,7 @@
 //
 //	MetaStore         the metadata: views of the local state, and ops through the log
 //	Blocks            the data: the pool of all block stores
-//	LogCarrier        decides which synced writes travel in the log
+//	WriteViaLogPolicy        decides which synced writes travel in the log
 //	LogReplicaWaiter  waits until synced changes are in the log of a second peer
 //	Mount             the mount from its early beginning to its end, with its session and journal
 //	LogSubscriber     passes each log entry to the mount and the roster
@@ -31,10 +31,11 @@ import (
 type Mount struct {
 	MountDeps
 	Driver    *coherence.Driver
-	Blocks    *MountBlocks
+	Blocks    *CachingBlockAdapter
 	fsOptions vfs.Options // see commonOptions
 
-	FindPerson func(ctx context.Context, name string) (*mount.DriveUser, error) // for a name in Config.MountAs
+	// for a name in Config.MountAs
+	FindPerson func(ctx context.Context, name string) (*mount.WindowsUserIdentity, error)
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
@@ -57,7 +58,7 @@ type Mount struct {
 	watchedIndex uint64 // likewise: the applied index at its last call
 
 	stop  stopState
-	risks riskMarks
+	risks atRiskFileMarkers
 
 	returnsBy atomic.Int64 // see wasRecentlyOffline
 
@@ -67,7 +68,7 @@ type Mount struct {
 	beginMu sync.Mutex
 
 	mu     sync.Mutex
-	server Front // nil before the mount answers requests
+	server OSMountFrontend // nil before the mount answers requests
 }
 
 // Unmount flushes the drive and unmounts it.
@@ -103,7 +104,7 @@ type Config struct {
 	Inotify    string             // echo.Watched or echo.All; anything else is off
 	OldKernel  bool               // behave as on kernels before 6.16 (tests)
 	OldFiles   bool               // see fuse.Options
-	Kernel     Kernel             // nil: that of the operating system
+	Kernel     FakeKernelMounter  // nil: that of the operating system
 }
 
 // watchMounts checks whether another file system is mounted inside the drive, or has it as a layer. Expiring the names

@@ -31,7 +31,7 @@ import (
 // MountDeps are the parts and settings of a peer that its Mount uses.
 type MountDeps struct {
 	Config  Config
-	Early   *EarlyMount
+	Early   *StartupWriteGate
 	ID      *identity.Identity
 	Data    *datadir.Dir
 	Log     *slog.Logger
@@ -52,7 +52,8 @@ type MountDeps struct {
 func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 	d := &Mount{MountDeps: deps}
 	d.Driver = d.newDriver()
-	d.Blocks = &MountBlocks{Blocks: Blocks{Pool: deps.Pool, Store: deps.Store}, Self: deps.ID.ID(), Cache: deps.Cache,
+	d.Blocks = &CachingBlockAdapter{BlockPoolAdapter: BlockPoolAdapter{Pool: deps.Pool, Store: deps.Store},
+		Self: deps.ID.ID(), Cache: deps.Cache,
 		Silent: deps.Net.IsSilent, CutOff: d.cutOffElapsed, newestView: d.newestView, retry: d.retryAcrossOutages}
 	d.fsOptions = d.commonOptions(files)
 	if deps.Config.Mount == "" {
@@ -132,7 +133,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		LockedIn: func(dir meta.Ino) bool { return d.FS.Locks().LockedIn(dir) },
 		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
 		Refused:  func(ino meta.Ino, err error) { d.FS.NoteRefused(ino, err) },
-		Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
+		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
 		FlushClosed: func() { d.FS.FlushClosed() },
@@ -150,8 +151,8 @@ func (d *Mount) commonOptions(opts vfs.Options) vfs.Options {
 	opts.Leaving = d.leavingErr
 	opts.Stretch = d.Net.ScaleTimeout
 	opts.Distance = d.distance
-	opts.Room = d.Blocks.Blocks
-	opts.DiskAway = d.Blocks.Blocks.diskAway
+	opts.Room = d.Blocks.BlockPoolAdapter
+	opts.DiskAway = d.Blocks.BlockPoolAdapter.diskAway
 	opts.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	opts.Cramped = d.Store.Cramped.Load
 	opts.Space = func(w placement.Layout) placement.DriveSpace { return placement.SpaceOf(d.Pool.View(), w) }
@@ -184,7 +185,7 @@ func (d *Mount) newFS() *vfs.FS {
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
 	}
-	opts.Carrier = mountCarrier{LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
+	opts.Carrier = cachingWriteViaLogPolicy{WriteViaLogPolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}
 	if WhenCutOff(d.Config.WhenCutOff) == coherence.Wait {
 		opts.FlushTimeout = Forever
 	}

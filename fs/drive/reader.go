@@ -15,10 +15,10 @@ import (
 	"dfs/net/fault"
 )
 
-// MountBlocks is Blocks for the mount, whose reads use the cache and do not wait for peers while it is cut off. Repair
-// and all other checks of replicas must use Blocks or the pool.
-type MountBlocks struct {
-	Blocks
+// CachingBlockAdapter is Blocks for the mount, whose reads use the cache and do not wait for peers while it is cut off.
+// Repair and all other checks of replicas must use Blocks or the pool.
+type CachingBlockAdapter struct {
+	BlockPoolAdapter
 	Self   cluster.PeerID
 	Cache  *cache.Cache // nil: there is none
 	CutOff func() bool
@@ -29,10 +29,10 @@ type MountBlocks struct {
 	retry      func(context.Context, []cluster.PeerID, func() error) error // see Mount.retryAcrossOutages
 }
 
-var _ vfs.BlockPool = (*MountBlocks)(nil)
+var _ vfs.BlockPool = (*CachingBlockAdapter)(nil)
 
 // Read implements vfs.BlockPool.
-func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+func (b *CachingBlockAdapter) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	if b.Cache != nil && b.Cache.Read(s, p) {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (b *MountBlocks) Read(ctx context.Context, s blockstore.Span, l placement.E
 }
 
 // isCached reports whether the cache has all of s.
-func (b *MountBlocks) isCached(s blockstore.Span) bool {
+func (b *CachingBlockAdapter) isCached(s blockstore.Span) bool {
 	if b.Cache == nil {
 		return false
 	}
@@ -55,12 +55,14 @@ func (b *MountBlocks) isCached(s blockstore.Span) bool {
 var errNotHere = fault.New("read", fault.CutOff, "the bytes are not on this machine, and no peer that has them answers")
 
 // Fetch is Read without the cache, and does not wait for a peer that restarts.
-func (b *MountBlocks) Fetch(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+func (b *CachingBlockAdapter) Fetch(
+	ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte,
+) error {
 	mayAnswer := func(id cluster.PeerID) bool { return !id.IsZero() && !b.Silent(id) }
 	if !slices.Contains(l.Peers, b.Self) && b.CutOff() && !slices.ContainsFunc(l.Peers, mayAnswer) {
 		return errNotHere
 	}
-	err := b.Blocks.Read(ctx, s, l, p)
+	err := b.BlockPoolAdapter.Read(ctx, s, l, p)
 	if errors.Is(err, fault.Unreachable) && b.CutOff() { // the file system would wait for a newer map
 		return errNotHere
 	}

@@ -31,8 +31,8 @@ const (
 	frozenMin      = 10 * time.Second       // a longer pause is a failed suspension: the kernel gives up after 20 s
 )
 
-// waitEnder is a Front whose waiting requests keep the machine awake.
-type waitEnder interface {
+// blockedRequestAborter is an OSMountFrontend whose waiting requests keep the machine awake.
+type blockedRequestAborter interface {
 	EndWaits(before time.Time) (waiting int)
 }
 
@@ -63,7 +63,7 @@ func (s *SuspendHandler) Sleep(ctx context.Context) {
 	d.Log.Info("this machine is about to be suspended")
 	flushed := make(chan struct{})
 	quiet := make(chan struct{})
-	if e, ok := front.(waitEnder); ok {
+	if e, ok := front.(blockedRequestAborter); ok {
 		ctx, s.stop = context.WithTimeout(ctx, suspend.SleepTimeout)
 		s.ending.Go(func() { d.endWaits(ctx, e, flushed, sync.OnceFunc(func() { close(quiet) })) })
 	} else {
@@ -132,7 +132,7 @@ func (s *MetaStore) setNoWriters(ctx context.Context, on bool) error {
 
 // endWaits ends waiting requests until ctx ends or the machine has slept. Programs run again before logind says so, and
 // must then wait for the network as usual. endWaits calls ready when the machine may be suspended.
-func (d *Mount) endWaits(ctx context.Context, front waitEnder, flushed <-chan struct{}, ready func()) {
+func (d *Mount) endWaits(ctx context.Context, front blockedRequestAborter, flushed <-chan struct{}, ready func()) {
 	defer ready()
 	defer d.Driver.SkipLeaseWait(0)
 	began := time.Now()

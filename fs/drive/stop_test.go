@@ -22,7 +22,7 @@ func TestTimerSealsJournalOfStuckStop(t *testing.T) {
 		}
 		d := &Mount{Journal: j, FS: fstest.NewDrive(t, vfs.Options{Journal: j}).FS,
 			Delegations: delegate.New(nil, nil, delegate.Options{})}
-		d.Early = &EarlyMount{}
+		d.Early = &StartupWriteGate{}
 		ctx, stop := context.WithCancel(t.Context())
 		defer d.SealInTime(ctx)()
 		time.Sleep(time.Minute)

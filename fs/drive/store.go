@@ -26,12 +26,12 @@ type MetaStore struct {
 	Log     *slog.Logger
 	Recent  watch.EventRing     // the latest events of files
 	Touched watch.TouchedInodes // for the pins
-	Census  meta.HistogramCache
-	History meta.HistoryWatcher
+	Census  meta.RedundancySummaryCache
+	History meta.SnapshotChangeTracker
 
 	TrashSize trash.SizeEstimator
 	Forecast  trash.UsageForecast
-	refusal   trash.RefusalCache
+	refusal   trash.FailedEvictionCache
 }
 
 var (
@@ -45,14 +45,14 @@ var (
 func (s *MetaStore) At(index uint64) (meta.View, error) { return s.FullView(index), nil }
 
 // FullView is At with the queries for background work. 0 is the newest state, even if it is empty.
-func (s *MetaStore) FullView(index uint64) *meta.FullView {
+func (s *MetaStore) FullView(index uint64) *meta.MaintenanceQueryView {
 	r, at := s.Machine.At(index)
 	return meta.NewView(r, at)
 }
 
 // NewestFullView returns the newest state. While this peer is still fetching the state from other peers, its own copy
 // is empty. NewestFullView then returns fault.Busy, so that callers do not conclude that everything was deleted.
-func (s *MetaStore) NewestFullView() (*meta.FullView, error) {
+func (s *MetaStore) NewestFullView() (*meta.MaintenanceQueryView, error) {
 	v := s.FullView(0)
 	if v.Index() == 0 {
 		v.Close()

@@ -22,7 +22,7 @@ type LogSubscriber struct {
 	Roster  *roster.Roster
 	Members *member.Membership
 	Keys    *crypt.KeyRing
-	Claims  *repair.HoldingChecker
+	Claims  *repair.MissingReplicaDetector
 	Mounted *Mount
 
 	entryChanges []meta.Change // the changes of the present entry

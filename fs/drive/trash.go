@@ -47,7 +47,7 @@ func (s *MetaStore) roomIsComing(members cluster.View, w placement.Layout, bytes
 // BeginTrash gives a new drive its rule for the trash. With retention 0 it has none, like a drive that was updated.
 func (s *MetaStore) BeginTrash(ctx context.Context, retention meta.TrashRetention) (err error) {
 	if retention > 0 {
-		_, err = s.Apply(ctx, meta.SetTrash{Dir: meta.Root, Keep: retention})
+		_, err = s.Apply(ctx, meta.SetTrashRetention{Dir: meta.Root, Keep: retention})
 	}
 	return err
 }

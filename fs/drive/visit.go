@@ -29,16 +29,16 @@ func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(errVisitOver)
 
-	v := &visitStore{MetaStore: d.Store, visitCtx: ctx, recalls: d.Recalls}
+	v := &unmountedFSMetaStore{MetaStore: d.Store, visitCtx: ctx, recalls: d.Recalls}
 	opts := d.fsOptions
 	opts.Session = d.Store.Session.ID.Load()
 	opts.Proposer = v
 	opts.DirtyBytes = visitBytes
 	opts.FileBytes = visitBytes
 	opts.AheadBytes = visitBytes
-	opts.Carrier = LogCarrier{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
+	opts.Carrier = WriteViaLogPolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
 	opts.CutOff = func() error { return context.Cause(ctx) }
-	files := vfs.New(v, &d.Blocks.Blocks, v, opts)
+	files := vfs.New(v, &d.Blocks.BlockPoolAdapter, v, opts)
 	running.Go(func() { end(files.Run(ctx)) })
 	running.Go(func() { end(d.watchVisit(ctx, opts.Session)) })
 
@@ -72,22 +72,22 @@ func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
 	return nil
 }
 
-// visitStore is the metadata of a WithTempFS. No kernel caches its answers, so it reads the newest state.
-type visitStore struct {
+// unmountedFSMetaStore is the metadata of a WithTempFS. No kernel caches its answers, so it reads the newest state.
+type unmountedFSMetaStore struct {
 	*MetaStore
 	visitCtx context.Context
 	recalls  *Recaller
 }
 
 var (
-	_ vfs.Coherence = (*visitStore)(nil)
-	_ vfs.Proposer  = (*visitStore)(nil)
+	_ vfs.Coherence = (*unmountedFSMetaStore)(nil)
+	_ vfs.Proposer  = (*unmountedFSMetaStore)(nil)
 )
 
-func (v *visitStore) Read(
+func (s *unmountedFSMetaStore) Read(
 	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	view, err := v.NewestFullView()
+	view, err := s.NewestFullView()
 	if err != nil {
 		return 0, err
 	}
@@ -95,40 +95,40 @@ func (v *visitStore) Read(
 	return 0, fn(view)
 }
 
-func (*visitStore) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
-func (*visitStore) IsClean(coherence.CachedObject) bool { return true }
-func (*visitStore) InvalidateAttrs(meta.Ino)            {}
-func (*visitStore) LeaseNumber() uint64                 { return 0 }
-func (*visitStore) AwaitFresh(context.Context) error    { return nil }
-func (*visitStore) Wake(context.Context)                {}
+func (*unmountedFSMetaStore) Hold(bool, ...meta.Ino) (end func()) { return func() {} }
+func (*unmountedFSMetaStore) IsClean(coherence.CachedObject) bool { return true }
+func (*unmountedFSMetaStore) InvalidateAttrs(meta.Ino)            {}
+func (*unmountedFSMetaStore) LeaseNumber() uint64                 { return 0 }
+func (*unmountedFSMetaStore) AwaitFresh(context.Context) error    { return nil }
+func (*unmountedFSMetaStore) Wake(context.Context)                {}
 
 // Level implements level.FormatLevelSource.
-func (v *visitStore) Level() uint32 { return v.Machine.Level() }
+func (s *unmountedFSMetaStore) Level() uint32 { return s.Machine.Level() }
 
-func (v *visitStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return v.propose(ctx, op, v.MetaStore.Apply)
+func (s *unmountedFSMetaStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return s.propose(ctx, op, s.MetaStore.Apply)
 }
 
-func (v *visitStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return v.ApplyUnder(ctx, 0, op)
+func (s *unmountedFSMetaStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return s.ApplyUnder(ctx, 0, op)
 }
 
-func (v *visitStore) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
-	return v.propose(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		return v.MetaStore.ApplyUnder(ctx, session, op)
+func (s *unmountedFSMetaStore) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
+	return s.propose(ctx, op, func(ctx context.Context, op meta.Op) (meta.Result, error) {
+		return s.MetaStore.ApplyUnder(ctx, session, op)
 	})
 }
 
-func (v *visitStore) Released(ctx context.Context, index uint64) error {
-	ctx, cancel := v.boundContext(ctx)
+func (s *unmountedFSMetaStore) Released(ctx context.Context, index uint64) error {
+	ctx, cancel := s.boundContext(ctx)
 	defer cancel()
-	return v.MetaStore.Released(ctx, index)
+	return s.MetaStore.Released(ctx, index)
 }
 
 // boundContext returns a context that also ends with the visit. Flushes in the background bring contexts of their own.
-func (v *visitStore) boundContext(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *unmountedFSMetaStore) boundContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(v.visitCtx, cancel)
+	stop := context.AfterFunc(s.visitCtx, cancel)
 	return ctx, func() {
 		stop()
 		cancel()
@@ -136,19 +136,19 @@ func (v *visitStore) boundContext(ctx context.Context) (context.Context, context
 }
 
 // propose repeats op while a mount has the delegation of one of its inodes.
-func (v *visitStore) propose(
+func (s *unmountedFSMetaStore) propose(
 	ctx context.Context, op meta.Op, apply func(context.Context, meta.Op) (meta.Result, error),
 ) (meta.Result, error) {
-	ctx, cancel := v.boundContext(ctx)
+	ctx, cancel := s.boundContext(ctx)
 	defer cancel()
 	for {
 		res, err := apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
 			return res, err
 		}
-		for _, st := range v.delegatedInodes(op) {
+		for _, st := range s.delegatedInodes(op) {
 			recallCtx, cancel := context.WithTimeout(ctx, silentTimeout)
-			_ = v.recalls.Recall(recallCtx, st.DelegatedTo, st.Ino) // the leader ends the delegations of a dead mount
+			_ = s.recalls.Recall(recallCtx, st.DelegatedTo, st.Ino) // the leader ends the delegations of a dead mount
 			cancel()
 		}
 		if !clock.Sleep(ctx, recallPoll) {
@@ -158,8 +158,8 @@ func (v *visitStore) propose(
 }
 
 // delegatedInodes returns the inodes of op that are delegated.
-func (v *visitStore) delegatedInodes(op meta.Op) (inodes []meta.Inode) {
-	view := v.FullView(0)
+func (s *unmountedFSMetaStore) delegatedInodes(op meta.Op) (inodes []meta.Inode) {
+	view := s.FullView(0)
 	defer view.Close()
 	note := func(st meta.Inode, err error) {
 		if err == nil && st.DelegatedTo != 0 {

@@ -18,11 +18,11 @@ type PinSet interface {
 }
 
 // Write implements vfs.BlockPool.
-func (b *MountBlocks) Write(
+func (b *CachingBlockAdapter) Write(
 	ctx context.Context, p []byte, owner blockstore.ExtentOwner, layout placement.Layout, withSync bool,
 ) (stored []extent.Extent, err error) {
 	err = b.retry(ctx, nil, func() (err error) {
-		stored, err = b.Blocks.Write(ctx, p, owner, layout, withSync)
+		stored, err = b.BlockPoolAdapter.Write(ctx, p, owner, layout, withSync)
 		return err
 	})
 	b.cachePinned(ctx, p, owner, stored)
@@ -30,11 +30,11 @@ func (b *MountBlocks) Write(
 }
 
 // WriteAll implements vfs.BlockPool.
-func (b *MountBlocks) WriteAll(
+func (b *CachingBlockAdapter) WriteAll(
 	ctx context.Context, p [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) (stored [][]extent.Extent, err error) {
 	err = b.retry(ctx, nil, func() (err error) {
-		stored, err = b.Blocks.WriteAll(ctx, p, owners, layout)
+		stored, err = b.BlockPoolAdapter.WriteAll(ctx, p, owners, layout)
 		return err
 	})
 	for i := range stored {
@@ -44,7 +44,7 @@ func (b *MountBlocks) WriteAll(
 }
 
 // Sync implements vfs.BlockPool.
-func (b *MountBlocks) Sync(
+func (b *CachingBlockAdapter) Sync(
 	ctx context.Context, locations []placement.ExtentLocation, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	var holders []cluster.PeerID
@@ -52,7 +52,7 @@ func (b *MountBlocks) Sync(
 		holders = append(holders, l.Peers...)
 	}
 	err = b.retry(ctx, holders, func() (err error) {
-		failed, err = b.Blocks.Sync(ctx, locations, patient)
+		failed, err = b.BlockPoolAdapter.Sync(ctx, locations, patient)
 		return err
 	})
 	return failed, err
@@ -60,7 +60,9 @@ func (b *MountBlocks) Sync(
 
 // cachePinned puts the new extents of a pinned file into the cache. The network may be gone before the pin could fetch
 // them.
-func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, owner blockstore.ExtentOwner, stored []extent.Extent) {
+func (b *CachingBlockAdapter) cachePinned(
+	ctx context.Context, p []byte, owner blockstore.ExtentOwner, stored []extent.Extent,
+) {
 	elsewhere := func(e extent.Extent) bool { return !slices.Contains(e.Holders(), b.Self) }
 	if b.Cache == nil || !slices.ContainsFunc(stored, elsewhere) {
 		return
@@ -73,19 +75,20 @@ func (b *MountBlocks) cachePinned(ctx context.Context, p []byte, owner blockstor
 	}
 }
 
-// mountCarrier caches logged extents too, because the state drops them as soon as their peers have stored them.
-type mountCarrier struct {
-	LogCarrier
-	blocks *MountBlocks
+// cachingWriteViaLogPolicy caches logged extents too, because the state drops them as soon as their peers have stored
+// them.
+type cachingWriteViaLogPolicy struct {
+	WriteViaLogPolicy
+	blocks *CachingBlockAdapter
 }
 
-var _ vfs.LogCarrier = mountCarrier{}
+var _ vfs.InlineLogWriter = cachingWriteViaLogPolicy{}
 
-// Seal implements vfs.LogCarrier.
-func (c mountCarrier) Seal(
+// Seal implements vfs.InlineLogWriter.
+func (c cachingWriteViaLogPolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
-	x, e := c.LogCarrier.Seal(data, owner, layout)
+	x, e := c.WriteViaLogPolicy.Seal(data, owner, layout)
 	if x != nil {
 		c.blocks.cachePinned(context.Background(), data, owner, []extent.Extent{e})
 	}

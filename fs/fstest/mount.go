@@ -47,7 +47,7 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, opts vfs.Opt
 		InUse:       func(ino meta.Ino) bool { return m.fs.InUse(ino) },
 		Refused:     func(ino meta.Ino, err error) { m.fs.NoteRefused(ino, err) },
 		FlushClosed: func() { m.fs.FlushClosed() },
-		Overtaken: func(ctx context.Context, file meta.LastKnownFile, cs []meta.Commit, wait bool, done func()) {
+		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
 			m.fs.Overtaken(ctx, file, cs, wait, done)
 		},
 	})

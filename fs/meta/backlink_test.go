@@ -11,7 +11,7 @@ import (
 )
 
 // compareNames compares the names and paths of all inodes with the model.
-func (w *world) compareNames(v *FullView) {
+func (w *world) compareNames(v *MaintenanceQueryView) {
 	w.t.Helper()
 	want := map[Ino][]NameInDir{}
 	for dir, f := range w.m.files {

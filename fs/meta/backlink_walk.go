@@ -11,7 +11,7 @@ import (
 // before level.Safety lack. It changes no timestamps. Repeat it while Result.More is true.
 type AddBacklinks struct{}
 
-func (AddBacklinks) kind() *opKind { return addBacklinksOp }
+func (AddBacklinks) kind() *untypedOpDescriptor { return addBacklinksOp }
 
 var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
 	number: 65, name: "add backlinks", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
@@ -24,7 +24,7 @@ var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
 var backlinkWalkKey = []byte{tag, 'B'}
 
 // AllBacklinked reports whether Names is complete for every inode that has names.
-func (v *FullView) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
+func (v *MaintenanceQueryView) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
 
 func allBacklinked(r stateReader) (bool, error) {
 	next, begun, err := r.Get(backlinkWalkKey)

@@ -19,12 +19,12 @@ const batchedOpMax = 512 << 10
 // a commit that is too big.
 const triedWritesMax = state.OpWrites * 3 / 4
 
-// TryOp carries out op on layer like StatePart, for session and without a log. opNumber must differ for each op whose
-// writes are in layer. The result and the writes equal those of applying op later, as long as nobody else changes the
-// inodes that it touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen;
+// TryOp carries out op on layer like FSStateMachine, for session and without a log. opNumber must differ for each op
+// whose writes are in layer. The result and the writes equal those of applying op later, as long as nobody else changes
+// the inodes that it touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen;
 // Result.Index is 0). After an error layer is unchanged.
 func TryOp(layer *WriteLayer, session, opNumber uint64, op Op) (Result, *Change, error) {
-	a := opApplier{encoder: &inodeEncoder{}}
+	a := opApplier{encoder: &inodeFormatSelector{}}
 	w := opWriteBuffer{below: layer}
 	r, ch, err := a.tryOp(&w, session, opNumber, op)
 	if err == nil {
@@ -55,8 +55,9 @@ func (a *opApplier) tryOp(w *opWriteBuffer, session, opNumber uint64, op Op) (Re
 	return r, ch, nil
 }
 
-// JournalInfo is a session that has sent batches and may send more, perhaps only from its journal after a crash.
-type JournalInfo struct {
+// SessionJournalLocation is a session that has sent batches and may send more, perhaps only from its journal after a
+// crash.
+type SessionJournalLocation struct {
 	Session uint64
 	Peer    cluster.PeerID // the peer of the session
 	In      uint64         // the session whose journal it writes to: itself, or one that was ended before it
@@ -65,7 +66,7 @@ type JournalInfo struct {
 }
 
 // Journals returns all of them. Extents that their sessions have placed must not be swept.
-func (v *FullView) Journals() (journals []JournalInfo, err error) {
+func (v *MaintenanceQueryView) Journals() (journals []SessionJournalLocation, err error) {
 	err = v.r.Scan(keyPrefix('q'), nil, func(k, b []byte) bool {
 		journals = append(journals, readJournal(uint64At(k, 2), b))
 		return true
@@ -75,8 +76,8 @@ func (v *FullView) Journals() (journals []JournalInfo, err error) {
 
 const uptoLen = 8 // followed by the peer, by In if that is another session, or by In and a byte if Marked
 
-func readJournal(session uint64, b []byte) JournalInfo {
-	j := JournalInfo{Session: session, In: session}
+func readJournal(session uint64, b []byte) SessionJournalLocation {
+	j := SessionJournalLocation{Session: session, In: session}
 	if named := uptoLen + len(j.Peer); len(b) >= named {
 		j.Peer = cluster.PeerID(b[uptoLen:named])
 		if len(b) > named {
@@ -152,7 +153,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	combined := Change{
 		Index: c.Index, Session: c.Session, Local: true, Batched: true,
 		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]NameChange, 0, len(b.Ops)),
-		Events: make([]Event, 0, len(b.Ops)),
+		Events: make([]FileChangeEvent, 0, len(b.Ops)),
 	}
 
 	if tx, err = prefetchInodes(tx, b.subjects()); err != nil {
@@ -256,7 +257,7 @@ func encodeFailures(failed []BatchFailure) []byte {
 type conflictChecker struct {
 	journal       uint64 // the session that has carried out the ops
 	proposer      uint64 // that session or, after a crash, a later one of the same mount
-	hasMarks      bool   // inodes have replayMarks
+	hasMarks      bool   // inodes have inodeLastChangerSessions
 	compareCtimes bool   // changes from before level.Homes may matter, which only their ctime shows
 }
 

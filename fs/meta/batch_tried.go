@@ -18,7 +18,7 @@ type ConditionalOp struct {
 	Holder uint64
 }
 
-func (ConditionalOp) kind() *opKind { return conditionalOp }
+func (ConditionalOp) kind() *untypedOpDescriptor { return conditionalOp }
 
 var conditionalOp = registerOp(opSpec[ConditionalOp]{
 	number: 151, name: "tried op", OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched}, sender: admins,

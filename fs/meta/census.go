@@ -9,19 +9,19 @@ import (
 	"dfs/net/cluster"
 )
 
-// changedBucketsMax limits the changed buckets that a HistogramCache remembers. After more changes it reads the
+// changedBucketsMax limits the changed buckets that a RedundancySummaryCache remembers. After more changes it reads the
 // histogram again.
 const changedBucketsMax = 1 << 12
 
-// HistogramCache answers the questions that are asked all the time about the histogram, which has a bucket for each set
-// of peers. It gives the answers of the view, but reads the histogram again only if a change may have altered them. It
-// must be subscribed to the state to save anything. The zero value is ready, and safe for concurrent use.
-type HistogramCache struct {
+// RedundancySummaryCache answers the questions that are asked all the time about the histogram, which has a bucket for
+// each set of peers. It gives the answers of the view, but reads the histogram again only if a change may have altered
+// them. It must be subscribed to the state to save anything. The zero value is ready, and safe for concurrent use.
+type RedundancySummaryCache struct {
 	queryMu sync.Mutex // held while a view is read; guards the next group; locked before mu
 
 	safety        SafetySummary
 	safetyIndex   uint64 // index of the state that safety describes; 0: none
-	exposure      DataExposure
+	exposure      DataAvailabilityRisk
 	exposureIndex uint64 // the same for exposure
 	sure, maybe   []cluster.PeerID
 
@@ -32,10 +32,10 @@ type HistogramCache struct {
 	changed          map[string]uint64 // by the key of a bucket, the index of its last change
 }
 
-var _ state.Subscriber = (*HistogramCache)(nil)
+var _ state.Subscriber = (*RedundancySummaryCache)(nil)
 
 // Applied implements state.Subscriber.
-func (c *HistogramCache) Applied(entry state.AppliedEntry) {
+func (c *RedundancySummaryCache) Applied(entry state.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range entry.Keys {
@@ -57,7 +57,7 @@ func (c *HistogramCache) Applied(entry state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (c *HistogramCache) Reset(index uint64) {
+func (c *RedundancySummaryCache) Reset(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastIndex = index
@@ -66,12 +66,12 @@ func (c *HistogramCache) Reset(index uint64) {
 }
 
 // knowsChangesLocked reports whether c knows all changes from one state to another.
-func (c *HistogramCache) knowsChangesLocked(from, to uint64) bool {
+func (c *RedundancySummaryCache) knowsChangesLocked(from, to uint64) bool {
 	return from != 0 && from <= to && c.invalidUpTo <= from && to <= c.lastIndex
 }
 
 // Safety is v.Safety.
-func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
+func (c *RedundancySummaryCache) Safety(v *MaintenanceQueryView) (s SafetySummary, err error) {
 	c.queryMu.Lock()
 	defer c.queryMu.Unlock()
 	if v.index == 0 || v.index < c.safetyIndex { // another caller has overtaken this one
@@ -102,7 +102,7 @@ func (c *HistogramCache) Safety(v *FullView) (s SafetySummary, err error) {
 }
 
 // isSafetyUnchanged reports whether only buckets that add nothing to a Safety have changed since it was judged.
-func (c *HistogramCache) isSafetyUnchanged(v *FullView) (bool, error) {
+func (c *RedundancySummaryCache) isSafetyUnchanged(v *MaintenanceQueryView) (bool, error) {
 	if v.index == c.safetyIndex {
 		return true, nil
 	}
@@ -132,15 +132,17 @@ func (c *HistogramCache) isSafetyUnchanged(v *FullView) (bool, error) {
 	}), err
 }
 
-// DataExposure tells which data depends on the peers that serve now.
-type DataExposure struct {
+// DataAvailabilityRisk tells which data depends on the peers that serve now.
+type DataAvailabilityRisk struct {
 	Stranded DataAmount                    // Unreadable from the peers that surely serve
 	Gone     DataAmount                    // Unreadable from those that may serve
 	Sole     map[cluster.PeerID]DataAmount // of those that surely serve; it must not be changed
 }
 
 // Exposure returns the Exposure in v.
-func (c *HistogramCache) Exposure(v *FullView, sure, maybe []cluster.PeerID) (e DataExposure, err error) {
+func (c *RedundancySummaryCache) Exposure(
+	v *MaintenanceQueryView, sure, maybe []cluster.PeerID,
+) (e DataAvailabilityRisk, err error) {
 	c.queryMu.Lock()
 	defer c.queryMu.Unlock()
 

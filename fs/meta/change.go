@@ -16,7 +16,7 @@ type Change struct {
 	Data      []DataChange      // files with changed bytes
 	Writes    []WrittenRanges   // the bytes that programs have replaced
 	Names     []NameChange      // names that were created or removed, or now refer to another inode
-	Events    []Event           // what programs have done, in order
+	Events    []FileChangeEvent // what programs have done, in order
 	Orphaned  []Ino             // inodes that lost their last name
 	Trashed   []Ino             // those of them that the trash keeps
 	Gone      []Ino             // deleted inodes
@@ -24,7 +24,7 @@ type Change struct {
 	Acquired  []AcquiredInode   // existing inodes that are delegated to Session from now on
 	Ended     []Ino             // inodes whose delegation ended
 	Freed     []FreedSpan       // blocks that no map names any more
-	Added     []MapEntry        // new records of maps, and records with changed peers
+	Added     []InodeExtentPair // new records of maps, and records with changed peers
 	Remapped  []Ino             // files whose maps got records, also by rewriting that programs do not see
 	Locked    []Ino             // inodes with changed locks or waiting requests
 	Woken     []GrantedLockWait // waiting requests for locks that were granted

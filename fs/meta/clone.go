@@ -112,8 +112,8 @@ func SameLayout(a, b Inode) bool {
 
 // cloneRecords marks the source's records in the range as shared, and returns the records for dst.
 func (a *opApplier) cloneRecords(
-	list []locatedRecord, dst *loadedInode, op CloneRange,
-) (copies []mapRecord, err error) {
+	list []extentRecordWithOwner, dst *loadedInode, op CloneRange,
+) (copies []storedFileExtent, err error) {
 	template, err := a.newRecord(dst)
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (a *opApplier) cloneRecords(
 			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", op.Src)
 		}
 
-		if err = a.markShared(rec.owner, &rec.mapRecord); err != nil {
+		if err = a.markShared(rec.owner, &rec.storedFileExtent); err != nil {
 			return nil, err
 		}
 
@@ -149,13 +149,13 @@ func (a *opApplier) cloneRecords(
 }
 
 // addCopies adds the result of cloneRecords to the map of dst.
-func (a *opApplier) addCopies(dst *loadedInode, copies []mapRecord) error {
+func (a *opApplier) addCopies(dst *loadedInode, copies []storedFileExtent) error {
 	for _, rec := range copies {
 		if rec.Inline == "" {
 			if err := a.addRefs(rec.Span, rec.holders()); err != nil {
 				return err
 			}
-			a.change.Added = append(a.change.Added, MapEntry{dst.Ino, rec.Extent})
+			a.change.Added = append(a.change.Added, InodeExtentPair{dst.Ino, rec.Extent})
 		}
 		if err := a.addRecord(dst, rec); err != nil {
 			return err
@@ -165,23 +165,23 @@ func (a *opApplier) addCopies(dst *loadedInode, copies []mapRecord) error {
 }
 
 // sourceRecords returns the records of src in [from, to) that are not doomed.
-func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []locatedRecord, err error) {
+func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []extentRecordWithOwner, err error) {
 	more := false
 	if src.Ino.InSnapshot() {
 		w := newSnapshotAwareReader(a.tx)
-		err = w.eachLiveRecord(&src.Inode, from, to, func(rec locatedRecord) bool {
+		err = w.eachLiveRecord(&src.Inode, from, to, func(rec extentRecordWithOwner) bool {
 			list = append(list, rec)
 			more = len(list) > CloneMax
 			return !more
 		})
 	} else {
-		var records []mapRecord
+		var records []storedFileExtent
 		var truncations pendingTruncations
 		if truncations, err = loadTruncations(a.tx, &src.Inode); err == nil {
 			records, more, err = a.firstOverlapping(src, from, to, CloneMax)
 		}
 		for _, rec := range slices.DeleteFunc(records, truncations.isDoomed) {
-			list = append(list, locatedRecord{src.Ino, rec})
+			list = append(list, extentRecordWithOwner{src.Ino, rec})
 		}
 	}
 	if err == nil && more {
@@ -191,7 +191,7 @@ func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []loca
 }
 
 // markShared counts rec, which is in the map of ino, as shared from now on.
-func (a *opApplier) markShared(ino Ino, rec *mapRecord) error {
+func (a *opApplier) markShared(ino Ino, rec *storedFileExtent) error {
 	if rec.shared || rec.Inline != "" {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, err
 
 // retireClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is
 // unsynced, too, and the replaced pieces wait.
-func (a *opApplier) retireClone(src, dst *loadedInode, copies []mapRecord, replaced []FreedSpan) error {
+func (a *opApplier) retireClone(src, dst *loadedInode, copies []storedFileExtent, replaced []FreedSpan) error {
 	var peers []cluster.PeerID
 	for _, rec := range copies {
 		for _, p := range rec.Location.Peers {

@@ -327,11 +327,11 @@ func TestCloneOfUnsyncedData(t *testing.T) {
 	if err != nil || len(on) != 2 || len(d.freedOn()) != 0 {
 		t.Fatalf("unsynced on %v, %v", on, err)
 	}
-	d.do(MarkStable{Marks: d.markAll(at-1, d.peers...)})
+	d.do(MarkCommitsDurable{Marks: d.markAll(at-1, d.peers...)})
 	if f := d.freedOn(); len(f) != 0 {
 		t.Fatalf("freed %v too early", f)
 	}
-	d.do(MarkStable{Marks: d.markAll(at, d.peers...)})
+	d.do(MarkCommitsDurable{Marks: d.markAll(at, d.peers...)})
 	if f := d.freedOn(); f[was.Location.Peers[0]] != 2 {
 		t.Fatalf("freed %v", f)
 	}
@@ -403,7 +403,7 @@ func (d *drive) shareAndReplace(n, copies int) {
 // settleAll proposes that everything is stable until no work is left.
 func (d *drive) settleAll() {
 	d.t.Helper()
-	for d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...)}).More {
+	for d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...)}).More {
 	}
 }
 
@@ -457,7 +457,7 @@ func TestLongCountsOfReplacedSharedExtents(t *testing.T) {
 func TestOldStableSettlesWholeParts(t *testing.T) {
 	d := newDrive(t, 3)
 	d.shareAndReplace(1024, 3) // more than a new op does at once
-	if d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...), legacyLimit: true}).More {
+	if d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...), legacyLimit: true}).More {
 		t.Error("the old op left work to do")
 	}
 	if n := d.freedOn()[d.peers[0]]; n != 1024 {

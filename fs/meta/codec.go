@@ -51,25 +51,25 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Tree != 0 {
 		b = wire.AppendUint(append(b, fieldTree), uint64(n.Tree))
 	}
-	if n.trash != (trashMarks{}) {
+	if n.trash != (inodeTrashFields{}) {
 		b = n.trash.append(append(b, fieldTrash))
 	}
-	if n.replay != (replayMarks{}) {
+	if n.replay != (inodeLastChangerSessions{}) {
 		b = n.replay.append(append(b, fieldReplay))
 	}
 	if n.lineage != (fileLineage{}) {
 		b = n.lineage.append(append(b, fieldLineage))
 	}
-	if n.Loss != (EndLoss{}) {
+	if n.Loss != (FileStampAfterTailLoss{}) {
 		b = n.Loss.append(append(b, fieldLoss))
 	}
 	if n.Shared != 0 {
 		b = wire.AppendUint(append(b, fieldShared), uint64(n.Shared))
 	}
-	if n.saves != (saveMarks{}) {
+	if n.saves != (editorSaveTracking{}) {
 		b = n.saves.append(append(b, fieldSaves))
 	}
-	if n.Aside != (MovedAsideMarks{}) {
+	if n.Aside != (SaveByRenameHistory{}) {
 		b = n.Aside.append(append(b, fieldAside))
 	}
 	if n.DataTime != 0 {
@@ -110,7 +110,7 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case field <= last:
 			return fault.New("decode inode", fault.Invalid, "field %d after %d", field, last)
 		case field == fieldXattrs:
-			n.Special = SpecialXattrs(d.Byte())
+			n.Special = XattrPresenceFlags(d.Byte())
 			n.Xattrs = d.Uint32()
 			n.xattrBytes = d.Uint32()
 		case field == fieldFlags:

@@ -180,23 +180,23 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	}
 
 	putUint(hasTree, uint64(n.Tree), 0)
-	if markField(hasTrash, n.trash != trashMarks{}) {
+	if markField(hasTrash, n.trash != inodeTrashFields{}) {
 		b = n.trash.append(b)
 	}
-	if markField(hasReplay, n.replay != replayMarks{}) {
+	if markField(hasReplay, n.replay != inodeLastChangerSessions{}) {
 		b = n.replay.append(b)
 	}
 	if markField(hasLineage, n.lineage != fileLineage{}) {
 		b = n.lineage.append(b)
 	}
-	if markField(hasLoss, n.Loss != EndLoss{}) {
+	if markField(hasLoss, n.Loss != FileStampAfterTailLoss{}) {
 		b = n.Loss.append(b)
 	}
 	putUint(hasShared, uint64(n.Shared), 0)
-	if markField(hasSaves, n.saves != saveMarks{}) {
+	if markField(hasSaves, n.saves != editorSaveTracking{}) {
 		b = n.saves.append(b)
 	}
-	if markField(hasAside, n.Aside != MovedAsideMarks{}) {
+	if markField(hasAside, n.Aside != SaveByRenameHistory{}) {
 		b = n.Aside.append(b)
 	}
 	if markField(hasDataTime, n.DataTime != n.impliedDataTime(format)) {
@@ -283,7 +283,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.Target = d.String(TargetMax)
 	}
 	if fieldSet&hasXattrs != 0 {
-		n.Special = SpecialXattrs(d.Byte())
+		n.Special = XattrPresenceFlags(d.Byte())
 		n.Xattrs = d.Uint32()
 		n.xattrBytes = d.Uint32()
 	}
@@ -332,25 +332,25 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	return n, d.Err()
 }
 
-// inodeEncoder selects the format in which an op stores inodes. The ops of a batch share one, because the level cannot
-// change between them.
-type inodeEncoder struct{ level uint32 } // 0: not read yet
+// inodeFormatSelector selects the format in which an op stores inodes. The ops of a batch share one, because the level
+// cannot change between them.
+type inodeFormatSelector struct{ level uint32 } // 0: not read yet
 
 // levelIn returns the format level of the state behind r.
-func (e *inodeEncoder) levelIn(r stateReader) (uint32, error) {
-	if e.level == 0 {
+func (s *inodeFormatSelector) levelIn(r stateReader) (uint32, error) {
+	if s.level == 0 {
 		formatLevel, err := state.NewView(r).Level()
 		if err != nil {
 			return 0, err
 		}
-		e.level = formatLevel
+		s.level = formatLevel
 	}
-	return e.level, nil
+	return s.level, nil
 }
 
 // append appends n as the state behind r stores it.
-func (e *inodeEncoder) append(b []byte, r stateReader, n *Inode) ([]byte, error) {
-	formatLevel, err := e.levelIn(r)
+func (s *inodeFormatSelector) append(b []byte, r stateReader, n *Inode) ([]byte, error) {
+	formatLevel, err := s.levelIn(r)
 	if formatLevel >= level.Inline {
 		return appendCompactInode(b, n), nil
 	}

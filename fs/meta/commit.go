@@ -126,7 +126,7 @@ func (a *opApplier) checkEdges(n *loadedInode, truncations pendingTruncations, o
 			return fault.New("commit", fault.Invalid, "an edge at %d", e.Off)
 		}
 		var current blockstore.Span
-		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec mapRecord) bool {
+		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec storedFileExtent) bool {
 			if rec.Off <= e.Off && !truncations.isDoomed(rec) {
 				current = rec.Block(e.Off)
 			}
@@ -206,7 +206,7 @@ const scanSkipMax = 12
 
 // recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
 // many extents. It ends where the next extent seems to be more than scanSkipMax records away.
-func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []mapRecord, err error) {
+func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []storedFileExtent, err error) {
 	var seen, seenBytes int64 // records, and their bytes
 	skipTo := func(off int64) {
 		for len(extents) > 0 && extents[0].End() <= off {
@@ -214,11 +214,11 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []map
 		}
 	}
 
-	under = make([]mapRecord, 0, len(extents))
+	under = make([]storedFileExtent, 0, len(extents))
 	for rescan := len(extents) > 0; rescan && err == nil; {
 		rescan = false
 		passed := 0
-		err = scanRecords(r, n, extents[0].Off, func(rec mapRecord) bool {
+		err = scanRecords(r, n, extents[0].Off, func(rec storedFileExtent) bool {
 			seen++
 			seenBytes += rec.Span.Bytes()
 			passed++
@@ -246,7 +246,7 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []map
 // pieces, whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has
 // already cut off (a doomed record) is not returned: removeRange removes it whole, and discards it.
 func (a *opApplier) removeRange(
-	n *loadedInode, truncations pendingTruncations, under []mapRecord, from, to int64,
+	n *loadedInode, truncations pendingTruncations, under []storedFileExtent, from, to int64,
 ) (replaced []FreedSpan, err error) {
 	for _, rec := range under {
 		if truncations.isDoomed(rec) {
@@ -289,8 +289,8 @@ func (a *opApplier) removeRange(
 // whether there are more. It includes records that a truncation has cut off.
 func (a *opApplier) firstOverlapping(
 	n *loadedInode, from, to int64, limit int,
-) (list []mapRecord, more bool, err error) {
-	err = scanRecords(a.tx, &n.Inode, from, func(rec mapRecord) bool {
+) (list []storedFileExtent, more bool, err error) {
+	err = scanRecords(a.tx, &n.Inode, from, func(rec storedFileExtent) bool {
 		if rec.Off >= to {
 			return false
 		}
@@ -305,8 +305,8 @@ func (a *opApplier) firstOverlapping(
 
 // retireReplaced frees the pieces that a commit replaced, if the new bytes are synced. Otherwise a power cut could
 // still lose the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes an op
-// (MarkStable) that frees the old pieces. A commit whose bytes are all in the inode counts as synced, because the log
-// has these bytes on disk.
+// (MarkCommitsDurable) that frees the old pieces. A commit whose bytes are all in the inode counts as synced, because
+// the log has these bytes on disk.
 func (a *opApplier) retireReplaced(n *loadedInode, op Commit, replaced []FreedSpan) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.freeAllBlocks(replaced)

@@ -11,10 +11,10 @@ import (
 	"dfs/net/wire"
 )
 
-// UnsyncedEndCheck collects the holders' reports on the pieces that were the unsynced end of a file (unsyncedend.go) at
-// a power cut. A holder may stay off for days. So the check outlasts the unsynced commits, later writes, and the file
-// itself, whose pieces a snapshot may keep.
-type UnsyncedEndCheck struct {
+// PowerCutTailCheck collects the holders' reports on the pieces that were the unsynced end of a file (unsyncedend.go)
+// at a power cut. A holder may stay off for days. So the check outlasts the unsynced commits, later writes, and the
+// file itself, whose pieces a snapshot may keep.
+type PowerCutTailCheck struct {
 	DataGen uint64           // of the file with that end; it names the check
 	Writer  uint64           // the session that wrote the end
 	Lost    int64            // offset of the first piece that all its holders lack; SizeMax: none
@@ -27,43 +27,43 @@ type UnsyncedEndCheck struct {
 }
 
 // covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces.
-func (c UnsyncedEndCheck) covers(in Ino, rec mapRecord) bool {
+func (c PowerCutTailCheck) covers(in Ino, rec storedFileExtent) bool {
 	return (in.IsShadow() || !c.fsynced) && c.spans(rec) && rec.bornAfter >= c.born &&
 		bytes.Compare(rec.Span.Extent[:], c.newest[:]) <= 0
 }
 
-func (c UnsyncedEndCheck) spans(rec mapRecord) bool {
+func (c PowerCutTailCheck) spans(rec storedFileExtent) bool {
 	return c.from <= rec.Off && rec.Off < c.to && rec.Inline == "" && !rec.striped() && !rec.isFarOnly()
 }
 
 // CanCut reports whether the file st has a lost end, and has not changed since.
-func (c UnsyncedEndCheck) CanCut(st Inode) bool {
+func (c PowerCutTailCheck) CanCut(st Inode) bool {
 	return c.DataGen == st.DataGen && c.Lost < st.Size && !c.fsynced
 }
 
-func (c UnsyncedEndCheck) append(b []byte) []byte {
+func (c PowerCutTailCheck) append(b []byte) []byte {
 	b = appendUints(b, c.DataGen, c.Writer, c.born)
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, c.Lost), c.from), c.to)
 	return append(appendPeers(wire.AppendBool(b, c.fsynced), c.Waiting), c.newest[:]...)
 }
 
-func readEndCheck(d *wire.Reader) UnsyncedEndCheck {
-	c := UnsyncedEndCheck{DataGen: d.Uint(), Writer: d.Uint(), born: d.Uint(), Lost: d.Int(), from: d.Int(),
+func readEndCheck(d *wire.Reader) PowerCutTailCheck {
+	c := PowerCutTailCheck{DataGen: d.Uint(), Writer: d.Uint(), born: d.Uint(), Lost: d.Int(), from: d.Int(),
 		to:      d.Int(),
 		fsynced: d.Bool(), Waiting: readPeers(d, peersMax)}
 	wire.Fixed(d.Fields(), c.newest[:])
 	return c
 }
 
-// EndCheckList are the checks of one file, newest first. The power may fail again while a holder is off.
-type EndCheckList []UnsyncedEndCheck
+// PowerCutTailChecks are the checks of one file, newest first. The power may fail again while a holder is off.
+type PowerCutTailChecks []PowerCutTailCheck
 
 // endChecksMax limits the checks of a file. It is part of the format.
 const endChecksMax = 16
 
 func endChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
 
-func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
+func getEndChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
 	b, found, err := r.Get(endChecksKey(ino))
 	if err != nil || !found {
 		return nil, err
@@ -75,7 +75,7 @@ func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
 	}
 
 	d := wire.NewReader(b)
-	checks := make(EndCheckList, d.Count(endChecksMax))
+	checks := make(PowerCutTailChecks, d.Count(endChecksMax))
 	for i := range checks {
 		c := readEndCheck(d)
 		// A removed peer will never report, so the check does not wait for it.
@@ -86,8 +86,8 @@ func getEndChecks(r stateReader, ino Ino) (EndCheckList, error) {
 }
 
 // putEndChecks stores the checks that wait for a peer.
-func (a *opApplier) putEndChecks(ino Ino, checks EndCheckList) error {
-	if checks = slices.DeleteFunc(checks, func(c UnsyncedEndCheck) bool {
+func (a *opApplier) putEndChecks(ino Ino, checks PowerCutTailChecks) error {
+	if checks = slices.DeleteFunc(checks, func(c PowerCutTailCheck) bool {
 		return len(c.Waiting) == 0
 	}); len(checks) == 0 {
 		return a.tx.Delete(endChecksKey(ino))
@@ -100,8 +100,8 @@ func (a *opApplier) putEndChecks(ino Ino, checks EndCheckList) error {
 }
 
 // byDataGen returns the check with the given DataGen, or nil.
-func (checks EndCheckList) byDataGen(dataGen uint64) *UnsyncedEndCheck {
-	if i := slices.IndexFunc(checks, func(c UnsyncedEndCheck) bool { return c.DataGen == dataGen }); i >= 0 {
+func (checks PowerCutTailChecks) byDataGen(dataGen uint64) *PowerCutTailCheck {
+	if i := slices.IndexFunc(checks, func(c PowerCutTailCheck) bool { return c.DataGen == dataGen }); i >= 0 {
 		return &checks[i]
 	}
 	return nil
@@ -109,8 +109,8 @@ func (checks EndCheckList) byDataGen(dataGen uint64) *UnsyncedEndCheck {
 
 // nextCheck returns the check for the unsynced end that n has got since its other checks began. Without such an end, it
 // waits for no peer.
-func (checks EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck, error) {
-	c := UnsyncedEndCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size,
+func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTailCheck, error) {
+	c := PowerCutTailCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size,
 		born: math.MaxUint64}
 	end, err := unsyncedEnd(r, n, DropMax)
 	if err != nil || len(checks) == endChecksMax {
@@ -125,8 +125,8 @@ func (checks EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck,
 	}
 
 	w := newSnapshotAwareReader(r)
-	err = w.eachLiveRecord(n, c.from, c.to, func(rec locatedRecord) bool {
-		if id := rec.Span.Extent; c.spans(rec.mapRecord) {
+	err = w.eachLiveRecord(n, c.from, c.to, func(rec extentRecordWithOwner) bool {
+		if id := rec.Span.Extent; c.spans(rec.storedFileExtent) {
 			c.born = min(c.born, rec.bornAfter)
 			if bytes.Compare(id[:], c.newest[:]) > 0 {
 				c.newest = id
@@ -138,27 +138,31 @@ func (checks EndCheckList) nextCheck(r stateReader, n *Inode) (UnsyncedEndCheck,
 }
 
 // EndChecks returns the checks of a file, which may be gone.
-func (v *FullView) EndChecks(ino Ino) (EndCheckList, error) { return getEndChecks(v.r, ino) }
+func (v *MaintenanceQueryView) EndChecks(ino Ino) (PowerCutTailChecks, error) {
+	return getEndChecks(v.r, ino)
+}
 
-// NextEndCheck returns the check that a ReportMissingEnd would add to those of a file.
-func (v *FullView) NextEndCheck(st Inode, checks EndCheckList) (UnsyncedEndCheck, error) {
+// NextEndCheck returns the check that a ReportMissingFileTail would add to those of a file.
+func (v *MaintenanceQueryView) NextEndCheck(st Inode, checks PowerCutTailChecks) (PowerCutTailCheck, error) {
 	return checks.nextCheck(v.r, &st)
 }
 
 // isCheckingEnd reports whether the peers are checking an end of st that no fsync has covered.
-func (v *FullView) isCheckingEnd(st Inode) (bool, error) {
+func (v *MaintenanceQueryView) isCheckingEnd(st Inode) (bool, error) {
 	checks, err := getEndChecks(v.r, st.Ino)
-	return slices.ContainsFunc(checks, func(c UnsyncedEndCheck) bool { return !c.fsynced && c.from < st.Size }), err
+	return slices.ContainsFunc(checks, func(c PowerCutTailCheck) bool { return !c.fsynced && c.from < st.Size }), err
 }
 
-// CheckedEnds returns, in order, up to limit inodes after the given one that have an UnsyncedEndCheck.
-func (v *FullView) CheckedEnds(after Ino, limit int) ([]Ino, error) {
+// CheckedEnds returns, in order, up to limit inodes after the given one that have a PowerCutTailCheck.
+func (v *MaintenanceQueryView) CheckedEnds(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('U'), endChecksKey(after+1), 2, limit)
 }
 
 // CheckedPieces returns the pieces of a check that a file and its shadows still have. more says that a truncation has
 // doomed further pieces, which TrimTruncated may move to a shadow.
-func (v *FullView) CheckedPieces(ino Ino, c UnsyncedEndCheck) (list []MapEntry, more bool, _ error) {
+func (v *MaintenanceQueryView) CheckedPieces(
+	ino Ino, c PowerCutTailCheck,
+) (list []InodeExtentPair, more bool, _ error) {
 	shadows, err := shadowsFrom(v.r, ino, c.born)
 	if err != nil {
 		return nil, false, err
@@ -173,11 +177,11 @@ func (v *FullView) CheckedPieces(ino Ino, c UnsyncedEndCheck) (list []MapEntry, 
 		}
 
 		truncations, err := loadTruncations(v.r, &n)
-		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec mapRecord) bool {
+		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec storedFileExtent) bool {
 			if truncations.isDoomed(rec) {
 				more = true
 			} else if c.covers(in, rec) {
-				list = append(list, MapEntry{in, rec.Extent})
+				list = append(list, InodeExtentPair{in, rec.Extent})
 			}
 			return rec.End() < c.to
 		}))

@@ -120,7 +120,8 @@ func (h *history) op() Op {
 	case 8:
 		return ReapOrphans{Inos: []Ino{h.ino(), h.ino()}}
 	case 9:
-		return MarkStable{Marks: []SyncMark{{h.peers[0], h.index}, {h.peers[1], h.index}, {h.peers[2], h.index}}}
+		return MarkCommitsDurable{Marks: []PeerSyncedIndex{{h.peers[0], h.index}, {h.peers[1], h.index},
+			{h.peers[2], h.index}}}
 	case 10:
 		return FormatDrive{Mode: 0o755}
 	case 11:
@@ -136,7 +137,7 @@ func (h *history) op() Op {
 	case 16:
 		return Unlock{Ino: h.ino(), Owner: h.r.Uint64N(3), From: h.r.Uint64N(9), End: 10}
 	case 17:
-		return EndLocks{Session: 1 + h.r.Uint64N(3)}
+		return ReleaseEndedSessionLocks{Session: 1 + h.r.Uint64N(3)}
 	case 18:
 		if h.r.IntN(3) == 0 {
 			return PunchHole{Ino: h.ino(), Off: 512 * h.r.Int64N(12), N: 512 * (1 + h.r.Int64N(4)), Time: now}
@@ -175,7 +176,7 @@ func dumpOf(t *testing.T, s kv.Store) []byte {
 
 func machine(t *testing.T, s kv.Store) *state.Machine {
 	t.Helper()
-	m, err := state.New(s, state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: StatePart{}}})
+	m, err := state.New(s, state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: FSStateMachine{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,10 +6,10 @@ import (
 	"dfs/fs/acl"
 )
 
-// Event is one change of a file as programs see it. Unlike Change.Names, events say what has happened. They are not
-// stored.
-type Event struct {
-	Kind EventKind
+// FileChangeEvent is one change of a file as programs see it. Unlike Change.Names, events say what has happened. They
+// are not stored.
+type FileChangeEvent struct {
+	Kind FileChangeKind
 	Type InodeType
 	Ino  Ino
 	From NameInDir // the name that it lost; Dir is 0 if there is none
@@ -19,21 +19,22 @@ type Event struct {
 	Was *acl.FilePerms
 }
 
-// EventKind says what has happened to the inode of an Event.
-type EventKind uint8
+// FileChangeKind says what has happened to the inode of an Event.
+type FileChangeKind uint8
 
 const (
-	EventCreate   EventKind = iota + 1 // it got a further name, or its first one
-	EventChange                        // its bytes or attributes changed, but not by a change of its entries
-	EventRemove                        // it lost a name
-	EventRename                        // one of its names moved
-	EventReplace                       // it lost a name to the rename that follows
-	EventExchange                      // one of its names moved, and the previous or next event has the opposite move
+	EventCreate  FileChangeKind = iota + 1 // it got a further name, or its first one
+	EventChange                            // its bytes or attributes changed, but not by a change of its entries
+	EventRemove                            // it lost a name
+	EventRename                            // one of its names moved
+	EventReplace                           // it lost a name to the rename that follows
+	// one of its names moved, and the previous or next event has the opposite move
+	EventExchange
 )
 
 // addEvent lists an event of n.
-func (a *opApplier) addEvent(kind EventKind, n *loadedInode, from, to NameInDir) {
-	e := Event{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.proposal.Time)}
+func (a *opApplier) addEvent(kind FileChangeKind, n *loadedInode, from, to NameInDir) {
+	e := FileChangeEvent{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.proposal.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
 		e.Was = a.dirAccess(n)
 	}

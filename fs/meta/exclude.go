@@ -24,7 +24,7 @@ type ExcludeFromSnapshots struct {
 	Undo bool
 }
 
-func (ExcludeFromSnapshots) kind() *opKind { return excludeOp }
+func (ExcludeFromSnapshots) kind() *untypedOpDescriptor { return excludeOp }
 
 var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
 	number: 76, name: "exclude from schedules", level: level.NoSurprises, OpTraits: upkeepTraits, sender: admins,
@@ -86,7 +86,7 @@ func readExclusions(r stateReader) (present, removed []Ino, err error) {
 }
 
 // Exclusions returns the directories that are excluded now.
-func (v *FullView) Exclusions() ([]Ino, error) {
+func (v *MaintenanceQueryView) Exclusions() ([]Ino, error) {
 	present, _, err := readExclusions(v.r)
 	return present, err
 }
@@ -184,7 +184,7 @@ func (s Snapshot) subtractExcluded(dir *Inode) {
 }
 
 // ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
-func (v *FullView) ExcludedPaths(s Snapshot) (paths []string, err error) {
+func (v *MaintenanceQueryView) ExcludedPaths(s Snapshot) (paths []string, err error) {
 	atSnapshot := snapshotReader{v.r.logged, s.Number}
 	for o := range s.omitted.all {
 		links, err := backlinksUpTo(atSnapshot, o.entry.dir, s.Dir)

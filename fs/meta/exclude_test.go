@@ -74,7 +74,7 @@ func TestOnlySchedulesAboveLeaveADirectoryOut(t *testing.T) {
 	d.do(ExcludeFromSnapshots{Dir: camera})
 	d.snapshot(Root, "by hand")
 	d.scheduled(camera, "own")
-	d.do(TakeFarState{})
+	d.do(TakeFarSiteSnapshot{})
 	without := d.scheduled(Root, "without")
 	d.do(ExcludeFromSnapshots{Dir: camera, Undo: true})
 	d.scheduled(Root, "later")

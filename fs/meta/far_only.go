@@ -20,28 +20,28 @@ import (
 // farOnlyGoal marks such a record. No layout asks for so many copies.
 var farOnlyGoal = placement.RedundancyGoal{Copies: math.MaxUint8}
 
-func (rec mapRecord) isFarOnly() bool   { return rec.goal == farOnlyGoal }
-func (rec mapRecord) hasNoHolder() bool { return rec.isFarOnly() && len(rec.Location.Peers) == 0 }
+func (s storedFileExtent) isFarOnly() bool   { return s.goal == farOnlyGoal }
+func (s storedFileExtent) hasNoHolder() bool { return s.isFarOnly() && len(s.Location.Peers) == 0 }
 
 // KeepFarOnly makes the records of shadows at Leave far-only, and those at Return ordinary again. It skips records that
 // a far peer lacks. Errors: fault.Conflict if the far states are no longer those in States, because one of them may
 // have been published.
 type KeepFarOnly struct {
 	States        []uint64
-	Leave, Return []WalkPosition
+	Leave, Return []ExtentScanCursor
 }
 
 // FarOnlyMax is the most places in each list of a KeepFarOnly.
 const FarOnlyMax = DropMax / 4
 
-func (KeepFarOnly) kind() *opKind { return keepFarOnlyOp }
+func (KeepFarOnly) kind() *untypedOpDescriptor { return keepFarOnlyOp }
 
 var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
 	number: 118, name: "leave old bytes to far peers", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *KeepFarOnly) {
 		wire.List(f, &o.States, farStatesMax, func(n *uint64) { wire.Uints(f, n) })
-		for _, list := range []*[]WalkPosition{&o.Leave, &o.Return} {
-			wire.List(f, list, FarOnlyMax, func(p *WalkPosition) {
+		for _, list := range []*[]ExtentScanCursor{&o.Leave, &o.Return} {
+			wire.List(f, list, FarOnlyMax, func(p *ExtentScanCursor) {
 				wire.Uints(f, &p.Ino)
 				wire.Ints(f, &p.End)
 			})
@@ -61,7 +61,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 		return err
 	}
 	// The plan holds only for the far states on which it was made.
-	if !slices.EqualFunc(states.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
+	if !slices.EqualFunc(states.List, op.States, func(s FarSiteSnapshot, n uint64) bool { return s.Number == n }) {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
 
@@ -88,7 +88,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 }
 
 // makeFarOnly makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
-func (a *opApplier) makeFarOnly(n *loadedInode, rec mapRecord, j *placement.RedundancyChecker) error {
+func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, j *placement.RedundancyChecker) error {
 	have, err := a.wholeCopies(rec)
 	far := rec.wantedFarPeers(j)
 	if err != nil || len(j.FarMembers()) == 0 || len(withoutPeers(far, have)) > 0 {
@@ -119,7 +119,7 @@ func (a *opApplier) makeFarOnly(n *loadedInode, rec mapRecord, j *placement.Redu
 
 // OnlyInFarStates returns a function that reports whether nothing but far states needs a piece: it has no near holder,
 // although the near peers have all other data. That also decides for shared blocks, whose records are unknown.
-func (v *FullView) OnlyInFarStates() (func(MapEntry) bool, error) {
+func (v *MaintenanceQueryView) OnlyInFarStates() (func(InodeExtentPair) bool, error) {
 	members, err := state.NewView(v.r).Members()
 	far := placement.NewSafetyJudge(members).FarMembers()
 	var near []cluster.PeerID
@@ -134,23 +134,23 @@ func (v *FullView) OnlyInFarStates() (func(MapEntry) bool, error) {
 		lacking, err = v.Unreadable(near)
 	}
 	whole := err == nil && len(far) > 0 && lacking.Blocks == 0
-	return func(k MapEntry) bool {
+	return func(k InodeExtentPair) bool {
 		return whole && k.Ino != Striped && len(withoutPeers(k.Extent.Location.Peers, far)) == 0
 	}, err
 }
 
 // ShadowPlaces returns the places of the next FarOnlyMax records of shadows.
-func (v *FullView) ShadowPlaces(after WalkPosition) (list []WalkPosition, err error) {
+func (v *MaintenanceQueryView) ShadowPlaces(after ExtentScanCursor) (list []ExtentScanCursor, err error) {
 	from := extentKey(max(after.Ino, shadowSlot.inoOf(0)), after.End+1)
 	err = v.r.Scan(keyPrefix('x'), from, func(k, _ []byte) bool {
-		list = append(list, WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))})
+		list = append(list, ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))})
 		return len(list) < FarOnlyMax
 	})
 	return list, err
 }
 
 // PlanFarOnly returns the op for up to FarOnlyMax places in shadows, which are in order.
-func (v *FullView) PlanFarOnly(places []WalkPosition) (op KeepFarOnly, err error) {
+func (v *MaintenanceQueryView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err error) {
 	states, farErr := v.FarStates()
 	j, judgeErr := v.Judge()
 	listed, err := v.reachExcluding(nil)

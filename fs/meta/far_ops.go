@@ -11,55 +11,58 @@ import (
 	"dfs/net/wire"
 )
 
-// TakeFarState takes a far state. Errors: fault.Conflict if there are two.
-type TakeFarState struct{ Time Time }
+// TakeFarSiteSnapshot takes a far state. Errors: fault.Conflict if there are two.
+type TakeFarSiteSnapshot struct{ Time Time }
 
-// RequestFarState asks the leader for a far state before its time.
-type RequestFarState struct{}
+// RequestFarSiteSnapshot asks the leader for a far state before its time.
+type RequestFarSiteSnapshot struct{}
 
-// AdvanceFarState takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
-type AdvanceFarState struct {
+// AdvanceFarSiteSnapshot takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
+type AdvanceFarSiteSnapshot struct {
 	Number uint64
-	Step   FarStateStep
+	Step   FarSnapshotLifecycleStep
 	Peer   cluster.PeerID // for FarStored and FarArrived
 }
 
-// FarStateStep is such a step.
-type FarStateStep uint8
+// FarSnapshotLifecycleStep is such a step.
+type FarSnapshotLifecycleStep uint8
 
 const (
-	FarArrived   FarStateStep = iota + 1 // the peer knows of FarStored; the older state goes with its last holder
+	// the peer knows of FarStored; the older state goes with its last holder
+	FarArrived  FarSnapshotLifecycleStep = iota + 1
 	FarObsolete                          // it is dropped
-	FarYields                            // it is dropped if it is still FarStates.Unfinished
-	FarPublished                         // it becomes an ordinary snapshot of the root, under its PublicName
-	FarStored                            // the peer has all its bytes
-	FarCommitted                         // changes nothing: only a later entry tells a peer that FarStored is committed
+	FarYields                            // it is dropped if it is still FarSiteSnapshotStatus.Unfinished
+	// it becomes an ordinary snapshot of the root, under its PublicName
+	FarPublished
+	FarStored // the peer has all its bytes
+	// changes nothing: only a later entry tells a peer that FarStored is committed
+	FarCommitted
 )
 
-func (TakeFarState) kind() *opKind    { return takeFarStateOp }
-func (RequestFarState) kind() *opKind { return requestFarStateOp }
-func (AdvanceFarState) kind() *opKind { return advanceFarStateOp }
+func (TakeFarSiteSnapshot) kind() *untypedOpDescriptor    { return takeFarStateOp }
+func (RequestFarSiteSnapshot) kind() *untypedOpDescriptor { return requestFarStateOp }
+func (AdvanceFarSiteSnapshot) kind() *untypedOpDescriptor { return advanceFarStateOp }
 
-var takeFarStateOp = registerOp(opSpec[TakeFarState]{
+var takeFarStateOp = registerOp(opSpec[TakeFarSiteSnapshot]{
 	number: 115, name: "take a far state", level: level.Programs, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender: admins,
-	fields: func(f *wire.FieldCodec, o *TakeFarState) { wire.Ints(f, &o.Time) },
+	fields: func(f *wire.FieldCodec, o *TakeFarSiteSnapshot) { wire.Ints(f, &o.Time) },
 	apply:  onFarStates((*opApplier).takeFarState),
 })
 
-var requestFarStateOp = registerOp(opSpec[RequestFarState]{
+var requestFarStateOp = registerOp(opSpec[RequestFarSiteSnapshot]{
 	number: 116, name: "ask for a far state", level: level.Programs, OpTraits: upkeepTraits, sender: users,
-	readerMay: func(RequestFarState, state.ProposalContext) bool { return true },
-	fields:    func(*wire.FieldCodec, *RequestFarState) {},
-	apply: onFarStates(func(_ *opApplier, f *FarStates, _ RequestFarState) error {
+	readerMay: func(RequestFarSiteSnapshot, state.ProposalContext) bool { return true },
+	fields:    func(*wire.FieldCodec, *RequestFarSiteSnapshot) {},
+	apply: onFarStates(func(_ *opApplier, f *FarSiteSnapshotStatus, _ RequestFarSiteSnapshot) error {
 		f.Wanted = !f.Current
 		return nil
 	}),
 })
 
-var advanceFarStateOp = registerOp(opSpec[AdvanceFarState]{
+var advanceFarStateOp = registerOp(opSpec[AdvanceFarSiteSnapshot]{
 	number: 117, name: "settle a far state", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *AdvanceFarState) {
+	fields: func(f *wire.FieldCodec, o *AdvanceFarSiteSnapshot) {
 		wire.Uints(f, &o.Number)
 		wire.Byte(f, &o.Step)
 		wire.Fixed(f, o.Peer[:])
@@ -68,7 +71,7 @@ var advanceFarStateOp = registerOp(opSpec[AdvanceFarState]{
 })
 
 // onFarStates adapts the function of an op that changes the far states.
-func onFarStates[T Op](fn func(*opApplier, *FarStates, T) error) func(*opApplier, T) (Result, error) {
+func onFarStates[T Op](fn func(*opApplier, *FarSiteSnapshotStatus, T) error) func(*opApplier, T) (Result, error) {
 	return withoutResult(func(a *opApplier, op T) error {
 		f, err := readFarStates(a.tx)
 		if err == nil {
@@ -84,7 +87,7 @@ func onFarStates[T Op](fn func(*opApplier, *FarStates, T) error) func(*opApplier
 	})
 }
 
-func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
+func (a *opApplier) takeFarState(f *FarSiteSnapshotStatus, op TakeFarSiteSnapshot) error {
 	if len(f.List) == farStatesMax {
 		return fault.New("far state", fault.Conflict, "the drive has %d", farStatesMax)
 	}
@@ -97,12 +100,13 @@ func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
 		return err
 	}
 	s, err := a.beginEra(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
-	*f = FarStates{List: append(f.List, FarState{Snapshot: s, Index: a.proposal.Index}), Last: op.Time, Current: true}
+	*f = FarSiteSnapshotStatus{List: append(f.List, FarSiteSnapshot{Snapshot: s, Index: a.proposal.Index}),
+		Last: op.Time, Current: true}
 	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
-func (a *opApplier) advanceFarState(states *FarStates, op AdvanceFarState) error {
-	i := slices.IndexFunc(states.List, func(s FarState) bool { return s.Number == op.Number })
+func (a *opApplier) advanceFarState(states *FarSiteSnapshotStatus, op AdvanceFarSiteSnapshot) error {
+	i := slices.IndexFunc(states.List, func(s FarSiteSnapshot) bool { return s.Number == op.Number })
 	if i < 0 {
 		return fault.New("far state", fault.NotExist, "number %d", op.Number)
 	}
@@ -124,7 +128,7 @@ func (a *opApplier) advanceFarState(states *FarStates, op AdvanceFarState) error
 
 		// The older state is needed until each of its holders has the newer one without gaps.
 		if older := states.List[0]; i > 0 && len(withoutPeers(older.Holders, withoutPeers(s.Holders, s.Gapped))) == 0 {
-			return a.advanceFarState(states, AdvanceFarState{Number: older.Number, Step: FarObsolete})
+			return a.advanceFarState(states, AdvanceFarSiteSnapshot{Number: older.Number, Step: FarObsolete})
 		}
 		return nil
 	case op.Step == FarYields && s != states.Unfinished():
@@ -143,7 +147,7 @@ func (a *opApplier) advanceFarState(states *FarStates, op AdvanceFarState) error
 	return err
 }
 
-func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
+func (a *opApplier) publishFarState(s *FarSiteSnapshot, snapshots []Snapshot) error {
 	root, err := a.snapshotTop(Root)
 	if err != nil {
 		return err
@@ -161,7 +165,7 @@ func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 }
 
 // outdateFarState notes that a program has changed the drive since the newest far state.
-func (a *opApplier) outdateFarState(by OpEffect) error {
+func (a *opApplier) outdateFarState(by OpVisibilityToPrograms) error {
 	if by == Bookkeeping || by == AccessTime {
 		return nil
 	}
@@ -174,7 +178,7 @@ func (a *opApplier) outdateFarState(by OpEffect) error {
 
 // noteFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
 // then checks them again.
-func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) error {
+func (a *opApplier) noteFarGaps(rec storedFileExtent, lacks func(cluster.PeerID) bool) error {
 	if seen, err := a.isSeenBySnapshot(rec); err != nil || !seen {
 		return err
 	}
@@ -201,7 +205,7 @@ func (a *opApplier) noteFarGaps(rec mapRecord, lacks func(cluster.PeerID) bool) 
 }
 
 // noteReplaced is noteFarGaps for the peers that have rec, but not all of the extents that replace it.
-func (a *opApplier) noteReplaced(rec mapRecord, by ReplaceExtents) error {
+func (a *opApplier) noteReplaced(rec storedFileExtent, by ReplaceExtents) error {
 	had, err := a.wholeCopies(rec)
 	var lost []cluster.PeerID
 	for _, e := range by.New {

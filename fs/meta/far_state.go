@@ -15,8 +15,8 @@ import (
 // state is an internal snapshot of the whole drive, which stays until the far peers have all bytes of the next one.
 // far_ops.go changes the states, and far_only.go keeps their old bytes off the near peers.
 
-// FarState is an internal snapshot, and the far peers that have it.
-type FarState struct {
+// FarSiteSnapshot is an internal snapshot, and the far peers that have it.
+type FarSiteSnapshot struct {
 	Snapshot
 	Index   uint64           // of the log entry that took it
 	Holders []cluster.PeerID // they have received and synced all its bytes
@@ -27,27 +27,29 @@ type FarState struct {
 }
 
 // OfferingPeers returns the peers from which s is offered.
-func (s *FarState) OfferingPeers() []cluster.PeerID {
+func (s *FarSiteSnapshot) OfferingPeers() []cluster.PeerID {
 	return slices.Concat(s.Holders, withoutPeers(s.Stored, s.Holders))
 }
 
 // IsCompleteOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
-func (s *FarState) IsCompleteOn(id cluster.PeerID) bool {
+func (s *FarSiteSnapshot) IsCompleteOn(id cluster.PeerID) bool {
 	return slices.Contains(s.Holders, id) && !slices.Contains(s.Gapped, id)
 }
 
 // TakenAt returns the moment that s shows.
-func (s *FarState) TakenAt() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
+func (s *FarSiteSnapshot) TakenAt() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
 
 // PublicName returns the name under which s is offered after a loss.
-func (s *FarState) PublicName() string { return "far-" + s.TakenAt().Format("2006-01-02T15-04-05Z") }
+func (s *FarSiteSnapshot) PublicName() string {
+	return "far-" + s.TakenAt().Format("2006-01-02T15-04-05Z")
+}
 
-// FarStates describes the far states of a drive.
-type FarStates struct {
-	List    []FarState // at most farStatesMax, the older first
-	Last    Time       // when the last one was taken, which may be gone; 0: there never was one
-	Wanted  bool       // somebody waits for another one
-	Current bool       // programs have changed nothing since the newest in List was taken
+// FarSiteSnapshotStatus describes the far states of a drive.
+type FarSiteSnapshotStatus struct {
+	List    []FarSiteSnapshot // at most farStatesMax, the older first
+	Last    Time              // when the last one was taken, which may be gone; 0: there never was one
+	Wanted  bool              // somebody waits for another one
+	Current bool              // programs have changed nothing since the newest in List was taken
 }
 
 const farStatesMax = 2
@@ -57,7 +59,7 @@ var farKey = []byte{tag, 'F'}
 // isFarState reports whether s is a far state. No directory lists these.
 func (s Snapshot) isFarState() bool { return s.Name == "" }
 
-func (f *FarStates) encode() []byte {
+func (f *FarSiteSnapshotStatus) encode() []byte {
 	b := wire.AppendUint(wire.AppendBool(wire.AppendInt(nil, int64(f.Last)), f.Wanted), uint64(len(f.List)))
 	for _, s := range f.List {
 		b = appendPeers(appendPeers(appendUints(b, uint64(s.slot), s.Index), s.Holders), s.Gapped)
@@ -66,7 +68,7 @@ func (f *FarStates) encode() []byte {
 	return b
 }
 
-func readFarStates(r stateReader) (f FarStates, err error) {
+func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 	b, found, err := r.Get(farKey)
 	if err != nil || !found {
 		return f, err
@@ -76,7 +78,8 @@ func readFarStates(r stateReader) (f FarStates, err error) {
 	f.Last = Time(d.Int())
 	f.Wanted = d.Bool()
 	for range d.Count(farStatesMax) {
-		f.List = append(f.List, FarState{Snapshot: Snapshot{slot: inoSlot(d.Uint())}, Index: d.Uint(),
+		f.List = append(f.List, FarSiteSnapshot{Snapshot: Snapshot{slot: inodeNumberSnapshotBits(d.Uint())},
+			Index:   d.Uint(),
 			Holders: readPeers(d, peersMax), Gapped: readPeers(d, peersMax), Stored: readPeers(d, peersMax)})
 	}
 
@@ -85,7 +88,7 @@ func readFarStates(r stateReader) (f FarStates, err error) {
 			f.List[i].Snapshot, err = decodeSnapshot(s.slot, b)
 		}
 		if err != nil {
-			return FarStates{}, err
+			return FarSiteSnapshotStatus{}, err
 		}
 	}
 
@@ -95,10 +98,10 @@ func readFarStates(r stateReader) (f FarStates, err error) {
 }
 
 // FarStates returns the far states.
-func (v *FullView) FarStates() (FarStates, error) { return readFarStates(v.r) }
+func (v *MaintenanceQueryView) FarStates() (FarSiteSnapshotStatus, error) { return readFarStates(v.r) }
 
 // Newest returns the newest state, or nil.
-func (f *FarStates) Newest() *FarState {
+func (f *FarSiteSnapshotStatus) Newest() *FarSiteSnapshot {
 	if len(f.List) == 0 {
 		return nil
 	}
@@ -106,7 +109,7 @@ func (f *FarStates) Newest() *FarState {
 }
 
 // NewestOn returns the newest state of which a peer is a holder, or nil.
-func (f *FarStates) NewestOn(id cluster.PeerID) *FarState {
+func (f *FarSiteSnapshotStatus) NewestOn(id cluster.PeerID) *FarSiteSnapshot {
 	for i, s := range slices.Backward(f.List) {
 		if slices.Contains(s.Holders, id) {
 			return &f.List[i]
@@ -117,7 +120,7 @@ func (f *FarStates) NewestOn(id cluster.PeerID) *FarState {
 
 // Unfinished returns the state that is still being copied, if dropping it leaves no peer without one. Otherwise it
 // returns nil.
-func (f *FarStates) Unfinished() *FarState {
+func (f *FarSiteSnapshotStatus) Unfinished() *FarSiteSnapshot {
 	s := f.Newest()
 	if s == nil || len(s.Holders) == 0 {
 		return s
@@ -133,7 +136,7 @@ func (f *FarStates) Unfinished() *FarState {
 // HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
-func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
+func (v *MaintenanceQueryView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot) (bool, error) {
 	// Bytes from before s must not wait for a sync, or have been missed by this peer.
 	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
 		return false, err
@@ -178,17 +181,19 @@ func (v *FullView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 
 // FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
 // the home is gone, or if bytes were lost before they reached a far peer.
-func (v *FullView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
+func (v *MaintenanceQueryView) FarOffers(survivors []cluster.PeerID) ([]FarSiteSnapshot, error) {
 	f, err := v.FarStates()
 	survivors = sortPeers(slices.Clone(survivors))
-	held := slices.DeleteFunc(f.List, func(s FarState) bool { return !anyMember(survivors, s.OfferingPeers()) })
+	held := slices.DeleteFunc(f.List, func(s FarSiteSnapshot) bool { return !anyMember(survivors, s.OfferingPeers()) })
 	if err != nil || len(held) == 0 {
 		return nil, err
 	}
 
 	members, err := state.NewView(v.r).Members()
 	homeStays := slices.ContainsFunc(members, func(m cluster.Member) bool {
-		wasFar := slices.ContainsFunc(held, func(s FarState) bool { return slices.Contains(s.OfferingPeers(), m.ID) })
+		wasFar := slices.ContainsFunc(held, func(s FarSiteSnapshot) bool {
+			return slices.Contains(s.OfferingPeers(), m.ID)
+		})
 		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(survivors, m.ID)
 	})
 	lost, lostErr := v.LostForFar(survivors)
@@ -199,17 +204,17 @@ func (v *FullView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
 }
 
 // LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
-func (v *FullView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
+func (v *MaintenanceQueryView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
 	err = cmp.Or(
-		eachBucket(v.r, func(b replicaBucket) {
+		eachBucket(v.r, func(b extentCountByPeerSet) {
 			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(survivors, b.peers))
 		}),
-		eachStripeBucket(v.r, func(b stripeBucket) { lost = lost || !b.isReadableFrom(survivors) }))
+		eachStripeBucket(v.r, func(b stripeCountByPeerSet) { lost = lost || !b.isReadableFrom(survivors) }))
 	return lost, err
 }
 
 // InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
-func (v *FullView) InFarStates() func(Inode) bool {
+func (v *MaintenanceQueryView) InFarStates() func(Inode) bool {
 	snapshots, listErr := readSnapshots(v.r)
 	j, judgeErr := v.Judge()
 	membership := newSnapshotMembership(v.r, slices.DeleteFunc(snapshots, func(s Snapshot) bool {

@@ -22,7 +22,7 @@ type AddFarShards struct {
 	Peer   cluster.PeerID
 }
 
-func (AddFarShards) kind() *opKind { return addFarShardsOp }
+func (AddFarShards) kind() *untypedOpDescriptor { return addFarShardsOp }
 
 var addFarShardsOp = registerOp(opSpec[AddFarShards]{
 	number: 119, name: "add the far copy of a stripe", level: level.Programs, OpTraits: upkeepTraits, sender: admins,
@@ -47,7 +47,7 @@ func (a *opApplier) addFarShards(s *loadedStripe, id cluster.PeerID) error {
 	s.Far = sortPeers(append(slices.Clone(s.Far), id))
 	for i := 0; i < int(s.Data) && err == nil; i++ {
 		shard, _ := s.ShardOn(i, id)
-		a.change.Added = append(a.change.Added, MapEntry{Striped, shard})
+		a.change.Added = append(a.change.Added, InodeExtentPair{Striped, shard})
 		err = a.addRefs(shard.Span, []cluster.PeerID{id})
 	}
 	return err
@@ -75,13 +75,13 @@ func (s *Stripe) needsFarCopy(j *placement.RedundancyChecker) bool {
 }
 
 // isReadableFrom reports whether the given peers, which are sorted, have all data of the stripes.
-func (b stripeBucket) isReadableFrom(peers []cluster.PeerID) bool {
+func (b stripeCountByPeerSet) isReadableFrom(peers []cluster.PeerID) bool {
 	have, _ := b.shardCounts(peers)
 	return have >= int(b.data) || anyMember(peers, b.far)
 }
 
 // wholeCopies returns the peers of rec's replicas, or those with the far copy of its stripe.
-func (v *FullView) wholeCopies(rec mapRecord) ([]cluster.PeerID, error) {
+func (v *MaintenanceQueryView) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}
@@ -89,8 +89,8 @@ func (v *FullView) wholeCopies(rec mapRecord) ([]cluster.PeerID, error) {
 	return s.Far, err
 }
 
-// wholeCopies is FullView.wholeCopies within an op.
-func (a *opApplier) wholeCopies(rec mapRecord) ([]cluster.PeerID, error) {
+// wholeCopies is MaintenanceQueryView.wholeCopies within an op.
+func (a *opApplier) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}

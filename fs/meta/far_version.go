@@ -15,11 +15,11 @@ import (
 
 // KeepVersionsNear marks records of versions. It skips those that are gone.
 type KeepVersionsNear struct {
-	Records []VersionRecord // at most KeepNearMax
+	Records []TrashedVersionExtentRef // at most KeepNearMax
 }
 
-// VersionRecord is the record that ends at an offset of an entry's file.
-type VersionRecord struct {
+// TrashedVersionExtentRef is the record that ends at an offset of an entry's file.
+type TrashedVersionExtentRef struct {
 	Key TrashKey
 	End int64
 }
@@ -27,12 +27,12 @@ type VersionRecord struct {
 // KeepNearMax is part of the format.
 const KeepNearMax = DropMax / 4
 
-func (KeepVersionsNear) kind() *opKind { return keepNearOp }
+func (KeepVersionsNear) kind() *untypedOpDescriptor { return keepNearOp }
 
 var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
 	number: 166, name: "keep versions near", level: level.Everyday, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *KeepVersionsNear) {
-		wire.List(f, &o.Records, KeepNearMax, func(r *VersionRecord) {
+		wire.List(f, &o.Records, KeepNearMax, func(r *TrashedVersionExtentRef) {
 			trashKeyFields(f, &r.Key)
 			wire.Ints(f, &r.End)
 		})
@@ -52,7 +52,7 @@ func (e *TrashEntry) isSoleHolder(n *Inode) bool {
 	return e.IsVersion() && n.InTrash() && n.trash.entries == 1
 }
 
-func (a *opApplier) keepNear(r VersionRecord) error {
+func (a *opApplier) keepNear(r TrashedVersionExtentRef) error {
 	e, n, err := a.loadTrashEntry(r.Key)
 	if err != nil || n == nil || !e.isSoleHolder(&n.Inode) {
 		return err
@@ -64,7 +64,7 @@ func (a *opApplier) keepNear(r VersionRecord) error {
 	return a.markAsVersion(n, rec, true)
 }
 
-func (a *opApplier) markAsVersion(n *loadedInode, rec mapRecord, mark bool) error {
+func (a *opApplier) markAsVersion(n *loadedInode, rec storedFileExtent, mark bool) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
@@ -78,8 +78,8 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 		return false, nil
 	}
 
-	var marked []mapRecord
-	err = scanRecords(a.tx, &n.Inode, 0, func(rec mapRecord) bool {
+	var marked []storedFileExtent
+	err = scanRecords(a.tx, &n.Inode, 0, func(rec storedFileExtent) bool {
 		if rec.goal.Version {
 			marked = append(marked, rec)
 		}
@@ -95,19 +95,19 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 
 // VersionRecordLister returns a function that lists the records of an entry which wait for a far member, although only
 // a version needs them. Stripes are left out, because they travel as a whole.
-func (v *FullView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, error), error) {
+func (v *MaintenanceQueryView) VersionRecordLister() (func(TrashEntry) ([]TrashedVersionExtentRef, error), error) {
 	snapshots, listErr := readSnapshots(v.r)
 	j, err := v.Judge()
 	forecast := &FreeingForecast{view: v, keptSnapshots: newSnapshotMembership(v.r, snapshots)} // with the far states
-	return func(e TrashEntry) (list []VersionRecord, err error) {
+	return func(e TrashEntry) (list []TrashedVersionExtentRef, err error) {
 		n, found, err := getInode(v.r, e.Ino)
 		if err != nil || !found || !e.isSoleHolder(&n) {
 			return nil, err
 		}
 
-		err = forecast.eachUnneededRecord(&n, func(rec mapRecord) error {
+		err = forecast.eachUnneededRecord(&n, func(rec storedFileExtent) error {
 			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
-				list = append(list, VersionRecord{e.Key, rec.End()})
+				list = append(list, TrashedVersionExtentRef{e.Key, rec.End()})
 			}
 			return nil
 		})
@@ -116,14 +116,14 @@ func (v *FullView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, err
 }
 
 // StaysNear reports whether the record that ends at an offset of a file has the mark.
-func (v *FullView) StaysNear(file Ino, end int64) (bool, error) {
+func (v *MaintenanceQueryView) StaysNear(file Ino, end int64) (bool, error) {
 	rec, _, err := getRecord(v.r, file, end)
 	return rec.goal.Version, err
 }
 
 // LostVersions returns the versions with marked records whose peers were all removed, as after the loss of the home.
 // If there are none, it reads only the histogram.
-func (v *FullView) LostVersions() (list []TrashEntry, err error) {
+func (v *MaintenanceQueryView) LostVersions() (list []TrashEntry, err error) {
 	members, err := state.NewView(v.r).Members()
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (v *FullView) LostVersions() (list []TrashEntry, err error) {
 	}
 
 	anyLost := false
-	err = eachBucket(v.r, func(b replicaBucket) { anyLost = anyLost || (b.goal.Version && removed(b.peers)) })
+	err = eachBucket(v.r, func(b extentCountByPeerSet) { anyLost = anyLost || (b.goal.Version && removed(b.peers)) })
 	if err != nil || !anyLost {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func (v *FullView) LostVersions() (list []TrashEntry, err error) {
 		if err != nil {
 			return false, err
 		}
-		return true, scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
+		return true, scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
 			lost := rec.goal.Version && removed(rec.Location.Peers)
 			if lost {
 				list = append(list, TrashEntry{Key: version.Key})

@@ -23,7 +23,7 @@ func TestAVersionLosesAllMarksBeforeItGetsAName(t *testing.T) {
 		for some := range slices.Chunk(list, KeepNearMax) {
 			var op KeepVersionsNear
 			for _, e := range some {
-				op.Records = append(op.Records, VersionRecord{key, e.End()})
+				op.Records = append(op.Records, TrashedVersionExtentRef{key, e.End()})
 			}
 			d.do(op)
 		}
@@ -53,13 +53,13 @@ func TestSnapshotsAndRemovedFilesStillGetFarCopies(t *testing.T) {
 	d.write(ino, later)
 	d.write(d.file("new"), d.extent(0, 1, 2))
 	d.do(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
-	want := []VersionRecord{{d.trashed()[0].Key, later.End()}}
+	want := []TrashedVersionExtentRef{{d.trashed()[0].Key, later.End()}}
 	d.do(Unlink{Dir: Root, Name: "f"})
 
 	v := d.view()
 	defer v.Close()
 	recordsOf := must(v.VersionRecordLister())
-	var near []VersionRecord
+	var near []TrashedVersionExtentRef
 	for _, e := range d.trashed() {
 		near = append(near, must(recordsOf(e))...)
 	}

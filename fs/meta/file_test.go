@@ -227,13 +227,15 @@ func TestCommitsMerge(t *testing.T) {
 	if want := (extent.Map{left, c, right}); !slices.EqualFunc(m[:3], want, extent.Extent.Same) {
 		t.Fatalf("%v", m)
 	}
-	edge := PartialBlock{Off: 512, Span: left.Block(512)}
-	d.do(Commit{Ino: f, Edges: []PartialBlock{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)}, End: 1})
-	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []PartialBlock{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)},
-		End: 1})
-	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []PartialBlock{{Off: 0}},
+	edge := ReadModifyWriteBlock{Off: 512, Span: left.Block(512)}
+	d.do(Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge}, Extents: []extent.Extent{d.extent(1, 1, 1)}, End: 1})
+	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{edge},
+		Extents: []extent.Extent{d.extent(1, 1, 1)},
+		End:     1})
+	d.refuse(fault.Conflict, Commit{Ino: f, Edges: []ReadModifyWriteBlock{{Off: 0}},
 		Extents: []extent.Extent{d.extent(0, 1, 1)}, End: 1})
-	d.do(Commit{Ino: f, Edges: []PartialBlock{{Off: 15 * 512}}, Extents: []extent.Extent{d.extent(15, 1, 1)}, End: 1})
+	d.do(Commit{Ino: f, Edges: []ReadModifyWriteBlock{{Off: 15 * 512}}, Extents: []extent.Extent{d.extent(15, 1, 1)},
+		End: 1})
 	d.refuse(fault.Conflict, Commit{Ino: f, TruncGen: 3, End: 1})
 	d.refuse(fault.Conflict, Commit{Ino: f, Append: true, AppendAt: 5, End: 9})
 	d.refuse(fault.Conflict, Commit{Ino: f, AppendAt: 5, End: 9})
@@ -267,7 +269,7 @@ func TestTheLargestCommit(t *testing.T) {
 	if n := d.stat(f); n.Blocks != CommitExtentsMax {
 		t.Fatalf("%d blocks", n.Blocks)
 	}
-	for d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...)}).More {
+	for d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...)}).More {
 	}
 	v := d.view()
 	defer v.Close()
@@ -292,7 +294,7 @@ func TestStable(t *testing.T) {
 	at := d.write(f, d.extent(1, 1, 2)).Index
 	p := d.peers
 
-	free := func(op MarkStable) int {
+	free := func(op MarkCommitsDurable) int {
 		t.Helper()
 		before := len(d.changes)
 		d.do(op)
@@ -312,7 +314,7 @@ func TestStable(t *testing.T) {
 	}
 	v.Close()
 
-	for what, op := range map[string]MarkStable{
+	for what, op := range map[string]MarkCommitsDurable{
 		"nobody":                   {},
 		"one of two":               {Marks: d.markAll(at, p[0])},
 		"an earlier commit's sync": {Marks: d.markAll(at-1, p[:2]...)},
@@ -324,7 +326,7 @@ func TestStable(t *testing.T) {
 		}
 	}
 
-	if n := free(MarkStable{Marks: d.markAll(at, p[0]), Absent: p[1:2]}); n != 1 {
+	if n := free(MarkCommitsDurable{Marks: d.markAll(at, p[0]), Absent: p[1:2]}); n != 1 {
 		t.Fatalf("%d freed", n)
 	}
 	if got := d.last().Freed[0]; got.Span.First != 1 || got.Span.Count != 1 || !slices.Equal(got.Peers, p[:2]) {
@@ -530,7 +532,7 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 	}
 
 	v := d.view()
-	short, _, done, err := v.Repairs(WalkPosition{}, 100)
+	short, _, done, err := v.Repairs(ExtentScanCursor{}, 100)
 	if err != nil || !done || len(short) != 1 || short[0].Want != 2 || short[0].Have != 1 || short[0].Ino != f {
 		t.Fatalf("%+v %v", short, err)
 	}

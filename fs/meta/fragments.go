@@ -23,9 +23,9 @@ type FragmentedWindow struct {
 // FragmentedWindows checks up to examine extents after a place. It returns the windows with more than limit pieces, and
 // the place to continue; done says that there are no more. A window that is not complete is checked again in the next
 // call, so examine must be larger than blockstore.MaxBlocks.
-func (v *FullView) FragmentedWindows(
-	after WalkPosition, examine, limit int,
-) (list []FragmentedWindow, next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) FragmentedWindows(
+	after ExtentScanCursor, examine, limit int,
+) (list []FragmentedWindow, next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
 
@@ -33,7 +33,7 @@ func (v *FullView) FragmentedWindows(
 	windowStart := after
 	last := after
 	var window FragmentedWindow
-	var previous mapRecord
+	var previous storedFileExtent
 	ages := recordAgeComparer{r: v.r}
 	finishWindow := func() {
 		if window.Pieces > limit {
@@ -48,7 +48,7 @@ func (v *FullView) FragmentedWindows(
 			return false, nil
 		}
 
-		here := WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
+		here := ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		if off := (here.End - 1) / WindowBytes * WindowBytes; window.Pieces == 0 || window.Ino != here.Ino ||
 			window.Off != off {
 			finishWindow()

@@ -39,7 +39,7 @@ func TestFragmentedWindows(t *testing.T) {
 	defer v.Close()
 	for _, examine := range []int{24, 25, 30, 47, 1000} {
 		var got []FragmentedWindow
-		at := WalkPosition{}
+		at := ExtentScanCursor{}
 		steps := 0
 		for done := false; !done; steps++ {
 			list, next, end, err := v.FragmentedWindows(at, examine, 10)

@@ -22,7 +22,7 @@ type FreeingForecast struct {
 	Spans map[cluster.PeerID][]blockstore.Span
 
 	idle          map[peerExtent]bool // see MarkIdle
-	view          *FullView
+	view          *MaintenanceQueryView
 	keptSnapshots *snapshotMembership
 	remainingRefs map[peerExtent]refCounts // references that remain
 	liveBlocks    map[blockstore.ID]uint32 // blocks of stripes that remain
@@ -50,7 +50,7 @@ type peerExtent struct {
 }
 
 // NewFreeingForecast begins a prediction in which the given snapshots are deleted.
-func (v *FullView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
+func (v *MaintenanceQueryView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
 	r, err := v.reachExcluding(without)
 	return &FreeingForecast{view: v, keptSnapshots: r, Bytes: map[cluster.PeerID]int64{},
 		remainingRefs: map[peerExtent]refCounts{},
@@ -58,7 +58,7 @@ func (v *FullView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, err
 }
 
 // reachExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
-func (v *FullView) reachExcluding(gone []Snapshot) (*snapshotMembership, error) {
+func (v *MaintenanceQueryView) reachExcluding(gone []Snapshot) (*snapshotMembership, error) {
 	all, err := v.Snapshots()
 	return newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
 		return slices.ContainsFunc(gone, func(x Snapshot) bool { return x.Number == s.Number })
@@ -78,9 +78,11 @@ func (f *FreeingForecast) CountMissing(j *placement.RedundancyChecker) error {
 		f.missing[string(key)] = len(f.Missing)
 		f.Missing = append(f.Missing, j.RepairNeedOf(g, peers, int64(blocks)*blockstore.Size))
 	}
-	err := eachBucket(f.view.r, func(b replicaBucket) { add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks) })
+	err := eachBucket(f.view.r, func(b extentCountByPeerSet) {
+		add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks)
+	})
 	if err == nil {
-		err = eachStripeBucket(f.view.r, func(b stripeBucket) {
+		err = eachStripeBucket(f.view.r, func(b stripeCountByPeerSet) {
 			key := stripeBucketKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
 			add(key, placement.RedundancyGoal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
@@ -165,7 +167,7 @@ func (f *FreeingForecast) DeleteFile(n Inode) error { return f.eachUnneededRecor
 
 // HeldWith is like BytesHeldBy, if some files are deleted too. It always includes the bytes that no snapshot needs any
 // more.
-func (v *FullView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
+func (v *MaintenanceQueryView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
 	size, err := v.BytesHeldBy(append([]Snapshot{{}}, snapshots...)) // no snapshot has the number 0
 	if err != nil {
 		return 0, err
@@ -179,7 +181,7 @@ func (v *FullView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, er
 	for ino := range files {
 		n, found, err := getInode(v.r, ino)
 		if err == nil && found {
-			err = f.eachUnneededRecord(&n, func(rec mapRecord) error { size += rec.Span.Bytes(); return nil })
+			err = f.eachUnneededRecord(&n, func(rec storedFileExtent) error { size += rec.Span.Bytes(); return nil })
 		}
 		if err != nil {
 			return 0, err
@@ -189,7 +191,7 @@ func (v *FullView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, er
 }
 
 // eachUnneededRecord calls fn for the records of a file that no remaining snapshot needs.
-func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(mapRecord) error) error {
+func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(storedFileExtent) error) error {
 	if n.Type != File || n.isAllInline() {
 		return nil
 	}
@@ -200,8 +202,10 @@ func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(mapRecord) error)
 	return f.eachRecordBornSince(n, seenBy, fn)
 }
 
-func (f *FreeingForecast) eachRecordBornSince(n *Inode, snapshot uint64, fn func(mapRecord) error) (failed error) {
-	if err := scanRecords(f.view.r, n, 0, func(rec mapRecord) bool {
+func (f *FreeingForecast) eachRecordBornSince(
+	n *Inode, snapshot uint64, fn func(storedFileExtent) error,
+) (failed error) {
+	if err := scanRecords(f.view.r, n, 0, func(rec storedFileExtent) bool {
 		if rec.Inline == "" && !rec.isFarOnly() && rec.bornAfter >= snapshot {
 			failed = fn(rec)
 		}
@@ -212,7 +216,7 @@ func (f *FreeingForecast) eachRecordBornSince(n *Inode, snapshot uint64, fn func
 	return failed
 }
 
-func (f *FreeingForecast) releaseRecord(rec mapRecord) error {
+func (f *FreeingForecast) releaseRecord(rec storedFileExtent) error {
 	var freedBytes int64
 	for _, p := range rec.holders() {
 		gone, err := f.dropRefs(rec, p)
@@ -239,7 +243,7 @@ func (f *FreeingForecast) releaseRecord(rec mapRecord) error {
 }
 
 // dropRefs removes rec's references on a peer, and returns the blocks that have none left.
-func (f *FreeingForecast) dropRefs(rec mapRecord, p cluster.PeerID) (blockset.Set, error) {
+func (f *FreeingForecast) dropRefs(rec storedFileExtent, p cluster.PeerID) (blockset.Set, error) {
 	if !rec.shared {
 		return blockset.Set{rec.blockRun()}, nil
 	}
@@ -300,7 +304,7 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.idle[peerExtent{id, p}])
 	}
 
-	err = f.eachUnneededRecord(&n, func(rec mapRecord) error {
+	err = f.eachUnneededRecord(&n, func(rec storedFileExtent) error {
 		if helps {
 			return nil
 		}
@@ -322,16 +326,16 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 	return helps, err
 }
 
-func (rec mapRecord) blockRun() blockset.Run {
-	return blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
+func (s storedFileExtent) blockRun() blockset.Run {
+	return blockset.Run{First: s.Span.First, End: s.Span.First + s.Span.Count}
 }
 
 // SharedBlocks is the shared blocks of some files.
 type SharedBlocks map[blockstore.ID]blockset.Set
 
 // Add adds those of another file, and returns the bytes that were there already.
-func (s SharedBlocks) Add(v *FullView, n Inode) (duplicate int64, err error) {
-	err = scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
+func (s SharedBlocks) Add(v *MaintenanceQueryView, n Inode) (duplicate int64, err error) {
+	err = scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
 		if id := rec.Span.Extent; rec.shared {
 			had := s[id].Len()
 			s[id] = s[id].Add(rec.blockRun())

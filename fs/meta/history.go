@@ -81,14 +81,14 @@ type historyTx struct {
 	state.Tx
 	index        uint64 // of the log entry
 	eraLoaded    bool   // era is loaded
-	era          snapshotEra
+	era          latestSnapshotInfo
 	bytesWritten int // approximate number of bytes that the op has written for snapshots
 }
 
 var _ state.Tx = (*historyTx)(nil)
 
 // currentEra returns the era in which the op began.
-func (t *historyTx) currentEra() (_ snapshotEra, err error) {
+func (t *historyTx) currentEra() (_ latestSnapshotInfo, err error) {
 	if !t.eraLoaded {
 		t.era, err = readEra(t.Tx)
 		t.eraLoaded = err == nil

@@ -171,7 +171,7 @@ func (a *opApplier) passIdentities(
 ) error {
 	if has, err := a.hasLineage(n); !has {
 		if err == nil && op.Flags == RenameExchange {
-			target.Aside = MovedAsideMarks{}
+			target.Aside = SaveByRenameHistory{}
 			err = a.renewIdentity(target)
 		}
 		return err
@@ -194,7 +194,7 @@ func (a *opApplier) passIdentities(
 		n.takeIdentity(target.identity())
 		if op.Flags == RenameExchange {
 			target.takeIdentity(oldIdentity)
-			target.Aside = MovedAsideMarks{}
+			target.Aside = SaveByRenameHistory{}
 			if err := a.releaseExchanged(target.Ino); err != nil {
 				return err
 			}

@@ -13,8 +13,8 @@ import (
 
 // inlineRecord returns the record that n has instead of one under 'x'. It is never doomed: every truncation drops it at
 // once if it must go, because it comes first.
-func (n *Inode) inlineRecord() mapRecord {
-	return mapRecord{Extent: extent.NewInline(n.salt, n.inline), truncGen: n.TruncGen - n.inlineAge}
+func (n *Inode) inlineRecord() storedFileExtent {
+	return storedFileExtent{Extent: extent.NewInline(n.salt, n.inline), truncGen: n.TruncGen - n.inlineAge}
 }
 
 // isAllInline reports whether n has no record under 'x'.
@@ -23,7 +23,7 @@ func (n *Inode) isAllInline() bool {
 }
 
 // setInline stores rec in n, without the bytes that a truncation has removed.
-func (n *Inode) setInline(rec mapRecord) {
+func (n *Inode) setInline(rec storedFileExtent) {
 	n.salt = rec.Salt()
 	n.inline = rec.Inline
 	n.inlineAge = n.TruncGen - rec.truncGen

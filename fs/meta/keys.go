@@ -26,7 +26,7 @@ import (
 //	'T' keep index op            entry of the trash: a removed name
 //	'V' keep index op            the inode, document and blocks of such an entry, if it is a version (trash_index.go)
 //	'O' ino                      the entry that has a file's contents from before an incomplete save
-//	'J'                          the last DenyRoom
+//	'J'                          the last DenyTrashEviction
 //	'P' ino                      nothing: that fallback holds texts, because a write was refused (trash_held.go)
 //	'Z' dir                      how many names of its last removals the trash has dropped
 //	'R' dir                      how long the trash keeps names that are removed below a directory

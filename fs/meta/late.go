@@ -11,21 +11,21 @@ import (
 )
 
 // StripesGoFar reports whether the format level allows far copies of stripes.
-func (v *FullView) StripesGoFar() (bool, error) {
+func (v *MaintenanceQueryView) StripesGoFar() (bool, error) {
 	formatLevel, err := state.NewView(v.r).Level()
 	return formatLevel >= level.Programs, err
 }
 
 // wantedFarPeers returns the far members that should have the bytes of rec.
-func (rec mapRecord) wantedFarPeers(j *placement.RedundancyChecker) []cluster.PeerID {
-	if rec.striped() {
+func (s storedFileExtent) wantedFarPeers(j *placement.RedundancyChecker) []cluster.PeerID {
+	if s.striped() {
 		return j.FarMembers()
 	}
-	return j.FarFor(rec.goal)
+	return j.FarFor(s.goal)
 }
 
 // waitsFor reports whether a far member has yet to get the bytes of rec.
-func (v *FullView) waitsFor(far cluster.PeerID, rec mapRecord) (bool, error) {
+func (v *MaintenanceQueryView) waitsFor(far cluster.PeerID, rec storedFileExtent) (bool, error) {
 	have, err := v.wholeCopies(rec)
 	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(have, far) {
 		return false, err
@@ -58,18 +58,18 @@ func (s *SafetySummary) addFar(j *placement.RedundancyChecker, far, peers []clus
 }
 
 // PlaceOfKey returns the place of a record of a map, if k is the key of one.
-func PlaceOfKey(k string) (WalkPosition, bool) {
+func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 	if kindOfKey(k) != 'x' {
-		return WalkPosition{}, false
+		return ExtentScanCursor{}, false
 	}
-	return WalkPosition{Ino: Ino(uint64At([]byte(k), 2)), End: int64(uint64At([]byte(k), 10))}, true
+	return ExtentScanCursor{Ino: Ino(uint64At([]byte(k), 2)), End: int64(uint64At([]byte(k), 10))}, true
 }
 
 // WaitingForFar checks up to examine extents after a place. It returns those that wait for a far member, and the place
 // to continue; done says that there are no more.
-func (v *FullView) WaitingForFar(
-	far cluster.PeerID, after WalkPosition, examine int,
-) (waiting []UnderReplicated, next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) WaitingForFar(
+	far cluster.PeerID, after ExtentScanCursor, examine int,
+) (waiting []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
@@ -77,7 +77,7 @@ func (v *FullView) WaitingForFar(
 
 	var found []repairCandidate
 	var failed error
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
+	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
 		waits, err := v.waitsFor(far, rec)
 		failed = cmp.Or(failed, err)
 		if waits {

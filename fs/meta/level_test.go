@@ -11,7 +11,7 @@ func TestOpsOfEarlierLevels(t *testing.T) {
 		Tag: tag, First: 25,
 		Decode:  func(b []byte) (any, error) { return Decode(b) },
 		Encode:  func(op any) []byte { return Encode(op.(Op)) },
-		Knows:   func(b []byte) bool { return StatePart{}.Knows(b[1:]) },
-		LevelOf: func(b []byte) uint32 { return StatePart{}.LevelOf(b[1:]) },
+		Knows:   func(b []byte) bool { return FSStateMachine{}.Knows(b[1:]) },
+		LevelOf: func(b []byte) uint32 { return FSStateMachine{}.LevelOf(b[1:]) },
 	})
 }

@@ -87,12 +87,12 @@ func (d *drive) dump() map[string]string {
 	return m
 }
 
-func (d *drive) view() *FullView {
+func (d *drive) view() *MaintenanceQueryView {
 	v, err := d.At(0)
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	return v.(*FullView)
+	return v.(*MaintenanceQueryView)
 }
 
 func (d *drive) stat(ino Ino) Inode {
@@ -178,9 +178,9 @@ func (d *drive) fact(f state.ClusterFactOp) []byte {
 	return raw
 }
 
-func (d *drive) markAll(index uint64, peers ...cluster.PeerID) (ms []SyncMark) {
+func (d *drive) markAll(index uint64, peers ...cluster.PeerID) (ms []PeerSyncedIndex) {
 	for _, p := range peers {
-		ms = append(ms, SyncMark{p, index})
+		ms = append(ms, PeerSyncedIndex{p, index})
 	}
 	return ms
 }

@@ -46,8 +46,8 @@ type Unlock struct {
 	Cancel    uint64
 }
 
-// EndLocks removes the remaining locks of an ended session, a bounded number per op (Result.More).
-type EndLocks struct{ Session uint64 }
+// ReleaseEndedSessionLocks removes the remaining locks of an ended session, a bounded number per op (Result.More).
+type ReleaseEndedSessionLocks struct{ Session uint64 }
 
 // GrantedLockWait is a request that waited and was granted.
 type GrantedLockWait struct{ Session, ID uint64 }
@@ -123,7 +123,7 @@ func (a *opApplier) unlock(op Unlock) (r Result, err error) {
 }
 
 // endLocks removes as many locks of a session as one op may.
-func (a *opApplier) endLocks(op EndLocks) (Result, error) {
+func (a *opApplier) endLocks(op ReleaseEndedSessionLocks) (Result, error) {
 	inos, err := lockedBy(a.tx, op.Session)
 	if err != nil {
 		return Result{}, err
@@ -374,23 +374,25 @@ func (a *opApplier) adjustLockCount(session uint64, delta int64) error {
 }
 
 // Locks implements View.
-func (v *FullView) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, ino) }
+func (v *MaintenanceQueryView) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, ino) }
 
 // Locked returns up to limit inodes after the given one that have locks or waiting requests, in order.
-func (v *FullView) Locked(after Ino, limit int) ([]Ino, error) {
+func (v *MaintenanceQueryView) Locked(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('k'), locksKey(after+1), 2, limit)
 }
 
 // Lockers returns the sessions that have locks or wait for them.
-func (v *FullView) Lockers() ([]uint64, error) {
+func (v *MaintenanceQueryView) Lockers() ([]uint64, error) {
 	return v.sessionsUnder(keyPrefix('l'), sessionLocksKey)
 }
 
 // LocksOf returns the number of locks that a session has or waits for.
-func (v *FullView) LocksOf(session uint64) (uint64, error) { return sessionLockCount(v.r, session) }
+func (v *MaintenanceQueryView) LocksOf(session uint64) (uint64, error) {
+	return sessionLockCount(v.r, session)
+}
 
 // WaitersFor returns the other sessions that wait for locks of this one. It may return a session more than once.
-func (v *FullView) WaitersFor(session uint64) (waiters []uint64, err error) {
+func (v *MaintenanceQueryView) WaitersFor(session uint64) (waiters []uint64, err error) {
 	inos, err := lockedBy(v.r, session)
 	for _, ino := range inos {
 		if err != nil {

@@ -9,23 +9,24 @@ import (
 	"dfs/net/wire"
 )
 
-// ReserveLocks replaces the range locks of the proposal's session on a file by a reservation (lock.Reservation).
-// RegainLocks is its inverse. Held must be all range locks of the file, in order, and no request may wait. On the map
-// file of a database, one of them must be a presence lock, because other mounts take the reservation for one.
+// SwapLocksForReservation replaces the range locks of the proposal's session on a file by a reservation
+// (lock.Reservation). RegainLocks is its inverse. Held must be all range locks of the file, in order, and no request
+// may wait. On the map file of a database, one of them must be a presence lock, because other mounts take the
+// reservation for one.
 //
 // Errors: fault.Locked.
-type ReserveLocks struct {
+type SwapLocksForReservation struct {
 	Ino  Ino
 	PID  uint32 // of the reservation
 	Held []lock.Lock
 }
 
-func (ReserveLocks) kind() *opKind { return reserveLocksOp }
+func (SwapLocksForReservation) kind() *untypedOpDescriptor { return reserveLocksOp }
 
-var reserveLocksOp = registerOp(opSpec[ReserveLocks]{
+var reserveLocksOp = registerOp(opSpec[SwapLocksForReservation]{
 	number: 124, name: "reserve locks", level: level.Programs, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender: users,
-	fields: func(f *wire.FieldCodec, o *ReserveLocks) {
+	fields: func(f *wire.FieldCodec, o *SwapLocksForReservation) {
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
 		wire.List(f, &o.Held, FileLocksMax, func(l *lock.Lock) { wire.Checked(f, l, lock.Lock.Append, lock.ReadLock) })
@@ -33,7 +34,7 @@ var reserveLocksOp = registerOp(opSpec[ReserveLocks]{
 	apply: withoutResult((*opApplier).reserveLocks),
 })
 
-func (a *opApplier) reserveLocks(op ReserveLocks) error {
+func (a *opApplier) reserveLocks(op SwapLocksForReservation) error {
 	t, err := a.loadLockTable(op.Ino)
 	if err != nil {
 		return err

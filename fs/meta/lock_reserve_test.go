@@ -38,7 +38,7 @@ func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = a.op(ReserveLocks{Ino: f, Held: d.locks(f).Held[tc.forgotten:]})
+		_, err = a.op(SwapLocksForReservation{Ino: f, Held: d.locks(f).Held[tc.forgotten:]})
 		if held := d.locks(f).Held; !errors.Is(err, tc.want) || (held[0].Owner.ID == lock.Reservation) != (err == nil) {
 			t.Errorf("%s: %v, %+v", tc.name, err, held)
 		}

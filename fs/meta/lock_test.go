@@ -178,7 +178,7 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 	if err := errors.Join(err, err2); err != nil || !slices.Equal(who, []uint64{20}) || !slices.Equal(inos, files) {
 		t.Fatal(who, inos, err)
 	}
-	if r, err := again.op(EndLocks{Session: 20}); err != nil || r.More {
+	if r, err := again.op(ReleaseEndedSessionLocks{Session: 20}); err != nil || r.More {
 		t.Fatal(r, err)
 	}
 	d.lockless()
@@ -193,7 +193,7 @@ func TestManyLocksOfASessionEndInSteps(t *testing.T) {
 	again := d.join(11, 1)
 	steps := 0
 	for more := true; more; steps++ {
-		r, err := again.op(EndLocks{Session: 10})
+		r, err := again.op(ReleaseEndedSessionLocks{Session: 10})
 		more = r.More
 		if err != nil {
 			t.Fatal(err)

@@ -14,14 +14,14 @@ import (
 
 // A commit may carry the encrypted bytes of one small extent, which no block store has yet: a logged extent. The map
 // names it like any other, with the peers that are to hold it. The state keeps its bytes until each of these peers has
-// synced them to its store, and has said so with the op ConfirmStored.
+// synced them to its store, and has said so with the op ConfirmLoggedExtentsSynced.
 
 const (
 	// LoggedExtentBlocksMax is the size of the largest logged extent: 32 KiB. It is part of the format.
 	LoggedExtentBlocksMax = 64
-	// LoggedMax is the value of FullView.LoggedBlocks from which mounts log no further extents: 32 MiB.
+	// LoggedMax is the value of MaintenanceQueryView.LoggedBlocks from which mounts log no further extents: 32 MiB.
 	LoggedMax = 1 << 16
-	// ConfirmStoredMax is the most extents in one ConfirmStored op.
+	// ConfirmStoredMax is the most extents in one ConfirmLoggedExtentsSynced op.
 	ConfirmStoredMax = 256
 )
 
@@ -36,19 +36,21 @@ type LoggedExtentInfo struct {
 // weight returns the blocks that l counts for LoggedMax. Its minimum limits the number of logged extents.
 func (l *LoggedExtentInfo) weight() uint64 { return uint64(max(l.Span.Count, blockstore.RunBlocks)) }
 
-// ConfirmStored says that a peer has synced logged extents to its store. The leader also proposes it for a former
-// member that need not be waited for.
-type ConfirmStored struct {
+// ConfirmLoggedExtentsSynced says that a peer has synced logged extents to its store. The leader also proposes it for a
+// former member that need not be waited for.
+type ConfirmLoggedExtentsSynced struct {
 	Peer    cluster.PeerID
 	Extents []blockstore.ID
 }
 
-func (ConfirmStored) kind() *opKind { return confirmStoredOp }
+func (ConfirmLoggedExtentsSynced) kind() *untypedOpDescriptor { return confirmStoredOp }
 
-var confirmStoredOp = registerOp(opSpec[ConfirmStored]{
+var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtentsSynced]{
 	number: 90, name: "confirm logged extents", level: level.Safety, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o ConfirmStored, c state.ProposalContext) bool { return o.Peer == c.Peer },
-	fields: func(f *wire.FieldCodec, o *ConfirmStored) {
+	sender: admins, readerMay: func(o ConfirmLoggedExtentsSynced, c state.ProposalContext) bool {
+		return o.Peer == c.Peer
+	},
+	fields: func(f *wire.FieldCodec, o *ConfirmLoggedExtentsSynced) {
 		wire.Fixed(f, o.Peer[:])
 		wire.List(f, &o.Extents, ConfirmStoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
@@ -130,7 +132,7 @@ func (a *opApplier) keepLogged(op Commit) error {
 	return a.tx.Set(loggedKey(logged.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, logged) }))
 }
 
-func (a *opApplier) confirmStored(op ConfirmStored) error {
+func (a *opApplier) confirmStored(op ConfirmLoggedExtentsSynced) error {
 	for _, id := range op.Extents {
 		info, _, err := getLoggedInfo(a.tx, id)
 		if err != nil {
@@ -167,7 +169,7 @@ func (a *opApplier) dropLogged(info LoggedExtentInfo) error {
 }
 
 // Logged returns an extent if the state has its bytes, or else nil.
-func (v *FullView) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+func (v *MaintenanceQueryView) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 	b, found, err := v.r.Get(loggedKey(id))
 	if err != nil || !found {
 		return nil, err
@@ -183,19 +185,19 @@ func (v *FullView) Logged(id blockstore.ID) (*blockstore.Extent, error) {
 }
 
 // Awaits reports whether an extent is logged, and a peer has yet to store it.
-func (v *FullView) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+func (v *MaintenanceQueryView) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	w, _, err := getLoggedInfo(v.r, id)
 	return slices.Contains(w.Waiting, p), err
 }
 
 // LoggedBlocks returns the size of all logged extents. Each counts as at least 4 KiB.
-func (v *FullView) LoggedBlocks() (uint64, error) {
+func (v *MaintenanceQueryView) LoggedBlocks() (uint64, error) {
 	c, err := readCounters(v.r)
 	return c.loggedBlocks, err
 }
 
 // PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.
-func (v *FullView) PeersThatFree() ([]cluster.PeerID, error) {
+func (v *MaintenanceQueryView) PeersThatFree() ([]cluster.PeerID, error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return nil, err
@@ -204,7 +206,7 @@ func (v *FullView) PeersThatFree() ([]cluster.PeerID, error) {
 }
 
 // AllLogged returns the logged extents, oldest first.
-func (v *FullView) AllLogged() (list []LoggedExtentInfo, err error) {
+func (v *MaintenanceQueryView) AllLogged() (list []LoggedExtentInfo, err error) {
 	if n, err := v.LoggedBlocks(); err != nil || n == 0 {
 		return nil, err
 	}

@@ -14,12 +14,12 @@ import (
 	"dfs/net/wire"
 )
 
-// ReportMissingEnd says which pieces of an UnsyncedEndCheck a peer lacks, and begins the check if necessary. The peer
-// leaves the locations of the pieces. If it is the last holder of one, that piece is lost. In a shadow it becomes a
-// hole at once, and in the file it waits for a CutLostEnd or a PunchLostEnd.
+// ReportMissingFileTail says which pieces of a PowerCutTailCheck a peer lacks, and begins the check if necessary. The
+// peer leaves the locations of the pieces. If it is the last holder of one, that piece is lost. In a shadow it becomes
+// a hole at once, and in the file it waits for a TruncateLostFileTail or a PunchLostFileTail.
 //
 // fault.Conflict: the file has changed since the peer has looked.
-type ReportMissingEnd struct {
+type ReportMissingFileTail struct {
 	Ino     Ino
 	DataGen uint64 // of the check
 	Peer    cluster.PeerID
@@ -28,15 +28,15 @@ type ReportMissingEnd struct {
 	Final   bool            // the peer has nothing more to report
 }
 
-// ReportMax limits the writes of a ReportMissingEnd. It is part of the format.
+// ReportMax limits the writes of a ReportMissingFileTail. It is part of the format.
 const ReportMax = 128
 
-func (ReportMissingEnd) kind() *opKind { return reportMissingEndOp }
+func (ReportMissingFileTail) kind() *untypedOpDescriptor { return reportMissingEndOp }
 
-var reportMissingEndOp = registerOp(opSpec[ReportMissingEnd]{
+var reportMissingEndOp = registerOp(opSpec[ReportMissingFileTail]{
 	number: 106, name: "report on an unsynced end", level: level.Programs, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o ReportMissingEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
-	fields: func(f *wire.FieldCodec, o *ReportMissingEnd) {
+	sender: admins, readerMay: func(o ReportMissingFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	fields: func(f *wire.FieldCodec, o *ReportMissingFileTail) {
 		wire.Uints(f, &o.Ino, &o.In)
 		wire.Uints(f, &o.DataGen)
 		wire.Fixed(f, o.Peer[:])
@@ -46,7 +46,7 @@ var reportMissingEndOp = registerOp(opSpec[ReportMissingEnd]{
 	apply: withoutResult((*opApplier).reportMissingEnd),
 })
 
-func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
+func (a *opApplier) reportMissingEnd(op ReportMissingFileTail) error {
 	if len(op.Missing) > ReportMax {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
 	}
@@ -59,7 +59,7 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 	check := checks.byDataGen(op.DataGen)
 	reporter := []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
-		n, rec, err := a.checkedPiece(op.Ino, check, MapEntry{op.In, e}, op.Peer)
+		n, rec, err := a.checkedPiece(op.Ino, check, InodeExtentPair{op.In, e}, op.Peer)
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (a *opApplier) reportMissingEnd(op ReportMissingEnd) error {
 }
 
 // endChecksWith returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
-func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (EndCheckList, error) {
+func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (PowerCutTailChecks, error) {
 	checks, err := getEndChecks(a.tx, ino)
 	if err != nil || checks.byDataGen(dataGen) != nil {
 		return checks, err
@@ -104,47 +104,48 @@ func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (EndCheckList, error)
 
 // checkedPiece returns the record of m and the inode that has it, if a check of the file covers it and names the peer.
 func (a *opApplier) checkedPiece(
-	file Ino, c *UnsyncedEndCheck, m MapEntry, holder cluster.PeerID,
-) (*loadedInode, mapRecord, error) {
+	file Ino, c *PowerCutTailCheck, m InodeExtentPair, holder cluster.PeerID,
+) (*loadedInode, storedFileExtent, error) {
 	changed := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
 	n, err := a.loadInode(m.Ino)
 	if err != nil || n == nil || (n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file)) {
-		return nil, mapRecord{}, cmp.Or[error](err, changed)
+		return nil, storedFileExtent{}, cmp.Or[error](err, changed)
 	}
 
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
-		return nil, mapRecord{}, err
+		return nil, storedFileExtent{}, err
 	}
 	rec, found, err := a.loadRecord(n.Ino, m.Extent.End())
 	if !found || rec.Span != m.Extent.Span || truncations.isDoomed(rec) || !c.covers(n.Ino, rec) ||
 		!slices.Contains(rec.Location.Peers, holder) {
-		return nil, mapRecord{}, cmp.Or[error](err, changed)
+		return nil, storedFileExtent{}, cmp.Or[error](err, changed)
 	}
 	return n, rec, nil
 }
 
 // dropLost makes a hole of a lost piece, also in the snapshots that see it.
-func (a *opApplier) dropLost(n *loadedInode, rec mapRecord) error {
+func (a *opApplier) dropLost(n *loadedInode, rec storedFileExtent) error {
 	return cmp.Or(a.dropRecord(n, rec), a.freeBlocks(rec.toFreedSpan()))
 }
 
-// CutLostEnd truncates a file at UnsyncedEndCheck.Lost. The state has all the proof, so every peer may propose it.
+// TruncateLostFileTail truncates a file at PowerCutTailCheck.Lost. The state has all the proof, so every peer may
+// propose it.
 //
 // fault.Conflict: nothing is lost, the file is delegated, or its writer has not ended.
-type CutLostEnd struct{ Ino Ino }
+type TruncateLostFileTail struct{ Ino Ino }
 
-func (CutLostEnd) kind() *opKind { return cutLostEndOp }
+func (TruncateLostFileTail) kind() *untypedOpDescriptor { return cutLostEndOp }
 
-var cutLostEndOp = registerOp(opSpec[CutLostEnd]{
+var cutLostEndOp = registerOp(opSpec[TruncateLostFileTail]{
 	number: 107, name: "cut off a lost end", level: level.Programs, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
-	sender: admins, readerMay: func(CutLostEnd, state.ProposalContext) bool { return true },
-	touches: func(o CutLostEnd) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
-	fields:  func(f *wire.FieldCodec, o *CutLostEnd) { wire.Uints(f, &o.Ino) },
+	sender: admins, readerMay: func(TruncateLostFileTail, state.ProposalContext) bool { return true },
+	touches: func(o TruncateLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields:  func(f *wire.FieldCodec, o *TruncateLostFileTail) { wire.Uints(f, &o.Ino) },
 	apply:   withoutResult((*opApplier).cutLostEnd),
 })
 
-func (a *opApplier) cutLostEnd(op CutLostEnd) error {
+func (a *opApplier) cutLostEnd(op TruncateLostFileTail) error {
 	n, checks, err := a.checkedFile(op.Ino)
 	if err != nil {
 		return err
@@ -169,25 +170,25 @@ func (a *opApplier) cutLostEnd(op CutLostEnd) error {
 	return a.putEndChecks(n.Ino, checks)
 }
 
-// PunchLostEnd makes holes of pieces of an UnsyncedEndCheck that Peer, their last holder, lacks. It takes the place of
-// CutLostEnd if a program has written to the file since the power cut.
+// PunchLostFileTail makes holes of pieces of a PowerCutTailCheck that Peer, their last holder, lacks. It takes the
+// place of TruncateLostFileTail if a program has written to the file since the power cut.
 //
 // fault.Conflict: the pieces have changed, the file is delegated, or the writer of the pieces has not ended.
-type PunchLostEnd struct {
+type PunchLostFileTail struct {
 	Ino     Ino
 	DataGen uint64 // of the check
 	Peer    cluster.PeerID
 	Missing []extent.Extent // at most ReportMax
 }
 
-func (PunchLostEnd) kind() *opKind { return punchLostEndOp }
+func (PunchLostFileTail) kind() *untypedOpDescriptor { return punchLostEndOp }
 
-var punchLostEndOp = registerOp(opSpec[PunchLostEnd]{
+var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
 	number: 108, name: "punch out a lost end", level: level.Programs,
 	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
-	sender:   admins, readerMay: func(o PunchLostEnd, c state.ProposalContext) bool { return o.Peer == c.Peer },
-	touches: func(o PunchLostEnd) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
-	fields: func(f *wire.FieldCodec, o *PunchLostEnd) {
+	sender:   admins, readerMay: func(o PunchLostFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	touches: func(o PunchLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.FieldCodec, o *PunchLostFileTail) {
 		wire.Uints(f, &o.Ino)
 		wire.Uints(f, &o.DataGen)
 		wire.Fixed(f, o.Peer[:])
@@ -196,7 +197,7 @@ var punchLostEndOp = registerOp(opSpec[PunchLostEnd]{
 	apply: withoutResult((*opApplier).punchLostEnd),
 })
 
-func (a *opApplier) punchLostEnd(op PunchLostEnd) error {
+func (a *opApplier) punchLostEnd(op PunchLostFileTail) error {
 	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
 		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
 	}
@@ -211,7 +212,7 @@ func (a *opApplier) punchLostEnd(op PunchLostEnd) error {
 	}
 
 	for _, e := range op.Missing {
-		_, rec, err := a.checkedPiece(n.Ino, check, MapEntry{n.Ino, e}, op.Peer)
+		_, rec, err := a.checkedPiece(n.Ino, check, InodeExtentPair{n.Ino, e}, op.Peer)
 		if err != nil || len(rec.Location.Peers) > 1 {
 			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", e.Span.Extent))
 		}
@@ -224,7 +225,7 @@ func (a *opApplier) punchLostEnd(op PunchLostEnd) error {
 }
 
 // checkedFile returns the file that the op is about, and its checks.
-func (a *opApplier) checkedFile(ino Ino) (*loadedInode, EndCheckList, error) {
+func (a *opApplier) checkedFile(ino Ino) (*loadedInode, PowerCutTailChecks, error) {
 	n, err := a.requireInode(ino)
 	if err != nil {
 		return nil, nil, err
@@ -235,7 +236,7 @@ func (a *opApplier) checkedFile(ino Ino) (*loadedInode, EndCheckList, error) {
 }
 
 // checkAbandoned returns fault.Conflict if c is nil, or a program may count on its pieces.
-func (a *opApplier) checkAbandoned(n *loadedInode, c *UnsyncedEndCheck) error {
+func (a *opApplier) checkAbandoned(n *loadedInode, c *PowerCutTailCheck) error {
 	if c != nil && n.DelegatedTo == 0 {
 		if ended, err := writerEnded(a.tx, *c); err != nil || ended {
 			return err
@@ -245,34 +246,38 @@ func (a *opApplier) checkAbandoned(n *loadedInode, c *UnsyncedEndCheck) error {
 }
 
 // markLoss shows to people and to the writer of c's pieces that n has lost some.
-func (a *opApplier) markLoss(n *loadedInode, c *UnsyncedEndCheck) error {
+func (a *opApplier) markLoss(n *loadedInode, c *PowerCutTailCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.proposal.Time))
 	a.setDataTime(n, Time(a.proposal.Time))
 	n.Writer = CutWriter(c.Writer)
 	n.replay.holder = 0
-	n.Loss = EndLoss{n.Writer, n.DataGen}
+	n.Loss = FileStampAfterTailLoss{n.Writer, n.DataGen}
 	return a.setLossStatus(&n.Inode, lossOpen)
 }
 
-// EndLoss has the fields of a file just after a CutLostEnd or a PunchLostEnd.
-type EndLoss struct{ Writer, DataGen uint64 }
+// FileStampAfterTailLoss has the fields of a file just after a TruncateLostFileTail or a PunchLostFileTail.
+type FileStampAfterTailLoss struct{ Writer, DataGen uint64 }
 
-func (l EndLoss) append(b []byte) []byte { return appendUints(b, l.Writer, l.DataGen) }
+func (l FileStampAfterTailLoss) append(b []byte) []byte { return appendUints(b, l.Writer, l.DataGen) }
 
-func readEndLoss(d *wire.Reader) EndLoss { return EndLoss{d.Uint(), d.Uint()} }
+func readEndLoss(d *wire.Reader) FileStampAfterTailLoss {
+	return FileStampAfterTailLoss{d.Uint(), d.Uint()}
+}
 
-// CutWriter returns the Writer that CutLostEnd gives to a file of this session. Every mount takes it for another
-// session, but the writer can recognize its loss.
+// CutWriter returns the Writer that TruncateLostFileTail gives to a file of this session. Every mount takes it for
+// another session, but the writer can recognize its loss.
 func CutWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
 
-// HasLostEnd reports whether the last change of the file's bytes was a CutLostEnd or a PunchLostEnd.
+// HasLostEnd reports whether the last change of the file's bytes was a TruncateLostFileTail or a PunchLostFileTail.
 func (n *Inode) HasLostEnd() bool { return n.Writer == CutWriter(n.Writer) }
 
 // WriterEnded reports whether the session that wrote the pieces of c has ended. Until then its programs may count on
 // the bytes, and must get an error instead of a shorter file.
-func (v *FullView) WriterEnded(c UnsyncedEndCheck) (bool, error) { return writerEnded(v.r, c) }
+func (v *MaintenanceQueryView) WriterEnded(c PowerCutTailCheck) (bool, error) {
+	return writerEnded(v.r, c)
+}
 
-func writerEnded(r stateReader, c UnsyncedEndCheck) (bool, error) {
+func writerEnded(r stateReader, c PowerCutTailCheck) (bool, error) {
 	_, err := state.NewView(r).Session(c.Writer)
 	if errors.Is(err, fault.NotExist) {
 		return true, nil

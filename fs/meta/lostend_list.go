@@ -11,7 +11,7 @@ import (
 )
 
 // A file that has lost its end looks sound. So since level.OnlyCopy it has a key, which says whether people have dealt
-// with the loss. An older loss shows only in Inode.HasLostEnd, until a NoteLostEnds gives it a key.
+// with the loss. An older loss shows only in Inode.HasLostEnd, until a RecordLostFileTails gives it a key.
 
 // The values of the key.
 const (
@@ -21,25 +21,26 @@ const (
 
 func lostEndKey(i Ino) []byte { return appendUint64(keyPrefix('c'), uint64(i)) }
 
-// NoteLostEnds lists files that have lost their ends before level.OnlyCopy, or accepts losses. It skips other files.
-type NoteLostEnds struct {
+// RecordLostFileTails lists files that have lost their ends before level.OnlyCopy, or accepts losses. It skips other
+// files.
+type RecordLostFileTails struct {
 	Inos   []Ino  // at most ReportMax
 	Accept uint64 // losses up to this log index are accepted
 }
 
-func (NoteLostEnds) kind() *opKind { return noteLostEndsOp }
+func (RecordLostFileTails) kind() *untypedOpDescriptor { return noteLostEndsOp }
 
-var noteLostEndsOp = registerOp(opSpec[NoteLostEnds]{
+var noteLostEndsOp = registerOp(opSpec[RecordLostFileTails]{
 	number: 150, name: "note lost ends", level: level.OnlyCopy, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o NoteLostEnds, _ state.ProposalContext) bool { return o.Accept == 0 },
-	fields: func(f *wire.FieldCodec, o *NoteLostEnds) {
+	sender: admins, readerMay: func(o RecordLostFileTails, _ state.ProposalContext) bool { return o.Accept == 0 },
+	fields: func(f *wire.FieldCodec, o *RecordLostFileTails) {
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
 		wire.Uints(f, &o.Accept)
 	},
 	apply: withoutResult((*opApplier).noteLostEnds),
 })
 
-func (a *opApplier) noteLostEnds(op NoteLostEnds) error {
+func (a *opApplier) noteLostEnds(op RecordLostFileTails) error {
 	for _, ino := range op.Inos {
 		n, open, err := hasOpenLoss(a.tx, ino)
 		switch {
@@ -68,7 +69,7 @@ func hasOpenLoss(r stateReader, ino Ino) (Inode, bool, error) {
 
 // setLossStatus sets the key of a file that has ever lost its end. The value "" deletes it.
 func (a *opApplier) setLossStatus(n *Inode, value string) error {
-	if n.Loss == (EndLoss{}) {
+	if n.Loss == (FileStampAfterTailLoss{}) {
 		return nil
 	}
 	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.OnlyCopy {
@@ -99,7 +100,7 @@ func coverAll(list []extent.Extent, size int64) bool {
 
 // CutFiles returns the files that have a name, and a lost end that nobody has dealt with. Of those without a key it
 // finds only the given ones.
-func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
+func (v *MaintenanceQueryView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
 	err := v.r.Scan(keyPrefix('c'), lostEndKey(0), func(k, value []byte) bool {
 		if string(value) == lossOpen {
@@ -121,7 +122,7 @@ func (v *FullView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
 
 // UnlistedCuts returns the files with a lost end and without a key, among limit inodes after the given one. next is 0
 // at the end.
-func (v *FullView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
+func (v *MaintenanceQueryView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
 	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
 		ino := Ino(uint64At(k, 2))
 		if ino.slot() != liveSlot {

@@ -20,15 +20,15 @@ func IsLostFound(name string) bool {
 	return ok && numbers != "" && strings.Trim(numbers, "0123456789-") == ""
 }
 
-// LastKnownFile is what a mount remembers of a file, in case others remove it.
-type LastKnownFile struct {
+// LastKnownFileAttrs is what a mount remembers of a file, in case others remove it.
+type LastKnownFileAttrs struct {
 	Name     string
 	UID, GID uint32
 	Size     int64 // committed by that mount; SizeMax if it is unknown
 }
 
 // Set applies a change of the owner or the size.
-func (l *LastKnownFile) Set(s SetAttr) {
+func (l *LastKnownFileAttrs) Set(s SetAttr) {
 	if s.Mask&SetUID != 0 {
 		l.UID = s.UID
 	}

@@ -1,11 +1,11 @@
-// Package meta holds the drive's metadata: inodes, names and maps of files. Every change is an Op. The type StatePart
-// is the state machine that cluster/state runs behind the log. It applies ops deterministically, so that the same ops
-// in the same order produce the same state on every peer.
+// Package meta holds the drive's metadata: inodes, names and maps of files. Every change is an Op. The type
+// FSStateMachine is the state machine that cluster/state runs behind the log. It applies ops deterministically, so that
+// the same ops in the same order produce the same state on every peer.
 //
-// Reads never change anything. They use a View, which is a snapshot of the state at one log index. The type FullView
-// implements View, and has further queries for the background work, such as repair and the deletion of unused blocks.
-// Each applied log entry produces a Change that lists what the entry has changed. Kernel caches, the freeing of blocks,
-// repair and events all react to these Changes.
+// Reads never change anything. They use a View, which is a snapshot of the state at one log index. The type
+// MaintenanceQueryView implements View, and has further queries for the background work, such as repair and the
+// deletion of unused blocks. Each applied log entry produces a Change that lists what the entry has changed. Kernel
+// caches, the freeing of blocks, repair and events all react to these Changes.
 //
 // A file's map lists its extents by offset. Each entry of the map is stored as one record, and is also called a piece.
 // An orphan is an inode without a name; it exists as long as a mount has it open.
@@ -80,54 +80,58 @@ func TimeAt(sec, nsec int64) Time {
 
 // Inode is the attributes of a file.
 type Inode struct {
-	Ino         Ino
-	Type        InodeType
-	Mode        uint32 // permission bits, setuid, setgid, sticky: 07777
-	UID, GID    uint32
-	Nlink       uint32
-	Size        int64  // bytes of a file, entries of a directory, bytes of a symlink's target
-	Blocks      uint64 // 512-byte blocks, without holes; may be too high after a truncation (see View.Blocks)
-	Atime       Time
-	Mtime       Time // of a directory: strictly increases with every change of its names
-	Ctime       Time
-	Btime       Time
-	Rdev        uint32
-	TruncGen    uint64           // number of truncations; a Commit with another number is refused
-	Changed     uint64           // log index of the last change of these attributes
-	DataGen     uint64           // log index of the last change of the file's bytes
-	DataTime    Time             // time of that change, which no program can set; 0: unknown, as below level.WayBack
-	Writer      uint64           // session that last changed the file's bytes
-	Loss        EndLoss          // the last one; it outlasts later writes
-	DelegatedTo uint64           // session to which it is delegated; 0: none
-	Parent      Ino              // parent directory, of a directory or of a file that never had a name; otherwise 0
-	Target      string           // of a symlink
-	Layout      placement.Layout // layout for new extents of this file, or for new entries of this directory
-	Xattrs      uint32           // length of the list of its extended attributes' names; 0 if it has none
-	Special     SpecialXattrs    // marks its extended attributes that dfs itself interprets, such as ACLs
-	Flags       WindowsFlags
-	Tree        Ino // the nearest directory with a quota, for which it counts; 0: none
-	Shared      Ino // the shared folder whose rules hold for it; 0: none
+	Ino      Ino
+	Type     InodeType
+	Mode     uint32 // permission bits, setuid, setgid, sticky: 07777
+	UID, GID uint32
+	Nlink    uint32
+	Size     int64  // bytes of a file, entries of a directory, bytes of a symlink's target
+	Blocks   uint64 // 512-byte blocks, without holes; may be too high after a truncation (see View.Blocks)
+	Atime    Time
+	Mtime    Time // of a directory: strictly increases with every change of its names
+	Ctime    Time
+	Btime    Time
+	Rdev     uint32
+	TruncGen uint64 // number of truncations; a Commit with another number is refused
+	Changed  uint64 // log index of the last change of these attributes
+	DataGen  uint64 // log index of the last change of the file's bytes
+	// time of that change, which no program can set; 0: unknown, as below level.WayBack
+	DataTime    Time
+	Writer      uint64                 // session that last changed the file's bytes
+	Loss        FileStampAfterTailLoss // the last one; it outlasts later writes
+	DelegatedTo uint64                 // session to which it is delegated; 0: none
+	// parent directory, of a directory or of a file that never had a name; otherwise 0
+	Parent  Ino
+	Target  string             // of a symlink
+	Layout  placement.Layout   // layout for new extents of this file, or for new entries of this directory
+	Xattrs  uint32             // length of the list of its extended attributes' names; 0 if it has none
+	Special XattrPresenceFlags // marks its extended attributes that dfs itself interprets, such as ACLs
+	Flags   WindowsFlags
+	Tree    Ino // the nearest directory with a quota, for which it counts; 0: none
+	Shared  Ino // the shared folder whose rules hold for it; 0: none
 
-	Aside MovedAsideMarks // of a file that was renamed to make way for another one
+	Aside SaveByRenameHistory // of a file that was renamed to make way for another one
 
 	backlink backlink // leads to one of its names
 
-	trash   trashMarks
-	replay  replayMarks
+	trash   inodeTrashFields
+	replay  inodeLastChangerSessions
 	lineage fileLineage
-	saves   saveMarks
+	saves   editorSaveTracking
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later TrimTruncated ops delete them. This field counts their blocks.
 	doomedBlocks  uint64
-	pendingCuts   uint8   // number of truncations that still have doomed records
-	blocksTooHigh bool    // the field Blocks is too high, because it includes some doomed blocks
-	xattrBytes    uint32  // bytes of the values of its extended attributes
-	folded        bool    // of a directory: its keys support look-ups without regard to case (see FoldCase)
-	inline        string  // the file's first bytes, if they are stored in the inode; the rest of that block is zeros
-	salt          uint32  // part of the extent ID of the inline bytes (see extent.NewInline)
-	inlineAge     uint64  // number of truncations since the inline bytes were written
-	shownSlot     inoSlot // in a snapshot: see ShownIno; it is not stored
+	pendingCuts   uint8  // number of truncations that still have doomed records
+	blocksTooHigh bool   // the field Blocks is too high, because it includes some doomed blocks
+	xattrBytes    uint32 // bytes of the values of its extended attributes
+	// of a directory: its keys support look-ups without regard to case (see FoldCase)
+	folded bool
+	// the file's first bytes, if they are stored in the inode; the rest of that block is zeros
+	inline    string
+	salt      uint32                  // part of the extent ID of the inline bytes (see extent.NewInline)
+	inlineAge uint64                  // number of truncations since the inline bytes were written
+	shownSlot inodeNumberSnapshotBits // in a snapshot: see ShownIno; it is not stored
 }
 
 // WindowsFlags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored
@@ -168,7 +172,7 @@ type View interface {
 	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
 	// It lists a name only once, even if an earlier release has stored it twice (fold_misfolded.go).
 	ListBare(dir Ino, after DirCursor, max int) ([]Dentry, error)
-	StatEach(inos []Ino, fn func(i int, n Inode)) error // see FullView.StatEach
+	StatEach(inos []Ino, fn func(i int, n Inode)) error // see MaintenanceQueryView.StatEach
 	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. If a
 	// truncation has cut through the last block of a piece, the piece's field Tail says how many bytes of that block
 	// are valid. No piece is beyond the file's last block. In that block, the bytes beyond the file's size read as
@@ -186,7 +190,7 @@ type View interface {
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
 	// EndState says whether a power cut could shorten the file.
-	EndState(st Inode) (FileEndState, error)
+	EndState(st Inode) (FileTailDurability, error)
 	// Logged returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer has
 	// yet to store them.
 	Logged(id blockstore.ID) (*blockstore.Extent, error)
@@ -199,11 +203,11 @@ type View interface {
 	MappedData(ino Ino, written bool) ([]Ino, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
-	FallbackOf(file Ino) (*SaveFallback, error)     // see FullView.FallbackOf
-	EachFallback(func(*SaveFallback)) error         // see FullView.EachFallback
-	RetentionOf(file Inode) (TrashRetention, error) // see FullView.RetentionOf
-	Paths(inos ...Ino) ([]string, error)            // see FullView.Paths
-	Names(ino Ino) ([]NameInDir, bool, error)       // see FullView.Names
+	FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) // see MaintenanceQueryView.FallbackOf
+	EachFallback(func(*VersionBeforeUnfinishedSave)) error     // see MaintenanceQueryView.EachFallback
+	RetentionOf(file Inode) (TrashRetention, error)            // see MaintenanceQueryView.RetentionOf
+	Paths(inos ...Ino) ([]string, error)                       // see MaintenanceQueryView.Paths
+	Names(ino Ino) ([]NameInDir, bool, error)                  // see MaintenanceQueryView.Names
 	Usage() (Usage, error)
 	Close()
 }
@@ -243,8 +247,9 @@ type Result struct {
 	Index uint64
 	Inode Inode
 	// Some ops are bounded: one op does only a limited amount of work (EndDelegation, ReapOrphans, TrimTruncated,
-	// MarkStable, ConfirmFreed, PunchHole, EndLocks). The field More is true if such an op has work left, and must be
-	// repeated. The ops Lock, Unlock and PackSmallFiles use the field differently; see their comments.
+	// MarkCommitsDurable, ConfirmFreed, PunchHole, ReleaseEndedSessionLocks). The field More is true if such an op has
+	// work left, and must be repeated. The ops Lock, Unlock and PackSmallFiles use the field differently; see their
+	// comments.
 	More bool
 }
 
@@ -401,8 +406,9 @@ const (
 	KillPriv
 	KeepOld // since level.NoSurprises: with the size 0, the trash keeps the contents if it can (trash_version.go)
 
-	Saving      // since level.Everyday: with the size 0, the file has a SaveFallback until EndSaves
-	SavingAgain // with Saving: the sender's last save of the file has failed, so its SaveFallback stays
+	// since level.Everyday: with the size 0, the file has a VersionBeforeUnfinishedSave until ReportFileSaveOutcomes
+	Saving
+	SavingAgain // with Saving: the sender's last save of the file has failed, so its VersionBeforeUnfinishedSave stays
 )
 
 // SetAttr changes attributes. A new Size truncates or extends the file (with a hole). Truncation raises TruncGen. One
@@ -461,14 +467,14 @@ type SetAccessTimes struct {
 // CommitExtentsMax extents; commit them in several ops. A commit to an orphan works like any other.
 //
 // Peers may not have synced the new extents to disk yet. A power cut could still destroy them. So the replaced extents
-// are freed only later, when the leader has learned of the sync and records it in the log (a MarkStable op). If the
-// writer has already had all replicas synced, it sets the field Synced, and the replaced extents are freed at once.
+// are freed only later, when the leader has learned of the sync and records it in the log (a MarkCommitsDurable op). If
+// the writer has already had all replicas synced, it sets the field Synced, and the replaced extents are freed at once.
 //
 // Extents must not extend beyond the last block of the file. A commit needs no delegation, so it also works after the
 // writer's delegation has ended.
 type Commit struct {
 	Ino      Ino
-	Edges    []PartialBlock
+	Edges    []ReadModifyWriteBlock
 	TruncGen uint64
 	Extents  []extent.Extent // disjoint, sorted; for a tiny file, the first carries the bytes (extent.NewInline)
 	End      int64           // offset after the last written byte; 0 does not change the size
@@ -511,10 +517,10 @@ type Commit struct {
 // Appends reports whether c requires that the file ends at AppendAt.
 func (c Commit) Appends() bool { return c.Append || c.AppendAt > 0 }
 
-// PartialBlock describes a block that a write has covered only in part. The writer has copied the rest of the block
-// from the file's old block at the offset Off. Span identifies that old block (its Count is 1), or is zero if the file
-// had a hole there.
-type PartialBlock struct {
+// ReadModifyWriteBlock describes a block that a write has covered only in part. The writer has copied the rest of the
+// block from the file's old block at the offset Off. Span identifies that old block (its Count is 1), or is zero if the
+// file had a hole there.
+type ReadModifyWriteBlock struct {
 	Off  int64
 	Span blockstore.Span
 }
@@ -536,19 +542,19 @@ type ReapOrphans struct{ Inos []Ino }
 // them; repeat it while Result.More is true.
 type TrimTruncated struct{ Ino Ino }
 
-// MarkStable reports how far peers have synced their extents. The peer Marks[i].Peer has synced everything that it
-// received for commits up to Marks[i].Index. A commit becomes stable when all its peers have synced it. The peers
+// MarkCommitsDurable reports how far peers have synced their extents. The peer Marks[i].Peer has synced everything that
+// it received for commits up to Marks[i].Index. A commit becomes stable when all its peers have synced it. The peers
 // listed in Absent need not sync it, but at least one peer must have done so. A stable commit survives a power cut, so
 // the extents that it replaced are freed. One op does limited work; repeat it while Result.More is true.
-type MarkStable struct {
-	Marks  []SyncMark
+type MarkCommitsDurable struct {
+	Marks  []PeerSyncedIndex
 	Absent []cluster.PeerID
 
 	legacyLimit bool // the op is from an older version, which limited the keys that it reads but not those it writes
 }
 
-// SyncMark is the report of a peer that all commits up to Index are on its disk.
-type SyncMark struct {
+// PeerSyncedIndex is the report of a peer that all commits up to Index are on its disk.
+type PeerSyncedIndex struct {
 	Peer  cluster.PeerID
 	Index uint64
 }
@@ -603,7 +609,7 @@ const (
 	BatchMax         = 1024 // ops in a Batch
 	ReserveMax       = 1 << 20
 	CommitExtentsMax = 8192 // extents in a Commit or ReplaceExtents
-	ListMax          = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkStable
+	ListMax          = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkCommitsDurable
 	DropMax          = 1024 // extents, lists of spans, or delegations that one bounded op drops
 	CutsMax          = 16   // truncations of one file that may wait for TrimTruncated
 )

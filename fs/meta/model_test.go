@@ -13,7 +13,7 @@ type model struct {
 	next  Ino
 	trash []removal // the oldest first
 
-	marksSaves bool // the level has saveMarks
+	marksSaves bool // the level has editorSaveTracking
 	thinsSaves bool // it keeps one of the rapid saves in each minute
 	endsSave   bool // the op removes a file that an editor had moved aside
 }
@@ -169,7 +169,7 @@ func (m *model) apply(op Op) fault.Kind {
 				delete(m.files, i)
 			}
 		}
-	case SetTrash:
+	case SetTrashRetention:
 		d, k := m.dir(op.Dir)
 		if k != 0 {
 			return k

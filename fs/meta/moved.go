@@ -11,30 +11,31 @@ import (
 )
 
 // Since level.Safety, a file or directory that gets a name in a safer directory takes that directory's redundancy (see
-// placement.Layout.MovedTo). The op that names it changes only its inode, and lists it in a MoveStage. Ops of the type
-// PropagateLayout do the rest in bounded steps.
+// placement.Layout.MovedTo). The op that names it changes only its inode, and lists it in a PostRenameWorkQueue. Ops of
+// the type PropagateLayout do the rest in bounded steps.
 
-// MoveStage is a list of inodes with work left after a move.
-type MoveStage byte
+// PostRenameWorkQueue is a list of inodes with work left after a move.
+type PostRenameWorkQueue byte
 
 const (
-	MovedDirs    MoveStage = iota // their entries have yet to follow
-	MovedFiles                    // their extents have yet to want more replicas
-	MovedStripes                  // files in stripes with too little parity: convert them before their PropagateLayout
+	MovedDirs  PostRenameWorkQueue = iota // their entries have yet to follow
+	MovedFiles                            // their extents have yet to want more replicas
+	// files in stripes with too little parity: convert them before their PropagateLayout
+	MovedStripes
 )
 
-func movedPrefix(s MoveStage) []byte     { return append(keyPrefix('r'), byte(s)) }
-func movedKey(s MoveStage, i Ino) []byte { return appendUint64(movedPrefix(s), uint64(i)) }
-func arrivalPrefix(dir Ino) []byte       { return appendUint64(keyPrefix('n'), uint64(dir)) }
-func arrivalKey(dir, i Ino) []byte       { return appendUint64(arrivalPrefix(dir), uint64(i)) }
+func movedPrefix(s PostRenameWorkQueue) []byte     { return append(keyPrefix('r'), byte(s)) }
+func movedKey(s PostRenameWorkQueue, i Ino) []byte { return appendUint64(movedPrefix(s), uint64(i)) }
+func arrivalPrefix(dir Ino) []byte                 { return appendUint64(keyPrefix('n'), uint64(dir)) }
+func arrivalKey(dir, i Ino) []byte                 { return appendUint64(arrivalPrefix(dir), uint64(i)) }
 
 // Moved returns, in order, up to limit inodes of a stage after the given one.
-func (v *FullView) Moved(s MoveStage, after Ino, limit int) ([]Ino, error) {
+func (v *MaintenanceQueryView) Moved(s PostRenameWorkQueue, after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(movedPrefix(s), movedKey(s, after+1), 3, limit)
 }
 
 // HasPendingMoves reports whether any stage has inodes. The histogram does not know what their data asks for yet.
-func (v *FullView) HasPendingMoves() (bool, error) {
+func (v *MaintenanceQueryView) HasPendingMoves() (bool, error) {
 	list, err := v.scanInos(keyPrefix('r'), nil, 3, 1)
 	return len(list) > 0, err
 }

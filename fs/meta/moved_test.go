@@ -34,7 +34,7 @@ func (d *drive) followMoves() {
 	d.t.Helper()
 	for again := true; again; {
 		again = false
-		for _, stage := range []MoveStage{MovedDirs, MovedFiles} {
+		for _, stage := range []PostRenameWorkQueue{MovedDirs, MovedFiles} {
 			v := d.view()
 			list, err := v.Moved(stage, 0, 1)
 			v.Close()
@@ -100,7 +100,7 @@ func TestMovedDirectoryTakesItsEntriesAlong(t *testing.T) {
 	d.wantCopies(1, "set separately", apart...)
 	v := d.view()
 	defer v.Close()
-	err := eachBucket(v.r, func(b replicaBucket) {
+	err := eachBucket(v.r, func(b extentCountByPeerSet) {
 		if b.goal.Copies != 3 {
 			t.Errorf("%d extents want %d copies", b.extents, b.goal.Copies)
 		}

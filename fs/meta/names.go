@@ -250,7 +250,7 @@ func (a *opApplier) unlink(op Unlink) error {
 		return err
 	}
 	return a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
-		SaveLink: save})
+		TrashSuccessorLink: save})
 }
 
 func (a *opApplier) rmdir(op Rmdir) error {

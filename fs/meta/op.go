@@ -11,7 +11,7 @@ import (
 
 // Op is one change. Its effect depends only on its fields and on the state. ops_programs.go and ops_upkeep.go describe
 // each type of op once, and everything else asks that description.
-type Op interface{ kind() *opKind }
+type Op interface{ kind() *untypedOpDescriptor }
 
 // opSpec describes the ops of type T. TestOpsAreComplete fails if a required field is missing.
 type opSpec[T Op] struct {
@@ -33,32 +33,33 @@ type opSpec[T Op] struct {
 
 // OpTraits are the properties that all ops of a type share. No zero value is valid.
 type OpTraits struct {
-	Effect OpEffect
-	Room   RoomNeed
+	Effect OpVisibilityToPrograms
+	Room   LowDiskAdmission
 	Route  OpRoute
 }
 
-// OpEffect says what programs see of an op.
-type OpEffect uint8
+// OpVisibilityToPrograms says what programs see of an op.
+type OpVisibilityToPrograms uint8
 
 const (
-	Bookkeeping OpEffect = iota + 1 // nothing: it moves data, or concerns locks, delegations and space
-	AccessTime                      // only atimes
-	Naming                          // a new name, or one that moved
-	Removal                         // a name is gone
-	Xattrs                          // extended attributes
-	Contents                        // a file's bytes or attributes
+	Bookkeeping OpVisibilityToPrograms = iota + 1 // nothing: it moves data, or concerns locks, delegations and space
+	AccessTime                                    // only atimes
+	Naming                                        // a new name, or one that moved
+	Removal                                       // a name is gone
+	Xattrs                                        // extended attributes
+	Contents                                      // a file's bytes or attributes
 )
 
 // ChangesNames reports whether the op changes directories.
-func (e OpEffect) ChangesNames() bool { return e == Naming || e == Removal }
+func (p OpVisibilityToPrograms) ChangesNames() bool { return p == Naming || p == Removal }
 
-// RoomNeed says whether an op is accepted while the disks of log and state are nearly full.
-type RoomNeed uint8
+// LowDiskAdmission says whether an op is accepted while the disks of log and state are nearly full.
+type LowDiskAdmission uint8
 
 const (
-	NeedsRoom  RoomNeed = iota + 1 // it takes space for good
-	FitsAlways                     // it takes little, or frees some, or the block stores refuse its data earlier
+	NeedsRoom LowDiskAdmission = iota + 1 // it takes space for good
+	// it takes little, or frees some, or the block stores refuse its data earlier
+	FitsAlways
 )
 
 // OpRoute says how an op reaches the log.
@@ -96,8 +97,8 @@ type TouchedInodes struct {
 	At         Time // when that was requested
 }
 
-// opKind is an opSpec without its type.
-type opKind struct {
+// untypedOpDescriptor is an opSpec without its type.
+type untypedOpDescriptor struct {
 	OpTraits
 	number byte
 	name   string
@@ -114,15 +115,15 @@ type opKind struct {
 }
 
 // opKinds has the ops by their numbers.
-var opKinds [256]*opKind
+var opKinds [256]*untypedOpDescriptor
 
 // registerOp registers a type of op.
-func registerOp[T Op](s opSpec[T]) *opKind {
+func registerOp[T Op](s opSpec[T]) *untypedOpDescriptor {
 	if other := opKinds[s.number]; other != nil {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
 
-	k := &opKind{OpTraits: s.OpTraits, number: s.number, name: s.name, sender: s.sender, spec: s}
+	k := &untypedOpDescriptor{OpTraits: s.OpTraits, number: s.number, name: s.name, sender: s.sender, spec: s}
 	k.level = func(op Op) uint32 {
 		if s.levelOf == nil {
 			return s.level

@@ -42,15 +42,15 @@ func every() []Op {
 		Rmdir{Dir: 1, Name: "n", Time: 2},
 		Rename{OldDir: 1, OldName: "a", NewDir: 2, NewName: "b", Flags: 2, Time: 3},
 		set,
-		Commit{Ino: 1, Edges: []PartialBlock{{Off: 512, Span: es[0].Span}, {Off: 9}}, TruncGen: 2,
+		Commit{Ino: 1, Edges: []ReadModifyWriteBlock{{Off: 512, Span: es[0].Span}, {Off: 9}}, TruncGen: 2,
 			Extents: es, End: 3, Append: true, AppendAt: 4, Attrs: set,
 			Mtime: 5, EndDelegation: true, Synced: true, Time: 6},
 		Commit{},
-		ConfirmStored{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
+		ConfirmLoggedExtentsSynced{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
 		EndDelegation{Session: 5, Inos: []Ino{1, 2, 3}},
 		ReapOrphans{Inos: []Ino{7}},
 		TrimTruncated{Ino: 9},
-		MarkStable{Marks: []SyncMark{{p, 4}, {q, 5}}, Absent: []cluster.PeerID{q}},
+		MarkCommitsDurable{Marks: []PeerSyncedIndex{{p, 4}, {q, 5}}, Absent: []cluster.PeerID{q}},
 		ReplaceExtents{Ino: 4, Old: es, New: es[:1]},
 		ConfirmFreed{Peer: q, Index: 6},
 		FormatDrive{Mode: 0o755, UID: 1, GID: 2, Time: 3},
@@ -60,7 +60,7 @@ func every() []Op {
 		Lock{Ino: 5, Lock: lock.Lock{Owner: lock.Owner{ID: 1 << 63}, PID: 7, Write: true, From: 1, End: lock.EndOfAll},
 			Wait: true, ID: 9},
 		Unlock{Ino: 5, Owner: 1 << 63, Whole: true, From: 1, End: lock.EndOfAll, Cancel: 3},
-		EndLocks{Session: 1 << 62},
+		ReleaseEndedSessionLocks{Session: 1 << 62},
 		CloneRange{Src: 4, Dst: 5, SrcOff: 512, DstOff: 1024, N: 99, Mtime: 6, Time: 7},
 		MakeStripe{Stripe: Stripe{ID: blockstore.ID{9}, Data: 2, Parity: 1, Blocks: 8,
 			Peers: []cluster.PeerID{p, q, {4}}},
@@ -190,7 +190,7 @@ func TestLaterOpsAreUnknown(t *testing.T) {
 		false: {{99}, append(Encode(TrimTruncated{Ino: 4})[1:], 1), later},
 	} {
 		for _, b := range bodies {
-			if (StatePart{}).Knows(b) != want {
+			if (FSStateMachine{}).Knows(b) != want {
 				t.Errorf("%x: known is not %v", b, want)
 			}
 		}
@@ -231,11 +231,12 @@ func TestInodesReadBack(t *testing.T) {
 		Layout: placement.Layout{Copies: 2}, pendingCuts: 3,
 		Xattrs: 20, Special: HasCapability, xattrBytes: 21, Flags: Archive, folded: true, doomedBlocks: 22,
 		blocksTooHigh: true,
-		inline:        "y", salt: 23, inlineAge: 24, Tree: 28, trash: trashMarks{31, 32, 33},
+		inline:        "y", salt: 23, inlineAge: 24, Tree: 28, trash: inodeTrashFields{31, 32, 33},
 		backlink: backlink{25, 1<<61 | 26},
-		replay:   replayMarks{34, 35, 36, true, 4}, lineage: fileLineage{37, fileIdentity{38, 39, true}, "z", true},
-		Loss: EndLoss{40, 41}, Shared: 42, saves: saveMarks{43, 44, 45, true, true, 46, 47},
-		Aside: MovedAsideMarks{48, NameInDir{49, "f"}, 50, 52}, DataTime: 51}
+		replay:   inodeLastChangerSessions{34, 35, 36, true, 4},
+		lineage:  fileLineage{37, fileIdentity{38, 39, true}, "z", true},
+		Loss:     FileStampAfterTailLoss{40, 41}, Shared: 42, saves: editorSaveTracking{43, 44, 45, true, true, 46, 47},
+		Aside: SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52}, DataTime: 51}
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shownSlot" { // only views set that one

@@ -6,21 +6,21 @@ import (
 	"dfs/net/wire"
 )
 
-// AddRemainsHolder is a ReplaceExtents that adds a holder to damaged pieces. They cannot be written anew, so the holder
-// may be one that has, or had, other parts of their extent. It has mended what was readable into its store.
-type AddRemainsHolder struct{ ReplaceExtents }
+// AddDamagedExtentReplica is a ReplaceExtents that adds a holder to damaged pieces. They cannot be written anew, so the
+// holder may be one that has, or had, other parts of their extent. It has mended what was readable into its store.
+type AddDamagedExtentReplica struct{ ReplaceExtents }
 
-func (AddRemainsHolder) kind() *opKind { return addRemainsHolderOp }
+func (AddDamagedExtentReplica) kind() *untypedOpDescriptor { return addRemainsHolderOp }
 
-var addRemainsHolderOp = registerOp(opSpec[AddRemainsHolder]{
+var addRemainsHolderOp = registerOp(opSpec[AddDamagedExtentReplica]{
 	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *AddRemainsHolder) { replaceFields(f, &o.ReplaceExtents) },
+	fields: func(f *wire.FieldCodec, o *AddDamagedExtentReplica) { replaceFields(f, &o.ReplaceExtents) },
 	apply:  withoutResult((*opApplier).addRemainsHolder),
 })
 
-// addRemainsHolder refuses pieces on which an UnsyncedEndCheck awaits reports, because a new holder would hide their
+// addRemainsHolder refuses pieces on which a PowerCutTailCheck awaits reports, because a new holder would hide their
 // loss.
-func (a *opApplier) addRemainsHolder(op AddRemainsHolder) error {
+func (a *opApplier) addRemainsHolder(op AddDamagedExtentReplica) error {
 	if err := a.replaceExtents(op.ReplaceExtents, a.addNewExtent, true); err != nil {
 		return err
 	}

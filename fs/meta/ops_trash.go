@@ -11,11 +11,11 @@ import (
 	"dfs/net/wire"
 )
 
-// SetTrash sets how long the trash keeps the names that are removed from now on in a directory and below it, down to
-// the next directory with a rule. With Keep 0 it keeps none. With Inherit, the directory loses its rule.
+// SetTrashRetention sets how long the trash keeps the names that are removed from now on in a directory and below it,
+// down to the next directory with a rule. With Keep 0 it keeps none. With Inherit, the directory loses its rule.
 //
 // Errors: fault.NotExist, NotDir.
-type SetTrash struct {
+type SetTrashRetention struct {
 	Dir     Ino
 	Keep    TrashRetention
 	Inherit bool
@@ -64,20 +64,20 @@ const (
 	GaveWay
 )
 
-// RequestRoom tells the leader that a write with this layout waits for the trash to give way.
-type RequestRoom struct {
+// RequestTrashEviction tells the leader that a write with this layout waits for the trash to give way.
+type RequestTrashEviction struct {
 	Layout placement.Layout
 	Time   Time
 	Loan   int64 // since level.Everyday: see placement.WithLoan
 }
 
-func (SetTrash) kind() *opKind { return setTrashOp }
+func (SetTrashRetention) kind() *untypedOpDescriptor { return setTrashOp }
 
-var setTrashOp = registerOp(opSpec[SetTrash]{
+var setTrashOp = registerOp(opSpec[SetTrashRetention]{
 	number: 60, name: "set the trash", level: level.Safety, OpTraits: upkeepTraits,
-	sender: users, userMay: func(a *opApplier, o SetTrash) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
-	touches: func(o SetTrash) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
-	fields: func(f *wire.FieldCodec, o *SetTrash) {
+	sender: users, userMay: func(a *opApplier, o SetTrashRetention) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
+	touches: func(o SetTrashRetention) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
+	fields: func(f *wire.FieldCodec, o *SetTrashRetention) {
 		wire.Uints(f, &o.Dir)
 		wire.Uint32s(f, (*uint32)(&o.Keep))
 		wire.Bools(f, &o.Inherit)
@@ -85,7 +85,7 @@ var setTrashOp = registerOp(opSpec[SetTrash]{
 	apply: withoutResult((*opApplier).setTrash),
 })
 
-func (RestoreFromTrash) kind() *opKind { return restoreOp }
+func (RestoreFromTrash) kind() *untypedOpDescriptor { return restoreOp }
 
 var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 	number: 61, name: "restore", level: level.Safety, OpTraits: OpTraits{Naming, FitsAlways, Proposed},
@@ -106,7 +106,7 @@ var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 	apply: (*opApplier).restore,
 })
 
-func (DropTrash) kind() *opKind { return dropTrashOp }
+func (DropTrash) kind() *untypedOpDescriptor { return dropTrashOp }
 
 var dropTrashOp = registerOp(opSpec[DropTrash]{
 	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, OpTraits: upkeepTraits,
@@ -124,7 +124,7 @@ var dropTrashOp = registerOp(opSpec[DropTrash]{
 })
 
 // AllowsDropSeen reports whether the format level allows DropTrash.Seen.
-func (v *FullView) AllowsDropSeen() (bool, error) {
+func (v *MaintenanceQueryView) AllowsDropSeen() (bool, error) {
 	formatLevel, err := state.NewView(v.r).Level()
 	return formatLevel >= level.Programs, err
 }
@@ -136,19 +136,19 @@ func levelOfDropTrash(o DropTrash) uint32 {
 	return level.Safety
 }
 
-func (RequestRoom) kind() *opKind { return requestRoomOp }
+func (RequestTrashEviction) kind() *untypedOpDescriptor { return requestRoomOp }
 
-var requestRoomOp = registerOp(opSpec[RequestRoom]{
+var requestRoomOp = registerOp(opSpec[RequestTrashEviction]{
 	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfRequestRoom, OpTraits: upkeepTraits,
 	sender: users,
-	fields: func(f *wire.FieldCodec, o *RequestRoom) {
+	fields: func(f *wire.FieldCodec, o *RequestTrashEviction) {
 		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)
 		if f.More(o.Loan != 0) {
 			wire.Ints(f, &o.Loan)
 		}
 	},
-	apply: withoutResult(func(a *opApplier, o RequestRoom) error {
+	apply: withoutResult(func(a *opApplier, o RequestTrashEviction) error {
 		t, err := a.trashState()
 		t.Wanted = o.Layout
 		t.WantedAt = o.Time
@@ -157,7 +157,7 @@ var requestRoomOp = registerOp(opSpec[RequestRoom]{
 	}),
 })
 
-func levelOfRequestRoom(o RequestRoom) uint32 {
+func levelOfRequestRoom(o RequestTrashEviction) uint32 {
 	if o.Loan != 0 {
 		return level.Everyday
 	}
@@ -179,14 +179,14 @@ func levelOfUnlink(op Unlink) uint32 {
 	return op.Origin.level()
 }
 
-func (a *opApplier) setTrash(op SetTrash) error {
+func (a *opApplier) setTrash(op SetTrashRetention) error {
 	if _, err := a.requireDir(op.Dir); err != nil {
 		return err
 	}
 	if op.Inherit {
 		return a.setTrashRule(op.Dir, 0)
 	}
-	return a.setTrashRule(op.Dir, trashRule(op.Keep)+1)
+	return a.setTrashRule(op.Dir, dirTrashRetentionSetting(op.Keep)+1)
 }
 
 // loadTrashEntry returns an entry of the trash and its inode. The inode is nil if the entry is gone.
@@ -379,7 +379,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 	}
 
 	bytes := 0
-	lost := droppedNamesByDir{}
+	lost := purgedTrashCountsByDir{}
 	for _, key := range op.Keys {
 		e, n, err := a.loadTrashEntry(key)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 
 var upkeepTraits = OpTraits{Bookkeeping, FitsAlways, Proposed}
 
-func (EndDelegation) kind() *opKind { return endDelegationOp }
+func (EndDelegation) kind() *untypedOpDescriptor { return endDelegationOp }
 
 var endDelegationOp = registerOp(opSpec[EndDelegation]{
 	number: 8, name: "end delegations", level: level.First, OpTraits: upkeepTraits,
@@ -27,7 +27,7 @@ var endDelegationOp = registerOp(opSpec[EndDelegation]{
 	apply: (*opApplier).endDelegation,
 })
 
-func (ReapOrphans) kind() *opKind { return reapOp }
+func (ReapOrphans) kind() *untypedOpDescriptor { return reapOp }
 
 var reapOp = registerOp(opSpec[ReapOrphans]{
 	number: 9, name: "reap", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -35,7 +35,7 @@ var reapOp = registerOp(opSpec[ReapOrphans]{
 	apply:  (*opApplier).reap,
 })
 
-func (TrimTruncated) kind() *opKind { return trimOp }
+func (TrimTruncated) kind() *untypedOpDescriptor { return trimOp }
 
 var trimOp = registerOp(opSpec[TrimTruncated]{
 	number: 10, name: "trim", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -43,22 +43,22 @@ var trimOp = registerOp(opSpec[TrimTruncated]{
 	apply:  (*opApplier).trim,
 })
 
-func (o MarkStable) kind() *opKind {
+func (o MarkCommitsDurable) kind() *untypedOpDescriptor {
 	if o.legacyLimit {
 		return legacyStableOp
 	}
 	return stableOp
 }
 
-// MarkStable had another number while only its reads were bounded.
+// MarkCommitsDurable had another number while only its reads were bounded.
 var legacyStableOp, stableOp = registerOp(stableSpec(11, true)), registerOp(stableSpec(25, false))
 
-func stableSpec(number byte, legacyLimit bool) opSpec[MarkStable] {
-	return opSpec[MarkStable]{
+func stableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
+	return opSpec[MarkCommitsDurable]{
 		number: number, name: "settle commits", level: level.First, OpTraits: upkeepTraits, sender: admins,
-		fields: func(f *wire.FieldCodec, o *MarkStable) {
+		fields: func(f *wire.FieldCodec, o *MarkCommitsDurable) {
 			o.legacyLimit = legacyLimit
-			wire.List(f, &o.Marks, ListMax, func(m *SyncMark) {
+			wire.List(f, &o.Marks, ListMax, func(m *PeerSyncedIndex) {
 				wire.Fixed(f, m.Peer[:])
 				wire.Uints(f, &m.Index)
 			})
@@ -68,7 +68,7 @@ func stableSpec(number byte, legacyLimit bool) opSpec[MarkStable] {
 	}
 }
 
-func (ReplaceExtents) kind() *opKind { return replaceOp }
+func (ReplaceExtents) kind() *untypedOpDescriptor { return replaceOp }
 
 var replaceOp = registerOp(opSpec[ReplaceExtents]{
 	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, OpTraits: upkeepTraits,
@@ -92,7 +92,7 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 	wire.Field(f, &o.New, appendExtents, readExtents)
 }
 
-func (ConfirmFreed) kind() *opKind { return confirmOp }
+func (ConfirmFreed) kind() *untypedOpDescriptor { return confirmOp }
 
 var confirmOp = registerOp(opSpec[ConfirmFreed]{
 	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -103,7 +103,7 @@ var confirmOp = registerOp(opSpec[ConfirmFreed]{
 	apply: (*opApplier).confirmFreed,
 })
 
-func (FormatDrive) kind() *opKind { return formatOp }
+func (FormatDrive) kind() *untypedOpDescriptor { return formatOp }
 
 var formatOp = registerOp(opSpec[FormatDrive]{
 	number: 14, name: "format", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -114,7 +114,7 @@ var formatOp = registerOp(opSpec[FormatDrive]{
 	apply: withoutResult((*opApplier).formatDrive),
 })
 
-func (ReserveInos) kind() *opKind { return reserveOp }
+func (ReserveInos) kind() *untypedOpDescriptor { return reserveOp }
 
 var reserveOp = registerOp(opSpec[ReserveInos]{
 	number: 15, name: "reserve inode numbers", level: level.First, OpTraits: upkeepTraits, sender: users,
@@ -122,9 +122,9 @@ var reserveOp = registerOp(opSpec[ReserveInos]{
 	apply:  (*opApplier).reserveInos,
 })
 
-func (Batch) kind() *opKind { return batchOp }
+func (Batch) kind() *untypedOpDescriptor { return batchOp }
 
-// StatePart.Apply carries out the ops of a batch one by one, each by its own description.
+// FSStateMachine.Apply carries out the ops of a batch one by one, each by its own description.
 var batchOp = registerOp(opSpec[Batch]{
 	number: 16, name: "batch", OpTraits: upkeepTraits, sender: admins,
 	level: level.First, levelOf: func(o Batch) (lowest uint32) {
@@ -161,15 +161,15 @@ func decodeBatched(b []byte) (Op, error) {
 	return op, err
 }
 
-func (EndLocks) kind() *opKind { return endLocksOp }
+func (ReleaseEndedSessionLocks) kind() *untypedOpDescriptor { return endLocksOp }
 
-var endLocksOp = registerOp(opSpec[EndLocks]{
+var endLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
 	number: 19, name: "end locks", level: level.First, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *EndLocks) { wire.Uints(f, &o.Session) },
+	fields: func(f *wire.FieldCodec, o *ReleaseEndedSessionLocks) { wire.Uints(f, &o.Session) },
 	apply:  (*opApplier).endLocks,
 })
 
-func (MakeStripe) kind() *opKind { return makeStripeOp }
+func (MakeStripe) kind() *untypedOpDescriptor { return makeStripeOp }
 
 var makeStripeOp = registerOp(opSpec[MakeStripe]{
 	number: 26, name: "make a stripe", OpTraits: upkeepTraits, sender: admins,
@@ -202,7 +202,7 @@ func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
 	})
 }
 
-func (MoveShard) kind() *opKind { return moveShardOp }
+func (MoveShard) kind() *untypedOpDescriptor { return moveShardOp }
 
 var moveShardOp = registerOp(opSpec[MoveShard]{
 	number: 27, name: "move a shard", level: level.Stripes, OpTraits: upkeepTraits, sender: admins,
@@ -214,7 +214,7 @@ var moveShardOp = registerOp(opSpec[MoveShard]{
 	apply: withoutResult((*opApplier).moveShard),
 })
 
-func (PropagateLayout) kind() *opKind { return relayoutOp }
+func (PropagateLayout) kind() *untypedOpDescriptor { return relayoutOp }
 
 var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
@@ -222,7 +222,7 @@ var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	apply:  (*opApplier).relayout,
 })
 
-func (UpdateReplicaGoals) kind() *opKind { return recountOp }
+func (UpdateReplicaGoals) kind() *untypedOpDescriptor { return recountOp }
 
 var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
 	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
@@ -235,7 +235,7 @@ var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
 	apply: withoutResult((*opApplier).updateReplicaGoals),
 })
 
-func (AcquireDelegations) kind() *opKind { return acquireOp }
+func (AcquireDelegations) kind() *untypedOpDescriptor { return acquireOp }
 
 var acquireOp = registerOp(opSpec[AcquireDelegations]{
 	number: 30, name: "delegate", level: level.Acquisitions, OpTraits: upkeepTraits, sender: admins,
@@ -243,22 +243,22 @@ var acquireOp = registerOp(opSpec[AcquireDelegations]{
 	apply:  withoutResult((*opApplier).acquire),
 })
 
-func (ReplaceShared) kind() *opKind { return renewOp }
+func (ReplaceSharedExtents) kind() *untypedOpDescriptor { return renewOp }
 
-var renewOp = registerOp(opSpec[ReplaceShared]{
+var renewOp = registerOp(opSpec[ReplaceSharedExtents]{
 	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeepTraits, sender: admins,
-	fields: func(f *wire.FieldCodec, o *ReplaceShared) {
+	fields: func(f *wire.FieldCodec, o *ReplaceSharedExtents) {
 		wire.Bools(f, &o.Again)
 		replaceFields(f, &o.ReplaceExtents)
 	},
-	apply: withoutResult(func(a *opApplier, o ReplaceShared) error {
-		return a.replaceExtents(o.ReplaceExtents, func(n *loadedInode, rec mapRecord) error {
+	apply: withoutResult(func(a *opApplier, o ReplaceSharedExtents) error {
+		return a.replaceExtents(o.ReplaceExtents, func(n *loadedInode, rec storedFileExtent) error {
 			return a.addShared(n, rec, o.Again)
 		}, false)
 	}),
 })
 
-func (PackSmallFiles) kind() *opKind { return packSmallOp }
+func (PackSmallFiles) kind() *untypedOpDescriptor { return packSmallOp }
 
 var packSmallOp = registerOp(opSpec[PackSmallFiles]{
 	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeepTraits, sender: admins,

@@ -17,14 +17,14 @@ type Overlay struct {
 	base       WriteLayer
 	lastWrites opWriteBuffer
 	applier    opApplier
-	encoder    inodeEncoder
+	encoder    inodeFormatSelector
 }
 
 // Len returns the number of changed and deleted keys.
 func (o *Overlay) Len() int { return o.writes.Peek().Len() }
 
 // View returns a view of r, the state after index, with the writes so far. Closing the view closes r.
-func (o *Overlay) View(r kv.Reader, index uint64) *FullView {
+func (o *Overlay) View(r kv.Reader, index uint64) *MaintenanceQueryView {
 	o.views.Add(1)
 	return NewView(&WriteLayer{below: r, writes: o.writes.Peek().Edit(), open: &o.views}, index)
 }
@@ -43,7 +43,7 @@ func (o *Overlay) edit() *treap.Editor {
 func (o *Overlay) Try(r kv.Reader, session, opNumber uint64, op Op) (Result, *Change, error) {
 	o.base = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
 	o.lastWrites.below = &o.base
-	o.encoder, o.applier.encoder = inodeEncoder{}, &o.encoder // the level may have risen
+	o.encoder, o.applier.encoder = inodeFormatSelector{}, &o.encoder // the level may have risen
 	res, ch, err := o.applier.tryOp(&o.lastWrites, session, opNumber, op)
 	o.base = WriteLayer{}
 	return res, ch, err

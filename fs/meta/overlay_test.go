@@ -13,7 +13,7 @@ func TestViewsOfAnOverlayDoNotChange(t *testing.T) {
 	defer r.Close()
 	var o Overlay
 	var written []string
-	views := map[int]*FullView{} // by their number of names
+	views := map[int]*MaintenanceQueryView{} // by their number of names
 	for i := 1; i <= 100; i++ {
 		if _, _, err := o.Try(r, d.Session(), uint64(i), Link{Ino: f, Dir: Root, Name: fmt.Sprint(i)}); err != nil {
 			t.Fatal(err)

@@ -103,13 +103,13 @@ func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, er
 
 // PackCandidate is a piece that would take less room in a new pack.
 type PackCandidate struct {
-	ConvertiblePiece
+	ExtentNeedingRelayout
 	Sparse bool // it is in a pack of which less than half is live
 }
 
 // notePackCandidate notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only
 // encrypted packs count as sparse, because a store frees the blocks of a plain one singly.
-func (u *conversionFinder) notePackCandidate(rec mapRecord) error {
+func (u *relayoutExtentScanner) notePackCandidate(rec storedFileExtent) error {
 	if rec.Span.Count > SmallBlocks || u.file.Layout.IsStriped() || u.file.Layout.Unit() < packBlocks {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (u *conversionFinder) notePackCandidate(rec mapRecord) error {
 }
 
 // liveBlocks returns the number of blocks of a shared extent that any record names.
-func (u *conversionFinder) liveBlocks(id blockstore.ID) (uint32, error) {
+func (u *relayoutExtentScanner) liveBlocks(id blockstore.ID) (uint32, error) {
 	if n, known := u.live[id]; known {
 		return n, nil
 	}
@@ -156,10 +156,10 @@ func (u *conversionFinder) liveBlocks(id blockstore.ID) (uint32, error) {
 
 // AloneInPack reports whether e is a small part of a shared extent that no other record names. Such a part can be
 // written anew without taking more room.
-func (v *FullView) AloneInPack(e extent.Extent) (bool, error) {
+func (v *MaintenanceQueryView) AloneInPack(e extent.Extent) (bool, error) {
 	if e.Span.Count > SmallBlocks || e.Location.IsStriped() {
 		return false, nil
 	}
-	names, err := v.refCount(mapRecord{Extent: e, shared: true})
+	names, err := v.refCount(storedFileExtent{Extent: e, shared: true})
 	return names == 1, err
 }

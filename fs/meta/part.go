@@ -10,24 +10,24 @@ import (
 	"dfs/net/fault"
 )
 
-// StatePart is the metadata of the file system behind the log: a state.SubStateMachine under state.TagMeta. Its changes
-// have the type *Change.
-type StatePart struct{}
+// FSStateMachine is the metadata of the file system behind the log: a state.SubStateMachine under state.TagMeta. Its
+// changes have the type *Change.
+type FSStateMachine struct{}
 
 var (
-	_ state.SubStateMachine     = StatePart{}
-	_ state.UnknownOpDetector   = StatePart{}
-	_ state.OpMinFormatReporter = StatePart{}
+	_ state.SubStateMachine     = FSStateMachine{}
+	_ state.UnknownOpDetector   = FSStateMachine{}
+	_ state.OpMinFormatReporter = FSStateMachine{}
 )
 
 // Knows implements state.UnknownOpDetector.
-func (StatePart) Knows(body []byte) bool {
+func (FSStateMachine) Knows(body []byte) bool {
 	_, err := decodeOp(body)
 	return state.IsKnown(err)
 }
 
 // LevelOf implements state.OpMinFormatReporter.
-func (StatePart) LevelOf(body []byte) uint32 {
+func (FSStateMachine) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
 	if err != nil {
 		return level.First // every version refuses it, or Knows does
@@ -36,7 +36,7 @@ func (StatePart) LevelOf(body []byte) uint32 {
 }
 
 // Apply applies one op.
-func (StatePart) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
+func (FSStateMachine) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
 	op, err := decodeOp(body)
 	if err != nil {
 		return nil, nil, err
@@ -92,7 +92,7 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 
 // Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
 // too few copies.
-func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.SessionOrMemberEvent) (any, error) {
+func (FSStateMachine) Event(tx state.Tx, c state.ProposalContext, e state.SessionOrMemberEvent) (any, error) {
 	a := newOpApplier(tx, c)
 	var err error
 	switch e := e.(type) {
@@ -101,7 +101,7 @@ func (StatePart) Event(tx state.Tx, c state.ProposalContext, e state.SessionOrMe
 			err = a.inheritLocks(e.Session)
 		}
 		if err == nil {
-			_, err = a.endLocks(EndLocks{Session: e.Session})
+			_, err = a.endLocks(ReleaseEndedSessionLocks{Session: e.Session})
 		}
 		if err == nil {
 			err = a.endNameless(e.Session)
@@ -141,7 +141,7 @@ type opApplier struct {
 	foreignInodes   int              // number of loaded inodes that are not delegated to the session
 	inBatch         bool             // the op belongs to a Batch: it was answered before
 	acceptedPeers   []cluster.PeerID // peers that checkHasMember has already accepted
-	encoder         *inodeEncoder
+	encoder         *inodeFormatSelector
 	isUpkeep        bool // the op may change shadows
 	potentialWrites int  // further keys that the op would write if snapshots saw all pieces that it has removed
 	trees           []*loadedQuotaTree
@@ -167,7 +167,7 @@ type loadedInode struct {
 }
 
 func newOpApplier(tx state.Tx, c state.ProposalContext) *opApplier {
-	a := &opApplier{encoder: &inodeEncoder{}}
+	a := &opApplier{encoder: &inodeFormatSelector{}}
 	a.begin(tx, c)
 	return a
 }

@@ -11,8 +11,8 @@ import (
 	"dfs/net/fault"
 )
 
-// snapshotAwareReader is a reader that also has the keys of the inodes in snapshots. So all queries of a FullView work
-// for them. Only the maps of files need their own code (records).
+// snapshotAwareReader is a reader that also has the keys of the inodes in snapshots. So all queries of a
+// MaintenanceQueryView work for them. Only the maps of files need their own code (records).
 type snapshotAwareReader struct {
 	stateReader
 	// logged is the state without a mount's own changes on top. Those have saved no history, and would show in
@@ -38,7 +38,7 @@ func (sar *snapshotAwareReader) Close() {
 }
 
 // snapshot returns the snapshot in a slot, and whether there is one.
-func (sar *snapshotAwareReader) snapshot(slot inoSlot) (_ Snapshot, found bool, err error) {
+func (sar *snapshotAwareReader) snapshot(slot inodeNumberSnapshotBits) (_ Snapshot, found bool, err error) {
 	if sar.last.slot == slot {
 		return sar.last, true, nil
 	}
@@ -54,7 +54,7 @@ func (sar *snapshotAwareReader) snapshot(slot inoSlot) (_ Snapshot, found bool, 
 }
 
 // slotOfKey returns the slot of the inode that a key, or a prefix of keys, describes.
-func slotOfKey(key []byte) inoSlot {
+func slotOfKey(key []byte) inodeNumberSnapshotBits {
 	if len(key) < 10 || key[0] != tag || !isOfInode(key[1]) {
 		return liveSlot
 	}
@@ -62,7 +62,7 @@ func slotOfKey(key []byte) inoSlot {
 }
 
 // inSlot returns a copy of a key, in which its inode is in the given slot.
-func inSlot(key []byte, s inoSlot) []byte {
+func inSlot(key []byte, s inodeNumberSnapshotBits) []byte {
 	if len(key) < 10 {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
 	n.shownSlot = s.shownSlot
 	n.DelegatedTo = 0
 	n.blocksTooHigh = false
-	n.replay = replayMarks{}
+	n.replay = inodeLastChangerSessions{}
 	switch {
 	case ino == s.Root():
 		n.Parent = snapshotDirSlot.inoOf(s.Dir)
@@ -165,27 +165,27 @@ func (a *opApplier) requireSource(ino Ino) (*loadedInode, error) {
 	return &loadedInode{Inode: n}, err
 }
 
-// locatedRecord is a record, and the inode whose map has it.
-type locatedRecord struct {
+// extentRecordWithOwner is a record, and the inode whose map has it.
+type extentRecordWithOwner struct {
 	owner Ino
-	mapRecord
+	storedFileExtent
 }
 
 // eachLiveRecord calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns
 // false.
-func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(locatedRecord) bool) error {
+func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(extentRecordWithOwner) bool) error {
 	truncations, err := loadTruncations(sar, n)
 	if err != nil {
 		return err
 	}
 
 	more := true
-	each := func(rec locatedRecord) bool {
-		more = rec.Off < end && (truncations.isDoomed(rec.mapRecord) || fn(rec))
+	each := func(rec extentRecordWithOwner) bool {
+		more = rec.Off < end && (truncations.isDoomed(rec.storedFileExtent) || fn(rec))
 		return more
 	}
 	// In a snapshot this finds only inline bytes.
-	err = scanRecords(sar, n, off, func(rec mapRecord) bool { return each(locatedRecord{n.Ino, rec}) })
+	err = scanRecords(sar, n, off, func(rec storedFileExtent) bool { return each(extentRecordWithOwner{n.Ino, rec}) })
 	if err != nil || !more || !n.Ino.slot().isSnapshot() || n.isAllInline() {
 		return err
 	}
@@ -208,9 +208,9 @@ const mergeBatch = 128
 
 // mergeMaps calls fn for the records of several maps that overlap [off, end) and were born before a snapshot, in the
 // order of their ends, until fn returns false.
-func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn func(locatedRecord) bool) error {
+func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn func(extentRecordWithOwner) bool) error {
 	for off < end {
-		var list []locatedRecord
+		var list []extentRecordWithOwner
 		upto := SizeMax // every map has been read up to here
 		for _, in := range maps {
 			examined := 0
@@ -220,7 +220,7 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 					return false, err
 				}
 				if rec.bornAfter < snapshot {
-					list = append(list, locatedRecord{in, rec})
+					list = append(list, extentRecordWithOwner{in, rec})
 				}
 				examined++
 				if examined == mergeBatch {
@@ -233,7 +233,7 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 			}
 		}
 		// Records beyond upto wait for the next round, because another map may have earlier ones that are not read yet.
-		slices.SortFunc(list, func(x, y locatedRecord) int { return cmp.Compare(x.End(), y.End()) })
+		slices.SortFunc(list, func(x, y extentRecordWithOwner) int { return cmp.Compare(x.End(), y.End()) })
 		for _, o := range list {
 			if o.End() <= upto && !fn(o) {
 				return nil
@@ -246,7 +246,7 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 
 // snapshotDirOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist
 // otherwise.
-func (v *FullView) snapshotDirOf(dir Ino, name string) (Inode, error) {
+func (v *MaintenanceQueryView) snapshotDirOf(dir Ino, name string) (Inode, error) {
 	if IsRemovedSnapshotsName(dir, name) {
 		return v.snapshotDirOfRemoved(name)
 	}

@@ -27,7 +27,7 @@ type HistoryPruner struct {
 
 // Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
 // each pass or before none, and open the view for the first step afterwards.
-func (p *HistoryPruner) Follow(h *HistoryWatcher) {
+func (p *HistoryPruner) Follow(h *SnapshotChangeTracker) {
 	p.upto = h.index.Load()
 	todo, everything := h.keys.Take(func(a, b string) int { // shadows first
 		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
@@ -46,7 +46,7 @@ type prunePass struct {
 const pruneStepMax = 4 * DropMax
 
 // Next takes one step. The caller must apply op completely, or else go on with a new HistoryPruner. done ends a pass.
-func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error) {
+func (p *HistoryPruner) Next(v *MaintenanceQueryView) (op PruneHistory, done bool, err error) {
 	snapshots, err := readSnapshots(v.r)
 	if err != nil {
 		return op, false, err
@@ -88,7 +88,7 @@ func (p *HistoryPruner) Next(v *FullView) (op PruneHistory, done bool, err error
 }
 
 // Outdated reports whether a snapshot has been deleted since the last pass began.
-func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
+func (p *HistoryPruner) Outdated(v *MaintenanceQueryView) (bool, error) {
 	snapshots, err := readSnapshots(v.r)
 	had := p.lastPass.snapshots
 
@@ -96,9 +96,9 @@ func (p *HistoryPruner) Outdated(v *FullView) (bool, error) {
 	return len(had) > 0 && (len(snapshots) < len(had) || snapshots[len(had)-1].Number != had[len(had)-1]), err
 }
 
-// needsJudgingFunc reports whether a part of the history must be judged. It was saved at a log index, for the snapshots
-// with numbers in (after, upto].
-type needsJudgingFunc func(index, after, upto uint64) bool
+// pruneCandidateFilter reports whether a part of the history must be judged. It was saved at a log index, for the
+// snapshots with numbers in (after, upto].
+type pruneCandidateFilter func(index, after, upto uint64) bool
 
 // judgeListed judges the next of the listed keys.
 func (p *HistoryPruner) judgeListed(membership *snapshotMembership) (op PruneHistory, err error) {
@@ -149,8 +149,8 @@ func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
 
 // judgeShadows judges the next shadows.
 func (p *HistoryPruner) judgeShadows(
-	membership *snapshotMembership, stale needsJudgingFunc,
-) (list []ShadowMerge, err error) {
+	membership *snapshotMembership, stale pruneCandidateFilter,
+) (list []SnapshotShadowMergePlan, err error) {
 	// The first kind of versions.
 	next := append(keyPrefix('H'), 'a')
 	examined := 0
@@ -177,7 +177,7 @@ func (p *HistoryPruner) judgeShadows(
 // judgeVersions judges the next versions. It stops only between two keys, because the snapshots that read a version
 // follow from the version before it.
 func (p *HistoryPruner) judgeVersions(
-	membership *snapshotMembership, stale needsJudgingFunc,
+	membership *snapshotMembership, stale pruneCandidateFilter,
 ) (list [][]byte, err error) {
 	var next, key []byte
 	examined := 0
@@ -214,7 +214,7 @@ func (p *HistoryPruner) judgeVersions(
 
 // BytesHeldBy returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots
 // frees them, except for those that a copy within the drive shares.
-func (v *FullView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
+func (v *MaintenanceQueryView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 	membership, err := v.reachExcluding(snapshots)
 	if err != nil || len(snapshots) == 0 {
 		return 0, err
@@ -236,7 +236,7 @@ func (v *FullView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 			size += int64(n.Blocks) * blockstore.Size
 			return true, err
 		}
-		return true, scanRecords(v.r, &n, 0, func(rec mapRecord) bool {
+		return true, scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
 			if rec.bornAfter >= into && !rec.isFarOnly() {
 				size += rec.Span.Bytes()
 			}
@@ -247,8 +247,10 @@ func (v *FullView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 }
 
 // planMerge returns the future of a shadow, and whether that needs an op.
-func (sm *snapshotMembership) planMerge(s shadowEntry) (m ShadowMerge, needed bool, err error) {
-	m = ShadowMerge{File: s.file, Number: s.number}
+func (sm *snapshotMembership) planMerge(
+	s snapshotShadowIndexEntry,
+) (m SnapshotShadowMergePlan, needed bool, err error) {
+	m = SnapshotShadowMergePlan{File: s.file, Number: s.number}
 	m.Into, err = sm.newestContaining(s.file, 0, s.number)
 	if err != nil || m.Into == 0 {
 		return m, true, err

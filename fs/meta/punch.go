@@ -55,7 +55,7 @@ func (a *opApplier) punch(op PunchHole) (Result, error) {
 		return Result{}, err
 	}
 	// Reads skip doomed records, so removing only those changes no bytes.
-	if slices.ContainsFunc(under, func(rec mapRecord) bool { return !truncations.isDoomed(rec) }) {
+	if slices.ContainsFunc(under, func(rec storedFileExtent) bool { return !truncations.isDoomed(rec) }) {
 		a.noteWrite(n, op.Time, false)
 	}
 	a.noteReplacedRanges(n, ByteRange{op.Off, op.Off + op.N})

@@ -19,7 +19,7 @@ const (
 )
 
 // Quota is the limits of a directory, and the usage of all inodes below it that have a name. Bytes includes
-// the files of CountNameless.
+// the files of ChargeUnlinkedFilesToQuota.
 type Quota struct {
 	Dir                Ino
 	Bytes, Files       int64 // Bytes counts blocks, like Inode.Blocks; Files counts inodes of all types
@@ -217,7 +217,7 @@ func (a *opApplier) checkQuotas(op Op) error {
 }
 
 // QuotasOf implements View.
-func (v *FullView) QuotasOf(st Inode) (list []Quota, err error) {
+func (v *MaintenanceQueryView) QuotasOf(st Inode) (list []Quota, err error) {
 	for dir, depth := st.Tree, 0; dir != 0; depth++ {
 		if depth == depthMax {
 			return nil, errTreeLoop
@@ -235,7 +235,7 @@ func (v *FullView) QuotasOf(st Inode) (list []Quota, err error) {
 }
 
 // Quotas returns the quotas of all directories that have a name.
-func (v *FullView) Quotas() (list []Quota, err error) {
+func (v *MaintenanceQueryView) Quotas() (list []Quota, err error) {
 	err = scan(v.r, keyPrefix('Q'), nil, func(k, b []byte) (bool, error) {
 		t, err := decodeTree(b)
 		if err != nil || !t.hasLimit() || t.files == 0 {

@@ -6,30 +6,30 @@ import (
 	"dfs/net/wire"
 )
 
-// CountNameless says which files without a name count for their quotas. Only a mount knows which of a file's bytes were
-// written after its removal, and when it is closed. A file counts until then, or until it gets a name, or the session
-// ends. The op skips files that have a name or are gone.
-type CountNameless struct {
-	Open   []NamelessFile // at most NamelessMax
-	Closed []Ino          // likewise
+// ChargeUnlinkedFilesToQuota says which files without a name count for their quotas. Only a mount knows which of a
+// file's bytes were written after its removal, and when it is closed. A file counts until then, or until it gets a
+// name, or the session ends. The op skips files that have a name or are gone.
+type ChargeUnlinkedFilesToQuota struct {
+	Open   []OpenUnlinkedFile // at most NamelessMax
+	Closed []Ino              // likewise
 }
 
-// NamelessFile is a file without a name that a program writes to.
-type NamelessFile struct {
+// OpenUnlinkedFile is a file without a name that a program writes to.
+type OpenUnlinkedFile struct {
 	Ino    Ino
 	Exempt uint64 // the blocks that it had when it lost its name
 }
 
-// NamelessMax is the longest list in a CountNameless. It is part of the format.
+// NamelessMax is the longest list in a ChargeUnlinkedFilesToQuota. It is part of the format.
 const NamelessMax = 256
 
-func (CountNameless) kind() *opKind { return countNamelessOp }
+func (ChargeUnlinkedFilesToQuota) kind() *untypedOpDescriptor { return countNamelessOp }
 
-var countNamelessOp = registerOp(opSpec[CountNameless]{
+var countNamelessOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeepTraits,
 	sender: users, userMay: (*opApplier).mayCountNameless,
-	fields: func(f *wire.FieldCodec, o *CountNameless) {
-		wire.List(f, &o.Open, NamelessMax, func(g *NamelessFile) {
+	fields: func(f *wire.FieldCodec, o *ChargeUnlinkedFilesToQuota) {
+		wire.List(f, &o.Open, NamelessMax, func(g *OpenUnlinkedFile) {
 			wire.Uints(f, &g.Ino)
 			wire.Uints(f, &g.Exempt)
 		})
@@ -38,25 +38,25 @@ var countNamelessOp = registerOp(opSpec[CountNameless]{
 	apply: withoutResult((*opApplier).countNameless),
 })
 
-// namelessUsage is the stored record of a NamelessFile.
-type namelessUsage struct {
+// unlinkedFileQuotaUsage is the stored record of an OpenUnlinkedFile.
+type unlinkedFileQuotaUsage struct {
 	session, exempt uint64
 	counted         quotaUsage
 }
 
 func namelessKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
 
-func readNamelessUsage(r stateReader, ino Ino) (usage namelessUsage, found bool, err error) {
+func readNamelessUsage(r stateReader, ino Ino) (usage unlinkedFileQuotaUsage, found bool, err error) {
 	b, found, err := r.Get(namelessKey(ino))
 	if err != nil || !found {
 		return usage, false, err
 	}
 	d := wire.NewReader(b)
-	usage = namelessUsage{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
+	usage = unlinkedFileQuotaUsage{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
 	return usage, true, wrapCorrupt("file without a name", d.Done())
 }
 
-func (a *opApplier) countNameless(op CountNameless) error {
+func (a *opApplier) countNameless(op ChargeUnlinkedFilesToQuota) error {
 	for _, file := range op.Open {
 		n, err := a.peekInode(file.Ino)
 		if err != nil {
@@ -64,7 +64,7 @@ func (a *opApplier) countNameless(op CountNameless) error {
 		}
 		_, found, err := readNamelessUsage(a.tx, file.Ino)
 		if err == nil && !found && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.saveNamelessUsage(&n, namelessUsage{session: a.proposal.Session, exempt: file.Exempt})
+			err = a.saveNamelessUsage(&n, unlinkedFileQuotaUsage{session: a.proposal.Session, exempt: file.Exempt})
 		}
 		if err != nil {
 			return err
@@ -114,7 +114,7 @@ func (a *opApplier) recountNameless(n *loadedInode) error {
 	return a.saveNamelessUsage(&n.Inode, usage)
 }
 
-func (a *opApplier) saveNamelessUsage(n *Inode, usage namelessUsage) error {
+func (a *opApplier) saveNamelessUsage(n *Inode, usage unlinkedFileQuotaUsage) error {
 	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, usage.exempt))}
 	if err := a.moveUsage(usage.counted, current); err != nil || current == usage.counted {
 		return err
@@ -123,7 +123,7 @@ func (a *opApplier) saveNamelessUsage(n *Inode, usage namelessUsage) error {
 		uint64(current.blocks)))
 }
 
-func (a *opApplier) dropNamelessUsage(ino Ino, usage namelessUsage) error {
+func (a *opApplier) dropNamelessUsage(ino Ino, usage unlinkedFileQuotaUsage) error {
 	if err := a.moveUsage(usage.counted, quotaUsage{}); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (a *opApplier) dropNamelessUsage(ino Ino, usage namelessUsage) error {
 }
 
 // mayCountNameless permits the counting of the files that the sender may write to.
-func (a *opApplier) mayCountNameless(op CountNameless) (bool, error) {
+func (a *opApplier) mayCountNameless(op ChargeUnlinkedFilesToQuota) (bool, error) {
 	for _, file := range op.Open {
 		if ok, err := a.nonRootMay(file.Ino, acl.MayWrite); err != nil || !ok {
 			return false, err

@@ -19,10 +19,10 @@ type SetQuota struct {
 	MaxBytes, MaxFiles int64 // or NoLimit, or SameLimit
 }
 
-// CountQuotaTrees takes the next step for directories that FullView.Uncounted lists. Its work is bounded.
+// CountQuotaTrees takes the next step for directories that MaintenanceQueryView.Uncounted lists. Its work is bounded.
 type CountQuotaTrees struct{ Dirs []Ino }
 
-func (SetQuota) kind() *opKind { return setQuotaOp }
+func (SetQuota) kind() *untypedOpDescriptor { return setQuotaOp }
 
 var setQuotaOp = registerOp(opSpec[SetQuota]{
 	number: 80, name: "set a quota", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
@@ -33,7 +33,7 @@ var setQuotaOp = registerOp(opSpec[SetQuota]{
 	apply: withoutResult((*opApplier).setQuota),
 })
 
-func (CountQuotaTrees) kind() *opKind { return countQuotaTreesOp }
+func (CountQuotaTrees) kind() *untypedOpDescriptor { return countQuotaTreesOp }
 
 var countQuotaTreesOp = registerOp(opSpec[CountQuotaTrees]{
 	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
@@ -50,7 +50,7 @@ const (
 func treeWalkKey(dir Ino) []byte { return appendUint64(keyPrefix('y'), uint64(dir)) }
 
 // Uncounted returns, in order, up to limit directories after the given one that wait for CountQuotaTrees.
-func (v *FullView) Uncounted(after Ino, limit int) ([]Ino, error) {
+func (v *MaintenanceQueryView) Uncounted(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('y'), treeWalkKey(after+1), 2, limit)
 }
 

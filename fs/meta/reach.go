@@ -14,10 +14,10 @@ import (
 type snapshotMembership struct {
 	state     stateReader
 	snapshots []Snapshot
-	cache     map[dirInSnapshot]bool
+	cache     map[snapshotDirCacheKey]bool
 }
 
-type dirInSnapshot struct {
+type snapshotDirCacheKey struct {
 	snapshot uint64
 	dir      Ino
 }
@@ -26,7 +26,7 @@ type dirInSnapshot struct {
 const membershipCacheMax = 1 << 16
 
 func newSnapshotMembership(r stateReader, snapshots []Snapshot) *snapshotMembership {
-	return &snapshotMembership{state: r, snapshots: snapshots, cache: map[dirInSnapshot]bool{}}
+	return &snapshotMembership{state: r, snapshots: snapshots, cache: map[snapshotDirCacheKey]bool{}}
 }
 
 // newestContaining returns the highest number in (after, upto] of a snapshot that contains ino, or 0.
@@ -111,7 +111,7 @@ func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, comp
 }
 
 func (sm *snapshotMembership) containsDir(s Snapshot, dir Ino) (in bool, err error) {
-	key := dirInSnapshot{s.Number, dir}
+	key := snapshotDirCacheKey{s.Number, dir}
 	if in, known := sm.cache[key]; known {
 		return in, nil
 	}

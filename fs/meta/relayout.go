@@ -14,7 +14,7 @@ import (
 // PropagateLayout gives the entries of a directory its redundancy, if they have one that the directory had before.
 // Others were set separately, and stay. Directories among the entries are then listed in Relayouts, too. The op is
 // bounded: repeat it while the directory is listed there. It changes no timestamps, and moves no data. Since
-// level.Safety it also takes the next step for a directory or file that is listed in a MoveStage.
+// level.Safety it also takes the next step for a directory or file that is listed in a PostRenameWorkQueue.
 type PropagateLayout struct{ Dir Ino }
 
 // UpdateReplicaGoals makes the extents of files want the replicas and zones that the files' layouts ask for. Repair
@@ -266,7 +266,7 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 	return nil
 }
 
-func (a *opApplier) setGoal(n *loadedInode, rec mapRecord, goal placement.RedundancyGoal) error {
+func (a *opApplier) setGoal(n *loadedInode, rec storedFileExtent, goal placement.RedundancyGoal) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
@@ -281,6 +281,6 @@ func (a *opApplier) setGoal(n *loadedInode, rec mapRecord, goal placement.Redund
 }
 
 // Relayouts returns up to limit directories after a number whose entries must follow a new layout: see PropagateLayout.
-func (v *FullView) Relayouts(after Ino, limit int) ([]Ino, error) {
+func (v *MaintenanceQueryView) Relayouts(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('p'), relayoutKey(after+1), 2, limit)
 }

@@ -5,16 +5,16 @@ import (
 	"dfs/net/fault"
 )
 
-// ReplaceShared is ReplaceExtents for an extent that several records name. The first one of them gets a new extent,
-// which is counted as shared from then on. The others follow with Again, and name the same one. If it has been freed
-// meanwhile, the error is fault.Conflict.
-type ReplaceShared struct {
+// ReplaceSharedExtents is ReplaceExtents for an extent that several records name. The first one of them gets a new
+// extent, which is counted as shared from then on. The others follow with Again, and name the same one. If it has been
+// freed meanwhile, the error is fault.Conflict.
+type ReplaceSharedExtents struct {
 	ReplaceExtents
 	Again bool
 }
 
 // addShared adds an extent to n's map, and counts it. If again is set, another record must name all of it.
-func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
+func (a *opApplier) addShared(n *loadedInode, rec storedFileExtent, again bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}
@@ -33,6 +33,6 @@ func (a *opApplier) addShared(n *loadedInode, rec mapRecord, again bool) error {
 		return err
 	}
 	rec.shared = true
-	a.change.Added = append(a.change.Added, MapEntry{n.Ino, rec.Extent})
+	a.change.Added = append(a.change.Added, InodeExtentPair{n.Ino, rec.Extent})
 	return a.addRecord(n, rec)
 }

@@ -14,8 +14,10 @@ import (
 )
 
 // replaceExtents replaces records by others with the same bytes. add adds new extents to the file's map. remains is set
-// for AddRemainsHolder.
-func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, mapRecord) error, remains bool) error {
+// for AddDamagedExtentReplica.
+func (a *opApplier) replaceExtents(
+	op ReplaceExtents, add func(*loadedInode, storedFileExtent) error, remains bool,
+) error {
 	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
@@ -44,7 +46,7 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 	}
 
 	// The map must still have exactly the records that the proposer has read.
-	old := make([]mapRecord, len(op.Old))
+	old := make([]storedFileExtent, len(op.Old))
 	for i, e := range op.Old {
 		rec, ok, err := a.loadRecord(n.Ino, e.End())
 		if err != nil {
@@ -78,7 +80,7 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 	seams := recordAgeComparer{r: a.tx, inShadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
 		// Find the first old record that ends after the start of e.
-		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec mapRecord, off int64) int {
+		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec storedFileExtent, off int64) int {
 			if rec.End() < off {
 				return -1
 			}
@@ -105,14 +107,14 @@ func (a *opApplier) replaceExtents(op ReplaceExtents, add func(*loadedInode, map
 // addKeptRecord adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared,
 // the new replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because
 // freed blocks are about to be deleted there.
-func (a *opApplier) addKeptRecord(n *loadedInode, next, old mapRecord, remains bool) error {
+func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, remains bool) error {
 	if len(withoutPeers(next.Location.Peers, old.Location.Peers)) > 0 {
 		if err := a.checkHasMember(next.Location.Peers); err != nil {
 			return err
 		}
 	}
 
-	a.change.Added = append(a.change.Added, MapEntry{n.Ino, next.Extent})
+	a.change.Added = append(a.change.Added, InodeExtentPair{n.Ino, next.Extent})
 	next.shared = old.shared
 	if !old.shared && remains {
 		return a.addRecord(n, next)
@@ -138,7 +140,7 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old mapRecord, remains b
 
 // checkNoOtherPart refuses a new peer for a record that is not shared, if the peer has, or had, another part of the
 // extent for other files. Its store cannot have taken this part, too.
-func (a *opApplier) checkNoOtherPart(next, old mapRecord) error {
+func (a *opApplier) checkNoOtherPart(next, old storedFileExtent) error {
 	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
 		formatLevel, err := a.encoder.levelIn(a.tx)
 		if err != nil || formatLevel < level.Safety {
@@ -154,21 +156,21 @@ func (a *opApplier) checkNoOtherPart(next, old mapRecord) error {
 
 // matches reports whether rec is the record that a view returned as e. Views add the peers and the key of a stripe,
 // records do not have them.
-func (rec mapRecord) matches(e extent.Extent) bool {
-	if rec.striped() {
+func (s storedFileExtent) matches(e extent.Extent) bool {
+	if s.striped() {
 		e.Location = placement.ExtentLocation{Data: e.Location.Data, Parity: e.Location.Parity}
 	}
-	return rec.Same(e)
+	return s.Same(e)
 }
 
-func (a *opApplier) loadRecord(ino Ino, end int64) (mapRecord, bool, error) {
+func (a *opApplier) loadRecord(ino Ino, end int64) (storedFileExtent, bool, error) {
 	return getRecord(a.tx, ino, end)
 }
 
-func getRecord(r stateReader, ino Ino, end int64) (mapRecord, bool, error) {
+func getRecord(r stateReader, ino Ino, end int64) (storedFileExtent, bool, error) {
 	b, ok, err := r.Get(extentKey(ino, end))
 	if err != nil || !ok {
-		return mapRecord{}, false, err
+		return storedFileExtent{}, false, err
 	}
 	rec, err := decodeRecord(end, b)
 	return rec, err == nil, err
@@ -177,20 +179,20 @@ func getRecord(r stateReader, ino Ino, end int64) (mapRecord, bool, error) {
 // sameCover reports whether two maps cover the same bytes, with tails in the same places.
 func sameCover(x, y extent.Map) bool { return slices.Equal(coveredRanges(x), coveredRanges(y)) }
 
-// coveredRange is a range of bytes without a gap or tail inside.
-type coveredRange struct {
+// contiguousByteRange is a range of bytes without a gap or tail inside.
+type contiguousByteRange struct {
 	off, end int64
 	tail     uint16
 }
 
-func coveredRanges(m extent.Map) (list []coveredRange) {
+func coveredRanges(m extent.Map) (list []contiguousByteRange) {
 	for _, e := range m {
 		if k := len(list) - 1; k >= 0 && list[k].end == e.Off && list[k].tail == 0 {
 			list[k].end = e.End()
 			list[k].tail = e.Tail
 			continue
 		}
-		list = append(list, coveredRange{e.Off, e.End(), e.Tail})
+		list = append(list, contiguousByteRange{e.Off, e.End(), e.Tail})
 	}
 	return list
 }
@@ -201,7 +203,7 @@ func indexOfPiece(list []extent.Extent, e extent.Extent) int {
 }
 
 // checkKept refuses new records that keep a part of an old extent, or move it.
-func checkKept(list []extent.Extent, old []mapRecord) error {
+func checkKept(list []extent.Extent, old []storedFileExtent) error {
 	spans := map[blockstore.ID][]extent.Extent{}
 	for _, rec := range old {
 		spans[rec.Span.Extent] = append(spans[rec.Span.Extent], rec.Extent)

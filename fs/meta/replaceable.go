@@ -19,7 +19,9 @@ const (
 
 // ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in stay remain,
 // and those of them in full take no data. It reads the histogram, not the extents.
-func (v *FullView) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerID) (worst RepairObstacle, err error) {
+func (v *MaintenanceQueryView) ObstacleWithout(
+	id cluster.PeerID, stay, full []cluster.PeerID,
+) (worst RepairObstacle, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return worst, err
@@ -59,13 +61,13 @@ func (v *FullView) ObstacleWithout(id cluster.PeerID, stay, full []cluster.PeerI
 		}
 	}
 
-	if err := eachBucket(v.r, func(b replicaBucket) {
+	if err := eachBucket(v.r, func(b extentCountByPeerSet) {
 		judge(b.peers, 1, j.Target(placement.Layout{Copies: b.goal.Copies}))
 	}); err != nil {
 		return worst, err
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		want := int(b.data) + int(b.parity)
 		if want > len(stay) { // the stripe becomes replicas
 			want = int(b.parity) + 1

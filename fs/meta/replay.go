@@ -9,9 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
-// replayMarks let a mount that sends changes late, or replays its journal, find out what has happened to an inode
-// meanwhile. They exist since level.Homes. Most inodes have none.
-type replayMarks struct {
+// inodeLastChangerSessions let a mount that sends changes late, or replays its journal, find out what has happened to
+// an inode meanwhile. They exist since level.Homes. Most inodes have none.
+type inodeLastChangerSessions struct {
 	setter  uint64 // session that last set attributes, unless the inode was still delegated to its creator
 	holder  uint64 // session that last acquired the inode, unless another one has changed it since
 	record  uint64 // see Inode.Record
@@ -19,12 +19,12 @@ type replayMarks struct {
 	rights  uint64 // like setter, for the mode, the owner and ACLs; a session that acquires the inode adopts them
 }
 
-func (m replayMarks) append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendBool(appendUints(b, m.setter, m.holder, m.record), m.partial), m.rights)
+func (s inodeLastChangerSessions) append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendBool(appendUints(b, s.setter, s.holder, s.record), s.partial), s.rights)
 }
 
-func readReplayMarks(d *wire.Reader) replayMarks {
-	return replayMarks{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Uint()}
+func readReplayMarks(d *wire.Reader) inodeLastChangerSessions {
+	return inodeLastChangerSessions{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Uint()}
 }
 
 // Record returns the fields Record and Partial of the file's last commit that named a record. Commits of batches that
@@ -110,16 +110,16 @@ func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	}
 }
 
-// usesReplayMarks reports whether inodes get replayMarks.
+// usesReplayMarks reports whether inodes get inodeLastChangerSessions.
 func (a *opApplier) usesReplayMarks() (bool, error) {
 	formatLevel, err := a.encoder.levelIn(a.tx)
 	return formatLevel >= level.Homes, err
 }
 
 // changedBy notes that a session has changed the inode.
-func (m *replayMarks) changedBy(session uint64) {
-	if m.holder != session {
-		m.holder = 0
+func (s *inodeLastChangerSessions) changedBy(session uint64) {
+	if s.holder != session {
+		s.holder = 0
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// MapEntry is an extent in a file's map.
-type MapEntry struct {
+// InodeExtentPair is an extent in a file's map.
+type InodeExtentPair struct {
 	Ino    Ino
 	Extent extent.Extent
 }
@@ -18,11 +18,11 @@ type MapEntry struct {
 // Replicas checks up to examine extents after a place. It returns those that a peer should have a replica of, and the
 // place to continue; done says that there are no more. A zero peer means all extents. Whole shards come last, as parts
 // of the file Striped.
-func (v *FullView) Replicas(
-	holder cluster.PeerID, after WalkPosition, examine int,
-) (list []MapEntry, next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) Replicas(
+	holder cluster.PeerID, after ExtentScanCursor, examine int,
+) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
 	var found []repairCandidate
-	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
+	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
 		if !rec.striped() && !rec.hasNoHolder() && (holder.IsZero() || slices.Contains(rec.Location.Peers, holder)) {
 			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
@@ -33,7 +33,7 @@ func (v *FullView) Replicas(
 
 	living, err := v.withoutDoomed(found)
 	for _, s := range living {
-		list = append(list, MapEntry{s.Ino, s.Extent})
+		list = append(list, InodeExtentPair{s.Ino, s.Extent})
 	}
 	if err != nil || !done {
 		return list, next, done, err
@@ -42,7 +42,7 @@ func (v *FullView) Replicas(
 	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
 		for i := range s.Peers {
 			if shard, has := s.ShardOn(i, holder); has || holder.IsZero() {
-				list = append(list, MapEntry{Striped, shard})
+				list = append(list, InodeExtentPair{Striped, shard})
 			}
 		}
 	})
@@ -50,22 +50,22 @@ func (v *FullView) Replicas(
 }
 
 // Place returns the place after k in the walk over all extents.
-func (k MapEntry) Place() WalkPosition {
+func (k InodeExtentPair) Place() ExtentScanCursor {
 	if k.Ino == Striped {
-		return WalkPosition{Stripe: placement.ShardOf(k.Extent.Span.Extent, 0)}
+		return ExtentScanCursor{Stripe: placement.ShardOf(k.Extent.Span.Extent, 0)}
 	}
-	return WalkPosition{Ino: k.Ino, End: k.Extent.End()}
+	return ExtentScanCursor{Ino: k.Ino, End: k.Extent.End()}
 }
 
 // Pieces returns the pieces of an extent in a file's map within [off, off+n). A deleted file has none. For the file
 // Striped it returns the whole shard for each peer that has it, while its stripe exists.
-func (v *FullView) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []MapEntry, err error) {
+func (v *MaintenanceQueryView) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []InodeExtentPair, err error) {
 	if ino == Striped {
 		s, ok, err := v.Stripe(id)
 		if i := placement.ShardNumber(id); ok && err == nil && i < len(s.Peers) {
 			for _, p := range slices.Concat(s.Peers[i:i+1], s.Far) {
 				if shard, has := s.ShardOn(i, p); has {
-					list = append(list, MapEntry{Striped, shard})
+					list = append(list, InodeExtentPair{Striped, shard})
 				}
 			}
 		}
@@ -78,7 +78,7 @@ func (v *FullView) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []MapEn
 	m, err := v.extents(ino, max(0, off), n, true)
 	for _, e := range m {
 		if e.Span.Extent == id {
-			list = append(list, MapEntry{ino, e})
+			list = append(list, InodeExtentPair{ino, e})
 		}
 	}
 	return list, err

@@ -28,7 +28,7 @@ func NewLocal(kvs kv.Store, opts LocalOptions) (*Local, error) {
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
-	log, err := statetest.New(kvs, map[byte]state.SubStateMachine{tag: StatePart{}}, max(opts.Peers, 1),
+	log, err := statetest.New(kvs, map[byte]state.SubStateMachine{tag: FSStateMachine{}}, max(opts.Peers, 1),
 		max(opts.Session, 1),
 		opts.Now)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // Judge returns the judge of the members in this state.
-func (v *FullView) Judge() (*placement.RedundancyChecker, error) {
+func (v *MaintenanceQueryView) Judge() (*placement.RedundancyChecker, error) {
 	if v.judge == nil {
 		members, err := state.NewView(v.r).Members()
 		if err != nil {
@@ -28,7 +28,7 @@ type SafetySummary struct {
 	// Spares has the different values of placement.RedundancyVerdict.Spare in Repairable, the most endangered first.
 	// Lost extents are left out.
 	Spares []int
-	Moving bool // some moved files ask for more than their extents know yet, see MoveStage
+	Moving bool // some moved files ask for more than their extents know yet, see PostRenameWorkQueue
 	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
 	Leftover bool
 
@@ -40,13 +40,13 @@ type SafetySummary struct {
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
-func (v *FullView) Safety() (s SafetySummary, err error) {
+func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return s, err
 	}
 
-	err = eachBucket(v.r, func(b replicaBucket) {
+	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		s.add(j.Verdict(b.goal, b.peers), b.peers, DataAmount{b.extents, b.blocks})
 		if !b.goal.Version {
 			s.addFar(j, j.FarFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
@@ -63,7 +63,7 @@ func (v *FullView) Safety() (s SafetySummary, err error) {
 		far, s.stripesStayNear = nil, len(far) > 0
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
 		s.addFar(j, far, b.far, b.shardsSize(int(b.data)))

@@ -12,8 +12,8 @@ import (
 // saves. They tell which entries of the trash are versions of a file, and whether a young file is part of an old
 // document.
 
-// saveMarks are those fields of a file. Unlike its identity, they outlast renames.
-type saveMarks struct {
+// editorSaveTracking are those fields of a file. Unlike its identity, they outlast renames.
+type editorSaveTracking struct {
 	documentID     Ino  // see Inode.Document; Nothing once a successor has taken it
 	successor      Ino  // has taken the name from which the file was last moved
 	emptiedAt      Time // when a save last truncated the file
@@ -25,14 +25,14 @@ type saveMarks struct {
 	removedAt   Time
 }
 
-func (m saveMarks) append(b []byte) []byte {
-	b = wire.AppendInt(appendUints(b, uint64(m.documentID), uint64(m.successor)), int64(m.emptiedAt))
-	b = wire.AppendBool(wire.AppendBool(b, m.replaces), m.previousLasted)
-	return wire.AppendInt(wire.AppendUint(b, m.removedHash), int64(m.removedAt))
+func (t editorSaveTracking) append(b []byte) []byte {
+	b = wire.AppendInt(appendUints(b, uint64(t.documentID), uint64(t.successor)), int64(t.emptiedAt))
+	b = wire.AppendBool(wire.AppendBool(b, t.replaces), t.previousLasted)
+	return wire.AppendInt(wire.AppendUint(b, t.removedHash), int64(t.removedAt))
 }
 
-func readSaveMarks(d *wire.Reader) saveMarks {
-	return saveMarks{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool(), d.Uint(), Time(d.Int())}
+func readSaveMarks(d *wire.Reader) editorSaveTracking {
+	return editorSaveTracking{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool(), d.Uint(), Time(d.Int())}
 }
 
 // Document returns a number that a file keeps through saves and renames.
@@ -52,22 +52,23 @@ func (n *Inode) FirstBirth() Time {
 	return n.Btime
 }
 
-// SaveLink links an entry of the trash to the file that has replaced its contents. It is zero for other entries.
-type SaveLink struct {
+// TrashSuccessorLink links an entry of the trash to the file that has replaced its contents. It is zero for other
+// entries.
+type TrashSuccessorLink struct {
 	Successor Ino    // after a truncation, the truncated file
 	Document  Ino    // of the successor
 	SavedAs   string // the successor's name, if the entry has the name to which an editor had moved the file
 }
 
 // VersionOf reports whether the entry has earlier contents of a file, whatever its name is now.
-func (s SaveLink) VersionOf(file Inode) bool {
+func (s TrashSuccessorLink) VersionOf(file Inode) bool {
 	return s.Successor != 0 && (s.Successor == file.Ino || s.Document == file.Document())
 }
 
 // isBrief reports whether less than BriefLife lies between two times.
 func isBrief(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
 
-// usesSaveMarks reports whether ops maintain the saveMarks of n.
+// usesSaveMarks reports whether ops maintain the editorSaveTracking of n.
 func (a *opApplier) usesSaveMarks(n *Inode) (bool, error) {
 	formatLevel, err := a.encoder.levelIn(a.tx)
 	return n.Type == File && formatLevel >= level.NoSurprises, err
@@ -81,18 +82,18 @@ func (n *Inode) noteSucceeds(old *Inode, at Time) {
 
 // passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
 // remains a document of its own.
-func (n *Inode) passDocument(next *Inode) SaveLink {
+func (n *Inode) passDocument(next *Inode) TrashSuccessorLink {
 	if n.Nlink == 1 {
 		next.saves.documentID = n.Document()
 		n.saves.documentID = Nothing
 	}
-	return SaveLink{Successor: next.Ino, Document: next.Document()}
+	return TrashSuccessorLink{Successor: next.Ino, Document: next.Document()}
 }
 
 // renewDocument makes a restored file a document of its own, if a successor has taken its number.
 func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 	n.saves.successor = 0
-	n.Aside = MovedAsideMarks{}
+	n.Aside = SaveByRenameHistory{}
 	if n.saves.documentID == Nothing {
 		n.saves.documentID, err = a.allocIno()
 	}
@@ -123,8 +124,8 @@ func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) 
 }
 
 // justRemoved reports whether a directory has lost an old file of this name within BriefLife.
-func (m saveMarks) justRemoved(e storedDentry, at Time) bool {
-	return m.removedAt != 0 && m.removedHash == e.nameHash() && isBrief(m.removedAt, at)
+func (t editorSaveTracking) justRemoved(e storedDentry, at Time) bool {
+	return t.removedAt != 0 && t.removedHash == e.nameHash() && isBrief(t.removedAt, at)
 }
 
 // exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
@@ -138,19 +139,19 @@ func (a *opApplier) exchangeSaves(first, second *loadedInode, name NameInDir, at
 }
 
 // endSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
-func (a *opApplier) endSave(n, dir *loadedInode, at Time) (SaveLink, error) {
+func (a *opApplier) endSave(n, dir *loadedInode, at Time) (TrashSuccessorLink, error) {
 	movedAt := cmp.Or(n.Aside.Succeeded, n.Ctime) // a write or a chmod also moves the ctime
 	if n.saves.successor == 0 || !isBrief(movedAt, at) {
-		return SaveLink{}, nil
+		return TrashSuccessorLink{}, nil
 	}
 
 	next, err := a.peekInode(n.saves.successor)
 	if err != nil {
-		return SaveLink{}, err
+		return TrashSuccessorLink{}, err
 	}
 	name, err := firstName(a.tx, &next)
 	if err != nil || name.Dir != dir.Ino || next.Nlink > 1 {
-		return SaveLink{}, err
+		return TrashSuccessorLink{}, err
 	}
 
 	save := n.passDocument(&next)

@@ -11,8 +11,8 @@ import (
 // or never. Since level.WayBack the moved file remembers the name that it has lost, and the time. These marks do not
 // change its entry in the trash. They are in the inode, because a program can still write to a removed file.
 
-// MovedAsideMarks has these marks.
-type MovedAsideMarks struct {
+// SaveByRenameHistory has these marks.
+type SaveByRenameHistory struct {
 	Succeeded Time // when a successor took the name that the file has left by its last rename
 
 	Former NameInDir // a name that the file had with its present contents
@@ -22,18 +22,18 @@ type MovedAsideMarks struct {
 }
 
 // HasSuccessor reports whether the marks tell of a file that took a name from this one.
-func (m MovedAsideMarks) HasSuccessor() bool { return m.Succeeded != 0 || m.Until != 0 }
+func (h SaveByRenameHistory) HasSuccessor() bool { return h.Succeeded != 0 || h.Until != 0 }
 
-func (m MovedAsideMarks) append(b []byte) []byte {
-	b = wire.AppendInt(b, int64(m.Succeeded))
-	b = wire.AppendUint(b, uint64(m.Former.Dir))
-	b = wire.AppendString(b, m.Former.Name)
-	b = wire.AppendInt(b, int64(m.Until))
-	return wire.AppendInt(b, int64(m.Arrived))
+func (h SaveByRenameHistory) append(b []byte) []byte {
+	b = wire.AppendInt(b, int64(h.Succeeded))
+	b = wire.AppendUint(b, uint64(h.Former.Dir))
+	b = wire.AppendString(b, h.Former.Name)
+	b = wire.AppendInt(b, int64(h.Until))
+	return wire.AppendInt(b, int64(h.Arrived))
 }
 
-func readAside(d *wire.Reader) MovedAsideMarks {
-	return MovedAsideMarks{Time(d.Int()), NameInDir{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int()), Time(d.Int())}
+func readAside(d *wire.Reader) SaveByRenameHistory {
+	return SaveByRenameHistory{Time(d.Int()), NameInDir{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int()), Time(d.Int())}
 }
 
 // noteSuccessor records that next has just taken a name from which n was moved.
@@ -58,17 +58,17 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time) error
 }
 
 // forgetFormerName is for a file whose contents change.
-func (m *MovedAsideMarks) forgetFormerName() {
-	*m = MovedAsideMarks{Succeeded: m.Succeeded, Arrived: m.Arrived}
+func (h *SaveByRenameHistory) forgetFormerName() {
+	*h = SaveByRenameHistory{Succeeded: h.Succeeded, Arrived: h.Arrived}
 }
 
 // followRename ends the marks, unless the rename only rotates a numbered backup, as from x.blend1 to x.blend2.
-func (m *MovedAsideMarks) followRename(from, to NameInDir) {
-	m.Succeeded = 0
+func (h *SaveByRenameHistory) followRename(from, to NameInDir) {
+	h.Succeeded = 0
 
-	isBackupName := to.Dir == m.Former.Dir && to.Name != m.Former.Name && strings.HasPrefix(to.Name, m.Former.Name)
+	isBackupName := to.Dir == h.Former.Dir && to.Name != h.Former.Name && strings.HasPrefix(to.Name, h.Former.Name)
 	isNewBackup := strings.HasPrefix(to.Name, from.Name)
 	if !isBackupName || isNewBackup {
-		m.forgetFormerName()
+		h.forgetFormerName()
 	}
 }

@@ -127,7 +127,7 @@ func (s SnapshotSchedule) Text() string {
 	return s.Keep.String()
 }
 
-func (SnapshotSchedule) kind() *opKind { return scheduleOp }
+func (SnapshotSchedule) kind() *untypedOpDescriptor { return scheduleOp }
 
 var scheduleOp = registerOp(opSpec[SnapshotSchedule]{
 	number: 75, name: "schedule snapshots", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
@@ -188,4 +188,4 @@ func readSchedules(r stateReader) (all []SnapshotSchedule, err error) {
 }
 
 // Schedules returns the schedules of the drive, also those of directories that are gone.
-func (v *FullView) Schedules() ([]SnapshotSchedule, error) { return readSchedules(v.r) }
+func (v *MaintenanceQueryView) Schedules() ([]SnapshotSchedule, error) { return readSchedules(v.r) }

@@ -11,14 +11,14 @@ import (
 	"dfs/net/wire"
 )
 
-// Each record has the number of the newest snapshot at the time when a program wrote its bytes (mapRecord.bornAfter).
-// Later snapshots see the record. When a program overwrites or deletes such a piece, its record moves to a shadow: a
-// hidden file with the pieces that one file had in one snapshot. So the map of a file in snapshot s consists of the
-// records born before s, in the live file and in its shadows from s on. Shadows have ordinary maps, and all background
-// work covers them.
+// Each record has the number of the newest snapshot at the time when a program wrote its bytes
+// (storedFileExtent.bornAfter). Later snapshots see the record. When a program overwrites or deletes such a piece, its
+// record moves to a shadow: a hidden file with the pieces that one file had in one snapshot. So the map of a file in
+// snapshot s consists of the records born before s, in the live file and in its shadows from s on. Shadows have
+// ordinary maps, and all background work covers them.
 
-// shadowEntry is an entry of the index of shadows.
-type shadowEntry struct {
+// snapshotShadowIndexEntry is an entry of the index of shadows.
+type snapshotShadowIndexEntry struct {
 	file   Ino
 	number uint64 // of the newest snapshot that sees its records
 	ino    Ino
@@ -28,9 +28,10 @@ type shadowEntry struct {
 func shadowPrefix(file Ino) []byte               { return appendUint64(keyPrefix('Y'), uint64(file)) }
 func shadowKey(file Ino, snapshot uint64) []byte { return appendUint64(shadowPrefix(file), snapshot) }
 
-func decodeShadow(k, b []byte) (shadowEntry, error) {
+func decodeShadow(k, b []byte) (snapshotShadowIndexEntry, error) {
 	d := wire.NewReader(b)
-	s := shadowEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10), ino: shadowSlot.inoOf(Ino(d.Uint())),
+	s := snapshotShadowIndexEntry{file: Ino(uint64At(k, 2)), number: uint64At(k, 10),
+		ino:   shadowSlot.inoOf(Ino(d.Uint())),
 		index: d.Uint()}
 	return s, wrapCorrupt("shadow", d.Done())
 }
@@ -46,16 +47,16 @@ func shadowsFrom(r stateReader, file Ino, snapshot uint64) (list []Ino, err erro
 }
 
 // Shadows returns the hidden files with the bytes that a file, which may be gone, had in snapshots.
-func (v *FullView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
+func (v *MaintenanceQueryView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
 
 // AllShadows returns, in order, up to limit shadows after the given inode.
-func (v *FullView) AllShadows(after Ino, limit int) ([]Ino, error) {
+func (v *MaintenanceQueryView) AllShadows(after Ino, limit int) ([]Ino, error) {
 	list, err := v.scanInos(keyPrefix('i'), inodeKey(max(after, shadowSlot.inoOf(0))+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return !i.IsShadow() }), err
 }
 
 // EachShadow calls fn for the shadows with numbers in [from, to), in order.
-func (v *FullView) EachShadow(from, to Ino, fn func(Inode)) error {
+func (v *MaintenanceQueryView) EachShadow(from, to Ino, fn func(Inode)) error {
 	return scan(v.r, keyPrefix('i'), inodeKey(max(from, shadowSlot.inoOf(0))),
 		func(k, b []byte) (more bool, err error) {
 			ino := Ino(uint64At(k, 2))
@@ -103,7 +104,7 @@ func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout
 
 // moveToShadow adds rec, which was just dropped from a map, to a file's shadow for a snapshot. The record counts as
 // shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
-func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec mapRecord) error {
+func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec storedFileExtent) error {
 	s, err := a.loadShadow(file, snapshot)
 	if err == nil && s == nil {
 		s, err = a.newShadow(file, snapshot, layout)
@@ -117,19 +118,19 @@ func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Lay
 
 	s.Size = max(s.Size, rec.End())
 	a.history.bytesWritten += (2 + len(rec.holders())) * keyBytes
-	a.change.Added = append(a.change.Added, MapEntry{s.Ino, rec.Extent})
+	a.change.Added = append(a.change.Added, InodeExtentPair{s.Ino, rec.Extent})
 	return a.addRecord(s, rec)
 }
 
 // isSeenBySnapshot reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
-func (a *opApplier) isSeenBySnapshot(rec mapRecord) (bool, error) {
+func (a *opApplier) isSeenBySnapshot(rec storedFileExtent) (bool, error) {
 	e, err := a.history.currentEra()
 	return rec.Inline == "" && rec.bornAfter < e.newest, err
 }
 
 // shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
 // caller must free its blocks.
-func (a *opApplier) shadowIfSeen(n *loadedInode, rec mapRecord) (moved bool, err error) {
+func (a *opApplier) shadowIfSeen(n *loadedInode, rec storedFileExtent) (moved bool, err error) {
 	a.potentialWrites += 1 + len(rec.holders())
 	if moved, err = a.isSeenBySnapshot(rec); err != nil || !moved {
 		return false, err
@@ -138,7 +139,7 @@ func (a *opApplier) shadowIfSeen(n *loadedInode, rec mapRecord) (moved bool, err
 }
 
 // shadowOrFree is shadowIfSeen, and frees the blocks of a piece that no snapshot sees.
-func (a *opApplier) shadowOrFree(n *loadedInode, rec mapRecord) error {
+func (a *opApplier) shadowOrFree(n *loadedInode, rec storedFileExtent) error {
 	if moved, err := a.shadowIfSeen(n, rec); err != nil || moved {
 		return err
 	}
@@ -147,7 +148,7 @@ func (a *opApplier) shadowOrFree(n *loadedInode, rec mapRecord) error {
 
 // addShortened adds rec to n's map with a lower Tail. If a snapshot sees rec, it needs the bytes that the new Tail
 // hides. Then the last block gets a record of its own, which is both in the shadow and in the live map.
-func (a *opApplier) addShortened(n *loadedInode, rec mapRecord, tail uint16) error {
+func (a *opApplier) addShortened(n *loadedInode, rec storedFileExtent, tail uint16) error {
 	seen, err := a.isSeenBySnapshot(rec)
 	if err != nil {
 		return err
@@ -183,7 +184,7 @@ type recordAgeComparer struct {
 
 // differInAge reports whether two records are of different ages. A shadow may have records that a truncation had doomed
 // in some snapshots, so their generations count, too.
-func (c *recordAgeComparer) differInAge(x, y mapRecord) (_ bool, err error) {
+func (c *recordAgeComparer) differInAge(x, y storedFileExtent) (_ bool, err error) {
 	if c.inShadow && x.truncGen != y.truncGen {
 		return true, nil
 	}
@@ -201,12 +202,12 @@ func (c *recordAgeComparer) differInAge(x, y mapRecord) (_ bool, err error) {
 
 // Seams returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it. A
 // ReplaceExtents divides the records of its new extents there.
-func (v *FullView) Seams(ino Ino, off, n int64) ([]int64, error) {
+func (v *MaintenanceQueryView) Seams(ino Ino, off, n int64) ([]int64, error) {
 	return v.seams(recordAgeComparer{r: v.r, inShadow: ino.IsShadow()}, ino, off, n)
 }
 
 // FarSeams returns those of the Seams that far states cause.
-func (v *FullView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
+func (v *MaintenanceQueryView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
 	farStates, err := readSnapshots(v.r)
 	if farStates = slices.DeleteFunc(farStates, func(s Snapshot) bool {
 		return !s.isFarState()
@@ -216,8 +217,8 @@ func (v *FullView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
 	return v.seams(recordAgeComparer{snapshots: farStates, loaded: true}, ino, off, n)
 }
 
-func (v *FullView) seams(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
-	var last *mapRecord
+func (v *MaintenanceQueryView) seams(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
+	var last *storedFileExtent
 	err = scan(v.r, extentPrefix(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		seam := false
@@ -236,12 +237,12 @@ func (v *FullView) seams(ages recordAgeComparer, ino Ino, off, n int64) (seams [
 // replacementRecords returns the records for e, a new extent of a ReplaceExtents. old begins with the first record that
 // e replaces. The records keep the goal and the age of the old ones, so there are several if these differ in age.
 func (c *recordAgeComparer) replacementRecords(
-	n *loadedInode, e extent.Extent, old []mapRecord,
-) (list []mapRecord, err error) {
+	n *loadedInode, e extent.Extent, old []storedFileExtent,
+) (list []storedFileExtent, err error) {
 	first := old[0]
 	add := func(from, to int64) {
 		part, _ := e.Clip(from, to)
-		rec := mapRecord{Extent: part, truncGen: n.TruncGen, goal: first.goal, bornAfter: first.bornAfter}
+		rec := storedFileExtent{Extent: part, truncGen: n.TruncGen, goal: first.goal, bornAfter: first.bornAfter}
 		if c.inShadow {
 			rec.truncGen = first.truncGen
 		}

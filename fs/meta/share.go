@@ -13,9 +13,9 @@ import (
 )
 
 // Shared extents. An extent is shared when a CloneRange has made further records of it. The state counts, for each
-// peer, the records that place each of its blocks there. Replaced pieces that wait for a MarkStable op count, too. A
-// block is freed on a peer when its count becomes zero. Counted records are marked (mapRecord.shared), so an extent
-// that was never shared costs nothing. DESIGN.md has the rules.
+// peer, the records that place each of its blocks there. Replaced pieces that wait for a MarkCommitsDurable op count,
+// too. A block is freed on a peer when its count becomes zero. Counted records are marked (storedFileExtent.shared), so
+// an extent that was never shared costs nothing. DESIGN.md has the rules.
 
 // refCountRun says that refs records name the blocks [first, end).
 type refCountRun struct{ first, end, refs uint32 }
@@ -264,18 +264,18 @@ func (a *opApplier) freeAllBlocks(list []FreedSpan) error {
 }
 
 // toFreedSpan returns rec as an argument for freeBlocks.
-func (rec mapRecord) toFreedSpan() FreedSpan {
-	return FreedSpan{Span: rec.Span, Peers: rec.holders(), shared: rec.shared}
+func (s storedFileExtent) toFreedSpan() FreedSpan {
+	return FreedSpan{Span: s.Span, Peers: s.holders(), shared: s.shared}
 }
 
 // withExtent returns a part of rec as a record.
-func (rec mapRecord) withExtent(part extent.Extent) mapRecord {
-	rec.Extent = part
-	return rec
+func (s storedFileExtent) withExtent(part extent.Extent) storedFileExtent {
+	s.Extent = part
+	return s
 }
 
 // addNewExtent adds an extent named by an op to n's map. The extent is counted if it is shared.
-func (a *opApplier) addNewExtent(n *loadedInode, rec mapRecord) error {
+func (a *opApplier) addNewExtent(n *loadedInode, rec storedFileExtent) error {
 	if rec.Inline != "" {
 		return a.addRecord(n, rec)
 	}
@@ -294,7 +294,7 @@ func (a *opApplier) addNewExtent(n *loadedInode, rec mapRecord) error {
 		}
 	}
 
-	a.change.Added = append(a.change.Added, MapEntry{n.Ino, rec.Extent})
+	a.change.Added = append(a.change.Added, InodeExtentPair{n.Ino, rec.Extent})
 	return a.addRecord(n, rec)
 }
 
@@ -355,7 +355,7 @@ func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, e
 }
 
 // EverShared reports whether any replicated extent was ever shared.
-func (v *FullView) EverShared() (bool, error) {
+func (v *MaintenanceQueryView) EverShared() (bool, error) {
 	c, err := readCounters(v.r)
 	return c.newestShared != blockstore.ID{}, err
 }
@@ -368,7 +368,7 @@ type PeerBlocks struct {
 
 // Shared returns the blocks of an extent that each peer should have for records that share it. It does not include the
 // blocks of unshared records.
-func (v *FullView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
+func (v *MaintenanceQueryView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 	err = scan(v.r, sharePrefix(id), nil, func(k, b []byte) (more bool, err error) {
 		counts, err := decodeRefCounts(b)
 		list = append(list, PeerBlocks{Peer: cluster.PeerID(k[18:]), Blocks: counts.blocks()})
@@ -379,7 +379,7 @@ func (v *FullView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 
 // ClonedBytes returns how many bytes of m, which has no stripes, other records name too. A ReplaceExtents of m does not
 // free them.
-func (v *FullView) ClonedBytes(m extent.Map) (int64, error) {
+func (v *MaintenanceQueryView) ClonedBytes(m extent.Map) (int64, error) {
 	var blocks int64
 	known := map[peerExtent]refCounts{}
 	for _, e := range m {

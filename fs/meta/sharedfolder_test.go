@@ -8,9 +8,9 @@ import (
 
 const family = 4000
 
-func (d *drive) sharing(dir Ino, stage SharingStage) {
+func (d *drive) sharing(dir Ino, stage FolderSharingProgress) {
 	d.t.Helper()
-	d.do(SetSharing{Folder: SharedFolder{dir, family, stage}})
+	d.do(SetFolderSharingStage{Folder: GroupSharedFolder{dir, family, stage}})
 }
 
 func (d *drive) hasRights(ino, folder Ino, gid, mode uint32) {
@@ -26,19 +26,19 @@ func TestAnUnfinishedSharedFolderHasItsBorder(t *testing.T) {
 	sub := d.dir(top, "sub")
 	f := d.filled(sub, "f", 0)
 	d.filled(Root, "outside", 0)
-	for _, stage := range []SharingStage{SharingBegins, SharingEnds} {
+	for _, stage := range []FolderSharingProgress{SharingBegins, SharingEnds} {
 		d.sharing(top, stage)
 		d.refuse(fault.Cross, Rename{OldDir: Root, OldName: "outside", NewDir: sub, NewName: "in"})
 		d.refuse(fault.Cross, Rename{OldDir: Root, OldName: "outside", NewDir: sub, NewName: "f",
 			Flags: RenameExchange})
 		d.refuse(fault.Cross, Rename{OldDir: top, OldName: "sub", NewDir: Root, NewName: "out"})
-		d.refuse(fault.Invalid, SetSharing{Folder: SharedFolder{sub, family, SharingBegins}})
+		d.refuse(fault.Invalid, SetFolderSharingStage{Folder: GroupSharedFolder{sub, family, SharingBegins}})
 		d.move(sub, top, "f")
 		d.move(top, sub, "f")
-		d.do(ConvertSharedFiles{Entries: []NameChange{{top, "gone", f}, {top, "sub", sub}, {sub, "f", f}}})
+		d.do(ApplyFolderSharingToFiles{Entries: []NameChange{{top, "gone", f}, {top, "sub", sub}, {sub, "f", f}}})
 		d.hasRights(f, d.stat(top).Shared, family, 0o664)
 	}
-	d.refuse(fault.Conflict, SetSharing{Folder: SharedFolder{top, family, FullyShared}})
+	d.refuse(fault.Conflict, SetFolderSharingStage{Folder: GroupSharedFolder{top, family, FullyShared}})
 	d.sharing(top, NotShared)
 	d.move(top, Root, "sub")
 }
@@ -50,7 +50,7 @@ func TestChangesFromBeforeAFolderWasShared(t *testing.T) {
 	inside, outside := draft(top), draft(Root)
 	held := d.do(Create{Dir: top, Name: "held", Type: File, Delegate: true}).Inode.Ino
 	d.sharing(top, SharingBegins)
-	d.refuse(fault.Delegated, ConvertSharedFiles{Entries: []NameChange{{top, "held", held}}})
+	d.refuse(fault.Delegated, ApplyFolderSharingToFiles{Entries: []NameChange{{top, "held", held}}})
 	d.refuse(fault.Cross, Link{Ino: outside, Dir: top, Name: "draft"})
 	d.do(Link{Ino: inside, Dir: top, Name: "draft"})
 	d.hasRights(inside, top, family, 0o660)
@@ -74,7 +74,7 @@ func TestSharingSkipsAFileWithANameOutside(t *testing.T) {
 	linked, single := d.filled(top, "linked", 0), d.filled(top, "single", 0)
 	d.do(Link{Ino: linked, Dir: Root, Name: "outside"})
 	d.sharing(top, SharingBegins)
-	d.do(ConvertSharedFiles{Entries: []NameChange{{top, "linked", linked}, {top, "single", single}}})
+	d.do(ApplyFolderSharingToFiles{Entries: []NameChange{{top, "linked", linked}, {top, "single", single}}})
 	d.hasRights(linked, 0, 0, 0o644)
 	d.hasRights(single, top, family, 0o664)
 }

@@ -33,8 +33,8 @@ type Snapshot struct {
 	Scheduled bool   // a schedule has taken it, and may drop it
 	Owner     uint32 // the ordinary user who has taken it; 0: an administrator
 
-	slot      inoSlot // in the numbers of its inodes
-	shownSlot inoSlot // in the numbers that programs see; it stays when the snapshot is replaced
+	slot      inodeNumberSnapshotBits // in the numbers of its inodes
+	shownSlot inodeNumberSnapshotBits // in the numbers that programs see; it stays when the snapshot is replaced
 
 	backlinked bool            // all its names have backlinks
 	omitted    excludedDirList // see ExcludeFromSnapshots
@@ -68,7 +68,7 @@ type DropSnapshot struct {
 	Number uint64 // spares a snapshot that has taken the name since; 0: any
 }
 
-func (TakeSnapshot) kind() *opKind { return takeSnapshotOp }
+func (TakeSnapshot) kind() *untypedOpDescriptor { return takeSnapshotOp }
 
 var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 	number: 70, name: "take a snapshot", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
@@ -86,7 +86,7 @@ var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 	apply: withoutResult((*opApplier).takeSnapshot),
 })
 
-func (DropSnapshot) kind() *opKind { return dropSnapshotOp }
+func (DropSnapshot) kind() *untypedOpDescriptor { return dropSnapshotOp }
 
 var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
 	number: 71, name: "delete a snapshot", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
@@ -98,34 +98,36 @@ var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
 	apply: withoutResult((*opApplier).dropSnapshot),
 })
 
-// snapshotEra is the stored state that all ops need to know about snapshots.
-type snapshotEra struct {
-	last   uint64  // number of the last snapshot that was taken; it may be gone
-	index  uint64  // log index at which that happened
-	slot   inoSlot // and its slot
-	newest uint64  // number of the newest snapshot that exists; 0: there is none
+// latestSnapshotInfo is the stored state that all ops need to know about snapshots.
+type latestSnapshotInfo struct {
+	last   uint64                  // number of the last snapshot that was taken; it may be gone
+	index  uint64                  // log index at which that happened
+	slot   inodeNumberSnapshotBits // and its slot
+	newest uint64                  // number of the newest snapshot that exists; 0: there is none
 
-	farCurrent bool // see FarStates.Current
+	farCurrent bool // see FarSiteSnapshotStatus.Current
 }
 
 var eraKey = []byte{tag, 'S'}
 
-func snapshotKey(s inoSlot) []byte { return append(keyPrefix('S'), byte(s>>8), byte(s)) }
+func snapshotKey(s inodeNumberSnapshotBits) []byte {
+	return append(keyPrefix('S'), byte(s>>8), byte(s))
+}
 
-func readEra(r stateReader) (snapshotEra, error) {
+func readEra(r stateReader) (latestSnapshotInfo, error) {
 	b, ok, err := r.Get(eraKey)
 	if err != nil || !ok {
-		return snapshotEra{}, err
+		return latestSnapshotInfo{}, err
 	}
 	d := wire.NewReader(b)
-	e := snapshotEra{last: d.Uint(), index: d.Uint(), slot: inoSlot(d.Uint()), newest: d.Uint()}
+	e := latestSnapshotInfo{last: d.Uint(), index: d.Uint(), slot: inodeNumberSnapshotBits(d.Uint()), newest: d.Uint()}
 	e.farCurrent = d.Len() > 0 && d.Bool()
 	return e, wrapCorrupt("snapshots", d.Done())
 }
 
-func (e snapshotEra) encode() []byte {
-	b := appendUints(nil, e.last, e.index, uint64(e.slot), e.newest)
-	if e.farCurrent {
+func (l latestSnapshotInfo) encode() []byte {
+	b := appendUints(nil, l.last, l.index, uint64(l.slot), l.newest)
+	if l.farCurrent {
 		b = wire.AppendBool(b, true)
 	}
 	return b
@@ -144,9 +146,10 @@ func (s Snapshot) encode() []byte {
 	return b
 }
 
-func decodeSnapshot(slot inoSlot, b []byte) (Snapshot, error) {
+func decodeSnapshot(slot inodeNumberSnapshotBits, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
-	s := Snapshot{slot: slot, Number: d.Uint(), Dir: Ino(d.Uint()), shownSlot: inoSlot(d.Uint()), Time: Time(d.Int()),
+	s := Snapshot{slot: slot, Number: d.Uint(), Dir: Ino(d.Uint()), shownSlot: inodeNumberSnapshotBits(d.Uint()),
+		Time:      Time(d.Int()),
 		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
 	if d.Len() > 0 {
 		s.Owner = d.Uint32()
@@ -160,7 +163,7 @@ func decodeSnapshot(slot inoSlot, b []byte) (Snapshot, error) {
 // readSnapshots returns all snapshots, the oldest first.
 func readSnapshots(r stateReader) (all []Snapshot, err error) {
 	err = scan(r, keyPrefix('S'), snapshotKey(0), func(k, b []byte) (more bool, err error) {
-		s, err := decodeSnapshot(inoSlot(k[2])<<8|inoSlot(k[3]), b)
+		s, err := decodeSnapshot(inodeNumberSnapshotBits(k[2])<<8|inodeNumberSnapshotBits(k[3]), b)
 		all = append(all, s)
 		return true, err
 	})
@@ -169,7 +172,7 @@ func readSnapshots(r stateReader) (all []Snapshot, err error) {
 }
 
 // Snapshots returns all snapshots of the drive but the far states, the oldest first.
-func (v *FullView) Snapshots() ([]Snapshot, error) {
+func (v *MaintenanceQueryView) Snapshots() ([]Snapshot, error) {
 	all, err := readSnapshots(v.r)
 	return slices.DeleteFunc(all, Snapshot.isFarState), err
 }

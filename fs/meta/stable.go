@@ -107,8 +107,8 @@ func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
 	return w, wrapCorrupt("unsynced commit", d.Done())
 }
 
-// Limits of one MarkStable op: the parts that it reads, the pieces and missed peers in them, and the approximate number
-// of bytes that it writes. They are part of the format.
+// Limits of one MarkCommitsDurable op: the parts that it reads, the pieces and missed peers in them, and the
+// approximate number of bytes that it writes. They are part of the format.
 const (
 	stableReadMax  = 4 * DropMax
 	stableFreeMax  = 4 * DropMax
@@ -122,7 +122,7 @@ const (
 	spanBytes = 26
 )
 
-func (a *opApplier) markStable(op MarkStable) (Result, error) {
+func (a *opApplier) markStable(op MarkCommitsDurable) (Result, error) {
 	members, err := a.loadMembers()
 	if err != nil {
 		return Result{}, err
@@ -178,7 +178,7 @@ func (a *opApplier) markStable(op MarkStable) (Result, error) {
 
 // WouldSettle reports whether op, applied to this state, would find commits that are synced now, or a peer that has
 // synced the data that it had missed.
-func (v *FullView) WouldSettle(op MarkStable) (settles bool, err error) {
+func (v *MaintenanceQueryView) WouldSettle(op MarkCommitsDurable) (settles bool, err error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return false, err
@@ -204,7 +204,7 @@ func (v *FullView) WouldSettle(op MarkStable) (settles bool, err error) {
 }
 
 // highestMarks returns the highest mark of each peer.
-func (o MarkStable) highestMarks() map[cluster.PeerID]uint64 {
+func (o MarkCommitsDurable) highestMarks() map[cluster.PeerID]uint64 {
 	marks := map[cluster.PeerID]uint64{}
 	for _, m := range o.Marks {
 		marks[m.Peer] = max(marks[m.Peer], m.Index)

@@ -150,17 +150,17 @@ func decodeStripe(id blockstore.ID, b []byte) (Stripe, error) {
 }
 
 // striped reports whether rec names a span of a shard.
-func (rec mapRecord) striped() bool { return rec.Location.IsStriped() }
+func (s storedFileExtent) striped() bool { return s.Location.IsStriped() }
 
 // noPeer is the peer under which the named blocks of a stripe are counted: once, wherever the shards are.
 var noPeer = []cluster.PeerID{{}}
 
 // holders returns the peers under which rec's blocks are counted and freed.
-func (rec mapRecord) holders() []cluster.PeerID {
-	if rec.striped() {
+func (s storedFileExtent) holders() []cluster.PeerID {
+	if s.striped() {
 		return noPeer
 	}
-	return rec.Location.Peers
+	return s.Location.Peers
 }
 
 // loadedStripe is a stripe that an op uses.
@@ -289,7 +289,7 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 	}
 
 	for i := range s.Peers {
-		a.change.Added = append(a.change.Added, MapEntry{Striped, s.Shard(i)})
+		a.change.Added = append(a.change.Added, InodeExtentPair{Striped, s.Shard(i)})
 	}
 	for _, id := range op.Stripe.Far {
 		if err := a.addFarShards(s, id); err != nil {
@@ -332,14 +332,14 @@ func checkPacked(pieces []PackedPiece, room uint64) error {
 
 // loadUnchangedPiece returns the file and the record of a piece. The file is nil if the piece has changed, or may be
 // about to.
-func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, mapRecord, error) {
+func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, storedFileExtent, error) {
 	n, err := a.loadInode(p.Ino)
 	if err != nil || n == nil || n.Type != File || n.DelegatedTo != 0 {
-		return nil, mapRecord{}, err
+		return nil, storedFileExtent{}, err
 	}
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
-		return nil, mapRecord{}, err
+		return nil, storedFileExtent{}, err
 	}
 
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
@@ -374,7 +374,7 @@ func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluste
 		return err
 	}
 
-	next := mapRecord{truncGen: rec.truncGen, bornAfter: rec.bornAfter,
+	next := storedFileExtent{truncGen: rec.truncGen, bornAfter: rec.bornAfter,
 		goal: placement.RedundancyGoal{Copies: n.Layout.Replicas()}, shared: true}
 	next.Location = placement.ExtentLocation{Data: s.Data, Parity: s.Parity}
 
@@ -427,12 +427,12 @@ func (a *opApplier) moveShard(op MoveShard) error {
 	s.Peers[i] = op.To
 	whole := s.Shard(i)
 	a.freeSpan(whole.Span, []cluster.PeerID{op.From})
-	a.change.Added = append(a.change.Added, MapEntry{Striped, whole})
+	a.change.Added = append(a.change.Added, InodeExtentPair{Striped, whole})
 	return nil
 }
 
-// stripeBucket counts the stripes of one shape on one set of peers, like replicaBucket for replicas.
-type stripeBucket struct {
+// stripeCountByPeerSet counts the stripes of one shape on one set of peers, like extentCountByPeerSet for replicas.
+type stripeCountByPeerSet struct {
 	data, parity uint8
 	peers, far   []cluster.PeerID // sorted
 	stripes      uint64
@@ -440,7 +440,7 @@ type stripeBucket struct {
 }
 
 // shardCounts returns the number of shards on members, and the number that there should be.
-func (b stripeBucket) shardCounts(members []cluster.PeerID) (have, want int) {
+func (b stripeCountByPeerSet) shardCounts(members []cluster.PeerID) (have, want int) {
 	for _, p := range b.peers {
 		if isMember(members, p) {
 			have++
@@ -450,7 +450,7 @@ func (b stripeBucket) shardCounts(members []cluster.PeerID) (have, want int) {
 }
 
 // shardsSize returns the size of n shards of each stripe.
-func (b stripeBucket) shardsSize(n int) DataAmount {
+func (b stripeCountByPeerSet) shardsSize(n int) DataAmount {
 	return DataAmount{Extents: b.stripes * uint64(n), Blocks: b.blocks * uint64(n)}
 }
 
@@ -462,12 +462,12 @@ func stripeBucketKey(s *Stripe) []byte {
 	return b
 }
 
-func eachStripeBucket(r stateReader, fn func(stripeBucket)) error {
+func eachStripeBucket(r stateReader, fn func(stripeCountByPeerSet)) error {
 	return scan(r, keyPrefix('j'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		g, peers := splitBucketKey(k)
 		n := min(len(peers), int(g.Data)+int(g.Parity))
-		fn(stripeBucket{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], stripes: d.Uint(),
+		fn(stripeCountByPeerSet{data: g.Data, parity: g.Parity, peers: peers[:n:n], far: peers[n:], stripes: d.Uint(),
 			blocks: d.Uint()})
 		return true, wrapCorrupt("stripes", d.Done())
 	})
@@ -477,7 +477,7 @@ func eachStripeBucket(r stateReader, fn func(stripeBucket)) error {
 func (c *counterDelta) addStripe(s *Stripe, n uint64) { c.addTo(stripeBucketKey(s), n, s.Blocks) }
 
 // Stripe returns the stripe that contains a shard, and whether there is one.
-func (v *FullView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
+func (v *MaintenanceQueryView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
 	if id := placement.ShardOf(shard, 0); v.lastStripe.ID != id || v.lastStripe.Data == 0 {
 		if s, ok, err = getStripe(v.r, id); err != nil || !ok {
 			return s, false, err
@@ -489,7 +489,7 @@ func (v *FullView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
 
 // fillStripePeers adds the peers of the stripes to the striped extents of m, because the records of files do not have
 // them.
-func (v *FullView) fillStripePeers(m extent.Map) error {
+func (v *MaintenanceQueryView) fillStripePeers(m extent.Map) error {
 	for i := range m {
 		if !m[i].Location.IsStriped() {
 			continue
@@ -508,9 +508,9 @@ func (v *FullView) fillStripePeers(m extent.Map) error {
 
 // eachStripe continues a walk over all extents after the files' maps. It calls fn for the stripes after a place, at
 // most examine of them.
-func (v *FullView) eachStripe(
-	after WalkPosition, examine int, fn func(Stripe),
-) (next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) eachStripe(
+	after ExtentScanCursor, examine int, fn func(Stripe),
+) (next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
 	from := stripeKey(after.Stripe)
@@ -531,7 +531,7 @@ func (v *FullView) eachStripe(
 		if err != nil {
 			return false, err
 		}
-		next = WalkPosition{Stripe: id}
+		next = ExtentScanCursor{Stripe: id}
 		fn(s)
 		return true, nil
 	})

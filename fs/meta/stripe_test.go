@@ -64,7 +64,7 @@ func (w *world) pack() {
 func (w *world) stripes() (list []Stripe) {
 	v := w.view()
 	defer v.Close()
-	if _, _, err := v.eachStripe(WalkPosition{}, 1<<20, func(s Stripe) { list = append(list, s) }); err != nil {
+	if _, _, err := v.eachStripe(ExtentScanCursor{}, 1<<20, func(s Stripe) { list = append(list, s) }); err != nil {
 		w.t.Fatal(err)
 	}
 	return list
@@ -238,7 +238,7 @@ func TestPackLeavesBusyFilesAlone(t *testing.T) {
 		op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
 		op.Pieces = []PackedPiece{{Ino: i, Span: e.Span}}
 		d.refuse(fault.Conflict, op)
-		d.do(MarkStable{Marks: d.markAll(d.Index(), d.peers...)})
+		d.do(MarkCommitsDurable{Marks: d.markAll(d.Index(), d.peers...)})
 		d.do(EndDelegation{Session: d.Session()})
 		d.do(op)
 	}
@@ -265,7 +265,7 @@ func TestFailuresThatAStripeSurvives(t *testing.T) {
 		if c.less > 0 != (p.Less.Extents > 0) && c.only == 0 {
 			t.Errorf("without %v: %+v", c.gone, p)
 		}
-		inos, _, _, err := v.WithoutReplicaOn(stay, WalkPosition{}, 1<<20, 10)
+		inos, _, _, err := v.WithoutReplicaOn(stay, ExtentScanCursor{}, 1<<20, 10)
 		if err != nil || len(inos) < c.homeless || (c.homeless == 0 && len(inos) > 0) {
 			t.Errorf("without %v: %v (%v) of %d and %d are lost", c.gone, inos, err, a, b)
 		}

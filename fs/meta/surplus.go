@@ -10,12 +10,12 @@ import (
 
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leaving where
 // the others are enough. It reads the histogram.
-func (v *FullView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
+func (v *MaintenanceQueryView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return a, err
 	}
-	err = eachBucket(v.r, func(b replicaBucket) {
+	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		if n := uint64(surplusCopies(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leaving)); n > 0 {
 			a.addAmount(DataAmount{b.extents * n, b.blocks * n})
 		}
@@ -41,16 +41,16 @@ func surplusCopies(
 
 // SurplusIn looks at up to examine extents after place and returns those with a surplus, and where to go on; done says
 // that there are no more. Shards have none.
-func (v *FullView) SurplusIn(
-	leaving []cluster.PeerID, after WalkPosition, examine int,
-) (list []UnderReplicated, next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) SurplusIn(
+	leaving []cluster.PeerID, after ExtentScanCursor, examine int,
+) (list []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
 	}
 
 	var found []repairCandidate
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
+	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
 		verdict := j.Verdict(rec.goal, rec.Location.Peers)
 		if !rec.isFarOnly() && surplusCopies(j, rec.goal, verdict, rec.Location.Peers, leaving) > 0 {
 			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict},
@@ -66,7 +66,7 @@ func (v *FullView) SurplusIn(
 
 // CountsOf returns the extents of a file with more replicas than wanted, and the number of those that repair has yet to
 // make safe.
-func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err error) {
+func (v *MaintenanceQueryView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, 0, err
@@ -82,7 +82,7 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 	}
 
 	var shards extent.Map
-	err = scanRecords(v.r, &file, 0, func(rec mapRecord) bool {
+	err = scanRecords(v.r, &file, 0, func(rec storedFileExtent) bool {
 		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
 		case rec.Inline != "" || truncations.isDoomed(rec) || rec.isFarOnly():
 		case rec.striped():
@@ -108,15 +108,15 @@ func (v *FullView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err 
 
 // SharedIn checks up to examine extents after a place. It returns the replicated ones that several records may name,
 // and the place to continue; done says that there are no more. If nothing was ever shared, it reads no record.
-func (v *FullView) SharedIn(
-	after WalkPosition, examine int,
-) (list []MapEntry, next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) SharedIn(
+	after ExtentScanCursor, examine int,
+) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
 	if ever, err := v.EverShared(); err != nil || !ever {
 		return nil, after, true, err
 	}
 
 	var found []repairCandidate
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
+	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
 		if rec.shared && !rec.striped() && !rec.isFarOnly() {
 			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
@@ -127,7 +127,7 @@ func (v *FullView) SharedIn(
 
 	living, err := v.withoutDoomed(found)
 	for _, s := range living {
-		list = append(list, MapEntry{s.Ino, s.Extent})
+		list = append(list, InodeExtentPair{s.Ino, s.Extent})
 	}
 	return list, next, done, err
 }

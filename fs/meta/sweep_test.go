@@ -8,7 +8,7 @@ import (
 )
 
 func init() {
-	meta.SweepKeeps = func(v *meta.FullView, s blockstore.Span, n blockstore.ExtentOwner) bool {
+	meta.SweepKeeps = func(v *meta.MaintenanceQueryView, s blockstore.Span, n blockstore.ExtentOwner) bool {
 		named, err := repair.AreReferenced(v, []pool.OrphanReplica{{Span: s, Note: n}})
 		if err != nil {
 			panic(err)

@@ -24,7 +24,7 @@ type timeline struct {
 	*world
 	copies  []copied
 	pruner  HistoryPruner
-	history *HistoryWatcher
+	history *SnapshotChangeTracker
 	stale   PruneHistory // found a while ago, and not applied yet
 
 	excluded map[Ino]bool
@@ -54,7 +54,7 @@ func TestSnapshotsAndTrashKeepTheirFiles(t *testing.T) {
 				w.step()
 			}
 			w.fact(state.RaiseFormatLevel{Level: level.Newest})
-			w.both(SetTrash{Dir: Root, Keep: 7 * 24 * 3600})
+			w.both(SetTrashRetention{Dir: Root, Keep: 7 * 24 * 3600})
 			for n := range testenv.ByTier(500, 1500, 1500) {
 				if n == 50 {
 					for w.do(AddBacklinks{}).More {
@@ -222,7 +222,7 @@ func (w *timeline) drop() {
 }
 
 func (w *timeline) followHistory() {
-	w.history = &HistoryWatcher{}
+	w.history = &SnapshotChangeTracker{}
 	w.Machine().Subscribe(w.history)
 }
 
@@ -384,7 +384,7 @@ func (w *timeline) compareSnapshots() {
 	}
 }
 
-func (w *timeline) compareExcluded(v *FullView, c copied) {
+func (w *timeline) compareExcluded(v *MaintenanceQueryView, c copied) {
 	got := map[Ino]string{}
 	paths := must(v.ExcludedPaths(c.Snapshot))
 	for i, dir := range c.Excluded() {
@@ -395,7 +395,7 @@ func (w *timeline) compareExcluded(v *FullView, c copied) {
 	}
 }
 
-func (w *timeline) comparePath(v *FullView, c copied, i Ino) {
+func (w *timeline) comparePath(v *MaintenanceQueryView, c copied, i Ino) {
 	var want []string
 	var find func(Ino, string)
 	find = func(at Ino, where string) {

@@ -24,7 +24,7 @@ func (w *timeline) trashStep() {
 		}
 	case n < 10:
 		dir := w.aDir()
-		w.both(SetTrash{Dir: dir, Keep: []TrashRetention{0, 60, 3600, 30 * 24 * 3600}[w.r.IntN(4)],
+		w.both(SetTrashRetention{Dir: dir, Keep: []TrashRetention{0, 60, 3600, 30 * 24 * 3600}[w.r.IntN(4)],
 			Inherit: dir != Root && w.r.IntN(2) == 0})
 	case n < 13: // only the orphans may go
 		w.both(ReapOrphans{Inos: slices.Sorted(maps.Keys(w.m.files))})
@@ -95,7 +95,7 @@ func (w *timeline) dropTrash(i int) {
 }
 
 // compareTrash compares the entries and the size of the trash, and the orphans, with the model.
-func (w *world) compareTrash(v *FullView) {
+func (w *world) compareTrash(v *MaintenanceQueryView) {
 	w.t.Helper()
 	var orphans []Ino
 	blocks := uint64(0)

@@ -11,9 +11,9 @@ import (
 	"dfs/net/wire"
 )
 
-// The trash delays the ReapOrphans of removed files. Where a rule asks for it (SetTrash), the removal of a name writes
-// an entry of the trash, and no orphan's key. An inode without a name stays as long as it has such an entry. Rules
-// exist only since level.Safety, so the state of an older cluster has none of these keys and fields.
+// The trash delays the ReapOrphans of removed files. Where a rule asks for it (SetTrashRetention), the removal of a
+// name writes an entry of the trash, and no orphan's key. An inode without a name stays as long as it has such an
+// entry. Rules exist only since level.Safety, so the state of an older cluster has none of these keys and fields.
 
 // TrashRetention is a number of seconds for which the trash keeps a removed name.
 type TrashRetention uint32
@@ -28,20 +28,20 @@ const (
 	BriefRetention TrashRetention = 600
 )
 
-// trashMarks are the fields of an inode that concern the trash.
-type trashMarks struct {
+// inodeTrashFields are the fields of an inode that concern the trash.
+type inodeTrashFields struct {
 	entries uint32 // of the trash that name the inode
 	// of a directory: the longest Keep of a name that was removed from it; see also prolongKey
 	longestRetention TrashRetention
 	restores         uint32 // of a directory: how often it was restored
 }
 
-func (m trashMarks) append(b []byte) []byte {
-	return appendUints(b, uint64(m.entries), uint64(m.longestRetention), uint64(m.restores))
+func (f inodeTrashFields) append(b []byte) []byte {
+	return appendUints(b, uint64(f.entries), uint64(f.longestRetention), uint64(f.restores))
 }
 
-func readTrashMarks(d *wire.Reader) trashMarks {
-	return trashMarks{d.Uint32(), TrashRetention(d.Uint32()), d.Uint32()}
+func readTrashMarks(d *wire.Reader) inodeTrashFields {
+	return inodeTrashFields{d.Uint32(), TrashRetention(d.Uint32()), d.Uint32()}
 }
 
 // InTrash reports whether only the trash keeps n.
@@ -96,7 +96,7 @@ type TrashEntry struct {
 	Time   Time          // of the removal
 	Uptime time.Duration // TrashState.Uptime at the removal
 	Origin RemovalOrigin
-	SaveLink
+	TrashSuccessorLink
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
 
@@ -141,11 +141,11 @@ func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 		Uptime: time.Duration(d.Int()), inherited: d.Bool()}
 	if e.Type&hasOrigin != 0 {
 		e.Type = e.Type &^ hasOrigin
-		e.Origin = RemovalOrigin{d.Uint32(), OriginKind(d.Byte())}
+		e.Origin = RemovalOrigin{d.Uint32(), RemovalCause(d.Byte())}
 	}
 	if e.Type&hasSave != 0 {
 		e.Type = e.Type &^ hasSave
-		e.SaveLink = SaveLink{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
+		e.TrashSuccessorLink = TrashSuccessorLink{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
 	}
 	e.Type, e.indexed = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())
@@ -173,21 +173,21 @@ type TrashState struct {
 	OverLimitAt Time // when entries last went early because the trash was too large
 	GaveWayAt   Time // when entries last went early because space was short
 
-	Wanted     placement.Layout // the layout of the last RequestRoom
+	Wanted     placement.Layout // the layout of the last RequestTrashEviction
 	WantedAt   Time
 	WantedLoan int64
 
-	rootRule  trashRule // the rule of the root is here, so that most removals read no other
-	ruleCount uint64    // of other directories
+	rootRule  dirTrashRetentionSetting // the rule of the root is here, so that most removals read no other
+	ruleCount uint64                   // of other directories
 }
 
 // Bytes returns the size of the blocks.
 func (t *TrashState) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
 
-// trashRule is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
-type trashRule uint64
+// dirTrashRetentionSetting is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
+type dirTrashRetentionSetting uint64
 
-func (r trashRule) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
+func (r dirTrashRetentionSetting) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
 
 var trashStateKey = []byte{tag, 'z'}
 
@@ -212,7 +212,8 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	}
 
 	d := wire.NewReader(b)
-	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), rootRule: trashRule(d.Uint()), ruleCount: d.Uint(),
+	t = TrashState{Entries: d.Uint(), Blocks: d.Uint(), rootRule: dirTrashRetentionSetting(d.Uint()),
+		ruleCount: d.Uint(),
 		DroppedAt: Time(d.Int()), OverLimitAt: Time(d.Int()), GaveWayAt: Time(d.Int()), WantedAt: Time(d.Int()),
 		Uptime: time.Duration(d.Int())}
 	t.Wanted, err = placement.ReadLayout(d)
@@ -222,14 +223,14 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	return t, wrapCorrupt("trash", cmp.Or(err, d.Done()))
 }
 
-func readRule(r stateReader, dir Ino) (trashRule, error) {
+func readRule(r stateReader, dir Ino) (dirTrashRetentionSetting, error) {
 	b, _, err := r.Get(ruleKey(dir))
-	return trashRule(uint64At(b, 0)), err
+	return dirTrashRetentionSetting(uint64At(b, 0)), err
 }
 
 // ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
 // op, because the op would then count as a change of inodes that are not delegated.
-func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
+func (t *TrashState) ruleFor(r stateReader, dir Inode) (dirTrashRetentionSetting, Ino, error) {
 	for depth := 0; t.ruleCount > 0 && dir.Ino > Root && depth < depthMax; depth++ {
 		own, err := readRule(r, dir.Ino)
 		if err != nil || own != 0 {
@@ -381,7 +382,7 @@ func (a *opApplier) deleteTrashEntry(e TrashEntry) error {
 }
 
 // setTrashRule replaces the rule of a directory.
-func (a *opApplier) setTrashRule(dir Ino, r trashRule) error {
+func (a *opApplier) setTrashRule(dir Ino, r dirTrashRetentionSetting) error {
 	t, err := a.trashState()
 	switch {
 	case err != nil || (r == 0 && t.ruleCount == 0 && dir != Root):

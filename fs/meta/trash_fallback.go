@@ -14,26 +14,27 @@ import (
 // FallbackMax is the size of the largest file that gets a fallback. It is part of the format.
 const FallbackMax = 16 << 20
 
-// SaveState says how far a save has got. The numbers are stored.
-type SaveState uint8
+// FileSaveProgress says how far a save has got. The numbers are stored.
+type FileSaveProgress uint8
 
 const (
-	SaveRuns     SaveState = iota
-	SaveClosed             // the file is closed, and all its bytes are committed
-	SaveDoubtful           // likewise, but the new contents may be incomplete
-	SaveFailed             // its last write was refused
-	SaveRefused            // since level.WayBack, and only in EndSaves: a write was refused, but the save may go on
+	SaveRuns     FileSaveProgress = iota
+	SaveClosed                    // the file is closed, and all its bytes are committed
+	SaveDoubtful                  // likewise, but the new contents may be incomplete
+	SaveFailed                    // its last write was refused
+	// since level.WayBack, and only in ReportFileSaveOutcomes: a write was refused, but the save may go on
+	SaveRefused
 )
 
-// SaveFallback is the version that a file had before a save that is not known to be complete.
-type SaveFallback struct {
+// VersionBeforeUnfinishedSave is the version that a file had before a save that is not known to be complete.
+type VersionBeforeUnfinishedSave struct {
 	File  Ino
 	Key   TrashKey
 	Bytes int64 // the size of the version
 	Peer  cluster.PeerID
-	State SaveState // never SaveClosed
-	Index uint64    // of the log entry that set State
-	Time  Time      // of that op
+	State FileSaveProgress // never SaveClosed
+	Index uint64           // of the log entry that set State
+	Time  Time             // of that op
 
 	// Earlier is the fallback before this one, if this one may be a fragment. The trash may no longer have it.
 	Earlier      TrashKey
@@ -43,47 +44,47 @@ type SaveFallback struct {
 	Held []TrashKey
 }
 
-// MayBeFragment reports whether the present contents of f's file may be the fragment of a killed program, so that the
+// MayBeFragment reports whether the present contents of s's file may be the fragment of a killed program, so that the
 // next save must keep both. A large fragment would leave that save too little to borrow.
-func (f *SaveFallback) MayBeFragment(file *Inode) bool {
-	return file.Size < f.Bytes && file.Size <= FallbackMax/2
+func (s *VersionBeforeUnfinishedSave) MayBeFragment(file *Inode) bool {
+	return file.Size < s.Bytes && file.Size <= FallbackMax/2
 }
 
-// ServesNextSave reports whether f also serves the next save of its file, whose present contents are not worth a
+// ServesNextSave reports whether s also serves the next save of its file, whose present contents are not worth a
 // fallback.
-func (f *SaveFallback) ServesNextSave(file *Inode) bool {
-	return file.Size == 0 || (f.State == SaveFailed && file.DataGen <= f.Index)
+func (s *VersionBeforeUnfinishedSave) ServesNextSave(file *Inode) bool {
+	return file.Size == 0 || (s.State == SaveFailed && file.DataGen <= s.Index)
 }
 
-// OldSize returns the size of the longest text that f keeps.
-func (f *SaveFallback) OldSize() int64 { return max(f.Bytes, f.EarlierBytes) }
+// OldSize returns the size of the longest text that s keeps.
+func (s *VersionBeforeUnfinishedSave) OldSize() int64 { return max(s.Bytes, s.EarlierBytes) }
 
 func fallbackKey(file Ino) []byte { return appendUint64(keyPrefix('O'), uint64(file)) }
 
-func (f *SaveFallback) fields(w *wire.FieldCodec) {
-	trashKeyFields(w, &f.Key)
-	wire.Ints(w, &f.Bytes)
-	for i := range f.Peer {
-		wire.Byte(w, &f.Peer[i])
+func (s *VersionBeforeUnfinishedSave) fields(w *wire.FieldCodec) {
+	trashKeyFields(w, &s.Key)
+	wire.Ints(w, &s.Bytes)
+	for i := range s.Peer {
+		wire.Byte(w, &s.Peer[i])
 	}
-	wire.Byte(w, &f.State)
-	wire.Uints(w, &f.Index)
-	wire.Ints(w, &f.Time)
-	trashKeyFields(w, &f.Earlier)
-	wire.Ints(w, &f.EarlierBytes)
-	if w.More(len(f.Held) > 0) { // since level.WayBack
-		wire.List(w, &f.Held, heldMax, func(k *TrashKey) { trashKeyFields(w, k) })
+	wire.Byte(w, &s.State)
+	wire.Uints(w, &s.Index)
+	wire.Ints(w, &s.Time)
+	trashKeyFields(w, &s.Earlier)
+	wire.Ints(w, &s.EarlierBytes)
+	if w.More(len(s.Held) > 0) { // since level.WayBack
+		wire.List(w, &s.Held, heldMax, func(k *TrashKey) { trashKeyFields(w, k) })
 	}
 }
 
-func decodeFallback(file Ino, b []byte) (*SaveFallback, error) {
-	f := &SaveFallback{File: file}
+func decodeFallback(file Ino, b []byte) (*VersionBeforeUnfinishedSave, error) {
+	f := &VersionBeforeUnfinishedSave{File: file}
 	d := wire.NewReader(b)
 	f.fields(d.Fields())
 	return f, wrapCorrupt("fallback", d.Done())
 }
 
-func getFallback(r stateReader, file Ino) (*SaveFallback, error) {
+func getFallback(r stateReader, file Ino) (*VersionBeforeUnfinishedSave, error) {
 	b, found, err := r.Get(fallbackKey(file))
 	if err != nil || !found {
 		return nil, err
@@ -91,11 +92,11 @@ func getFallback(r stateReader, file Ino) (*SaveFallback, error) {
 	return decodeFallback(file, b)
 }
 
-func (a *opApplier) putFallback(f *SaveFallback) error {
+func (a *opApplier) putFallback(f *VersionBeforeUnfinishedSave) error {
 	return a.tx.Set(fallbackKey(f.File), wire.AppendFields(nil, f.fields))
 }
 
-func (a *opApplier) deleteFallback(f *SaveFallback) error {
+func (a *opApplier) deleteFallback(f *VersionBeforeUnfinishedSave) error {
 	if err := a.releaseTexts(f); err != nil {
 		return err
 	}
@@ -103,10 +104,12 @@ func (a *opApplier) deleteFallback(f *SaveFallback) error {
 }
 
 // FallbackOf returns the fallback of a file, or nil.
-func (v *FullView) FallbackOf(file Ino) (*SaveFallback, error) { return getFallback(v.r, file) }
+func (v *MaintenanceQueryView) FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) {
+	return getFallback(v.r, file)
+}
 
 // EachFallback calls fn for the fallbacks of all files.
-func (v *FullView) EachFallback(fn func(*SaveFallback)) error {
+func (v *MaintenanceQueryView) EachFallback(fn func(*VersionBeforeUnfinishedSave)) error {
 	return scan(v.r, keyPrefix('O'), nil, func(k, b []byte) (bool, error) {
 		f, err := decodeFallback(Ino(uint64At(k, 2)), b)
 		if err == nil {
@@ -138,7 +141,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 		}
 	default:
 		previous := fallback
-		fallback = &SaveFallback{File: n.Ino, Key: version, Bytes: n.Size}
+		fallback = &VersionBeforeUnfinishedSave{File: n.Ino, Key: version, Bytes: n.Size}
 		if previous != nil && previous.MayBeFragment(&n.Inode) {
 			fallback.Earlier = previous.Key
 			fallback.EarlierBytes = previous.Bytes
@@ -155,18 +158,19 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 	return a.putFallback(fallback)
 }
 
-// EndSaves reports how saves have ended. It skips those of other peers, and those that began after the log index Seen.
-// A closed file that is shorter than before stays doubtful, because a killed program closes its files too.
-type EndSaves struct {
-	Saves []EndedSave // at most EndSavesMax
+// ReportFileSaveOutcomes reports how saves have ended. It skips those of other peers, and those that began after the
+// log index Seen. A closed file that is shorter than before stays doubtful, because a killed program closes its files
+// too.
+type ReportFileSaveOutcomes struct {
+	Saves []FileSaveOutcome // at most EndSavesMax
 	Seen  uint64
 	Time  Time
 }
 
-// EndedSave is a part of EndSaves.
-type EndedSave struct {
+// FileSaveOutcome is a part of ReportFileSaveOutcomes.
+type FileSaveOutcome struct {
 	File  Ino
-	State SaveState
+	State FileSaveProgress
 }
 
 // fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
@@ -175,20 +179,20 @@ const fallbackBytes = 4 * inodeBytesApprox
 // EndSavesMax is part of the format.
 const EndSavesMax = 256
 
-func (EndSaves) kind() *opKind { return endSavesOp }
+func (ReportFileSaveOutcomes) kind() *untypedOpDescriptor { return endSavesOp }
 
-var endSavesOp = registerOp(opSpec[EndSaves]{
+var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
 	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, OpTraits: upkeepTraits,
 	sender: users,
-	fields: func(f *wire.FieldCodec, o *EndSaves) {
-		wire.List(f, &o.Saves, EndSavesMax, func(s *EndedSave) {
+	fields: func(f *wire.FieldCodec, o *ReportFileSaveOutcomes) {
+		wire.List(f, &o.Saves, EndSavesMax, func(s *FileSaveOutcome) {
 			wire.Uints(f, &s.File)
 			wire.Byte(f, &s.State)
 		})
 		wire.Uints(f, &o.Seen)
 		wire.Ints(f, &o.Time)
 	},
-	apply: withoutResult(func(a *opApplier, o EndSaves) error {
+	apply: withoutResult(func(a *opApplier, o ReportFileSaveOutcomes) error {
 		for _, s := range o.Saves {
 			if err := a.settleFallback(s, o); err != nil {
 				return err
@@ -198,14 +202,14 @@ var endSavesOp = registerOp(opSpec[EndSaves]{
 	}),
 })
 
-func levelOfEndSaves(o EndSaves) uint32 {
-	if slices.ContainsFunc(o.Saves, func(s EndedSave) bool { return s.State == SaveRefused }) {
+func levelOfEndSaves(o ReportFileSaveOutcomes) uint32 {
+	if slices.ContainsFunc(o.Saves, func(s FileSaveOutcome) bool { return s.State == SaveRefused }) {
 		return level.WayBack
 	}
 	return level.Everyday
 }
 
-func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
+func (a *opApplier) settleFallback(s FileSaveOutcome, op ReportFileSaveOutcomes) error {
 	// The report is outdated if another save has begun since, or if the save has ended already.
 	fallback, err := getFallback(a.tx, s.File)
 	if err != nil || fallback == nil || fallback.State != SaveRuns || fallback.Peer != a.proposal.Peer ||
@@ -239,7 +243,7 @@ func (a *opApplier) settleFallback(s EndedSave, op EndSaves) error {
 }
 
 // asFallback returns the fallback that an entry is, or nil.
-func (a *opApplier) asFallback(e TrashEntry) (*SaveFallback, error) {
+func (a *opApplier) asFallback(e TrashEntry) (*VersionBeforeUnfinishedSave, error) {
 	if !e.isOverwritten() {
 		return nil, nil
 	}

@@ -7,8 +7,9 @@ import (
 )
 
 // After a save with a refused write, the file is a fragment, and its old text is the user's only copy. Since
-// level.WayBack the file's SaveFallback holds that text until a later save has no error. Such files have an index,
-// because each answer of df needs them, and every file that has become shorter has a SaveFallback too.
+// level.WayBack the file's VersionBeforeUnfinishedSave holds that text until a later save has no error. Such files have
+// an index, because each answer of df needs them, and every file that has become shorter has a
+// VersionBeforeUnfinishedSave too.
 
 // heldMax is the most texts that one file holds. It is part of the format.
 const heldMax = 4
@@ -16,7 +17,7 @@ const heldMax = 4
 func heldKey(file Ino) []byte { return appendUint64(keyPrefix('P'), uint64(file)) }
 
 // holdTexts notes that the save of f had a refused write. If saves keep failing, the first texts stay, and the last.
-func (a *opApplier) holdTexts(f *SaveFallback) error {
+func (a *opApplier) holdTexts(f *VersionBeforeUnfinishedSave) error {
 	keys := []TrashKey{f.Key}
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
 		keys = []TrashKey{f.Earlier, f.Key} // f.Key may be the fragment of a killed program
@@ -34,7 +35,7 @@ func (a *opApplier) holdTexts(f *SaveFallback) error {
 }
 
 // releaseTexts ends the hold of f. The caller stores or deletes f.
-func (a *opApplier) releaseTexts(f *SaveFallback) error {
+func (a *opApplier) releaseTexts(f *VersionBeforeUnfinishedSave) error {
 	if len(f.Held) == 0 {
 		return nil
 	}
@@ -43,7 +44,7 @@ func (a *opApplier) releaseTexts(f *SaveFallback) error {
 }
 
 // loseFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is one.
-func (a *opApplier) loseFallback(f *SaveFallback) error {
+func (a *opApplier) loseFallback(f *VersionBeforeUnfinishedSave) error {
 	for _, key := range f.Held {
 		text, found, err := getHeldText(a.tx, key)
 		if err != nil {
@@ -73,34 +74,36 @@ func (a *opApplier) releaseExchanged(file Ino) error {
 	return a.deleteFallback(f)
 }
 
-// FailedSave is a present file whose save had a refused write.
-type FailedSave struct {
+// IncompletelySavedFile is a present file whose save had a refused write.
+type IncompletelySavedFile struct {
 	File  Inode
-	Texts []HeldVersion // at least one, the oldest first; that one is from before all incomplete saves
+	Texts []UnevictableTrashVersion // at least one, the oldest first; that one is from before all incomplete saves
 }
 
-// HeldVersion is a version that is no spare room.
-type HeldVersion struct {
+// UnevictableTrashVersion is a version that is no spare room.
+type UnevictableTrashVersion struct {
 	TrashEntry
 	Blocks uint64
 	size   int64
 }
 
-func getHeldText(r stateReader, key TrashKey) (HeldVersion, bool, error) {
+func getHeldText(r stateReader, key TrashKey) (UnevictableTrashVersion, bool, error) {
 	e, found, err := getTrashEntry(r, key)
 	if err != nil || !found {
-		return HeldVersion{}, false, err
+		return UnevictableTrashVersion{}, false, err
 	}
 	text, _, err := getInode(r, e.Ino)
-	return HeldVersion{e, text.Blocks, text.Size}, err == nil, err
+	return UnevictableTrashVersion{e, text.Blocks, text.Size}, err == nil, err
 }
 
-// HeldText returns the text that a SaveFallback names, and whether the trash still has it.
-func (v *FullView) HeldText(key TrashKey) (HeldVersion, bool, error) { return getHeldText(v.r, key) }
+// HeldText returns the text that a VersionBeforeUnfinishedSave names, and whether the trash still has it.
+func (v *MaintenanceQueryView) HeldText(key TrashKey) (UnevictableTrashVersion, bool, error) {
+	return getHeldText(v.r, key)
+}
 
 // FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
 // no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
-func (v *FullView) FailedSaves() (list []FailedSave, err error) {
+func (v *MaintenanceQueryView) FailedSaves() (list []IncompletelySavedFile, err error) {
 	held := map[Ino]int64{} // bytes, by the directory of a quota
 	err = scan(v.r, keyPrefix('P'), nil, func(k, _ []byte) (bool, error) {
 		s, err := v.failedSave(Ino(uint64At(k, 2)))
@@ -125,21 +128,21 @@ func (v *FullView) FailedSaves() (list []FailedSave, err error) {
 	return list, err
 }
 
-func (v *FullView) failedSave(ino Ino) (FailedSave, error) {
+func (v *MaintenanceQueryView) failedSave(ino Ino) (IncompletelySavedFile, error) {
 	file, _, err := getInode(v.r, ino)
 	if err != nil || file.Nlink == 0 {
-		return FailedSave{}, err
+		return IncompletelySavedFile{}, err
 	}
 	f, err := getFallback(v.r, ino)
 	if err != nil || f == nil {
-		return FailedSave{}, err
+		return IncompletelySavedFile{}, err
 	}
 
-	s := FailedSave{File: file}
+	s := IncompletelySavedFile{File: file}
 	for _, key := range f.Held {
 		text, found, err := getHeldText(v.r, key)
 		if err != nil {
-			return FailedSave{}, err
+			return IncompletelySavedFile{}, err
 		}
 		if found {
 			s.Texts = append(s.Texts, text)

@@ -17,7 +17,7 @@ import (
 func (e *TrashEntry) IsVersion() bool { return e.indexed || e.isOverwritten() }
 
 // ThinsVersions reports whether the format level has the ops ProlongTrash and KeepVersionsNear.
-func (v *FullView) ThinsVersions() (bool, error) {
+func (v *MaintenanceQueryView) ThinsVersions() (bool, error) {
 	formatLevel, err := state.NewView(v.r).Level()
 	return formatLevel >= level.Everyday, err
 }
@@ -60,7 +60,7 @@ func contentsLifetime(e TrashEntry, n *Inode) Time { return max(0, e.Time-n.Cont
 
 // EachVersion calls fn for the versions, until it returns false. Those with the shortest Keep come first, and among
 // them the oldest.
-func (v *FullView) EachVersion(fn func(TrashVersion) (more bool, err error)) error {
+func (v *MaintenanceQueryView) EachVersion(fn func(TrashVersion) (more bool, err error)) error {
 	return scan(v.r, keyPrefix('V'), nil, func(k, b []byte) (bool, error) {
 		key := readTrashKey(k)
 		ino := Ino(uint64At(b, 0))

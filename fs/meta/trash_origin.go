@@ -15,19 +15,19 @@ import (
 type RemovalOrigin struct {
 	// Removal is a random number that the names of one act share, such as those of one rm -r. The mount chooses it.
 	Removal uint32
-	Kind    OriginKind
+	Kind    RemovalCause
 }
 
-// OriginKind tells the removals of users from the housekeeping of programs. The numbers are stored.
-type OriginKind uint8
+// RemovalCause tells the removals of users from the housekeeping of programs. The numbers are stored.
+type RemovalCause uint8
 
 const (
-	Unrecorded  OriginKind = iota
-	Deliberate             // none of the following
-	OwnFile                // its remover had just written it, and has never listed its directory: probably a lock
-	SideFile               // its remover had just written it, and still writes to a file beside it: a journal
-	Superseded             // a rename has replaced it
-	Overwritten            // since level.NoSurprises: it is a clone of a file that was then truncated to size 0
+	Unrecorded  RemovalCause = iota
+	Deliberate               // none of the following
+	OwnFile                  // its remover had just written it, and has never listed its directory: probably a lock
+	SideFile                 // its remover had just written it, and still writes to a file beside it: a journal
+	Superseded               // a rename has replaced it
+	Overwritten              // since level.NoSurprises: it is a clone of a file that was then truncated to size 0
 )
 
 // Replaced reports whether the entry has contents that a save has replaced.
@@ -64,7 +64,7 @@ func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename)
 	}
 	if formatLevel >= level.NoSurprises && n.Type == File && next.Type == File {
 		next.noteSucceeds(&n.Inode, op.Time)
-		e.SaveLink = n.passDocument(&next.Inode)
+		e.TrashSuccessorLink = n.passDocument(&next.Inode)
 	}
 
 	return a.dropNameToTrash(n, dir, e)
@@ -73,9 +73,9 @@ func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename)
 // FirstDir returns the directory of one of n's names, or 0 if none is known.
 func (n *Inode) FirstDir() Ino { return n.backlink.dir }
 
-// DroppedNames counts the names of one removal that the trash has dropped from a directory, and from the dropped
-// directories below it.
-type DroppedNames struct {
+// PurgedTrashEntryCount counts the names of one removal that the trash has dropped from a directory, and from the
+// dropped directories below it.
+type PurgedTrashEntryCount struct {
 	Removal uint32
 	Names   uint64
 	Last    TrashKey // of the name that was removed last
@@ -92,24 +92,24 @@ const (
 
 func droppedNamesKey(dir Ino) []byte { return appendUint64(keyPrefix('Z'), uint64(dir)) }
 
-type droppedNamesList []DroppedNames // the oldest first
+type purgedTrashCountList []PurgedTrashEntryCount // the oldest first
 
-func (l *droppedNamesList) fields(f *wire.FieldCodec) {
-	wire.List(f, (*[]DroppedNames)(l), lossesMax, func(x *DroppedNames) {
+func (l *purgedTrashCountList) fields(f *wire.FieldCodec) {
+	wire.List(f, (*[]PurgedTrashEntryCount)(l), lossesMax, func(x *PurgedTrashEntryCount) {
 		wire.Uint32s(f, &x.Removal)
 		wire.Uints(f, &x.Names)
 		trashKeyFields(f, &x.Last)
 		wire.Ints(f, &x.Time)
 	})
-	if f.More(slices.ContainsFunc(*l, func(x DroppedNames) bool { return x.Born != 0 })) {
+	if f.More(slices.ContainsFunc(*l, func(x PurgedTrashEntryCount) bool { return x.Born != 0 })) {
 		for i := range *l {
 			wire.Ints(f, &(*l)[i].Born)
 		}
 	}
 }
 
-func (l droppedNamesList) with(loss DroppedNames) droppedNamesList {
-	if i := slices.IndexFunc(l, func(y DroppedNames) bool { return y.Removal == loss.Removal }); i >= 0 {
+func (l purgedTrashCountList) with(loss PurgedTrashEntryCount) purgedTrashCountList {
+	if i := slices.IndexFunc(l, func(y PurgedTrashEntryCount) bool { return y.Removal == loss.Removal }); i >= 0 {
 		loss.Names += l[i].Names
 		loss.Born = min(loss.Born, l[i].Born)
 		if l[i].Last.Compare(loss.Last) > 0 {
@@ -120,14 +120,14 @@ func (l droppedNamesList) with(loss DroppedNames) droppedNamesList {
 	} else if len(l) == lossesMax {
 		l = l[1:]
 	}
-	i, _ := slices.BinarySearchFunc(l, loss, func(a, b DroppedNames) int { return a.Last.Compare(b.Last) })
+	i, _ := slices.BinarySearchFunc(l, loss, func(a, b PurgedTrashEntryCount) int { return a.Last.Compare(b.Last) })
 	return slices.Insert(l, i, loss)
 }
 
 // EachDroppedNames calls fn for the losses of all directories.
-func (v *FullView) EachDroppedNames(fn func(dir Ino, l DroppedNames)) error {
+func (v *MaintenanceQueryView) EachDroppedNames(fn func(dir Ino, l PurgedTrashEntryCount)) error {
 	return scan(v.r, keyPrefix('Z'), nil, func(k, b []byte) (bool, error) {
-		var list droppedNamesList
+		var list purgedTrashCountList
 		err := wrapCorrupt("losses", wire.ReadFields(b, list.fields))
 		for _, l := range list {
 			fn(Ino(uint64At(k, 2)), l)
@@ -136,10 +136,10 @@ func (v *FullView) EachDroppedNames(fn func(dir Ino, l DroppedNames)) error {
 	})
 }
 
-// droppedNamesByDir has the losses that one op changes, by directory.
-type droppedNamesByDir map[Ino]droppedNamesList
+// purgedTrashCountsByDir has the losses that one op changes, by directory.
+type purgedTrashCountsByDir map[Ino]purgedTrashCountList
 
-func (d droppedNamesByDir) load(r stateReader, dir Ino) (droppedNamesList, error) {
+func (d purgedTrashCountsByDir) load(r stateReader, dir Ino) (purgedTrashCountList, error) {
 	list, changed := d[dir]
 	if changed {
 		return list, nil
@@ -153,20 +153,20 @@ func (d droppedNamesByDir) load(r stateReader, dir Ino) (droppedNamesList, error
 
 // add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
 // losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
-func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
+func (d purgedTrashCountsByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
 	formatLevel, err := a.encoder.levelIn(a.tx)
 	if err != nil {
 		return 0, err
 	}
 
-	own := DroppedNames{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
+	own := PurgedTrashEntryCount{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
 	size := lossBytes
 	if formatLevel >= level.Everyday {
 		own.Born = n.FirstBirth()
 		size = lossBytes + bornBytes
 	}
 
-	var losses droppedNamesList
+	var losses purgedTrashCountList
 	if e.Type == Dir {
 		if losses, err = d.load(a.tx, e.Ino); len(losses) > 0 {
 			d[e.Ino] = nil
@@ -196,7 +196,7 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 	return (len(list) - before) * size, err
 }
 
-func (d droppedNamesByDir) write(a *opApplier) (err error) {
+func (d purgedTrashCountsByDir) write(a *opApplier) (err error) {
 	for _, dir := range slices.Sorted(maps.Keys(d)) {
 		if list := d[dir]; list == nil {
 			err = cmp.Or(err, a.tx.Delete(droppedNamesKey(dir)))

@@ -18,7 +18,7 @@ import (
 func newTrashDrive(t *testing.T) *drive {
 	d := newDrive(t, 3)
 	d.fact(state.RaiseFormatLevel{Level: level.Newest})
-	d.do(SetTrash{Dir: Root, Keep: 3600})
+	d.do(SetTrashRetention{Dir: Root, Keep: 3600})
 	return d
 }
 
@@ -47,10 +47,10 @@ func allTrashed(t *testing.T, l *Local) (all []TrashEntry) {
 
 func TestTrashOpsWaitForTheLevel(t *testing.T) {
 	for _, op := range []Op{
-		SetTrash{Dir: 2, Keep: 3, Inherit: true},
+		SetTrashRetention{Dir: 2, Keep: 3, Inherit: true},
 		RestoreFromTrash{Names: []RestoreTarget{{TrashKey{1, 2, 1 << 31}, NameInDir{4, "n"}}}, Time: 5},
 		DropTrash{Keys: []TrashKey{{1, 2, 3}}, Cause: GaveWay, Time: 4},
-		RequestRoom{Layout: placement.Layout{Copies: 3}, Time: 4},
+		RequestTrashEviction{Layout: placement.Layout{Copies: 3}, Time: 4},
 		Unlink{Dir: 1, Name: "n", Unflushed: true},
 	} {
 		if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) || levelOf(op) != level.Safety {
@@ -64,7 +64,7 @@ func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
 	const files = 200
 	changed := func(keep TrashRetention) (n int) {
 		d := newTrashDrive(t)
-		d.do(SetTrash{Dir: Root, Keep: keep})
+		d.do(SetTrashRetention{Dir: Root, Keep: keep})
 		b := Batch{For: d.Session()}
 		for i := range files {
 			d.write(d.file(fmt.Sprint(i)), d.extent(0, 1, 2))
@@ -93,7 +93,7 @@ func TestRemovalsWriteNoFurtherKeys(t *testing.T) {
 func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 	d := newTrashDrive(t)
 	top := d.dir(Root, "top")
-	d.do(SetTrash{Dir: top, Keep: 300})
+	d.do(SetTrashRetention{Dir: top, Keep: 300})
 	dir := d.do(Create{Dir: top, Name: "d", Type: Dir, Delegate: true}).Inode.Ino
 	var inos []Ino
 	for _, name := range []string{"flushed", "partly", "unflushed"} {
@@ -200,7 +200,7 @@ func TestTrashAndQuotas(t *testing.T) {
 
 func TestRolesHoldForTheTrash(t *testing.T) {
 	g := newGuarded(t)
-	g.must(SetTrash{Dir: Root, Keep: 3600})
+	g.must(SetTrashRetention{Dir: Root, Keep: 3600})
 	for _, dir := range []string{"root", "tmp", "home"} {
 		g.must(Unlink{Dir: g.inos[dir], Name: "f"})
 	}
@@ -213,7 +213,7 @@ func TestRolesHoldForTheTrash(t *testing.T) {
 		op  Op
 		may bool
 	}{
-		{SetTrash{Dir: Root}, false}, {SetTrash{Dir: g.inos["home"]}, true},
+		{SetTrashRetention{Dir: Root}, false}, {SetTrashRetention{Dir: g.inos["home"]}, true},
 		{back(0, "home"), false}, {back(1, "home"), false}, {back(2, "root"), false}, {back(2, "home"), true},
 		{DropTrash{Keys: []TrashKey{e[0].Key}}, false}, {DropTrash{Keys: []TrashKey{e[3].Key}, Cause: GaveWay}, false},
 		{DropTrash{Keys: []TrashKey{e[3].Key}}, true},

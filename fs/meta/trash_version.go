@@ -71,7 +71,7 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 
 	version.saves.emptiedAt = began
 	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten},
-		SaveLink: SaveLink{Successor: n.Ino, Document: n.Document()}}
+		TrashSuccessorLink: TrashSuccessorLink{Successor: n.Ino, Document: n.Document()}}
 	return TrashKey{retention, a.proposal.Index, a.proposal.Op}, a.addTrashEntry(version, &dir, e, retention)
 }
 
@@ -115,7 +115,7 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 }
 
 // clonableRecords returns all records of n, and whether a clone of them is sure to succeed.
-func (a *opApplier) clonableRecords(n *loadedInode) (list []locatedRecord, ok bool, err error) {
+func (a *opApplier) clonableRecords(n *loadedInode) (list []extentRecordWithOwner, ok bool, err error) {
 	list, err = a.sourceRecords(n, 0, n.Size)
 	if errors.Is(err, fault.TooBig) {
 		return nil, false, nil

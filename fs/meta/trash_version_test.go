@@ -101,7 +101,7 @@ func TestALateReportDoesNotEndTheNextSave(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.file("f")
 	d.write(ino, d.extent(0, 4, 2))
-	report := EndSaves{Saves: []EndedSave{{File: ino, State: SaveClosed}}, Seen: d.last().Index}
+	report := ReportFileSaveOutcomes{Saves: []FileSaveOutcome{{File: ino, State: SaveClosed}}, Seen: d.last().Index}
 	d.do(SetAttr{Ino: ino, Mask: SetSize | KeepOld | Saving})
 	d.do(report)
 	shortage := DropTrash{Keys: []TrashKey{d.trashed()[0].Key}, Cause: GaveWay}

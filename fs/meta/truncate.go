@@ -57,7 +57,7 @@ type pendingTruncation struct {
 
 type pendingTruncations []pendingTruncation
 
-func (t pendingTruncations) isDoomed(rec mapRecord) bool {
+func (t pendingTruncations) isDoomed(rec storedFileExtent) bool {
 	for _, c := range t {
 		if rec.truncGen < c.gen && rec.Off >= c.from {
 			return true
@@ -95,9 +95,9 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	}
 	n.dirty = true
 
-	var drop []mapRecord
+	var drop []storedFileExtent
 	more := false
-	err = scanRecords(a.tx, &n.Inode, size, func(rec mapRecord) bool {
+	err = scanRecords(a.tx, &n.Inode, size, func(rec storedFileExtent) bool {
 		if more = len(drop) >= limit; more {
 			return false
 		}
@@ -158,12 +158,12 @@ const doomScanMax = 8 * DropMax
 // until TrimTruncated is done.
 func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendingTruncation) error {
 	total := n.Blocks + n.doomedBlocks
-	sum := func(from, to int64, ok func(mapRecord) bool) (blocks uint64, whole bool, err error) {
+	sum := func(from, to int64, ok func(storedFileExtent) bool) (blocks uint64, whole bool, err error) {
 		if from >= to { // a scan would step over all the records that were just dropped
 			return 0, true, nil
 		}
 		budget := doomScanMax
-		err = scanRecords(a.tx, &n.Inode, from, func(rec mapRecord) bool {
+		err = scanRecords(a.tx, &n.Inode, from, func(rec storedFileExtent) bool {
 			if rec.Off >= to {
 				return false
 			}
@@ -175,7 +175,7 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendi
 		})
 		return blocks, budget >= 0, err
 	}
-	stay, whole, err := sum(0, cut.from, func(rec mapRecord) bool { return !old.isDoomed(rec) })
+	stay, whole, err := sum(0, cut.from, func(rec storedFileExtent) bool { return !old.isDoomed(rec) })
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendi
 		n.blocksTooHigh = false
 		return nil
 	}
-	gone, whole, err := sum(cut.from, SizeMax, func(rec mapRecord) bool { return !old.isDoomed(rec) })
+	gone, whole, err := sum(cut.from, SizeMax, func(rec storedFileExtent) bool { return !old.isDoomed(rec) })
 	if err == nil && whole {
 		n.Blocks -= gone
 		n.doomedBlocks += gone
@@ -267,10 +267,10 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 		return err
 	}
 
-	var drop []mapRecord
+	var drop []storedFileExtent
 	examined := 0
 	more := false
-	err = scanRecords(a.tx, &n.Inode, off, func(rec mapRecord) bool {
+	err = scanRecords(a.tx, &n.Inode, off, func(rec storedFileExtent) bool {
 		if more = len(drop) >= limit || examined >= trimScanMax; more {
 			return false
 		}

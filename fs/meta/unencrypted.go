@@ -6,12 +6,12 @@ import (
 
 // Unencrypted checks up to examine extents after a place, and returns those that are not encrypted. It also returns the
 // place to continue.
-func (v *FullView) Unencrypted(
-	after WalkPosition, examine int,
-) (list []ConvertiblePiece, next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) Unencrypted(
+	after ExtentScanCursor, examine int,
+) (list []ExtentNeedingRelayout, next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
-	finder := conversionFinder{view: v}
+	finder := relayoutExtentScanner{view: v}
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
@@ -19,7 +19,7 @@ func (v *FullView) Unencrypted(
 			return false, nil
 		}
 
-		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
+		next = ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil || rec.Location.IsSealed() {
 			return err == nil, err
@@ -38,16 +38,17 @@ func (v *FullView) Unencrypted(
 }
 
 // asUnencrypted returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
-func (u *conversionFinder) asUnencrypted(rec mapRecord) (ConvertiblePiece, bool, error) {
+func (u *relayoutExtentScanner) asUnencrypted(rec storedFileExtent) (ExtentNeedingRelayout, bool, error) {
 	if u.file.IsOrphan() || u.truncations.isDoomed(rec) || rec.isFarOnly() { // they are deleted soon
-		return ConvertiblePiece{}, false, nil
+		return ExtentNeedingRelayout{}, false, nil
 	}
 	m := extent.Map{rec.Extent}
 	if err := u.view.fillStripePeers(m); err != nil || m[0].Location.IsSealed() {
-		return ConvertiblePiece{}, false, err
+		return ExtentNeedingRelayout{}, false, err
 	}
 	names, err := u.view.refCount(rec)
-	found := ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
-		Names: names}
+	found := ExtentNeedingRelayout{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout,
+		DelegatedTo: u.file.DelegatedTo,
+		Names:       names}
 	return found, err == nil, err
 }

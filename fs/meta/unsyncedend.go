@@ -70,7 +70,7 @@ func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err 
 	for _, commit := range slices.Backward(appends) {
 		// A live record between two of these commits is from a stable one, so the unsynced end begins after it.
 		if gap := extent.Ceil(commit.to); err == nil && gap < from {
-			err = scanRecords(r, n, gap, func(rec mapRecord) bool {
+			err = scanRecords(r, n, gap, func(rec storedFileExtent) bool {
 				interrupted = rec.Off < from && !truncations.isDoomed(rec)
 				return rec.Off < from && !interrupted
 			})
@@ -111,7 +111,7 @@ type RecordFsync struct {
 	Size int64
 }
 
-func (RecordFsync) kind() *opKind { return recordFsyncOp }
+func (RecordFsync) kind() *untypedOpDescriptor { return recordFsyncOp }
 
 var recordFsyncOp = registerOp(opSpec[RecordFsync]{
 	number: 105, name: "record an fsync", level: level.Programs, OpTraits: upkeepTraits,
@@ -148,17 +148,17 @@ func (a *opApplier) recordFsync(op RecordFsync) (Result, error) {
 	return Result{More: len(appends) > DropMax}, err
 }
 
-// FileEndState says whether a file could still be shortened after a power cut.
-type FileEndState uint8
+// FileTailDurability says whether a file could still be shortened after a power cut.
+type FileTailDurability uint8
 
 const (
-	EndFirm     FileEndState = iota // no
-	EndUnsynced                     // yes, until a RecordFsync
-	EndSuspect                      // likewise, and some bytes may be lost already: there is an UnsyncedEndCheck
+	EndFirm     FileTailDurability = iota // no
+	EndUnsynced                           // yes, until a RecordFsync
+	EndSuspect                            // likewise, and some bytes may be lost already: there is a PowerCutTailCheck
 )
 
 // EndState implements View.
-func (v *FullView) EndState(st Inode) (FileEndState, error) {
+func (v *MaintenanceQueryView) EndState(st Inode) (FileTailDurability, error) {
 	if checked, err := v.isCheckingEnd(st); err != nil || checked {
 		return EndSuspect, err
 	}

@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// FullView is the state after one log index. It implements View, and has further queries for background work such as
-// repair.
-type FullView struct {
+// MaintenanceQueryView is the state after one log index. It implements View, and has further queries for background
+// work such as repair.
+type MaintenanceQueryView struct {
 	r         *snapshotAwareReader
 	index     uint64
 	lastInode Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
@@ -21,21 +21,21 @@ type FullView struct {
 	state      snapshotAwareReader          // r points here, which saves an allocation
 }
 
-var _ View = (*FullView)(nil)
+var _ View = (*MaintenanceQueryView)(nil)
 
 // NewView returns a view of r, the state after index. Closing the view closes r.
-func NewView(r kv.Reader, index uint64) *FullView { return newFullView(r, index) }
+func NewView(r kv.Reader, index uint64) *MaintenanceQueryView { return newFullView(r, index) }
 
-func newFullView(r stateReader, index uint64) *FullView {
-	v := &FullView{state: newSnapshotAwareReader(r), index: index}
+func newFullView(r stateReader, index uint64) *MaintenanceQueryView {
+	v := &MaintenanceQueryView{state: newSnapshotAwareReader(r), index: index}
 	v.r = &v.state
 	return v
 }
 
-func (v *FullView) Index() uint64 { return v.index }
-func (v *FullView) Close()        { v.r.Close() }
+func (v *MaintenanceQueryView) Index() uint64 { return v.index }
+func (v *MaintenanceQueryView) Close()        { v.r.Close() }
 
-func (v *FullView) Stat(ino Ino) (Inode, error) {
+func (v *MaintenanceQueryView) Stat(ino Ino) (Inode, error) {
 	if ino != 0 && v.lastInode.Ino == ino {
 		return v.lastInode, nil
 	}
@@ -50,25 +50,27 @@ func (v *FullView) Stat(ino Ino) (Inode, error) {
 	return n, err
 }
 
-func (v *FullView) Lookup(dir Ino, name string) (Inode, error) {
+func (v *MaintenanceQueryView) Lookup(dir Ino, name string) (Inode, error) {
 	n, _, err := v.lookupWith(dir, name, findDent)
 	return n, err
 }
 
-func (v *FullView) LookupFold(dir Ino, name string) (Inode, string, error) {
+func (v *MaintenanceQueryView) LookupFold(dir Ino, name string) (Inode, string, error) {
 	return v.lookupWith(dir, name, findFolded)
 }
 
 // Child returns the inode number in an entry of a directory, or 0 if there is none. It does not read that inode.
-func (v *FullView) Child(dir Ino, name string) (Ino, error) {
+func (v *MaintenanceQueryView) Child(dir Ino, name string) (Ino, error) {
 	e, _, err := v.findEntry(dir, name, findDent)
 	return e.ino, err
 }
 
-// dentryFinder is findDent or findFolded.
-type dentryFinder func(stateReader, *Inode, string) (storedDentry, bool, error)
+// nameLookupFunc is findDent or findFolded.
+type nameLookupFunc func(stateReader, *Inode, string) (storedDentry, bool, error)
 
-func (v *FullView) findEntry(dir Ino, name string, find dentryFinder) (_ storedDentry, ok bool, err error) {
+func (v *MaintenanceQueryView) findEntry(
+	dir Ino, name string, find nameLookupFunc,
+) (_ storedDentry, ok bool, err error) {
 	d, err := v.statDir(dir)
 	if err != nil {
 		return storedDentry{}, false, err
@@ -80,7 +82,7 @@ func (v *FullView) findEntry(dir Ino, name string, find dentryFinder) (_ storedD
 	return find(v.r, &v.lastInode, name)
 }
 
-func (v *FullView) lookupWith(dir Ino, name string, find dentryFinder) (Inode, string, error) {
+func (v *MaintenanceQueryView) lookupWith(dir Ino, name string, find nameLookupFunc) (Inode, string, error) {
 	e, ok, err := v.findEntry(dir, name, find)
 	if err != nil {
 		return Inode{}, "", err
@@ -98,7 +100,7 @@ func (v *FullView) lookupWith(dir Ino, name string, find dentryFinder) (Inode, s
 	return n, e.name, err
 }
 
-func (v *FullView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
+func (v *MaintenanceQueryView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	if _, err := v.statDir(dir); err != nil {
 		return nil, err
 	}
@@ -109,7 +111,7 @@ func (v *FullView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	return v.withInodes(list)
 }
 
-func (v *FullView) withInodes(list []Dentry) (_ []Dentry, err error) {
+func (v *MaintenanceQueryView) withInodes(list []Dentry) (_ []Dentry, err error) {
 	for i := range list {
 		list[i].Inode, err = v.Stat(list[i].Inode.Ino)
 		if err != nil {
@@ -119,7 +121,7 @@ func (v *FullView) withInodes(list []Dentry) (_ []Dentry, err error) {
 	return list, nil
 }
 
-func (v *FullView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
+func (v *MaintenanceQueryView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	d, err := v.statDir(dir)
 	if err != nil {
 		return nil, err
@@ -132,7 +134,7 @@ func (v *FullView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, erro
 }
 
 // Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
-func (v *FullView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, err error) {
+func (v *MaintenanceQueryView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, err error) {
 	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
 		if err != nil || len(list) >= limit {
@@ -147,12 +149,12 @@ func (v *FullView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, 
 }
 
 // Inodes returns, in order, up to limit inodes of the live drive after the given one.
-func (v *FullView) Inodes(after Ino, limit int) ([]Ino, error) {
+func (v *MaintenanceQueryView) Inodes(after Ino, limit int) ([]Ino, error) {
 	list, err := v.scanInos(keyPrefix('i'), inodeKey(after+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != liveSlot }), err
 }
 
-func (v *FullView) statDir(dir Ino) (Inode, error) {
+func (v *MaintenanceQueryView) statDir(dir Ino) (Inode, error) {
 	n, err := v.Stat(dir)
 	if err == nil && n.Type != Dir {
 		err = fault.New("directory", fault.NotDir, "inode %d", dir)
@@ -161,11 +163,11 @@ func (v *FullView) statDir(dir Ino) (Inode, error) {
 }
 
 // Extents implements View. Of a shadow it leaves out the far-only records, which no layout concerns.
-func (v *FullView) Extents(ino Ino, off, n int64) (extent.Map, error) {
+func (v *MaintenanceQueryView) Extents(ino Ino, off, n int64) (extent.Map, error) {
 	return v.extents(ino, off, n, !ino.IsShadow())
 }
 
-func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
+func (v *MaintenanceQueryView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
 	file, err := v.Stat(ino)
 	if err != nil || n <= 0 {
 		return nil, err
@@ -179,7 +181,7 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	}
 
 	var m extent.Map
-	err = v.r.eachLiveRecord(&file, max(off, 0), end, func(rec locatedRecord) bool {
+	err = v.r.eachLiveRecord(&file, max(off, 0), end, func(rec extentRecordWithOwner) bool {
 		if withFarOnly || !rec.isFarOnly() {
 			m = append(m, rec.Extent)
 		}
@@ -191,12 +193,12 @@ func (v *FullView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map,
 	return m, v.fillStripePeers(m)
 }
 
-// blocksScanMax limits the records that FullView.Blocks reads. That many records take 0.2 s, and describe a tebibyte if
-// the extents have full size. For a file with more records, FullView.Blocks returns Inode.Blocks, which may be too
-// high.
+// blocksScanMax limits the records that MaintenanceQueryView.Blocks reads. That many records take 0.2 s, and describe a
+// tebibyte if the extents have full size. For a file with more records, MaintenanceQueryView.Blocks returns
+// Inode.Blocks, which may be too high.
 const blocksScanMax = 1 << 18
 
-func (v *FullView) Blocks(st Inode) (uint64, error) {
+func (v *MaintenanceQueryView) Blocks(st Inode) (uint64, error) {
 	if !st.blocksTooHigh {
 		return st.Blocks, nil
 	}
@@ -207,7 +209,7 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 
 	blocks := uint64(0)
 	budget := blocksScanMax
-	err = scanRecords(v.r, &st, 0, func(rec mapRecord) bool {
+	err = scanRecords(v.r, &st, 0, func(rec storedFileExtent) bool {
 		budget--
 		if budget >= 0 && !truncations.isDoomed(rec) {
 			blocks += uint64(rec.Span.Count)
@@ -221,12 +223,12 @@ func (v *FullView) Blocks(st Inode) (uint64, error) {
 }
 
 // ExtentsFrom returns, in order, up to limit extents of a file that end after off.
-func (v *FullView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err error) {
+func (v *MaintenanceQueryView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err error) {
 	file, err := v.Stat(ino)
 	if err != nil {
 		return nil, err
 	}
-	err = v.r.eachLiveRecord(&file, max(off, 0), SizeMax, func(rec locatedRecord) bool {
+	err = v.r.eachLiveRecord(&file, max(off, 0), SizeMax, func(rec extentRecordWithOwner) bool {
 		m = append(m, rec.Extent)
 		return len(m) < limit
 	})
@@ -237,19 +239,19 @@ func (v *FullView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err
 }
 
 // ExtentCount returns the number of extents of a file.
-func (v *FullView) ExtentCount(ino Ino) (n uint64, err error) {
+func (v *MaintenanceQueryView) ExtentCount(ino Ino) (n uint64, err error) {
 	file, err := v.Stat(ino)
 	if err != nil {
 		return 0, err
 	}
-	err = v.r.eachLiveRecord(&file, 0, SizeMax, func(locatedRecord) bool {
+	err = v.r.eachLiveRecord(&file, 0, SizeMax, func(extentRecordWithOwner) bool {
 		n++
 		return true
 	})
 	return n, err
 }
 
-func (v *FullView) Usage() (Usage, error) {
+func (v *MaintenanceQueryView) Usage() (Usage, error) {
 	t, err := readCounters(v.r)
 	return Usage{Inodes: t.inodes, Blocks: t.blocks, Extents: t.extents}, err
 }

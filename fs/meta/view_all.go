@@ -10,7 +10,7 @@ const inodePageSize = 256
 // The inode is valid until the next call of inode.
 //
 // It reads the keys in their order, which is many times faster than a walk through the directories.
-func (v *FullView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
+func (v *MaintenanceQueryView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
 	page := make([]Inode, 0, inodePageSize)
 	for from := Ino(0); ; from, page = page[len(page)-1].Ino+1, page[:0] {
 		err := scan(v.r, keyPrefix('i'), inodeKey(from), func(k, b []byte) (bool, error) {
@@ -28,11 +28,13 @@ func (v *FullView) EachMap(inode func(*Inode) error, piece func(extent.Extent) e
 }
 
 // eachMapOf is EachMap for some consecutive inodes.
-func (v *FullView) eachMapOf(page []Inode, inode func(*Inode) error, piece func(extent.Extent) error) error {
+func (v *MaintenanceQueryView) eachMapOf(
+	page []Inode, inode func(*Inode) error, piece func(extent.Extent) error,
+) error {
 	var n *Inode
 	var truncations pendingTruncations
 
-	visit := func(rec mapRecord) error {
+	visit := func(rec storedFileExtent) error {
 		if rec.Off >= n.Size || truncations.isDoomed(rec) || (n.Ino.IsShadow() && rec.isFarOnly()) {
 			return nil
 		}

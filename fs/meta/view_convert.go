@@ -10,10 +10,10 @@ import (
 	"dfs/fs/extent"
 )
 
-// ConvertiblePiece is a piece of a file that is not stored as the file's layout asks. It should be in a new stripe,
-// because it has replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and is in a
-// stripe.
-type ConvertiblePiece struct {
+// ExtentNeedingRelayout is a piece of a file that is not stored as the file's layout asks. It should be in a new
+// stripe, because it has replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and
+// is in a stripe.
+type ExtentNeedingRelayout struct {
 	Ino         Ino
 	Extent      extent.Extent
 	Layout      placement.Layout // of the file
@@ -21,9 +21,9 @@ type ConvertiblePiece struct {
 	Names       uint32           // number of pieces, in this and other files, that name the same blocks
 }
 
-// ConversionWork is the result of a walk over extents.
-type ConversionWork struct {
-	Pieces  []ConvertiblePiece
+// RelayoutScanResult is the result of a walk over extents.
+type RelayoutScanResult struct {
+	Pieces  []ExtentNeedingRelayout
 	Recount []FileOffset // files with extents that have another goal than the file's layout
 	Young   bool         // some pieces were written too recently, or may not be on disk yet
 	Plain   bool         // some replicas are not encrypted
@@ -37,25 +37,25 @@ type ConversionWork struct {
 // ToConvert checks up to examine extents after a place, and returns those that were written before a time and do not
 // fit. It also returns the place to continue. It leaves out files with unsynced commits, and blocks of which several
 // files name different parts, because each of them would get blocks of its own.
-func (v *FullView) ToConvert(
-	after WalkPosition, examine int, before time.Time,
-) (found ConversionWork, next WalkPosition, done bool,
+func (v *MaintenanceQueryView) ToConvert(
+	after ExtentScanCursor, examine int, before time.Time,
+) (found RelayoutScanResult, next ExtentScanCursor, done bool,
 	err error) {
-	finder := conversionFinder{view: v, before: before}
+	finder := relayoutExtentScanner{view: v, before: before}
 	next, done, err = finder.scan(keyPrefix('x'), after, &examine)
 	return finder.found, next, done, err
 }
 
 // ToConvertIn is ToConvert for the given inodes, which are in order, and need not exist.
-func (v *FullView) ToConvertIn(
-	inos []Ino, after WalkPosition, examine int, before time.Time,
-) (found ConversionWork, next WalkPosition,
+func (v *MaintenanceQueryView) ToConvertIn(
+	inos []Ino, after ExtentScanCursor, examine int, before time.Time,
+) (found RelayoutScanResult, next ExtentScanCursor,
 	done bool, err error) {
-	finder := conversionFinder{view: v, before: before}
+	finder := relayoutExtentScanner{view: v, before: before}
 	first, _ := slices.BinarySearch(inos, after.Ino)
 	for _, ino := range inos[first:] {
 		if ino != after.Ino {
-			after = WalkPosition{Ino: ino}
+			after = ExtentScanCursor{Ino: ino}
 			examine--
 			if examine <= 0 {
 				return finder.found, after, false, nil
@@ -69,9 +69,9 @@ func (v *FullView) ToConvertIn(
 }
 
 // scan looks at the extents after a place whose keys have a prefix, and subtracts their number from examine.
-func (u *conversionFinder) scan(
-	prefix []byte, after WalkPosition, examine *int,
-) (next WalkPosition, done bool, err error) {
+func (u *relayoutExtentScanner) scan(
+	prefix []byte, after ExtentScanCursor, examine *int,
+) (next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
 	err = scan(u.view.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
@@ -81,7 +81,7 @@ func (u *conversionFinder) scan(
 			return false, nil
 		}
 
-		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
+		next = ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		if err = u.loadFile(next.Ino); err != nil {
 			return false, err
 		}
@@ -95,8 +95,8 @@ func (u *conversionFinder) scan(
 }
 
 // ToConvertOf is ToConvert for all of one file.
-func (v *FullView) ToConvertOf(ino Ino, before time.Time) (ConversionWork, error) {
-	finder := conversionFinder{view: v, before: before}
+func (v *MaintenanceQueryView) ToConvertOf(ino Ino, before time.Time) (RelayoutScanResult, error) {
+	finder := relayoutExtentScanner{view: v, before: before}
 	if err := finder.loadFile(ino); err != nil {
 		return finder.found, err
 	}
@@ -110,9 +110,9 @@ func (v *FullView) ToConvertOf(ino Ino, before time.Time) (ConversionWork, error
 	return finder.found, err
 }
 
-// conversionFinder collects pieces file by file.
-type conversionFinder struct {
-	view   *FullView
+// relayoutExtentScanner collects pieces file by file.
+type relayoutExtentScanner struct {
+	view   *MaintenanceQueryView
 	before time.Time
 
 	file          Inode
@@ -120,11 +120,11 @@ type conversionFinder struct {
 	goal          placement.RedundancyGoal // of its new records
 	unsyncedKnown bool                     // unsynced is known
 	unsynced      bool                     // the file has unsynced commits
-	found         ConversionWork
+	found         RelayoutScanResult
 	live          map[blockstore.ID]uint32 // see liveBlocks
 }
 
-func (u *conversionFinder) loadFile(ino Ino) (err error) {
+func (u *relayoutExtentScanner) loadFile(ino Ino) (err error) {
 	if u.file.Ino == ino {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (u *conversionFinder) loadFile(ino Ino) (err error) {
 	return err
 }
 
-func (u *conversionFinder) examineRecord(rec mapRecord) error {
+func (u *relayoutExtentScanner) examineRecord(rec storedFileExtent) error {
 	if u.file.IsOrphan() || u.truncations.isDoomed(rec) || rec.isFarOnly() {
 		return nil
 	}
@@ -178,7 +178,9 @@ func (u *conversionFinder) examineRecord(rec mapRecord) error {
 }
 
 // asRewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
-func (u *conversionFinder) asRewritable(rec mapRecord) (piece *ConvertiblePiece, young bool, err error) {
+func (u *relayoutExtentScanner) asRewritable(
+	rec storedFileExtent,
+) (piece *ExtentNeedingRelayout, young bool, err error) {
 	u.noteFile()
 	if !u.unsyncedKnown {
 		u.unsynced, err = isUnsynced(u.view.r, u.file.Ino)
@@ -200,13 +202,13 @@ func (u *conversionFinder) asRewritable(rec mapRecord) (piece *ConvertiblePiece,
 	if err := u.view.fillStripePeers(m); err != nil {
 		return nil, false, err
 	}
-	return &ConvertiblePiece{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
+	return &ExtentNeedingRelayout{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
 			Names: names},
 		false, nil
 }
 
 // fitsLayout reports whether rec is stored as the file's layout asks, apart from the number of replicas.
-func (u *conversionFinder) fitsLayout(rec mapRecord) (bool, error) {
+func (u *relayoutExtentScanner) fitsLayout(rec storedFileExtent) (bool, error) {
 	sparse := false
 	if u.file.Layout.IsStriped() && rec.striped() {
 		s, ok, err := u.view.Stripe(rec.Span.Extent)
@@ -224,21 +226,21 @@ func (u *conversionFinder) fitsLayout(rec mapRecord) (bool, error) {
 
 // noteWrongGoal notes that the file's extents from rec on are to be recounted. UpdateReplicaGoals reads DropMax
 // extents, so the next ones that do not fit are found after it.
-func (u *conversionFinder) noteWrongGoal(rec mapRecord) {
+func (u *relayoutExtentScanner) noteWrongGoal(rec storedFileExtent) {
 	u.noteFile()
 	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {
 		u.found.Recount = append(u.found.Recount, FileOffset{Ino: u.file.Ino, Off: rec.Off})
 	}
 }
 
-func (u *conversionFinder) noteFile() {
+func (u *relayoutExtentScanner) noteFile() {
 	if k := len(u.found.Files) - 1; k < 0 || u.found.Files[k] != u.file.Ino {
 		u.found.Files = append(u.found.Files, u.file.Ino)
 	}
 }
 
 // refCount returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
-func (v *FullView) refCount(rec mapRecord) (uint32, error) {
+func (v *MaintenanceQueryView) refCount(rec storedFileExtent) (uint32, error) {
 	if !rec.shared {
 		return 1, nil
 	}

@@ -15,15 +15,15 @@ type DataAmount struct{ Extents, Blocks uint64 }
 // Bytes returns the size of the blocks.
 func (a DataAmount) Bytes() int64 { return int64(a.Blocks) * blockstore.Size }
 
-func (a *DataAmount) addBucket(b replicaBucket) { a.addAmount(DataAmount{b.extents, b.blocks}) }
+func (a *DataAmount) addBucket(b extentCountByPeerSet) { a.addAmount(DataAmount{b.extents, b.blocks}) }
 
 func (a *DataAmount) addAmount(b DataAmount) {
 	a.Extents += b.Extents
 	a.Blocks += b.Blocks
 }
 
-// RemovalEffect is the effect of removing some peers.
-type RemovalEffect struct {
+// PeerRemovalDataImpact is the effect of removing some peers.
+type PeerRemovalDataImpact struct {
 	Held DataAmount // data that the maps place on one of them
 	Only DataAmount // the part without a replica on the remaining peers, which would be lost; not versions kept near
 	Less DataAmount // the part with fewer replicas than wanted, although the remaining peers are enough for more
@@ -33,7 +33,7 @@ type RemovalEffect struct {
 
 // EffectOfRemoving returns the effect on the data of the peers in gone if only those in stay were left. It
 // reads the histogram, not the extents.
-func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect RemovalEffect, err error) {
+func (v *MaintenanceQueryView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect PeerRemovalDataImpact, err error) {
 	stay = sortPeers(slices.Clone(stay))
 	j, err := v.Judge()
 	if err != nil {
@@ -42,7 +42,7 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect Removal
 	near := slices.DeleteFunc(slices.Clone(stay), func(id cluster.PeerID) bool {
 		return slices.Contains(j.FarMembers(), id)
 	})
-	err = eachBucket(v.r, func(b replicaBucket) {
+	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
 			return
 		}
@@ -63,10 +63,10 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect Removal
 		}
 	})
 	if err != nil {
-		return RemovalEffect{}, err
+		return PeerRemovalDataImpact{}, err
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		leaving := 0
 		for _, id := range b.peers {
 			if slices.Contains(gone, id) {
@@ -98,7 +98,7 @@ func (v *FullView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect Removal
 
 // SoleHolderAmounts returns, for each of the given peers, the amount of data that would be unreachable if only that
 // peer failed. Like EffectOfRemoving it reads the histogram.
-func (v *FullView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
+func (v *MaintenanceQueryView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
 	present = sortPeers(slices.Clone(present))
 	sole := map[cluster.PeerID]DataAmount{}
 	need := func(peers []cluster.PeerID, a DataAmount) {
@@ -111,7 +111,7 @@ func (v *FullView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Peer
 		}
 	}
 
-	err := eachBucket(v.r, func(b replicaBucket) {
+	err := eachBucket(v.r, func(b extentCountByPeerSet) {
 		if have, _ := b.replicaCounts(present); have == 1 {
 			need(b.peers, DataAmount{b.extents, b.blocks})
 		}
@@ -120,8 +120,8 @@ func (v *FullView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Peer
 		return nil, err
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeBucket) {
-		far, _ := stripeBucket{peers: b.far}.shardCounts(present)
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+		far, _ := stripeCountByPeerSet{peers: b.far}.shardCounts(present)
 		if have, _ := b.shardCounts(present); have < int(b.data) && far == 1 {
 			need(b.far, b.shardsSize(int(b.data)))
 		} else if have == int(b.data) && far == 0 {
@@ -134,9 +134,9 @@ func (v *FullView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Peer
 
 // Unreadable returns the amount of data that cannot be read from the given peers. Of a stripe it counts the shards that
 // cannot be rebuilt, as if all of them were data shards. Like EffectOfRemoving it reads the histogram.
-func (v *FullView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) {
+func (v *MaintenanceQueryView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) {
 	peers = sortPeers(slices.Clone(peers))
-	err = eachBucket(v.r, func(b replicaBucket) {
+	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		if have, _ := b.replicaCounts(peers); have == 0 {
 			a.addBucket(b)
 		}
@@ -144,7 +144,7 @@ func (v *FullView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) 
 	if err != nil {
 		return a, err
 	}
-	err = eachStripeBucket(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		if have, all := b.shardCounts(peers); !b.isReadableFrom(peers) {
 			a.addAmount(b.shardsSize(min(all-have, int(b.data))))
 		}
@@ -154,7 +154,7 @@ func (v *FullView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) 
 
 // isReadableFrom reports whether a peer in stay, which is sorted, has rec's blocks, or whether the shards in stay are
 // enough to rebuild them.
-func (v *FullView) isReadableFrom(rec mapRecord, stay []cluster.PeerID) (bool, error) {
+func (v *MaintenanceQueryView) isReadableFrom(rec storedFileExtent, stay []cluster.PeerID) (bool, error) {
 	if !rec.striped() {
 		return anyMember(stay, rec.Location.Peers), nil
 	}
@@ -163,14 +163,14 @@ func (v *FullView) isReadableFrom(rec mapRecord, stay []cluster.PeerID) (bool, e
 		return false, err
 	}
 	l := m[0].Location
-	return stripeBucket{data: l.Data, peers: l.Peers, far: l.Far}.isReadableFrom(stay) ||
+	return stripeCountByPeerSet{data: l.Data, peers: l.Peers, far: l.Far}.isReadableFrom(stay) ||
 		isMember(stay, m[0].Holders()[0]), nil
 }
 
 // WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
 // to examine extents after a place, and returns the place to continue; done says that there are no more.
-func (v *FullView) WithoutReplicaOn(stay []cluster.PeerID, after WalkPosition, examine, limit int) (
-	inos []Ino, next WalkPosition, done bool, err error,
+func (v *MaintenanceQueryView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCursor, examine, limit int) (
+	inos []Ino, next ExtentScanCursor, done bool, err error,
 ) {
 	stay = sortPeers(slices.Clone(stay))
 	next = after
@@ -182,7 +182,7 @@ func (v *FullView) WithoutReplicaOn(stay []cluster.PeerID, after WalkPosition, e
 			return false, nil
 		}
 
-		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
+		next = ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err != nil {
 			return false, err
@@ -198,18 +198,18 @@ func (v *FullView) WithoutReplicaOn(stay []cluster.PeerID, after WalkPosition, e
 
 // Distinct returns the size of all extents and the largest share that one peer can have of all stripes: no peer can
 // hold more than that. It reads the histogram.
-func (v *FullView) Distinct() (a DataAmount, err error) {
-	if err = eachBucket(v.r, func(b replicaBucket) { a.addBucket(b) }); err != nil {
+func (v *MaintenanceQueryView) Distinct() (a DataAmount, err error) {
+	if err = eachBucket(v.r, func(b extentCountByPeerSet) { a.addBucket(b) }); err != nil {
 		return a, err
 	}
-	err = eachStripeBucket(v.r, func(b stripeBucket) { a.addAmount(b.shardsSize(1)) })
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) { a.addAmount(b.shardsSize(1)) })
 	return a, err
 }
 
 // BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
-func (v *FullView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
+func (v *MaintenanceQueryView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	held := map[cluster.PeerID]uint64{}
-	err := eachBucket(v.r, func(b replicaBucket) {
+	err := eachBucket(v.r, func(b extentCountByPeerSet) {
 		for _, p := range b.peers {
 			held[p] += b.blocks
 		}
@@ -217,7 +217,7 @@ func (v *FullView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = eachStripeBucket(v.r, func(b stripeBucket) {
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		for _, p := range b.peers {
 			held[p] += b.blocks
 		}

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/extent"
 )
 
-// WalkPosition is a position in the walk over all extents. The zero value is the start.
-type WalkPosition struct {
+// ExtentScanCursor is a position in the walk over all extents. The zero value is the start.
+type ExtentScanCursor struct {
 	Ino Ino
 	End int64 // of the last extent seen
 	// Stripe is the last stripe seen. Stripes come after the files' maps.
@@ -29,9 +29,9 @@ type UnderReplicated struct {
 // done says that there are no more. A missing or crowded shard is returned whole, as a part of the file Striped. If
 // there are fewer members than a stripe has shards, the pieces of files in it are returned, because they must become
 // replicas again. Safety says whether a walk is worth the cost.
-func (v *FullView) Repairs(
-	after WalkPosition, examine int,
-) (below []UnderReplicated, next WalkPosition, done bool, err error) {
+func (v *MaintenanceQueryView) Repairs(
+	after ExtentScanCursor, examine int,
+) (below []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.Judge()
 	if err != nil {
 		return nil, after, false, err
@@ -39,13 +39,13 @@ func (v *FullView) Repairs(
 
 	var list []repairCandidate
 	var failed error
-	needsFarCopy := func(rec mapRecord) bool {
+	needsFarCopy := func(rec storedFileExtent) bool {
 		s, _, err := v.Stripe(rec.Span.Extent)
 		failed = cmp.Or(failed, err)
 		return s.needsFarCopy(j)
 	}
 
-	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec mapRecord) {
+	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
 		piece := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
 		switch l := rec.Location; {
 		case rec.isFarOnly():
@@ -90,8 +90,8 @@ func (s *Stripe) shardsToRepair(j *placement.RedundancyChecker) (list []UnderRep
 
 // eachRecord calls fn for the records of all files after a place, at most examine of them. left is the unused part of
 // examine.
-func (v *FullView) eachRecord(after WalkPosition, examine int, fn func(Ino, mapRecord)) (
-	left int, next WalkPosition, done bool, err error,
+func (v *MaintenanceQueryView) eachRecord(after ExtentScanCursor, examine int, fn func(Ino, storedFileExtent)) (
+	left int, next ExtentScanCursor, done bool, err error,
 ) {
 	next = after
 	done = true
@@ -106,7 +106,7 @@ func (v *FullView) eachRecord(after WalkPosition, examine int, fn func(Ino, mapR
 			done = false
 			return false, nil
 		}
-		next = WalkPosition{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
+		next = ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
 		rec, err := decodeRecord(next.End, b)
 		if err == nil {
 			fn(next.Ino, rec)
@@ -117,7 +117,7 @@ func (v *FullView) eachRecord(after WalkPosition, examine int, fn func(Ino, mapR
 }
 
 // withoutDoomed removes doomed records, which need no repair.
-func (v *FullView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
+func (v *MaintenanceQueryView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
 	var n Inode
 	var truncations pendingTruncations
 	for _, s := range list {
@@ -146,5 +146,5 @@ func (v *FullView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated
 // repairCandidate is an UnderReplicated with its whole record.
 type repairCandidate struct {
 	UnderReplicated
-	rec mapRecord
+	rec storedFileExtent
 }

@@ -3,11 +3,11 @@ package meta
 import "math"
 
 // Trash returns the size and the recent history of the trash.
-func (v *FullView) Trash() (TrashState, error) { return readTrash(v.r) }
+func (v *MaintenanceQueryView) Trash() (TrashState, error) { return readTrash(v.r) }
 
 // TrashRule returns how long the trash keeps the names that are removed from dir. from is the directory that has this
 // rule, or 0 if no directory up to the root has one.
-func (v *FullView) TrashRule(dir Inode) (retention TrashRetention, from Ino, err error) {
+func (v *MaintenanceQueryView) TrashRule(dir Inode) (retention TrashRetention, from Ino, err error) {
 	t, err := readTrash(v.r)
 	if err != nil {
 		return 0, 0, err
@@ -20,7 +20,7 @@ func (v *FullView) TrashRule(dir Inode) (retention TrashRetention, from Ino, err
 }
 
 // RetentionOf returns how long the trash keeps the overwritten contents of a file.
-func (v *FullView) RetentionOf(file Inode) (TrashRetention, error) {
+func (v *MaintenanceQueryView) RetentionOf(file Inode) (TrashRetention, error) {
 	list, _, err := backlinks(v.r, &file)
 	if err != nil || len(list) == 0 {
 		return 0, err
@@ -34,7 +34,9 @@ func (v *FullView) RetentionOf(file Inode) (TrashRetention, error) {
 }
 
 // TrashRetentions returns the values of Keep that entries have, in ascending order.
-func (v *FullView) TrashRetentions() ([]TrashRetention, error) { return trashRetentions(v.r) }
+func (v *MaintenanceQueryView) TrashRetentions() ([]TrashRetention, error) {
+	return trashRetentions(v.r)
+}
 
 func trashRetentions(r stateReader) (retentions []TrashRetention, err error) {
 	// Each round reads one key, and then jumps over the other entries with the same retention.
@@ -52,7 +54,7 @@ func trashRetentions(r stateReader) (retentions []TrashRetention, err error) {
 }
 
 // TrashAfter returns up to limit entries with the Keep of the given key that were removed after it, the oldest first.
-func (v *FullView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err error) {
+func (v *MaintenanceQueryView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err error) {
 	from := after.encode()
 	err = scan(v.r, from[:6], append(from, 0), func(k, b []byte) (bool, error) {
 		e, err := decodeTrashEntry(readTrashKey(k), b)
@@ -64,7 +66,7 @@ func (v *FullView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err
 
 // NamelessSince returns a log index at which an orphan that has come from the trash already had no name. For other
 // inodes it returns 0.
-func (v *FullView) NamelessSince(ino Ino) (uint64, error) {
+func (v *MaintenanceQueryView) NamelessSince(ino Ino) (uint64, error) {
 	b, _, err := v.r.Get(orphanKey(ino))
 	return uint64At(b, 8), err
 }

@@ -2,7 +2,7 @@ package meta
 
 // LeastRetentionBelow returns the shortest time for which the trash keeps names that are removed from dir or from any
 // directory below it. It reads the rules, not the tree.
-func (v *FullView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
+func (v *MaintenanceQueryView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 	least, _, err := v.TrashRule(dir)
 	if err != nil {
 		return 0, err
@@ -11,7 +11,7 @@ func (v *FullView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 	var shorter []Ino
 	retentions := map[Ino]TrashRetention{}
 	err = scan(v.r, keyPrefix('R'), keyPrefix('R'), func(k, b []byte) (bool, error) {
-		if ino, keep := Ino(uint64At(k, 2)), trashRule(uint64At(b, 0)).retention(); keep < least {
+		if ino, keep := Ino(uint64At(k, 2)), dirTrashRetentionSetting(uint64At(b, 0)).retention(); keep < least {
 			shorter = append(shorter, ino)
 			retentions[ino] = keep
 		}

@@ -163,7 +163,7 @@ func (w *world) step() {
 	case n < 93:
 		w.both(ReapOrphans{Inos: []Ino{w.ino()}})
 	case n < 96:
-		w.do(MarkStable{Marks: w.markAll(w.Index()-min(w.Index(), w.r.Uint64N(20)), w.peers...)})
+		w.do(MarkCommitsDurable{Marks: w.markAll(w.Index()-min(w.Index(), w.r.Uint64N(20)), w.peers...)})
 	case n < 97:
 		w.moveShard()
 	case n < 98:
@@ -252,9 +252,9 @@ func (w *world) write() {
 	v := w.view()
 	m, _ := v.Extents(i, first, end-first)
 	v.Close()
-	var edges []PartialBlock
+	var edges []ReadModifyWriteBlock
 	for _, at := range []int64{first, end - 512} {
-		e := PartialBlock{Off: at}
+		e := ReadModifyWriteBlock{Off: at}
 		if x, ok := m.Find(at); ok {
 			e.Span = x.Block(at)
 		}
@@ -407,7 +407,7 @@ func (w *world) compare() {
 		w.t.Fatalf("usage %+v %v, want %d inodes %d blocks %d extents", u, err, len(w.m.files), blocks, extents)
 	}
 
-	short, _, done, err := v.Repairs(WalkPosition{}, 1<<20)
+	short, _, done, err := v.Repairs(ExtentScanCursor{}, 1<<20)
 	var below uint64
 	for _, s := range short {
 		below += uint64(s.Extent.Span.Count)
@@ -418,7 +418,7 @@ func (w *world) compare() {
 	}
 }
 
-func (w *world) compareXattrs(v *FullView, i Ino, f *mfile) {
+func (w *world) compareXattrs(v *MaintenanceQueryView, i Ino, f *mfile) {
 	w.t.Helper()
 	names, err := v.Xattrs(i)
 	got := map[string]string{}
@@ -434,7 +434,7 @@ func (w *world) compareXattrs(v *FullView, i Ino, f *mfile) {
 	}
 }
 
-func (w *world) compareDir(v *FullView, i Ino, n Inode, f *mfile) {
+func (w *world) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *mfile) {
 	w.t.Helper()
 	subdirs := 0
 	for _, c := range f.names {
@@ -488,7 +488,7 @@ func (w *world) settle() {
 		w.track()
 	}
 
-	w.do(MarkStable{Marks: w.markAll(w.Index(), w.peers...)})
+	w.do(MarkCommitsDurable{Marks: w.markAll(w.Index(), w.peers...)})
 	w.track()
 	w.compare()
 

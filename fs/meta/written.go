@@ -41,8 +41,8 @@ func IsSnapshotKey(k string) bool { return kindOfKey(k) == 'S' && len(k) > len(e
 // IsShareKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
 func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 
-// HistoryWatcher follows the changes of the snapshots and their history. It is safe for concurrent use.
-type HistoryWatcher struct {
+// SnapshotChangeTracker follows the changes of the snapshots and their history. It is safe for concurrent use.
+type SnapshotChangeTracker struct {
 	Shadows job.DirtySet[Ino] // whose inodes were written
 
 	changes atomic.Uint64
@@ -51,17 +51,17 @@ type HistoryWatcher struct {
 	index   atomic.Uint64        // of the last entry whose keys were added
 }
 
-var _ state.Subscriber = (*HistoryWatcher)(nil)
+var _ state.Subscriber = (*SnapshotChangeTracker)(nil)
 
 // Count returns a number that grows with each change, and is never 0. A view that is opened after the call has the
 // counted changes.
-func (h *HistoryWatcher) Count() uint64 { return 1 + h.changes.Load() }
+func (t *SnapshotChangeTracker) Count() uint64 { return 1 + t.changes.Load() }
 
 // Layouts returns a number that grows when a file or directory gets another layout, which shadows must follow.
-func (h *HistoryWatcher) Layouts() uint64 { return h.layouts.Load() }
+func (t *SnapshotChangeTracker) Layouts() uint64 { return t.layouts.Load() }
 
 // Applied implements state.Subscriber.
-func (h *HistoryWatcher) Applied(entry state.AppliedEntry) {
+func (t *SnapshotChangeTracker) Applied(entry state.AppliedEntry) {
 	changed := false
 	for _, k := range entry.Keys {
 		switch kind := kindOfKey(k); kind {
@@ -69,33 +69,33 @@ func (h *HistoryWatcher) Applied(entry state.AppliedEntry) {
 			changed = true
 		case 'H', 'Y':
 			changed = true
-			h.keys.Add(k)
+			t.keys.Add(k)
 		case 'p': // a PropagateLayout lists no Change
-			h.layouts.Add(1)
+			t.layouts.Add(1)
 		case 'i':
 			if ino, _ := InodeOfKey(k); ino.IsShadow() {
 				changed = true
-				h.Shadows.Add(ino)
+				t.Shadows.Add(ino)
 			}
 		}
 	}
 
 	for _, c := range entry.Changes {
 		if what, ok := c.What.(*Change); ok && what.NewLayout {
-			h.layouts.Add(1)
+			t.layouts.Add(1)
 		}
 	}
 
-	h.index.Store(entry.Index)
+	t.index.Store(entry.Index)
 	if changed {
-		h.changes.Add(1)
+		t.changes.Add(1)
 	}
 }
 
 // Reset implements state.Subscriber.
-func (h *HistoryWatcher) Reset(uint64) {
-	h.keys.MarkAll()
-	h.Shadows.MarkAll()
-	h.layouts.Add(1)
-	h.changes.Add(1)
+func (t *SnapshotChangeTracker) Reset(uint64) {
+	t.keys.MarkAll()
+	t.Shadows.MarkAll()
+	t.layouts.Add(1)
+	t.changes.Add(1)
 }

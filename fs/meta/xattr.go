@@ -18,17 +18,17 @@ const (
 	PathXattr = ReservedXattrs + "path"
 )
 
-// SpecialXattrs is the set of extended attributes with a meaning that an inode has.
-type SpecialXattrs uint8
+// XattrPresenceFlags is the set of extended attributes with a meaning that an inode has.
+type XattrPresenceFlags uint8
 
 const (
-	HasAccessACL  SpecialXattrs = 1 << iota // a mode cannot express it
-	HasDefaultACL                           // new files in the directory inherit it
+	HasAccessACL  XattrPresenceFlags = 1 << iota // a mode cannot express it
+	HasDefaultACL                                // new files in the directory inherit it
 	// capabilities of a program, which end with a change of the owner or the bytes
 	HasCapability
 )
 
-func specialOf(name string) SpecialXattrs {
+func specialOf(name string) XattrPresenceFlags {
 	switch name {
 	case AccessACL:
 		return HasAccessACL
@@ -311,7 +311,7 @@ func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 var errNoXattr = fault.New("extended attribute", fault.NotExist, "no attribute has this name")
 
 // Xattr returns an extended attribute, or fault.NotExist.
-func (v *FullView) Xattr(ino Ino, name string) ([]byte, error) {
+func (v *MaintenanceQueryView) Xattr(ino Ino, name string) ([]byte, error) {
 	n, err := v.Stat(ino)
 	if err != nil {
 		return nil, err
@@ -324,7 +324,7 @@ func (v *FullView) Xattr(ino Ino, name string) ([]byte, error) {
 }
 
 // Xattrs returns the sorted names of an inode's extended attributes.
-func (v *FullView) Xattrs(ino Ino) (names []string, err error) {
+func (v *MaintenanceQueryView) Xattrs(ino Ino) (names []string, err error) {
 	n, err := v.Stat(ino)
 	if err != nil || n.Xattrs == 0 {
 		return nil, err

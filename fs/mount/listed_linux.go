@@ -6,18 +6,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ListedDirSet is the set of open directories that the kernel may list from its cache. Each element is an inode number,
-// or 0. It needs no lock, so the guard can read it in the memory of a frozen daemon.
-type ListedDirSet [ListedDirsMax]atomic.Uint64
+// KernelCachedDirSet is the set of open directories that the kernel may list from its cache. Each element is an inode
+// number, or 0. It needs no lock, so the guard can read it in the memory of a frozen daemon.
+type KernelCachedDirSet [ListedDirsMax]atomic.Uint64
 
 const (
-	// ListedDirsMax is the size of a ListedDirSet. Further open directories must not use the kernel's cache.
+	// ListedDirsMax is the size of a KernelCachedDirSet. Further open directories must not use the kernel's cache.
 	ListedDirsMax = 1024
 	listedProbes  = 32 // limits the search for a free element
 )
 
 // Add adds a directory and returns its element, or nil if there is no room. Storing 0 in the element removes it.
-func (l *ListedDirSet) Add(ino uint64) *atomic.Uint64 { return addInode(l[:], ino, ino) }
+func (s *KernelCachedDirSet) Add(ino uint64) *atomic.Uint64 { return addInode(s[:], ino, ino) }
 
 // addInode stores ino in a free element at or soon after the index first.
 func addInode(set []atomic.Uint64, first, ino uint64) *atomic.Uint64 {
@@ -31,7 +31,7 @@ func addInode(set []atomic.Uint64, first, ino uint64) *atomic.Uint64 {
 
 // ExpireListings makes the kernel drop the attributes of the directories in l (FUSE_NOTIFY_INVAL_INODE). The kernel
 // needs them at the start of each listing, so it asks the daemon first. No pages are dropped, so this does not wait.
-func (d Device) ExpireListings(l *ListedDirSet) error { return d.dropAttributes(l[:]) }
+func (d Device) ExpireListings(l *KernelCachedDirSet) error { return d.dropAttributes(l[:]) }
 
 func (d Device) dropAttributes(set []atomic.Uint64) error {
 	for i := range set {

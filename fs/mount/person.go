@@ -8,8 +8,8 @@ import (
 	"dfs/net/fault"
 )
 
-// DriveUser is the user of the drive for whom a mount on Windows acts. The numbers are those of the drive.
-type DriveUser struct {
+// WindowsUserIdentity is the user of the drive for whom a mount on Windows acts. The numbers are those of the drive.
+type WindowsUserIdentity struct {
 	UID    uint32
 	Groups []uint32 // at least one; new files get the first
 }
@@ -21,7 +21,7 @@ func IsPersonName(text string) bool {
 }
 
 // ParsePerson reads USER:GROUP, with further groups after commas. It returns nil for "" and "off".
-func ParsePerson(text string) (*DriveUser, error) {
+func ParsePerson(text string) (*WindowsUserIdentity, error) {
 	if text == "" || text == "off" {
 		return nil, nil
 	}
@@ -37,5 +37,5 @@ func ParsePerson(text string) (*DriveUser, error) {
 		}
 		numbers = append(numbers, uint32(n))
 	}
-	return &DriveUser{UID: numbers[0], Groups: numbers[1:]}, nil
+	return &WindowsUserIdentity{UID: numbers[0], Groups: numbers[1:]}, nil
 }

@@ -37,12 +37,12 @@ type Pin struct {
 	Groups []uint32 // as they were when the pin was added
 }
 
-// Rights are those of a pin's user.
-type Rights interface {
+// ReadAccessChecker are those of a pin's user.
+type ReadAccessChecker interface {
 	// Find returns the inode at a path, if the user may search the directories on the way.
-	Find(v *meta.FullView, path string) (meta.Inode, error)
+	Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error)
 	// MayRead reports whether the user may read a file, or list and search a directory.
-	MayRead(v *meta.FullView, n meta.Inode) (bool, error)
+	MayRead(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error)
 }
 
 // Options are the parts that a Set uses. All are required.
@@ -51,8 +51,8 @@ type Options struct {
 	Cipher   *crypt.LocalCipher
 	Cache    *cache.Cache
 	Touched  *watch.TouchedInodes
-	View     func() (*meta.FullView, error) // returns the newest state
-	RightsOf func(Pin) Rights
+	View     func() (*meta.MaintenanceQueryView, error) // returns the newest state
+	RightsOf func(Pin) ReadAccessChecker
 	Fetch    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, dst []byte) error
 	// SaveState makes sure that a start without other peers shows a state that is at least as new as the present one.
 	SaveState func(context.Context) error

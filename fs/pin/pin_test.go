@@ -65,7 +65,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (r *rig) view() (*meta.FullView, error) { return meta.NewView(r.Machine().At(0)), nil }
+func (r *rig) view() (*meta.MaintenanceQueryView, error) { return meta.NewView(r.Machine().At(0)), nil }
 
 func (r *rig) saveState(context.Context) error {
 	r.saving.Lock()
@@ -78,7 +78,7 @@ func (r *rig) restart(size int64) {
 	r.stop()
 	r.Set = Open(Options{File: filepath.Join(r.dir, "pins"), Cipher: crypt.NewLocalCipher(crypt.Key{1}),
 		Cache: cache.Open(cache.Options{Dir: filepath.Join(r.dir, "cache"), Size: size}), View: r.view,
-		RightsOf: func(Pin) Rights { return others{} }, Log: slog.New(slog.DiscardHandler),
+		RightsOf: func(Pin) ReadAccessChecker { return others{} }, Log: slog.New(slog.DiscardHandler),
 		Touched: &r.touched, SaveState: r.saveState,
 		Fetch: func(_ context.Context, _ blockstore.Span, _ placement.ExtentLocation, dst []byte) error {
 			clear(dst)
@@ -100,7 +100,7 @@ func (r *rig) start() {
 // others has the rights of a user who owns nothing.
 type others struct{}
 
-func (others) Find(v *meta.FullView, path string) (n meta.Inode, err error) {
+func (others) Find(v *meta.MaintenanceQueryView, path string) (n meta.Inode, err error) {
 	n, err = v.Stat(meta.Root)
 	for _, name := range strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) {
 		if err == nil {
@@ -110,7 +110,9 @@ func (others) Find(v *meta.FullView, path string) (n meta.Inode, err error) {
 	return n, err
 }
 
-func (others) MayRead(_ *meta.FullView, n meta.Inode) (bool, error) { return n.Mode&4 != 0, nil }
+func (others) MayRead(_ *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
+	return n.Mode&4 != 0, nil
+}
 
 func (r *rig) do(op meta.Op) meta.Ino {
 	r.t.Helper()

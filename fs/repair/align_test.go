@@ -36,7 +36,7 @@ func interrupted(t *testing.T) (r *rig, inos []meta.Ino, contents [][]byte, to c
 	}
 	r.quiet()
 	to = r.join()
-	shared := rewrite.SharedMoves{}
+	shared := rewrite.MovedSharedExtents{}
 	if err := r.Balance(ctx, rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
 		Shared: &shared,

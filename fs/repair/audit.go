@@ -14,12 +14,15 @@ import (
 
 const auditRetryPause = 500 * time.Millisecond // least pause before copies that were refused are checked again
 
-// CopyAudit takes all copies of a peer or a disk through the Gate, before they are given up at once.
-type CopyAudit struct {
-	Gate *DropCheck
-	View func() (*meta.FullView, error)
-	// Find returns the drop requests after a position of the walk over all extents, as meta.FullView.Replicas does.
-	Find func(*meta.FullView, meta.WalkPosition) (list []*DropRequest, next meta.WalkPosition, done bool, err error)
+// PreRemovalReplicaAudit takes all copies of a peer or a disk through the Gate, before they are given up at once.
+type PreRemovalReplicaAudit struct {
+	Gate *ReplicaDropSafetyCheck
+	View func() (*meta.MaintenanceQueryView, error)
+	// Find returns the drop requests after a position of the walk over all extents, as
+	// meta.MaintenanceQueryView.Replicas does.
+	Find func(
+		*meta.MaintenanceQueryView, meta.ExtentScanCursor,
+	) (list []*DropRequest, next meta.ExtentScanCursor, done bool, err error)
 	// Tries is how often a request may be refused before Run fails. 0 means no limit.
 	Tries int
 
@@ -27,7 +30,7 @@ type CopyAudit struct {
 	progress AuditProgress
 }
 
-// AuditProgress says how far a CopyAudit is.
+// AuditProgress says how far a PreRemovalReplicaAudit is.
 type AuditProgress struct {
 	Bytes, Total int64
 	Waits        error // the last refusal, until it is overcome
@@ -35,13 +38,13 @@ type AuditProgress struct {
 }
 
 // Progress is safe for concurrent use.
-func (a *CopyAudit) Progress() AuditProgress {
+func (a *PreRemovalReplicaAudit) Progress() AuditProgress {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.progress
 }
 
-func (a *CopyAudit) updateProgress(change func(*AuditProgress)) {
+func (a *PreRemovalReplicaAudit) updateProgress(change func(*AuditProgress)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	change(&a.progress)
@@ -49,7 +52,7 @@ func (a *CopyAudit) updateProgress(change func(*AuditProgress)) {
 }
 
 // Run returns nil once all requests have passed.
-func (a *CopyAudit) Run(ctx context.Context) error {
+func (a *PreRemovalReplicaAudit) Run(ctx context.Context) error {
 	// The first walk only adds up the bytes, for the progress.
 	err := a.walk(ctx, func(list []*DropRequest) error {
 		a.updateProgress(func(p *AuditProgress) {
@@ -71,8 +74,8 @@ func (a *CopyAudit) Run(ctx context.Context) error {
 
 // walk passes the requests to work, part by part. After an error it finds the same part again in a new view, because
 // its files may have been deleted or repaired.
-func (a *CopyAudit) walk(ctx context.Context, work func([]*DropRequest) error) error {
-	var pos meta.WalkPosition
+func (a *PreRemovalReplicaAudit) walk(ctx context.Context, work func([]*DropRequest) error) error {
+	var pos meta.ExtentScanCursor
 	for tries := 1; ctx.Err() == nil; tries++ {
 		began := time.Now()
 		list, next, done, err := a.findRequests(pos)
@@ -95,7 +98,9 @@ func (a *CopyAudit) walk(ctx context.Context, work func([]*DropRequest) error) e
 	return ctx.Err()
 }
 
-func (a *CopyAudit) findRequests(pos meta.WalkPosition) ([]*DropRequest, meta.WalkPosition, bool, error) {
+func (a *PreRemovalReplicaAudit) findRequests(
+	pos meta.ExtentScanCursor,
+) ([]*DropRequest, meta.ExtentScanCursor, bool, error) {
 	v, err := a.View()
 	if err != nil {
 		return nil, pos, false, err
@@ -105,7 +110,9 @@ func (a *CopyAudit) findRequests(pos meta.WalkPosition) ([]*DropRequest, meta.Wa
 }
 
 // check checks the requests that have not passed yet, and returns a refusal. If there is none, it clears passed.
-func (a *CopyAudit) check(ctx context.Context, list []*DropRequest, passed map[string]bool) (refusal error) {
+func (a *PreRemovalReplicaAudit) check(
+	ctx context.Context, list []*DropRequest, passed map[string]bool,
+) (refusal error) {
 	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
 	list = slices.DeleteFunc(list, func(r *DropRequest) bool { return passed[key(r)] })
 	for len(list) > 0 && ctx.Err() == nil {

@@ -37,7 +37,7 @@ func (r *rig) balanceOnce(capacity int64) (moves int) {
 	r.t.Helper()
 	opts := rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(capacity), 0),
-		Shared: &rewrite.SharedMoves{},
+		Shared: &rewrite.MovedSharedExtents{},
 		Go:     func(context.Context) error { return nil },
 		Moved:  func(_, _ cluster.PeerID, bytes int64) { moves++ },
 	}
@@ -226,7 +226,7 @@ func TestAReplicaThatCannotBeReadBackIsNotNamed(t *testing.T) {
 	before := r.proposed()
 	err := r.Balance(ctx, rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(100), 0),
-		Shared: &rewrite.SharedMoves{},
+		Shared: &rewrite.MovedSharedExtents{},
 		Go: func(context.Context) error {
 			r.faults[slices.Index(r.ids, to)].Set(faulty.Rule{Method: faulty.Get, Err: errors.New("unreadable")})
 			return nil
@@ -251,7 +251,7 @@ func TestBalancingThatMayNotGoOn(t *testing.T) {
 	moves := 0
 	opts := rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.loads(1000), 0),
-		Shared: &rewrite.SharedMoves{},
+		Shared: &rewrite.MovedSharedExtents{},
 		Go:     func(context.Context) error { return errors.New("stopped") },
 		Moved:  func(_, _ cluster.PeerID, _ int64) { moves++ },
 	}

@@ -17,7 +17,7 @@ const (
 
 // proposeInBatches changes the holders of many pieces with few ops, and returns the result for each piece. propose gets
 // ascending pieces of one file, and is called concurrently. The pieces of a refused batch are proposed one by one.
-func proposeInBatches(pieces []meta.MapEntry, propose func([]meta.MapEntry) error) []error {
+func proposeInBatches(pieces []meta.InodeExtentPair, propose func([]meta.InodeExtentPair) error) []error {
 	errs := make([]error, len(pieces))
 	var ops sync.WaitGroup
 	slots := make(chan struct{}, inFlightPiecesMax)

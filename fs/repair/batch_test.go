@@ -16,14 +16,14 @@ import (
 func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const files, each, changed = 10, 100, 130
-		var pieces []meta.MapEntry
+		var pieces []meta.InodeExtentPair
 		for i := range int64(files * each) {
 			e := extent.Extent{Off: i * blockstore.Size, Span: blockstore.Span{Count: 1}}
-			pieces = append(pieces, meta.MapEntry{Ino: meta.Ino(i / each), Extent: e})
+			pieces = append(pieces, meta.InodeExtentPair{Ino: meta.Ino(i / each), Extent: e})
 		}
-		isChanged := func(k meta.MapEntry) bool { return k.Extent.Off == changed*blockstore.Size }
+		isChanged := func(k meta.InodeExtentPair) bool { return k.Extent.Off == changed*blockstore.Size }
 		var flying, ops atomic.Int64
-		errs := proposeInBatches(pieces, func(part []meta.MapEntry) error {
+		errs := proposeInBatches(pieces, func(part []meta.InodeExtentPair) error {
 			if n := flying.Add(int64(len(part))); n > inFlightPiecesMax || part[0].Ino != part[len(part)-1].Ino {
 				t.Errorf("%d pieces at once, of the files %d to %d", n, part[0].Ino, part[len(part)-1].Ino)
 			}

@@ -110,7 +110,9 @@ func testOneRunBalancesManyClones(t *testing.T) {
 	r.quiet()
 	r.join()
 	caps.Shrink(t)
-	opts := rewrite.BalanceOptions{Shared: &rewrite.SharedMoves{}, Go: func(context.Context) error { return nil },
+	opts := rewrite.BalanceOptions{Shared: &rewrite.MovedSharedExtents{}, Go: func(context.Context) error {
+		return nil
+	},
 		Moved: func(_, _ cluster.PeerID, _ int64) {}}
 	for walks := 0; walks < 24 || opts.Shared.Unfinished(); walks++ {
 		opts.Plan = nil

@@ -23,7 +23,7 @@ var everywhere = placement.Layout{Copies: 3}
 func TestConversionFollowsTheChanges(t *testing.T) {
 	withPool(t, 3, func(r *rig) {
 		s := withSmall(r, 0, two)
-		var changes rewrite.ChangedPlaces
+		var changes rewrite.DirtyFileTracker
 		walk := func(calm time.Duration, want int) {
 			t.Helper()
 			s.settle()
@@ -69,14 +69,14 @@ func (c scanCounter) Scan(prefix, from []byte, fn func(k, v []byte) bool) error 
 	return c.Reader.Scan(prefix, from, fn)
 }
 
-func (r *rig) counting(kind byte, scans *int) *meta.FullView {
+func (r *rig) counting(kind byte, scans *int) *meta.MaintenanceQueryView {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(scanCounter{kvs, kind, scans}, at)
 }
 
 func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 	r := newRig(t, 3)
-	var c meta.HistogramCache
+	var c meta.RedundancySummaryCache
 	r.machine.Subscribe(&c)
 	there := r.ids
 
@@ -93,7 +93,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 		}
 
 		want, _ := v.Safety()
-		fresh, _ := new(meta.HistogramCache).Exposure(v, there, r.ids)
+		fresh, _ := new(meta.RedundancySummaryCache).Exposure(v, there, r.ids)
 		if err != nil || eerr != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(e, fresh) {
 			t.Errorf("%s: %+v, %+v, want %+v, %+v (%v, %v)", what, got, e, want, fresh, err, eerr)
 		}
@@ -126,7 +126,7 @@ func TestCensusReadsOnlyAfterChangesThatMatter(t *testing.T) {
 
 func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 	r := newYesterday(newRig(t, 3))
-	var h meta.HistoryWatcher
+	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)
 	after := func(what string, want bool, do func()) {
 		t.Helper()
@@ -147,7 +147,7 @@ func TestHistoryChangesOnlyWithSnapshots(t *testing.T) {
 
 func TestHistoryCountsNewLayouts(t *testing.T) {
 	r := newYesterday(newRig(t, 3))
-	var h meta.HistoryWatcher
+	var h meta.SnapshotChangeTracker
 	r.machine.Subscribe(&h)
 	after := func(what string, want bool, op meta.Op) {
 		t.Helper()
@@ -180,7 +180,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 
 	var reads int
 	opts := r.Options()
-	opts.View = func() (*meta.FullView, error) { return metatest.CountingView(r.machine, &reads), nil }
+	opts.View = func() (*meta.MaintenanceQueryView, error) { return metatest.CountingView(r.machine, &reads), nil }
 	var failure error
 	opts.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		if failure != nil {
@@ -190,14 +190,14 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	}
 
 	k := repair.New(opts)
-	r.machine.Subscribe(repair.OrphanSubscriber{Repairer: k, Leading: func() bool { return true }})
+	r.machine.Subscribe(repair.UnlinkedInodeWatcher{Repairer: k, Leading: func() bool { return true }})
 	absent := []repair.AbsentSession{{Session: 7, Unseen: unseen}}
-	away := repair.PeerReport{Session: 7, Acked: unseen - 1}
+	away := repair.PeerSyncWatermarks{Session: 7, Acked: unseen - 1}
 
 	passes := func(what string, left int, held ...meta.Ino) {
 		t.Helper()
 		for range 3 {
-			reports := []repair.PeerReport{{Session: 1, Acked: r.now(), Held: held}, away}
+			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now(), Held: held}, away}
 			if err := k.ReapOrphans(ctx, reports, []uint64{1, 7}, absent...); err != nil && failure == nil {
 				t.Fatal(err)
 			}

@@ -173,7 +173,7 @@ func TestRivalConversionsWasteNoRoom(t *testing.T) {
 	opts := r.Options()
 	puts := r.faults[0].Calls(faulty.Put)
 	overtaken := false
-	opts.View = func() (*meta.FullView, error) {
+	opts.View = func() (*meta.MaintenanceQueryView, error) {
 		if !overtaken && r.faults[0].Calls(faulty.Put) > puts { // the shards are written
 			overtaken = true
 			r.convert(inos[:10]...)

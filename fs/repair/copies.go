@@ -88,7 +88,7 @@ type repairRound struct {
 
 // walk repairs the extents that can lose at most spare replicas or shards. It ends early if it sets r.worsened.
 func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error) {
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		var below []CopyPlan
 		if below, pos, done, err = r.nextPlans(pos, spare); err != nil {
@@ -126,7 +126,7 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 }
 
 // nextPlans returns the next extents with missing copies that survive the loss of at most spare replicas.
-func (rp *Repairer) nextPlans(pos meta.WalkPosition, spare int) ([]CopyPlan, meta.WalkPosition, bool, error) {
+func (rp *Repairer) nextPlans(pos meta.ExtentScanCursor, spare int) ([]CopyPlan, meta.ExtentScanCursor, bool, error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return nil, pos, false, err
@@ -142,10 +142,10 @@ func (rp *Repairer) nextPlans(pos meta.WalkPosition, spare int) ([]CopyPlan, met
 }
 
 // plansFor returns the plans for extents of v, which are in the order of the maps.
-func (rp *Repairer) plansFor(v *meta.FullView, below []meta.UnderReplicated) (_ []CopyPlan, err error) {
+func (rp *Repairer) plansFor(v *meta.MaintenanceQueryView, below []meta.UnderReplicated) (_ []CopyPlan, err error) {
 	plans := make([]CopyPlan, len(below))
 	byID := map[blockstore.ID][]*CopyPlan{}
-	var counts PieceCounts
+	var counts PieceCountsByExtent
 	for i, s := range below {
 		plans[i].UnderReplicated = s
 		if s.Ino != meta.Striped { // the map always has the whole shard

@@ -15,7 +15,7 @@ func testRepairRestsUntilThereIsRoom(t *testing.T) {
 	r := newRig(t, 1)
 	r.mustWrite(r.file("f", two), 0, blocks(10, 1))
 	r.join()
-	slowView := func() (*meta.FullView, error) { time.Sleep(time.Second); return r.newest() }
+	slowView := func() (*meta.MaintenanceQueryView, error) { time.Sleep(time.Second); return r.newest() }
 	j := repair.NewJobs(repair.New(repair.Options{
 		Session: 1, View: slowView, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: r.gate(),

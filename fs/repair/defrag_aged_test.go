@@ -104,7 +104,7 @@ func TestDefragmentationUnderSnapshotsLeavesRoom(t *testing.T) {
 			y.take("s")
 			y.patch(40, c.blocks)
 			y.check()
-			var changes rewrite.ChangedPlaces
+			var changes rewrite.DirtyFileTracker
 			for _, percent := range []int64{c.waits, c.works} {
 				y.stored = y.members[0].Capacity * percent / 100
 				before := len(y.held(0))
@@ -125,7 +125,7 @@ func TestRemovedFilesAreNotDefragmented(t *testing.T) {
 	} {
 		y, ino := newImage(t)
 		y.startTrash()
-		var changes rewrite.ChangedPlaces
+		var changes rewrite.DirtyFileTracker
 		y.machine.Subscribe(&changes)
 		y.patch(40, 8)
 		y.unlink("image")
@@ -145,14 +145,14 @@ func TestRemovedFilesAreNotDefragmented(t *testing.T) {
 
 // slowReads is a pool that counts its reads. Each takes a second.
 type slowReads struct {
-	repair.Pool
+	repair.BlockDataPlane
 	count atomic.Int64
 }
 
 func (p *slowReads) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, data []byte) error {
 	p.count.Add(1)
 	time.Sleep(time.Second)
-	return p.Pool.Read(ctx, s, l, data)
+	return p.BlockDataPlane.Read(ctx, s, l, data)
 }
 
 // The leader's walk and a mount's queue find the same window.
@@ -162,7 +162,7 @@ func TestRivalRewritesWasteFewReads(t *testing.T) {
 			r, ino, data := scattered(t, two, 300, 200)
 			opts := r.Options()
 			most := int64(len(r.extents(ino)))
-			reads := &slowReads{Pool: opts.Pool}
+			reads := &slowReads{BlockDataPlane: opts.Pool}
 			opts.Pool = reads
 			slow := rewrite.New(repair.New(opts))
 			rival := slow

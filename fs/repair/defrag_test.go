@@ -24,7 +24,7 @@ const allAtOnce = 1 << 40 // bytes a second
 
 func (r *rig) defragment(calm time.Duration) (bytes int64, young bool) {
 	r.t.Helper()
-	bytes, young, err := r.Defragment(ctx, new(rewrite.ChangedPlaces), calm, allAtOnce)
+	bytes, young, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), calm, allAtOnce)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 
 func TestDefragmentationFollowsTheChanges(t *testing.T) {
 	r := newRig(t, 3)
-	var changes rewrite.ChangedPlaces
+	var changes rewrite.DirtyFileTracker
 	unheard, a, b := r.file("unheard", two), r.file("a", two), r.file("b", two)
 	walk := func(calm time.Duration, whole ...meta.Ino) {
 		t.Helper()
@@ -267,7 +267,7 @@ func TestDefragmentationKeepsToItsRate(t *testing.T) {
 			r.faults[i].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
 		}
 		began := time.Now()
-		if bytes, _, err := r.Defragment(ctx, new(rewrite.ChangedPlaces), 0, int64(len(data)/10)); bytes != 0 ||
+		if bytes, _, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), 0, int64(len(data)/10)); bytes != 0 ||
 			err != nil {
 			t.Errorf("%d bytes rewritten, %v", bytes, err)
 		}
@@ -300,7 +300,7 @@ func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
 			r.endSession()
 			r.sweepAll()
 		}
-		if _, _, err := r.Defragment(ctx, new(rewrite.ChangedPlaces), 0, allAtOnce); err != nil {
+		if _, _, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), 0, allAtOnce); err != nil {
 			t.Fatal(err)
 		}
 		r.same(ino, data)
@@ -309,13 +309,13 @@ func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
 
 // afterSync is a pool that calls a function after each sync.
 type afterSync struct {
-	repair.Pool
+	repair.BlockDataPlane
 	then func()
 }
 
 func (p afterSync) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
 	defer p.then()
-	return p.Pool.SyncEach(ctx, peers)
+	return p.BlockDataPlane.SyncEach(ctx, peers)
 }
 
 // The leader's term ends between the sync and the commit. Its session goes on, so no sweep would delete the extents.

@@ -25,14 +25,14 @@ type PeerStores interface {
 	// AllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
 	AllDisks(ctx context.Context, p cluster.PeerID) error
 	// Adopt makes a peer run Healer.Adopt.
-	Adopt(ctx context.Context, p cluster.PeerID, k meta.MapEntry) error
+	Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error
 }
 
-// DropCheck decides whether copies may be given up. The maps cannot tell that, because rot is unknown until it is read.
-// It is safe for concurrent use.
-type DropCheck struct {
+// ReplicaDropSafetyCheck decides whether copies may be given up. The maps cannot tell that, because rot is unknown
+// until it is read. It is safe for concurrent use.
+type ReplicaDropSafetyCheck struct {
 	Holders PeerStores
-	Pool    Pool
+	Pool    BlockDataPlane
 	Members func() cluster.View
 	// Indexed returns the blocks of an extent in a peer's index, or none if it does not answer. It may be nil.
 	Indexed func(context.Context, cluster.PeerID, blockstore.ID) blockset.Set
@@ -83,9 +83,9 @@ func (r *DropRequest) enoughStay() bool {
 // Check makes the holders that stay verify and sync their copies, and sets Err of each request. It is nil if each of
 // them has all blocks, apart from those that are bad everywhere. Bad copies are reported to their peers, which heal
 // them from the copies that are to go, or report the damage.
-func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
+func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest) {
 	since := d.Pool.RestartMark()
-	round := dropCheckRound{DropCheck: d}
+	round := dropCheckRound{ReplicaDropSafetyCheck: d}
 	size := func(i int) int64 { // a peer reads the whole extent
 		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
 	}
@@ -113,7 +113,7 @@ func (d *DropCheck) Check(ctx context.Context, list ...*DropRequest) {
 	}
 }
 
-func (d *DropCheck) peerName(id cluster.PeerID) string {
+func (d *ReplicaDropSafetyCheck) peerName(id cluster.PeerID) string {
 	members := d.Members()
 	if p := members.Find(id); p != nil && p.Name != "" {
 		return p.Name
@@ -123,7 +123,7 @@ func (d *DropCheck) peerName(id cluster.PeerID) string {
 
 // dropCheckRound is one call of Check.
 type dropCheckRound struct {
-	*DropCheck
+	*ReplicaDropSafetyCheck
 	answers sync.Map // by peer and extent: many pieces may be in one extent, which is read once
 	silent  sync.Map // the errors of peers that are not asked again
 }
@@ -227,7 +227,7 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 	return err == nil, err
 }
 
-func (d *DropCheck) checkAllDisks(ctx context.Context, peers []cluster.PeerID) error {
+func (d *ReplicaDropSafetyCheck) checkAllDisks(ctx context.Context, peers []cluster.PeerID) error {
 	for _, p := range peers {
 		if err := d.Holders.AllDisks(ctx, p); err != nil {
 			return err
@@ -237,7 +237,7 @@ func (d *DropCheck) checkAllDisks(ctx context.Context, peers []cluster.PeerID) e
 }
 
 // confirmLoss records whether the bad blocks of a span seem lost, and reports whether they have seemed so for Confirm.
-func (d *DropCheck) confirmLoss(s blockstore.Span, bad blockset.Set, lost bool) bool {
+func (d *ReplicaDropSafetyCheck) confirmLoss(s blockstore.Span, bad blockset.Set, lost bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !lost {

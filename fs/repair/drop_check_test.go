@@ -21,8 +21,8 @@ import (
 	"dfs/net/fault"
 )
 
-func (r *rig) gate() *repair.DropCheck {
-	return &repair.DropCheck{Holders: holders{r}, Pool: r.pool, Members: r.view}
+func (r *rig) gate() *repair.ReplicaDropSafetyCheck {
+	return &repair.ReplicaDropSafetyCheck{Holders: holders{r}, Pool: r.pool, Members: r.view}
 }
 
 // holders are the stores of a rig. Nobody heals them.
@@ -59,7 +59,7 @@ func (h holders) AllDisks(_ context.Context, p cluster.PeerID) error {
 	return nil
 }
 
-func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.MapEntry) error {
+func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error {
 	if err := h.AllDisks(ctx, p); err != nil {
 		return err
 	}
@@ -77,14 +77,18 @@ func TestOnlyCertainDamagePassesTheGate(t *testing.T) {
 	sealed := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 	for name, c := range map[string]struct {
 		rotten uint32 // in the copy that is to go; the other has block 2 rotten
-		change func(*rig, *repair.DropCheck)
+		change func(*rig, *repair.ReplicaDropSafetyCheck)
 		passes bool
 	}{
-		"the same block":          {2, func(*rig, *repair.DropCheck) {}, true},
-		"another in the same run": {3, func(*rig, *repair.DropCheck) {}, false},
-		"found only once":         {2, func(_ *rig, g *repair.DropCheck) { g.Confirm = time.Hour }, false},
-		"a disk is away":          {2, func(r *rig, g *repair.DropCheck) { g.Holders = diskAway{holders{r}} }, false},
-		"the holder is away":      {2, func(r *rig, _ *repair.DropCheck) { r.setAway(true, r.ids[1]) }, false},
+		"the same block":          {2, func(*rig, *repair.ReplicaDropSafetyCheck) {}, true},
+		"another in the same run": {3, func(*rig, *repair.ReplicaDropSafetyCheck) {}, false},
+		"found only once":         {2, func(_ *rig, g *repair.ReplicaDropSafetyCheck) { g.Confirm = time.Hour }, false},
+		"a disk is away": {2, func(r *rig, g *repair.ReplicaDropSafetyCheck) {
+			g.Holders = diskAway{holders{r}}
+		}, false},
+		"the holder is away": {2, func(r *rig, _ *repair.ReplicaDropSafetyCheck) {
+			r.setAway(true, r.ids[1])
+		}, false},
 	} {
 		r := newRigWith(t, 2, sealed)
 		ino := r.file("f", two)
@@ -185,11 +189,13 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
 
-		o := repair.OutdatedCopyPruner{Gate: r.gate(), Latest: func(context.Context) (*meta.FullView, error) {
-			return r.newest()
-		},
-			ReplicaReclaimer: repair.ReplicaReclaimer{Self: r.ids[1], Members: r.view, Propose: r.propose,
-				Store: returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
+		o := repair.OutdatedCopyPruner{Gate: r.gate(),
+			Latest: func(context.Context) (*meta.MaintenanceQueryView, error) {
+				return r.newest()
+			},
+			ReturnedReplicaRegistrar: repair.ReturnedReplicaRegistrar{Self: r.ids[1], Members: r.view,
+				Propose: r.propose,
+				Store:   returned{indexed{Store: r.stores[1]}, r.stores[1]}}}
 
 		drops := 0
 		_, err := o.Prune(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
@@ -258,10 +264,10 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 
 		before := r.unreadable(ino, data)
 		r.declare(r.ids[2], cluster.Draining)
-		for name, change := range map[string]func(*repair.DropCheck){
-			"found only once":  func(g *repair.DropCheck) { g.Confirm = time.Hour },
-			"a disk is away":   func(g *repair.DropCheck) { g.Holders = diskAway{holders{r}} },
-			"a holder is away": func(*repair.DropCheck) { r.setAway(true, r.ids[2]) },
+		for name, change := range map[string]func(*repair.ReplicaDropSafetyCheck){
+			"found only once":  func(g *repair.ReplicaDropSafetyCheck) { g.Confirm = time.Hour },
+			"a disk is away":   func(g *repair.ReplicaDropSafetyCheck) { g.Holders = diskAway{holders{r}} },
+			"a holder is away": func(*repair.ReplicaDropSafetyCheck) { r.setAway(true, r.ids[2]) },
 		} {
 			g := r.gate()
 			change(g)

@@ -140,7 +140,7 @@ func TestRenewedExtentsAreNotNamedAfterTheyWereFreed(t *testing.T) {
 	ring.Invalidate()
 	var followed atomic.Bool
 	r.before = func(op meta.Op) {
-		if x, ok := op.(meta.ReplaceShared); ok && x.Again && !followed.Swap(true) {
+		if x, ok := op.(meta.ReplaceSharedExtents); ok && x.Again && !followed.Swap(true) {
 			first := a
 			if x.Ino == a {
 				first = b

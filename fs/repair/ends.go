@@ -13,11 +13,11 @@ import (
 	"dfs/net/fault"
 )
 
-// FileEndChecker does a peer's part in mending the files whose unsynced ends a power cut has taken; see
-// meta.UnsyncedEndCheck. All fields are required.
-type FileEndChecker struct {
+// LostFileTailChecker does a peer's part in mending the files whose unsynced ends a power cut has taken; see
+// meta.PowerCutTailCheck. All fields are required.
+type LostFileTailChecker struct {
 	Self    cluster.PeerID
-	View    func() (*meta.FullView, error)
+	View    func() (*meta.MaintenanceQueryView, error)
 	Store   IndexedStore
 	Whole   func() bool // no disk is away or unreadable, so an extent that Store lacks will not come back
 	Propose func(context.Context, meta.Op) (meta.Result, error)
@@ -26,8 +26,8 @@ type FileEndChecker struct {
 
 // Begin begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer reports
 // that it has synced anything. Afterwards the state no longer knows which bytes were unsynced.
-func (c *FileEndChecker) Begin(ctx context.Context) error {
-	_, err := c.filterFiles((*meta.FullView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
+func (c *LostFileTailChecker) Begin(ctx context.Context) error {
+	_, err := c.filterFiles((*meta.MaintenanceQueryView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
 		_, err := c.proposePlanned(ctx, ino, c.firstReports)
 		if errors.Is(err, fault.Conflict) {
 			err = nil // another peer has begun the check, or a program is writing to the file
@@ -43,8 +43,8 @@ const endSteps = 4
 
 // Continue answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
 // files, also after an error.
-func (c *FileEndChecker) Continue(ctx context.Context) (shortened []meta.Ino, err error) {
-	return c.filterFiles((*meta.FullView).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
+func (c *LostFileTailChecker) Continue(ctx context.Context) (shortened []meta.Ino, err error) {
+	return c.filterFiles((*meta.MaintenanceQueryView).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
 		for range endSteps {
 			done, err := c.proposePlanned(ctx, ino, c.nextOps)
 			changed = changed || slices.ContainsFunc(done, changesFile)
@@ -60,8 +60,8 @@ func changesFile(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Cont
 
 // filterFiles returns the listed files for which fn returns true. It makes many calls at once, so that their ops share
 // the syncs of the log.
-func (c *FileEndChecker) filterFiles(
-	list func(*meta.FullView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
+func (c *LostFileTailChecker) filterFiles(
+	list func(*meta.MaintenanceQueryView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
 ) (chosen []meta.Ino, failed error) {
 	for after := meta.Ino(0); ; {
 		v, err := c.View()
@@ -87,18 +87,18 @@ func (c *FileEndChecker) filterFiles(
 	}
 }
 
-// checkedFile is a file in one view. If the file is gone, inode has only its number.
-type checkedFile struct {
-	view   *meta.FullView
+// fileUnderTailCheck is a file in one view. If the file is gone, inode has only its number.
+type fileUnderTailCheck struct {
+	view   *meta.MaintenanceQueryView
 	inode  meta.Inode
-	checks meta.EndCheckList
+	checks meta.PowerCutTailChecks
 }
 
 // proposePlanned proposes the ops that plan returns for a file, and returns those that have succeeded.
-func (c *FileEndChecker) proposePlanned(
-	ctx context.Context, ino meta.Ino, plan func(context.Context, checkedFile) ([]meta.Op, error),
+func (c *LostFileTailChecker) proposePlanned(
+	ctx context.Context, ino meta.Ino, plan func(context.Context, fileUnderTailCheck) ([]meta.Op, error),
 ) (ops []meta.Op, err error) {
-	var file checkedFile
+	var file fileUnderTailCheck
 	file.view, err = c.View()
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (c *FileEndChecker) proposePlanned(
 }
 
 // firstReports returns the ops that begin a check, if the file needs one.
-func (c *FileEndChecker) firstReports(ctx context.Context, f checkedFile) ([]meta.Op, error) {
+func (c *LostFileTailChecker) firstReports(ctx context.Context, f fileUnderTailCheck) ([]meta.Op, error) {
 	check, err := f.view.NextEndCheck(f.inode, f.checks)
 	if err != nil || !slices.Contains(check.Waiting, c.Self) {
 		return nil, err
@@ -148,11 +148,11 @@ func (c *FileEndChecker) firstReports(ctx context.Context, f checkedFile) ([]met
 }
 
 // nextOps returns the ops of the first check that this peer can advance.
-func (c *FileEndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op, error) {
+func (c *LostFileTailChecker) nextOps(ctx context.Context, f fileUnderTailCheck) ([]meta.Op, error) {
 	for _, check := range f.checks {
 		if check.CanCut(f.inode) {
 			if ended, err := f.view.WriterEnded(check); err != nil || ended {
-				return []meta.Op{meta.CutLostEnd{Ino: f.inode.Ino}}, err
+				return []meta.Op{meta.TruncateLostFileTail{Ino: f.inode.Ino}}, err
 			}
 		}
 		if len(check.Waiting) == 0 { // its peers were removed, and any report drops it
@@ -168,22 +168,24 @@ func (c *FileEndChecker) nextOps(ctx context.Context, f checkedFile) ([]meta.Op,
 	return nil, nil
 }
 
-func (c *FileEndChecker) emptyReport(f checkedFile, check meta.UnsyncedEndCheck) meta.ReportMissingEnd {
-	return meta.ReportMissingEnd{Ino: f.inode.Ino, DataGen: check.DataGen, Peer: c.Self}
+func (c *LostFileTailChecker) emptyReport(
+	f fileUnderTailCheck, check meta.PowerCutTailCheck,
+) meta.ReportMissingFileTail {
+	return meta.ReportMissingFileTail{Ino: f.inode.Ino, DataGen: check.DataGen, Peer: c.Self}
 }
 
-// endFindings are the result of looking for the pieces of a check in this peer's store.
-type endFindings struct {
-	missing     []meta.MapEntry
+// missingTailPieces are the result of looking for the pieces of a check in this peer's store.
+type missingTailPieces struct {
+	missing     []meta.InodeExtentPair
 	certain     bool // the missing pieces will not come back with a disk
 	others      bool // there are pieces that only other peers hold
-	more        bool // see meta.FullView.CheckedPieces
+	more        bool // see meta.MaintenanceQueryView.CheckedPieces
 	writerEnded bool
 }
 
-func (c *FileEndChecker) checkPieces(
-	ctx context.Context, f checkedFile, check meta.UnsyncedEndCheck,
-) (found endFindings, _ error) {
+func (c *LostFileTailChecker) checkPieces(
+	ctx context.Context, f fileUnderTailCheck, check meta.PowerCutTailCheck,
+) (found missingTailPieces, _ error) {
 	// A disk may leave during the look-ups, so Whole is asked before and after them.
 	wasWhole := c.Whole()
 	pieces, more, err := f.view.CheckedPieces(f.inode.Ino, check)
@@ -207,7 +209,9 @@ func (c *FileEndChecker) checkPieces(
 }
 
 // reportOps returns the ops that tell the state of the findings. It returns none while the check has to wait.
-func (c *FileEndChecker) reportOps(f checkedFile, check meta.UnsyncedEndCheck, found endFindings) (ops []meta.Op) {
+func (c *LostFileTailChecker) reportOps(
+	f fileUnderTailCheck, check meta.PowerCutTailCheck, found missingTailPieces,
+) (ops []meta.Op) {
 	if !found.certain {
 		return nil
 	}
@@ -238,7 +242,7 @@ func (c *FileEndChecker) reportOps(f checkedFile, check meta.UnsyncedEndCheck, f
 		}
 	}
 	for part := range slices.Chunk(holes, meta.ReportMax) {
-		ops = append(ops, meta.PunchLostEnd{Ino: op.Ino, DataGen: op.DataGen, Peer: op.Peer, Missing: part})
+		ops = append(ops, meta.PunchLostFileTail{Ino: op.Ino, DataGen: op.DataGen, Peer: op.Peer, Missing: part})
 	}
 	return ops
 }

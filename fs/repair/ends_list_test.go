@@ -48,7 +48,9 @@ func (r endRig) writeFromStart(n int) meta.Op {
 }
 
 func TestShortenedFileStaysNamed(t *testing.T) {
-	accept := func(r endRig, upto uint64) meta.Op { return meta.NoteLostEnds{Inos: []meta.Ino{r.ino}, Accept: upto} }
+	accept := func(r endRig, upto uint64) meta.Op {
+		return meta.RecordLostFileTails{Inos: []meta.Ino{r.ino}, Accept: upto}
+	}
 	for name, c := range map[string]struct {
 		op    func(endRig) meta.Op
 		stays bool
@@ -84,7 +86,7 @@ func TestFileThatAReleaseHasShortenedIsNamed(t *testing.T) {
 		t.Fatal("the file has a key at a released level, or no search finds it")
 	}
 	r.fact(state.RaiseFormatLevel{Level: level.OnlyCopy})
-	r.do(meta.NoteLostEnds{Inos: []meta.Ino{r.ino, meta.Root, 999}})
+	r.do(meta.RecordLostFileTails{Inos: []meta.Ino{r.ino, meta.Root, 999}})
 	r.do(r.growth())
 	if !r.named(false) {
 		t.Error("the file is not named")

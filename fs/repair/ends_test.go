@@ -56,8 +56,9 @@ func (r endRig) cutPower() {
 
 // start lets a peer check the ends.
 func (r endRig) start(i int, whole bool) {
-	c := repair.FileEndChecker{Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Recall: r.recall,
-		Whole: func() bool { return whole }}
+	c := repair.LostFileTailChecker{Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose,
+		Recall: r.recall,
+		Whole:  func() bool { return whole }}
 	begun := c.Begin(ctx)
 	if _, err := c.Continue(ctx); begun != nil || err != nil {
 		r.t.Fatal(begun, err)
@@ -81,7 +82,8 @@ func TestLostEndWaitsForEveryDisk(t *testing.T) {
 	r.cutPower()
 	r.start(0, true)
 	r.start(1, false)
-	r.do(meta.MarkStable{Marks: []meta.SyncMark{{Peer: r.ids[0], Index: r.now()}, {Peer: r.ids[1], Index: r.now()}}})
+	r.do(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: r.ids[0], Index: r.now()},
+		{Peer: r.ids[1], Index: r.now()}}})
 	r.do(meta.AcquireDelegations{Inos: []meta.Ino{r.ino}})
 	r.expect(2, 1)
 	r.start(1, true)
@@ -107,7 +109,7 @@ func TestBytesWrittenAfterAPowerCutAreNotCutOff(t *testing.T) {
 	r.do(r.growth())
 	r.cutPower()
 	r.start(0, true)
-	r.do(meta.MarkStable{Marks: []meta.SyncMark{{Peer: r.ids[0], Index: r.now()}}, Absent: r.ids[1:]})
+	r.do(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: r.ids[0], Index: r.now()}}, Absent: r.ids[1:]})
 	later := r.growth()
 	later.Grows = false
 	later.Synced = true
@@ -165,7 +167,7 @@ func TestStableBytesShieldAnEarlierEnd(t *testing.T) {
 	later := r.growth()
 	later.Extents[0].Location.Peers = r.ids[:1]
 	r.do(later)
-	r.do(meta.MarkStable{Marks: []meta.SyncMark{{Peer: r.ids[0], Index: r.now()}}})
+	r.do(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: r.ids[0], Index: r.now()}}})
 	r.cutPower()
 	r.start(0, true)
 	r.start(1, true)

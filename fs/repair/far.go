@@ -24,29 +24,29 @@ import (
 
 var errNeedsFarCopy = fault.New("raise", fault.Busy, "it must be sent to a far peer again")
 
-// farLink limits the copies for one far peer.
-type farLink struct {
+// farCopyThrottle limits the copies for one far peer.
+type farCopyThrottle struct {
 	rate job.RateLimiter
 	// The bytes on their way are limited too, so that no queue grows if the link is slower than the rate.
 	window  int64
 	sending *semaphore.Weighted
 }
 
-// farLinks has the link of each far peer. The zero value is ready, and safe for concurrent use.
-type farLinks struct {
+// farCopyThrottlesByPeer has the link of each far peer. The zero value is ready, and safe for concurrent use.
+type farCopyThrottlesByPeer struct {
 	mu     sync.Mutex
-	byPeer map[cluster.PeerID]*farLink
+	byPeer map[cluster.PeerID]*farCopyThrottle
 }
 
-func (f *farLinks) linkTo(p *cluster.Peer) *farLink {
+func (f *farCopyThrottlesByPeer) linkTo(p *cluster.Peer) *farCopyThrottle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byPeer == nil {
-		f.byPeer = map[cluster.PeerID]*farLink{}
+		f.byPeer = map[cluster.PeerID]*farCopyThrottle{}
 	}
 	if l := f.byPeer[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
 		window := p.CopyLater / 4
-		f.byPeer[p.ID] = &farLink{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
+		f.byPeer[p.ID] = &farCopyThrottle{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
 			sending: semaphore.NewWeighted(window)}
 	}
 	return f.byPeer[p.ID]
@@ -151,7 +151,9 @@ func (rp *Repairer) copyLate(
 
 // StripeHolders returns the far peers that must get the stripe which replaces some pieces. It fails if one cannot take
 // it now.
-func (rp *Repairer) StripeHolders(layout placement.Layout, pieces []meta.ConvertiblePiece) ([]cluster.PeerID, error) {
+func (rp *Repairer) StripeHolders(
+	layout placement.Layout, pieces []meta.ExtentNeedingRelayout,
+) ([]cluster.PeerID, error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return nil, err

@@ -24,18 +24,18 @@ func (j *Jobs) farOnlyJob() job.Job {
 		}}
 }
 
-func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.WalkPosition]) error {
+func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {
 	places, everything := changed.Take(comparePlaces)
 	for chunk := range slices.Chunk(places, meta.FarOnlyMax) {
-		if err := rp.proposeFarOnly(ctx, func(*meta.FullView) ([]meta.WalkPosition, error) {
+		if err := rp.proposeFarOnly(ctx, func(*meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
 			return chunk, nil
 		}); err != nil {
 			return err
 		}
 	}
-	for pos := (meta.WalkPosition{}); everything; {
+	for pos := (meta.ExtentScanCursor{}); everything; {
 		everything = false
-		if err := rp.proposeFarOnly(ctx, func(v *meta.FullView) ([]meta.WalkPosition, error) {
+		if err := rp.proposeFarOnly(ctx, func(v *meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
 			some, err := v.ShadowPlaces(pos)
 			if len(some) > 0 {
 				pos = some[len(some)-1]
@@ -50,14 +50,16 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 }
 
 // proposeFarOnly proposes the op for the records that find returns, unless the drive has never had a far state.
-func (rp *Repairer) proposeFarOnly(ctx context.Context, find func(*meta.FullView) ([]meta.WalkPosition, error)) error {
+func (rp *Repairer) proposeFarOnly(
+	ctx context.Context, find func(*meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error),
+) error {
 	began := time.Now()
 	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
 
-	var places []meta.WalkPosition
+	var places []meta.ExtentScanCursor
 	var op meta.KeepFarOnly
 	f, err := v.FarStates()
 	if err == nil && f.Last != 0 {

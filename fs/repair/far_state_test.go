@@ -21,7 +21,7 @@ func TestFarStateDoesNotArriveWithAGap(t *testing.T) {
 		r.mustWrite(ino, 0, blocks(8, 1))
 		r.settle()
 		r.fact(state.SetMember{ID: far, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
-		r.do(meta.TakeFarState{Time: 1})
+		r.do(meta.TakeFarSiteSnapshot{Time: 1})
 		waits := 0
 		logged := func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) {
 			if waits == at {

@@ -13,24 +13,24 @@ import (
 	"dfs/net/cluster"
 )
 
-// ReplicaFinding is an event in the life of one bad replica.
-type ReplicaFinding struct {
-	State  FindingState
+// BadReplicaEvent is an event in the life of one bad replica.
+type BadReplicaEvent struct {
+	State  BadReplicaState
 	Ino    meta.Ino
 	Extent blockstore.ID
 	Off    int64  // of the first bad block in the file
 	Blocks uint32 // number of blocks that are bad, or were
 }
 
-// FindingState is the state of a bad replica.
-type FindingState string
+// BadReplicaState is the state of a bad replica.
+type BadReplicaState string
 
 const (
-	Rotten  FindingState = "rotten"  // found: bytes or checksums are wrong
-	Missing FindingState = "missing" // found: blocks are missing
-	Healed  FindingState = "healed"  // the replica is good again
-	Retired FindingState = "retired" // this store accepts no bytes, so the replica is made elsewhere
-	Damaged FindingState = "damaged" // some blocks have no good replica, here or elsewhere
+	Rotten  BadReplicaState = "rotten"  // found: bytes or checksums are wrong
+	Missing BadReplicaState = "missing" // found: blocks are missing
+	Healed  BadReplicaState = "healed"  // the replica is good again
+	Retired BadReplicaState = "retired" // this store accepts no bytes, so the replica is made elsewhere
+	Damaged BadReplicaState = "damaged" // some blocks have no good replica, here or elsewhere
 )
 
 // HealStats is the number of findings of a Healer since it began.
@@ -50,7 +50,9 @@ func (s *suspectExtent) noteRot(health blockstore.ExtentHealth) {
 }
 
 // report reports a bad replica once.
-func (h *Healer) report(s *suspectExtent, pieces []meta.MapEntry, bad blockset.Set, health blockstore.ExtentHealth) {
+func (h *Healer) report(
+	s *suspectExtent, pieces []meta.InodeExtentPair, bad blockset.Set, health blockstore.ExtentHealth,
+) {
 	h.mu.Lock()
 	s.noteRot(health)
 	h.mu.Unlock()
@@ -96,11 +98,11 @@ func (h *Healer) countedByOthers(e extent.Extent) bool {
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.
-func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.MapEntry, gone blockset.Set) {
-	var list []ReplicaFinding
+func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.InodeExtentPair, gone blockset.Set) {
+	var list []BadReplicaEvent
 	for _, k := range pieces {
 		for _, r := range gone.Intersect(blocksOf(k.Extent)) {
-			list = append(list, ReplicaFinding{State: Damaged, Ino: k.Ino, Extent: s.id, Blocks: r.End - r.First,
+			list = append(list, BadReplicaEvent{State: Damaged, Ino: k.Ino, Extent: s.id, Blocks: r.End - r.First,
 				Off: k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size})
 		}
 	}
@@ -119,12 +121,12 @@ func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.MapEntry, gone blo
 	}
 }
 
-func (h *Healer) emitFinding(s *suspectExtent, state FindingState, pieces []meta.MapEntry, bad blockset.Set) {
+func (h *Healer) emitFinding(s *suspectExtent, state BadReplicaState, pieces []meta.InodeExtentPair, bad blockset.Set) {
 	if s.old || (s.recounted && s.found != Rotten) { // there may be millions
 		return
 	}
 
-	f := ReplicaFinding{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
+	f := BadReplicaEvent{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
 		if here := bad.Intersect(blocksOf(k.Extent)); len(here) > 0 {
 			f.Ino = k.Ino

@@ -56,7 +56,7 @@ type Healer struct {
 	Members func() cluster.View
 
 	// Latest returns a view that is at least as new as the call.
-	Latest func(ctx context.Context) (*meta.FullView, error)
+	Latest func(ctx context.Context) (*meta.MaintenanceQueryView, error)
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
@@ -64,8 +64,8 @@ type Healer struct {
 	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
 	// MoveShard rebuilds a shard on another peer, see Repairer.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error
-	// Elsewhere and Survey are those of HoldingChecker, which deals with a large loss if other peers have the extents.
-	// Both may be nil.
+	// Elsewhere and Survey are those of MissingReplicaDetector, which deals with a large loss if other peers have the
+	// extents. Both may be nil.
 	Elsewhere func(context.Context, extent.Extent) bool
 	Survey    func()
 
@@ -74,12 +74,12 @@ type Healer struct {
 	After func(time.Duration) <-chan time.Time // nil: time.After
 	// Told is called once when a replica is found bad, once when it is healed, and once when some of its blocks have no
 	// good replica left. Of the overflow, it hears only of newly found rot. It may be nil.
-	Told func(ReplicaFinding)
+	Told func(BadReplicaEvent)
 
 	reading  sync.Mutex // held while a view is read; never together with mu
 	mu       sync.Mutex
 	suspects map[blockstore.ID]*suspectExtent
-	overflow suspectOverflow
+	overflow healQueueOverflow
 	counts   HealStats
 	kick     chan struct{}
 	lastWalk time.Time // time of the last walk over all extents
@@ -90,9 +90,9 @@ type Healer struct {
 // suspectExtent is an extent that may be bad in this store.
 type suspectExtent struct {
 	id                blockstore.ID
-	ino               meta.Ino        // 0 if it is unknown
-	searched          bool            // a walk over all maps has found ino
-	filePieces        []meta.MapEntry // its pieces in the file located, on any peers
+	ino               meta.Ino               // 0 if it is unknown
+	searched          bool                   // a walk over all maps has found ino
+	filePieces        []meta.InodeExtentPair // its pieces in the file located, on any peers
 	located           meta.Ino
 	recounted         bool         // it belongs to a recount, and not to the table
 	old               bool         // it was counted as bad before that recount
@@ -100,9 +100,9 @@ type suspectExtent struct {
 	rotten            bool         // the store may have bad blocks of it
 	due               time.Time
 	tries             int
-	missing           bool         // the store is known to lack it, even before the first check
-	found             FindingState // "" before the first finding
-	damaged           []ReplicaFinding
+	missing           bool            // the store is known to lack it, even before the first check
+	found             BadReplicaState // "" before the first finding
+	damaged           []BadReplicaEvent
 	gone              blockset.Set // the blocks of damaged
 	goneAt, goneSince time.Time    // the last and the first try that found exactly these
 	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
@@ -129,7 +129,7 @@ func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) {
 
 // SuspectMissing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts
 // it at once.
-func (h *Healer) SuspectMissing(k meta.MapEntry) {
+func (h *Healer) SuspectMissing(k meta.InodeExtentPair) {
 	s := newSuspect(k)
 	s.missing = true
 	if k.Ino != meta.Striped {
@@ -380,7 +380,7 @@ func (h *Healer) noteCondition(s *suspectExtent, health blockstore.ExtentHealth)
 
 // findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
 // all maps.
-func (h *Healer) findFiles(v *meta.FullView, list []*suspectExtent, healths []blockstore.ExtentHealth) {
+func (h *Healer) findFiles(v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth) {
 	unplaced := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {
 		if s.ino == 0 && healths[i].Noted {
@@ -404,9 +404,9 @@ func (h *Healer) findFiles(v *meta.FullView, list []*suspectExtent, healths []bl
 	}
 	h.mu.Unlock()
 
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	for done := false; !done; {
-		var found []meta.MapEntry
+		var found []meta.InodeExtentPair
 		var err error
 		if found, pos, done, err = v.Replicas(h.Self, pos, WalkStep); err != nil {
 			return

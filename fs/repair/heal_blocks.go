@@ -17,7 +17,7 @@ import (
 
 // healSuspect heals one suspect as far as possible. health is its condition from before v.
 func (h *Healer) healSuspect(
-	ctx context.Context, v *meta.FullView, s *suspectExtent, health blockstore.ExtentHealth,
+	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (healOutcome, error) {
 	switch s.ino {
 	case 0:
@@ -29,7 +29,7 @@ func (h *Healer) healSuspect(
 	if waits, err := h.awaitsLogged(v, s); err != nil {
 		return retryLater, err
 	} else if waits && len(health.Bad) == 0 {
-		return dismissed, nil // the LoggedExtentStorer will put it
+		return dismissed, nil // the RaftLogExtentFlusher will put it
 	}
 
 	pieces, own, err := h.expectedPieces(v, s, health)
@@ -103,7 +103,7 @@ func (h *Healer) healSuspect(
 	return mended, nil
 }
 
-func (h *Healer) awaitsLogged(v *meta.FullView, s *suspectExtent) (bool, error) {
+func (h *Healer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	return v.Awaits(s.id, h.Self)
@@ -112,7 +112,7 @@ func (h *Healer) awaitsLogged(v *meta.FullView, s *suspectExtent) (bool, error) 
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
 func (h *Healer) mayBePartial(
-	v *meta.FullView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.MapEntry,
+	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.InodeExtentPair,
 ) (bool, error) {
 	if l := piece.Extent.Location; health.Noted || s.searched || l.IsSealed() || l.IsStriped() {
 		return false, nil
@@ -123,7 +123,7 @@ func (h *Healer) mayBePartial(
 }
 
 // isShared reports whether the blocks of a piece are shared.
-func isShared(v *meta.FullView, k meta.MapEntry) (bool, error) {
+func isShared(v *meta.MaintenanceQueryView, k meta.InodeExtentPair) (bool, error) {
 	shared, err := v.Shared(k.Extent.Span.Extent)
 	return slices.ContainsFunc(shared, func(x meta.PeerBlocks) bool {
 		return len(x.Blocks.Intersect(blocksOf(k.Extent))) > 0
@@ -142,8 +142,8 @@ func (h *Healer) dismiss(s *suspectExtent) healOutcome {
 // expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
 // share it. The second result is the number of parts for the suspect's file.
 func (h *Healer) expectedPieces(
-	v *meta.FullView, s *suspectExtent, health blockstore.ExtentHealth,
-) (all []meta.MapEntry, own int, err error) {
+	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
+) (all []meta.InodeExtentPair, own int, err error) {
 	h.reading.Lock() // several suspects are healed at once with one view
 	defer h.reading.Unlock()
 	list, err := h.ownPieces(v, s)
@@ -158,9 +158,9 @@ func (h *Healer) expectedPieces(
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
 func (h *Healer) sharedPieces(
-	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.MapEntry,
+	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.InodeExtentPair,
 ) (
-	more []meta.MapEntry,
+	more []meta.InodeExtentPair,
 ) {
 	var wanted blockset.Set
 	for _, x := range shared {
@@ -198,7 +198,7 @@ func (h *Healer) sharedPieces(
 				e.Location.Peers = append(e.Location.Peers, x.Peer)
 			}
 		}
-		more = append(more, meta.MapEntry{Ino: ino, Extent: e})
+		more = append(more, meta.InodeExtentPair{Ino: ino, Extent: e})
 	}
 	return more
 }
@@ -219,24 +219,24 @@ func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Ru
 }
 
 // ownPieces returns this peer's parts of a suspect that was located in v.
-func (h *Healer) ownPieces(v *meta.FullView, s *suspectExtent) ([]meta.MapEntry, error) {
+func (h *Healer) ownPieces(v *meta.MaintenanceQueryView, s *suspectExtent) ([]meta.InodeExtentPair, error) {
 	shard, isShard, err := v.Stripe(s.id)
 	if err != nil {
 		return nil, err
 	}
 	if isShard { // other shards are rebuilt from all of it, whatever files name
 		if e, has := shard.ShardOn(placement.ShardNumber(s.id), h.Self); has {
-			return []meta.MapEntry{{Ino: meta.Striped, Extent: e}}, nil
+			return []meta.InodeExtentPair{{Ino: meta.Striped, Extent: e}}, nil
 		}
 		return nil, nil
 	}
 	if s.ino == meta.Striped {
 		return nil, nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.MapEntry) bool { return !h.holds(k) }), nil
+	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.InodeExtentPair) bool { return !h.holds(k) }), nil
 }
 
-func coveredBlocks(list []meta.MapEntry) uint32 {
+func coveredBlocks(list []meta.InodeExtentPair) uint32 {
 	var all blockset.Set
 	for _, k := range list {
 		all = all.Union(blocksOf(k.Extent))
@@ -245,7 +245,7 @@ func coveredBlocks(list []meta.MapEntry) uint32 {
 }
 
 // lackingBlocks returns the blocks of pieces that a store in condition health does not have.
-func lackingBlocks(pieces []meta.MapEntry, health blockstore.ExtentHealth) (bad blockset.Set) {
+func lackingBlocks(pieces []meta.InodeExtentPair, health blockstore.ExtentHealth) (bad blockset.Set) {
 	good := health.Live.Minus(health.Bad)
 	for _, k := range pieces {
 		bad = bad.Union(blocksOf(k.Extent).Minus(good))
@@ -279,7 +279,7 @@ func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
 }
 
 func (g *fetchedBlocks) patch(
-	s *suspectExtent, pieces []meta.MapEntry, health blockstore.ExtentHealth,
+	s *suspectExtent, pieces []meta.InodeExtentPair, health blockstore.ExtentHealth,
 ) blockstore.RepairPatch {
 	l := pieces[0].Extent.Location
 	p := blockstore.RepairPatch{ID: s.id, Blocks: health.Blocks, Set: g.set, Key: l.Key}
@@ -303,7 +303,7 @@ func (g *fetchedBlocks) patch(
 // fetchBlocks reads the bad blocks from other replicas. The second result has the blocks without any good replica. err
 // says why further blocks could not be read now.
 func (h *Healer) fetchBlocks(
-	ctx context.Context, pieces []meta.MapEntry, bad blockset.Set,
+	ctx context.Context, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) (fetched fetchedBlocks, gone blockset.Set, err error) {
 	for _, k := range pieces {
 		l := h.withoutSelf(k.Extent.Location)
@@ -391,9 +391,9 @@ func (h *Healer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set bl
 	}
 	defer v.Close()
 
-	for _, search := range []func() ([]meta.MapEntry, error){
-		func() ([]meta.MapEntry, error) { return refreshPieces(v, s.filePieces) },
-		func() ([]meta.MapEntry, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
+	for _, search := range []func() ([]meta.InodeExtentPair, error){
+		func() ([]meta.InodeExtentPair, error) { return refreshPieces(v, s.filePieces) },
+		func() ([]meta.InodeExtentPair, error) { return v.Pieces(s.id, s.ino, 0, meta.SizeMax) }, // before any deletion
 	} {
 		s.filePieces, err = search()
 		if err != nil {
@@ -418,7 +418,7 @@ func (h *Healer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set bl
 // retireReplica removes this peer from the locations of the pieces, including those of other files. Before that it
 // reads every block from another peer. A shard moves to another peer.
 func (h *Healer) retireReplica(
-	ctx context.Context, v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry,
+	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (healOutcome, error) {
 	if pieces[0].Extent.Location.HasFarCopy(s.id, h.Self) {
 		return retryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
@@ -453,7 +453,9 @@ func (h *Healer) retireReplica(
 }
 
 // allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
-func (h *Healer) allPieces(v *meta.FullView, id blockstore.ID, pieces []meta.MapEntry) ([]meta.MapEntry, error) {
+func (h *Healer) allPieces(
+	v *meta.MaintenanceQueryView, id blockstore.ID, pieces []meta.InodeExtentPair,
+) ([]meta.InodeExtentPair, error) {
 	h.reading.Lock()
 	defer h.reading.Unlock()
 	if shared, err := v.Shared(id); err != nil || len(shared) == 0 {
@@ -463,10 +465,12 @@ func (h *Healer) allPieces(v *meta.FullView, id blockstore.ID, pieces []meta.Map
 }
 
 // piecesInAllMaps returns the same by a walk over all maps.
-func (h *Healer) piecesInAllMaps(v *meta.FullView, id blockstore.ID) (list []meta.MapEntry, err error) {
-	var pos meta.WalkPosition
+func (h *Healer) piecesInAllMaps(
+	v *meta.MaintenanceQueryView, id blockstore.ID,
+) (list []meta.InodeExtentPair, err error) {
+	var pos meta.ExtentScanCursor
 	for done := false; !done; {
-		var found []meta.MapEntry
+		var found []meta.InodeExtentPair
 		if found, pos, done, err = v.Replicas(h.Self, pos, WalkStep); err != nil {
 			return nil, err
 		}

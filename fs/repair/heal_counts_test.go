@@ -87,7 +87,7 @@ func TestLossCountsInFullWhileTheOtherHolderIsOff(t *testing.T) {
 	var lost int64
 	for _, e := range w.rig.extents(film) {
 		w.rig.stores[0].Lose(e.Span.Extent)
-		w.SuspectMissing(meta.MapEntry{Ino: film, Extent: e})
+		w.SuspectMissing(meta.InodeExtentPair{Ino: film, Extent: e})
 		lost += e.Span.Bytes()
 	}
 	// The two suspects in the table count after their first try.

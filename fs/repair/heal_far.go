@@ -13,15 +13,19 @@ const renewAfter = 5 * time.Second
 
 // renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
 // ends that damage: no peer has the blocks, and no file is left that people could delete.
-func (h *Healer) renewFarState(ctx context.Context, v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry) error {
+func (h *Healer) renewFarState(
+	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
+) error {
 	due, err := h.spoilsFarState(v, s, pieces)
 	if due && err == nil {
-		_, err = h.Propose(ctx, meta.RequestFarState{})
+		_, err = h.Propose(ctx, meta.RequestFarSiteSnapshot{})
 	}
 	return err
 }
 
-func (h *Healer) spoilsFarState(v *meta.FullView, s *suspectExtent, pieces []meta.MapEntry) (bool, error) {
+func (h *Healer) spoilsFarState(
+	v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
+) (bool, error) {
 	lost := h.LostBlocks(s.id, renewAfter)
 	if s.old && h.now().Sub(h.overflow.ended) >= renewAfter && h.overflow.tries > 0 { // the last recount had it too
 		lost = s.gone
@@ -33,7 +37,7 @@ func (h *Healer) spoilsFarState(v *meta.FullView, s *suspectExtent, pieces []met
 		return false, err // there is none, or the next one is on its way or would be the same
 	}
 	old, err := v.OnlyInFarStates()
-	return slices.ContainsFunc(pieces, func(k meta.MapEntry) bool {
+	return slices.ContainsFunc(pieces, func(k meta.InodeExtentPair) bool {
 		return old(k) && len(lost.Intersect(blocksOf(k.Extent))) > 0
 	}), err
 }

@@ -11,17 +11,17 @@ import (
 )
 
 // newSuspect returns a suspect for the extent of a piece.
-func newSuspect(k meta.MapEntry) *suspectExtent {
+func newSuspect(k meta.InodeExtentPair) *suspectExtent {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	if isWhole(k) {
 		s.located = k.Ino
-		s.filePieces = []meta.MapEntry{k}
+		s.filePieces = []meta.InodeExtentPair{k}
 	}
 	return s
 }
 
 // isWhole reports whether a piece is known to be all of its extent. Only sealed extents have their length in the map.
-func isWhole(k meta.MapEntry) bool {
+func isWhole(k meta.InodeExtentPair) bool {
 	return k.Extent.Location.IsSealed() && k.Extent.Span.Count == k.Extent.Location.Blocks
 }
 
@@ -29,8 +29,8 @@ func isWhole(k meta.MapEntry) bool {
 //
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
-func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, healths []blockstore.ExtentHealth) error {
-	wanted := map[meta.Ino]map[blockstore.ID][]meta.MapEntry{}
+func (h *Healer) locate(v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth) error {
+	wanted := map[meta.Ino]map[blockstore.ID][]meta.InodeExtentPair{}
 	live := map[*suspectExtent]meta.Ino{}
 	for i, s := range list {
 		if found, err := s.locateQuickly(v, healths[i]); err != nil {
@@ -50,7 +50,7 @@ func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, healths []block
 
 		for _, ino := range []meta.Ino{s.ino, live[s]} {
 			if wanted[ino] == nil {
-				wanted[ino] = map[blockstore.ID][]meta.MapEntry{}
+				wanted[ino] = map[blockstore.ID][]meta.InodeExtentPair{}
 			}
 			wanted[ino][s.id] = nil
 		}
@@ -72,10 +72,14 @@ func (h *Healer) locate(v *meta.FullView, list []*suspectExtent, healths []block
 	return nil
 }
 
-func (h *Healer) holds(k meta.MapEntry) bool { return slices.Contains(k.Extent.Location.Peers, h.Self) }
+func (h *Healer) holds(k meta.InodeExtentPair) bool {
+	return slices.Contains(k.Extent.Location.Peers, h.Self)
+}
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
-func (s *suspectExtent) locateQuickly(v *meta.FullView, health blockstore.ExtentHealth) (found bool, err error) {
+func (s *suspectExtent) locateQuickly(
+	v *meta.MaintenanceQueryView, health blockstore.ExtentHealth,
+) (found bool, err error) {
 	if s.ino == 0 || s.ino == noFile || s.ino == meta.Striped {
 		return true, nil
 	}
@@ -83,7 +87,7 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, health blockstore.Extent
 		return true, err
 	}
 
-	var list []meta.MapEntry
+	var list []meta.InodeExtentPair
 	if s.located == s.ino && len(s.filePieces) > 0 {
 		list, err = refreshPieces(v, s.filePieces)
 		found = coveredBlocks(list) == coveredBlocks(s.filePieces)
@@ -101,7 +105,9 @@ func (s *suspectExtent) locateQuickly(v *meta.FullView, health blockstore.Extent
 }
 
 // refreshPieces returns the parts of pieces that v still has in the same places.
-func refreshPieces(v *meta.FullView, pieces []meta.MapEntry) (list []meta.MapEntry, err error) {
+func refreshPieces(
+	v *meta.MaintenanceQueryView, pieces []meta.InodeExtentPair,
+) (list []meta.InodeExtentPair, err error) {
 	for _, k := range pieces {
 		current, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
 		if err != nil {
@@ -113,8 +119,8 @@ func refreshPieces(v *meta.FullView, pieces []meta.MapEntry) (list []meta.MapEnt
 }
 
 // collectPieces appends the records of a file to the lists of their extents. It ignores extents without a list.
-func collectPieces(v *meta.FullView, ino meta.Ino, pieces map[blockstore.ID][]meta.MapEntry) error {
-	for pos, step := (meta.WalkPosition{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
+func collectPieces(v *meta.MaintenanceQueryView, ino meta.Ino, pieces map[blockstore.ID][]meta.InodeExtentPair) error {
+	for pos, step := (meta.ExtentScanCursor{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
 		found, next, done, err := v.Replicas(cluster.PeerID{}, pos, step)
 		for _, k := range found {
 			if list, asked := pieces[k.Extent.Span.Extent]; asked && k.Ino == ino {

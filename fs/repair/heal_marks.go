@@ -6,13 +6,13 @@ import (
 	"dfs/blockstore"
 )
 
-// A suspectMark says why a Healer must look at an extent that is not in its table.
-type suspectMark byte
+// An extentSuspicionReason says why a Healer must look at an extent that is not in its table.
+type extentSuspicionReason byte
 
 const (
-	markReported suspectMark = iota + 1 // it is not checked yet
-	markMissing                         // it is counted as bad, and the store's index shows that
-	markRotten                          // it is counted as bad, and only a read shows that
+	markReported extentSuspicionReason = iota + 1 // it is not checked yet
+	markMissing                                   // it is counted as bad, and the store's index shows that
+	markRotten                                    // it is counted as bad, and only a read shows that
 )
 
 const (
@@ -22,13 +22,13 @@ const (
 
 var markSeed = maphash.MakeSeed()
 
-// markFilter is a Bloom filter of marked extents. The zero value is empty, and takes no memory.
-type markFilter []uint64
+// suspectBloomFilter is a Bloom filter of marked extents. The zero value is empty, and takes no memory.
+type suspectBloomFilter []uint64
 
-func markBits(id blockstore.ID, why suspectMark) (bits [markHashes]uint32) {
+func markBits(id blockstore.ID, why extentSuspicionReason) (bits [markHashes]uint32) {
 	sum := maphash.Comparable(markSeed, struct {
 		blockstore.ID
-		suspectMark
+		extentSuspicionReason
 	}{id, why})
 	for i := range bits {
 		bits[i] = (uint32(sum) + uint32(i)*uint32(sum>>32|1)) % (markWords * 64)
@@ -36,21 +36,21 @@ func markBits(id blockstore.ID, why suspectMark) (bits [markHashes]uint32) {
 	return bits
 }
 
-func (m *markFilter) add(id blockstore.ID, why suspectMark) {
-	if *m == nil {
-		*m = make(markFilter, markWords)
+func (f *suspectBloomFilter) add(id blockstore.ID, why extentSuspicionReason) {
+	if *f == nil {
+		*f = make(suspectBloomFilter, markWords)
 	}
 	for _, b := range markBits(id, why) {
-		(*m)[b/64] |= 1 << (b % 64)
+		(*f)[b/64] |= 1 << (b % 64)
 	}
 }
 
-func (m markFilter) has(id blockstore.ID, why suspectMark) bool {
-	if m == nil {
+func (f suspectBloomFilter) has(id blockstore.ID, why extentSuspicionReason) bool {
+	if f == nil {
 		return false
 	}
 	for _, b := range markBits(id, why) {
-		if m[b/64]&(1<<(b%64)) == 0 {
+		if f[b/64]&(1<<(b%64)) == 0 {
 			return false
 		}
 	}
@@ -58,24 +58,24 @@ func (m markFilter) has(id blockstore.ID, why suspectMark) bool {
 }
 
 // isCounted reports whether an extent is counted as bad.
-func (m markFilter) isCounted(id blockstore.ID) bool {
-	return m.has(id, markMissing) || m.has(id, markRotten)
+func (f suspectBloomFilter) isCounted(id blockstore.ID) bool {
+	return f.has(id, markMissing) || f.has(id, markRotten)
 }
 
 // needsRead reports whether the store's index may be wrong about an extent.
-func (m markFilter) needsRead(id blockstore.ID) bool {
-	return m.has(id, markReported) || m.has(id, markRotten)
+func (f suspectBloomFilter) needsRead(id blockstore.ID) bool {
+	return f.has(id, markReported) || f.has(id, markRotten)
 }
 
 // merge adds other marks, whose memory it may take over. It reports whether any of them was new.
-func (m *markFilter) merge(other markFilter) (grown bool) {
-	if *m == nil {
-		*m = other
+func (f *suspectBloomFilter) merge(other suspectBloomFilter) (grown bool) {
+	if *f == nil {
+		*f = other
 		return other != nil
 	}
 	for i, word := range other {
-		grown = grown || word&^(*m)[i] != 0
-		(*m)[i] |= word
+		grown = grown || word&^(*f)[i] != 0
+		(*f)[i] |= word
 	}
 	return grown
 }

@@ -18,28 +18,29 @@ const (
 	recountPauseMax   = 6 * time.Hour // the longest such pause
 )
 
-// suspectOverflow stands for the suspects that have no room in a Healer's table. They are marked and counted, in memory
-// of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces marks and counts.
-type suspectOverflow struct {
-	marked  markFilter
+// healQueueOverflow stands for the suspects that have no room in a Healer's table. They are marked and counted, in
+// memory of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces marks and
+// counts.
+type healQueueOverflow struct {
+	marked  suspectBloomFilter
 	count   badReplicaCounts
 	changed bool // a recount may find something that the last one has not found
 	tries   int  // recounts since the last change
 	ended   time.Time
 	took    time.Duration
-	walk    *recountWalk // nil between two recounts; only Run changes it
+	walk    *overflowHealPass // nil between two recounts; only Run changes it
 }
 
-// recountWalk is a walk over the marked extents.
-type recountWalk struct {
-	bad     markFilter       // extents that it could not heal
-	count   badReplicaCounts // of those
-	late    markFilter       // extents that were marked since it began
+// overflowHealPass is a walk over the marked extents.
+type overflowHealPass struct {
+	bad     suspectBloomFilter // extents that it could not heal
+	count   badReplicaCounts   // of those
+	late    suspectBloomFilter // extents that were marked since it began
 	changed bool
 
 	// Only Run uses these fields.
 	began, resume time.Time
-	pos           meta.WalkPosition
+	pos           meta.ExtentScanCursor
 	done          bool             // pos is the end
 	queue         []*suspectExtent // the unchecked ones before pos
 	survey        bool             // it has left extents to the survey
@@ -67,7 +68,7 @@ func (c badReplicaCounts) atLeast(u badReplicaCounts) badReplicaCounts {
 
 func (s *suspectExtent) isBad() bool { return s.found != "" || s.missing }
 
-func (s *suspectExtent) mark() suspectMark {
+func (s *suspectExtent) mark() extentSuspicionReason {
 	switch {
 	case !s.isBad():
 		return markReported
@@ -103,7 +104,7 @@ func (h *Healer) spillLocked(s *suspectExtent) {
 }
 
 // recountDue returns the recount that has work now, or else the time until there may be one.
-func (h *Healer) recountDue() (*recountWalk, time.Duration) {
+func (h *Healer) recountDue() (*overflowHealPass, time.Duration) {
 	now := h.now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -121,7 +122,7 @@ func (h *Healer) recountDue() (*recountWalk, time.Duration) {
 		if left := overflow.ended.Add(pause).Sub(now); left > 0 {
 			return nil, left
 		}
-		overflow.walk = &recountWalk{began: now, changed: overflow.changed}
+		overflow.walk = &overflowHealPass{began: now, changed: overflow.changed}
 		overflow.changed = false
 	}
 
@@ -132,7 +133,7 @@ func (h *Healer) recountDue() (*recountWalk, time.Duration) {
 }
 
 // advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
-func (h *Healer) advanceRecount(ctx context.Context, w *recountWalk) {
+func (h *Healer) advanceRecount(ctx context.Context, w *overflowHealPass) {
 	var err error
 	switch n := min(len(w.queue), healBatch); {
 	case n > 0:
@@ -157,7 +158,7 @@ func (h *Healer) advanceRecount(ctx context.Context, w *recountWalk) {
 }
 
 // queueMarked makes suspects of the marked extents among the next records.
-func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
+func (h *Healer) queueMarked(ctx context.Context, w *overflowHealPass) error {
 	v, err := h.Latest(ctx)
 	if err != nil {
 		return err
@@ -194,7 +195,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *recountWalk) error {
 // filterMarked returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a
 // disk that has returned costs little. It leaves missing pieces that another peer has to the survey.
 func (h *Healer) filterMarked(
-	ctx context.Context, v *meta.FullView, w *recountWalk, pieces []meta.MapEntry,
+	ctx context.Context, v *meta.MaintenanceQueryView, w *overflowHealPass, pieces []meta.InodeExtentPair,
 ) []*suspectExtent {
 	list := make([]*suspectExtent, len(pieces))
 	elsewhere := make([]bool, len(pieces))
@@ -230,7 +231,7 @@ func (h *Healer) filterMarked(
 }
 
 // markedSuspect returns a suspect for a marked extent, or nil. seen says that w may have counted it.
-func (h *Healer) markedSuspect(w *recountWalk, k meta.MapEntry) (s *suspectExtent, seen bool) {
+func (h *Healer) markedSuspect(w *overflowHealPass, k meta.InodeExtentPair) (s *suspectExtent, seen bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	id := k.Extent.Span.Extent
@@ -257,7 +258,7 @@ func (h *Healer) markedSuspect(w *recountWalk, k meta.MapEntry) (s *suspectExten
 }
 
 // recordRecountOutcome is recordOutcome for a suspect of a recount.
-func (h *Healer) recordRecountOutcome(w *recountWalk, s *suspectExtent, o healOutcome) {
+func (h *Healer) recordRecountOutcome(w *overflowHealPass, s *suspectExtent, o healOutcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.countOutcomeLocked(o) {
@@ -267,7 +268,7 @@ func (h *Healer) recordRecountOutcome(w *recountWalk, s *suspectExtent, o healOu
 	}
 }
 
-func (h *Healer) endRecount(w *recountWalk) {
+func (h *Healer) endRecount(w *overflowHealPass) {
 	if w.survey {
 		h.Survey() // before the counts fall
 	}

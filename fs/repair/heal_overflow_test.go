@@ -51,7 +51,7 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 		w.rig.stores[1].Lose(e.Span.Extent)
 		if i%2 == 0 {
 			w.rig.stores[0].Lose(e.Span.Extent)
-			w.SuspectMissing(meta.MapEntry{Ino: film, Extent: e})
+			w.SuspectMissing(meta.InodeExtentPair{Ino: film, Extent: e})
 			continue
 		}
 		for b := range e.Span.Count {

@@ -42,7 +42,7 @@ type ward struct {
 	store *full
 
 	mu   sync.Mutex
-	told []repair.ReplicaFinding
+	told []repair.BadReplicaEvent
 	time time.Time
 	turn chan chan time.Time // the healer waits here
 }
@@ -53,10 +53,10 @@ func newWard(r *rig, peer int) *ward {
 	w.Healer = &repair.Healer{
 		Self: r.ids[peer], Store: w.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,
 		Intact: holders{r}.Intact, Members: r.view,
-		Latest: func(context.Context) (*meta.FullView, error) { return r.newest() },
+		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newest() },
 		Now:    func() time.Time { w.mu.Lock(); defer w.mu.Unlock(); return w.time },
 		After:  func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); w.turn <- c; return c },
-		Told:   func(f repair.ReplicaFinding) { w.mu.Lock(); defer w.mu.Unlock(); w.told = append(w.told, f) },
+		Told:   func(f repair.BadReplicaEvent) { w.mu.Lock(); defer w.mu.Unlock(); w.told = append(w.told, f) },
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -87,7 +87,7 @@ func (w *ward) rest(d time.Duration) {
 	c <- time.Time{}
 }
 
-func (w *ward) states() (all []repair.FindingState) {
+func (w *ward) states() (all []repair.BadReplicaState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, f := range w.told {
@@ -96,7 +96,7 @@ func (w *ward) states() (all []repair.FindingState) {
 	return all
 }
 
-func (w *ward) want(states ...repair.FindingState) {
+func (w *ward) want(states ...repair.BadReplicaState) {
 	w.rig.t.Helper()
 	if got := w.states(); !slices.Equal(got, states) {
 		w.rig.t.Fatalf("findings %v, want %v", got, states)

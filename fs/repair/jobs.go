@@ -22,10 +22,10 @@ type ClusterHooks struct {
 	Record  func(context.Context, state.ClusterFactOp) ([]byte, error)
 
 	TrashSize *trash.SizeEstimator
-	Gain      trash.GainFunc
+	Gain      trash.FreedSpaceEstimator
 
 	Sessions func() ([]state.Session, error)
-	Reports  func() []PeerReport              // the peers' latest reports in this term
+	Reports  func() []PeerSyncWatermarks      // the peers' latest reports in this term
 	Unseen   func() map[cluster.PeerID]uint64 // AbsentSession.Unseen of each member; 0 if it is not absent
 
 	AskForReports func(index uint64) // raft.Group.RequestReports
@@ -39,8 +39,8 @@ type Jobs struct {
 	// Progress measures the bytes that lack copies. Every peer sees them in its own state, so each can report the
 	// progress of the repair, whoever leads.
 	Progress job.ProgressMeter
-	Trash    trash.ChangedFiles // must be subscribed to the state
-	Late     FarBacklogs        // likewise
+	Trash    trash.LateWriteCandidates // must be subscribed to the state
+	Late     FarBacklogs               // likewise
 
 	repairer *Repairer
 	hooks    ClusterHooks

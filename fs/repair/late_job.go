@@ -36,18 +36,19 @@ type FarBacklogs struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*farBacklog
 
-	shadows job.DirtySet[meta.WalkPosition] // records that farOnlyJob has yet to judge
+	shadows job.DirtySet[meta.ExtentScanCursor] // records that farOnlyJob has yet to judge
 }
 
 var _ state.Subscriber = (*FarBacklogs)(nil)
 
 type farBacklog struct {
-	records job.DirtySet[meta.WalkPosition] // that may lack the peer
-	cleared atomic.Int64                    // when the last pass began that could copy all it found
-	awaited int                             // members at the last pass; their number decides about data with zones=1
-	pass    *lateCopyPass                   // in progress, or nil
-	ended   time.Time                       // of the last step
-	near    trash.NearVersionMarker
+	records job.DirtySet[meta.ExtentScanCursor] // that may lack the peer
+	cleared atomic.Int64                        // when the last pass began that could copy all it found
+	// members at the last pass; their number decides about data with zones=1
+	awaited int
+	pass    *farPeerCatchUpPass // in progress, or nil
+	ended   time.Time           // of the last step
+	near    trash.FarCopyVersionExcluder
 
 	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
 	state   uint64        // number of the state that the peer has yet to get, or 0
@@ -166,7 +167,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 		if backlog.awaited != awaited {
 			backlog.awaited = awaited
 			backlog.records.MarkAll()
-			backlog.near = trash.NearVersionMarker{}
+			backlog.near = trash.FarCopyVersionExcluder{}
 		}
 
 		err = cmp.Or(err, backlog.near.Mark(ctx, j.repairer.opts.View, j.repairer.opts.Propose))
@@ -217,14 +218,14 @@ func (b *farBacklog) noteProgress() {
 	b.stalled.Store(0)
 }
 
-func comparePlaces(x, y meta.WalkPosition) int {
+func comparePlaces(x, y meta.ExtentScanCursor) int {
 	return cmp.Or(cmp.Compare(x.Ino, y.Ino), cmp.Compare(x.End, y.End))
 }
 
 // advance takes one step of the pass, which it begins if there is none.
 func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &lateCopyPass{Repairer: j.repairer, farBacklog: b, shadows: &j.Late.shadows, began: time.Now()}
+		b.pass = &farPeerCatchUpPass{Repairer: j.repairer, farBacklog: b, shadows: &j.Late.shadows, began: time.Now()}
 		b.pass.places, b.pass.everything = b.records.Take(comparePlaces)
 	}
 
@@ -248,84 +249,84 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 	return pass.failed
 }
 
-// lateCopyPass copies the data that waits for one far peer.
-type lateCopyPass struct {
+// farPeerCatchUpPass copies the data that waits for one far peer.
+type farPeerCatchUpPass struct {
 	*Repairer
 	*farBacklog // its records are those for the next pass
-	shadows     *job.DirtySet[meta.WalkPosition]
+	shadows     *job.DirtySet[meta.ExtentScanCursor]
 	to          *cluster.Peer
 	began       time.Time
 	failed      error // of the first extent that could not be copied
 	deferred    bool  // some extents were left for after the far state
 
 	everything bool // all records after pos are still to be checked
-	pos        meta.WalkPosition
-	places     []meta.WalkPosition    // further records to check
-	found      []meta.UnderReplicated // records that wait for their batch
+	pos        meta.ExtentScanCursor
+	places     []meta.ExtentScanCursor // further records to check
+	found      []meta.UnderReplicated  // records that wait for their batch
 }
 
-func (l *lateCopyPass) done() bool { return !l.everything && len(l.places)+len(l.found) == 0 }
+func (f *farPeerCatchUpPass) done() bool { return !f.everything && len(f.places)+len(f.found) == 0 }
 
 // step copies one batch. It leaves young extents for a later pass, and those that are newer than the far state.
-func (l *lateCopyPass) step(ctx context.Context) error {
-	var batch []meta.WalkPosition
-	for len(l.found) == 0 {
-		if l.done() {
+func (f *farPeerCatchUpPass) step(ctx context.Context) error {
+	var batch []meta.ExtentScanCursor
+	for len(f.found) == 0 {
+		if f.done() {
 			return nil
 		}
-		if err := cmp.Or(l.findWaiting(), ctx.Err()); err != nil {
+		if err := cmp.Or(f.findWaiting(), ctx.Err()); err != nil {
 			return err
 		}
 	}
 
-	for bytes := int64(0); len(l.found) > 0 && len(batch) < BatchExtents && bytes/lateBatch < l.to.CopyLater; {
-		if s := l.found[0]; s.Born >= l.state && l.state != l.stalled.Load() {
-			l.deferred = true
-			l.records.Add(placeOf(s))
+	for bytes := int64(0); len(f.found) > 0 && len(batch) < BatchExtents && bytes/lateBatch < f.to.CopyLater; {
+		if s := f.found[0]; s.Born >= f.state && f.state != f.stalled.Load() {
+			f.deferred = true
+			f.records.Add(placeOf(s))
 		} else if time.Since(pool.WriteTimeOf(s.Extent.Span.Extent)).Abs() < lateAfter {
-			l.records.Add(placeOf(s))
+			f.records.Add(placeOf(s))
 		} else {
 			batch = append(batch, placeOf(s))
 			bytes += s.Extent.Span.Bytes()
 		}
-		l.found = l.found[1:]
+		f.found = f.found[1:]
 	}
-	return l.copyBatch(ctx, batch)
+	return f.copyBatch(ctx, batch)
 }
 
-// findWaiting checks the next records, and sets l.found.
-func (l *lateCopyPass) findWaiting() error {
-	v, err := l.opts.View()
+// findWaiting checks the next records, and sets f.found.
+func (f *farPeerCatchUpPass) findWaiting() error {
+	v, err := f.opts.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if !l.everything {
-		n := min(len(l.places), BatchExtents)
-		l.found, err = l.waitingAt(v, l.places[:n])
-		l.places = l.places[n:]
+	if !f.everything {
+		n := min(len(f.places), BatchExtents)
+		f.found, err = f.waitingAt(v, f.places[:n])
+		f.places = f.places[n:]
 		return err
 	}
 
 	sum, err := v.Safety()
-	done := sum.Late[l.to.ID].Extents == 0
+	done := sum.Late[f.to.ID].Extents == 0
 	if err == nil && !done {
-		l.found, l.pos, done, err = v.WaitingForFar(l.to.ID, l.pos, WalkStep)
+		f.found, f.pos, done, err = v.WaitingForFar(f.to.ID, f.pos, WalkStep)
 	}
-	l.everything = !done
+	f.everything = !done
 	return err
 }
 
-func placeOf(s meta.UnderReplicated) meta.WalkPosition {
-	return meta.WalkPosition{Ino: s.Ino, End: s.Extent.End()}
+func placeOf(s meta.UnderReplicated) meta.ExtentScanCursor {
+	return meta.ExtentScanCursor{Ino: s.Ino, End: s.Extent.End()}
 }
 
 // waitingAt returns the records at the given places that wait.
-func (l *lateCopyPass) waitingAt(
-	v *meta.FullView, places []meta.WalkPosition,
+func (f *farPeerCatchUpPass) waitingAt(
+	v *meta.MaintenanceQueryView, places []meta.ExtentScanCursor,
 ) (late []meta.UnderReplicated, err error) {
 	for _, at := range places {
-		found, next, _, err := v.WaitingForFar(l.to.ID, meta.WalkPosition{Ino: at.Ino, End: at.End - 1}, 1)
+		found, next, _, err := v.WaitingForFar(f.to.ID, meta.ExtentScanCursor{Ino: at.Ino, End: at.End - 1}, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -337,16 +338,16 @@ func (l *lateCopyPass) waitingAt(
 }
 
 // copyBatch reads the records again, because the batches before may have taken hours.
-func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition) error {
-	v, err := l.opts.View()
+func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentScanCursor) error {
+	v, err := f.opts.View()
 	if err != nil {
 		return err
 	}
 
 	var plans []CopyPlan
-	late, err := l.waitingAt(v, batch)
+	late, err := f.waitingAt(v, batch)
 	if len(late) > 0 {
-		plans, err = l.plansFor(v, late)
+		plans, err = f.plansFor(v, late)
 	}
 	v.Close()
 	if err != nil {
@@ -354,39 +355,39 @@ func (l *lateCopyPass) copyBatch(ctx context.Context, batch []meta.WalkPosition)
 	}
 
 	for i := range plans {
-		plans[i].latePeer = l.to.ID
+		plans[i].latePeer = f.to.ID
 	}
 	striped := func(p CopyPlan) bool { return p.Extent.Location.IsStriped() }
 	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p CopyPlan) bool { return !striped(p) })
 	plans = slices.DeleteFunc(plans, striped)
-	l.RestoreBatch(ctx, plans)
-	l.copyStripes(ctx, inStripes)
+	f.RestoreBatch(ctx, plans)
+	f.copyStripes(ctx, inStripes)
 
 	for _, p := range append(plans, inStripes...) {
-		if p.Born < l.state && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
-			l.noteProgress()
+		if p.Born < f.state && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
+			f.noteProgress()
 		}
 		if p.Err != nil {
-			l.records.Add(placeOf(p.UnderReplicated))
+			f.records.Add(placeOf(p.UnderReplicated))
 		}
-		if l.failed == nil && !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale) {
-			l.failed = p.Err
+		if f.failed == nil && !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale) {
+			f.failed = p.Err
 		}
 	}
 	return nil
 }
 
 // copyStripes copies the stripes of some pieces, and sets the errors of their plans.
-func (l *lateCopyPass) copyStripes(ctx context.Context, plans []CopyPlan) {
+func (f *farPeerCatchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) {
 	errs := map[blockstore.ID]error{}
 	for i := range plans {
 		id := placement.ShardOf(plans[i].Extent.Span.Extent, 0)
 		if _, tried := errs[id]; !tried {
-			errs[id] = l.copyStripe(ctx, id, l.to.ID)
+			errs[id] = f.copyStripe(ctx, id, f.to.ID)
 		}
 		plans[i].Err = errs[id]
 		if errs[id] == nil {
-			l.shadows.MarkAll() // the op writes no record
+			f.shadows.MarkAll() // the op writes no record
 		}
 	}
 }

@@ -16,11 +16,11 @@ import (
 	"dfs/net/fault"
 )
 
-// LoggedExtentStorer puts logged extents into a peer's own store, and confirms them. The state keeps their bytes until
-// then.
-type LoggedExtentStorer struct {
+// RaftLogExtentFlusher puts logged extents into a peer's own store, and confirms them. The state keeps their bytes
+// until then.
+type RaftLogExtentFlusher struct {
 	Self  cluster.PeerID
-	View  func() (*meta.FullView, error)
+	View  func() (*meta.MaintenanceQueryView, error)
 	Store interface {
 		blockstore.Store
 		IndexedStore
@@ -32,49 +32,51 @@ type LoggedExtentStorer struct {
 }
 
 // Refused reports whether the store has refused an extent in the last pass.
-func (s *LoggedExtentStorer) Refused() bool { return s.refused.Load() }
+func (f *RaftLogExtentFlusher) Refused() bool { return f.refused.Load() }
 
 // StorePending stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
 // deleted: a block that is deleted before its extent is put would stay in the store. A store that refuses extents may
 // need room, so it does not hold deletions back. Two passes must not overlap.
-func (s *LoggedExtentStorer) StorePending(ctx context.Context) (deletable uint64, err error) {
-	v, err := s.View()
+func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint64, err error) {
+	v, err := f.View()
 	if err != nil {
-		return s.done, err
+		return f.done, err
 	}
 
 	index := v.Index()
 	var ids []blockstore.ID
-	if index != s.done {
-		ids, err = s.putAwaited(ctx, v)
+	if index != f.done {
+		ids, err = f.putAwaited(ctx, v)
 	}
 	v.Close()
 
 	// An extent is confirmed only when it is on disk, because the state then drops its bytes.
 	if len(ids) > 0 {
 		var syncErr error
-		ids, syncErr = s.sync(ctx, ids)
+		ids, syncErr = f.sync(ctx, ids)
 		err = errors.Join(err, syncErr)
 	}
 
-	s.refused.Store(err != nil && ctx.Err() == nil)
-	if confirmErr := confirmStored(ctx, s.Propose, s.Self, ids); confirmErr != nil {
-		return s.done, confirmErr
+	f.refused.Store(err != nil && ctx.Err() == nil)
+	if confirmErr := confirmStored(ctx, f.Propose, f.Self, ids); confirmErr != nil {
+		return f.done, confirmErr
 	}
 	if err == nil {
-		s.done = index
+		f.done = index
 	}
 	return index, err
 }
 
 // putAwaited returns the extents that the store has accepted, also after an error.
-func (s *LoggedExtentStorer) putAwaited(ctx context.Context, v *meta.FullView) (ids []blockstore.ID, failure error) {
+func (f *RaftLogExtentFlusher) putAwaited(
+	ctx context.Context, v *meta.MaintenanceQueryView,
+) (ids []blockstore.ID, failure error) {
 	list, err := v.AllLogged()
 	if err != nil {
 		return nil, err
 	}
 	for _, logged := range list {
-		if !slices.Contains(logged.Waiting, s.Self) {
+		if !slices.Contains(logged.Waiting, f.Self) {
 			continue
 		}
 
@@ -83,7 +85,7 @@ func (s *LoggedExtentStorer) putAwaited(ctx context.Context, v *meta.FullView) (
 			err = fault.New("store logged extent", fault.Corrupt, "the state lacks the bytes of %v", logged.Span.Extent)
 		}
 		if err == nil {
-			err = s.Store.Put(ctx, *x)
+			err = f.Store.Put(ctx, *x)
 		}
 
 		switch {
@@ -99,12 +101,12 @@ func (s *LoggedExtentStorer) putAwaited(ctx context.Context, v *meta.FullView) (
 }
 
 // sync returns those of the extents that are on disk. A sync also succeeds if a disk was lost since the put.
-func (s *LoggedExtentStorer) sync(ctx context.Context, ids []blockstore.ID) (safe []blockstore.ID, err error) {
-	if err := s.Store.Sync(ctx); err != nil {
+func (f *RaftLogExtentFlusher) sync(ctx context.Context, ids []blockstore.ID) (safe []blockstore.ID, err error) {
+	if err := f.Store.Sync(ctx); err != nil {
 		return nil, err
 	}
 	for _, id := range ids {
-		live, err := s.Store.Live(ctx, id)
+		live, err := f.Store.Live(ctx, id)
 		if err != nil {
 			return safe, err
 		}
@@ -122,7 +124,7 @@ func confirmStored(
 	ids []blockstore.ID,
 ) error {
 	for some := range slices.Chunk(ids, meta.ConfirmStoredMax) {
-		if _, err := propose(ctx, meta.ConfirmStored{Peer: p, Extents: some}); err != nil {
+		if _, err := propose(ctx, meta.ConfirmLoggedExtentsSynced{Peer: p, Extents: some}); err != nil {
 			return err
 		}
 	}

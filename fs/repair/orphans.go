@@ -30,7 +30,7 @@ type AbsentSession struct{ Session, Unseen uint64 }
 // An absent session need not report for files that it has never seen (Repairer.Applied), nor for files that
 // were already in the trash at its last report. The list of absent sessions must be newer than the previous pass.
 func (rp *Repairer) ReapOrphans(
-	ctx context.Context, reports []PeerReport, sessions []uint64, absent ...AbsentSession,
+	ctx context.Context, reports []PeerSyncWatermarks, sessions []uint64, absent ...AbsentSession,
 ) error {
 	absent = slices.DeleteFunc(slices.Clone(absent), func(a AbsentSession) bool {
 		return !hasMount(reports, a.Session)
@@ -103,19 +103,19 @@ func (rp *Repairer) ReapOrphans(
 	return err
 }
 
-// silentMount is an absent mount for which orphans may wait.
-type silentMount struct {
+// leaseExpiredMount is an absent mount for which orphans may wait.
+type leaseExpiredMount struct {
 	AbsentSession
 	acked uint64
 }
 
 // noteSilentMounts notes the mounts for which orphans wait. These orphans may be many, and are not read again until the
 // mounts change. Without such mounts each pass reads all orphans.
-func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerReport) {
-	var silent []silentMount
+func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerSyncWatermarks) {
+	var silent []leaseExpiredMount
 	for _, a := range absent {
 		report, _ := reportOf(reports, a.Session)
-		silent = append(silent, silentMount{a, report.Acked})
+		silent = append(silent, leaseExpiredMount{a, report.Acked})
 	}
 	if len(silent) == 0 || !slices.Equal(silent, rp.silent) {
 		rp.unjudged.MarkAll()
@@ -126,7 +126,7 @@ func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerRepor
 // nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
 // must read all.
 func (rp *Repairer) nextOrphans(
-	v *meta.FullView, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
+	v *meta.MaintenanceQueryView, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
 ) (list []meta.Ino, err error) {
 	if all {
 		list, err = rp.followingOrphans(v)
@@ -152,7 +152,7 @@ func (rp *Repairer) nextOrphans(
 }
 
 // followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
-func (rp *Repairer) followingOrphans(v *meta.FullView) ([]meta.Ino, error) {
+func (rp *Repairer) followingOrphans(v *meta.MaintenanceQueryView) ([]meta.Ino, error) {
 	list, err := v.Orphans(rp.lastOrphan, orphansMax.Max())
 	rp.lastOrphan = 0
 	if err == nil && orphansMax.Full(len(list)) {
@@ -162,7 +162,7 @@ func (rp *Repairer) followingOrphans(v *meta.FullView) ([]meta.Ino, error) {
 }
 
 // listedOrphans returns those of the inodes that are orphans.
-func listedOrphans(v *meta.FullView, inos []meta.Ino) (list []meta.Ino, err error) {
+func listedOrphans(v *meta.MaintenanceQueryView, inos []meta.Ino) (list []meta.Ino, err error) {
 	for _, ino := range inos {
 		if is, err := v.IsOrphan(ino); err != nil {
 			return nil, err
@@ -174,22 +174,22 @@ func listedOrphans(v *meta.FullView, inos []meta.Ino) (list []meta.Ino, err erro
 }
 
 // reportOf returns the report of a session, or the zero report.
-func reportOf(reports []PeerReport, session uint64) (report PeerReport, ok bool) {
-	if i := slices.IndexFunc(reports, func(w PeerReport) bool { return w.Session == session }); i >= 0 {
+func reportOf(reports []PeerSyncWatermarks, session uint64) (report PeerSyncWatermarks, ok bool) {
+	if i := slices.IndexFunc(reports, func(w PeerSyncWatermarks) bool { return w.Session == session }); i >= 0 {
 		return reports[i], true
 	}
 	return report, false
 }
 
 // hasMount reports whether a session may have a mount.
-func hasMount(reports []PeerReport, session uint64) bool {
+func hasMount(reports []PeerSyncWatermarks, session uint64) bool {
 	w, _ := reportOf(reports, session)
 	return !w.NoMount
 }
 
 // silentSessions returns the absent sessions that have not reported after index, and whether all other sessions have.
 func silentSessions(
-	reports []PeerReport, sessions []uint64, absent []AbsentSession, index uint64,
+	reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession, index uint64,
 ) (silent []AbsentSession, ready bool) {
 	ready = true
 	for _, s := range sessions {
@@ -206,7 +206,7 @@ func silentSessions(
 }
 
 // openOrphans returns the orphans that sessions have reported as open.
-func openOrphans(reports []PeerReport, sessions []uint64) map[meta.Ino]bool {
+func openOrphans(reports []PeerSyncWatermarks, sessions []uint64) map[meta.Ino]bool {
 	held := map[meta.Ino]bool{}
 	for _, s := range sessions {
 		report, _ := reportOf(reports, s)
@@ -218,7 +218,7 @@ func openOrphans(reports []PeerReport, sessions []uint64) map[meta.Ino]bool {
 }
 
 // seenByAll returns an index up to which every session may have seen all changes.
-func seenByAll(reports []PeerReport, sessions []uint64, absent []AbsentSession) uint64 {
+func seenByAll(reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession) uint64 {
 	least := uint64(math.MaxUint64)
 	for _, s := range sessions {
 		report, _ := reportOf(reports, s)

@@ -56,28 +56,28 @@ func (rp *Repairer) skipOpenOrphans() {
 	rp.orphans = nil
 }
 
-// OrphanSubscriber tells the Repairer of each change, so that it learns of new orphans, and which files an absent mount
-// cannot know.
-type OrphanSubscriber struct {
+// UnlinkedInodeWatcher tells the Repairer of each change, so that it learns of new orphans, and which files an absent
+// mount cannot know.
+type UnlinkedInodeWatcher struct {
 	Repairer *Repairer
 	Leading  func() bool
 }
 
-var _ state.Subscriber = OrphanSubscriber{}
+var _ state.Subscriber = UnlinkedInodeWatcher{}
 
 // Applied implements state.Subscriber.
-func (s OrphanSubscriber) Applied(e state.AppliedEntry) {
+func (w UnlinkedInodeWatcher) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
-		if what, ok := c.What.(*meta.Change); ok && s.Leading() {
-			s.Repairer.Applied(what)
+		if what, ok := c.What.(*meta.Change); ok && w.Leading() {
+			w.Repairer.Applied(what)
 		}
 	}
 	for _, k := range e.Keys {
 		if ino, is := meta.OrphanOfKey(k); is {
-			s.Repairer.unjudged.Add(ino)
+			w.Repairer.unjudged.Add(ino)
 		}
 	}
 }
 
 // Reset implements state.Subscriber.
-func (s OrphanSubscriber) Reset(uint64) { s.Repairer.unjudged.MarkAll() }
+func (w UnlinkedInodeWatcher) Reset(uint64) { w.Repairer.unjudged.MarkAll() }

@@ -18,7 +18,7 @@ import (
 type holder struct {
 	chosen uint64
 	open   map[meta.Ino]bool
-	mail   []repair.PeerReport
+	mail   []repair.PeerSyncWatermarks
 }
 
 // Three mounts open, unlink and close files. Each lags behind the log, and their reports lag further, while the leader
@@ -39,14 +39,14 @@ func playBurials(t *testing.T, rng *rand.Rand) {
 	r := newRig(t, 1)
 	mounts := []*holder{{open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}}
 	sessions := []uint64{11, 12, 13}
-	heard := make([]repair.PeerReport, len(mounts))
+	heard := make([]repair.PeerSyncWatermarks, len(mounts))
 	gone := map[meta.Ino]uint64{} // by the index of the unlink
 	names := map[meta.Ino]string{}
 	var files []meta.Ino
 
 	report := func(i int) {
 		m := mounts[i]
-		w := repair.PeerReport{Session: sessions[i], Acked: m.chosen}
+		w := repair.PeerSyncWatermarks{Session: sessions[i], Acked: m.chosen}
 		for ino := range m.open {
 			if at, ok := gone[ino]; ok && at <= m.chosen {
 				w.Held = append(w.Held, ino)

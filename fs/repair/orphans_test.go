@@ -33,16 +33,16 @@ func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 	itsOwn, open, newer := orphan(2), orphan(1), orphan(1)
 	for _, c := range []struct {
 		what   string
-		last   repair.PeerReport
+		last   repair.PeerSyncWatermarks
 		absent []repair.AbsentSession
 		want   []meta.Ino
 	}{
-		{"it has a lease", repair.PeerReport{}, nil, []meta.Ino{older, itsOwn, open, newer}},
-		{"it is absent", repair.PeerReport{}, []repair.AbsentSession{absent}, []meta.Ino{older, itsOwn, open}},
-		{"it has no mount", repair.PeerReport{Session: 2, NoMount: true}, nil, []meta.Ino{open}},
+		{"it has a lease", repair.PeerSyncWatermarks{}, nil, []meta.Ino{older, itsOwn, open, newer}},
+		{"it is absent", repair.PeerSyncWatermarks{}, []repair.AbsentSession{absent}, []meta.Ino{older, itsOwn, open}},
+		{"it has no mount", repair.PeerSyncWatermarks{Session: 2, NoMount: true}, nil, []meta.Ino{open}},
 	} {
 		for range 2 {
-			words := []repair.PeerReport{{Session: 1, Acked: r.now(), Held: []meta.Ino{open}}, c.last}
+			words := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now(), Held: []meta.Ino{open}}, c.last}
 			if err := r.ReapOrphans(ctx, words, []uint64{1, 2}, c.absent...); err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,8 @@ func TestManyOrphansGoInTwoPasses(t *testing.T) {
 		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
 	}
 	for range 2 {
-		if err := r.ReapOrphans(ctx, []repair.PeerReport{{Session: 1, Acked: r.now()}}, []uint64{1}); err != nil {
+		if err := r.ReapOrphans(ctx, []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now()}},
+			[]uint64{1}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -19,10 +19,10 @@ import (
 // OutdatedCopyPruner decides about the copies on a returned disk that its peer gave up or freed while the disk was
 // away. Some of them may be the last good ones by now, but repair may also need their room.
 type OutdatedCopyPruner struct {
-	ReplicaReclaimer
-	Gate *DropCheck
+	ReturnedReplicaRegistrar
+	Gate *ReplicaDropSafetyCheck
 	// Latest returns a view that is at least as new as the call, once nobody reads an older one.
-	Latest func(context.Context) (*meta.FullView, error)
+	Latest func(context.Context) (*meta.MaintenanceQueryView, error)
 }
 
 // outdatedStep is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
@@ -55,7 +55,8 @@ func (o *OutdatedCopyPruner) Prune(
 	return done, nil
 }
 
-// withoutOwn removes the spans that a map places on this peer, which are nearly all after the ReplicaReclaimer's work.
+// withoutOwn removes the spans that a map places on this peer, which are nearly all after the
+// ReturnedReplicaRegistrar's work.
 func (o *OutdatedCopyPruner) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
 	v, err := o.Latest(ctx)
 	if err != nil {
@@ -68,9 +69,9 @@ func (o *OutdatedCopyPruner) withoutOwn(ctx context.Context, spans []blockstore.
 	}
 	slices.SortFunc(spans, order)
 
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	for done := len(spans) == 0; !done; {
-		var list []meta.MapEntry
+		var list []meta.InodeExtentPair
 		list, pos, done, err = v.Replicas(o.Self, pos, WalkStep)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
@@ -145,7 +146,9 @@ func (o *OutdatedCopyPruner) pruneBatch(
 }
 
 // judgePieces returns the pieces with their verdicts, ordered by extent.
-func (o *OutdatedCopyPruner) judgePieces(v *meta.FullView, named []meta.MapEntry) (plans []*CopyPlan, err error) {
+func (o *OutdatedCopyPruner) judgePieces(
+	v *meta.MaintenanceQueryView, named []meta.InodeExtentPair,
+) (plans []*CopyPlan, err error) {
 	judge := placement.JudgeOf(o.Gate.Members())
 	byID := map[blockstore.ID][]*CopyPlan{}
 	for _, k := range named {
@@ -225,8 +228,8 @@ func (b blocksByExtent) without(other blocksByExtent) (spans []blockstore.Span) 
 // name the rest. Blocks that were committed once and are unnamed now can never be named again. It returns fault.Busy
 // while a truncation hides records that a snapshot may still get.
 func FindUnreferenced(
-	ctx context.Context, v *meta.FullView, spans []blockstore.Span,
-) (unnamed []blockstore.Span, named []meta.MapEntry, err error) {
+	ctx context.Context, v *meta.MaintenanceQueryView, spans []blockstore.Span,
+) (unnamed []blockstore.Span, named []meta.InodeExtentPair, err error) {
 	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {
 		return nil, nil, cmp.Or[error](err, fault.New("find unnamed blocks", fault.Busy, "a file is being truncated"))
 	}
@@ -237,9 +240,9 @@ func FindUnreferenced(
 		asked.add(s)
 	}
 
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	for done := len(spans) == 0; !done; {
-		var list []meta.MapEntry
+		var list []meta.InodeExtentPair
 		list, pos, done, err = v.Replicas(cluster.PeerID{}, pos, WalkStep)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, nil, err

@@ -50,7 +50,7 @@ func BatchSize(plans []CopyPlan) (n int) {
 }
 
 // FindDropping notes in the plans which of their extents a peer must still delete parts of.
-func FindDropping(v *meta.FullView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
+func FindDropping(v *meta.MaintenanceQueryView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
 	for after := uint64(0); ; {
 		freed, err := v.FreedFor(id, after, dropSpans)
 		if err != nil || len(freed) == 0 {
@@ -96,8 +96,9 @@ func PeersOf(shared []meta.PeerBlocks) (ids []cluster.PeerID) {
 	return ids
 }
 
-// PieceCounts counts the pieces of each extent in a part of a file's map. It is read once for all records in that part.
-type PieceCounts struct {
+// PieceCountsByExtent counts the pieces of each extent in a part of a file's map. It is read once for all records in
+// that part.
+type PieceCountsByExtent struct {
 	ino      meta.Ino
 	off, end int64
 	count    map[blockstore.ID]int
@@ -109,9 +110,9 @@ type PieceCounts struct {
 const pieceDistanceMax = blockstore.MaxBlocks * blockstore.Size
 
 // Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
-func (w *PieceCounts) Count(v *meta.FullView, s meta.UnderReplicated) (int, error) {
+func (w *PieceCountsByExtent) Count(v *meta.MaintenanceQueryView, s meta.UnderReplicated) (int, error) {
 	if off := s.Extent.Off; s.Ino != w.ino || off+pieceDistanceMax > w.end {
-		*w = PieceCounts{ino: s.Ino, off: max(0, off-pieceDistanceMax), end: off + 5*pieceDistanceMax,
+		*w = PieceCountsByExtent{ino: s.Ino, off: max(0, off-pieceDistanceMax), end: off + 5*pieceDistanceMax,
 			count: map[blockstore.ID]int{}}
 		m, err := v.Extents(w.ino, w.off, w.end-w.off)
 		if err != nil {
@@ -212,7 +213,7 @@ func (rp *Repairer) Commit(ctx context.Context, p *CopyPlan, synced map[cluster.
 	op := meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lost)}
 	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })
 	if p.remains {
-		return rp.Replace(ctx, p, meta.AddRemainsHolder{ReplaceExtents: op})
+		return rp.Replace(ctx, p, meta.AddDamagedExtentReplica{ReplaceExtents: op})
 	}
 	return rp.Replace(ctx, p, op)
 }

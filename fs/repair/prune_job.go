@@ -17,8 +17,8 @@ const (
 	pruneSleepRatio = 5
 )
 
-// historyPruner is the leader's work on the history of snapshots.
-type historyPruner struct {
+// snapshotHistoryPruner is the leader's work on the history of snapshots.
+type snapshotHistoryPruner struct {
 	repairer *Repairer
 	judged   uint64 // count of the history's changes before the last pass
 	index    uint64 // of the state when the pruner was new
@@ -30,18 +30,18 @@ type historyPruner struct {
 
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
 func (j *Jobs) pruneJob() job.Job {
-	p := &historyPruner{repairer: j.repairer}
+	p := &snapshotHistoryPruner{repairer: j.repairer}
 	return job.Job{Name: "history", Level: level.Safety, Every: time.Second, Begin: p.reset,
 		Step: p.step, Pause: time.Second, PauseMax: time.Minute, Failure: "the history of snapshots is not pruned"}
 }
 
-func (p *historyPruner) reset() {
-	*p = historyPruner{repairer: p.repairer, since: time.Now(), index: p.newestIndex(),
+func (p *snapshotHistoryPruner) reset() {
+	*p = snapshotHistoryPruner{repairer: p.repairer, since: time.Now(), index: p.newestIndex(),
 		layouts: p.repairer.opts.History.Layouts()}
 }
 
 // newestIndex returns the index of the newest state, or 0.
-func (p *historyPruner) newestIndex() uint64 {
+func (p *snapshotHistoryPruner) newestIndex() uint64 {
 	v, err := p.repairer.opts.View()
 	if err != nil {
 		return 0
@@ -50,7 +50,7 @@ func (p *historyPruner) newestIndex() uint64 {
 	return v.Index()
 }
 
-func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
+func (p *snapshotHistoryPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.repairer.opts.History
 	if age := began.Sub(p.since); (age > rejudgeInterval && history.Layouts() != p.layouts) ||
@@ -76,7 +76,7 @@ func (p *historyPruner) step(ctx context.Context) (job.StepResult, error) {
 	return job.Done, nil
 }
 
-func (p *historyPruner) isOutdated() bool {
+func (p *snapshotHistoryPruner) isOutdated() bool {
 	v, err := p.repairer.opts.View()
 	if err != nil {
 		return true // the pass reports the error

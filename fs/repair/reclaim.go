@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// ReclaimableStore is the part of a peer's own store that a ReplicaReclaimer uses.
-type ReclaimableStore interface {
+// ReturnedDiskStore is the part of a peer's own store that a ReturnedReplicaRegistrar uses.
+type ReturnedDiskStore interface {
 	IndexedStore
 	Examine(context.Context, blockstore.ID) (blockstore.ExtentHealth, error)
 	// CancelDeletes makes sure that no earlier delete or power cut removes the blocks that the store has of some
@@ -22,14 +22,14 @@ type ReclaimableStore interface {
 	CancelDeletes(context.Context, ...blockstore.ID) error
 }
 
-// ReplicaReclaimer undoes the work of HoldingChecker for a disk that has come back. It enters this peer in the maps
-// again wherever repair has not replaced its copy, or the other holders are gone. It asks only the store's index, like
-// the survey after a start. The Gate reads such a copy before another one is given up.
-type ReplicaReclaimer struct {
+// ReturnedReplicaRegistrar undoes the work of MissingReplicaDetector for a disk that has come back. It enters this peer
+// in the maps again wherever repair has not replaced its copy, or the other holders are gone. It asks only the store's
+// index, like the survey after a start. The Gate reads such a copy before another one is given up.
+type ReturnedReplicaRegistrar struct {
 	Self    cluster.PeerID
-	View    func() (*meta.FullView, error)
+	View    func() (*meta.MaintenanceQueryView, error)
 	Members func() cluster.View
-	Store   ReclaimableStore
+	Store   ReturnedDiskStore
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 }
 
@@ -45,8 +45,8 @@ func LivingPeers(members cluster.View) (ids []cluster.PeerID) {
 
 // Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
 // the number of pieces that need another pass.
-func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err error) {
-	var pos meta.WalkPosition
+func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, later int, err error) {
+	var pos meta.ExtentScanCursor
 	for done := false; !done && err == nil; {
 		var plans []*CopyPlan
 		if plans, pos, done, err = r.nextReclaimable(ctx, pos); err != nil {
@@ -76,9 +76,9 @@ func (r *ReplicaReclaimer) Pass(ctx context.Context) (reclaimed, later int, err 
 }
 
 // nextReclaimable returns the next pieces that the store's index has, and that need this peer as a further holder.
-func (r *ReplicaReclaimer) nextReclaimable(
-	ctx context.Context, pos meta.WalkPosition,
-) (plans []*CopyPlan, next meta.WalkPosition, done bool, err error) {
+func (r *ReturnedReplicaRegistrar) nextReclaimable(
+	ctx context.Context, pos meta.ExtentScanCursor,
+) (plans []*CopyPlan, next meta.ExtentScanCursor, done bool, err error) {
 	v, err := r.View()
 	if err != nil {
 		return nil, pos, false, err
@@ -127,7 +127,7 @@ func (r *ReplicaReclaimer) nextReclaimable(
 }
 
 // improvesPlacement reports whether a copy on this peer brings data closer to its goal.
-func (r *ReplicaReclaimer) improvesPlacement(
+func (r *ReturnedReplicaRegistrar) improvesPlacement(
 	j *placement.RedundancyChecker, g placement.RedundancyGoal, holders []cluster.PeerID,
 ) bool {
 	without := j.Verdict(g, holders)
@@ -136,21 +136,21 @@ func (r *ReplicaReclaimer) improvesPlacement(
 }
 
 // reclaim adds this peer to the locations of pieces, which are in the order of the maps. It sets Err of each.
-func (r *ReplicaReclaimer) reclaim(ctx context.Context, plans []*CopyPlan) error {
+func (r *ReturnedReplicaRegistrar) reclaim(ctx context.Context, plans []*CopyPlan) error {
 	if len(plans) == 0 {
 		return nil
 	}
 
 	ids := make([]blockstore.ID, len(plans))
-	pieces := make([]meta.MapEntry, len(plans))
+	pieces := make([]meta.InodeExtentPair, len(plans))
 	for i, p := range plans {
 		ids[i] = p.Extent.Span.Extent
-		pieces[i] = meta.MapEntry{Ino: p.Ino, Extent: p.Extent}
+		pieces[i] = meta.InodeExtentPair{Ino: p.Ino, Extent: p.Extent}
 	}
 	if err := r.Store.CancelDeletes(ctx, ids...); err != nil {
 		return err
 	}
-	for i, err := range proposeInBatches(pieces, func(part []meta.MapEntry) error {
+	for i, err := range proposeInBatches(pieces, func(part []meta.InodeExtentPair) error {
 		return r.proposeAsHolder(ctx, part)
 	}) {
 		plans[i].Err = err
@@ -159,7 +159,7 @@ func (r *ReplicaReclaimer) reclaim(ctx context.Context, plans []*CopyPlan) error
 }
 
 // proposeAsHolder proposes this peer as a further holder of some pieces of a file.
-func (r *ReplicaReclaimer) proposeAsHolder(ctx context.Context, pieces []meta.MapEntry) error {
+func (r *ReturnedReplicaRegistrar) proposeAsHolder(ctx context.Context, pieces []meta.InodeExtentPair) error {
 	op := meta.ReplaceExtents{Ino: pieces[0].Ino}
 	members := r.Members() // newer than the pieces, or a holder that has just joined would seem removed
 	for _, p := range pieces {
@@ -175,7 +175,7 @@ func (r *ReplicaReclaimer) proposeAsHolder(ctx context.Context, pieces []meta.Ma
 
 	_, err := r.Propose(ctx, op)
 	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent
-		if _, retryErr := r.Propose(ctx, meta.AddRemainsHolder{ReplaceExtents: op}); !errors.Is(retryErr,
+		if _, retryErr := r.Propose(ctx, meta.AddDamagedExtentReplica{ReplaceExtents: op}); !errors.Is(retryErr,
 			fault.Unsupported) {
 			return retryErr
 		}
@@ -185,7 +185,7 @@ func (r *ReplicaReclaimer) proposeAsHolder(ctx context.Context, pieces []meta.Ma
 
 // isBeingReclaimed reports whether a peer that is checking its store has a piece without being its holder. That peer is
 // about to enter it in the map, so a copy would be wasted.
-func (d *DropCheck) isBeingReclaimed(ctx context.Context, p *CopyPlan) bool {
+func (d *ReplicaDropSafetyCheck) isBeingReclaimed(ctx context.Context, p *CopyPlan) bool {
 	return d.Indexed != nil && slices.ContainsFunc(d.Members().Peers, func(m cluster.Peer) bool {
 		return m.Surveying && m.Available() && !slices.Contains(p.Extent.Holders(), m.ID) &&
 			len(blocksOf(p.Extent).Minus(d.Indexed(ctx, m.ID, p.Extent.Span.Extent))) == 0

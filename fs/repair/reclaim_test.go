@@ -50,7 +50,8 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 		}
 
 		r.claims[0].Live = live
-		x := repair.ReplicaReclaimer{Self: r.ids[0], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
+		x := repair.ReturnedReplicaRegistrar{Self: r.ids[0], View: r.newest, Members: r.view, Store: store,
+			Propose: r.propose}
 		pass := func(when string, want, wantLater int) {
 			t.Helper()
 			n, later, err := x.Pass(ctx)
@@ -77,7 +78,7 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 }
 
 // giveUpOn takes a peer out of the locations of a file, while its store misses the deletes.
-func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.ReplicaReclaimer {
+func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.ReturnedReplicaRegistrar {
 	store := &returning{Store: r.stores[i]}
 	r.drops[i].Store = store
 	for _, e := range r.extents(ino) {
@@ -87,7 +88,8 @@ func (r *rig) giveUpOn(i int, ino meta.Ino) *repair.ReplicaReclaimer {
 	}
 	r.settle()
 	r.settle()
-	return &repair.ReplicaReclaimer{Self: r.ids[i], View: r.newest, Members: r.view, Store: store, Propose: r.propose}
+	return &repair.ReturnedReplicaRegistrar{Self: r.ids[i], View: r.newest, Members: r.view, Store: store,
+		Propose: r.propose}
 }
 
 func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
@@ -146,7 +148,7 @@ func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
 	members := r.view()
 	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
 	x.Members = func() cluster.View { return members }
-	x.View = func() (*meta.FullView, error) { // the other peer has joined since the pass began
+	x.View = func() (*meta.MaintenanceQueryView, error) { // the other peer has joined since the pass began
 		members = r.view()
 		return r.newest()
 	}

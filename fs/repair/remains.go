@@ -49,7 +49,7 @@ func (rp *Repairer) copyRemains(ctx context.Context, p *CopyPlan, to cluster.Pee
 	if err := rp.opts.Gate.checkAllDisks(ctx, peers); err != nil {
 		return err
 	}
-	return rp.opts.Gate.Holders.Adopt(ctx, to, meta.MapEntry{Ino: p.Ino, Extent: p.Extent})
+	return rp.opts.Gate.Holders.Adopt(ctx, to, meta.InodeExtentPair{Ino: p.Ino, Extent: p.Extent})
 }
 
 // restoreRemains gives a damaged piece one more replica.
@@ -84,9 +84,9 @@ func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
 }
 
 // Adopt stores and syncs the blocks of a piece that its holders can still supply. It fails if one does not answer.
-func (h *Healer) Adopt(ctx context.Context, k meta.MapEntry) error {
+func (h *Healer) Adopt(ctx context.Context, k meta.InodeExtentPair) error {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
-	pieces := []meta.MapEntry{k}
+	pieces := []meta.InodeExtentPair{k}
 	health, err := h.Store.Examine(ctx, s.id)
 	if err != nil {
 		return err
@@ -152,7 +152,9 @@ func (h *Healer) fetchRemains(
 
 // readRemains fills data with the readable blocks of a piece of a stripe, and returns the others. It fails unless
 // their loss is certain.
-func (d *DropCheck) readRemains(ctx context.Context, e extent.Extent, data []byte) (lost blockset.Set, err error) {
+func (d *ReplicaDropSafetyCheck) readRemains(
+	ctx context.Context, e extent.Extent, data []byte,
+) (lost blockset.Set, err error) {
 	e, peers := withoutRemoved(e, d.Members())
 	peers = append(peers, e.Location.Far...)
 	if err = d.checkAllDisks(ctx, peers); err == nil {
@@ -173,7 +175,9 @@ func (d *DropCheck) readRemains(ctx context.Context, e extent.Extent, data []byt
 
 // readAroundDamage reads e into data, in halves where it meets damage, and returns the unreadable blocks. Unlike
 // fetchRun it also tries each block if they are missing and not corrupt, because a shard may consist of remains.
-func (d *DropCheck) readAroundDamage(ctx context.Context, e extent.Extent, data []byte) (blockset.Set, error) {
+func (d *ReplicaDropSafetyCheck) readAroundDamage(
+	ctx context.Context, e extent.Extent, data []byte,
+) (blockset.Set, error) {
 	if err := d.Pool.Read(ctx, e.Span, e.Location, data); err == nil || fault.KindOf(err) != fault.Damaged {
 		return nil, err
 	}

@@ -7,11 +7,11 @@
 // leader.
 //
 // Repairer does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own
-// store, and package upkeep runs them. StartupVerifier and HoldingChecker find extents that a power cut has removed,
-// FreedBlockDeleter deletes freed blocks, OrphanSweeper deletes extents that were never committed, Scrubber finds rot,
-// and Healer repairs it.
+// store, and package upkeep runs them. StartupVerifier and MissingReplicaDetector find extents that a power cut has
+// removed, FreedBlockDeleter deletes freed blocks, OrphanSweeper deletes extents that were never committed, Scrubber
+// finds rot, and Healer repairs it.
 //
-// Whoever gives up a copy of data that is still needed asks the DropCheck (Options.Gate) first.
+// Whoever gives up a copy of data that is still needed asks the ReplicaDropSafetyCheck (Options.Gate) first.
 package repair
 
 import (
@@ -29,8 +29,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Pool is the part of the data plane that repair uses.
-type Pool interface {
+// BlockDataPlane is the part of the data plane that repair uses.
+type BlockDataPlane interface {
 	Copy(
 		ctx context.Context, s blockstore.Span, note blockstore.ExtentOwner, from placement.ExtentLocation,
 		to cluster.PeerID,
@@ -58,18 +58,18 @@ type Pool interface {
 
 // Options are the options of a Repairer.
 type Options struct {
-	Session uint64                         // session of this peer, recorded with everything that it writes
-	View    func() (*meta.FullView, error) // the newest state
+	Session uint64                                     // session of this peer, recorded with everything that it writes
+	View    func() (*meta.MaintenanceQueryView, error) // the newest state
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	History *meta.HistoryWatcher // subscribed to the state; only the jobs need it
+	History *meta.SnapshotChangeTracker // subscribed to the state; only the jobs need it
 	// ProposeUnder is Propose of an op that names extents written in a session. If that session has ended, it returns
 	// fault.Conflict.
 	ProposeUnder func(ctx context.Context, session uint64, op meta.Op) (meta.Result, error)
 	// Recall makes the mount of a session flush a file that is delegated to it, and end the delegation.
 	Recall  func(ctx context.Context, session uint64, ino meta.Ino) error
 	Members func() cluster.View
-	Pool    Pool
-	Gate    *DropCheck
+	Pool    BlockDataPlane
+	Gate    *ReplicaDropSafetyCheck
 	Pick    func(w placement.Layout, have []cluster.PeerID) placement.Policy // selects the peers for further replicas
 	// maximum bytes a second that RestoreCopies copies, and that balancing and encryption each write; 0: no limit
 	Rate int64
@@ -81,12 +81,12 @@ type Repairer struct {
 	opts     Options
 	session  atomic.Uint64
 	rate     job.RateLimiter // of RestoreCopies
-	farLinks farLinks
+	farLinks farCopyThrottlesByPeer
 
 	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
 	orphansAt  uint64     // index of the state in which they were seen
 	lastOrphan meta.Ino
-	silent     []silentMount          // in the last pass
+	silent     []leaseExpiredMount    // in the last pass
 	unjudged   job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
 	creations  creationLog
 }

@@ -43,11 +43,11 @@ type rig struct {
 	members []cluster.Member
 	stores  []*blockmem.Store
 	faults  []*faulty.Store
-	storers []*repair.LoggedExtentStorer
+	storers []*repair.RaftLogExtentFlusher
 	drops   []*repair.FreedBlockDeleter
-	claims  []*repair.HoldingChecker
-	damaged []meta.MapEntry // reported by HoldingChecker
-	joined  int             // number of members that ever joined
+	claims  []*repair.MissingReplicaDetector
+	damaged []meta.InodeExtentPair // reported by MissingReplicaDetector
+	joined  int                    // number of members that ever joined
 
 	mu      sync.Mutex
 	index   uint64
@@ -69,7 +69,7 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *rig {
 	t.Helper()
 	r := &rig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
 	m, err := state.New(mem.New(),
-		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}})
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func keys(t *testing.T) pool.KeySource {
 // elect replaces the leader. The new one knows nothing but the state.
 func (r *rig) elect() { r.electWith(r.gate()) }
 
-func (r *rig) electWith(g *repair.DropCheck) {
+func (r *rig) electWith(g *repair.ReplicaDropSafetyCheck) {
 	r.Repairer = repair.New(repair.Options{
 		Session: 1, View: r.newest, Propose: r.propose, ProposeUnder: r.proposeUnder, Recall: r.recall,
 		Members: r.pool.View, Pool: r.pool, Pick: r.pool.Policy, Gate: g,
@@ -129,11 +129,11 @@ func (r *rig) join() cluster.PeerID {
 	r.stores = append(r.stores, s)
 	r.faults = append(r.faults, faulty.New(s))
 	r.drops = append(r.drops, &repair.FreedBlockDeleter{Self: m.ID, View: r.newest, Store: s})
-	storer := &repair.LoggedExtentStorer{Self: m.ID, View: r.newest, Store: indexed{Store: s}, Propose: r.propose}
+	storer := &repair.RaftLogExtentFlusher{Self: m.ID, View: r.newest, Store: indexed{Store: s}, Propose: r.propose}
 	r.storers = append(r.storers, storer)
-	r.claims = append(r.claims, &repair.HoldingChecker{
+	r.claims = append(r.claims, &repair.MissingReplicaDetector{
 		Self: m.ID, View: r.newest, Propose: r.propose, Live: indexed{Store: s}.Live, Refused: storer.Refused,
-		Damaged: func(k meta.MapEntry) { r.damaged = append(r.damaged, k) },
+		Damaged: func(k meta.InodeExtentPair) { r.damaged = append(r.damaged, k) },
 	})
 	return m.ID
 }
@@ -161,7 +161,8 @@ func (r *rig) remove(id cluster.PeerID) {
 	r.storers = slices.Delete(r.storers, i, i+1)
 }
 
-// subscriber passes the changes of entries on to the HoldingChecker of every member. The caller holds the rig's mu.
+// subscriber passes the changes of entries on to the MissingReplicaDetector of every member. The caller holds the rig's
+// mu.
 type subscriber struct{ *rig }
 
 func (f subscriber) Applied(e state.AppliedEntry) {
@@ -200,12 +201,12 @@ func (r *rig) store(id cluster.PeerID) blockstore.Store {
 	return nil
 }
 
-func (r *rig) newest() (*meta.FullView, error) {
+func (r *rig) newest() (*meta.MaintenanceQueryView, error) {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(kvs, at), nil
 }
 
-func (r *rig) image() *meta.FullView {
+func (r *rig) image() *meta.MaintenanceQueryView {
 	v, _ := r.newest()
 	return v
 }
@@ -420,7 +421,7 @@ func (r *rig) now() uint64 {
 
 // words returns the reports of the members that are there. They have synced, dropped and acknowledged everything, and
 // hold nothing open.
-func (r *rig) words() (words []repair.PeerReport, absent []cluster.PeerID) {
+func (r *rig) words() (words []repair.PeerSyncWatermarks, absent []cluster.PeerID) {
 	r.t.Helper()
 	for i, id := range r.ids {
 		if r.away[id] {
@@ -440,7 +441,7 @@ func (r *rig) words() (words []repair.PeerReport, absent []cluster.PeerID) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		w := repair.PeerReport{Peer: id, Acked: at, Synced: at, Dropped: dropped}
+		w := repair.PeerSyncWatermarks{Peer: id, Acked: at, Synced: at, Dropped: dropped}
 		if i == 0 {
 			w.Session = 1
 		}

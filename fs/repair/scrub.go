@@ -35,11 +35,12 @@ const (
 // each disk, at any hour. Both give way on a disk that is in use, and a normal pass makes up for that after the burst.
 // After a restart the pass continues at its position.
 type Scrubber struct {
-	Self    cluster.PeerID
-	Store   blockstore.Mender
-	Disks   ScrubDisks
-	Latest  func(ctx context.Context) (*meta.FullView, error)
-	View    func() (*meta.FullView, error) // this peer's newest state, which has all deletes that it has carried out
+	Self   cluster.PeerID
+	Store  blockstore.Mender
+	Disks  ScrubDisks
+	Latest func(ctx context.Context) (*meta.MaintenanceQueryView, error)
+	// this peer's newest state, which has all deletes that it has carried out
+	View    func() (*meta.MaintenanceQueryView, error)
 	Suspect func(id blockstore.ID, ino meta.Ino)
 	Stored  func() int64 // number of bytes in the store
 	Burst   *job.DailyMaintenanceWindow
@@ -70,18 +71,18 @@ type Scrubber struct {
 
 // ScrubState is the position of a scrub. It survives restarts.
 type ScrubState struct {
-	Running bool              `json:"running"`
-	Fast    bool              `json:"fast"`
-	Paused  bool              `json:"paused"`
-	At      meta.WalkPosition `json:"at"`
-	Began   time.Time         `json:"began"`          // beginning of this pass, or of the last one
-	Ended   time.Time         `json:"ended,omitzero"` // end of the last complete pass
-	Looked  int64             `json:"looked"`         // bytes read in this pass
-	Total   int64             `json:"total"`          // bytes in the store when the pass began
-	Extents uint64            `json:"extents"`        // extents read in this pass
-	Found   uint64            `json:"found"`          // bad replicas found in this pass
-	Passes  uint64            `json:"passes"`         // number of complete passes ever
-	Ever    uint64            `json:"ever"`           // bad replicas found ever
+	Running bool                  `json:"running"`
+	Fast    bool                  `json:"fast"`
+	Paused  bool                  `json:"paused"`
+	At      meta.ExtentScanCursor `json:"at"`
+	Began   time.Time             `json:"began"`          // beginning of this pass, or of the last one
+	Ended   time.Time             `json:"ended,omitzero"` // end of the last complete pass
+	Looked  int64                 `json:"looked"`         // bytes read in this pass
+	Total   int64                 `json:"total"`          // bytes in the store when the pass began
+	Extents uint64                `json:"extents"`        // extents read in this pass
+	Found   uint64                `json:"found"`          // bad replicas found in this pass
+	Passes  uint64                `json:"passes"`         // number of complete passes ever
+	Ever    uint64                `json:"ever"`           // bad replicas found ever
 
 	owed int64 // bytes that bursts have not read because the disks were in use
 }
@@ -145,7 +146,7 @@ func (s *Scrubber) beginLocked() {
 	st := &s.state
 	st.Running = true
 	st.Fast = false
-	st.At = meta.WalkPosition{}
+	st.At = meta.ExtentScanCursor{}
 	st.Began = s.Now()
 	st.Looked = 0
 	st.Extents = 0
@@ -212,7 +213,7 @@ func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 
 // continuePass continues the current pass until it is done, has to wait, or fails.
 func (s *Scrubber) continuePass(ctx context.Context) error {
-	if s.State().At == (meta.WalkPosition{}) && s.Index != nil {
+	if s.State().At == (meta.ExtentScanCursor{}) && s.Index != nil {
 		if err := s.Index(ctx); err != nil {
 			return err
 		}
@@ -249,7 +250,7 @@ func (s *Scrubber) finishPass(st ScrubState) {
 	s.mu.Lock()
 	s.state.Running = false
 	s.state.Fast = false
-	s.state.At = meta.WalkPosition{}
+	s.state.At = meta.ExtentScanCursor{}
 	s.state.Ended = s.Now()
 	s.state.owed = 0
 	s.state.Passes++
@@ -270,7 +271,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	list, next, done, err := v.Replicas(s.Self, s.State().At, scrubViewRecords)
-	list = slices.DeleteFunc(list, func(k meta.MapEntry) bool {
+	list = slices.DeleteFunc(list, func(k meta.InodeExtentPair) bool {
 		if !pool.MayBeLogged(k.Extent.Span.Extent) {
 			return false
 		}
@@ -303,7 +304,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			if !r.done {
 				return false, r.err
 			}
-			bad = len(lackingBlocks([]meta.MapEntry{entry}, r.found)) > 0
+			bad = len(lackingBlocks([]meta.InodeExtentPair{entry}, r.found)) > 0
 			if shared[id] {
 				s.cacheCondition(id, r.found)
 			}
@@ -339,20 +340,20 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 }
 
 // wasFreed reports whether the blocks that a read has missed of a piece have left its file or this peer meanwhile.
-func (s *Scrubber) wasFreed(k meta.MapEntry, found blockstore.ExtentHealth) bool {
+func (s *Scrubber) wasFreed(k meta.InodeExtentPair, found blockstore.ExtentHealth) bool {
 	v, err := s.View()
 	if err != nil {
 		return false
 	}
 	defer v.Close()
-	current, err := refreshPieces(v, []meta.MapEntry{k})
-	elsewhere := func(k meta.MapEntry) bool { return !slices.Contains(k.Extent.Location.Peers, s.Self) }
+	current, err := refreshPieces(v, []meta.InodeExtentPair{k})
+	elsewhere := func(k meta.InodeExtentPair) bool { return !slices.Contains(k.Extent.Location.Peers, s.Self) }
 	return err == nil && len(lackingBlocks(slices.DeleteFunc(current, elsewhere), found)) == 0
 }
 
 // sharedExtents returns the extents of list that several files may name: those of packs, clones and snapshots. After an
 // error, an extent is only read more often.
-func sharedExtents(v *meta.FullView, list []meta.MapEntry) map[blockstore.ID]bool {
+func sharedExtents(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) map[blockstore.ID]bool {
 	shared := map[blockstore.ID]bool{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent

@@ -19,7 +19,7 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 		r.mustWrite(ino, 0, blocks(48, 1))
 		old := r.extents(ino)
 		x := newScrubbed(r, repair.ScrubState{})
-		x.Latest = func(context.Context) (*meta.FullView, error) {
+		x.Latest = func(context.Context) (*meta.MaintenanceQueryView, error) {
 			v, err := r.newest()
 			r.mustWrite(ino, 0, blocks(24, 2)) // the first extent, and half of the second
 			half := blockstore.Span{Extent: old[1].Span.Extent, Count: 8}

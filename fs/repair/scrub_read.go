@@ -27,13 +27,14 @@ type scrubRead struct {
 // beginReads reads the extents of list on all disks at once, and on each disk in order. A fragmented map names an
 // extent many times, but it is read once. The result lacks the shared extents that this pass knows to be good.
 func (s *Scrubber) beginReads(
-	ctx context.Context, readers *sync.WaitGroup, list []meta.MapEntry,
+	ctx context.Context, readers *sync.WaitGroup, list []meta.InodeExtentPair,
 ) map[blockstore.ID]*scrubRead {
 	reads := map[blockstore.ID]*scrubRead{}
 	byDisk := map[int][]*scrubRead{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent
-		if c, known := s.shared[id]; reads[id] != nil || (known && len(lackingBlocks([]meta.MapEntry{k}, c)) == 0) {
+		if c, known := s.shared[id]; reads[id] != nil ||
+			(known && len(lackingBlocks([]meta.InodeExtentPair{k}, c)) == 0) {
 			continue
 		}
 		disk := s.Disks.DiskOf(ctx, id)

@@ -33,7 +33,7 @@ func newScrubbed(r *rig, kept repair.ScrubState) *scrubbed {
 		Self: r.ids[0], Store: r.stores[0], Stored: func() int64 { return r.stores[0].Usage().Live },
 		Disks:   idleDisk{},
 		Burst:   &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
-		Latest:  func(context.Context) (*meta.FullView, error) { return r.newest() },
+		Latest:  func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newest() },
 		View:    r.newest,
 		Suspect: func(id blockstore.ID, _ meta.Ino) { x.mu.Lock(); defer x.mu.Unlock(); x.found = append(x.found, id) },
 		Index:   func(context.Context) error { return x.index },

@@ -9,8 +9,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// PeerReport is the latest report of a peer to the leader of this term.
-type PeerReport struct {
+// PeerSyncWatermarks is the latest report of a peer to the leader of this term.
+type PeerSyncWatermarks struct {
 	Peer    cluster.PeerID
 	Session uint64
 	Acked   uint64     // its kernel has acknowledged all changes up to this index
@@ -22,16 +22,16 @@ type PeerReport struct {
 
 // Settle proposes that commits are stable, as far as the peers have synced them, and removes the records of freed
 // blocks that they have deleted. It does not wait for peers in absent.
-func (rp *Repairer) Settle(ctx context.Context, reports []PeerReport, absent []cluster.PeerID) error {
+func (rp *Repairer) Settle(ctx context.Context, reports []PeerSyncWatermarks, absent []cluster.PeerID) error {
 	v, err := rp.opts.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
 
-	op := meta.MarkStable{Absent: absent}
+	op := meta.MarkCommitsDurable{Absent: absent}
 	for _, report := range reports {
-		op.Marks = append(op.Marks, meta.SyncMark{Peer: report.Peer, Index: report.Synced})
+		op.Marks = append(op.Marks, meta.PeerSyncedIndex{Peer: report.Peer, Index: report.Synced})
 	}
 
 	// An op that settles nothing is still a log entry. After it every peer would have something to sync and to report
@@ -92,7 +92,7 @@ func (rp *Repairer) EndDelegations(ctx context.Context, sessions []uint64) error
 // EndLocks removes the remaining locks of ended sessions. The end of a session itself removes only a bounded number.
 func (rp *Repairer) EndLocks(ctx context.Context, sessions []uint64) error {
 	for _, s := range sessions {
-		if err := rp.proposeUntilDone(ctx, meta.EndLocks{Session: s}); err != nil {
+		if err := rp.proposeUntilDone(ctx, meta.ReleaseEndedSessionLocks{Session: s}); err != nil {
 			return err
 		}
 	}

@@ -47,19 +47,21 @@ func TestSettleNeedsTheSyncOfEveryPeer(t *testing.T) {
 	r.settle()
 	r.mustWrite(ino, 0, blocks(1, 2))
 	at := r.now()
-	word := func(i int, synced uint64) repair.PeerReport { return repair.PeerReport{Peer: r.ids[i], Synced: synced} }
+	word := func(i int, synced uint64) repair.PeerSyncWatermarks {
+		return repair.PeerSyncWatermarks{Peer: r.ids[i], Synced: synced}
+	}
 	for _, c := range []struct {
 		name   string
-		words  []repair.PeerReport
+		words  []repair.PeerSyncWatermarks
 		absent []cluster.PeerID
 		synced bool
 	}{
 		{"no reports", nil, nil, false},
-		{"no peer has synced", []repair.PeerReport{word(0, at-1), word(1, at-1)}, nil, false},
-		{"one synced, the other lags", []repair.PeerReport{word(0, at), word(1, at-1)}, nil, false},
-		{"one synced, the other is silent", []repair.PeerReport{word(0, at)}, nil, false},
+		{"no peer has synced", []repair.PeerSyncWatermarks{word(0, at-1), word(1, at-1)}, nil, false},
+		{"one synced, the other lags", []repair.PeerSyncWatermarks{word(0, at), word(1, at-1)}, nil, false},
+		{"one synced, the other is silent", []repair.PeerSyncWatermarks{word(0, at)}, nil, false},
 		{"all are absent", nil, r.ids, false},
-		{"one synced, the other is absent", []repair.PeerReport{word(0, at)}, r.ids[1:], true},
+		{"one synced, the other is absent", []repair.PeerSyncWatermarks{word(0, at)}, r.ids[1:], true},
 	} {
 		before := r.now()
 		if err := r.Settle(ctx, c.words, c.absent); err != nil {
@@ -138,7 +140,7 @@ func TestNothingIsDroppedBeforeItIsReleased(t *testing.T) {
 	var frees []uint64
 	for i := range 4 {
 		r.mustWrite(ino, 0, blocks(1, byte(i)))
-		if err := r.Settle(ctx, []repair.PeerReport{{Peer: r.ids[0], Synced: r.now()}}, nil); err != nil {
+		if err := r.Settle(ctx, []repair.PeerSyncWatermarks{{Peer: r.ids[0], Synced: r.now()}}, nil); err != nil {
 			t.Fatal(err)
 		}
 		frees = append(frees, r.now())
@@ -209,7 +211,7 @@ func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 	}
 
 	sessions := []uint64{1, 2}
-	bury := func(words ...repair.PeerReport) {
+	bury := func(words ...repair.PeerSyncWatermarks) {
 		t.Helper()
 		if err := r.ReapOrphans(ctx, words, sessions); err != nil {
 			t.Fatal(err)
@@ -218,13 +220,13 @@ func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 
 	seen := r.now()
 	bury() // sees the orphan
-	one := repair.PeerReport{Session: 1, Acked: seen + 9}
+	one := repair.PeerSyncWatermarks{Session: 1, Acked: seen + 9}
 	for _, c := range []struct {
 		name string
-		two  []repair.PeerReport
+		two  []repair.PeerSyncWatermarks
 	}{
 		{"a session has not reported", nil},
-		{"the report of a session is too old", []repair.PeerReport{{Session: 2, Acked: seen - 1}}},
+		{"the report of a session is too old", []repair.PeerSyncWatermarks{{Session: 2, Acked: seen - 1}}},
 	} {
 		bury(append(c.two, one)...)
 		if !there() {
@@ -232,13 +234,13 @@ func TestOrphanIsReapedWhenNobodyHasItOpen(t *testing.T) {
 		}
 	}
 
-	bury(one, repair.PeerReport{Session: 2, Acked: seen, Held: []meta.Ino{ino}})
+	bury(one, repair.PeerSyncWatermarks{Session: 2, Acked: seen, Held: []meta.Ino{ino}})
 	if !there() {
 		t.Fatal("reaped although it is open")
 	}
 
 	for range 2 { // seen again, then reaped
-		bury(one, repair.PeerReport{Session: 2, Acked: r.now()})
+		bury(one, repair.PeerSyncWatermarks{Session: 2, Acked: r.now()})
 	}
 	if there() {
 		t.Fatal("not reaped")
@@ -261,7 +263,7 @@ func TestHeldOrphansDoNotStarveOthers(t *testing.T) {
 		}
 	}
 	for range 10 {
-		reports := []repair.PeerReport{{Session: 1, Acked: r.now(), Held: held}}
+		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now(), Held: held}}
 		if err := r.ReapOrphans(ctx, reports, []uint64{1}); err != nil {
 			t.Fatal(err)
 		}

@@ -146,7 +146,7 @@ func (y *yesterday) loseAndHeal(i int) {
 	w.rest(time.Minute)
 	v := y.image()
 	defer v.Close()
-	list, _, _, err := v.Replicas(y.ids[i], meta.WalkPosition{}, 1<<20)
+	list, _, _, err := v.Replicas(y.ids[i], meta.ExtentScanCursor{}, 1<<20)
 	if err != nil {
 		y.t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func (r *rig) endSession() {
 func (r *rig) sweeper(i int) *repair.OrphanSweeper {
 	return &repair.OrphanSweeper{
 		Store: r.stores[i],
-		Latest: func(context.Context) ([]uint64, *meta.FullView, error) {
+		Latest: func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
 			return []uint64{r.session}, r.image(), nil
 		},
 		Released: func(context.Context, uint64) error { return nil },
@@ -268,7 +268,7 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 		"the listing ends early":   func() { s.Store = blind{SweepableStore: well.Store, list: passes} },
 		"an extent cannot be read": func() { s.Store = blind{SweepableStore: well.Store, note: passes} },
 		"the state cannot be read": func() {
-			s.Latest = func(context.Context) ([]uint64, *meta.FullView, error) { return nil, nil, passes }
+			s.Latest = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, passes }
 		},
 	} {
 		*s = well

@@ -29,7 +29,7 @@ func TestCopyThatAPowerCutCouldTakeReplacesNone(t *testing.T) {
 	}
 	h := repair.Healer{Self: r.ids[0], Store: neverSyncs{r.stores[0]}, Read: r.pool.ReadStored,
 		Intact: holders{r}.Intact}
-	if err := h.Adopt(ctx, meta.MapEntry{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {
+	if err := h.Adopt(ctx, meta.InodeExtentPair{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {
 		t.Errorf("the adoption: %v", err)
 	}
 }

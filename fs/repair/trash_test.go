@@ -12,7 +12,7 @@ import (
 
 func (r *rig) startTrash() {
 	r.fact(state.RaiseFormatLevel{Level: level.Newest})
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: 60})
+	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: 60})
 }
 
 func (r *rig) trashed() []meta.TrashEntry {
@@ -41,11 +41,11 @@ func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 		return ino
 	}
 	_, open, later := removed(), removed(), r.file("later", two)
-	last := repair.PeerReport{Session: 2, Acked: r.now(), Held: []meta.Ino{open}}
+	last := repair.PeerSyncWatermarks{Session: 2, Acked: r.now(), Held: []meta.Ino{open}}
 	r.do(meta.Unlink{Dir: meta.Root, Name: "later"})
 	r.emptyTrash()
 	for range 2 {
-		words := []repair.PeerReport{{Session: 1, Acked: r.now()}, last}
+		words := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.now()}, last}
 		absent := repair.AbsentSession{Session: 2, Unseen: last.Acked + 1}
 		if err := r.ReapOrphans(ctx, words, []uint64{1, 2}, absent); err != nil {
 			t.Fatal(err)

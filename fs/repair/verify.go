@@ -18,10 +18,10 @@ import (
 // those commits would count as safe, and the extents that they replaced would be freed.
 type StartupVerifier struct {
 	Self    cluster.PeerID
-	View    func() (*meta.FullView, error)
+	View    func() (*meta.MaintenanceQueryView, error)
 	Store   IndexedStore
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	Damaged func(meta.MapEntry) // called for extents that are missing here and have no other replica; may be nil
+	Damaged func(meta.InodeExtentPair) // called for extents that are missing here and have no other replica; may be nil
 
 	// Elsewhere is set if the unsynced extents can still be read here, but may not be on disk. It reports whether
 	// another peer has an extent now. If none has, this peer stays in the extent's location, so that the last readable
@@ -47,7 +47,7 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 			return lost, damaged, err
 		}
 
-		var soleCopies []meta.MapEntry
+		var soleCopies []meta.InodeExtentPair
 		changed := false
 		for _, m := range missing {
 			if len(m.Extent.Holders()) == 1 || (s.Elsewhere != nil && !s.Elsewhere(ctx, m.Extent)) {
@@ -85,7 +85,7 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 // files that have unsynced commits, or whose commits became stable without this peer.
 func (s *StartupVerifier) findMissing(
 	ctx context.Context, after meta.Ino,
-) (missing []meta.MapEntry, last meta.Ino, err error) {
+) (missing []meta.InodeExtentPair, last meta.Ino, err error) {
 	v, err := s.View()
 	if err != nil {
 		return nil, after, err
@@ -133,7 +133,7 @@ func (s *StartupVerifier) findMissing(
 			if lost, err := hasLost(ctx, v, s.Store, s.Self, e); err != nil {
 				return nil, after, err
 			} else if lost {
-				missing = append(missing, meta.MapEntry{Ino: ino, Extent: e})
+				missing = append(missing, meta.InodeExtentPair{Ino: ino, Extent: e})
 			}
 		}
 	}
@@ -143,7 +143,7 @@ func (s *StartupVerifier) findMissing(
 // hasLost reports whether the store of self should have a replica of e, and does not. A rotten block counts as present:
 // the scrub or a reader will have it healed, and the rest of the replica may be the only one.
 func hasLost(
-	ctx context.Context, v *meta.FullView, s IndexedStore, self cluster.PeerID, e extent.Extent,
+	ctx context.Context, v *meta.MaintenanceQueryView, s IndexedStore, self cluster.PeerID, e extent.Extent,
 ) (bool, error) {
 	if !slices.Contains(e.Holders(), self) {
 		return false, nil
@@ -160,7 +160,7 @@ func hasLost(
 // has changed meanwhile, and may still name the peer for parts of them.
 func withdrawHolder(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), self cluster.PeerID,
-	pieces ...meta.MapEntry,
+	pieces ...meta.InodeExtentPair,
 ) error {
 	op := meta.ReplaceExtents{Ino: pieces[0].Ino}
 	for _, k := range pieces {

@@ -17,7 +17,9 @@ func (r *rig) verify(i int) (lost, damaged int) {
 	r.t.Helper()
 	told := 0
 	v := repair.StartupVerifier{
-		Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Damaged: func(meta.MapEntry) { told++ },
+		Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose, Damaged: func(meta.InodeExtentPair) {
+			told++
+		},
 	}
 	lost, damaged, err := v.Run(ctx)
 	if err != nil {

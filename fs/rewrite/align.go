@@ -43,14 +43,14 @@ func (rw *Rewriter) alignBatch(
 	aligned, left int, err error,
 ) {
 	members := rw.repairOpts.Members()
-	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.FullView, list []meta.MapEntry) error {
+	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) error {
 		return findTargets(v, members, list, targets)
 	}); err != nil || len(targets) == 0 {
 		return 0, 0, err
 	}
 
 	var plans []repair.CopyPlan
-	err = rw.forEachShared(ctx, mayContinue, func(v *meta.FullView, list []meta.MapEntry) error {
+	err = rw.forEachShared(ctx, mayContinue, func(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) error {
 		more, err := rw.planAlignments(v, members, list, targets)
 		plans = append(plans, more...)
 		for err == nil && len(plans) > 0 {
@@ -71,9 +71,9 @@ func (rw *Rewriter) alignBatch(
 
 // forEachShared calls fn for all replicated extents that several records may name, some at a time.
 func (rw *Rewriter) forEachShared(
-	ctx context.Context, mayContinue func() error, fn func(*meta.FullView, []meta.MapEntry) error,
+	ctx context.Context, mayContinue func() error, fn func(*meta.MaintenanceQueryView, []meta.InodeExtentPair) error,
 ) error {
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		if err := mayContinue(); err != nil {
 			return err
@@ -85,7 +85,7 @@ func (rw *Rewriter) forEachShared(
 			return err
 		}
 
-		var list []meta.MapEntry
+		var list []meta.InodeExtentPair
 		if list, pos, done, err = v.SharedIn(pos, repair.WalkStep); err == nil {
 			err = fn(v, list)
 		}
@@ -122,7 +122,8 @@ func (r targetReplicas) isBetter(other targetReplicas) bool {
 
 // findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
 func findTargets(
-	v *meta.FullView, members cluster.View, list []meta.MapEntry, targets map[blockstore.ID]targetReplicas,
+	v *meta.MaintenanceQueryView, members cluster.View, list []meta.InodeExtentPair,
+	targets map[blockstore.ID]targetReplicas,
 ) error {
 	for _, record := range list {
 		e := record.Extent
@@ -164,7 +165,8 @@ func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerI
 
 // planAlignments returns the changes that make the records in list name the replicas of their targets.
 func (rw *Rewriter) planAlignments(
-	v *meta.FullView, members cluster.View, list []meta.MapEntry, targets map[blockstore.ID]targetReplicas,
+	v *meta.MaintenanceQueryView, members cluster.View, list []meta.InodeExtentPair,
+	targets map[blockstore.ID]targetReplicas,
 ) (plans []repair.CopyPlan, err error) {
 	judge := placement.JudgeOf(members)
 	for _, record := range list {

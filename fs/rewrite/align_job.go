@@ -9,10 +9,10 @@ import (
 	"dfs/net/fault"
 )
 
-// replicaAligner frees the replicas that an interrupted move of a shared extent has left, see Rewriter.AlignReplicas.
-// That is a walk over all extents, so there is one for each new leader, and one after each change that may leave such
-// replicas: a run of balancing, or the deletion of surplus copies.
-type replicaAligner struct {
+// leftoverReplicaCleaner frees the replicas that an interrupted move of a shared extent has left, see
+// Rewriter.AlignReplicas. That is a walk over all extents, so there is one for each new leader, and one after each
+// change that may leave such replicas: a run of balancing, or the deletion of surplus copies.
+type leftoverReplicaCleaner struct {
 	log        *slog.Logger
 	align      func(ctx context.Context, mayContinue func() error) (aligned, left int, err error)
 	balancing  func() (state.BalanceStatus, error)
@@ -25,33 +25,33 @@ type replicaAligner struct {
 }
 
 // reset makes the next pass walk again.
-func (a *replicaAligner) reset() {
-	a.done = false
-	a.next = time.Time{}
+func (c *leftoverReplicaCleaner) reset() {
+	c.done = false
+	c.next = time.Time{}
 }
 
 // pass walks if there may be such replicas. It does nothing while balancing runs, because its moves are incomplete.
-func (a *replicaAligner) pass(ctx context.Context, now time.Time) {
-	run, err := a.balancing()
-	if err != nil || run.IsRunning() || (a.done && a.ended == run.Ended) || now.Before(a.next) {
+func (c *leftoverReplicaCleaner) pass(ctx context.Context, now time.Time) {
+	run, err := c.balancing()
+	if err != nil || run.IsRunning() || (c.done && c.ended == run.Ended) || now.Before(c.next) {
 		return
 	}
 
-	n, left, err := a.align(ctx, func() error {
-		run, err := a.balancing()
-		if err == nil && (run.IsRunning() || !a.healthy()) {
+	n, left, err := c.align(ctx, func() error {
+		run, err := c.balancing()
+		if err == nil && (run.IsRunning() || !c.healthy()) {
 			err = fault.New("align", fault.Canceled, "data moves, or a peer is not well")
 		}
 		return err
 	})
 
-	a.done = err == nil && n+left == 0
-	a.ended = run.Ended
-	a.next = time.Time{}
-	if !a.done {
-		a.next = now.Add(a.retryPause)
+	c.done = err == nil && n+left == 0
+	c.ended = run.Ended
+	c.next = time.Time{}
+	if !c.done {
+		c.next = now.Add(c.retryPause)
 	}
 	if n > 0 {
-		a.log.Info("freed copies that interrupted moves had left", "extents", n, "err", err)
+		c.log.Info("freed copies that interrupted moves had left", "extents", n, "err", err)
 	}
 }

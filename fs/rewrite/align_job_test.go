@@ -15,7 +15,7 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	found := 0
 	well := true
 	var during func()
-	a := replicaAligner{
+	a := leftoverReplicaCleaner{
 		log: slog.New(slog.DiscardHandler), retryPause: time.Hour,
 		balancing: func() (state.BalanceStatus, error) { return run, nil },
 		healthy:   func() bool { return well },

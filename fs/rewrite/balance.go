@@ -27,7 +27,7 @@ type BalanceOptions struct {
 	// Plan decides what moves, and follows the moves. Without one, only the names of shared extents follow.
 	Plan *balance.Plan
 	// Shared is the same for all walks of a run. If it says so, there must be another one.
-	Shared *SharedMoves
+	Shared *MovedSharedExtents
 	// Go is called before each batch of moves. It returns once moving may go on, and an error if it must stop.
 	Go func(context.Context) error
 	// Moved is called for each extent that has moved.
@@ -35,20 +35,20 @@ type BalanceOptions struct {
 	Look  bool // decide only, and move nothing
 }
 
-// SharedMoves remembers the extents that several files name, and that have moved in this run. The other names follow
-// without a copy, and only then the old peer deletes its own. The zero value remembers nothing.
-type SharedMoves struct {
+// MovedSharedExtents remembers the extents that several files name, and that have moved in this run. The other names
+// follow without a copy, and only then the old peer deletes its own. The zero value remembers nothing.
+type MovedSharedExtents struct {
 	moved   map[blockstore.ID]*replicaMove // a nil one is about to move
 	more    bool                           // some were moved in the last walk, which may have passed other names before
 	emptied bool                           // the last walk has emptied a full table, so further extents can move
 }
 
 // Unfinished reports whether some names have yet to follow.
-func (s *SharedMoves) Unfinished() bool { return s.more }
+func (s *MovedSharedExtents) Unfinished() bool { return s.more }
 
 // begin notes that an extent is about to move. It returns false if it must stay: another name is about to move it
 // elsewhere, or too many have moved.
-func (s *SharedMoves) begin(id blockstore.ID) bool {
+func (s *MovedSharedExtents) begin(id blockstore.ID) bool {
 	if s.moved == nil {
 		s.moved = map[blockstore.ID]*replicaMove{}
 	}
@@ -60,7 +60,7 @@ func (s *SharedMoves) begin(id blockstore.ID) bool {
 }
 
 // end notes whether m has moved its extent.
-func (s *SharedMoves) end(m *replicaMove) {
+func (s *MovedSharedExtents) end(m *replicaMove) {
 	if m.Err != nil {
 		delete(s.moved, m.Extent.Span.Extent)
 		return
@@ -73,7 +73,7 @@ func (s *SharedMoves) end(m *replicaMove) {
 var sharedMax = caps.New("shared extents that move", 1<<18, 3)
 
 // priorMove returns the move that another name of an extent has made, if record can do the same.
-func (s *SharedMoves) priorMove(record meta.MapEntry) (from, to cluster.PeerID, ok bool) {
+func (s *MovedSharedExtents) priorMove(record meta.InodeExtentPair) (from, to cluster.PeerID, ok bool) {
 	m := s.moved[record.Extent.Span.Extent]
 	if m == nil || record.Ino == meta.Striped {
 		return from, to, false
@@ -110,7 +110,7 @@ func (m *replicaMove) peers() []cluster.PeerID {
 // the drop check. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	opts.Shared.more = false
 	opts.Shared.emptied = false
 	for done := false; !done; {
@@ -155,15 +155,15 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 	}
 
 	if s := opts.Shared; !s.more && sharedMax.Full(len(s.moved)) { // all names have followed
-		*s = SharedMoves{emptied: true}
+		*s = MovedSharedExtents{emptied: true}
 	}
 	return ctx.Err()
 }
 
 // chooseMoves shows the next extents to a plan and returns what moves.
 func (rw *Rewriter) chooseMoves(
-	opts BalanceOptions, pos meta.WalkPosition,
-) (moves []*replicaMove, next meta.WalkPosition, done bool, err error) {
+	opts BalanceOptions, pos meta.ExtentScanCursor,
+) (moves []*replicaMove, next meta.ExtentScanCursor, done bool, err error) {
 	plan := opts.Plan
 	v, err := rw.repairOpts.View()
 	if err != nil {
@@ -175,7 +175,7 @@ func (rw *Rewriter) chooseMoves(
 		return nil, pos, false, err
 	}
 
-	var counts repair.PieceCounts
+	var counts repair.PieceCountsByExtent
 	var stripe blockstore.ID   // that was seen last, and
 	var taken []cluster.PeerID // peers that get a shard of it
 	for _, record := range list {
@@ -237,7 +237,7 @@ func (rw *Rewriter) chooseMoves(
 }
 
 // balanceExtentOf returns an extent as a plan wants it.
-func balanceExtentOf(v *meta.FullView, record meta.MapEntry) (balance.MoveCandidate, error) {
+func balanceExtentOf(v *meta.MaintenanceQueryView, record meta.InodeExtentPair) (balance.MoveCandidate, error) {
 	e := record.Extent
 	item := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if record.Ino == meta.Striped {
@@ -256,7 +256,7 @@ func balanceExtentOf(v *meta.FullView, record meta.MapEntry) (balance.MoveCandid
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
 // records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
 func (rw *Rewriter) canMove(
-	v *meta.FullView, counts *repair.PieceCounts, opts BalanceOptions, m *replicaMove,
+	v *meta.MaintenanceQueryView, counts *repair.PieceCountsByExtent, opts BalanceOptions, m *replicaMove,
 ) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
@@ -284,7 +284,7 @@ func (rw *Rewriter) canMove(
 }
 
 // noteDropping notes which of the peers that are to get an extent must still delete parts of it.
-func (rw *Rewriter) noteDropping(v *meta.FullView, moves []*replicaMove) error {
+func (rw *Rewriter) noteDropping(v *meta.MaintenanceQueryView, moves []*replicaMove) error {
 	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.CopyPlan{}
 	for _, m := range moves {
 		if byPeer[m.to] == nil {

@@ -35,7 +35,7 @@ type balancer struct {
 	walks      int       // of this run, under this leader
 	moved      bool      // the last walk has moved data
 	walkEnded  time.Time // end of the last walk
-	shared     SharedMoves
+	shared     MovedSharedExtents
 	before     cluster.View             // the peers before the last walk
 	gained     map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
 }
@@ -107,7 +107,7 @@ func (j *Jobs) BalancePlan() (*balance.Plan, error) {
 
 // Preview calls fn for each move that a walk would make, and moves nothing. The plan follows the moves.
 func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to cluster.PeerID, bytes int64)) error {
-	return j.rewriter.Balance(ctx, BalanceOptions{Plan: plan, Shared: &SharedMoves{}, Look: true, Moved: fn})
+	return j.rewriter.Balance(ctx, BalanceOptions{Plan: plan, Shared: &MovedSharedExtents{}, Look: true, Moved: fn})
 }
 
 // Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
@@ -178,7 +178,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	}
 	spread := plan.Spread()
 	if b.walks == 0 {
-		b.shared = SharedMoves{}
+		b.shared = MovedSharedExtents{}
 	}
 
 	walk := BalanceOptions{Plan: plan, Shared: &b.shared, Go: b.awaitRepair}

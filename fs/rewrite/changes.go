@@ -13,17 +13,17 @@ import (
 // a walk is due when there are at most extentsPerShare extents for each change of shared blocks.
 const extentsPerShare = 256
 
-// ChangedPlaces remembers where Defragment and Convert may find work, so that they need not walk over the whole drive.
-// These are the places that have changed since the last walk began, and those where that walk has left work. The zero
-// value knows nothing, so the next walks cover everything. It is safe for concurrent use.
-type ChangedPlaces struct {
+// DirtyFileTracker remembers where Defragment and Convert may find work, so that they need not walk over the whole
+// drive. These are the places that have changed since the last walk began, and those where that walk has left work. The
+// zero value knows nothing, so the next walks cover everything. It is safe for concurrent use.
+type DirtyFileTracker struct {
 	windows job.DirtySet[fileWindow] // that may be fragmented
 	files   job.DirtySet[meta.Ino]   // that may not be stored as their layouts ask
 	shares  atomic.Uint64            // changes of shared blocks since Convert has covered everything
 	aside   map[meta.Ino]bool        // removed files with fragmented windows; only Defragment uses it
 }
 
-var _ state.Subscriber = (*ChangedPlaces)(nil)
+var _ state.Subscriber = (*DirtyFileTracker)(nil)
 
 // fileWindow is the window of a file that begins at off.
 type fileWindow struct {
@@ -36,24 +36,24 @@ func (w fileWindow) compare(o fileWindow) int {
 }
 
 // Applied implements state.Subscriber.
-func (c *ChangedPlaces) Applied(e state.AppliedEntry) {
+func (t *DirtyFileTracker) Applied(e state.AppliedEntry) {
 	for _, k := range e.Keys {
 		if ino, is := meta.InodeOfKey(k); is {
-			c.files.Add(ino)
+			t.files.Add(ino)
 		} else if meta.IsShareKey(k) {
-			c.shares.Add(1)
+			t.shares.Add(1)
 		}
 	}
 	for _, change := range e.Changes {
 		switch what := change.What.(type) {
 		case *state.ClusterChangeSummary:
 			if what.Level > 0 || what.DataKeys {
-				c.files.MarkAll()
+				t.files.MarkAll()
 			}
 		case *meta.Change:
 			for _, added := range what.Added {
 				if added.Ino != meta.Striped {
-					c.windows.Add(fileWindow{added.Ino, (added.Extent.End() - 1) / meta.WindowBytes * meta.WindowBytes})
+					t.windows.Add(fileWindow{added.Ino, (added.Extent.End() - 1) / meta.WindowBytes * meta.WindowBytes})
 				}
 			}
 		}
@@ -61,18 +61,18 @@ func (c *ChangedPlaces) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (c *ChangedPlaces) Reset(uint64) {
-	c.windows.MarkAll()
-	c.files.MarkAll()
+func (t *DirtyFileTracker) Reset(uint64) {
+	t.windows.MarkAll()
+	t.files.MarkAll()
 }
 
 // takeFiles begins a walk of Convert over a drive whose number of extents is given. Its results are those of Take.
-func (c *ChangedPlaces) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
-	if n := c.shares.Load(); n > 0 && n*extentsPerShare >= extents {
-		c.files.MarkAll()
+func (t *DirtyFileTracker) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
+	if n := t.shares.Load(); n > 0 && n*extentsPerShare >= extents {
+		t.files.MarkAll()
 	}
-	if files, everything = c.files.Take(cmp.Compare[meta.Ino]); everything {
-		c.shares.Store(0)
+	if files, everything = t.files.Take(cmp.Compare[meta.Ino]); everything {
+		t.shares.Store(0)
 	}
 	return files, everything
 }

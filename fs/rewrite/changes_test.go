@@ -12,7 +12,7 @@ import (
 // The removal of a few files can leave a pack sparse. The daily walk must find it, also if nothing else happens.
 func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
-		var c ChangedPlaces
+		var c DirtyFileTracker
 		walk := func(when string, want bool) {
 			t.Helper()
 			if _, everything := c.takeFiles(1 << 20); everything != want {

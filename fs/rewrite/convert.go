@@ -47,7 +47,7 @@ type ConvertOptions struct {
 	Files []meta.Ino
 	Pack  bool // small files are packed, too (pack.go)
 	// Changes, unless nil, limits a walk without Files to the files that may have work left.
-	Changes *ChangedPlaces
+	Changes *DirtyFileTracker
 	// From is the Next of the previous walk. Shared pieces before it are left alone.
 	From blockstore.Span
 }
@@ -74,7 +74,7 @@ func (c ConvertResult) Partial() bool { return c.Next != blockstore.Span{} }
 
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask.
 func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result ConvertResult, err error) {
-	c := conversionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]meta.ConvertiblePiece{}}
+	c := conversionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]meta.ExtentNeedingRelayout{}}
 	c.rate.Limit = opts.Rate
 	if opts.Files != nil {
 		err = c.convertFiles(ctx)
@@ -92,9 +92,9 @@ func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result Co
 type conversionRun struct {
 	*Rewriter
 	opts          ConvertOptions
-	collector     striping.Collector[meta.ConvertiblePiece]
-	shared        map[blockstore.Span][]meta.ConvertiblePiece // pieces with shared blocks, until all were seen
-	packs         map[string]*pendingPack                     // by their peers
+	collector     striping.Collector[meta.ExtentNeedingRelayout]
+	shared        map[blockstore.Span][]meta.ExtentNeedingRelayout // pieces with shared blocks, until all were seen
+	packs         map[string]*pendingPack                          // by their peers
 	rate          job.RateLimiter
 	flights       []*stripeInFlight // oldest first
 	bytesInFlight int64             // their bytes
@@ -102,7 +102,7 @@ type conversionRun struct {
 }
 
 func (c *conversionRun) convertAll(ctx context.Context) error {
-	changes := cmp.Or(c.opts.Changes, new(ChangedPlaces))
+	changes := cmp.Or(c.opts.Changes, new(DirtyFileTracker))
 	v, err := c.Rewriter.repairOpts.View()
 	if err != nil {
 		return err
@@ -115,12 +115,14 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 
 	todo, everything := changes.takeFiles(usage.Extents)
 	err = walkExtents(ctx, c.Rewriter,
-		func(v *meta.FullView, at meta.WalkPosition) (meta.ConversionWork, meta.WalkPosition, bool, error) {
+		func(
+			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+		) (meta.RelayoutScanResult, meta.ExtentScanCursor, bool, error) {
 			if everything {
 				return v.ToConvert(at, convertViewExtents, c.opts.Before)
 			}
 			return v.ToConvertIn(todo, at, convertViewExtents, c.opts.Before)
-		}, func(found meta.ConversionWork) error {
+		}, func(found meta.RelayoutScanResult) error {
 			for _, ino := range found.Files {
 				changes.files.Add(ino) // until a walk finds nothing left in it
 			}
@@ -186,7 +188,7 @@ func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
 }
 
 // convertFound converts pieces that were found in a view, except for those that wait for others of the same stripe.
-func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionWork) error {
+func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.Young = c.result.Young || found.Young
 	c.result.Plain = c.result.Plain || found.Plain
 
@@ -201,7 +203,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 		}
 	}
 
-	var replicate []meta.ConvertiblePiece
+	var replicate []meta.ExtentNeedingRelayout
 	for _, piece := range found.Pieces {
 		if !piece.Layout.IsStriped() {
 			if piece.Names == 1 {
@@ -209,7 +211,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 			}
 			continue
 		}
-		list := []meta.ConvertiblePiece{piece}
+		list := []meta.ExtentNeedingRelayout{piece}
 		if piece.Names > 1 {
 			if list = c.collectSharers(piece); list == nil {
 				continue
@@ -228,7 +230,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.ConversionW
 
 // collectSharers returns piece and all other pieces that name the same blocks, once all of them were seen. Then they
 // can name the same blocks of a stripe. If they have different layouts, they are not converted.
-func (c *conversionRun) collectSharers(piece meta.ConvertiblePiece) []meta.ConvertiblePiece {
+func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.ExtentNeedingRelayout {
 	// The table is full. The last quarter of its spans is left to the next walk.
 	if c.shared[piece.Extent.Span] == nil && c.covers(piece.Extent.Span) && sharedPiecesMax.Full(len(c.shared)) {
 		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
@@ -250,7 +252,9 @@ func (c *conversionRun) collectSharers(piece meta.ConvertiblePiece) []meta.Conve
 	delete(c.shared, piece.Extent.Span)
 	shape := striping.Shape(piece.Layout)
 	if len(list) > striping.MaxPieces ||
-		slices.ContainsFunc(list, func(o meta.ConvertiblePiece) bool { return striping.Shape(o.Layout) != shape }) {
+		slices.ContainsFunc(list, func(o meta.ExtentNeedingRelayout) bool {
+			return striping.Shape(o.Layout) != shape
+		}) {
 		return nil
 	}
 	return list
@@ -267,7 +271,7 @@ func compareSpans(a, b blockstore.Span) int {
 }
 
 // addToStripe adds pieces with the same blocks to a stripe, and makes the one before if it is full.
-func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ConvertiblePiece) error {
+func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	full, isFull := c.collector.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
 	if !isFull {
 		return nil
@@ -276,7 +280,7 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.Convertible
 }
 
 // replicate turns pieces of stripes into replicas.
-func (c *conversionRun) replicate(ctx context.Context, list []meta.ConvertiblePiece) error {
+func (c *conversionRun) replicate(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	plans := make([]repair.CopyPlan, len(list))
 	view := c.Rewriter.repairOpts.Members()
 	members := countNearMembers(&view)
@@ -320,7 +324,7 @@ func (c *conversionRun) flushRemainder(ctx context.Context) error {
 
 // makeStripe makes one stripe and returns the number of bytes in it. relieved is the result of findRoom.
 func (rw *Rewriter) makeStripe(
-	ctx context.Context, pending striping.PendingStripe[meta.ConvertiblePiece], relieved []cluster.PeerID,
+	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout], relieved []cluster.PeerID,
 ) (int64, error) {
 	layout := pending.Layout
 	pieces := pending.Pieces
@@ -372,7 +376,7 @@ func (rw *Rewriter) makeStripe(
 
 // recallAll ends the delegations of the files of pieces. If a mount does not answer, the op leaves its files out of the
 // stripe.
-func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ConvertiblePiece) error {
+func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ExtentNeedingRelayout) error {
 	last := meta.Ino(0)
 	for _, u := range pieces {
 		if u.Ino == last || u.DelegatedTo == 0 {
@@ -390,7 +394,7 @@ func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ConvertiblePiec
 // readPieces reads pieces into data, one after the other. Neighbours with the same blocks have one place. It returns
 // the pieces that it could read, with their places.
 func (rw *Rewriter) readPieces(
-	ctx context.Context, pieces []meta.ConvertiblePiece, data []byte,
+	ctx context.Context, pieces []meta.ExtentNeedingRelayout, data []byte,
 ) (list []meta.PackedPiece) {
 	var distinct []int // the first piece of each place
 	var places []uint32

@@ -26,7 +26,9 @@ type stripeInFlight struct {
 }
 
 // beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
-func (c *conversionRun) beginStripe(ctx context.Context, pending striping.PendingStripe[meta.ConvertiblePiece]) error {
+func (c *conversionRun) beginStripe(
+	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout],
+) error {
 	layout := pending.Layout
 	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
 	flight := &stripeInFlight{pieces: len(pending.Pieces), done: make(chan error, 1),

@@ -14,7 +14,7 @@ import (
 var errOvertaken = fault.New("convert", fault.Conflict, "another conversion has taken some of the pieces")
 
 // checkRivals fails if one of the pieces has gone into another stripe since it was found.
-func (rw *Rewriter) checkRivals(pieces []meta.ConvertiblePiece) error {
+func (rw *Rewriter) checkRivals(pieces []meta.ExtentNeedingRelayout) error {
 	v, err := rw.repairOpts.View()
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (rw *Rewriter) checkRivals(pieces []meta.ConvertiblePiece) error {
 
 // commitStripe proposes a stripe that has places for the pieces. It deletes the shards of a refused stripe.
 func (rw *Rewriter) commitStripe(
-	ctx context.Context, session uint64, op meta.MakeStripe, pieces []meta.ConvertiblePiece,
+	ctx context.Context, session uint64, op meta.MakeStripe, pieces []meta.ExtentNeedingRelayout,
 ) error {
 	// The check and the op share a lock, so that two conversions of this peer cannot both pass.
 	rw.committing.Lock()

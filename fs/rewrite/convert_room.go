@@ -25,7 +25,7 @@ func FreesRoom(n blockstore.ExtentOwner) bool {
 // findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
 // full, because they then lose replicas of at least that size.
 func (rw *Rewriter) findRoom(
-	pending striping.PendingStripe[meta.ConvertiblePiece],
+	pending striping.PendingStripe[meta.ExtentNeedingRelayout],
 ) (relieved []cluster.PeerID, err error) {
 	layout := pending.Layout
 	members := rw.repairOpts.Members()

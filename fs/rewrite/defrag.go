@@ -41,20 +41,23 @@ const FragmentsMax = fragmentsMax
 // that were quiet for quietPeriod, and the worst ones at once. It returns the number of rewritten bytes, and whether it
 // has seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
 func (rw *Rewriter) Defragment(
-	ctx context.Context, changes *ChangedPlaces, quietPeriod time.Duration, rate int64,
+	ctx context.Context, changes *DirtyFileTracker, quietPeriod time.Duration, rate int64,
 ) (bytes int64, young bool, err error) {
 	rw.noteRestored(changes)
 	todo, everything := changes.windows.Take(fileWindow.compare)
-	find := func(v *meta.FullView, at meta.WalkPosition) ([]meta.FragmentedWindow, meta.WalkPosition, bool, error) {
-		if !everything {
-			passed, _ := slices.BinarySearchFunc(todo, fileWindow{at.Ino, at.End}, fileWindow.compare)
-			if todo = todo[passed:]; len(todo) == 0 {
-				return nil, at, true, nil
+	find :=
+		func(
+			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+		) ([]meta.FragmentedWindow, meta.ExtentScanCursor, bool, error) {
+			if !everything {
+				passed, _ := slices.BinarySearchFunc(todo, fileWindow{at.Ino, at.End}, fileWindow.compare)
+				if todo = todo[passed:]; len(todo) == 0 {
+					return nil, at, true, nil
+				}
+				at = meta.ExtentScanCursor{Ino: todo[0].ino, End: todo[0].off}
 			}
-			at = meta.WalkPosition{Ino: todo[0].ino, End: todo[0].off}
+			return v.FragmentedWindows(at, defragViewExtents, fragmentsMin)
 		}
-		return v.FragmentedWindows(at, defragViewExtents, fragmentsMin)
-	}
 
 	err = walkExtents(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, window := range list {
@@ -89,7 +92,7 @@ func (rw *Rewriter) Defragment(
 }
 
 // setAside reports whether a file is removed, and then remembers it for noteRestored.
-func (rw *Rewriter) setAside(changes *ChangedPlaces, ino meta.Ino) bool {
+func (rw *Rewriter) setAside(changes *DirtyFileTracker, ino meta.Ino) bool {
 	if file, err := rw.stat(ino); err != nil || !isRemoved(&file) {
 		return false
 	}
@@ -101,7 +104,7 @@ func (rw *Rewriter) setAside(changes *ChangedPlaces, ino meta.Ino) bool {
 }
 
 // noteRestored makes the next walk cover everything if a file that was set aside has a name again.
-func (rw *Rewriter) noteRestored(changes *ChangedPlaces) {
+func (rw *Rewriter) noteRestored(changes *DirtyFileTracker) {
 	for ino := range changes.aside {
 		switch file, err := rw.stat(ino); {
 		case err == nil && file.Nlink > 0:

@@ -21,11 +21,11 @@ const (
 type defragWindow struct {
 	file   meta.Inode
 	pieces extent.Map // that lie completely in it, and have replicas
-	seams  []int64    // see meta.FullView.Seams
+	seams  []int64    // see meta.MaintenanceQueryView.Seams
 }
 
 // readWindow returns the window at off. That of a removed file has no pieces.
-func readWindow(v *meta.FullView, ino meta.Ino, off int64) (w defragWindow, err error) {
+func readWindow(v *meta.MaintenanceQueryView, ino meta.Ino, off int64) (w defragWindow, err error) {
 	w.file, err = v.Stat(ino)
 	if err != nil || isRemoved(&w.file) {
 		return w, err
@@ -81,18 +81,18 @@ func (w *defragWindow) stretchesBetween(cuts []int64) (list []extent.Map) {
 	return append(list, w.stretches(m)...)
 }
 
-// rewriteCost says how much free space the rewrite of a stretch asks of its receivers.
-type rewriteCost int
+// freeSpaceRequirement says how much free space the rewrite of a stretch asks of its receivers.
+type freeSpaceRequirement int
 
 const (
-	unlimited rewriteCost = iota // the drive has no snapshots
-	cheap                        // compaction gives the space back
-	costly                       // the old blocks stay
+	unlimited freeSpaceRequirement = iota // the drive has no snapshots
+	cheap                                 // compaction gives the space back
+	costly                                // the old blocks stay
 )
 
 // costOf returns the cost of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
 // with blocks of a snapshot.
-func (w *defragWindow) costOf(v *meta.FullView, m extent.Map) (rewriteCost, error) {
+func (w *defragWindow) costOf(v *meta.MaintenanceQueryView, m extent.Map) (freeSpaceRequirement, error) {
 	if len(w.seams) == 0 {
 		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
 			return unlimited, err
@@ -120,7 +120,7 @@ func (w *defragWindow) costOf(v *meta.FullView, m extent.Map) (rewriteCost, erro
 // defragStretch is a run of records that is to be rewritten.
 type defragStretch struct {
 	old  extent.Map
-	cost rewriteCost
+	cost freeSpaceRequirement
 }
 
 // fits reports whether all the given peers have enough free space for s.

@@ -37,7 +37,7 @@ type EncryptResult struct {
 
 // PlainBytes returns the number of bytes of files that are not encrypted.
 func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
-	err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
+	err = rw.eachPlain(ctx, func(list []meta.ExtentNeedingRelayout) error {
 		for _, u := range list {
 			bytes += u.Extent.Span.Bytes()
 		}
@@ -46,9 +46,11 @@ func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
 	return bytes, err
 }
 
-func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ConvertiblePiece) error) error {
+func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ExtentNeedingRelayout) error) error {
 	return walkExtents(ctx, rw,
-		func(v *meta.FullView, at meta.WalkPosition) ([]meta.ConvertiblePiece, meta.WalkPosition, bool, error) {
+		func(
+			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+		) ([]meta.ExtentNeedingRelayout, meta.ExtentScanCursor, bool, error) {
 			return v.Unencrypted(at, repair.WalkStep)
 		}, fn)
 }
@@ -58,7 +60,7 @@ func (rw *Rewriter) Encrypt(ctx context.Context, opts EncryptOptions) (result En
 	e := encryptionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]extent.Extent{}}
 	e.stripes = conversionRun{Rewriter: rw, opts: ConvertOptions{Files: []meta.Ino{}}}
 	e.stripes.rate.Limit = rw.repairOpts.Rate
-	if err = rw.eachPlain(ctx, func(list []meta.ConvertiblePiece) error {
+	if err = rw.eachPlain(ctx, func(list []meta.ExtentNeedingRelayout) error {
 		return e.encryptPieces(ctx, list)
 	}); err == nil {
 		err = e.packStripes(ctx, nil)
@@ -80,9 +82,9 @@ type encryptionRun struct {
 	result  EncryptResult
 }
 
-func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ConvertiblePiece) error {
+func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	e.result.Found += len(list)
-	var packed, single []meta.ConvertiblePiece
+	var packed, single []meta.ExtentNeedingRelayout
 	for _, u := range list {
 		if u.Layout.IsStriped() && u.Names == 1 {
 			packed = append(packed, u)
@@ -115,7 +117,7 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.Convertib
 }
 
 // packStripes makes stripes of pieces; nil: of those that wait for others.
-func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ConvertiblePiece) error {
+func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	if err := e.opts.May(); err != nil {
 		return err
 	}
@@ -124,15 +126,15 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.Convertible
 	if list == nil {
 		err = e.stripes.flushRemainder(ctx)
 	} else {
-		err = e.stripes.convertFound(ctx, meta.ConversionWork{Pieces: list})
+		err = e.stripes.convertFound(ctx, meta.RelayoutScanResult{Pieces: list})
 	}
 	err = cmp.Or(err, e.stripes.awaitStripes(ctx, 0))
 	e.opts.Done(e.stripes.result.Bytes - before)
 	return err
 }
 
-// pieceEncryption is the replacement of one plain piece.
-type pieceEncryption struct {
+// extentEncryptionPlan is the replacement of one plain piece.
+type extentEncryptionPlan struct {
 	repair.CopyPlan
 	shared bool // other records name the same blocks
 	reused bool // next is already named by another record
@@ -141,12 +143,12 @@ type pieceEncryption struct {
 // encryptBatch replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it
 // may return some for the next call.
 func (e *encryptionRun) encryptBatch(
-	ctx context.Context, list []meta.ConvertiblePiece,
-) (later []meta.ConvertiblePiece) {
-	var batch []*pieceEncryption
+	ctx context.Context, list []meta.ExtentNeedingRelayout,
+) (later []meta.ExtentNeedingRelayout) {
+	var batch []*extentEncryptionPlan
 	begun := map[blockstore.Span]bool{}
 	for _, u := range list {
-		piece := &pieceEncryption{shared: u.Names != 1}
+		piece := &extentEncryptionPlan{shared: u.Names != 1}
 		span := u.Extent.Span
 		piece.Ino = u.Ino
 		piece.Extent = u.Extent
@@ -215,7 +217,7 @@ func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 }
 
 // write writes the new extents of a piece, unless another record has them already.
-func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
+func (e *encryptionRun) write(ctx context.Context, r *extentEncryptionPlan) error {
 	v, err := e.Rewriter.repairOpts.View()
 	if err != nil {
 		return err
@@ -257,7 +259,7 @@ func (e *encryptionRun) write(ctx context.Context, r *pieceEncryption) error {
 }
 
 // commit makes the file name the new extents if they are on disk.
-func (e *encryptionRun) commit(ctx context.Context, r *pieceEncryption, synced map[cluster.PeerID]bool) error {
+func (e *encryptionRun) commit(ctx context.Context, r *extentEncryptionPlan, synced map[cluster.PeerID]bool) error {
 	for _, id := range r.New {
 		if !synced[id] {
 			e.repairer.Discard(&r.CopyPlan)
@@ -266,7 +268,7 @@ func (e *encryptionRun) commit(ctx context.Context, r *pieceEncryption, synced m
 	}
 	op := meta.ReplaceExtents{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
 	if r.shared {
-		return e.repairer.Replace(ctx, &r.CopyPlan, meta.ReplaceShared{ReplaceExtents: op, Again: r.reused})
+		return e.repairer.Replace(ctx, &r.CopyPlan, meta.ReplaceSharedExtents{ReplaceExtents: op, Again: r.reused})
 	}
 	return e.repairer.Replace(ctx, &r.CopyPlan, op)
 }

@@ -30,7 +30,7 @@ type Options struct {
 
 // Jobs is the background work of a Rewriter.
 type Jobs struct {
-	Changes ChangedPlaces // must be subscribed to the state
+	Changes DirtyFileTracker // must be subscribed to the state
 
 	rewriter *Rewriter
 	opts     Options

@@ -28,7 +28,7 @@ const (
 // pendingPack is the data of one pack.
 type pendingPack struct {
 	peers  []cluster.PeerID
-	pieces []meta.ConvertiblePiece
+	pieces []meta.ExtentNeedingRelayout
 	places int // pieces with different blocks
 	blocks uint32
 	sparse bool // some pieces come from a sparse pack
@@ -45,7 +45,7 @@ func peersKey(peers []cluster.PeerID) string {
 }
 
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
-func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork) error {
+func (c *conversionRun) addSmall(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.Unripe = c.result.Unripe || found.Unripe
 	judge := placement.JudgeOf(c.Rewriter.repairOpts.Members())
 	for _, s := range found.Small {
@@ -54,12 +54,12 @@ func (c *conversionRun) addSmall(ctx context.Context, found meta.ConversionWork)
 			continue // repair is about to add or drop a replica
 		}
 
-		list := []meta.ConvertiblePiece{s.ConvertiblePiece}
+		list := []meta.ExtentNeedingRelayout{s.ExtentNeedingRelayout}
 		key := peersKey(peers)
 		if s.Names > 1 {
-			list = c.collectSharers(s.ConvertiblePiece)
+			list = c.collectSharers(s.ExtentNeedingRelayout)
 		}
-		elsewhere := func(u meta.ConvertiblePiece) bool { return peersKey(u.Extent.Location.Peers) != key }
+		elsewhere := func(u meta.ExtentNeedingRelayout) bool { return peersKey(u.Extent.Location.Peers) != key }
 		if list == nil || slices.ContainsFunc(list, elsewhere) {
 			continue
 		}

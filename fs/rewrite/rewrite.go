@@ -49,9 +49,10 @@ func New(rp *repair.Repairer) *Rewriter {
 // is the end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
 func walkExtents[T any](
 	ctx context.Context, rw *Rewriter,
-	find func(*meta.FullView, meta.WalkPosition) (T, meta.WalkPosition, bool, error), work func(T) error,
+	find func(*meta.MaintenanceQueryView, meta.ExtentScanCursor) (T, meta.ExtentScanCursor, bool, error),
+	work func(T) error,
 ) error {
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		began := time.Now()
 		v, err := rw.repairOpts.View()

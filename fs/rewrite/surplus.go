@@ -50,7 +50,7 @@ func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 func (rw *Rewriter) dropSurplusWhere(
 	ctx context.Context, view func() cluster.View, mayThin func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
 ) (thinned int, err error) {
-	var pos meta.WalkPosition
+	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		v, err := rw.repairOpts.View()
 		if err != nil {

@@ -25,7 +25,7 @@ type surplusRemover struct {
 	*Jobs
 	startAfter   time.Duration
 	healthySince time.Time // since when everything has been well; zero: it is not
-	aligner      replicaAligner
+	aligner      leftoverReplicaCleaner
 	interval     time.Duration // of the steps
 	idleWalks    int           // walks in a row that have thinned nothing
 }
@@ -34,7 +34,7 @@ type surplusRemover struct {
 func (j *Jobs) surplusJob() job.Job {
 	s := &surplusRemover{Jobs: j, startAfter: cmp.Or(j.opts.SurplusAfter, surplusAfter)}
 	s.interval = min(max(s.startAfter/4, job.ShortInterval), surplusInterval)
-	s.aligner = replicaAligner{
+	s.aligner = leftoverReplicaCleaner{
 		log: j.log, align: j.rewriter.AlignReplicas, retryPause: s.startAfter,
 		balancing: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
 		healthy: func() bool { // a drained peer must not wait for a long walk

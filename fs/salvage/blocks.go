@@ -32,7 +32,9 @@ type extentReader struct {
 // self is the peer that the pool believes to be. Every peer has the same store.
 var self = cluster.PeerID{0xff}
 
-func (r *salvageRun) openBlocks(ctx context.Context, metadata *scratchState, drive *driveView) (*extentReader, error) {
+func (r *salvageRun) openBlocks(
+	ctx context.Context, metadata *tempMetadataStore, drive *recoveredMetadata,
+) (*extentReader, error) {
 	index, err := r.target.openStore(r.target.scratchPath(), r.target.storeOptions())
 	if err != nil {
 		return nil, err
@@ -84,7 +86,7 @@ func (r *salvageRun) openBlocks(ctx context.Context, metadata *scratchState, dri
 func (r *extentReader) close() { r.index.Close() }
 
 // dataKeys returns the keys of the extents, or none if no identity unwraps them.
-func (r *salvageRun) dataKeys(m *scratchState) map[uint32]crypt.Key {
+func (r *salvageRun) dataKeys(m *tempMetadataStore) map[uint32]crypt.Key {
 	reader, _ := m.machine.At(0)
 	defer reader.Close()
 	view := state.NewView(reader)

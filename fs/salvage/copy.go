@@ -16,7 +16,7 @@ import (
 // treeCopier copies the tree of a drive into the target.
 type treeCopier struct {
 	*salvageRun
-	drive       *driveView
+	drive       *recoveredMetadata
 	blocks      *extentReader
 	links       map[meta.Ino]*stagedFile // files that have further names to come
 	done, total int64

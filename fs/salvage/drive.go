@@ -14,35 +14,35 @@ import (
 	"dfs/net/fault"
 )
 
-// driveView is the metadata of the files to copy.
-type driveView struct {
-	view      *meta.FullView
-	unflushed map[meta.Ino][]writeback.RecordedChanges // bytes that only a journal has, the oldest first
+// recoveredMetadata is the metadata of the files to copy.
+type recoveredMetadata struct {
+	view      *meta.MaintenanceQueryView
+	unflushed map[meta.Ino][]writeback.JournaledWrites // bytes that only a journal has, the oldest first
 	doubtful  map[meta.Ino]string                      // files that may not be whole, with the reason
 	// sessions whose journal is absent, damaged or cannot be decrypted
 	unread map[uint64]bool
 
-	unsure bool                       // the cluster may have had later changes
-	later  map[meta.Ino]writtenExtent // if so: the newest extent of each file that was written after its ctime
+	unsure bool                             // the cluster may have had later changes
+	later  map[meta.Ino]extentWithWriteTime // if so: the newest extent of each file that was written after its ctime
 
 	checkpointTime int64             // Report.Checkpoint, or 0
 	unnamed        map[meta.Ino]bool // unknown files with extents from after that time
 
-	gaps *gappedStore      // nil: the state is whole
-	seen map[meta.Ino]bool // with gaps: the inodes that the present walk has reached
+	gaps *kvStoreWithLostKeys // nil: the state is whole
+	seen map[meta.Ino]bool    // with gaps: the inodes that the present walk has reached
 }
 
 // pageSize is the number of names or extents that are read at once.
 const pageSize = 256
 
 // findDirectory returns the directory at a path of the drive.
-func (d *driveView) findDirectory(path string) (meta.Inode, error) {
-	start, rest := d.startOf(path)
-	st := d.stat(start, meta.Dir)
+func (m *recoveredMetadata) findDirectory(path string) (meta.Inode, error) {
+	start, rest := m.startOf(path)
+	st := m.stat(start, meta.Dir)
 	err := error(nil)
 	for name := range strings.SplitSeq(rest, "/") {
 		if err == nil && name != "" && name != "." {
-			st, err = d.view.Lookup(st.Ino, name)
+			st, err = m.view.Lookup(st.Ino, name)
 		}
 	}
 	if err == nil && st.Type != meta.Dir {
@@ -53,10 +53,10 @@ func (d *driveView) findDirectory(path string) (meta.Inode, error) {
 }
 
 // stat returns an inode. If that is lost, the result has no type, or is a private directory if typ asks for one.
-func (d *driveView) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inode) {
+func (m *recoveredMetadata) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inode) {
 	var err error
-	if d.gaps.touchedDuring(func() { st, err = d.view.Stat(ino) }) {
-		d.doubtful[ino] = inGap
+	if m.gaps.touchedDuring(func() { st, err = m.view.Stat(ino) }) {
+		m.doubtful[ino] = inGap
 	}
 	switch {
 	case err == nil:
@@ -68,20 +68,20 @@ func (d *driveView) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inode) {
 }
 
 // beginWalk must precede each walk of the tree. Old entries in a gap may form a cycle of directories.
-func (d *driveView) beginWalk(top meta.Ino) {
-	if d.gaps != nil {
-		d.seen = map[meta.Ino]bool{top: true}
+func (m *recoveredMetadata) beginWalk(top meta.Ino) {
+	if m.gaps != nil {
+		m.seen = map[meta.Ino]bool{top: true}
 	}
 }
 
 // forEachEntry calls fn for the entries of a directory. whole is false if some may be lost.
-func (d *driveView) forEachEntry(
+func (m *recoveredMetadata) forEachEntry(
 	ctx context.Context, dir meta.Ino, fn func(meta.Dentry) error,
 ) (whole bool, err error) {
 	whole = true
 	for after := meta.DirCursor(0); ; {
 		var list []meta.Dentry
-		if d.gaps.touchedDuring(func() { list, err = d.view.Entries(dir, after, pageSize) }) {
+		if m.gaps.touchedDuring(func() { list, err = m.view.Entries(dir, after, pageSize) }) {
 			whole = false
 		}
 
@@ -91,13 +91,13 @@ func (d *driveView) forEachEntry(
 			}
 
 			// Old entries in a gap may form a cycle, so each directory is entered only once.
-			if e.Inode.Type == meta.Dir && d.seen[e.Inode.Ino] {
+			if e.Inode.Type == meta.Dir && m.seen[e.Inode.Ino] {
 				continue
 			}
-			if d.seen != nil {
-				d.seen[e.Inode.Ino] = true
+			if m.seen != nil {
+				m.seen[e.Inode.Ino] = true
 			}
-			e.Inode = d.stat(e.Inode.Ino, e.Inode.Type)
+			e.Inode = m.stat(e.Inode.Ino, e.Inode.Type)
 			err = fn(e)
 		}
 
@@ -108,11 +108,13 @@ func (d *driveView) forEachEntry(
 }
 
 // measure returns the bytes of the files below dir, without holes. linked collects the files with several names.
-func (d *driveView) measure(ctx context.Context, dir meta.Ino, linked map[meta.Ino]bool) (sum int64, err error) {
-	_, err = d.forEachEntry(ctx, dir, func(e meta.Dentry) error {
+func (m *recoveredMetadata) measure(
+	ctx context.Context, dir meta.Ino, linked map[meta.Ino]bool,
+) (sum int64, err error) {
+	_, err = m.forEachEntry(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {
-			n, err := d.measure(ctx, st.Ino, linked)
+			n, err := m.measure(ctx, st.Ino, linked)
 			sum += n
 			return err
 		}
@@ -123,46 +125,46 @@ func (d *driveView) measure(ctx context.Context, dir meta.Ino, linked map[meta.I
 			linked[st.Ino] = true
 		}
 
-		blocks, err := d.view.Blocks(st)
+		blocks, err := m.view.Blocks(st)
 		sum += min(int64(blocks)*blockstore.Size, st.Size)
 		return err
 	})
 	return sum, err
 }
 
-// writtenExtent is an extent on a disk.
-type writtenExtent struct {
+// extentWithWriteTime is an extent on a disk.
+type extentWithWriteTime struct {
 	id   blockstore.ID
 	time int64
 }
 
 // noteStoredExtent collects the extents that may belong to changes which the metadata lacks.
-func (d *driveView) noteStoredExtent(id blockstore.ID, n blockstore.ExtentOwner) {
+func (m *recoveredMetadata) noteStoredExtent(id blockstore.ID, n blockstore.ExtentOwner) {
 	ino := meta.Ino(n.Ino)
-	if st, err := d.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), d.later[ino].time) {
-		d.later[ino] = writtenExtent{id, n.Time}
-	} else if errors.Is(err, fault.NotExist) && ino != 0 && d.checkpointTime != 0 && n.Time > d.checkpointTime {
-		d.unnamed[ino] = true
+	if st, err := m.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), m.later[ino].time) {
+		m.later[ino] = extentWithWriteTime{id, n.Time}
+	} else if errors.Is(err, fault.NotExist) && ino != 0 && m.checkpointTime != 0 && n.Time > m.checkpointTime {
+		m.unnamed[ino] = true
 	}
 }
 
 // noteMapped records that the map of a file has e. So no extent up to the age of e is a later change, also if a stripe
 // has replaced it.
-func (d *driveView) noteMapped(ino meta.Ino, e extent.Extent) {
+func (m *recoveredMetadata) noteMapped(ino meta.Ino, e extent.Extent) {
 	const clock = 6 // bytes at the start of an ID
-	if w, ok := d.later[ino]; ok && e.Inline == "" && bytes.Compare(w.id[:clock], e.Span.Extent[:clock]) <= 0 {
-		delete(d.later, ino)
+	if w, ok := m.later[ino]; ok && e.Inline == "" && bytes.Compare(w.id[:clock], e.Span.Extent[:clock]) <= 0 {
+		delete(m.later, ino)
 	}
 }
 
 // doubtReason returns the reason why a file whose extents can all be read may still lack bytes, or "". Call it after
 // noteMapped.
-func (d *driveView) doubtReason(st meta.Inode) string {
-	if d.unflushed[st.Ino] == nil {
-		if _, changed := d.later[st.Ino]; changed {
+func (m *recoveredMetadata) doubtReason(st meta.Inode) string {
+	if m.unflushed[st.Ino] == nil {
+		if _, changed := m.later[st.Ino]; changed {
 			return "by the clocks it was written after the metadata ends, so it may be an old or unfinished version"
 		}
-		if st.DelegatedTo != 0 && st.Writer == 0 && (d.unsure || d.unread[st.DelegatedTo]) {
+		if st.DelegatedTo != 0 && st.Writer == 0 && (m.unsure || m.unread[st.DelegatedTo]) {
 			return "it has no bytes yet; if it had any, they are in a log or journal that is missing or damaged"
 		}
 	}
@@ -181,17 +183,17 @@ type xattr struct {
 }
 
 // attributes returns those of st. ACLs come last, because they may take away the right to set other attributes.
-func (d *driveView) attributes(st meta.Inode) (a fileAttributes, err error) {
+func (m *recoveredMetadata) attributes(st meta.Inode) (a fileAttributes, err error) {
 	a.Inode = st
 	if st.Xattrs == 0 {
 		return a, nil
 	}
-	names, err := d.view.Xattrs(st.Ino)
+	names, err := m.view.Xattrs(st.Ino)
 	for _, acls := range []bool{false, true} {
 		for _, name := range names {
 			if err == nil && meta.IsACL(name) == acls {
 				x := xattr{name: name}
-				x.value, err = d.view.Xattr(st.Ino, name)
+				x.value, err = m.view.Xattr(st.Ino, name)
 				a.xattrs = append(a.xattrs, x)
 			}
 		}

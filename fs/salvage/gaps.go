@@ -22,39 +22,41 @@ const (
 
 var errGap = errors.New("the log cannot be applied beyond the damage")
 
-// gappedStore is a kv.Store with gaps. Its readers count the reads that touch one. Its transactions fail at such a
-// read, because a log entry that is applied to a wrong state could put bytes into the wrong file.
-type gappedStore struct {
+// kvStoreWithLostKeys is a kv.Store with gaps. Its readers count the reads that touch one. Its transactions fail at
+// such a read, because a log entry that is applied to a wrong state could put bytes into the wrong file.
+type kvStoreWithLostKeys struct {
 	kv.Store
 	gaps    []badger.LostKeyRange
 	touched int
 }
 
-func (g *gappedStore) At(version uint64) kv.Reader { return gappedReader{g.Store.At(version), g, nil} }
-
-func (g *gappedStore) Begin(version uint64) kv.Txn {
-	x := g.Store.Begin(version)
-	return gappedTxn{x, gappedReader{x, g, errGap}}
+func (k *kvStoreWithLostKeys) At(version uint64) kv.Reader {
+	return lostKeyDetectingReader{k.Store.At(version), k, nil}
 }
 
-// touchedDuring reports whether fn has touched a gap. g may be nil.
-func (g *gappedStore) touchedDuring(fn func()) bool {
-	if g == nil {
+func (k *kvStoreWithLostKeys) Begin(version uint64) kv.Txn {
+	x := k.Store.Begin(version)
+	return lostKeyRefusingTxn{x, lostKeyDetectingReader{x, k, errGap}}
+}
+
+// touchedDuring reports whether fn has touched a gap. k may be nil.
+func (k *kvStoreWithLostKeys) touchedDuring(fn func()) bool {
+	if k == nil {
 		fn()
 		return false
 	}
-	before := g.touched
+	before := k.touched
 	fn()
-	return g.touched > before
+	return k.touched > before
 }
 
-type gappedReader struct {
+type lostKeyDetectingReader struct {
 	kv.Reader
-	store *gappedStore
+	store *kvStoreWithLostKeys
 	fail  error
 }
 
-func (r gappedReader) check(from, to []byte, err error) error {
+func (r lostKeyDetectingReader) check(from, to []byte, err error) error {
 	if err != nil || !slices.ContainsFunc(r.store.gaps, func(g badger.LostKeyRange) bool {
 		return g.Overlaps(from, to)
 	}) {
@@ -64,12 +66,12 @@ func (r gappedReader) check(from, to []byte, err error) error {
 	return r.fail
 }
 
-func (r gappedReader) Get(key []byte) ([]byte, bool, error) {
+func (r lostKeyDetectingReader) Get(key []byte) ([]byte, bool, error) {
 	v, ok, err := r.Reader.Get(key)
 	return v, ok, r.check(key, key, err)
 }
 
-func (r gappedReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+func (r lostKeyDetectingReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
 	}
@@ -84,15 +86,15 @@ func (r gappedReader) Scan(prefix, from []byte, fn func(key, value []byte) bool)
 	return r.check(from, to, err)
 }
 
-type gappedTxn struct {
+type lostKeyRefusingTxn struct {
 	kv.Txn
-	reader gappedReader
+	reader lostKeyDetectingReader
 }
 
-func (x gappedTxn) Get(key []byte) ([]byte, bool, error) { return x.reader.Get(key) }
+func (t lostKeyRefusingTxn) Get(key []byte) ([]byte, bool, error) { return t.reader.Get(key) }
 
-func (x gappedTxn) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	return x.reader.Scan(prefix, from, fn)
+func (t lostKeyRefusingTxn) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	return t.reader.Scan(prefix, from, fn)
 }
 
 // copyNameless copies the directories and files that the walk has not reached, under their inode numbers.
@@ -135,11 +137,11 @@ func (c *treeCopier) copyNameless(ctx context.Context) error {
 }
 
 // topOf returns the highest directory above st that the walk has not reached, or else st.
-func (d *driveView) topOf(st meta.Inode) meta.Inode {
+func (m *recoveredMetadata) topOf(st meta.Inode) meta.Inode {
 	above := map[meta.Ino]bool{}
-	for st.Type == meta.Dir && st.Parent != 0 && !d.seen[st.Parent] && !above[st.Parent] {
+	for st.Type == meta.Dir && st.Parent != 0 && !m.seen[st.Parent] && !above[st.Parent] {
 		above[st.Parent] = true
-		st = d.stat(st.Parent, meta.Dir)
+		st = m.stat(st.Parent, meta.Dir)
 	}
 	return st
 }

@@ -12,13 +12,13 @@ import (
 	"dfs/cluster/state"
 )
 
-// comparedSource is a source while it is compared with the others.
-type comparedSource struct {
+// peerHistoryCandidate is a source while it is compared with the others.
+type peerHistoryCandidate struct {
 	*sourceDir
 	log     *wal.ReadOnlyLog
 	loaded  bool
-	state   *scratchState // its committed entries, without those of other sources; nil: it has no whole state
-	differs []*comparedSource
+	state   *tempMetadataStore // its committed entries, without those of other sources; nil: it has no whole state
+	differs []*peerHistoryCandidate
 }
 
 // groupByHistory divides the sources of one epoch into groups that may fill each other's gaps. A source from before the
@@ -28,9 +28,9 @@ func (r *salvageRun) groupByHistory(ctx context.Context, sources []*sourceDir) (
 		return [][]*sourceDir{sources}, nil
 	}
 
-	var sides []*comparedSource
+	var sides []*peerHistoryCandidate
 	for _, s := range sources {
-		b := &comparedSource{sourceDir: s}
+		b := &peerHistoryCandidate{sourceDir: s}
 		b.log, _ = wal.OpenReadOnly(disk.ReadOnlyDir(s.join("log")), s.cipher()) // openLogs tells of damage
 		defer func() {
 			b.log.Close()
@@ -67,12 +67,12 @@ func (r *salvageRun) groupByHistory(ctx context.Context, sources []*sourceDir) (
 
 // historiesDiffer reports whether two sources provably have different histories. It loads their states only if their
 // logs do not tell.
-func (r *salvageRun) historiesDiffer(ctx context.Context, a, b *comparedSource) (bool, error) {
+func (r *salvageRun) historiesDiffer(ctx context.Context, a, b *peerHistoryCandidate) (bool, error) {
 	if found := raft.CompareLogs(a.log, b.log); found != raft.Unproven {
 		return found == raft.TwoHistories, ctx.Err()
 	}
 
-	for _, s := range []*comparedSource{a, b} {
+	for _, s := range []*peerHistoryCandidate{a, b} {
 		if err := r.loadSide(ctx, s); err != nil || s.state == nil {
 			return false, err
 		}
@@ -98,7 +98,7 @@ func (r *salvageRun) historiesDiffer(ctx context.Context, a, b *comparedSource) 
 }
 
 // loadSide sets s.state, once. metadataOf tells of damage.
-func (r *salvageRun) loadSide(ctx context.Context, s *comparedSource) error {
+func (r *salvageRun) loadSide(ctx context.Context, s *peerHistoryCandidate) error {
 	if s.loaded {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (r *salvageRun) loadSide(ctx context.Context, s *comparedSource) error {
 
 // firstHistoryState returns the newest state of the first history in sources that has any, or nil. It reports the
 // others.
-func (r *salvageRun) firstHistoryState(ctx context.Context, sources []*sourceDir) (*scratchState, error) {
+func (r *salvageRun) firstHistoryState(ctx context.Context, sources []*sourceDir) (*tempMetadataStore, error) {
 	groups, err := r.groupByHistory(ctx, sources)
 	if err != nil {
 		return nil, err
@@ -162,8 +162,8 @@ func without(all, some []*sourceDir) []*sourceDir {
 
 // isForeignStore reports whether a folder with segments belongs to a peer of another history. The inode numbers in its
 // records mean other files.
-func (ss *scratchState) isForeignStore(dir string) bool {
+func (t *tempMetadataStore) isForeignStore(dir string) bool {
 	id, _ := segment.ReadIdentity(disk.ReadOnlyDir(dir)) // without it, the store has no owner
-	return slices.ContainsFunc(ss.foreign, func(s *sourceDir) bool { return s.peer.String() == id.Owner }) &&
-		!slices.ContainsFunc(ss.sources, func(s *sourceDir) bool { return dir == s.path || dir == s.join("blocks") })
+	return slices.ContainsFunc(t.foreign, func(s *sourceDir) bool { return s.peer.String() == id.Owner }) &&
+		!slices.ContainsFunc(t.sources, func(s *sourceDir) bool { return dir == s.path || dir == s.join("blocks") })
 }

@@ -20,11 +20,12 @@ import (
 
 // applyJournals returns the drive in m, with the changes that only the peers' journals have. It replays them as their
 // next daemons would. They stay in memory, which the size of a journal limits.
-func (r *salvageRun) applyJournals(ctx context.Context, metadata *scratchState) (*driveView, error) {
+func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataStore) (*recoveredMetadata, error) {
 	reader, index := metadata.machine.At(0)
 	layer := meta.NewWriteLayer(reader, meta.WriteSet{})
-	drive := &driveView{unflushed: map[meta.Ino][]writeback.RecordedChanges{}, doubtful: map[meta.Ino]string{},
-		unread: map[uint64]bool{}, gaps: metadata.gaps, unsure: metadata.unsure, later: map[meta.Ino]writtenExtent{}}
+	drive := &recoveredMetadata{unflushed: map[meta.Ino][]writeback.JournaledWrites{}, doubtful: map[meta.Ino]string{},
+		unread: map[uint64]bool{}, gaps: metadata.gaps, unsure: metadata.unsure,
+		later: map[meta.Ino]extentWithWriteTime{}}
 	if !r.report.Checkpoint.IsZero() {
 		drive.checkpointTime = r.report.Checkpoint.UnixNano()
 		drive.unnamed = map[meta.Ino]bool{}
@@ -80,7 +81,7 @@ func (r *salvageRun) applyJournals(ctx context.Context, metadata *scratchState) 
 type journalReplay struct {
 	delegate.Metadata // nil: Manager.Redo needs only the methods below
 
-	drive    *driveView
+	drive    *recoveredMetadata
 	layer    *meta.WriteLayer
 	index    *uint64 // of the last op in layer
 	leftover journal.Leftover
@@ -114,7 +115,7 @@ func (r *journalReplay) Newest() (kv.Reader, uint64) { return noCloseReader{r.la
 func (r *journalReplay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
 	*r.index++
 	b.Ops = withoutFailedCalls(b.Ops)
-	result, _, err := meta.StatePart{}.Apply(r.layer, state.ProposalContext{Index: *r.index, Session: b.For},
+	result, _, err := meta.FSStateMachine{}.Apply(r.layer, state.ProposalContext{Index: *r.index, Session: b.For},
 		meta.Encode(b)[1:])
 	failures, err := meta.DecodeBatchFailures(state.EncodeResult(result, err))
 	r.refused += len(failures)

@@ -63,7 +63,7 @@ func (c *crashed) journaled(op meta.Op) {
 
 func (c *crashed) closed(ino meta.Ino, off int64, text string) {
 	f := writeback.File{Ino: ino}
-	at := writeback.EventContext{Now: c.now, Session: c.log.Session(), Record: 1}
+	at := writeback.TimeAndLogPosition{Now: c.now, Session: c.log.Session(), Record: 1}
 	f.Write(at, off, []byte(text))
 	f.DelayFlush(at)
 	for _, r := range f.TakeJournal() {
@@ -90,7 +90,7 @@ func (c *crashed) expect(want map[string]string) Report {
 	must(c.T, err)
 	defer r.target.root.Close()
 	d, err := r.applyJournals(c.Context(),
-		&scratchState{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
+		&tempMetadataStore{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(c.T, err)
 	for _, ino := range c.inGap {
 		d.doubtful[ino] = inGap

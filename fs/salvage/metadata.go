@@ -23,12 +23,12 @@ import (
 	"dfs/net/fault"
 )
 
-// scratchState is a state in the scratch directory.
-type scratchState struct {
+// tempMetadataStore is a state in the scratch directory.
+type tempMetadataStore struct {
 	machine *state.Machine
 	store   kv.Store
-	gaps    *gappedStore // nil: it is whole
-	from    string       // its base
+	gaps    *kvStoreWithLostKeys // nil: it is whole
+	from    string               // its base
 	dir     string
 	final   bool         // its peer has closed it cleanly, and the logs add nothing
 	unsure  bool         // a log is missing or damaged, or goes further
@@ -36,32 +36,32 @@ type scratchState struct {
 	foreign []*sourceDir // those that are known to have another history
 }
 
-func (ss *scratchState) close() {
-	if ss == nil {
+func (t *tempMetadataStore) close() {
+	if t == nil {
 		return
 	}
-	if ss.store != nil {
-		ss.store.Close() // the copy is not needed any more, whatever the result
+	if t.store != nil {
+		t.store.Close() // the copy is not needed any more, whatever the result
 	}
-	os.RemoveAll(ss.dir) // targetDir.removeScratch reports a failure
+	os.RemoveAll(t.dir) // targetDir.removeScratch reports a failure
 }
 
-// isBetter reports whether ss is newer than other, or as new and less damaged.
-func (ss *scratchState) isBetter(other *scratchState) bool {
-	if a, b := ss.machine.Applied(), other.machine.Applied(); a != b {
+// isBetter reports whether t is newer than other, or as new and less damaged.
+func (t *tempMetadataStore) isBetter(other *tempMetadataStore) bool {
+	if a, b := t.machine.Applied(), other.machine.Applied(); a != b {
 		return a > b
 	}
-	return other.gaps != nil && (ss.gaps == nil || len(ss.gaps.gaps) < len(other.gaps.gaps))
+	return other.gaps != nil && (t.gaps == nil || len(t.gaps.gaps) < len(other.gaps.gaps))
 }
 
 // replayBase is a place from which the log can be replayed.
 type replayBase struct {
 	name string
-	load func(*scratchState) error
+	load func(*tempMetadataStore) error
 }
 
 // newestMetadata returns the newest state of the newest epoch that has any.
-func (r *salvageRun) newestMetadata(ctx context.Context) (*scratchState, error) {
+func (r *salvageRun) newestMetadata(ctx context.Context) (*tempMetadataStore, error) {
 	groups, err := r.epochs()
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ const otherMetadata = "%s is from another epoch, or was put aside. Files that on
 	"for them, run again with --metadata-from %[1]s"
 
 // noteOthers tells of metadata that was not used, and may have other files.
-func (r *salvageRun) noteOthers(m *scratchState, older []*sourceDir) {
+func (r *salvageRun) noteOthers(m *tempMetadataStore, older []*sourceDir) {
 	if r.opts.MetadataFrom != "" {
 		return
 	}
@@ -133,7 +133,7 @@ func isOfPeer(id cluster.PeerID) func(*sourceDir) bool {
 }
 
 // metadataOf returns the newest state that can be made from the sources of one history, or nil.
-func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best *scratchState, err error) {
+func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best *tempMetadataStore, err error) {
 	var logs []*wal.ReadOnlyLog
 	sound := true     // every peer's log is whole at its end, so no state can be newer than the logs
 	var copied uint64 // the newest entry in the checkpoint of a further disk
@@ -219,8 +219,8 @@ func (r *salvageRun) openLogs(s *sourceDir) (logs []*wal.ReadOnlyLog) {
 
 // replayBases returns all places to start from, the most promising first.
 func (r *salvageRun) replayBases(sources []*sourceDir) (all []replayBase) {
-	add := func(s *sourceDir, path string, load func(*scratchState, *sourceDir, string) error) {
-		all = append(all, replayBase{path, func(m *scratchState) error { return load(m, s, path) }})
+	add := func(s *sourceDir, path string, load func(*tempMetadataStore, *sourceDir, string) error) {
+		all = append(all, replayBase{path, func(m *tempMetadataStore) error { return load(m, s, path) }})
 	}
 	for _, s := range sources {
 		if info, err := os.Stat(s.join("state")); err == nil && info.Mode().IsRegular() {
@@ -239,7 +239,7 @@ func (r *salvageRun) replayBases(sources []*sourceDir) (all []replayBase) {
 			add(s, dir, r.copyState)
 		}
 	}
-	all = append(all, replayBase{"the log", func(m *scratchState) error { return r.openState(m, crypt.NewKey()) }})
+	all = append(all, replayBase{"the log", func(m *tempMetadataStore) error { return r.openState(m, crypt.NewKey()) }})
 	for _, s := range sources {
 		for _, dir := range append([]string{s.join("state")}, disk.QuarantineDirs(s.join("state"))...) {
 			add(s, dir, r.patchState)
@@ -252,9 +252,9 @@ func (r *salvageRun) replayBases(sources []*sourceDir) (all []replayBase) {
 // replay fails, both the state so far and the error are returned.
 func (r *salvageRun) loadAndReplay(
 	ctx context.Context, b replayBase, last uint64, replay func(context.Context, raft.Machine, func(uint64)) error,
-) (*scratchState, error) {
+) (*tempMetadataStore, error) {
 	r.opts.Progress(Progress{Step: Metadata})
-	m := &scratchState{from: b.name, dir: r.target.scratchPath()}
+	m := &tempMetadataStore{from: b.name, dir: r.target.scratchPath()}
 	if err := b.load(m); err != nil {
 		m.close()
 		return nil, err
@@ -285,7 +285,7 @@ func (s *sourceDir) stateKey() [32]byte {
 	return crypt.DatabaseKey(s.keys.LocalKey())
 }
 
-func (r *salvageRun) copyState(m *scratchState, s *sourceDir, dir string) error {
+func (r *salvageRun) copyState(m *tempMetadataStore, s *sourceDir, dir string) error {
 	closed, err := badger.Copy(dir, m.dir)
 	if err != nil {
 		return err
@@ -299,7 +299,7 @@ func (r *salvageRun) copyState(m *scratchState, s *sourceDir, dir string) error 
 }
 
 // patchState is copyState for a state that has turned out to be damaged.
-func (r *salvageRun) patchState(m *scratchState, s *sourceDir, dir string) error {
+func (r *salvageRun) patchState(m *tempMetadataStore, s *sourceDir, dir string) error {
 	if !s.damaged[dir] {
 		return fault.NotExist
 	}
@@ -316,7 +316,7 @@ func (r *salvageRun) patchState(m *scratchState, s *sourceDir, dir string) error
 
 	m.final = closed && dir == s.join("state")
 	if len(gaps) > 0 {
-		m.gaps = &gappedStore{gaps: gaps}
+		m.gaps = &kvStoreWithLostKeys{gaps: gaps}
 	}
 	if err := r.openState(m, key); err != nil {
 		return err
@@ -325,7 +325,7 @@ func (r *salvageRun) patchState(m *scratchState, s *sourceDir, dir string) error
 }
 
 // checkCluster refuses a state of another cluster, because this cluster's log must not be applied to it.
-func (r *salvageRun) checkCluster(m *scratchState) error {
+func (r *salvageRun) checkCluster(m *tempMetadataStore) error {
 	reader, _ := m.machine.At(0)
 	defer reader.Close()
 	if g, err := state.NewView(reader).Genesis(); err == nil && !r.cluster.IsZero() && g.ClusterID != r.cluster {
@@ -334,7 +334,7 @@ func (r *salvageRun) checkCluster(m *scratchState) error {
 	return nil
 }
 
-func (r *salvageRun) restoreCheckpoint(m *scratchState, s *sourceDir, path string) error {
+func (r *salvageRun) restoreCheckpoint(m *tempMetadataStore, s *sourceDir, path string) error {
 	file, err := checkpoint.Open(path, s.cipher())
 	if err != nil {
 		return err
@@ -350,7 +350,7 @@ func (r *salvageRun) restoreCheckpoint(m *scratchState, s *sourceDir, path strin
 }
 
 // openState opens the state in the scratch directory. It is always encrypted, because a kill leaves it behind.
-func (r *salvageRun) openState(m *scratchState, key [32]byte) error {
+func (r *salvageRun) openState(m *tempMetadataStore, key [32]byte) error {
 	opts := r.target.storeOptions()
 	opts.Key = &key
 	opts.Encrypt = func() bool { return true }

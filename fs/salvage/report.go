@@ -21,7 +21,7 @@ type Report struct {
 	// OtherHistories are the directories whose files need a run of their own, with Options.MetadataFrom.
 	OtherHistories []string `json:"other_histories,omitempty"`
 	// FarStates are not copied either. The newest comes first.
-	FarStates []FarState `json:"far_states,omitempty"`
+	FarStates []FarPeerRecoveryPoint `json:"far_states,omitempty"`
 
 	Files       int64 `json:"files"` // names of whole files, links and other things except directories
 	Directories int64 `json:"directories"`
@@ -33,8 +33,8 @@ type Report struct {
 	List    string     `json:"list,omitempty"` // a file in the target with Missing and Doubts
 }
 
-// FarState is an earlier state of which a peer with --copy-later has got all bytes.
-type FarState struct {
+// FarPeerRecoveryPoint is an earlier state of which a peer with --copy-later has got all bytes.
+type FarPeerRecoveryPoint struct {
 	Time time.Time `json:"time"`
 	Path string    `json:"path"` // for Options.Only
 }

@@ -51,19 +51,19 @@ type Options struct {
 	Progress func(Progress) // called often; may be nil
 }
 
-// Step is a part of the work.
-type Step string
+// ProgressPhase is a part of the work.
+type ProgressPhase string
 
 // The steps, in their order.
 const (
-	Metadata Step = "reading the metadata"
-	Blocks   Step = "finding the blocks"
-	Files    Step = "copying the files"
+	Metadata ProgressPhase = "reading the metadata"
+	Blocks   ProgressPhase = "finding the blocks"
+	Files    ProgressPhase = "copying the files"
 )
 
 // Progress says how far a step is. For Files the numbers are bytes.
 type Progress struct {
-	Step        Step
+	Step        ProgressPhase
 	Done, Total int64
 }
 

@@ -15,9 +15,9 @@ func snapshotPath(s meta.Snapshot) string { return path.Join("/", s.Path, meta.S
 
 // startOf returns the inode from which a path is followed, and the rest of the path. A snapshot is found by the path
 // that its directory had, because the directory may be gone.
-func (d *driveView) startOf(drivePath string) (meta.Ino, string) {
-	all, _ := d.view.Snapshots() // if they are lost, the live tree may still have the path
-	far, _ := d.view.FarStates()
+func (m *recoveredMetadata) startOf(drivePath string) (meta.Ino, string) {
+	all, _ := m.view.Snapshots() // if they are lost, the live tree may still have the path
+	far, _ := m.view.FarStates()
 	for _, s := range far.List {
 		all = append(all, asSnapshot(s))
 	}
@@ -30,7 +30,7 @@ func (d *driveView) startOf(drivePath string) (meta.Ino, string) {
 }
 
 // noteSnapshots tells of the snapshots, because a salvage of the live drive leaves them out.
-func (r *salvageRun) noteSnapshots(d *driveView) {
+func (r *salvageRun) noteSnapshots(d *recoveredMetadata) {
 	all, _ := d.view.Snapshots()
 	var paths []string
 	for _, s := range slices.Backward(all[max(0, len(all)-snapshotsNamed):]) {
@@ -43,18 +43,19 @@ func (r *salvageRun) noteSnapshots(d *driveView) {
 }
 
 // asSnapshot returns a far state with the name that a recovery would give it.
-func asSnapshot(s meta.FarState) meta.Snapshot {
+func asSnapshot(s meta.FarSiteSnapshot) meta.Snapshot {
 	s.Name = s.PublicName()
 	return s.Snapshot
 }
 
 // offerFarStates tells of the earlier states that have reached far peers, and that have the wanted directory.
-func (r *salvageRun) offerFarStates(d *driveView) {
+func (r *salvageRun) offerFarStates(d *recoveredMetadata) {
 	far, _ := d.view.FarStates()
 	for _, s := range slices.Backward(far.List) {
 		at := path.Join(snapshotPath(asSnapshot(s)), r.opts.Only)
 		if _, err := d.findDirectory(at); err == nil && len(s.OfferingPeers()) > 0 {
-			r.report.FarStates = append(r.report.FarStates, FarState{Time: s.TakenAt(), Path: printable(at)})
+			r.report.FarStates = append(r.report.FarStates,
+				FarPeerRecoveryPoint{Time: s.TakenAt(), Path: printable(at)})
 		}
 	}
 }

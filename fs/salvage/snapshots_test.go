@@ -30,7 +30,7 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	must(t, err)
 	defer r.target.root.Close()
 	d, err := r.applyJournals(t.Context(),
-		&scratchState{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
+		&tempMetadataStore{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(t, err)
 	r.noteSnapshots(d)
 	if !strings.Contains(strings.Join(r.report.Notes, "\n"), "/work/.snapshots/s") {

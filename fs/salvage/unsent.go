@@ -53,10 +53,10 @@ func UnsentOfRunning(
 	ctx context.Context, data string, id *identity.Identity, machine *state.Machine,
 ) (UnsentFiles, error) {
 	own := &sourceDir{path: data, peer: id.ID(), keys: id}
-	return new(salvageRun).findUnsent(ctx, &scratchState{machine: machine, sources: []*sourceDir{own}}, data)
+	return new(salvageRun).findUnsent(ctx, &tempMetadataStore{machine: machine, sources: []*sourceDir{own}}, data)
 }
 
-func (r *salvageRun) findUnsent(ctx context.Context, m *scratchState, data string) (u UnsentFiles, err error) {
+func (r *salvageRun) findUnsent(ctx context.Context, m *tempMetadataStore, data string) (u UnsentFiles, err error) {
 	sent := m.machine.Applied()
 	if removal := datadir.RemovalOf(data); removal != nil {
 		sent = min(sent, removal.Shared)
@@ -76,7 +76,7 @@ func (r *salvageRun) findUnsent(ctx context.Context, m *scratchState, data strin
 }
 
 // collect adds the files below a directory that were written after the index sent.
-func (u *UnsentFiles) collect(ctx context.Context, d *driveView, dir meta.Ino, path string, sent uint64) error {
+func (u *UnsentFiles) collect(ctx context.Context, d *recoveredMetadata, dir meta.Ino, path string, sent uint64) error {
 	whole, err := d.forEachEntry(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {

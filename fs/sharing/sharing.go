@@ -12,17 +12,17 @@ import (
 	"dfs/net/fault"
 )
 
-// FolderConversion is one such change. Call Survey, and Run once the user has agreed to its findings.
-type FolderConversion struct {
+// FolderPermsConversion is one such change. Call Survey, and Run once the user has agreed to its findings.
+type FolderPermsConversion struct {
 	Top    meta.Inode // the directory, with the mark and the group that all inodes shall get
-	Newest func() (*meta.FullView, error)
+	Newest func() (*meta.MaintenanceQueryView, error)
 	Apply  func(context.Context, meta.Op) error // it must end the delegations of the op's inodes
 
 	listed map[meta.Ino]bool // the private inodes that the survey has found
 }
 
-// SurveyResult is the result of a survey.
-type SurveyResult struct {
+// PermsChangePreview is the result of a survey.
+type PermsChangePreview struct {
 	Changed int
 	Private PathSample // changed inodes that the group cannot read yet
 	Linked  PathSample // files that keep their rights, because they have several names
@@ -34,8 +34,8 @@ type PathSample struct {
 	Paths []string
 }
 
-// Run converts the folder, and returns its new stage. After an error, a new FolderConversion completes the work.
-func (c *FolderConversion) Run(ctx context.Context) (meta.SharingStage, error) {
+// Run converts the folder, and returns its new stage. After an error, a new FolderPermsConversion completes the work.
+func (c *FolderPermsConversion) Run(ctx context.Context) (meta.FolderSharingProgress, error) {
 	begin := meta.SharingBegins
 	end := meta.FullyShared
 	if c.Top.Shared == 0 {
@@ -54,13 +54,13 @@ func (c *FolderConversion) Run(ctx context.Context) (meta.SharingStage, error) {
 }
 
 // Member returns a user who has only the rights of the group.
-func (c *FolderConversion) Member() acl.Subject {
+func (c *FolderPermsConversion) Member() acl.Subject {
 	return acl.Subject{UID: acl.NoID, In: func(gid uint32) bool { return gid == c.Top.GID }}
 }
 
 // eachUnconverted calls fn for the inodes that differ from the aim. A directory comes before its entries.
-func (c *FolderConversion) eachUnconverted(
-	ctx context.Context, v *meta.FullView, fn func(*descent.Walker, meta.Dentry) error,
+func (c *FolderPermsConversion) eachUnconverted(
+	ctx context.Context, v *meta.MaintenanceQueryView, fn func(*descent.Walker, meta.Dentry) error,
 ) error {
 	top, err := v.Stat(c.Top.Ino)
 	if err != nil {
@@ -77,9 +77,9 @@ func (c *FolderConversion) eachUnconverted(
 }
 
 // Survey counts the inodes that Run would change or skip. Each PathSample gets at most maxPaths paths.
-func (c *FolderConversion) Survey(
-	ctx context.Context, v *meta.FullView, maxPaths int,
-) (result SurveyResult, err error) {
+func (c *FolderPermsConversion) Survey(
+	ctx context.Context, v *meta.MaintenanceQueryView, maxPaths int,
+) (result PermsChangePreview, err error) {
 	c.listed = map[meta.Ino]bool{}
 	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
 		addTo := func(sample *PathSample) {
@@ -108,7 +108,7 @@ func (c *FolderConversion) Survey(
 }
 
 // isPrivate reports whether the group cannot read n yet. An empty directory hides nothing.
-func (c *FolderConversion) isPrivate(v *meta.FullView, n meta.Inode) (bool, error) {
+func (c *FolderPermsConversion) isPrivate(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
 	if c.Top.Shared == 0 || (n.Type == meta.Dir && n.Size == 0) {
 		return false, nil
 	}
@@ -125,7 +125,7 @@ func (c *FolderConversion) isPrivate(v *meta.FullView, n meta.Inode) (bool, erro
 
 // convertPass converts the inodes of one view, and reports whether it has found any. It fails at its end if it had to
 // leave out a private one that the survey has not seen.
-func (c *FolderConversion) convertPass(ctx context.Context) (found bool, err error) {
+func (c *FolderPermsConversion) convertPass(ctx context.Context) (found bool, err error) {
 	v, err := c.Newest()
 	if err != nil {
 		return false, err
@@ -135,7 +135,7 @@ func (c *FolderConversion) convertPass(ctx context.Context) (found bool, err err
 	var entries []meta.NameChange
 	var unlisted error
 	send := func() error {
-		op := meta.ConvertSharedFiles{Entries: entries, Time: meta.Time(time.Now().UnixNano())}
+		op := meta.ApplyFolderSharingToFiles{Entries: entries, Time: meta.Time(time.Now().UnixNano())}
 		entries = nil
 		found = true
 		return c.Apply(ctx, op)
@@ -165,7 +165,7 @@ func (c *FolderConversion) convertPass(ctx context.Context) (found bool, err err
 }
 
 // setStage takes the folder to a stage.
-func (c *FolderConversion) setStage(ctx context.Context, stage meta.SharingStage) error {
-	folder := meta.SharedFolder{Dir: c.Top.Ino, GID: c.Top.GID, Stage: stage}
-	return c.Apply(ctx, meta.SetSharing{Folder: folder, Time: meta.Time(time.Now().UnixNano())})
+func (c *FolderPermsConversion) setStage(ctx context.Context, stage meta.FolderSharingProgress) error {
+	folder := meta.GroupSharedFolder{Dir: c.Top.Ino, GID: c.Top.GID, Stage: stage}
+	return c.Apply(ctx, meta.SetFolderSharingStage{Folder: folder, Time: meta.Time(time.Now().UnixNano())})
 }

@@ -11,9 +11,9 @@ import (
 )
 
 // withHistory returns a drive with a snapshot of so many files, and a function that overwrites one of them.
-func withHistory(t *testing.T, files int) (_ *rig, _ *meta.HistoryWatcher, overwrite func()) {
+func withHistory(t *testing.T, files int) (_ *rig, _ *meta.SnapshotChangeTracker, overwrite func()) {
 	r := newRig(t)
-	h := &meta.HistoryWatcher{}
+	h := &meta.SnapshotChangeTracker{}
 	r.log.Machine().Subscribe(h)
 	r.do(meta.AddBacklinks{})
 	var inos []meta.Ino
@@ -54,7 +54,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	}
 	r.do(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
 	pass()
-	r.must(r.Taker.withView(func(v *meta.FullView) error {
+	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) error {
 		return v.EachShadow(0, 1<<63, func(n meta.Inode) { t.Errorf("shadow %d is left", n.Ino) })
 	}))
 }
@@ -65,7 +65,9 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		r, h, overwrite := withHistory(t, files)
 		var reads int
 		c := &SizeCounter{Changes: h,
-			View: func() (*meta.FullView, error) { return metatest.CountingView(r.log.Machine(), &reads), nil }}
+			View: func() (*meta.MaintenanceQueryView, error) {
+				return metatest.CountingView(r.log.Machine(), &reads), nil
+			}}
 		count := func(shadows int64) {
 			t.Helper()
 			reads = 0
@@ -84,7 +86,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 		if reads > groupSize+10 {
 			t.Errorf("%d keys were read", reads)
 		}
-		r.do(meta.PruneHistory{Shadows: []meta.ShadowMerge{{File: meta.Root + 1, Number: 1}}})
+		r.do(meta.PruneHistory{Shadows: []meta.SnapshotShadowMergePlan{{File: meta.Root + 1, Number: 1}}})
 		count(files - 1)
 	})
 }

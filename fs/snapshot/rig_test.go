@@ -53,12 +53,12 @@ func newRig(t *testing.T) *rig {
 			return cluster.View{Peers: []cluster.Peer{{Member: m, Seen: cluster.Alive, Stored: m.Capacity - r.free}}}
 		},
 		Taker: &Taker{Mounts: noMounts{}, Apply: r.log.Apply, Members: r.log.Peers,
-			View:    func() (*meta.FullView, error) { return meta.NewView(r.log.Machine().At(0)), nil },
+			View:    func() (*meta.MaintenanceQueryView, error) { return meta.NewView(r.log.Machine().At(0)), nil },
 			Stretch: func(d time.Duration) time.Duration { return d }}}
 	no := func() bool { return false }
 	r.purger = &trash.Purger{View: r.Taker.View, Propose: r.log.Apply, Members: r.Members, Stuck: no, Cramped: no,
 		Size: &trash.SizeEstimator{},
-		Open: func() map[meta.Ino]bool { return nil }, Event: r.Event, Now: now, Changes: &trash.ChangedFiles{},
+		Open: func() map[meta.Ino]bool { return nil }, Event: r.Event, Now: now, Changes: &trash.LateWriteCandidates{},
 		Running: func() time.Duration { return time.Duration(r.now.UnixNano()) }}
 	r.begin()
 	return r
@@ -112,7 +112,7 @@ func (r *rig) run(d, every time.Duration) {
 			r.must(err)
 		}
 		if r.waits {
-			r.do(meta.RequestRoom{Time: meta.Time(r.now.UnixNano())})
+			r.do(meta.RequestTrashEviction{Time: meta.Time(r.now.UnixNano())})
 		}
 		_, err := r.purger.Step(r.Context())
 		r.must(err)
@@ -121,7 +121,7 @@ func (r *rig) run(d, every time.Duration) {
 
 func (r *rig) snapshots() (all []meta.Snapshot) {
 	r.Helper()
-	r.must(r.Taker.withView(func(v *meta.FullView) (err error) { all, err = v.Snapshots(); return err }))
+	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) { all, err = v.Snapshots(); return err }))
 	return all
 }
 
@@ -132,7 +132,7 @@ func (r *rig) names() (names []string) {
 	return names
 }
 
-func (r *rig) totals() Totals {
+func (r *rig) totals() CountAndSizeSummary {
 	r.Helper()
 	t, err := (&SizeCounter{View: r.Taker.View}).Totals(r.now)
 	r.must(err)

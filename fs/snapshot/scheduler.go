@@ -45,7 +45,10 @@ func (s *Scheduler) begin() { s.failed = map[meta.Ino]lastFailure{} }
 
 func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 	var schedules []scheduleState
-	err := s.Taker.withView(func(v *meta.FullView) (err error) { schedules, err = loadSchedules(v); return err })
+	err := s.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) {
+		schedules, err = loadSchedules(v)
+		return err
+	})
 	for _, p := range schedules {
 		if !p.gone {
 			err = errors.Join(err, s.applySchedule(ctx, p))
@@ -64,7 +67,7 @@ type scheduleState struct {
 	taken []meta.Snapshot
 }
 
-func loadSchedules(v *meta.FullView) (plans []scheduleState, err error) {
+func loadSchedules(v *meta.MaintenanceQueryView) (plans []scheduleState, err error) {
 	schedules, err := v.Schedules()
 	if err != nil || len(schedules) == 0 {
 		return nil, err
@@ -94,7 +97,7 @@ func loadSchedules(v *meta.FullView) (plans []scheduleState, err error) {
 }
 
 // IsRemoved reports whether a directory has been removed.
-func IsRemoved(v *meta.FullView, dir meta.Ino) (bool, error) {
+func IsRemoved(v *meta.MaintenanceQueryView, dir meta.Ino) (bool, error) {
 	n, err := v.Stat(dir)
 	if errors.Is(err, fault.NotExist) {
 		return true, nil
@@ -114,7 +117,7 @@ func (s *scheduleState) isDue(now time.Time) bool {
 // because a replacement would keep the files that the person is about to delete.
 func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) error {
 	var schedules []meta.SnapshotSchedule
-	err := t.withView(func(v *meta.FullView) (err error) {
+	err := t.withView(func(v *meta.MaintenanceQueryView) (err error) {
 		schedules, err = v.Schedules()
 		return err
 	})
@@ -154,7 +157,7 @@ func (s *Scheduler) applySchedule(ctx context.Context, schedule scheduleState) e
 	takeCtx, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeTimeout))
 	defer cancel()
 	path := schedule.Path
-	taken, err := s.Taker.take(takeCtx, s.Now, func(v *meta.FullView) (meta.TakeSnapshot, error) {
+	taken, err := s.Taker.take(takeCtx, s.Now, func(v *meta.MaintenanceQueryView) (meta.TakeSnapshot, error) {
 		present, err := v.Path(schedule.Dir)
 		if present != "" {
 			path = present

@@ -137,7 +137,10 @@ func (r *rig) prune() {
 	var p meta.HistoryPruner
 	for done := false; !done; {
 		var op meta.PruneHistory
-		r.must(r.Taker.withView(func(v *meta.FullView) (err error) { op, done, err = p.Next(v); return err }))
+		r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) {
+			op, done, err = p.Next(v)
+			return err
+		}))
 		r.do(op)
 	}
 	r.do(meta.ConfirmFreed{Peer: r.log.Peers()[0], Index: r.log.Index()})
@@ -154,7 +157,7 @@ func TestANearlyFullDriveDropsItsOldestScheduledSnapshots(t *testing.T) {
 		r.write(file)
 		r.run(day, day)
 	}
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: 1 << 20})
+	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: 1 << 20})
 	trashed := r.create(meta.Root, "trashed", meta.File)
 	r.write(trashed)
 	r.do(meta.Unlink{Dir: meta.Root, Name: "trashed", Time: meta.Time(r.now.UnixNano())})
@@ -247,7 +250,7 @@ func TestOnlySnapshotsThatHelpGiveWay(t *testing.T) {
 func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 	r := newRig(t)
 	r.overwritten("s", 1, 3)
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: 1 << 20})
+	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: 1 << 20})
 	file := r.create(meta.Root, "f", meta.File)
 	r.write(file)
 	r.do(meta.Unlink{Dir: meta.Root, Name: "f", Time: meta.Time(r.now.UnixNano())})
@@ -282,7 +285,7 @@ func TestChoiceOfSnapshots(t *testing.T) {
 
 func (r *rig) emptyTrash(keep meta.TrashRetention) {
 	var entries []meta.TrashEntry
-	r.must(r.Taker.withView(func(v *meta.FullView) (err error) {
+	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) {
 		entries, err = v.TrashAfter(meta.TrashKey{Keep: keep}, 1)
 		return err
 	}))

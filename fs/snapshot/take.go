@@ -33,7 +33,7 @@ type MountFlusher interface {
 // Taker takes snapshots.
 type Taker struct {
 	Mounts  MountFlusher
-	View    func() (*meta.FullView, error)
+	View    func() (*meta.MaintenanceQueryView, error)
 	Apply   func(context.Context, meta.Op) (meta.Result, error)
 	Members func() []cluster.PeerID
 	Sync    func(context.Context, []cluster.PeerID) error // syncs the block stores of peers
@@ -52,12 +52,14 @@ type TakeResult struct {
 
 // Take flushes all mounts, syncs their bytes, and takes the snapshot that decide describes. decide gets the state after
 // the flush. An empty name stands for the present time.
-func (t *Taker) Take(ctx context.Context, decide func(*meta.FullView) (meta.TakeSnapshot, error)) (TakeResult, error) {
+func (t *Taker) Take(
+	ctx context.Context, decide func(*meta.MaintenanceQueryView) (meta.TakeSnapshot, error),
+) (TakeResult, error) {
 	return t.take(ctx, time.Now, decide)
 }
 
 func (t *Taker) take(
-	ctx context.Context, wallClock func() time.Time, decide func(*meta.FullView) (meta.TakeSnapshot, error),
+	ctx context.Context, wallClock func() time.Time, decide func(*meta.MaintenanceQueryView) (meta.TakeSnapshot, error),
 ) (s TakeResult, err error) {
 	var index uint64
 	for try := 1; ; try++ {
@@ -67,7 +69,10 @@ func (t *Taker) take(
 			syncCtx, cancel := context.WithTimeout(ctx, t.Stretch(stableTimeout))
 			defer cancel()
 			t.syncPeers(syncCtx) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
-			if err := t.withView(func(v *meta.FullView) (err error) { op, err = decide(v); return err }); err != nil {
+			if err := t.withView(func(v *meta.MaintenanceQueryView) (err error) {
+				op, err = decide(v)
+				return err
+			}); err != nil {
 				return err
 			}
 
@@ -107,7 +112,7 @@ func (t *Taker) Drop(ctx context.Context, s meta.Snapshot) error {
 	return err
 }
 
-func (t *Taker) withView(fn func(*meta.FullView) error) error {
+func (t *Taker) withView(fn func(*meta.MaintenanceQueryView) error) error {
 	v, err := t.View()
 	if err != nil {
 		return err
@@ -118,7 +123,7 @@ func (t *Taker) withView(fn func(*meta.FullView) error) error {
 
 // find returns the snapshot that op has taken, or one that has replaced it since.
 func (t *Taker) find(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
-	err = t.withView(func(v *meta.FullView) error {
+	err = t.withView(func(v *meta.MaintenanceQueryView) error {
 		all, err := v.Snapshots()
 		i := slices.IndexFunc(all, func(s meta.Snapshot) bool { return s.Dir == op.Dir && s.Name == op.Name })
 		if err == nil && i < 0 {
@@ -142,7 +147,7 @@ func (t *Taker) syncPeers(ctx context.Context) bool {
 // second by themselves, but a request is faster.
 func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
 	isStable := func() (yes bool) {
-		err := t.withView(func(v *meta.FullView) error {
+		err := t.withView(func(v *meta.MaintenanceQueryView) error {
 			lowest, found, err := v.UnsyncedCommits()
 			yes = !found || lowest > index
 			return err

@@ -22,8 +22,8 @@ const (
 	groupSize = 256
 )
 
-// Totals describe all snapshots and schedules of a drive.
-type Totals struct {
+// CountAndSizeSummary describe all snapshots and schedules of a drive.
+type CountAndSizeSummary struct {
 	Count                       int
 	Held                        *int64 // bytes that only snapshots hold; nil: not counted yet
 	Schedules, Resting, Overdue int    // a schedule rests while its directory is gone
@@ -32,8 +32,8 @@ type Totals struct {
 // SizeCounter knows the Totals. It counts the bytes in the background: those of all shadows at first, and then those of
 // the groups in which one has changed.
 type SizeCounter struct {
-	View    func() (*meta.FullView, error)
-	Changes *meta.HistoryWatcher // subscribed to the state
+	View    func() (*meta.MaintenanceQueryView, error)
+	Changes *meta.SnapshotChangeTracker // subscribed to the state
 
 	held atomic.Pointer[int64]
 
@@ -83,7 +83,7 @@ func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 }
 
 // recount counts the groups of the changed shadows, which are in order, or else all.
-func (c *SizeCounter) recount(v *meta.FullView, changed []meta.Ino, everything bool) error {
+func (c *SizeCounter) recount(v *meta.MaintenanceQueryView, changed []meta.Ino, everything bool) error {
 	add := func(n meta.Inode) {
 		bytes := int64(n.Blocks) * blockstore.Size
 		c.groups[n.Ino/groupSize] += bytes
@@ -106,7 +106,7 @@ func (c *SizeCounter) recount(v *meta.FullView, changed []meta.Ino, everything b
 }
 
 // Totals returns the present numbers, and the bytes of the last count.
-func (c *SizeCounter) Totals(now time.Time) (t Totals, err error) {
+func (c *SizeCounter) Totals(now time.Time) (t CountAndSizeSummary, err error) {
 	v, err := c.View()
 	if err != nil {
 		return t, err

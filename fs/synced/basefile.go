@@ -28,25 +28,25 @@ var (
 	errNewerBase = fault.Advise(errors.New("a newer version of dfs has synced this folder"), "update dfs")
 )
 
-// baseFile describes the file from which a base can be loaded.
-type baseFile struct {
+// baselineLogFile describes the file from which a base can be loaded.
+type baselineLogFile struct {
 	ino     uint64
 	size    int64
 	changes int
 	torn    bool // its end is unknown, so nothing can be appended
 }
 
-type baseRecord struct {
+type baselineLogRecord struct {
 	format  byte
 	serial  uint64
 	era     string
-	changes []baseChange
+	changes []baselinePathUpdate
 }
 
-func (r *baseRecord) fields(f *wire.FieldCodec) {
+func (r *baselineLogRecord) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.serial)
 	wire.String(f, &r.era, textMax)
-	wire.List(f, &r.changes, 1<<20, func(c *baseChange) {
+	wire.List(f, &r.changes, 1<<20, func(c *baselinePathUpdate) {
 		wire.String(f, &c.path, textMax)
 		wire.String(f, &c.from, textMax)
 		wire.Byte(f, &c.phase)
@@ -74,9 +74,9 @@ func (r *baseRecord) fields(f *wire.FieldCodec) {
 }
 
 // encode prefers the plain format, because a service of dfs 0.5.0 may still run when a newer command adds a folder.
-func (r baseRecord) encode() []byte {
+func (r baselineLogRecord) encode() []byte {
 	r.format = plainFormat
-	if slices.ContainsFunc(r.changes, func(c baseChange) bool { return c.version != 0 }) {
+	if slices.ContainsFunc(r.changes, func(c baselinePathUpdate) bool { return c.version != 0 }) {
 		r.format = versionsFormat
 	}
 	return fillHeader(wire.AppendFields(append(make([]byte, headBytes), r.format), r.fields))
@@ -104,17 +104,17 @@ func beginsWithRecord(b []byte) bool {
 		binary.BigEndian.Uint32(b[8:]) == crc32.ChecksumIEEE(b[headBytes:headBytes+n])
 }
 
-func (b *baseState) applyRecord(r baseRecord) {
-	b.serial = r.serial
-	b.era = r.era
-	b.file.changes += len(r.changes) + 1
+func (l *lastSyncedTree) applyRecord(r baselineLogRecord) {
+	l.serial = r.serial
+	l.era = r.era
+	l.file.changes += len(r.changes) + 1
 	for _, c := range r.changes {
-		b.apply(c)
+		l.apply(c)
 	}
 }
 
 // readBase returns errDamaged only for bytes that it could read.
-func readBase(file io.Reader) (*baseState, error) {
+func readBase(file io.Reader) (*lastSyncedTree, error) {
 	b := newBase([2]FileInfo{}, "")
 	in := bufio.NewReader(file)
 	var next bytes.Buffer
@@ -131,7 +131,7 @@ func readBase(file io.Reader) (*baseState, error) {
 		}
 
 		body := next.Bytes()[headBytes:]
-		r := baseRecord{format: body[0]}
+		r := baselineLogRecord{format: body[0]}
 		if r.format != plainFormat && r.format != versionsFormat {
 			return nil, errNewerBase
 		} else if wire.ReadFields(body[1:], r.fields) != nil {
@@ -159,58 +159,58 @@ func readBase(file io.Reader) (*baseState, error) {
 }
 
 // appendChanges makes changes durable, and then applies them.
-func (b *baseState) appendChanges(t Tree, serial uint64, changes []baseChange) error {
+func (l *lastSyncedTree) appendChanges(t Tree, serial uint64, changes []baselinePathUpdate) error {
 	// A torn file cannot be appended to, and one that is mostly history is compacted.
-	if b.file.torn || b.file.changes > 3*b.nodes+4*batchFiles {
-		if err := b.rewrite(t); err != nil && b.file.torn { // a full disk may still have room for one record
+	if l.file.torn || l.file.changes > 3*l.nodes+4*batchFiles {
+		if err := l.rewrite(t); err != nil && l.file.torn { // a full disk may still have room for one record
 			return err
 		}
 	}
 
-	r := baseRecord{serial: serial, era: b.era, changes: changes}
+	r := baselineLogRecord{serial: serial, era: l.era, changes: changes}
 	data := r.encode()
 
 	// After a failed write the end of the file is unknown, so it counts as torn until the sync has succeeded.
-	b.file.torn = true
-	if err := t.WriteAt(basePath, data, b.file.size); err != nil {
+	l.file.torn = true
+	if err := t.WriteAt(basePath, data, l.file.size); err != nil {
 		return err
 	}
 	if err := syncPaths(t, basePath); err != nil {
 		return err
 	}
 
-	b.file.torn = false
-	b.file.size += int64(len(data))
-	b.applyRecord(r)
+	l.file.torn = false
+	l.file.size += int64(len(data))
+	l.applyRecord(r)
 	return nil
 }
 
 // rewrite replaces the file by one without history.
-func (b *baseState) rewrite(t Tree) error {
+func (l *lastSyncedTree) rewrite(t Tree) error {
 	const draft = basePath + ".new"
 	if err := ignoreAbsent(t.Unlink(draft)); err != nil {
 		return err
 	}
-	info, err := b.writeTo(t, draft)
+	info, err := l.writeTo(t, draft)
 	if err != nil {
 		t.Unlink(draft) // or else the next try does
 		return err
 	}
 
-	b.file.torn = true
+	l.file.torn = true
 	if err := t.Rename(draft, basePath, Replace); err != nil {
 		return err
 	}
 	if err := syncPaths(t, StateDir); err != nil {
 		return err
 	}
-	b.file = baseFile{ino: info.Ino, size: info.Size, changes: b.nodes}
+	l.file = baselineLogFile{ino: info.Ino, size: info.Size, changes: l.nodes}
 	return nil
 }
 
-func (b *baseState) writeTo(t Tree, name string) (FileInfo, error) {
+func (l *lastSyncedTree) writeTo(t Tree, name string) (FileInfo, error) {
 	err := t.Create(name, FileInfo{Kind: File, Perm: 0o600}, "", bytes.NewReader(nil))
-	r := baseRecord{serial: b.serial, era: b.era}
+	r := baselineLogRecord{serial: l.serial, era: l.era}
 	size := int64(0)
 	flush := func() {
 		if err == nil {
@@ -221,13 +221,13 @@ func (b *baseState) writeTo(t Tree, name string) (FileInfo, error) {
 		r.changes = r.changes[:0]
 	}
 
-	b.top.walk(".", func(path string, n *baseNode) {
-		r.changes = append(r.changes, baseChange{path: path, baseEntry: n.baseEntry})
+	l.top.walk(".", func(path string, n *lastSyncedTreeNode) {
+		r.changes = append(r.changes, baselinePathUpdate{path: path, lastSyncedFileState: n.lastSyncedFileState})
 		if len(r.changes) == batchFiles {
 			flush()
 		}
 	})
-	for _, c := range b.intents {
+	for _, c := range l.intents {
 		r.changes = append(r.changes, c)
 	}
 	flush()

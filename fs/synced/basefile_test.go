@@ -10,7 +10,7 @@ import (
 func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
 	w := worldWith(t, "f", "1")
 	sound := w.a.find(basePath).data
-	whole := sound + string(baseRecord{changes: []baseChange{{path: "f"}}}.encode())
+	whole := sound + string(baselineLogRecord{changes: []baselinePathUpdate{{path: "f"}}}.encode())
 	for i := range len(whole) {
 		flipped := []byte(whole)
 		flipped[i] ^= 1
@@ -50,9 +50,10 @@ func TestCompactionSurvivesFaults(t *testing.T) {
 }
 
 func FuzzReadBase(f *testing.F) {
-	dir := baseEntry{info: [2]FileInfo{{Kind: Dir}, {Kind: Dir}}}
-	f.Add(baseRecord{changes: []baseChange{{path: ".", baseEntry: dir}, {path: "d", baseEntry: dir},
-		{path: "e", from: "d", baseEntry: dir}}}.encode()[headBytes:])
+	dir := lastSyncedFileState{info: [2]FileInfo{{Kind: Dir}, {Kind: Dir}}}
+	f.Add(baselineLogRecord{changes: []baselinePathUpdate{{path: ".", lastSyncedFileState: dir},
+		{path: "d", lastSyncedFileState: dir},
+		{path: "e", from: "d", lastSyncedFileState: dir}}}.encode()[headBytes:])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		readBase(bytes.NewReader(body))
 		b, err := readBase(bytes.NewReader(fillHeader(append(make([]byte, headBytes), body...))))
@@ -60,7 +61,7 @@ func FuzzReadBase(f *testing.F) {
 			return
 		}
 		nodes := -1
-		b.top.walk(".", func(string, *baseNode) { nodes++ })
+		b.top.walk(".", func(string, *lastSyncedTreeNode) { nodes++ })
 		if nodes != b.nodes || absentNode.children != nil {
 			t.Errorf("%d nodes are counted as %d", nodes, b.nodes)
 		}

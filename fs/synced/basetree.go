@@ -13,62 +13,62 @@ type fileHash [sha256.Size]byte
 func (h fileHash) equals(o fileHash) bool { return h == o && h != fileHash{} }
 func (h fileHash) tag() string            { return hex.EncodeToString(h[:tagBytes]) }
 
-// baseEntry is the agreed state of a path. A Ctime of 0 makes the next scan hash that side again.
-type baseEntry struct {
+// lastSyncedFileState is the agreed state of a path. A Ctime of 0 makes the next scan hash that side again.
+type lastSyncedFileState struct {
 	info    [2]FileInfo
 	hash    fileHash
 	version uint64 // at which the drive's file had that hash, or 0
 }
 
-func (e *baseEntry) kind() FileKind { return e.info[local].Kind }
+func (s *lastSyncedFileState) kind() FileKind { return s.info[local].Kind }
 
-// baseNode is an entry in the tree of the base. Paths are not stored, so a rename changes one node.
-type baseNode struct {
-	baseEntry
-	children map[string]*baseNode
+// lastSyncedTreeNode is an entry in the tree of the base. Paths are not stored, so a rename changes one node.
+type lastSyncedTreeNode struct {
+	lastSyncedFileState
+	children map[string]*lastSyncedTreeNode
 }
 
 // absentNode stands for every path that the base lacks. It is never changed.
-var absentNode = &baseNode{}
+var absentNode = &lastSyncedTreeNode{}
 
-func (n *baseNode) child(name string) *baseNode {
+func (n *lastSyncedTreeNode) child(name string) *lastSyncedTreeNode {
 	if child := n.children[name]; child != nil {
 		return child
 	}
 	return absentNode
 }
 
-func (n *baseNode) walk(path string, visit func(string, *baseNode)) {
+func (n *lastSyncedTreeNode) walk(path string, visit func(string, *lastSyncedTreeNode)) {
 	visit(path, n)
 	for name, child := range n.children {
 		child.walk(join(path, name), visit)
 	}
 }
 
-// baseChange sets the entry of a path. An absent entry removes the path with all below it.
-type baseChange struct {
+// baselinePathUpdate sets the entry of a path. An absent entry removes the path with all below it.
+type baselinePathUpdate struct {
 	path string
 	from string // if not "", this path moves to path first
-	baseEntry
-	phase  changePhase
+	lastSyncedFileState
+	phase  syncIntentStatus
 	target pairSide // on which an intended change will show
 }
 
-// changePhase tells how far a change has come. Its numbers are stored.
-type changePhase uint8
+// syncIntentStatus tells how far a change has come. Its numbers are stored.
+type syncIntentStatus uint8
 
 const (
-	agreed    changePhase = iota
-	intended              // a step is about to make the change
-	abandoned             // there is no sign that it did
+	agreed    syncIntentStatus = iota
+	intended                   // a step is about to make the change
+	abandoned                  // there is no sign that it did
 )
 
-// baseState is the last state on which both sides agreed.
-type baseState struct {
-	top     *baseNode
+// lastSyncedTree is the last state on which both sides agreed.
+type lastSyncedTree struct {
+	top     *lastSyncedTreeNode
 	era     string // of the drive
 	serial  uint64
-	intents map[string]baseChange // whose outcome is unknown
+	intents map[string]baselinePathUpdate // whose outcome is unknown
 
 	files     int
 	nodes     int
@@ -76,16 +76,16 @@ type baseState struct {
 	closed    map[string]bool // see closedOnlyHere
 	versioned bool            // see addMissingVersions
 
-	file baseFile
+	file baselineLogFile
 }
 
-func newBase(roots [2]FileInfo, era string) *baseState {
-	return &baseState{top: &baseNode{baseEntry: baseEntry{info: roots}}, era: era,
-		intents: map[string]baseChange{}, conflicts: map[string]bool{}, closed: map[string]bool{}}
+func newBase(roots [2]FileInfo, era string) *lastSyncedTree {
+	return &lastSyncedTree{top: &lastSyncedTreeNode{lastSyncedFileState: lastSyncedFileState{info: roots}}, era: era,
+		intents: map[string]baselinePathUpdate{}, conflicts: map[string]bool{}, closed: map[string]bool{}}
 }
 
-func (b *baseState) find(path string) *baseNode {
-	n := b.top
+func (l *lastSyncedTree) find(path string) *lastSyncedTreeNode {
+	n := l.top
 	if path != "." {
 		for name := range strings.SplitSeq(path, "/") {
 			n = n.child(name)
@@ -94,67 +94,67 @@ func (b *baseState) find(path string) *baseNode {
 	return n
 }
 
-func (b *baseState) apply(c baseChange) {
+func (l *lastSyncedTree) apply(c baselinePathUpdate) {
 	if c.phase == intended {
-		b.intents[c.path] = c
+		l.intents[c.path] = c
 		return
 	}
 
-	delete(b.intents, c.path)
+	delete(l.intents, c.path)
 	if c.phase == abandoned {
 		return
 	}
 
-	if old := b.find(c.path); old == b.top || (c.from == "" && old.kind() == Dir && c.kind() == Dir) {
-		old.baseEntry = c.baseEntry
-		b.noteClosed(c.path, old != b.top && closedOnlyHere(c.info))
+	if old := l.find(c.path); old == l.top || (c.from == "" && old.kind() == Dir && c.kind() == Dir) {
+		old.lastSyncedFileState = c.lastSyncedFileState
+		l.noteClosed(c.path, old != l.top && closedOnlyHere(c.info))
 		return
 	}
 
-	n := &baseNode{baseEntry: c.baseEntry}
+	n := &lastSyncedTreeNode{lastSyncedFileState: c.lastSyncedFileState}
 	if c.from != "" {
-		n.children = b.detach(c.from).children
+		n.children = l.detach(c.from).children
 	}
 
-	b.detach(c.path)
-	if dir := b.find(path.Dir(c.path)); c.kind() != Absent && dir.kind() == Dir {
+	l.detach(c.path)
+	if dir := l.find(path.Dir(c.path)); c.kind() != Absent && dir.kind() == Dir {
 		if dir.children == nil {
-			dir.children = map[string]*baseNode{}
+			dir.children = map[string]*lastSyncedTreeNode{}
 		}
 		dir.children[strings.Clone(path.Base(c.path))] = n
-		b.countSubtree(c.path, n, 1)
+		l.countSubtree(c.path, n, 1)
 	}
 }
 
-func (b *baseState) detach(p string) *baseNode {
-	dir := b.find(path.Dir(p))
+func (l *lastSyncedTree) detach(p string) *lastSyncedTreeNode {
+	dir := l.find(path.Dir(p))
 	n := dir.child(path.Base(p))
 	if n != absentNode {
 		delete(dir.children, path.Base(p))
-		b.countSubtree(p, n, -1)
+		l.countSubtree(p, n, -1)
 	}
 	return n
 }
 
 // countSubtree adds a subtree to the totals, or subtracts it.
-func (b *baseState) countSubtree(top string, n *baseNode, sign int) {
-	n.walk(top, func(p string, n *baseNode) {
-		b.nodes += sign
-		b.noteClosed(p, sign > 0 && closedOnlyHere(n.info))
+func (l *lastSyncedTree) countSubtree(top string, n *lastSyncedTreeNode, sign int) {
+	n.walk(top, func(p string, n *lastSyncedTreeNode) {
+		l.nodes += sign
+		l.noteClosed(p, sign > 0 && closedOnlyHere(n.info))
 		if n.kind() != Dir {
-			b.files += sign
+			l.files += sign
 		}
 		if sign < 0 {
-			delete(b.conflicts, p)
+			delete(l.conflicts, p)
 		} else if conflictName.MatchString(path.Base(p)) {
-			b.conflicts[p] = true
+			l.conflicts[p] = true
 		}
 	})
 }
 
-func (b *baseState) noteClosed(path string, closed bool) {
-	delete(b.closed, path)
+func (l *lastSyncedTree) noteClosed(path string, closed bool) {
+	delete(l.closed, path)
 	if closed {
-		b.closed[path] = true
+		l.closed[path] = true
 	}
 }

@@ -47,7 +47,7 @@ func (r *syncRound) execute(plan *syncPlan) error {
 type stepBatch struct {
 	*syncRound
 	stage planStage
-	jobs  []*stepJob
+	jobs  []*runningSyncStep
 	bytes int64
 }
 
@@ -70,7 +70,7 @@ func (r *syncRound) newBatch(stage planStage, steps []planStep) *stepBatch {
 // interleave lets the workers be in different directories, because the kernel changes one name of a directory at a
 // time. Git directories come first, so that their references change close together.
 func (b *stepBatch) interleave() {
-	turns := map[*stepJob]int{}
+	turns := map[*runningSyncStep]int{}
 	inDir := map[*diffItem]int{}
 	for _, j := range b.jobs {
 		if !j.item.inGit {
@@ -78,35 +78,35 @@ func (b *stepBatch) interleave() {
 			turns[j] = inDir[j.item.parent]
 		}
 	}
-	slices.SortStableFunc(b.jobs, func(x, y *stepJob) int { return turns[x] - turns[y] })
+	slices.SortStableFunc(b.jobs, func(x, y *runningSyncStep) int { return turns[x] - turns[y] })
 }
 
 // run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to
 // syncRound.settleIntents.
 func (b *stepBatch) run() error {
 	b.versionCopies(local)
-	b.forEachJob((*stepJob).prepare)
-	b.forEachJob((*stepJob).checkDocument)
+	b.forEachJob((*runningSyncStep).prepare)
+	b.forEachJob((*runningSyncStep).checkDocument)
 	if b.stage != makingDirs {
 		b.awaitQuiet()
 	}
 
-	b.query((*stepJob).syncBefore, Tree.Sync)
+	b.query((*runningSyncStep).syncBefore, Tree.Sync)
 	b.versionCopies(drive)
-	if err := b.saveChanges((*stepJob).intent); err != nil {
+	if err := b.saveChanges((*runningSyncStep).intent); err != nil {
 		return err
 	}
 
-	b.query((*stepJob).findWriters, Tree.Writers)
+	b.query((*runningSyncStep).findWriters, Tree.Writers)
 	b.checkRepositories()
-	b.forEachJob((*stepJob).apply)
+	b.forEachJob((*runningSyncStep).apply)
 	b.examineDisplaced()
-	b.query((*stepJob).syncAfter, Tree.Sync)
-	return b.saveChanges((*stepJob).result)
+	b.query((*runningSyncStep).syncAfter, Tree.Sync)
+	return b.saveChanges((*runningSyncStep).result)
 }
 
 // liveJobs yields the jobs that have not failed.
-func (b *stepBatch) liveJobs(yield func(*stepJob) bool) {
+func (b *stepBatch) liveJobs(yield func(*runningSyncStep) bool) {
 	for _, j := range b.jobs {
 		if j.err == nil && !yield(j) {
 			return
@@ -114,7 +114,7 @@ func (b *stepBatch) liveJobs(yield func(*stepJob) bool) {
 	}
 }
 
-func (b *stepBatch) forEachJob(work func(*stepJob) error) {
+func (b *stepBatch) forEachJob(work func(*runningSyncStep) error) {
 	b.noteFailures()
 	workers := b.opts.Workers
 	ordered := b.stage.isOrdered()
@@ -140,20 +140,20 @@ func (b *stepBatch) noteFailures() {
 	}
 }
 
-func (b *stepBatch) query(gather func(*stepJob, *pathQueries), call func(Tree, []string) []error) {
-	var q pathQueries
+func (b *stepBatch) query(gather func(*runningSyncStep, *pathCheckBatch), call func(Tree, []string) []error) {
+	var q pathCheckBatch
 	for j := range b.liveJobs {
 		gather(j, &q)
 	}
 	q.run(b.syncRound, call)
 }
 
-func (b *stepBatch) saveChanges(changeOf func(*stepJob) (c *baseChange, newSerial bool)) error {
+func (b *stepBatch) saveChanges(changeOf func(*runningSyncStep) (c *baselinePathUpdate, newSerial bool)) error {
 	if err := context.Cause(b.ctx); err != nil {
 		return err
 	}
 
-	var changes []baseChange
+	var changes []baselinePathUpdate
 	newSerial := false
 	b.noteFailures()
 	for j := range b.liveJobs {

@@ -86,9 +86,9 @@ func (r ignoreRule) same(o ignoreRule) bool {
 	return r.Given == o.Given && slices.Equal(r.Dir, o.Dir) && slices.Equal(r.Parts, o.Parts)
 }
 
-// dirSighting is a path at which a directory with rules was. The base may lose the old path of a renamed directory
-// before a scan finds the new one.
-type dirSighting struct {
+// ignoreRuleDirLocation is a path at which a directory with rules was. The base may lose the old path of a renamed
+// directory before a scan finds the new one.
+type ignoreRuleDirLocation struct {
 	Side pairSide `json:"side"`
 	Ino  uint64   `json:"ino"`
 	Path []byte   `json:"path"`
@@ -118,15 +118,17 @@ func (s *diffScanner) noteMovedDir(it *diffItem, dir string) {
 		}
 		for _, info := range []FileInfo{base, now} {
 			if info.Kind == Dir && len(s.round.rulesIn(path)) > 0 && !slices.ContainsFunc(s.round.notes.Seen,
-				func(o dirSighting) bool { return o.Ino == info.Ino && o.Side == side && string(o.Path) == path }) {
-				s.round.notes.Seen = append(s.round.notes.Seen, dirSighting{side, info.Ino, []byte(path)})
+				func(o ignoreRuleDirLocation) bool {
+					return o.Ino == info.Ino && o.Side == side && string(o.Path) == path
+				}) {
+				s.round.notes.Seen = append(s.round.notes.Seen, ignoreRuleDirLocation{side, info.Ino, []byte(path)})
 			}
 		}
 	}
 }
 
 // hasNameOf reports whether a directory has an entry of a node. An inode alone proves nothing, as it is used again.
-func (r *syncRound) hasNameOf(s pairSide, dir string, n *baseNode) bool {
+func (r *syncRound) hasNameOf(s pairSide, dir string, n *lastSyncedTreeNode) bool {
 	list, _ := r.trees[s].List(dir)
 	for name, info := range list {
 		if info.sameButRenamed(n.child(name).info[s]) {
@@ -139,8 +141,8 @@ func (r *syncRound) hasNameOf(s pairSide, dir string, n *baseNode) bool {
 // findOrigins returns the last known paths of the directories that have rules, by inode.
 func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 	origins := map[uint64][]string{}
-	var visit func(string, *baseNode)
-	visit = func(dir string, n *baseNode) {
+	var visit func(string, *lastSyncedTreeNode)
+	visit = func(dir string, n *lastSyncedTreeNode) {
 		if n.kind() == Dir && (dir == "." || len(s.round.rulesIn(dir)) > 0) {
 			origins[n.info[side].Ino] = append(origins[n.info[side].Ino], dir)
 			for name, child := range n.children {
@@ -158,15 +160,15 @@ func (s *diffScanner) findOrigins(side pairSide) map[uint64][]string {
 }
 
 // carryToConflictCopy comes before a side of the item gets the name of a conflict copy.
-func (j *stepJob) carryToConflictCopy(s pairSide, original, name string) error {
-	if j.item.current[s].Kind != Dir {
+func (r *runningSyncStep) carryToConflictCopy(s pairSide, original, name string) error {
+	if r.item.current[s].Kind != Dir {
 		return nil
 	}
-	j.round.notesMu.Lock()
-	defer j.round.notesMu.Unlock()
-	j.round.carryRules(original, name, true)
-	j.round.notes.Seen = append(j.round.notes.Seen, dirSighting{s, j.item.current[s].Ino, []byte(name)})
-	return j.round.saveNotes(j.round.trees[local])
+	r.round.notesMu.Lock()
+	defer r.round.notesMu.Unlock()
+	r.round.carryRules(original, name, true)
+	r.round.notes.Seen = append(r.round.notes.Seen, ignoreRuleDirLocation{s, r.item.current[s].Ino, []byte(name)})
+	return r.round.saveNotes(r.round.trees[local])
 }
 
 // pruneCarried drops the rules of directories that are gone, unless a problem may hide their new names.
@@ -176,7 +178,7 @@ func (r *syncRound) pruneCarried() {
 			return
 		}
 	}
-	r.notes.Seen = slices.DeleteFunc(r.notes.Seen, func(s dirSighting) bool {
+	r.notes.Seen = slices.DeleteFunc(r.notes.Seen, func(s ignoreRuleDirLocation) bool {
 		_, unsettled := r.base.intents[string(s.Path)] // after a rename, a failed rmdir looks as if it had succeeded
 		return !unsettled
 	})

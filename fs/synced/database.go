@@ -20,10 +20,10 @@ var sidecarMagic = map[string][]string{
 	"-shm":     {"\x18\xe2\x2d\x00", "\x00\x2d\xe2\x18"},
 }
 
-type sidecarState uint8
+type sqliteJournalState uint8
 
 const (
-	noSidecar sidecarState = iota
+	noSidecar sqliteJournalState = iota
 	coldSidecar
 	hotSidecar // the database is incomplete without it
 )
@@ -44,7 +44,7 @@ func journalsOf(database string) []string {
 }
 
 // classifySidecar examines a file whose name has one of the suffixes.
-func (r *syncRound) classifySidecar(s pairSide, name string, info FileInfo) (sidecarState, error) {
+func (r *syncRound) classifySidecar(s pairSide, name string, info FileInfo) (sqliteJournalState, error) {
 	if info.Kind != File {
 		return noSidecar, nil
 	}

@@ -29,7 +29,7 @@ func (f *tempFile) needsName() bool {
 // examineStaged asks for the writers of staged files, and compares them only then. In the other order, a program could
 // write and close in between.
 func (r *syncRound) examineStaged(list []*tempFile) {
-	var q pathQueries
+	var q pathCheckBatch
 	var staged []*tempFile
 	for _, temp := range list {
 		temp.err = context.Cause(r.ctx)

@@ -19,7 +19,7 @@ const unpackedMax = 2 << 30
 
 // admitDocuments releases the documents that are open on only one side.
 func (r *syncRound) admitDocuments(top *diffItem) {
-	var q pathQueries
+	var q pathCheckBatch
 	for it := range top.subtree() {
 		sideErr, ok := errors.AsType[*sideError](it.held)
 		if !ok || !errors.Is(sideErr, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
@@ -50,14 +50,14 @@ func (r *syncRound) holdDocuments(top *diffItem) {
 func (it *diffItem) inUse() bool { return isInUse(it.held) || it.open[local] || it.open[drive] }
 
 // toleratesWriter reports whether a side is an open document that the job does not change.
-func (j *stepJob) toleratesWriter(s pairSide) bool {
-	return j.item.open[s] && (s != j.target || j.op == agree)
+func (r *runningSyncStep) toleratesWriter(s pairSide) bool {
+	return r.item.open[s] && (s != r.target || r.op == agree)
 }
 
 // checkDocument fails unless the draft of an open document is complete.
-func (j *stepJob) checkDocument() error {
-	if s := j.source(); j.draft != "" && j.item.open[s] &&
-		!j.round.isArchive(j.target, j.draft, j.item.current[s].Size) {
+func (r *runningSyncStep) checkDocument() error {
+	if s := r.source(); r.draft != "" && r.item.open[s] &&
+		!r.round.isArchive(r.target, r.draft, r.item.current[s].Size) {
 		return onSide(s, ErrWriter)
 	}
 	return nil

@@ -21,7 +21,7 @@ func isGitDir(kindOf func(name string) FileKind) bool {
 	return kindOf(gitHead) == File && kindOf("objects") == Dir && kindOf("refs") == Dir
 }
 
-func (n *baseNode) isGitDir() bool {
+func (n *lastSyncedTreeNode) isGitDir() bool {
 	return isGitDir(func(name string) FileKind { return n.child(name).kind() })
 }
 

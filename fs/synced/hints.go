@@ -5,62 +5,62 @@ import "strings"
 // hintsMax is the number of hinted names in one directory from which on the whole directory is scanned.
 const hintsMax = 4096
 
-// pathHints is a set of subtrees. A nil value has everything.
-type pathHints struct {
+// subtreesToRescan is a set of subtrees. A nil value has everything.
+type subtreesToRescan struct {
 	all      bool
-	children map[string]*pathHints
+	children map[string]*subtreesToRescan
 }
 
-func (h *pathHints) coversAll() bool { return h == nil || h.all }
-func (h *pathHints) isEmpty() bool   { return !h.all && len(h.children) == 0 }
+func (r *subtreesToRescan) coversAll() bool { return r == nil || r.all }
+func (r *subtreesToRescan) isEmpty() bool   { return !r.all && len(r.children) == 0 }
 
-func (h *pathHints) widen() {
-	if h != nil {
-		*h = pathHints{all: true}
+func (r *subtreesToRescan) widen() {
+	if r != nil {
+		*r = subtreesToRescan{all: true}
 	}
 }
 
-func (h *pathHints) add(path string) {
+func (r *subtreesToRescan) add(path string) {
 	for name := range strings.SplitSeq(path, "/") {
-		if h.all || name == "." || len(h.children) >= hintsMax {
+		if r.all || name == "." || len(r.children) >= hintsMax {
 			break
 		}
-		h = h.child(name)
+		r = r.child(name)
 	}
-	h.widen()
+	r.widen()
 }
 
 // child returns the hints below a name, and adds the name if it is missing.
-func (h *pathHints) child(name string) *pathHints {
-	if h.coversAll() {
+func (r *subtreesToRescan) child(name string) *subtreesToRescan {
+	if r.coversAll() {
 		return nil
 	}
-	if h.children == nil {
-		h.children = map[string]*pathHints{}
+	if r.children == nil {
+		r.children = map[string]*subtreesToRescan{}
 	}
-	if h.children[name] == nil {
-		h.children[name] = &pathHints{}
+	if r.children[name] == nil {
+		r.children[name] = &subtreesToRescan{}
 	}
-	return h.children[name]
+	return r.children[name]
 }
 
-func (h *pathHints) merge(o *pathHints) {
+func (r *subtreesToRescan) merge(o *subtreesToRescan) {
 	if o.all {
-		h.widen()
+		r.widen()
 	}
 	for name, child := range o.children {
-		h.child(name).merge(child)
+		r.child(name).merge(child)
 	}
 }
 
-func (h *pathHints) covers(path string) bool {
+func (r *subtreesToRescan) covers(path string) bool {
 	for name := range strings.SplitSeq(path, "/") {
-		if h.all {
+		if r.all {
 			break
 		}
-		if h = h.children[name]; h == nil {
+		if r = r.children[name]; r == nil {
 			return false
 		}
 	}
-	return h.all
+	return r.all
 }

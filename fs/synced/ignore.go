@@ -34,7 +34,7 @@ func (p *FolderPair) dropCarried() {
 
 // spareUnignored returns the changes of the base by which a removal of an ignored file never travels. The other
 // entries stay, so an edit of that time makes no conflict.
-func (r *syncRound) spareUnignored(top *diffItem) []baseChange {
+func (r *syncRound) spareUnignored(top *diffItem) []baselinePathUpdate {
 	if len(r.notes.Dropped) == 0 {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (r *syncRound) endSparing() {
 	unseen := false
 	for path, problem := range r.problems {
 		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != absentNode && mayHideChanges(problem.err) {
-			n.walk(path, func(path string, _ *baseNode) { unseen = unseen || r.notes.Dropped.covers(path) })
+			n.walk(path, func(path string, _ *lastSyncedTreeNode) { unseen = unseen || r.notes.Dropped.covers(path) })
 		}
 	}
 	if !unseen {

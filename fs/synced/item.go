@@ -11,7 +11,7 @@ type diffItem struct {
 	name     string
 	parent   *diffItem
 	children []*diffItem // by name
-	base     *baseNode
+	base     *lastSyncedTreeNode
 	current  [2]FileInfo
 	hashes   *[2]fileHash // of the sides that were read
 	version  uint64       // of the drive's bytes, if they needed a hash

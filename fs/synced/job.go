@@ -14,36 +14,36 @@ const (
 	largeAtOnce = 4
 )
 
-// stepJob is a step that is being run. Its methods follow in the order in which stepBatch.run calls them.
-type stepJob struct {
+// runningSyncStep is a step that is being run. Its methods follow in the order in which stepBatch.run calls them.
+type runningSyncStep struct {
 	planStep
 	round    *syncRound
 	path     string
-	change   baseChange // of the base, if the job succeeds
-	draft    string     // while that name may exist
+	change   baselinePathUpdate // of the base, if the job succeeds
+	draft    string             // while that name may exist
 	staged   *tempFile
 	database bool
 	err      error
 }
 
-func newJob(r *syncRound, s planStep) *stepJob {
-	j := &stepJob{planStep: s, round: r, path: s.item.path()}
-	c := baseChange{path: j.path, target: s.target}
+func newJob(r *syncRound, s planStep) *runningSyncStep {
+	j := &runningSyncStep{planStep: s, round: r, path: s.item.path()}
+	c := baselinePathUpdate{path: j.path, target: s.target}
 	switch s.op {
 	case agree:
-		c.baseEntry = s.item.entry(s.source())
+		c.lastSyncedFileState = s.item.entry(s.source())
 	case copyFile:
-		c.baseEntry = baseEntry{info: s.item.current, hash: s.item.hash(s.source())}
+		c.lastSyncedFileState = lastSyncedFileState{info: s.item.current, hash: s.item.hash(s.source())}
 	case makeDir:
 		c.info[s.source()] = s.item.current[s.source()]
 		c.info[s.target] = FileInfo{Kind: Dir}
 	case setAttrs:
-		c.baseEntry = s.item.entry(s.source())
+		c.lastSyncedFileState = s.item.entry(s.source())
 		c.info[s.target] = s.item.wantedAttrs(s.target)
 		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
 	case move:
 		c.from = s.from.path()
-		c.baseEntry = s.from.base.baseEntry
+		c.lastSyncedFileState = s.from.base.lastSyncedFileState
 	}
 
 	j.change = c
@@ -53,143 +53,143 @@ func newJob(r *syncRound, s planStep) *stepJob {
 	return j
 }
 
-func (j *stepJob) tree() Tree { return j.round.trees[j.target] }
+func (r *runningSyncStep) tree() Tree { return r.round.trees[r.target] }
 
 // checkDependencies fails if a step on which this one depends has failed.
-func (j *stepJob) checkDependencies() error {
-	if j.item.parent.anyAbove((*diffItem).isHeld) || (j.item.inGit && j.repo.failed) {
+func (r *runningSyncStep) checkDependencies() error {
+	if r.item.parent.anyAbove((*diffItem).isHeld) || (r.item.inGit && r.repo.failed) {
 		return errWaitsForOther
 	}
 	return nil
 }
 
-func (j *stepJob) noteFailure() {
-	if j.err == nil {
+func (r *runningSyncStep) noteFailure() {
+	if r.err == nil {
 		return
 	}
-	j.item.held = j.err
-	if j.item.inGit && j.op != removeDir {
-		j.repo.failed = true
+	r.item.held = r.err
+	if r.item.inGit && r.op != removeDir {
+		r.repo.failed = true
 	}
 }
 
 // prepare writes the draft of a copy.
-func (j *stepJob) prepare() error {
-	source := j.item.current[j.source()]
-	if j.op == setAside || j.conflict {
-		if err := j.closeConflict(); err != nil {
+func (r *runningSyncStep) prepare() error {
+	source := r.item.current[r.source()]
+	if r.op == setAside || r.conflict {
+		if err := r.closeConflict(); err != nil {
 			return err
 		}
 	}
 
-	if j.op == forget || j.op == setAside {
-		return j.checkUnchanged() // their intents take effect at once
+	if r.op == forget || r.op == setAside {
+		return r.checkUnchanged() // their intents take effect at once
 	}
-	if j.op != copyFile {
+	if r.op != copyFile {
 		return nil
 	}
 
 	// Only largeAtOnce large files are copied at a time.
 	if source.Size >= largeBytes {
-		j.round.large <- struct{}{}
-		defer func() { <-j.round.large }()
+		r.round.large <- struct{}{}
+		defer func() { <-r.round.large }()
 	}
 
-	if err := j.round.expectUnchanged(j.source(), j.path, source); err != nil {
+	if err := r.round.expectUnchanged(r.source(), r.path, source); err != nil {
 		return err
 	}
-	as, replaces, err := j.createArgs()
+	as, replaces, err := r.createArgs()
 	if err != nil {
 		return err
 	}
 
 	var writeErr error
-	readErr := j.round.trees[j.source()].Read(j.path, func(in io.Reader) error {
-		h := newHashingReader(j.round.ctx, j.path, io.LimitReader(in, source.Size+1))
-		h.progress = func(n int) { j.round.count(&j.round.counts.Done, FileCount{Bytes: int64(n)}) }
-		j.draft = j.round.draftPath(j.path)
-		writeErr = j.tree().Create(j.draft, as, replaces, h)
-		j.change.hash = h.digest()
-		j.database = strings.HasPrefix(string(h.head), sqliteMagic)
+	readErr := r.round.trees[r.source()].Read(r.path, func(in io.Reader) error {
+		h := newHashingReader(r.round.ctx, r.path, io.LimitReader(in, source.Size+1))
+		h.progress = func(n int) { r.round.count(&r.round.counts.Done, FileCount{Bytes: int64(n)}) }
+		r.draft = r.round.draftPath(r.path)
+		writeErr = r.tree().Create(r.draft, as, replaces, h)
+		r.change.hash = h.digest()
+		r.database = strings.HasPrefix(string(h.head), sqliteMagic)
 		return h.err
 	})
-	if err := cmp.Or(onSide(j.source(), readErr), onSide(j.target, writeErr)); err != nil {
+	if err := cmp.Or(onSide(r.source(), readErr), onSide(r.target, writeErr)); err != nil {
 		return err
 	}
 
 	// The copy reads one byte beyond the expected size, so a source that has grown shows in the draft's size too.
-	draft, err := j.tree().Stat(j.draft)
+	draft, err := r.tree().Stat(r.draft)
 	if err == nil && draft.Size != source.Size {
-		return onSide(j.source(), errChanged)
+		return onSide(r.source(), errChanged)
 	}
 	draft.Ctime = 0
-	j.change.info[j.target] = draft
-	j.round.count(&j.round.counts.Done, FileCount{Files: 1})
-	return onSide(j.target, err)
+	r.change.info[r.target] = draft
+	r.round.count(&r.round.counts.Done, FileCount{Files: 1})
+	return onSide(r.target, err)
 }
 
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
 // travel after it.
-func (j *stepJob) syncBefore(q *pathQueries) {
-	modeOfDir := j.op == agree && j.item.current[local].Kind == Dir
-	j.syncOn(j.source(), q, j.item.current[j.source()].Kind == File || modeOfDir)
-	if j.op == copyFile && j.item.current[j.source()].Kind == File {
-		q.add(j.target, j.draft, &j.err)
-	} else if j.op == agree {
-		j.syncOn(j.target, q, j.item.current[j.target].Kind == File || modeOfDir)
+func (r *runningSyncStep) syncBefore(q *pathCheckBatch) {
+	modeOfDir := r.op == agree && r.item.current[local].Kind == Dir
+	r.syncOn(r.source(), q, r.item.current[r.source()].Kind == File || modeOfDir)
+	if r.op == copyFile && r.item.current[r.source()].Kind == File {
+		q.add(r.target, r.draft, &r.err)
+	} else if r.op == agree {
+		r.syncOn(r.target, q, r.item.current[r.target].Kind == File || modeOfDir)
 	}
 }
 
-func (j *stepJob) syncOn(s pairSide, q *pathQueries, withFile bool) {
-	q.add(s, j.item.dirOn(s), &j.err)
-	if j.op == move {
-		q.add(s, j.from.dirOn(s), &j.err)
+func (r *runningSyncStep) syncOn(s pairSide, q *pathCheckBatch, withFile bool) {
+	q.add(s, r.item.dirOn(s), &r.err)
+	if r.op == move {
+		q.add(s, r.from.dirOn(s), &r.err)
 	}
 	if withFile {
-		q.add(s, j.path, &j.err)
+		q.add(s, r.path, &r.err)
 	}
 }
 
-func (j *stepJob) intent() (c *baseChange, newSerial bool) {
-	switch j.op {
+func (r *runningSyncStep) intent() (c *baselinePathUpdate, newSerial bool) {
+	switch r.op {
 	case agree:
 		return nil, false
 	case forget, setAside: // with a base, a name that was set aside would look like a removal
-		return &j.change, false
+		return &r.change, false
 	}
-	c = new(j.change)
+	c = new(r.change)
 	c.phase = intended
-	return c, j.source() == drive
+	return c, r.source() == drive
 }
 
-func (j *stepJob) findWriters(q *pathQueries) {
+func (r *runningSyncStep) findWriters(q *pathCheckBatch) {
 	for _, s := range sides {
-		if j.item.current[s].Kind == File && !j.toleratesWriter(s) {
-			q.add(s, j.path, &j.err)
+		if r.item.current[s].Kind == File && !r.toleratesWriter(s) {
+			q.add(s, r.path, &r.err)
 		}
-		if j.op == move && j.from.current[s].Kind == File {
-			q.add(s, j.change.from, &j.err)
+		if r.op == move && r.from.current[s].Kind == File {
+			q.add(s, r.change.from, &r.err)
 		}
 	}
 }
 
 // checkUnchanged fails unless both sides are as the scan saw them. The target comes last, right before its change.
-func (j *stepJob) checkUnchanged() error {
-	for _, s := range [...]pairSide{j.source(), j.target} {
-		for _, it := range [...]*diffItem{j.from, j.item} {
+func (r *runningSyncStep) checkUnchanged() error {
+	for _, s := range [...]pairSide{r.source(), r.target} {
+		for _, it := range [...]*diffItem{r.from, r.item} {
 			if it == nil {
 				continue
 			}
 			path := it.path()
-			if j.database || (it.current[j.target].Kind == File && !it.inGit) {
-				if err := j.round.checkJournals(s, path); err != nil {
+			if r.database || (it.current[r.target].Kind == File && !it.inGit) {
+				if err := r.round.checkJournals(s, path); err != nil {
 					return err
 				}
 			}
-			if j.op == copyFile && it.current[s].Kind == Absent {
+			if r.op == copyFile && it.current[s].Kind == Absent {
 				continue // the rename checks that
 			}
-			if err := j.round.expectUnchanged(s, path, it.current[s]); err != nil {
+			if err := r.round.expectUnchanged(s, path, it.current[s]); err != nil {
 				return err
 			}
 		}
@@ -198,142 +198,142 @@ func (j *stepJob) checkUnchanged() error {
 }
 
 // apply changes the target.
-func (j *stepJob) apply() (err error) {
-	if err := j.checkUnchanged(); err != nil {
+func (r *runningSyncStep) apply() (err error) {
+	if err := r.checkUnchanged(); err != nil {
 		return err
 	}
 
-	t := j.tree()
-	want := &j.change.info[j.target]
-	switch j.op {
+	t := r.tree()
+	want := &r.change.info[r.target]
+	switch r.op {
 	case agree, forget:
 		return nil
 	case setAside:
-		return j.round.makeConflictCopyAfter(j.target, j.path, j.path, j.carryToConflictCopy)
+		return r.round.makeConflictCopyAfter(r.target, r.path, r.path, r.carryToConflictCopy)
 	case makeDir:
-		as, _, argsErr := j.createArgs()
+		as, _, argsErr := r.createArgs()
 		if argsErr != nil {
 			return argsErr
 		}
-		err = t.Create(j.path, as, "", nil)
+		err = t.Create(r.path, as, "", nil)
 	case move:
-		err = t.Rename(j.change.from, j.path, NoReplace)
+		err = t.Rename(r.change.from, r.path, NoReplace)
 	case copyFile:
-		err = j.publish()
+		err = r.publish()
 	case setAttrs:
-		err = t.SetAttrs(j.path, want.Perm, want.Mtime)
+		err = t.SetAttrs(r.path, want.Perm, want.Mtime)
 	case remove:
-		err = t.Rename(j.path, j.stageName(), NoReplace)
+		err = t.Rename(r.path, r.stageName(), NoReplace)
 	case removeDir:
-		err = j.removeDir()
+		err = r.removeDir()
 	}
 
-	if err == nil && j.item.inGit && j.stage() == copying {
-		err = j.round.checkUnlocked(j.target, j.path)
+	if err == nil && r.item.inGit && r.stage() == copying {
+		err = r.round.checkUnlocked(r.target, r.path)
 	}
 	if err == nil {
-		err = j.noteTarget(want)
+		err = r.noteTarget(want)
 	}
-	return onSide(j.target, err)
+	return onSide(r.target, err)
 }
 
 // noteTarget completes the target's part of the new entry, which has lacked the ctime so far.
-func (j *stepJob) noteTarget(want *FileInfo) (err error) {
+func (r *runningSyncStep) noteTarget(want *FileInfo) (err error) {
 	var now FileInfo
 	if want.Kind != Absent {
-		now, err = j.tree().Stat(j.path)
+		now, err = r.tree().Stat(r.path)
 	}
 	switch {
 	case err != nil:
 		return err
-	case j.op == makeDir && now.Kind != Dir:
+	case r.op == makeDir && now.Kind != Dir:
 		return errChanged
-	case j.op == setAttrs: // the next pass hashes it again
-	case j.op == move && now.Kind == Dir && now.Perm != want.Perm: // the next pass passes the chmod on
-	case j.op == makeDir, now.sameButRenamed(*want):
+	case r.op == setAttrs: // the next pass hashes it again
+	case r.op == move && now.Kind == Dir && now.Perm != want.Perm: // the next pass passes the chmod on
+	case r.op == makeDir, now.sameButRenamed(*want):
 		*want = now
-	case j.item.inGit: // see checkUnlocked
+	case r.item.inGit: // see checkUnlocked
 		return errChanged
 	default:
 		return nil // a program has changed the file already, which the next scan finds
 	}
-	j.item.current[j.target] = now
+	r.item.current[r.target] = now
 	return nil
 }
 
-func (j *stepJob) stageName() string {
-	j.staged = &tempFile{side: j.target, inGit: j.item.inGit}
+func (r *runningSyncStep) stageName() string {
+	r.staged = &tempFile{side: r.target, inGit: r.item.inGit}
 	var old fileHash
-	if !j.conflict { // or else the displaced file counts as unknown, and so gets a name
-		old = j.item.hash(j.target)
-		j.staged.known = j.item.current[j.target]
+	if !r.conflict { // or else the displaced file counts as unknown, and so gets a name
+		old = r.item.hash(r.target)
+		r.staged.known = r.item.current[r.target]
 	}
-	j.staged.path = j.round.stagedPath(j.path, old, j.change.hash)
-	return j.staged.path
+	r.staged.path = r.round.stagedPath(r.path, old, r.change.hash)
+	return r.staged.path
 }
 
 // publish gives the draft its name.
-func (j *stepJob) publish() error {
+func (r *runningSyncStep) publish() error {
 	// The drive shortens a closed file if all its holders lose power before the sync.
-	if draft, err := j.tree().Stat(j.draft); err != nil || draft.Size != j.change.info[j.target].Size {
+	if draft, err := r.tree().Stat(r.draft); err != nil || draft.Size != r.change.info[r.target].Size {
 		return cmp.Or(err, errChanged)
 	}
 
-	name := j.path
-	if j.item.current[j.target].Kind != Absent {
-		name = j.stageName()
+	name := r.path
+	if r.item.current[r.target].Kind != Absent {
+		name = r.stageName()
 	}
-	if err := j.tree().Rename(j.draft, name, NoReplace); err != nil {
+	if err := r.tree().Rename(r.draft, name, NoReplace); err != nil {
 		return err
 	}
 
-	j.draft = ""
-	if j.staged == nil {
+	r.draft = ""
+	if r.staged == nil {
 		return nil
 	}
 	// The rename took a round trip.
-	if err := j.round.expectUnchanged(j.target, j.path, j.item.current[j.target]); err != nil {
+	if err := r.round.expectUnchanged(r.target, r.path, r.item.current[r.target]); err != nil {
 		return err
 	}
 
-	if j.database && j.item.current[j.target].Kind == File { // the answer to the batch may be seconds old
-		if err := cmp.Or(j.tree().Writers([]string{j.path})[0], j.checkUnchanged()); err != nil {
+	if r.database && r.item.current[r.target].Kind == File { // the answer to the batch may be seconds old
+		if err := cmp.Or(r.tree().Writers([]string{r.path})[0], r.checkUnchanged()); err != nil {
 			return err
 		}
 	}
-	return j.tree().Rename(name, j.path, Exchange)
+	return r.tree().Rename(name, r.path, Exchange)
 }
 
-func (j *stepJob) removeDir() error {
-	err := j.tree().Rmdir(j.path)
+func (r *runningSyncStep) removeDir() error {
+	err := r.tree().Rmdir(r.path)
 	switch {
 	case !errors.Is(err, fs.ErrExist):
 		return err
-	case j.item.current[j.source()].Kind == Absent:
+	case r.item.current[r.source()].Kind == Absent:
 		return errRemains
 	}
 	return errNotEmpty
 }
 
-func (j *stepJob) syncAfter(q *pathQueries) {
-	if j.op != agree && j.op != forget {
-		j.syncOn(j.target, q, j.op == setAttrs)
+func (r *runningSyncStep) syncAfter(q *pathCheckBatch) {
+	if r.op != agree && r.op != forget {
+		r.syncOn(r.target, q, r.op == setAttrs)
 	}
 }
 
-func (j *stepJob) result() (c *baseChange, newSerial bool) {
-	if j.op == forget || j.op == setAside {
+func (r *runningSyncStep) result() (c *baselinePathUpdate, newSerial bool) {
+	if r.op == forget || r.op == setAside {
 		return nil, false
 	}
-	return &j.change, j.target == drive || j.op == agree
+	return &r.change, r.target == drive || r.op == agree
 }
 
 // followUp hints the work that the step has left to the next pass.
-func (j *stepJob) followUp() {
-	if j.op == move {
-		j.round.revisit(j.change.from)
+func (r *runningSyncStep) followUp() {
+	if r.op == move {
+		r.round.revisit(r.change.from)
 	}
-	if j.op == move || j.change.info != j.item.current {
-		j.round.revisit(j.path)
+	if r.op == move || r.change.info != r.item.current {
+		r.round.revisit(r.path)
 	}
 }

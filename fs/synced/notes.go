@@ -12,28 +12,31 @@ import (
 
 const notesPath = basePath + ".notes"
 
-// pairNotes are the facts about a pair that outlast its base. Their file exists only once there is something to note.
-type pairNotes struct {
-	Pair    string        `json:"pair"`              // Options.ID; the notes of an earlier pair do not count
-	ID      string        `json:"id,omitempty"`      // replaces Options.ID in the names of the pair's own files
-	Paused  bool          `json:"paused,omitempty"`  // removals wait for a decision
-	Uniting bool          `json:"uniting,omitempty"` // set by 0.6.0, and kept for it until both sides are united
-	Dropped ignoreRules   `json:"dropped,omitempty"` // see spareUnignored
-	Carried ignoreRules   `json:"carried,omitempty"` // see carry.go
-	Seen    []dirSighting `json:"seen,omitempty"`    // likewise
+// persistedPairState are the facts about a pair that outlast its base. Their file exists only once there is something
+// to note.
+type persistedPairState struct {
+	Pair string `json:"pair"` // Options.ID; the notes of an earlier pair do not count
+	// replaces Options.ID in the names of the pair's own files
+	ID     string `json:"id,omitempty"`
+	Paused bool   `json:"paused,omitempty"` // removals wait for a decision
+	// set by 0.6.0, and kept for it until both sides are united
+	Uniting bool                    `json:"uniting,omitempty"`
+	Dropped ignoreRules             `json:"dropped,omitempty"` // see spareUnignored
+	Carried ignoreRules             `json:"carried,omitempty"` // see carry.go
+	Seen    []ignoreRuleDirLocation `json:"seen,omitempty"`    // likewise
 
-	Precedence *conflictPrecedence `json:"precedence,omitempty"` // until both sides are united again
+	Precedence *rolledBackDriveFiles `json:"precedence,omitempty"` // until both sides are united again
 
 	stored string // the text of the file, or "" if that is unknown
 }
 
-func (n *pairNotes) text() string {
-	text, _ := json.Marshal(n) // it has only plain values
+func (s *persistedPairState) text() string {
+	text, _ := json.Marshal(s) // it has only plain values
 	return string(text) + "\n"
 }
 
 func (p *FolderPair) loadNotes(t Tree) error {
-	var n pairNotes
+	var n persistedPairState
 	text, err := readHead(t, notesPath, math.MaxInt64)
 	if ignoreAbsent(err) != nil {
 		return err
@@ -44,7 +47,7 @@ func (p *FolderPair) loadNotes(t Tree) error {
 	}
 
 	if n.Pair != p.opts.ID {
-		n = pairNotes{Pair: p.opts.ID}
+		n = persistedPairState{Pair: p.opts.ID}
 	}
 	n.stored = n.text()
 	p.notes = n

@@ -54,7 +54,7 @@ func (p *syncPlan) renamesOfDirs() *syncPlan {
 }
 
 // passOverOutline renames directories, and leaves all hints to the next pass, which scans in full.
-func (r *syncRound) passOverOutline(p *syncPlan, h *pathHints) error {
+func (r *syncRound) passOverOutline(p *syncPlan, h *subtreesToRescan) error {
 	r.outlined = true
 	r.again.Store(true)
 	r.mu.Lock()

@@ -70,7 +70,7 @@ func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking p
 
 // resembles reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they alone
 // prove nothing: a directory must still have one of its files.
-func resembles(it *diffItem, n *baseNode, s pairSide) bool {
+func resembles(it *diffItem, n *lastSyncedTreeNode, s pairSide) bool {
 	return n != absentNode && it.current[s].sameButMode(n.info[s]) &&
 		(n.kind() != Dir || slices.ContainsFunc(it.children, func(k *diffItem) bool {
 			return resembles(k, n.child(k.name), s)

@@ -11,8 +11,8 @@ import (
 // restoreGap is the longest time that a restore is believed to take from one file to the next.
 const restoreGap = int64(time.Minute)
 
-// conflictPrecedence describes the files of a drive that went back. They yield their names to local versions.
-type conflictPrecedence struct {
+// rolledBackDriveFiles describes the files of a drive that went back. They yield their names to local versions.
+type rolledBackDriveFiles struct {
 	Until  int64    `json:"until"`            // their latest ctime
 	Except []uint64 `json:"except,omitempty"` // the sorted inodes of the files that did not go back
 }
@@ -27,14 +27,16 @@ type driveRollback struct {
 
 // findPrecedence gets a scan of everything, and the serial number of the marker. The local folder must be the one that
 // was synced. It returns nil if nothing shows that the drive went back.
-func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*conflictPrecedence, error) {
+func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*rolledBackDriveFiles, error) {
 	marker, err := r.stat(drive, r.marker())
 	if err != nil || (marker.Kind == Absent && r.trees[drive].Era() == r.base.era) {
 		return nil, err
 	}
 
 	rollback := driveRollback{complete: serial >= r.base.serial}
-	r.base.top.walk(".", func(_ string, n *baseNode) { rollback.synced = max(rollback.synced, n.info[drive].Ctime) })
+	r.base.top.walk(".", func(_ string, n *lastSyncedTreeNode) {
+		rollback.synced = max(rollback.synced, n.info[drive].Ctime)
+	})
 	var files []*diffItem
 	for it := range top.subtree() {
 		if it.current[drive].hasBytes() {
@@ -45,7 +47,7 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*conflictPrece
 		rollback.noteRestore(marker, files)
 	}
 
-	p := &conflictPrecedence{Until: rollback.synced}
+	p := &rolledBackDriveFiles{Until: rollback.synced}
 	for _, it := range files {
 		p.Until = max(p.Until, it.current[drive].Ctime)
 		if rollback.isNew(it.current[drive], it.base.info[drive]) {
@@ -86,22 +88,22 @@ func (b *driveRollback) isNew(now, was FileInfo) bool {
 }
 
 // keepsName reports whether the drive's side of an item keeps its name.
-func (p *conflictPrecedence) keepsName(it *diffItem) bool {
+func (f *rolledBackDriveFiles) keepsName(it *diffItem) bool {
 	onDrive := it.current[drive]
-	_, excepted := slices.BinarySearch(p.Except, onDrive.Ino)
-	return onDrive.Foreign || (onDrive.hasBytes() && (excepted || onDrive.Ctime > p.Until))
+	_, excepted := slices.BinarySearch(f.Except, onDrive.Ino)
+	return onDrive.Foreign || (onDrive.hasBytes() && (excepted || onDrive.Ctime > f.Until))
 }
 
 // apply turns the conflicts of a plan around, so that the drive's versions become the conflict copies.
-func (p *conflictPrecedence) apply(plan *syncPlan) {
+func (f *rolledBackDriveFiles) apply(plan *syncPlan) {
 	for i, s := range plan[copying] {
-		if s.conflict && s.item.base == absentNode && !p.keepsName(s.item) {
+		if s.conflict && s.item.base == absentNode && !f.keepsName(s.item) {
 			plan[copying][i].target = drive
 			s.item.withheld |= 0o077 &^ s.item.current[drive].Perm
 		}
 	}
 	stays := func(it *diffItem) bool {
-		return p.keepsName(it) || it.isBlocked() || closedOnlyOn(drive, it.current) != 0
+		return f.keepsName(it) || it.isBlocked() || closedOnlyOn(drive, it.current) != 0
 	}
 	exposed := func(it *diffItem) bool { return closedOnlyOn(local, it.current) != 0 }
 	for i, s := range plan[moving] {

@@ -76,11 +76,11 @@ func (r *syncRound) putBack(temp *tempFile) error {
 }
 
 // putBackIfNeeded fails if it undoes the step. So soon, a stray journal is taken for that of the displaced file.
-func (j *stepJob) putBackIfNeeded() error {
-	if back, err := j.round.belongsBack(j.staged); !back {
+func (r *runningSyncStep) putBackIfNeeded() error {
+	if back, err := r.round.belongsBack(r.staged); !back {
 		return err
 	}
-	return cmp.Or(j.round.putBack(j.staged), j.staged.err)
+	return cmp.Or(r.round.putBack(r.staged), r.staged.err)
 }
 
 // putBackLate does that after a crash or an error. The base may have advanced, so it first forgets the name: both sides
@@ -93,7 +93,7 @@ func (r *syncRound) putBackLate(temp *tempFile) error {
 	original, _ := parseStaged(temp.path)
 	r.revisit(original)
 	if _, intended := r.base.intents[original]; intended || r.base.find(original) != absentNode {
-		if err := r.save([]baseChange{{path: original}}, false); err != nil {
+		if err := r.save([]baselinePathUpdate{{path: original}}, false); err != nil {
 			return err
 		}
 	}

@@ -16,8 +16,8 @@ const (
 
 var errWithheld = newReason("it was removed or emptied on one side", "decide with dfsctl sync resume")
 
-// removalStreak counts removals that follow each other closely. New files make up for removed ones.
-type removalStreak struct {
+// massDeletionDetector counts removals that follow each other closely. New files make up for removed ones.
+type massDeletionDetector struct {
 	files       int // when it began
 	gone        map[string]bool
 	lost, added int
@@ -36,13 +36,13 @@ func (r *syncRound) guardRemovals(plan *syncPlan) {
 	streak := &r.streak
 	now := r.opts.Now()
 	if r.mayRemove {
-		*streak = removalStreak{}
+		*streak = massDeletionDetector{}
 		r.notes.Paused = false
 		return
 	}
 
 	if !streak.growing && now.Sub(streak.last) > streakGap {
-		*streak = removalStreak{files: r.base.files, gone: map[string]bool{}}
+		*streak = massDeletionDetector{files: r.base.files, gone: map[string]bool{}}
 	}
 
 	lost := 0
@@ -149,6 +149,6 @@ func (r *syncRound) endPause() {
 	}
 	r.notes.Paused = false
 	r.kept = false
-	r.streak = removalStreak{}
+	r.streak = massDeletionDetector{}
 	r.revisit(".") // for the directories that have waited
 }

@@ -24,7 +24,7 @@ func (p *FolderPair) Keep(ctx context.Context) error {
 	err := p.withTrees(ctx, (*syncRound).keepBothSides)
 	if err == nil {
 		p.kept = p.notes.Paused
-		p.streak = removalStreak{}
+		p.streak = massDeletionDetector{}
 		p.afterDecision()
 	}
 	return err
@@ -61,7 +61,7 @@ func (r *syncRound) keepBothSides() error {
 	return r.saveInBatches(spareRemoved(top, func(string) bool { return true }, true))
 }
 
-func (r *syncRound) saveInBatches(changes []baseChange) error {
+func (r *syncRound) saveInBatches(changes []baselinePathUpdate) error {
 	for batch := range slices.Chunk(changes, batchFiles) {
 		if err := r.save(batch, false); err != nil {
 			return err
@@ -77,7 +77,7 @@ func mayHideChanges(err error) bool {
 
 // spareRemoved returns the changes of the base after which the chosen files that one side has removed look new on the
 // other. With refill, a file that one side has emptied looks as if the other had filled it.
-func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (changes []baseChange) {
+func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (changes []baselinePathUpdate) {
 	if it.base == absentNode || mayHideChanges(it.held) {
 		return nil
 	}
@@ -88,17 +88,17 @@ func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (cha
 		case !chosen(it.path()):
 		case refill && now.Kind == Absent && it.needsModesOn(s):
 			if other.Kind == File { // it looks edited, which wins over the removal
-				edited := baseEntry{info: it.base.info}
+				edited := lastSyncedFileState{info: it.base.info}
 				edited.info[s.other()].Ctime = 0
-				return []baseChange{{path: it.path(), baseEntry: edited}}
+				return []baselinePathUpdate{{path: it.path(), lastSyncedFileState: edited}}
 			}
 		case now.Kind == Absent, (now.Kind == Dir) != (it.base.kind() == Dir):
-			return []baseChange{{path: it.path()}}
+			return []baselinePathUpdate{{path: it.path()}}
 		case refill && now.Kind == File && now.Size == 0 && it.base.info[s].Size > 0 && other.Size > 0:
-			empty := baseEntry{info: it.base.info, hash: sha256.Sum256(nil)}
+			empty := lastSyncedFileState{info: it.base.info, hash: sha256.Sum256(nil)}
 			empty.info[local].Size = 0
 			empty.info[drive].Size = 0
-			return []baseChange{{path: it.path(), baseEntry: empty}}
+			return []baselinePathUpdate{{path: it.path(), lastSyncedFileState: empty}}
 		}
 	}
 

@@ -136,24 +136,24 @@ func (it *diffItem) blockedBits(s pairSide) (bits uint16) {
 
 // createArgs returns the arguments of Tree.Create. A new version inherits the rights of the file that it replaces. A
 // new name does not let in users whom only the source's directories or its ACL keep out.
-func (j *stepJob) createArgs() (as FileInfo, replaces string, err error) {
-	it := j.item
-	if as = it.current[j.source()]; as.Kind == File && it.current[j.target].Kind == File && it.base.kind() == File {
-		as.Perm = it.followingExecutable(j.target)
-		return as, j.path, nil
+func (r *runningSyncStep) createArgs() (as FileInfo, replaces string, err error) {
+	it := r.item
+	if as = it.current[r.source()]; as.Kind == File && it.current[r.target].Kind == File && it.base.kind() == File {
+		as.Perm = it.followingExecutable(r.target)
+		return as, r.path, nil
 	}
-	if it.current[j.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
-		as.Perm &= it.current[j.target].Perm | 0o700
+	if it.current[r.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
+		as.Perm &= it.current[r.target].Perm | 0o700
 	}
 
-	as.Perm &^= it.blockedBits(j.source())&^it.blockedBits(j.target) | it.withheld | closedOnlyOn(j.target,
+	as.Perm &^= it.blockedBits(r.source())&^it.blockedBits(r.target) | it.withheld | closedOnlyOn(r.target,
 		it.base.info)
 	if as.Kind == Symlink || as.private() {
 		return as, "", nil
 	}
-	denied, err := j.round.trees[j.source()].Denied(j.path)
+	denied, err := r.round.trees[r.source()].Denied(r.path)
 	as.Perm &^= denied
-	return as, "", onSide(j.source(), err)
+	return as, "", onSide(r.source(), err)
 }
 
 // closedOnlyOn returns the bits of the classes of users who may read on the other side, but not on this one.
@@ -167,34 +167,34 @@ func closedOnlyOn(s pairSide, info [2]FileInfo) uint16 {
 
 // closeConflict comes before the local version of a synced name becomes a conflict copy. That copy travels as a new
 // name, and would show much of the drive's version to users who cannot read it.
-func (j *stepJob) closeConflict() error {
-	if j.target == drive {
-		return j.closeOldVersion()
+func (r *runningSyncStep) closeConflict() error {
+	if r.target == drive {
+		return r.closeOldVersion()
 	}
-	it := j.item
+	it := r.item
 	bits := closedOnlyOn(drive, it.current)
 	if bits == 0 || it.base == absentNode || it.current[local].Foreign || it.current[drive].Foreign {
 		return nil
 	}
 
-	if shared, err := j.round.inSharedFolder(j.path); err != nil || shared {
+	if shared, err := r.round.inSharedFolder(r.path); err != nil || shared {
 		return err
 	}
 	want := it.current[local]
 	want.Perm &^= bits
-	return j.round.setMode(it, local, want)
+	return r.round.setMode(it, local, want)
 }
 
 // closeOldVersion comes before the drive's side of an item becomes a conflict copy. The drive went back, and may have
 // lost a chmod. So that copy keeps no more readers than the local version has.
-func (j *stepJob) closeOldVersion() error {
-	it := j.item
+func (r *runningSyncStep) closeOldVersion() error {
+	it := r.item
 	want := it.current[drive]
 	if want.Kind != it.current[local].Kind || want.Kind == Symlink {
 		return nil
 	}
 
-	denied, err := j.round.trees[local].Denied(j.path)
+	denied, err := r.round.trees[local].Denied(r.path)
 	if err != nil {
 		return onSide(local, err)
 	}
@@ -203,10 +203,10 @@ func (j *stepJob) closeOldVersion() error {
 	if want == it.current[drive] {
 		return nil
 	}
-	if shared, err := j.round.inSharedFolder(j.path); err != nil || shared {
+	if shared, err := r.round.inSharedFolder(r.path); err != nil || shared {
 		return err
 	}
-	return j.round.setMode(it, drive, want)
+	return r.round.setMode(it, drive, want)
 }
 
 // closedOnlyHere reports whether a file, or a directory of the user, is private on this machine but not on the drive.
@@ -220,11 +220,11 @@ func closedOnlyHere(info [2]FileInfo) bool {
 }
 
 // listClosed returns the paths for PairReport.ClosedHere and PairReport.PrivateFiles.
-func (b *baseState) listClosed() (dirs, files []string) {
-	for _, name := range sortedKeys(b.closed) {
-		if b.find(name).kind() == Dir {
+func (l *lastSyncedTree) listClosed() (dirs, files []string) {
+	for _, name := range sortedKeys(l.closed) {
+		if l.find(name).kind() == Dir {
 			dirs = append(dirs, name)
-		} else if len(files) < listedMax && !b.guardedOnDrive(name) {
+		} else if len(files) < listedMax && !l.guardedOnDrive(name) {
 			files = append(files, name)
 		}
 	}
@@ -232,9 +232,9 @@ func (b *baseState) listClosed() (dirs, files []string) {
 }
 
 // guardedOnDrive reports whether an inner directory above a path is private on the drive.
-func (b *baseState) guardedOnDrive(name string) bool {
+func (l *lastSyncedTree) guardedOnDrive(name string) bool {
 	dir := path.Dir(name)
-	return dir != "." && (b.find(dir).info[drive].private() || b.guardedOnDrive(dir))
+	return dir != "." && (l.find(dir).info[drive].private() || l.guardedOnDrive(dir))
 }
 
 // noteTopMode lets the base know whether the drive's folder is private.
@@ -242,7 +242,7 @@ func (r *syncRound) noteTopMode() error {
 	if r.roots[drive].private() == r.base.top.info[drive].private() {
 		return nil
 	}
-	return r.save([]baseChange{{path: ".", baseEntry: baseEntry{info: r.roots}}}, false)
+	return r.save([]baselinePathUpdate{{path: ".", lastSyncedFileState: lastSyncedFileState{info: r.roots}}}, false)
 }
 
 // closeNewTop closes an empty folder on the drive that has taken the place of a private one.

@@ -83,7 +83,7 @@ func (r *syncRound) loadBase() error {
 	return r.unite()
 }
 
-func (r *syncRound) readBase() (b *baseState, err error) {
+func (r *syncRound) readBase() (b *lastSyncedTree, err error) {
 	err = r.trees[local].Read(basePath, func(in io.Reader) (err error) {
 		b, err = readBase(in)
 		return err
@@ -143,7 +143,7 @@ func (r *syncRound) writeMarker(serial uint64) error {
 
 // save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
 // the marker.
-func (r *syncRound) save(changes []baseChange, newSerial bool) error {
+func (r *syncRound) save(changes []baselinePathUpdate, newSerial bool) error {
 	if len(changes) == 0 {
 		return nil
 	}

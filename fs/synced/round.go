@@ -70,12 +70,12 @@ func (r *syncRound) run() error {
 	return nil
 }
 
-func (r *syncRound) takeHints() *pathHints {
+func (r *syncRound) takeHints() *subtreesToRescan {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hintSuccessors()
 	h := r.hints
-	r.hints = &pathHints{}
+	r.hints = &subtreesToRescan{}
 	return h
 }
 
@@ -88,7 +88,7 @@ func (r *syncRound) revisit(path string) {
 }
 
 // pass scans the hinted paths, plans, and runs the steps.
-func (r *syncRound) pass(hints *pathHints, unsettled map[string]error) error {
+func (r *syncRound) pass(hints *subtreesToRescan, unsettled map[string]error) error {
 	if hints.all {
 		r.sweepOld()
 	}
@@ -165,7 +165,7 @@ func (r *syncRound) mayDraftEarly(top *diffItem) bool {
 }
 
 // endPass replaces the problems of the scanned paths. A pass that has failed gives its hints back instead.
-func (r *syncRound) endPass(hints *pathHints, err error) {
+func (r *syncRound) endPass(hints *subtreesToRescan, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer clear(r.stuck)
@@ -196,7 +196,7 @@ func (r *syncRound) holdOpenFiles(top *diffItem) {
 				files = append(files, it)
 			}
 		}
-		var q pathQueries
+		var q pathCheckBatch
 		for batch := range slices.Chunk(files, batchFiles) {
 			for _, it := range batch {
 				q.add(s, it.path(), &it.held)
@@ -259,7 +259,7 @@ func releaseItems(it *diffItem) {
 	}
 }
 
-func (r *syncRound) preview(b *baseState) (result SyncPreview, err error) {
+func (r *syncRound) preview(b *lastSyncedTree) (result SyncPreview, err error) {
 	scanner := r.newScanner(b)
 	plan, err := r.hashAndPlan(scanner.scan(nil))
 	if err != nil {
@@ -322,20 +322,20 @@ func (r *syncRound) stopIfOffline(err error) error {
 	return err
 }
 
-// pathQueries gathers paths for one call on each side, and the places for their errors.
-type pathQueries [2]map[string][]*error
+// pathCheckBatch gathers paths for one call on each side, and the places for their errors.
+type pathCheckBatch [2]map[string][]*error
 
-func (q *pathQueries) add(s pairSide, path string, result *error) {
-	if q[s] == nil {
-		q[s] = map[string][]*error{}
+func (b *pathCheckBatch) add(s pairSide, path string, result *error) {
+	if b[s] == nil {
+		b[s] = map[string][]*error{}
 	}
-	q[s][path] = append(q[s][path], result)
+	b[s][path] = append(b[s][path], result)
 }
 
-// run makes the calls, and empties q. A result keeps its first error.
-func (q *pathQueries) run(r *syncRound, call func(Tree, []string) []error) {
+// run makes the calls, and empties b. A result keeps its first error.
+func (b *pathCheckBatch) run(r *syncRound, call func(Tree, []string) []error) {
 	var answers [2][]error
-	paths := [2][]string{sortedKeys(q[local]), sortedKeys(q[drive])}
+	paths := [2][]string{sortedKeys(b[local]), sortedKeys(b[drive])}
 	InParallel(r.opts.Workers, len(sides), func(s int) {
 		if err := context.Cause(r.ctx); err != nil {
 			answers[s] = slices.Repeat([]error{err}, len(paths[s]))
@@ -347,7 +347,7 @@ func (q *pathQueries) run(r *syncRound, call func(Tree, []string) []error) {
 	var last error
 	for _, s := range sides {
 		for i, path := range paths[s] {
-			for _, result := range q[s][path] {
+			for _, result := range b[s][path] {
 				if *result == nil && answers[s][i] != nil {
 					last = onSide(s, answers[s][i])
 					*result = last
@@ -356,7 +356,7 @@ func (q *pathQueries) run(r *syncRound, call func(Tree, []string) []error) {
 		}
 	}
 	r.stopIfOffline(last)
-	*q = pathQueries{}
+	*b = pathCheckBatch{}
 }
 
 // InParallel calls work for each number below n, in up to workers goroutines. One worker keeps the order.

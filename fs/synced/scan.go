@@ -11,7 +11,7 @@ import (
 // diffScanner compares both sides with a base. It keeps only the differences in memory, and changes nothing.
 type diffScanner struct {
 	round     *syncRound
-	base      *baseState
+	base      *lastSyncedTree
 	unsettled map[string]error // paths with an intent whose outcome could not be found out
 	leftovers []*tempFile
 	ignored   []string
@@ -21,10 +21,12 @@ type diffScanner struct {
 	mayAbridge, abridged bool
 }
 
-func (r *syncRound) newScanner(b *baseState) *diffScanner { return &diffScanner{round: r, base: b} }
+func (r *syncRound) newScanner(b *lastSyncedTree) *diffScanner {
+	return &diffScanner{round: r, base: b}
+}
 
 // scan returns the item of the top folder. It widens the hints to all that it has looked at.
-func (s *diffScanner) scan(hints *pathHints) *diffItem {
+func (s *diffScanner) scan(hints *subtreesToRescan) *diffItem {
 	top := &diffItem{name: ".", base: s.base.top, current: s.round.roots}
 	top.held = s.scanDir(top, ".", hints)
 	return top
@@ -34,7 +36,7 @@ func (s *diffScanner) scan(hints *pathHints) *diffItem {
 type dirListing [2]map[string]FileInfo
 
 // scanDir finds the children of an item that is a directory on at least one side.
-func (s *diffScanner) scanDir(dir *diffItem, path string, hints *pathHints) error {
+func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToRescan) error {
 	if err := context.Cause(s.round.ctx); err != nil {
 		return err
 	}
@@ -72,7 +74,7 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *pathHints) erro
 }
 
 // widen adds the paths without which the hinted ones cannot be judged.
-func (s *diffScanner) widen(dir *diffItem, path string, hints *pathHints) {
+func (s *diffScanner) widen(dir *diffItem, path string, hints *subtreesToRescan) {
 	dir.git = !dir.inGit && (dir.name == gitDir || dir.base.isGitDir())
 	if hints.coversAll() {
 		return
@@ -92,7 +94,9 @@ func (s *diffScanner) widen(dir *diffItem, path string, hints *pathHints) {
 }
 
 // list returns the entries of a directory, and the names to look at. Entries that are merely hinted are Unknown.
-func (s *diffScanner) list(dir *diffItem, path string, hints *pathHints) (list dirListing, names []string, err error) {
+func (s *diffScanner) list(
+	dir *diffItem, path string, hints *subtreesToRescan,
+) (list dirListing, names []string, err error) {
 	if hints.coversAll() {
 		names = slices.Collect(maps.Keys(dir.base.children))
 		for _, side := range sides {
@@ -154,7 +158,7 @@ func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListi
 			list[side][name] = info
 		}
 		if suffix != "" && !inGit {
-			var state sidecarState
+			var state sqliteJournalState
 			if err == nil {
 				state, err = s.round.classifySidecar(side, path, info)
 			}

@@ -6,10 +6,10 @@ import "path"
 // copy would look like the work of a second writer. It returns the paths for which it could not tell.
 func (r *syncRound) settleIntents() (unsettled map[string]error, err error) {
 	paths := sortedKeys(r.base.intents) // parents first
-	changes := make([]baseChange, len(paths))
+	changes := make([]baselinePathUpdate, len(paths))
 	errs := make([]error, len(paths))
 
-	var q pathQueries
+	var q pathCheckBatch
 	for i, name := range paths {
 		c := r.base.intents[name]
 		happened, err := r.hasHappened(&c)
@@ -24,7 +24,7 @@ func (r *syncRound) settleIntents() (unsettled map[string]error, err error) {
 
 	q.run(r, Tree.Sync)
 	unsettled = map[string]error{}
-	var settled []baseChange
+	var settled []baselinePathUpdate
 	anyAgreed := false
 	for i, c := range changes {
 		// A change is settled only if that of its parent directory is.
@@ -45,16 +45,16 @@ func (r *syncRound) settleIntents() (unsettled map[string]error, err error) {
 	return unsettled, r.save(settled, anyAgreed)
 }
 
-func (c baseChange) paths() []string {
-	if c.from == "" {
-		return []string{c.path}
+func (u baselinePathUpdate) paths() []string {
+	if u.from == "" {
+		return []string{u.path}
 	}
-	return []string{c.path, c.from}
+	return []string{u.path, u.from}
 }
 
 // hasHappened reports whether the target shows an intended change, and completes the change. Only positive evidence
 // counts: a change that is wrongly taken as not done costs at most a conflict copy.
-func (r *syncRound) hasHappened(c *baseChange) (bool, error) {
+func (r *syncRound) hasHappened(c *baselinePathUpdate) (bool, error) {
 	if err := r.ctx.Err(); err != nil {
 		return false, err
 	}
@@ -84,7 +84,7 @@ func (r *syncRound) hasHappened(c *baseChange) (bool, error) {
 }
 
 // syncChange adds the syncs that the interrupted step may have missed.
-func (r *syncRound) syncChange(c baseChange, q *pathQueries, result *error) error {
+func (r *syncRound) syncChange(c baselinePathUpdate, q *pathCheckBatch, result *error) error {
 	if c.kind() == File {
 		q.add(c.target, c.path, result)
 	}

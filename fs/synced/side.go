@@ -18,8 +18,8 @@ type TreeOpener func(context.Context) (Tree, error)
 type Tree interface {
 	TreeReader
 	TreeWriter
-	NameChanger
-	TreeInspector
+	TreeRenamerRemover
+	VersionAndACLReader
 	// Era names the history of the file system: see the function Era. It is "" for a local disk.
 	Era() string
 	Close() error
@@ -36,8 +36,8 @@ type TreeReader interface {
 	Writers(paths []string) []error
 }
 
-// TreeInspector is the part of a Tree that knows more than Stat.
-type TreeInspector interface {
+// VersionAndACLReader is the part of a Tree that knows more than Stat.
+type VersionAndACLReader interface {
 	// Versions answers for each file with a number that changes whenever its bytes do, or with 0. It may return nil.
 	Versions(paths []string) []uint64
 	// SharedFolders returns the drive's shared folders in this one, or "." if this one lies in a shared folder.
@@ -63,8 +63,8 @@ type TreeWriter interface {
 	Sync(paths []string) []error
 }
 
-// NameChanger is the part of a Tree that changes names.
-type NameChanger interface {
+// TreeRenamerRemover is the part of a Tree that changes names.
+type TreeRenamerRemover interface {
 	Rename(from, to string, mode RenameMode) error
 	Unlink(path string) error
 	Rmdir(path string) error

@@ -5,11 +5,11 @@ import "errors"
 // A rename that cannot travel as such becomes a copy and a removal. If a program delays the copy, the removal waits
 // too. Otherwise the other side would have the file under neither name.
 
-// awaitedNameError is the errWaitsForOther of an old name. Its value is the new path.
-type awaitedNameError string
+// removalAwaitsCopyError is the errWaitsForOther of an old name. Its value is the new path.
+type removalAwaitsCopyError string
 
-func (awaitedNameError) Error() string { return errWaitsForOther.Error() }
-func (awaitedNameError) Unwrap() error { return errWaitsForOther }
+func (removalAwaitsCopyError) Error() string { return errWaitsForOther.Error() }
+func (removalAwaitsCopyError) Unwrap() error { return errWaitsForOther }
 
 // findSuccessors links the names that one side has lost to the new names of their inodes. An inode whose number was
 // used again merely delays a removal.
@@ -48,7 +48,7 @@ func (it *diffItem) checkSuccessor() error {
 	if it.successor.anyAbove(func(it *diffItem) bool {
 		return isInUse(it.held) || isRace(it.held) || isMaybeWriter(it.held)
 	}) {
-		return awaitedNameError(it.successor.path())
+		return removalAwaitsCopyError(it.successor.path())
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func isMaybeWriter(err error) bool { return errors.Is(err, ErrMaybeWriter) }
 // holds p.mu.
 func (p *FolderPair) hintSuccessors() {
 	for old, pr := range p.problems {
-		if next, is := errors.AsType[awaitedNameError](pr.err); is {
+		if next, is := errors.AsType[removalAwaitsCopyError](pr.err); is {
 			p.hints.add(old)
 			p.hints.add(string(next))
 		}

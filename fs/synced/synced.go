@@ -51,17 +51,17 @@ type FolderPair struct {
 	ignore      ignoreRules
 	nonce       atomic.Uint32
 	oldBytes    atomic.Int64    // of the old versions that may be dropped
-	base        *baseState      // nil until it is loaded
+	base        *lastSyncedTree // nil until it is loaded
 	unmovable   map[string]bool // paths whose rename has failed, and which are copied instead
 	mayRemove   bool            // see AllowRemovals
 	kept        bool            // Keep has answered the pause in the notes
-	streak      removalStreak
-	notes       pairNotes // loaded with the base
+	streak      massDeletionDetector
+	notes       persistedPairState // loaded with the base
 	batchBytes  int64
 	outlineFrom int
 
 	mu       sync.Mutex
-	hints    *pathHints
+	hints    *subtreesToRescan
 	problems map[string]syncProblem // by path; only a round changes it
 	running  bool
 	failure  syncProblem // of the last round as a whole
@@ -89,7 +89,7 @@ func New(opts Options) (*FolderPair, error) {
 
 	opts.Workers = cmp.Or(opts.Workers, 16)
 	p := &FolderPair{opts: opts, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineItemsMin,
-		hints:     &pathHints{all: true},
+		hints:     &subtreesToRescan{all: true},
 		unmovable: map[string]bool{}, problems: map[string]syncProblem{}}
 	p.notes.Pair = opts.ID
 	p.notes.stored = p.notes.text()

@@ -34,8 +34,8 @@ func (it *diffItem) hasBaseVersion() bool {
 }
 
 // entry returns the item's entry for the case that both sides have the bytes of the source.
-func (it *diffItem) entry(source pairSide) baseEntry {
-	e := baseEntry{info: it.current, hash: it.hash(source), version: it.version}
+func (it *diffItem) entry(source pairSide) lastSyncedFileState {
+	e := lastSyncedFileState{info: it.current, hash: it.hash(source), version: it.version}
 	if it.untouchedOn(drive) {
 		e.version = it.base.version
 	}
@@ -61,7 +61,7 @@ func (r *syncRound) addMissingVersions() error {
 
 	r.base.versioned = true
 	var lacking []string
-	r.base.top.walk(".", func(path string, n *baseNode) {
+	r.base.top.walk(".", func(path string, n *lastSyncedTreeNode) {
 		_, intended := r.base.intents[path]
 		if n.kind() == File && n.info[drive].Size > 0 && n.version == 0 && !intended {
 			lacking = append(lacking, path)
@@ -70,9 +70,9 @@ func (r *syncRound) addMissingVersions() error {
 
 	slices.Sort(lacking)
 	for paths := range slices.Chunk(lacking, batchFiles) {
-		var changes []baseChange
+		var changes []baselinePathUpdate
 		for i, version := range r.trees[drive].Versions(paths) {
-			c := baseChange{path: paths[i], baseEntry: r.base.find(paths[i]).baseEntry}
+			c := baselinePathUpdate{path: paths[i], lastSyncedFileState: r.base.find(paths[i]).lastSyncedFileState}
 			c.version = version
 			if version != 0 && r.expectUnchanged(drive, c.path, c.info[drive]) == nil {
 				changes = append(changes, c)

@@ -36,7 +36,7 @@ func TestRenameTouchAndChmodMoveNoBytes(t *testing.T) {
 
 func TestBaseWithoutVersionsGetsThem(t *testing.T) {
 	w := worldWith(t, "f", "1", "edited", "2")
-	w.a.pair.base.top.walk(".", func(_ string, n *baseNode) { n.version = 0 })
+	w.a.pair.base.top.walk(".", func(_ string, n *lastSyncedTreeNode) { n.version = 0 })
 	w.must(w.a.pair.base.rewrite(w.a.disk))
 	w.require(w.a.find(basePath).data[headBytes] == plainFormat, "dfs 0.5.0 could not read it")
 	w.drive.write("edited", "3")

@@ -22,25 +22,25 @@ const (
 	failedSaveInterval = time.Minute      // between two events about failed saves
 )
 
-// shortage is the kind of an event, and the beginning of its text.
-type shortage struct{ kind, text string }
+// lowSpaceWarning is the kind of an event, and the beginning of its text.
+type lowSpaceWarning struct{ kind, text string }
 
 var (
-	nearlyFull = shortage{"drive nearly full", "the drive is nearly full, and writes fail once it is full"}
-	forCopies  = shortage{"no room", "a repair or a drain has no room for its copies"}
-	forNames   = shortage{"no room", "the disks of the metadata have no room for new names"}
+	nearlyFull = lowSpaceWarning{"drive nearly full", "the drive is nearly full, and writes fail once it is full"}
+	forCopies  = lowSpaceWarning{"no room", "a repair or a drain has no room for its copies"}
+	forNames   = lowSpaceWarning{"no room", "the disks of the metadata have no room for new names"}
 )
 
 // SpaceAlarm tells people when they must make room, and how. All exported fields are required.
 type SpaceAlarm struct {
-	View    func() (*meta.FullView, error)
+	View    func() (*meta.MaintenanceQueryView, error)
 	Members func() cluster.View
 	Cramped func() bool // see Purger
 	Size    *SizeEstimator
 	Event   func(kind, text string, pairs ...any)
 
-	last           []shortage // of the step before
-	seen, reported map[shortage]time.Time
+	last           []lowSpaceWarning // of the step before
+	seen, reported map[lowSpaceWarning]time.Time
 
 	failed   map[meta.Ino]bool // the files whose failed saves were reported
 	failedAt time.Time         // of the last such event
@@ -48,8 +48,8 @@ type SpaceAlarm struct {
 
 // Job returns the work of a for the runner.
 func (a *SpaceAlarm) Job() job.Job {
-	a.seen = map[shortage]time.Time{}
-	a.reported = map[shortage]time.Time{}
+	a.seen = map[lowSpaceWarning]time.Time{}
+	a.reported = map[lowSpaceWarning]time.Time{}
 	return job.Job{Name: "alerts about room", Level: level.Safety, Every: time.Second, PauseMax: time.Minute,
 		Step: a.step, Failure: "the room of the drive is not known"}
 }
@@ -70,7 +70,7 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 		found = append(found, forCopies)
 	}
 
-	maps.DeleteFunc(a.reported, func(s shortage, at time.Time) bool {
+	maps.DeleteFunc(a.reported, func(s lowSpaceWarning, at time.Time) bool {
 		return now.Sub(at) >= remindAfter || now.Sub(a.seen[s]) >= overAfter
 	})
 	for _, s := range found {
@@ -87,7 +87,7 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 }
 
 // reportFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
-func (a *SpaceAlarm) reportFailedSaves(v *meta.FullView, now time.Time) error {
+func (a *SpaceAlarm) reportFailedSaves(v *meta.MaintenanceQueryView, now time.Time) error {
 	if now.Sub(a.failedAt) < failedSaveInterval {
 		return nil
 	}
@@ -118,16 +118,16 @@ func (a *SpaceAlarm) reportFailedSaves(v *meta.FullView, now time.Time) error {
 }
 
 // IsFull reports whether new names or an extent with the root's layout have no room, even if the trash gives way.
-func (s *SizeEstimator) IsFull(v *meta.FullView, members cluster.View, cramped bool) bool {
+func (s *SizeEstimator) IsFull(v *meta.MaintenanceQueryView, members cluster.View, cramped bool) bool {
 	root, err := v.Stat(meta.Root)
 	oneExtent := func(*cluster.Peer) int64 { return extentBytes }
 	return cramped || (err == nil && isFull(s.AsFree(members, v), root.Layout, oneExtent))
 }
 
 // ShortageNote describes the shortage that concerns writes now, and how to end it, or returns "".
-func (s *SizeEstimator) ShortageNote(v *meta.FullView, members cluster.View, cramped bool) string {
+func (s *SizeEstimator) ShortageNote(v *meta.MaintenanceQueryView, members cluster.View, cramped bool) string {
 	if !cramped && s.IsFull(v, members, false) {
-		return shortage{text: "writes fail until there is room"}.advice(v)
+		return lowSpaceWarning{text: "writes fail until there is room"}.advice(v)
 	}
 	if found := s.shortages(v, members, cramped); len(found) > 0 {
 		return found[0].advice(v)
@@ -136,7 +136,9 @@ func (s *SizeEstimator) ShortageNote(v *meta.FullView, members cluster.View, cra
 }
 
 // shortages returns those that concern writes, the worst first. The trash counts as free.
-func (s *SizeEstimator) shortages(v *meta.FullView, members cluster.View, cramped bool) (found []shortage) {
+func (s *SizeEstimator) shortages(
+	v *meta.MaintenanceQueryView, members cluster.View, cramped bool,
+) (found []lowSpaceWarning) {
 	if cramped {
 		found = append(found, forNames)
 	}
@@ -153,7 +155,7 @@ func (s *SizeEstimator) shortages(v *meta.FullView, members cluster.View, crampe
 
 // lacksRoomForCopies predicts whether missing copies will find their peers full. Repair itself may need hours to get
 // that far.
-func (s *SizeEstimator) lacksRoomForCopies(v *meta.FullView, members cluster.View) (bool, error) {
+func (s *SizeEstimator) lacksRoomForCopies(v *meta.MaintenanceQueryView, members cluster.View) (bool, error) {
 	if sum, err := v.Safety(); err != nil || sum.Repairable.Extents == 0 {
 		return false, err
 	}
@@ -169,7 +171,7 @@ func (s *SizeEstimator) lacksRoomForCopies(v *meta.FullView, members cluster.Vie
 }
 
 // advice adds the ways to make room to the text. It names no path, because hooks send it to other services.
-func (s shortage) advice(v *meta.FullView) string {
+func (s lowSpaceWarning) advice(v *meta.MaintenanceQueryView) string {
 	text := s.text + "; next: delete files, then dfsctl trash empty"
 	if all, _ := v.Snapshots(); len(all) > 0 { // last, because a new snapshot would keep the files again
 		text += ", then dfsctl snapshot remove DIR NAME... for all that still keep them (dfsctl snapshot list)"

@@ -17,7 +17,9 @@ func TestAlarmComesEarlyAndSeldom(t *testing.T) {
 		events := 0
 		p := cluster.Peer{Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
 			Seen: cluster.Alive}
-		alarm := (&SpaceAlarm{View: func() (*meta.FullView, error) { return meta.NewView(r.Machine().At(0)), nil },
+		alarm := (&SpaceAlarm{View: func() (*meta.MaintenanceQueryView, error) {
+			return meta.NewView(r.Machine().At(0)), nil
+		},
 			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{p}} },
 			Cramped: func() bool { return false }, Size: &SizeEstimator{},
 			Event: func(string, string, ...any) { events++ }}).Job()

@@ -16,8 +16,8 @@ import (
 // ceilingAfter is the time for which the versions must be too large. Reports and counts lag behind deletions.
 const ceilingAfter = 2 * reportedAfter
 
-// versionCeiling is the leader's memory of that limit.
-type versionCeiling struct {
+// versionSpaceLimitState is the leader's memory of that limit.
+type versionSpaceLimitState struct {
 	next     time.Duration // of the next check, by the clock Running
 	exceeded int64         // the limit at the last check, if versions were due
 
@@ -28,7 +28,7 @@ type versionCeiling struct {
 
 // space returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as free.
 func (s *SizeEstimator) space(
-	v *meta.FullView, members cluster.View, freed map[cluster.PeerID]int64,
+	v *meta.MaintenanceQueryView, members cluster.View, freed map[cluster.PeerID]int64,
 ) (placement.DriveSpace, error) {
 	root, err := v.Stat(meta.Root)
 	members.Peers = slices.Clone(s.AsFree(members, v).Peers)
@@ -133,7 +133,7 @@ func (c *evictionChooser) versionsOverLimit(ctx context.Context, limit, share in
 		return nil, err
 	}
 	// never reached, so it uses each version, and needs room on each peer
-	never := func(deletionOutcome) bool { return false }
+	never := func(predictedFreedSpace) bool { return false }
 	t, err := c.runTrial(ctx, never, nil, onlyExcess)
 	if err != nil {
 		return nil, err

@@ -27,25 +27,25 @@ const (
 // gainQueryShare limits the questions about the Gain: a trial asks again when it has grown by this part.
 const gainQueryShare = 4
 
-// trialScope is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up to a
-// depth.
-type trialScope struct{ snapshots, depth int }
+// evictionTrialLimits is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up
+// to a depth.
+type evictionTrialLimits struct{ snapshots, depth int }
 
 // evictionChooser finds the entries and snapshots that must go for a need, in one view of the state.
 type evictionChooser struct {
-	view    *meta.FullView
+	view    *meta.MaintenanceQueryView
 	members cluster.View
 	order   *evictionOrder
 	open    map[meta.Ino]bool       // files whose deletion would wait for a program
 	surplus []meta.Snapshot         // see evictionOrder.surplusSnapshots
 	barren  []cluster.PeerID        // deletions bring no room on them
-	gain    GainFunc                // may be nil
+	gain    FreedSpaceEstimator     // may be nil
 	silent  map[cluster.PeerID]bool // gain has failed for them
 
 	// unmapped is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	unmapped    map[cluster.PeerID]int64
-	baseline    deletionOutcome                // if nothing more goes
-	bestOutcome map[trialScope]deletionOutcome // if all of a scope is used
+	baseline    predictedFreedSpace                         // if nothing more goes
+	bestOutcome map[evictionTrialLimits]predictedFreedSpace // if all of a scope is used
 }
 
 // evictionChoice is what goes early.
@@ -54,7 +54,7 @@ type evictionChoice struct {
 	snapshots []meta.Snapshot
 	farState  uint64                   // if set, only the far state with this number goes
 	freed     map[cluster.PeerID]int64 // with the bytes that are freed anyway
-	denial    meta.DenyRoom            // if nothing goes: the writes that wait in vain
+	denial    meta.DenyTrashEviction   // if nothing goes: the writes that wait in vain
 }
 
 // countFreed counts all deletions that a peer has not confirmed. With fewer, entries would go for room that is coming.
@@ -80,7 +80,7 @@ func (c *evictionChooser) countComingRoom(
 	earlier map[cluster.PeerID]int64,
 ) (coming map[cluster.PeerID]int64, err error) {
 	c.unmapped = map[cluster.PeerID]int64{}
-	c.bestOutcome = map[trialScope]deletionOutcome{}
+	c.bestOutcome = map[evictionTrialLimits]predictedFreedSpace{}
 	c.silent = map[cluster.PeerID]bool{}
 	for _, p := range c.members.Peers {
 		if !placement.IsRoomKnown(&p) {
@@ -101,7 +101,7 @@ func (c *evictionChooser) countComingRoom(
 		c.unmapped[id] += max(0, bytes-coming[id])
 		f.Bytes[id] = max(bytes, coming[id])
 	}
-	c.baseline = deletionOutcome{f.Bytes, f.Missing}
+	c.baseline = predictedFreedSpace{f.Bytes, f.Missing}
 	return coming, nil
 }
 
@@ -132,7 +132,7 @@ func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ eviction
 	goals := append(need.ample, need.goal)
 	trial, err := c.firstReachable(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
 	if trial != nil && need.metadata {
-		generous := func(o deletionOutcome) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
+		generous := func(o predictedFreedSpace) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
 		trial, err = c.runTrial(ctx, generous, nil, onlyExcess)
 	}
 
@@ -143,7 +143,7 @@ func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ eviction
 	var snapshots []meta.Snapshot
 	if err == nil && trial == nil {
 		if snapshots, err = expendableSnapshots(c.view); err == nil && len(snapshots) > 0 {
-			trial, err = c.firstReachable(ctx, []roomGoal{need.goal}, snapshots, wholeTrash)
+			trial, err = c.firstReachable(ctx, []enoughSpacePredicate{need.goal}, snapshots, wholeTrash)
 		}
 	}
 	if err == nil && trial == nil && need.copies && len(c.order.held) > 0 {
@@ -163,7 +163,7 @@ func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ eviction
 
 // expendableSnapshots returns the snapshots of ordinary users, and those of schedules that yield, except the newest of
 // each directory. The oldest comes first.
-func expendableSnapshots(v *meta.FullView) ([]meta.Snapshot, error) {
+func expendableSnapshots(v *meta.MaintenanceQueryView) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
 	schedules, schedulesErr := v.Schedules()
 	yields := map[meta.Ino]bool{}
@@ -184,9 +184,9 @@ func expendableSnapshots(v *meta.FullView) ([]meta.Snapshot, error) {
 // evictionTrial is the prediction for some snapshots, and for as many files of the trash as a goal then needs.
 type evictionTrial struct {
 	*meta.FreeingForecast
-	goal      roomGoal
+	goal      enoughSpacePredicate
 	reached   bool
-	outcome   deletionOutcome // at the last check
+	outcome   predictedFreedSpace // at the last check
 	snapshots []meta.Snapshot
 	entries   []entryRef // those of one file are adjacent
 	depth     int        // removed names that it has looked at
@@ -194,9 +194,9 @@ type evictionTrial struct {
 
 // firstReachable returns the trial of the first goal that can be reached, or nil.
 func (c *evictionChooser) firstReachable(
-	ctx context.Context, goals []roomGoal, snapshots []meta.Snapshot, depth int,
+	ctx context.Context, goals []enoughSpacePredicate, snapshots []meta.Snapshot, depth int,
 ) (*evictionTrial, error) {
-	scope := trialScope{len(snapshots), depth}
+	scope := evictionTrialLimits{len(snapshots), depth}
 	for _, g := range goals {
 		g = g.without(c.barren)
 		if o, known := c.bestOutcome[scope]; known && !g(o) {
@@ -215,14 +215,14 @@ func (c *evictionChooser) firstReachable(
 }
 
 func (c *evictionChooser) runTrial(
-	ctx context.Context, goal roomGoal, snapshots []meta.Snapshot, depth int,
+	ctx context.Context, goal enoughSpacePredicate, snapshots []meta.Snapshot, depth int,
 ) (*evictionTrial, error) {
 	forecast, err := c.predictWithout(snapshots)
 	trial := &evictionTrial{FreeingForecast: forecast, goal: goal, snapshots: snapshots}
 	asked := int64(0) // forecast.Size when the peers last said that it is too little
 
 	check := func() bool {
-		trial.outcome = deletionOutcome{forecast.Bytes, forecast.Missing}
+		trial.outcome = predictedFreedSpace{forecast.Bytes, forecast.Missing}
 		if goal(trial.outcome) {
 			trial.outcome = c.afterCompaction(ctx, forecast)
 			trial.reached = goal(trial.outcome)
@@ -324,7 +324,7 @@ func (c *evictionChooser) spareAmong(
 
 // helpfulEntries returns the entries of t without the files that free nothing, or only on peers that need no room.
 func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntry, err error) {
-	outcome := deletionOutcome{maps.Clone(t.Bytes), c.baseline.missing}
+	outcome := predictedFreedSpace{maps.Clone(t.Bytes), c.baseline.missing}
 	forMissing := !t.goal(outcome)
 	if forMissing {
 		outcome.missing = t.Missing
@@ -360,7 +360,7 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 }
 
 // eachUnreaped calls fn for the orphans that no program uses. They may wait long for an absent mount.
-func eachUnreaped(v *meta.FullView, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
+func eachUnreaped(v *meta.MaintenanceQueryView, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
 	for after := meta.Ino(0); ; {
 		orphans, err := v.Orphans(after, pageSize)
 		if err != nil || len(orphans) == 0 {

@@ -141,7 +141,7 @@ func (pg *Purger) chooseEviction(
 	}
 	chooser.order.excess = excessVersions(versions, shareOfVersions(space))
 
-	denial := meta.DenyRoom{Seen: chooser.view.Index()}
+	denial := meta.DenyTrashEviction{Seen: chooser.view.Index()}
 	for _, need := range needs {
 		chosen, ok, err := chooser.choose(ctx, need)
 		if !ok && need.write != nil && len(denial.Wants) < meta.DeniedMax {
@@ -178,7 +178,8 @@ func (pg *Purger) chooseEviction(
 			if err != nil {
 				return evictionChoice{}, false, err
 			}
-			pg.metadataPause = metadataPause{pg.running + crampedPause, len(all) - len(chosen.snapshots), trash.Blocks}
+			pg.metadataPause = reclaimGracePeriod{pg.running + crampedPause, len(all) - len(chosen.snapshots),
+				trash.Blocks}
 		}
 		return chosen, false, nil
 	}

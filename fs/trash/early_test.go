@@ -32,7 +32,8 @@ func (r *kept) discard(mibs int, paths ...string) {
 
 // waits says that a write of so many MiB waits.
 func (r *kept) waits(copies uint8, mibs uint32) {
-	r.do(meta.RequestRoom{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048}, Time: r.time()})
+	r.do(meta.RequestTrashEviction{Layout: placement.Layout{Copies: copies, UnitBlocks: mibs % 4 * 2048},
+		Time: r.time()})
 }
 
 func (r *kept) clone(from string, to ...string) {
@@ -301,7 +302,7 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := withFive(t)
-		refusal := &RefusalCache{}
+		refusal := &FailedEvictionCache{}
 		waits := func(bytes int) bool {
 			began := time.Now()
 			w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
@@ -328,7 +329,7 @@ func TestSnapshotsOfUsersGoBeforeScheduledOnes(t *testing.T) {
 		r := newKept(t)
 		off, err := ParseRetention("off")
 		r.must(err)
-		r.do(meta.SetTrash{Dir: meta.Root, Keep: off})
+		r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: off})
 		r.make(1000, 0o755, "/ann/")
 		dir := r.stat("/ann").Ino
 		r.do(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{9}, Yields: true})

@@ -13,14 +13,15 @@ func (r *rig) beginSave(p string) {
 }
 
 // endSave ends a save after which the file has so many bytes.
-func (r *rig) endSave(p string, size int64, state meta.SaveState) {
+func (r *rig) endSave(p string, size int64, state meta.FileSaveProgress) {
 	ino := r.stat(p).Ino
 	r.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: r.time()})
 	r.report(p, state)
 }
 
-func (r *rig) report(p string, state meta.SaveState) {
-	r.do(meta.EndSaves{Saves: []meta.EndedSave{{File: r.stat(p).Ino, State: state}}, Seen: r.Index(), Time: r.time()})
+func (r *rig) report(p string, state meta.FileSaveProgress) {
+	r.do(meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: r.stat(p).Ino, State: state}},
+		Seen: r.Index(), Time: r.time()})
 }
 
 func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
@@ -28,7 +29,8 @@ func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
 	r.fill("/doc", 8)
 	before := r.Index()
 	r.beginSave("/doc")
-	r.do(meta.EndSaves{Saves: []meta.EndedSave{{File: r.stat("/doc").Ino, State: meta.SaveClosed}}, Seen: before})
+	r.do(meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: r.stat("/doc").Ino, State: meta.SaveClosed}},
+		Seen: before})
 	r.discard(8, "/photo")
 	r.lack(4)
 	r.leaves("/doc")
@@ -37,13 +39,13 @@ func TestNoShortageDropsTheFallbackOfARunningSave(t *testing.T) {
 	r.lists(root, "/", "/doc")
 	r.emptyAs(0, "/doc")
 	r.lists(root, "/", "")
-	r.must(r.view().EachFallback(func(f *meta.SaveFallback) { t.Errorf("%+v has no entry", f) }))
+	r.must(r.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v has no entry", f) }))
 }
 
 func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
 	for name, c := range map[string]struct {
 		size  int64
-		state meta.SaveState
+		state meta.FileSaveProgress
 		left  string
 	}{
 		"complete": {8 * mib, meta.SaveClosed, "/photo"},
@@ -106,7 +108,7 @@ func TestTheSaveAfterAKilledOneKeepsTheWholeText(t *testing.T) {
 
 func TestTheFallbackOfABusyFileGetsTheFullTime(t *testing.T) {
 	r := newKept(t)
-	for p, state := range map[string]meta.SaveState{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
+	for p, state := range map[string]meta.FileSaveProgress{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
 		r.fill(p, 1)
 		r.beginSave(p)
 		r.endSave(p, mib, state)
@@ -127,6 +129,6 @@ func TestVersionsGiveWayToASaveThatFindsTheAllowanceUsed(t *testing.T) {
 	r.leaveRoom(-32, -32, -32)
 	r.waits(2, 4)
 	r.leaves("/doc")
-	r.do(meta.RequestRoom{Layout: placement.Layout{Copies: 2}, Time: r.time(), Loan: placement.WholeAllowance})
+	r.do(meta.RequestTrashEviction{Layout: placement.Layout{Copies: 2}, Time: r.time(), Loan: placement.WholeAllowance})
 	r.leaves("")
 }

@@ -12,7 +12,7 @@ import (
 // room as being freed anyway, so the state must go before anything else does.
 
 // unfinishedFarState returns the number of that state, or 0.
-func unfinishedFarState(v *meta.FullView) (uint64, error) {
+func unfinishedFarState(v *meta.MaintenanceQueryView) (uint64, error) {
 	f, err := v.FarStates()
 	if s := f.Unfinished(); s != nil {
 		return s.Number, err
@@ -21,7 +21,7 @@ func unfinishedFarState(v *meta.FullView) (uint64, error) {
 }
 
 // costlyFarState is unfinishedFarState if there are old bytes that no listed snapshot needs.
-func costlyFarState(v *meta.FullView) (uint64, error) {
+func costlyFarState(v *meta.MaintenanceQueryView) (uint64, error) {
 	number, err := unfinishedFarState(v)
 	if err != nil || number == 0 {
 		return 0, err
@@ -33,7 +33,7 @@ func costlyFarState(v *meta.FullView) (uint64, error) {
 }
 
 func (pg *Purger) dropFarState(ctx context.Context, number uint64) error {
-	_, err := pg.Propose(ctx, meta.AdvanceFarState{Number: number, Step: meta.FarYields})
+	_, err := pg.Propose(ctx, meta.AdvanceFarSiteSnapshot{Number: number, Step: meta.FarYields})
 	if err == nil {
 		pg.Event("far state dropped", "space is short, so the unfinished state for the far copy is given up")
 	} else if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Conflict) { // it has gone or arrived meanwhile

@@ -10,8 +10,9 @@ import (
 
 // Find returns the entry with an ID, or a zero PathEntry if there is none that the user may see. Unless its directory
 // was removed, Find reads no other entries. So the UserView serves only questions about this one.
-func Find(ctx context.Context, v *meta.FullView, who acl.Subject, id string) (*UserView, PathEntry, error) {
-	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
+func Find(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, id string) (*UserView, PathEntry, error) {
+	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{},
+		dirs: map[meta.Ino]*ancestorPathAndAccess{}}
 	e, err := entryWithID(v, id)
 	if err != nil || e.Ino == 0 {
 		return view, PathEntry{}, err
@@ -33,7 +34,7 @@ func Find(ctx context.Context, v *meta.FullView, who acl.Subject, id string) (*U
 	return view, entry, nil
 }
 
-func entryWithID(v *meta.FullView, id string) (none meta.TrashEntry, _ error) {
+func entryWithID(v *meta.MaintenanceQueryView, id string) (none meta.TrashEntry, _ error) {
 	key, err := ParseID(id)
 	if err != nil {
 		return none, err

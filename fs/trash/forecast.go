@@ -23,18 +23,18 @@ type UsageForecast struct {
 	last atomic.Pointer[peerHoldings]
 
 	mu      sync.Mutex
-	deleted []fileDeletion // the oldest first
-	freed   [2]bytesByPeer // in the period that began at freedAt, and in the one before
+	deleted []inodeDeletionTime // the oldest first
+	freed   [2]bytesByPeer      // in the period that began at freedAt, and in the one before
 	freedAt time.Time
-	offsets map[cluster.PeerID]usageOffset
+	offsets map[cluster.PeerID]diskUsageCorrection
 }
 
 var _ state.Subscriber = (*UsageForecast)(nil)
 
 type bytesByPeer = map[cluster.PeerID]int64
 
-// fileDeletion says when a file has become an orphan, or was reaped.
-type fileDeletion struct {
+// inodeDeletionTime says when a file has become an orphan, or was reaped.
+type inodeDeletionTime struct {
 	ino meta.Ino
 	at  time.Time
 }
@@ -49,8 +49,9 @@ type peerHoldings struct {
 	dropping bytesByPeer               // freed, but the peer has not confirmed that
 }
 
-// usageOffset is what a peer stores beyond its mapped bytes. Orphaned extents raise it, and shared blocks lower it.
-type usageOffset struct {
+// diskUsageCorrection is what a peer stores beyond its mapped bytes. Orphaned extents raise it, and shared blocks lower
+// it.
+type diskUsageCorrection struct {
 	bytes  int64
 	agreed time.Time // when it last fitted the peer's report
 }
@@ -72,7 +73,7 @@ func (f *UsageForecast) Applied(e state.AppliedEntry) {
 	now := time.Now()
 	for _, k := range e.Keys {
 		if ino, is := meta.OrphanOfKey(k); is {
-			f.deleted = append(f.deleted, fileDeletion{ino, now})
+			f.deleted = append(f.deleted, inodeDeletionTime{ino, now})
 		}
 	}
 	f.deleted = f.deleted[max(0, len(f.deleted)-promptFiles):]
@@ -106,7 +107,7 @@ func (f *UsageForecast) turnPeriod(now time.Time) {
 
 // Members returns the members as they will report once they have carried out all writes and deletions of v. freeing
 // says that some deletions may not be reported yet. If v cannot be read, the members stay as they are.
-func (f *UsageForecast) Members(members cluster.View, v *meta.FullView) (_ cluster.View, freeing bool) {
+func (f *UsageForecast) Members(members cluster.View, v *meta.MaintenanceQueryView) (_ cluster.View, freeing bool) {
 	holdings, err := f.holdings(members, v)
 	if err != nil || v.Index() == 0 {
 		return members, false
@@ -136,14 +137,14 @@ func (f *UsageForecast) estimateStored(p *cluster.Peer, mapped, freed int64) int
 	stored := min(max(mapped+offset.bytes, p.Stored-freed), p.Stored+p.InFlight)
 	if stored == mapped+offset.bytes || time.Since(offset.agreed) > reportedAfter {
 		if f.offsets == nil {
-			f.offsets = map[cluster.PeerID]usageOffset{}
+			f.offsets = map[cluster.PeerID]diskUsageCorrection{}
 		}
-		f.offsets[p.ID] = usageOffset{stored - mapped, time.Now()}
+		f.offsets[p.ID] = diskUsageCorrection{stored - mapped, time.Now()}
 	}
 	return stored
 }
 
-func (f *UsageForecast) holdings(members cluster.View, v *meta.FullView) (_ *peerHoldings, err error) {
+func (f *UsageForecast) holdings(members cluster.View, v *meta.MaintenanceQueryView) (_ *peerHoldings, err error) {
 	if h := f.last.Load(); h != nil && h.index == v.Index() && time.Since(h.at) < time.Second {
 		return h, nil
 	}
@@ -196,7 +197,7 @@ func (f *UsageForecast) closedAndDeleted(within time.Duration) []meta.Ino {
 
 // freedBy returns the bytes that deleted files will still free. While any snapshot exists, the bytes of a reaped file
 // pass through a shadow.
-func freedBy(v *meta.FullView, files []meta.Ino) (bytesByPeer, error) {
+func freedBy(v *meta.MaintenanceQueryView, files []meta.Ino) (bytesByPeer, error) {
 	if len(files) == 0 {
 		return nil, nil
 	}
@@ -221,7 +222,7 @@ func freedBy(v *meta.FullView, files []meta.Ino) (bytesByPeer, error) {
 }
 
 // unconfirmedBytes returns freed bytes whose deletion a peer has not confirmed. It reads only the first of them.
-func unconfirmedBytes(v *meta.FullView, id cluster.PeerID) (bytes int64, err error) {
+func unconfirmedBytes(v *meta.MaintenanceQueryView, id cluster.PeerID) (bytes int64, err error) {
 	list, err := v.FreedFor(id, 0, promptFiles)
 	for _, freed := range list {
 		for _, s := range freed.Spans {

@@ -18,7 +18,7 @@ func runForecast(t *testing.T, play func(*foreseen)) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := &foreseen{kept: newKept(t)}
 		r.Machine().Subscribe(&r.forecast)
-		r.do(meta.SetTrash{Dir: meta.Root})
+		r.do(meta.SetTrashRetention{Dir: meta.Root})
 		r.make(0, 0o755, "/photos/")
 		r.fill("/photos/a", 20)
 		r.fill("/film", 10)

@@ -13,13 +13,16 @@ import (
 // A store gets room only from segments that are worth a compaction, and the state does not know the segments. So the
 // leader asks the full peers before it counts on a deletion.
 
-// GainFunc returns the room that the deletion of spans would bring on a peer, and which of them have a part in it.
-type GainFunc func(context.Context, cluster.PeerID, []blockstore.Span) (bytes int64, useful []bool, err error)
+// FreedSpaceEstimator returns the room that the deletion of spans would bring on a peer, and which of them have a part
+// in it.
+type FreedSpaceEstimator func(
+	context.Context, cluster.PeerID, []blockstore.Span,
+) (bytes int64, useful []bool, err error)
 
 // afterCompaction returns the outcome of a trial with only the room that compaction would bring. All bytes count on a
 // peer that has ample room, that gives no answer, or that would lose too many spans for one question.
-func (c *evictionChooser) afterCompaction(ctx context.Context, f *meta.FreeingForecast) deletionOutcome {
-	o := deletionOutcome{maps.Clone(f.Bytes), f.Missing}
+func (c *evictionChooser) afterCompaction(ctx context.Context, f *meta.FreeingForecast) predictedFreedSpace {
+	o := predictedFreedSpace{maps.Clone(f.Bytes), f.Missing}
 	for _, p := range c.members.Peers {
 		spans := f.Spans[p.ID]
 		full := placement.IsRoomKnown(&p) && placement.Room(&p) < max(p.Capacity/lowShare, extentBytes)

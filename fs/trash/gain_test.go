@@ -52,7 +52,7 @@ func TestAHopelessWriteFailsSoon(t *testing.T) {
 		r := withFive(t)
 		r.scatter()
 		r.leaveRoom(0, 0, 0)
-		refusal := &RefusalCache{}
+		refusal := &FailedEvictionCache{}
 		waits := func() time.Duration {
 			began := time.Now()
 			w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: mib}
@@ -82,7 +82,7 @@ func TestAWriteFailsSoonAfterTheLastEntryHasGone(t *testing.T) {
 		r.leaveRoom(0, 0, 0) // other writes have taken the room
 
 		began := time.Now()
-		w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: &RefusalCache{}, Bytes: mib}
+		w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: &FailedEvictionCache{}, Bytes: mib}
 		for w.Await(t.Context()) {
 			r.now = time.Now()
 			r.after(awaitPoll, "")

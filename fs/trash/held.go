@@ -9,15 +9,16 @@ import (
 	"dfs/fs/meta"
 )
 
-// After a save with a refused write, the trash holds the old text (meta.FailedSave). That text is no spare room.
+// After a save with a refused write, the trash holds the old text (meta.IncompletelySavedFile). That text is no spare
+// room.
 
 // heldTexts returns those texts by their keys.
-func heldTexts(v *meta.FullView) (map[meta.TrashKey]meta.HeldVersion, error) {
+func heldTexts(v *meta.MaintenanceQueryView) (map[meta.TrashKey]meta.UnevictableTrashVersion, error) {
 	saves, err := v.FailedSaves()
 	if err != nil {
 		return nil, err
 	}
-	texts := map[meta.TrashKey]meta.HeldVersion{}
+	texts := map[meta.TrashKey]meta.UnevictableTrashVersion{}
 	for _, s := range saves {
 		for _, text := range s.Texts {
 			texts[text.Key] = text
@@ -27,7 +28,7 @@ func heldTexts(v *meta.FullView) (map[meta.TrashKey]meta.HeldVersion, error) {
 }
 
 // SpareTrash returns the state of the trash without the blocks of held texts.
-func SpareTrash(v *meta.FullView) (meta.TrashState, error) {
+func SpareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 {
 		return t, err
@@ -42,9 +43,9 @@ func SpareTrash(v *meta.FullView) (meta.TrashState, error) {
 // HeldTextPath returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open,
 // it reads no other entries, so only root reaches a text in a removed directory.
 func HeldTextPath(
-	ctx context.Context, v *meta.FullView, who acl.Subject, text meta.HeldVersion,
+	ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, text meta.UnevictableTrashVersion,
 ) (path string, ok bool) {
-	view := &UserView{view: v, who: who, dirs: map[meta.Ino]*dirInfo{}}
+	view := &UserView{view: v, who: who, dirs: map[meta.Ino]*ancestorPathAndAccess{}}
 	entry, err := view.newEntry(text.TrashEntry)
 	if err != nil {
 		return "", false
@@ -72,7 +73,9 @@ func (c *evictionChooser) chooseWithHeld(
 		return nil, err
 	}
 
-	forPresent := roomGoal(func(o deletionOutcome) bool { return n.goal(deletionOutcome{o.freed, present.Missing}) })
+	forPresent := enoughSpacePredicate(func(o predictedFreedSpace) bool {
+		return n.goal(predictedFreedSpace{o.freed, present.Missing})
+	})
 	t, err := c.runTrial(ctx, forPresent.without(c.barren), snapshots, withHeld)
 	if err != nil || !t.reached {
 		return nil, err

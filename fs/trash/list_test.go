@@ -33,7 +33,7 @@ func TestBriefLists(t *testing.T) {
 	r := newRig(t)
 	r.make(0, 0o700, "/d/")
 	dir := r.stat("/d").Ino
-	remove := func(name string, mib int, kind meta.OriginKind) {
+	remove := func(name string, mib int, kind meta.RemovalCause) {
 		r.fill("/d/"+name, mib)
 		r.do(meta.Unlink{Dir: dir, Name: name, Time: r.time(), Origin: meta.RemovalOrigin{Removal: 1, Kind: kind}})
 	}

@@ -7,20 +7,22 @@ import (
 	"dfs/fs/meta"
 )
 
-// NearVersionMarker finds the bytes that only versions hold, so that these are not sent to far peers. It reads each
-// entry of the trash once. The zero value is ready.
-type NearVersionMarker struct {
+// FarCopyVersionExcluder finds the bytes that only versions hold, so that these are not sent to far peers. It reads
+// each entry of the trash once. The zero value is ready.
+type FarCopyVersionExcluder struct {
 	next    uint64            // the first log index that was not read
 	waiting []meta.TrashEntry // versions that count as removed files for now
 }
 
 // Mark marks the records of the versions that are new since the last call.
-func (n *NearVersionMarker) Mark(ctx context.Context, view func() (*meta.FullView, error), propose ProposeFunc) error {
+func (fcve *FarCopyVersionExcluder) Mark(
+	ctx context.Context, view func() (*meta.MaintenanceQueryView, error), propose ProposeFunc,
+) error {
 	v, err := view()
 	if err != nil {
 		return err
 	}
-	records, after, err := n.find(ctx, v)
+	records, after, err := fcve.find(ctx, v)
 	v.Close()
 	if err != nil {
 		return err
@@ -30,20 +32,20 @@ func (n *NearVersionMarker) Mark(ctx context.Context, view func() (*meta.FullVie
 			return err
 		}
 	}
-	*n = after
+	*fcve = after
 	return nil
 }
 
-func (n *NearVersionMarker) find(
-	ctx context.Context, v *meta.FullView,
-) (records []meta.VersionRecord, after NearVersionMarker, err error) {
-	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < n.next {
-		return nil, *n, err
+func (fcve *FarCopyVersionExcluder) find(
+	ctx context.Context, v *meta.MaintenanceQueryView,
+) (records []meta.TrashedVersionExtentRef, after FarCopyVersionExcluder, err error) {
+	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < fcve.next {
+		return nil, *fcve, err
 	}
 
 	recordsOf, err := v.VersionRecordLister()
 	if err != nil {
-		return nil, *n, err
+		return nil, *fcve, err
 	}
 
 	after.next = v.Index() + 1
@@ -64,17 +66,17 @@ func (n *NearVersionMarker) find(
 		return true, err
 	}
 
-	for _, e := range n.waiting {
+	for _, e := range fcve.waiting {
 		if _, err := judge(e); err != nil {
-			return nil, *n, err
+			return nil, *fcve, err
 		}
 	}
-	err = oldestFirst(ctx, v, n.next, judge)
+	err = oldestFirst(ctx, v, fcve.next, judge)
 	return records, after, err
 }
 
 // hasOnlyText reports whether a version may be the only whole text of f's file. Its Keep may have changed.
-func hasOnlyText(f *meta.SaveFallback, version meta.TrashKey) bool {
+func hasOnlyText(f *meta.VersionBeforeUnfinishedSave, version meta.TrashKey) bool {
 	is := func(key meta.TrashKey) bool { return key.Compare(version) == 0 }
 	return (is(f.Key) && f.State != meta.SaveDoubtful) || slices.ContainsFunc(f.Held, is)
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	wantedFor = 10 * time.Second // a RequestRoom counts for this time
+	wantedFor = 10 * time.Second // a RequestTrashEviction counts for this time
 	// crampedSlack is freed beyond the room that new names need. A disk gets that room only by a compaction, so
 	// nothing more goes for it during crampedPause, unless checkMetadataPause ends that.
 	crampedSlack = 8 << 20
@@ -41,38 +41,39 @@ func batchBytes(p *cluster.Peer, streak int) int64 {
 	return min(first<<streak, max(p.Capacity/batchShare, 4*extentBytes), batchMax)
 }
 
-// deletionOutcome is the drive after some deletions.
-type deletionOutcome struct {
+// predictedFreedSpace is the drive after some deletions.
+type predictedFreedSpace struct {
 	freed   map[cluster.PeerID]int64
 	missing []placement.RepairSpaceDemand
 }
 
 // repaired returns the members once repair has used the freed room, and the data for which it had none.
-func (o deletionOutcome) repaired(members cluster.View) (cluster.View, []placement.RepairSpaceDemand) {
+func (s predictedFreedSpace) repaired(members cluster.View) (cluster.View, []placement.RepairSpaceDemand) {
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
-		members.Peers[i].Stored -= o.freed[members.Peers[i].ID]
+		members.Peers[i].Stored -= s.freed[members.Peers[i].ID]
 	}
-	return placement.SimulateRepair(members, o.missing)
+	return placement.SimulateRepair(members, s.missing)
 }
 
-// roomGoal reports whether an outcome is good enough.
-type roomGoal func(deletionOutcome) bool
+// enoughSpacePredicate reports whether an outcome is good enough.
+type enoughSpacePredicate func(predictedFreedSpace) bool
 
 // roomNeed is something that waits for room. If its goal cannot be reached, nothing goes.
 type roomNeed struct {
-	goal     roomGoal
-	ample    []roomGoal // the first of these that can be reached is pursued instead, but none is worth a snapshot
+	goal enoughSpacePredicate
+	// the first of these that can be reached is pursued instead, but none is worth a snapshot
+	ample    []enoughSpacePredicate
 	metadata bool
-	copies   bool              // of a repair or a drain
-	write    *meta.RoomRequest // of a write
+	copies   bool                   // of a repair or a drain
+	write    *meta.WriteSpaceDemand // of a write
 }
 
 // pendingNeeds returns all that waits for room, the most urgent first. A full peer alone is no need.
 func (pg *Purger) pendingNeeds(members cluster.View) (list []roomNeed) {
 	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
 	if pg.isCramped() && slices.ContainsFunc(members.Peers, refused) {
-		list = append(list, roomNeed{metadata: true, goal: func(o deletionOutcome) bool {
+		list = append(list, roomNeed{metadata: true, goal: func(o predictedFreedSpace) bool {
 			return lackOfState(members, o.freed) <= 0
 		}})
 	}
@@ -81,11 +82,11 @@ func (pg *Purger) pendingNeeds(members cluster.View) (list []roomNeed) {
 		pg.streak = 0
 	}
 
-	smallFirst := func(a, b meta.RoomRequest) int {
+	smallFirst := func(a, b meta.WriteSpaceDemand) int {
 		return cmp.Or(cmp.Compare(b.Loan, a.Loan), cmp.Compare(a.Layout.Unit(), b.Layout.Unit()))
 	}
 	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
-		if n := needOfWrite(placement.WithLoan(members, w.Loan), w.Layout, pg.streak); n.goal(deletionOutcome{}) {
+		if n := needOfWrite(placement.WithLoan(members, w.Loan), w.Layout, pg.streak); n.goal(predictedFreedSpace{}) {
 			delete(pg.wanted, w) // if another write takes the room, it asks again
 		} else {
 			n.write = &w
@@ -120,8 +121,8 @@ func isFull(members cluster.View, w placement.Layout, room func(*cluster.Peer) i
 }
 
 // roomFor is the goal that the drive is not full. Room that repair would take at once does not count.
-func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) roomGoal {
-	return func(o deletionOutcome) bool {
+func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) enoughSpacePredicate {
+	return func(o predictedFreedSpace) bool {
 		after, _ := o.repaired(members)
 		return !isFull(after, w, room)
 	}
@@ -131,7 +132,7 @@ func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) 
 // and then for ever less.
 func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed {
 	bytes := int64(w.Unit()) * blockstore.Size
-	upTo := func(limit int64) roomGoal {
+	upTo := func(limit int64) enoughSpacePredicate {
 		return roomFor(members, w, func(p *cluster.Peer) int64 {
 			if placement.Room(members.Find(p.ID)) >= bytes {
 				return bytes
@@ -149,7 +150,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed 
 
 // needOfRepair is that of a repair or a drain. All missing copies must fit. Moves that only spread copies can wait.
 func needOfRepair(members cluster.View) roomNeed {
-	return roomNeed{copies: true, goal: func(o deletionOutcome) bool {
+	return roomNeed{copies: true, goal: func(o predictedFreedSpace) bool {
 		_, left := o.repaired(members)
 		return !slices.ContainsFunc(left, func(m placement.RepairSpaceDemand) bool { return !m.Crowded })
 	}}
@@ -157,21 +158,21 @@ func needOfRepair(members cluster.View) roomNeed {
 
 // needOfDiskRemoval is that of a peer that empties a disk. Its report leaves that disk out, but counts the disk's data.
 func needOfDiskRemoval(p cluster.Peer) roomNeed {
-	room := func(bytes int64) roomGoal {
-		return func(o deletionOutcome) bool { return placement.Room(&p)+o.freed[p.ID] >= bytes }
+	room := func(bytes int64) enoughSpacePredicate {
+		return func(o predictedFreedSpace) bool { return placement.Room(&p)+o.freed[p.ID] >= bytes }
 	}
-	return roomNeed{goal: room(0), ample: []roomGoal{room(extentBytes)}}
+	return roomNeed{goal: room(0), ample: []enoughSpacePredicate{room(extentBytes)}}
 }
 
-// metadataPause is the pause after a deletion for new names, in which its room may still be coming.
-type metadataPause struct {
+// reclaimGracePeriod is the pause after a deletion for new names, in which its room may still be coming.
+type reclaimGracePeriod struct {
 	until     time.Duration // by the clock Running
 	snapshots int           // the most that the drive has had since
 	blocks    uint64        // the fewest that the trash has had since
 }
 
 // checkMetadataPause ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
-func (pg *Purger) checkMetadataPause(v *meta.FullView, t meta.TrashState) error {
+func (pg *Purger) checkMetadataPause(v *meta.MaintenanceQueryView, t meta.TrashState) error {
 	pause := &pg.metadataPause
 	if pg.running >= pause.until {
 		return nil
@@ -212,16 +213,18 @@ func lackOfState(members cluster.View, freed map[cluster.PeerID]int64) int64 {
 	return append(lacks, 0)[len(lacks)/2]
 }
 
-// noteWants follows the RequestRoom ops.
+// noteWants follows the RequestTrashEviction ops.
 func (pg *Purger) noteWants(t meta.TrashState, now time.Time) {
 	// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
 	recent := pg.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
 	if pg.wanted == nil {
-		pg.wanted = map[meta.RoomRequest]time.Duration{}
+		pg.wanted = map[meta.WriteSpaceDemand]time.Duration{}
 	}
 	if t.WantedAt != pg.wantedAt && recent {
-		pg.wanted[meta.RoomRequest{Layout: t.Wanted, Loan: t.WantedLoan}] = pg.running
+		pg.wanted[meta.WriteSpaceDemand{Layout: t.Wanted, Loan: t.WantedLoan}] = pg.running
 	}
 	pg.wantedAt = t.WantedAt
-	maps.DeleteFunc(pg.wanted, func(_ meta.RoomRequest, at time.Duration) bool { return pg.running-at >= wantedFor })
+	maps.DeleteFunc(pg.wanted, func(_ meta.WriteSpaceDemand, at time.Duration) bool {
+		return pg.running-at >= wantedFor
+	})
 }

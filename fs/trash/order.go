@@ -23,7 +23,7 @@ type entryRef struct {
 // other versions of its file. A fallback counts as a removed file. It is left out while its save runs, or if it is
 // held.
 type evictionOrder struct {
-	view   *meta.FullView
+	view   *meta.MaintenanceQueryView
 	excess []entryRef // the versions beyond their share of the bytes
 	first  []entryRef
 	early  map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
@@ -32,7 +32,7 @@ type evictionOrder struct {
 	deferred map[meta.TrashKey]bool     // the keys of those entries
 
 	fallbacks map[meta.TrashKey]bool // true: it must stay
-	held      map[meta.TrashKey]meta.HeldVersion
+	held      map[meta.TrashKey]meta.UnevictableTrashVersion
 	passing   bool // some fallback stays only until a write asks again
 }
 
@@ -49,7 +49,7 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 
 	o.fallbacks = map[meta.TrashKey]bool{}
 	var statErr error
-	err = o.view.EachFallback(func(f *meta.SaveFallback) {
+	err = o.view.EachFallback(func(f *meta.VersionBeforeUnfinishedSave) {
 		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedFor
 		passing := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
 		o.passing = o.passing || passing
@@ -75,7 +75,7 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 }
 
 // holdUnmarked adds to o.held the text of a save that has failed below level.WayBack, and reports whether it did.
-func (o *evictionOrder) holdUnmarked(f *meta.SaveFallback) (bool, error) {
+func (o *evictionOrder) holdUnmarked(f *meta.VersionBeforeUnfinishedSave) (bool, error) {
 	file, err := ignoreMissing(o.view.Stat(f.File))
 	if err != nil || file.Nlink == 0 {
 		return false, err
@@ -258,7 +258,7 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 func bytesOf(st meta.Inode) int64 { return int64(st.Blocks) * blockstore.Size }
 
 // statKept returns a file, and whether it has blocks that only the trash keeps.
-func statKept(v *meta.FullView, ino meta.Ino) (st meta.Inode, kept bool, err error) {
+func statKept(v *meta.MaintenanceQueryView, ino meta.Ino) (st meta.Inode, kept bool, err error) {
 	if st, err = v.Stat(ino); errors.Is(err, fault.NotExist) {
 		return st, false, nil
 	}

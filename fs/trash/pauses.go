@@ -16,8 +16,8 @@ import (
 
 const savePause = time.Duration(meta.BriefLife)
 
-// prolongCursor is the leader's place in these entries.
-type prolongCursor struct {
+// retentionExtendCursor is the leader's place in these entries.
+type retentionExtendCursor struct {
 	judged  uint64        // log index
 	noted   uint64        // the log index at notedAt
 	notedAt time.Duration // by the clock Running
@@ -43,7 +43,7 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 		return err
 	}
 	if ripe {
-		next = prolongCursor{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
+		next = retentionExtendCursor{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
 	}
 
 	last, err := lastBeforePauses(ctx, v, pg.prolonged.judged, next.judged)
@@ -71,7 +71,9 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 
 // lastBeforePauses returns the briefly kept versions from the log indexes in (after, upto] that no other version of
 // their document has followed within a minute.
-func lastBeforePauses(ctx context.Context, v *meta.FullView, after, upto uint64) (last []meta.TrashEntry, err error) {
+func lastBeforePauses(
+	ctx context.Context, v *meta.MaintenanceQueryView, after, upto uint64,
+) (last []meta.TrashEntry, err error) {
 	if can, err := v.ThinsVersions(); err != nil || !can {
 		return nil, err
 	}

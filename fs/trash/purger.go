@@ -22,7 +22,7 @@ const (
 // Purger drops the entries whose time has come, and lets entries and expendable snapshots give way. It runs on the
 // leader.
 type Purger struct {
-	View    func() (*meta.FullView, error)
+	View    func() (*meta.MaintenanceQueryView, error)
 	Propose ProposeFunc
 	Recall  func(context.Context, meta.Inode) error // ends a delegation
 	Members func() cluster.View
@@ -32,9 +32,9 @@ type Purger struct {
 	Event   func(kind, text string, pairs ...any)
 	Now     func() time.Time
 	Running func() time.Duration // a clock that cannot be set
-	Changes *ChangedFiles        // must be subscribed to the state
+	Changes *LateWriteCandidates // must be subscribed to the state
 	Size    *SizeEstimator
-	Gain    GainFunc // may be nil
+	Gain    FreedSpaceEstimator // may be nil
 
 	entriesMax uint64 // 0: EntriesMax
 	purgerState
@@ -46,20 +46,20 @@ type purgerState struct {
 	uptime  time.Duration // meta.TrashState.Uptime, with the part that is not logged yet
 
 	expired       time.Time
-	written       writtenFiles
+	written       writtenAfterUnlinkFiles
 	late          lateWriteFinder
 	knowsSeen     bool                     // the format level has meta.DropTrash.Seen
 	coming        map[cluster.PeerID]int64 // room that was being freed at the last check; nil: there was no shortage
-	wantedAt      meta.Time                // of the last RequestRoom
+	wantedAt      meta.Time                // of the last RequestTrashEviction
 	streak        int                      // batches that were freed in a row
 	yields        map[cluster.PeerID]*deletionYield
-	lows          lowCapacities
-	prolonged     prolongCursor
-	ceiling       versionCeiling
-	metadataPause metadataPause
+	lows          recentMinPeerCapacities
+	prolonged     retentionExtendCursor
+	ceiling       versionSpaceLimitState
+	metadataPause reclaimGracePeriod
 
 	// by the clock Running
-	wanted                          map[meta.RoomRequest]time.Duration // when writes have asked for room
+	wanted                          map[meta.WriteSpaceDemand]time.Duration // when writes have asked for room
 	nextCheck, pausedUntil, batchAt time.Duration
 }
 
@@ -144,7 +144,9 @@ func (pg *Purger) countUptime(t meta.TrashState) {
 
 // expiredEntries returns entries whose time is over both by the wall clocks and by the uptime. It skips those that a
 // clock has put into the future.
-func expiredEntries(v *meta.FullView, now time.Time, uptime time.Duration) (due []meta.TrashEntry, err error) {
+func expiredEntries(
+	v *meta.MaintenanceQueryView, now time.Time, uptime time.Duration,
+) (due []meta.TrashEntry, err error) {
 	retentions, err := v.TrashRetentions()
 	for _, retention := range retentions {
 		after := meta.TrashKey{Keep: retention}

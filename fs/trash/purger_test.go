@@ -37,8 +37,10 @@ func newKept(t *testing.T) *kept {
 			Member: cluster.Member{ID: id, State: cluster.Alive, Capacity: 400 * mib}})
 	}
 	r.members = cluster.NewView(cluster.PeerID{}, 0, r.members.Peers)
-	r.pg = &Purger{View: func() (*meta.FullView, error) { return metatest.CountingView(r.Machine(), &r.reads), nil },
-		Propose: r.Apply, Changes: &ChangedFiles{}, Size: &SizeEstimator{},
+	r.pg = &Purger{View: func() (*meta.MaintenanceQueryView, error) {
+		return metatest.CountingView(r.Machine(), &r.reads), nil
+	},
+		Propose: r.Apply, Changes: &LateWriteCandidates{}, Size: &SizeEstimator{},
 		Members: func() cluster.View { return r.members }, Now: func() time.Time { return r.now },
 		Stuck: func() bool { return r.stuck }, Cramped: func() bool { return r.cramped },
 		Open:    func() map[meta.Ino]bool { return r.open },
@@ -104,8 +106,8 @@ func TestExpiry(t *testing.T) {
 	const day = 24 * time.Hour
 	r := newKept(t)
 	r.make(0, 0o755, "/old", "/ahead", "/a/", "/a/long/", "/a/long/f", "/off/", "/off/f")
-	r.do(meta.SetTrash{Dir: r.stat("/a/long").Ino, Keep: meta.TrashRetention(30 * day / time.Second)})
-	r.do(meta.SetTrash{Dir: r.stat("/off").Ino})
+	r.do(meta.SetTrashRetention{Dir: r.stat("/a/long").Ino, Keep: meta.TrashRetention(30 * day / time.Second)})
+	r.do(meta.SetTrashRetention{Dir: r.stat("/off").Ino})
 	r.now = r.now.Add(400 * day)
 	r.remove("/ahead")
 	r.now = r.now.Add(time.Minute - 400*day)
@@ -179,7 +181,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 	r := newKept(t)
 	rng := testenv.Rand(t)
 	r.make(0, 0o755, "/short/")
-	r.do(meta.SetTrash{Dir: r.stat("/short").Ino, Keep: 60})
+	r.do(meta.SetTrashRetention{Dir: r.stat("/short").Ino, Keep: 60})
 	for range 100 { // so that the trash has more entries than changes
 		r.make(0, 0o644, "/empty")
 		r.remove("/empty")
@@ -231,7 +233,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			o.view.Close()
 			return o.first
 		}
-		got, want := search(r.pg), search(&Purger{View: r.pg.View, Changes: &ChangedFiles{}})
+		got, want := search(r.pg), search(&Purger{View: r.pg.View, Changes: &LateWriteCandidates{}})
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: the intruders are %v, want %v", i, got, want)
 		}

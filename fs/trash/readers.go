@@ -25,8 +25,8 @@ func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
 		return err
 	}
 
-	before := acl.AccessPath{File: file, Way: append(p.accessOnWay(it.parentDir), it.DirAccess())}
-	after := acl.AccessPath{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
+	before := acl.FileAndAncestorPerms{File: file, Way: append(p.accessOnWay(it.parentDir), it.DirAccess())}
+	after := acl.FileAndAncestorPerms{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
 	withdrawals := acl.Withdrawals[:]
 	if st.Nlink > 0 || (p.who.UID != 0 && p.who.UID != st.UID) { // the mode is also that of its other names
 		withdrawals = withdrawals[:1]
@@ -65,8 +65,8 @@ func (p *restorePlanner) checkNotShared(it PathEntry) error {
 		return err
 	}
 
-	now := acl.AccessPath{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
-	if now.WiderThan(acl.AccessPath{File: file}, p.who.UID) {
+	now := acl.FileAndAncestorPerms{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
+	if now.WiderThan(acl.FileAndAncestorPerms{File: file}, p.who.UID) {
 		return moreReadersError(it.Path)
 	}
 	return nil
@@ -78,7 +78,7 @@ func moreReadersError(at string) error {
 }
 
 // accessOnWay returns the rights to a directory and to those above it, also as they were when one of them was removed.
-func (v *UserView) accessOnWay(d *dirInfo) []acl.FilePerms {
+func (v *UserView) accessOnWay(d *ancestorPathAndAccess) []acl.FilePerms {
 	var way []acl.FilePerms
 	for ; d != nil && len(way) < pathMax; d = d.parent { // damage may have made a circle
 		way = append(way, d.access)

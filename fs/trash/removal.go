@@ -17,12 +17,12 @@ import (
 // sequelWithin is the longest time between the removal of a tree's files and that of its empty directories.
 const sequelWithin = meta.Time(time.Minute)
 
-// removalHistory is the past of one tree: the entries that could come back into it, and its losses. Both have the
-// oldest first. Entries without an origin form the removal 0.
-type removalHistory struct {
+// treeUndeleteCandidates is the past of one tree: the entries that could come back into it, and its losses. Both have
+// the oldest first. Entries without an origin form the removal 0.
+type treeUndeleteCandidates struct {
 	*UserView
 	entries []PathEntry
-	losses  []meta.DroppedNames
+	losses  []meta.PurgedTrashEntryCount
 
 	chosen map[uint32]bool // the removals to undo
 	first  meta.TrashEntry // their oldest entry
@@ -30,8 +30,10 @@ type removalHistory struct {
 
 // historyOf returns the history of the removed directory top, or if top is empty that of the live one at req.Path.
 // items are the entries below that path.
-func (v *UserView) historyOf(top PathEntry, req RestoreRequest, items []PathEntry) (h *removalHistory, err error) {
-	h = &removalHistory{UserView: v, chosen: map[uint32]bool{}}
+func (v *UserView) historyOf(
+	top PathEntry, req RestoreRequest, items []PathEntry,
+) (h *treeUndeleteCandidates, err error) {
+	h = &treeUndeleteCandidates{UserView: v, chosen: map[uint32]bool{}}
 
 	known := map[meta.Ino]bool{}
 	var inside func(meta.Ino) bool
@@ -61,8 +63,8 @@ func (v *UserView) historyOf(top PathEntry, req RestoreRequest, items []PathEntr
 		left[it.Origin.Removal] = true
 	}
 
-	byDir := map[meta.Ino][]meta.DroppedNames{}
-	err = cmp.Or(err, v.view.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
+	byDir := map[meta.Ino][]meta.PurgedTrashEntryCount{}
+	err = cmp.Or(err, v.view.EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
 		_, removed := v.removed[dir]
 		later := len(h.entries) > 0 && l.Last.Compare(h.entries[0].Key) > 0
 		if l.Time >= req.Since && (removed || later || left[l.Removal] || req.Since != 0) {
@@ -79,7 +81,7 @@ func (v *UserView) historyOf(top PathEntry, req RestoreRequest, items []PathEntr
 			}
 		}
 	}
-	slices.SortFunc(h.losses, func(a, b meta.DroppedNames) int { return a.Last.Compare(b.Last) })
+	slices.SortFunc(h.losses, func(a, b meta.PurgedTrashEntryCount) int { return a.Last.Compare(b.Last) })
 	return h, err
 }
 
@@ -110,26 +112,26 @@ func (v *UserView) isNameTaken(it PathEntry) (bool, error) {
 }
 
 // chooseFrom adds the removal of an entry, and all that were under way during it or came after it.
-func (h *removalHistory) chooseFrom(e meta.TrashEntry) {
-	h.chosen[e.Origin.Removal] = true
-	h.first = e
+func (c *treeUndeleteCandidates) chooseFrom(e meta.TrashEntry) {
+	c.chosen[e.Origin.Removal] = true
+	c.first = e
 	began := map[uint32]*meta.TrashEntry{}
-	for i, it := range slices.Backward(h.entries) {
+	for i, it := range slices.Backward(c.entries) {
 		if isDeliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {
-			began[it.Origin.Removal] = &h.entries[i].TrashEntry
+			began[it.Origin.Removal] = &c.entries[i].TrashEntry
 		}
 	}
 
 	include := func(removal uint32) {
-		h.chosen[removal] = true
-		if first := began[removal]; first != nil && first.Key.Compare(h.first.Key) < 0 {
-			h.first = *first
+		c.chosen[removal] = true
+		if first := began[removal]; first != nil && first.Key.Compare(c.first.Key) < 0 {
+			c.first = *first
 		}
 	}
 
 	include(e.Origin.Removal)
-	for _, it := range slices.Backward(h.entries) {
-		if isDeliberate(it) && it.Key.Compare(h.first.Key) >= 0 {
+	for _, it := range slices.Backward(c.entries) {
+		if isDeliberate(it) && it.Key.Compare(c.first.Key) >= 0 {
 			include(it.Origin.Removal)
 		}
 	}
@@ -137,18 +139,18 @@ func (h *removalHistory) chooseFrom(e meta.TrashEntry) {
 
 // newest returns the newest entry that meets a condition and whose name is free, or an empty one. It prefers deliberate
 // removals to doubtful ones.
-func (h *removalHistory) newest(meets func(PathEntry) bool) (found meta.TrashEntry, err error) {
-	for _, it := range slices.Backward(h.entries) {
+func (c *treeUndeleteCandidates) newest(meets func(PathEntry) bool) (found meta.TrashEntry, err error) {
+	for _, it := range slices.Backward(c.entries) {
 		if !meets(it) {
 			continue
 		}
 		ok := isDeliberate(it)
 		taken := false
 		if !ok && found.Ino == 0 {
-			ok, err = h.isDoubtful(it)
+			ok, err = c.isDoubtful(it)
 		}
 		if ok {
-			taken, err = h.isNameTaken(it)
+			taken, err = c.isNameTaken(it)
 		}
 		if ok && !taken {
 			found = it.TrashEntry
@@ -161,35 +163,35 @@ func (h *removalHistory) newest(meets func(PathEntry) bool) (found meta.TrashEnt
 }
 
 // chooseLast chooses the removal of top, or for a live directory the last one that can be undone.
-func (h *removalHistory) chooseLast(top PathEntry) (err error) {
+func (c *treeUndeleteCandidates) chooseLast(top PathEntry) (err error) {
 	last := top.TrashEntry
 	if last.Ino == 0 {
-		last, err = h.newest(func(it PathEntry) bool { return it.parentDir.live })
+		last, err = c.newest(func(it PathEntry) bool { return it.parentDir.live })
 	}
 	if err != nil || last.Ino == 0 {
 		return err
 	}
 
-	h.chooseFrom(last)
+	c.chooseFrom(last)
 	emptied := map[meta.Ino]bool{top.Ino: true}
-	for _, it := range h.entries {
-		if isDeliberate(it) && h.chosen[it.Origin.Removal] && it.Type != meta.Dir {
+	for _, it := range c.entries {
+		if isDeliberate(it) && c.chosen[it.Origin.Removal] && it.Type != meta.Dir {
 			return nil
 		}
 		emptied[it.Ino] = it.Type == meta.Dir
 	}
 
-	if h.missingNames(false) > 0 || last.Type != meta.Dir {
+	if c.missingNames(false) > 0 || last.Type != meta.Dir {
 		return nil
 	}
 
 	// The removal took only directories, so another command has emptied them.
-	since := h.first.Time - sequelWithin
-	last, err = h.newest(func(it PathEntry) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
-	if n := len(h.losses) - 1; n >= 0 && h.losses[n].Time >= since && h.losses[n].Last.Compare(last.Key) > 0 {
-		h.chooseFrom(meta.TrashEntry{Key: h.losses[n].Last, Origin: meta.RemovalOrigin{Removal: h.losses[n].Removal}})
+	since := c.first.Time - sequelWithin
+	last, err = c.newest(func(it PathEntry) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
+	if n := len(c.losses) - 1; n >= 0 && c.losses[n].Time >= since && c.losses[n].Last.Compare(last.Key) > 0 {
+		c.chooseFrom(meta.TrashEntry{Key: c.losses[n].Last, Origin: meta.RemovalOrigin{Removal: c.losses[n].Removal}})
 	} else if last.Ino != 0 {
-		h.chooseFrom(last)
+		c.chooseFrom(last)
 	}
 	return err
 }
@@ -219,9 +221,9 @@ func (v *UserView) RemovalBegan(ctx context.Context, top PathEntry) (meta.Time, 
 }
 
 // missingNames returns the number of names that the trash has dropped since the chosen removals began, or at all.
-func (h *removalHistory) missingNames(all bool) (names int) {
-	for _, l := range h.losses {
-		if all || h.chosen[l.Removal] || (len(h.chosen) > 0 && l.Last.Compare(h.first.Key) > 0) {
+func (c *treeUndeleteCandidates) missingNames(all bool) (names int) {
+	for _, l := range c.losses {
+		if all || c.chosen[l.Removal] || (len(c.chosen) > 0 && l.Last.Compare(c.first.Key) > 0) {
 			names += int(l.Names)
 		}
 	}
@@ -229,18 +231,18 @@ func (h *removalHistory) missingNames(all bool) (names int) {
 }
 
 // isWanted reports whether a restore tries to bring an entry back.
-func (h *removalHistory) isWanted(it PathEntry, req RestoreRequest) (bool, error) {
+func (c *treeUndeleteCandidates) isWanted(it PathEntry, req RestoreRequest) (bool, error) {
 	switch {
 	case req.All:
 		return true, nil
-	case len(h.chosen) == 0 && it.parentDir.live && !it.Origin.Temporary(): // the answer says that the names are taken
-		return h.isNameTaken(it)
-	case req.Since == 0 && (!h.chosen[it.Origin.Removal] || it.Key.Compare(h.first.Key) < 0):
+	case len(c.chosen) == 0 && it.parentDir.live && !it.Origin.Temporary(): // the answer says that the names are taken
+		return c.isNameTaken(it)
+	case req.Since == 0 && (!c.chosen[it.Origin.Removal] || it.Key.Compare(c.first.Key) < 0):
 		return false, nil
 	case isDeliberate(it):
 		return true, nil
 	}
-	return h.isDoubtful(it)
+	return c.isDoubtful(it)
 }
 
 // chooseEntries fills p.below with the entries that shall come back, and counts the others.

@@ -57,7 +57,7 @@ func TestLossesAreCountedForTheirTree(t *testing.T) {
 	r.restores("/d", 1, 0, 1)
 	r.removeAs(3, "/d")
 	r.emptyAt("/")
-	r.must(r.view().EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
+	r.must(r.view().EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
 		if dir != meta.Root {
 			t.Errorf("the dropped directory %d has left %+v", dir, l)
 		}

@@ -34,12 +34,14 @@ type lateWriteFinder struct {
 func isDisplaced(e meta.TrashEntry) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
 
 // writtenSince returns the file of an entry, and whether only the trash has bytes from after its displacement.
-func (s *stagedNames) writtenSince(v *meta.FullView, e meta.TrashEntry) (meta.Inode, bool, error) {
+func (d *displacedNameIndexes) writtenSince(v *meta.MaintenanceQueryView, e meta.TrashEntry) (meta.Inode, bool, error) {
 	st, kept, err := statKept(v, e.Ino)
-	return st, kept && st.DataGen > s.hiddenAt(e), err
+	return st, kept && st.DataGen > d.hiddenAt(e), err
 }
 
-func (l *lateWriteFinder) readAll(ctx context.Context, v *meta.FullView, staged *stagedNames) error {
+func (l *lateWriteFinder) readAll(
+	ctx context.Context, v *meta.MaintenanceQueryView, staged *displacedNameIndexes,
+) error {
 	l.files = map[meta.Ino]meta.TrashEntry{}
 	l.ordinary = map[meta.Ino]bool{}
 	l.refused = map[meta.Ino]time.Duration{}
@@ -57,7 +59,7 @@ func (l *lateWriteFinder) readAll(ctx context.Context, v *meta.FullView, staged 
 }
 
 func (l *lateWriteFinder) readWritten(
-	ctx context.Context, v *meta.FullView, staged *stagedNames, written []meta.Ino,
+	ctx context.Context, v *meta.MaintenanceQueryView, staged *displacedNameIndexes, written []meta.Ino,
 ) error {
 	sought := map[meta.Ino]meta.Inode{}
 	for _, ino := range written {
@@ -68,7 +70,7 @@ func (l *lateWriteFinder) readWritten(
 		}
 	}
 
-	found := writtenFiles{files: map[meta.Ino]writtenFile{}, index: l.index, staged: staged}
+	found := writtenAfterUnlinkFiles{files: map[meta.Ino]writtenAfterUnlinkFile{}, index: l.index, staged: staged}
 	err := found.searchEntries(ctx, v, sought)
 	for ino, file := range found.files {
 		if e := file.entries[len(file.entries)-1]; isDisplaced(e) {
@@ -129,7 +131,7 @@ func (pg *Purger) rescueLateWrites(ctx context.Context) error {
 }
 
 // rescueFile uses the owner's lost+found directory if the old one is gone, or has other rights now.
-func (pg *Purger) rescueFile(ctx context.Context, v *meta.FullView, e meta.TrashEntry) error {
+func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, e meta.TrashEntry) error {
 	st, written, err := pg.Changes.staged.writtenSince(v, e)
 	if !written {
 		return err
@@ -140,7 +142,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.FullView, e meta.Trash
 		return err
 	}
 
-	r := restoringStore{pg, e}
+	r := restoreOnCreateStore{pg, e}
 	apply := func(op meta.Op) (meta.Result, error) { return r.Apply(ctx, op) }
 	file := meta.Create{Dir: e.Dir, Name: asKnown(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
 		Time: meta.Time(pg.Now().UnixNano())}
@@ -162,7 +164,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.FullView, e meta.Trash
 
 // lostFoundParent keeps a file within its quota, because users could otherwise move any file out of it. It passes over
 // directories that would share the file with further people.
-func lostFoundParent(v *meta.FullView, file meta.Inode) (meta.Ino, error) {
+func lostFoundParent(v *meta.MaintenanceQueryView, file meta.Inode) (meta.Ino, error) {
 	quotas, err := v.QuotasOf(file)
 	for _, q := range quotas {
 		if dir, err := v.Stat(q.Dir); err != nil || dir.Shared == 0 || dir.Shared == file.Shared {
@@ -172,17 +174,17 @@ func lostFoundParent(v *meta.FullView, file meta.Inode) (meta.Ino, error) {
 	return meta.Root, err
 }
 
-// restoringStore is a store that restores an entry when it is asked to create a file.
-type restoringStore struct {
+// restoreOnCreateStore is a store that restores an entry when it is asked to create a file.
+type restoreOnCreateStore struct {
 	purger *Purger
 	entry  meta.TrashEntry
 }
 
-var _ meta.Store = restoringStore{}
+var _ meta.Store = restoreOnCreateStore{}
 
-func (r restoringStore) At(uint64) (meta.View, error) { return r.purger.View() }
+func (r restoreOnCreateStore) At(uint64) (meta.View, error) { return r.purger.View() }
 
-func (r restoringStore) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ error) {
+func (r restoreOnCreateStore) Apply(ctx context.Context, op meta.Op) (none meta.Result, _ error) {
 	file, _ := op.(meta.Create)
 	if file.Type != meta.File {
 		return r.purger.Propose(ctx, op)
@@ -235,7 +237,7 @@ func (l *lateWriteFinder) protectedFiles() map[meta.Ino]bool {
 }
 
 // withoutRescuable leaves out the displaced files that were written, or may still be.
-func (pg *Purger) withoutRescuable(v *meta.FullView, due []meta.TrashEntry) []meta.TrashEntry {
+func (pg *Purger) withoutRescuable(v *meta.MaintenanceQueryView, due []meta.TrashEntry) []meta.TrashEntry {
 	open := sync.OnceValue(pg.Open)
 	return slices.DeleteFunc(due, func(e meta.TrashEntry) bool {
 		if !isDisplaced(e) {

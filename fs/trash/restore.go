@@ -276,7 +276,7 @@ func (p *restorePlanner) addStep(it PathEntry, to meta.NameInDir, at string) err
 
 	ok, err := p.mayTake(it)
 	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
-		var own *dirInfo
+		var own *ancestorPathAndAccess
 		own, err = p.lookupDir(it.Ino)
 		ok = p.allowed(own.access, acl.MayWrite)
 	}

@@ -39,7 +39,7 @@ func newRig(t *testing.T) *rig {
 	r.must(err)
 	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: DefaultRetention})
+	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
 	return r
 }
 
@@ -59,7 +59,7 @@ func (r *rig) do(op meta.Op) meta.Inode {
 
 func (r *rig) time() meta.Time { return meta.Time(r.now.UnixNano()) }
 
-func (r *rig) view() *meta.FullView {
+func (r *rig) view() *meta.MaintenanceQueryView {
 	v := meta.NewView(r.Machine().At(0))
 	r.t.Cleanup(v.Close)
 	return v

@@ -48,7 +48,7 @@ func FormatRetention(k meta.TrashRetention) string {
 
 // CutRule takes the setting "trash" out of the text of a layout for dir. set is nil if there is none; otherwise rest
 // may be empty. The rule is not stored in the layout, which each inode copies. The error is fault.Invalid.
-func CutRule(dir meta.Ino, text string) (set *meta.SetTrash, rest string, err error) {
+func CutRule(dir meta.Ino, text string) (set *meta.SetTrashRetention, rest string, err error) {
 	var others []string
 	for part := range strings.SplitSeq(text, ",") {
 		key, value, _ := strings.Cut(part, "=")
@@ -59,7 +59,7 @@ func CutRule(dir meta.Ino, text string) (set *meta.SetTrash, rest string, err er
 		case set != nil:
 			return nil, "", fault.New("layout", fault.Invalid, "%q: name each setting once", part)
 		}
-		set = &meta.SetTrash{Dir: dir, Inherit: strings.TrimSpace(value) == "inherit"}
+		set = &meta.SetTrashRetention{Dir: dir, Inherit: strings.TrimSpace(value) == "inherit"}
 		if set.Inherit && dir == meta.Root {
 			return nil, "", fault.New("layout", fault.Invalid, "the top of the drive has nothing to inherit from")
 		}

@@ -8,7 +8,9 @@ import (
 
 // FreedBy returns the room that the removal of snapshots would give, without copies. The part inTrash belongs to files
 // in the trash, which can then give way.
-func FreedBy(ctx context.Context, v *meta.FullView, snapshots []meta.Snapshot) (bytes, inTrash int64, err error) {
+func FreedBy(
+	ctx context.Context, v *meta.MaintenanceQueryView, snapshots []meta.Snapshot,
+) (bytes, inTrash int64, err error) {
 	anyway, trashAnyway, err := freeWithout(ctx, v, nil)
 	if err != nil {
 		return 0, 0, err
@@ -18,7 +20,9 @@ func FreedBy(ctx context.Context, v *meta.FullView, snapshots []meta.Snapshot) (
 }
 
 // freeWithout returns the bytes that neither a file nor one of the other snapshots needs, and their part in the trash.
-func freeWithout(ctx context.Context, v *meta.FullView, gone []meta.Snapshot) (bytes, inTrash int64, err error) {
+func freeWithout(
+	ctx context.Context, v *meta.MaintenanceQueryView, gone []meta.Snapshot,
+) (bytes, inTrash int64, err error) {
 	f, err := v.NewFreeingForecast(gone)
 	if err == nil {
 		err = f.DeleteShadows()

@@ -20,16 +20,16 @@ import (
 // blocks with other files or with snapshots. So each peer counts the blocks in the background, and estimates the
 // changes since. The zero value is ready, and it is safe for concurrent use.
 type SizeEstimator struct {
-	last   atomic.Pointer[trashCount]
-	prompt atomic.Pointer[promptCount]
+	last   atomic.Pointer[trashSizeScan]
+	prompt atomic.Pointer[extendedSizeScan]
 }
 
-// promptCount is a count with the entries that the job has not read yet.
-type promptCount struct{ base, extended *trashCount }
+// extendedSizeScan is a count with the entries that the job has not read yet.
+type extendedSizeScan struct{ base, extended *trashSizeScan }
 
-// trashCount is the result of reading the whole trash once, and its new entries since.
-type trashCount struct {
-	totals     trashTotals
+// trashSizeScan is the result of reading the whole trash once, and its new entries since.
+type trashSizeScan struct {
+	totals     sizeScanFingerprint
 	freed      map[cluster.PeerID]int64 // if the whole trash gives way
 	duplicated int64                    // bytes that several of its files have, without the first one
 
@@ -42,8 +42,8 @@ type trashCount struct {
 	took  time.Duration
 }
 
-// trashTotals change when a count is outdated. Data that has moved is noticed only after recountAfter.
-type trashTotals struct {
+// sizeScanFingerprint change when a count is outdated. Data that has moved is noticed only after recountAfter.
+type sizeScanFingerprint struct {
 	entries, trash, all uint64
 	snapshots           [2]uint64 // their count, and the number of the newest
 	below               meta.DataAmount
@@ -55,7 +55,7 @@ const (
 )
 
 // Job returns the counting for the runner.
-func (s *SizeEstimator) Job(view func() (*meta.FullView, error), safety func() meta.SafetySummary) job.Job {
+func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), safety func() meta.SafetySummary) job.Job {
 	var index uint64
 	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
 		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.StepResult, error) {
@@ -75,7 +75,7 @@ func (s *SizeEstimator) Job(view func() (*meta.FullView, error), safety func() m
 		}}
 }
 
-func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below meta.DataAmount) error {
+func (s *SizeEstimator) recount(ctx context.Context, v *meta.MaintenanceQueryView, below meta.DataAmount) error {
 	t, err := SpareTrash(v)
 	if err != nil || t.Blocks == 0 {
 		s.last.Store(nil)
@@ -88,13 +88,13 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below met
 		return err
 	}
 
-	totals := trashTotals{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
+	totals := sizeScanFingerprint{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
 	last := s.last.Load()
 	if n := len(snapshots); n > 0 {
 		totals.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
 	}
 
-	var c *trashCount
+	var c *trashSizeScan
 	if last != nil && last.totals.snapshots == totals.snapshots && time.Since(last.fullReadAt) < recountAfter {
 		if last.totals == totals {
 			return nil
@@ -112,23 +112,23 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.FullView, below met
 }
 
 // recounted returns a SizeEstimator with the count that the job would make of v.
-func (s *SizeEstimator) recounted(ctx context.Context, v *meta.FullView) (*SizeEstimator, error) {
+func (s *SizeEstimator) recounted(ctx context.Context, v *meta.MaintenanceQueryView) (*SizeEstimator, error) {
 	fresh := &SizeEstimator{}
 	last := s.last.Load()
 	fresh.last.Store(last)
-	return fresh, fresh.recount(ctx, v, cmp.Or(last, &trashCount{}).totals.below)
+	return fresh, fresh.recount(ctx, v, cmp.Or(last, &trashSizeScan{}).totals.below)
 }
 
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
 func countFrom(
-	ctx context.Context, v *meta.FullView, sums trashTotals, from uint64,
-) (c *trashCount, bytes int64, err error) {
+	ctx context.Context, v *meta.MaintenanceQueryView, sums sizeScanFingerprint, from uint64,
+) (c *trashSizeScan, bytes int64, err error) {
 	f, err := v.NewFreeingForecast(nil)
 	if err != nil {
 		return nil, 0, err
 	}
 
-	c = &trashCount{totals: sums, freed: f.Bytes, index: v.Index(), fullReadAt: time.Now(), began: time.Now()}
+	c = &trashSizeScan{totals: sums, freed: f.Bytes, index: v.Index(), fullReadAt: time.Now(), began: time.Now()}
 	held, err := heldTexts(v)
 	if err != nil {
 		return nil, 0, err
@@ -152,7 +152,8 @@ func countFrom(
 // eachKept calls fn once for each file with blocks that has entered the trash at a log index or later, except for
 // some texts.
 func eachKept(
-	ctx context.Context, v *meta.FullView, from uint64, except map[meta.TrashKey]meta.HeldVersion,
+	ctx context.Context, v *meta.MaintenanceQueryView, from uint64,
+	except map[meta.TrashKey]meta.UnevictableTrashVersion,
 	fn func(meta.Inode) error,
 ) error {
 	linked := map[meta.Ino]bool{}
@@ -171,18 +172,20 @@ func eachKept(
 	})
 }
 
-// extended returns c with the entries that are new in v. Files that have left are assumed to be like all others.
-func (c *trashCount) extended(ctx context.Context, v *meta.FullView, sums trashTotals) (*trashCount, error) {
-	next, added, err := countFrom(ctx, v, sums, c.index+1)
+// extended returns s with the entries that are new in v. Files that have left are assumed to be like all others.
+func (s *trashSizeScan) extended(
+	ctx context.Context, v *meta.MaintenanceQueryView, sums sizeScanFingerprint,
+) (*trashSizeScan, error) {
+	next, added, err := countFrom(ctx, v, sums, s.index+1)
 	if err != nil {
 		return nil, err
 	}
 
-	oldBytes := inBytes(c.totals.trash)
+	oldBytes := inBytes(s.totals.trash)
 	left := inBytes(sums.trash) - added
 	part := min(1, float64(left)/float64(oldBytes))
 	var room int64
-	for id, bytes := range c.freed {
+	for id, bytes := range s.freed {
 		next.freed[id] += int64(part * float64(bytes))
 		room += bytes
 	}
@@ -192,13 +195,13 @@ func (c *trashCount) extended(ctx context.Context, v *meta.FullView, sums trashT
 		unknown = min(unknown, room) * (oldBytes / room)
 	}
 
-	next.duplicated += int64(part * float64(c.duplicated))
-	next.fullReadAt = c.fullReadAt
-	next.shares = next.shares || c.shares
-	repaired := max(0, c.totals.below.Bytes()-sums.below.Bytes())
-	next.drift += c.drift + unknown + repaired
-	if c.shares { // other files may have given up their part
-		next.drift += max(0, inBytes(c.totals.all)-inBytes(sums.all))
+	next.duplicated += int64(part * float64(s.duplicated))
+	next.fullReadAt = s.fullReadAt
+	next.shares = next.shares || s.shares
+	repaired := max(0, s.totals.below.Bytes()-sums.below.Bytes())
+	next.drift += s.drift + unknown + repaired
+	if s.shares { // other files may have given up their part
+		next.drift += max(0, inBytes(s.totals.all)-inBytes(sums.all))
 	}
 	return next, nil
 }
@@ -206,22 +209,22 @@ func (c *trashCount) extended(ctx context.Context, v *meta.FullView, sums trashT
 func inBytes(blocks uint64) int64 { return int64(blocks) * blockstore.Size }
 
 // counted returns the last count, and the part of it that is left in t.
-func (s *SizeEstimator) counted(t meta.TrashState) (c *trashCount, part float64) {
+func (s *SizeEstimator) counted(t meta.TrashState) (c *trashSizeScan, part float64) {
 	if c = s.last.Load(); c == nil {
-		return &trashCount{}, 0
+		return &trashSizeScan{}, 0
 	}
 	return c, min(1, float64(t.Blocks)/float64(c.totals.trash))
 }
 
 // UpToDate returns a SizeEstimator that has also counted the newest entries of v, unless they are many.
-func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.FullView) *SizeEstimator {
+func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryView) *SizeEstimator {
 	t, err := SpareTrash(v)
 	if err != nil || t.Blocks == 0 {
 		return s
 	}
 
 	base := s.last.Load()
-	c := cmp.Or(base, &trashCount{})
+	c := cmp.Or(base, &trashSizeScan{})
 	if p := s.prompt.Load(); p != nil && p.base == base {
 		c = p.extended
 	}
@@ -242,7 +245,7 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.FullView) *SizeEst
 	}
 
 	if base != nil { // otherwise nothing would tell when it is outdated
-		s.prompt.Store(&promptCount{base, c})
+		s.prompt.Store(&extendedSizeScan{base, c})
 	}
 
 	fresh := &SizeEstimator{}
@@ -267,7 +270,7 @@ func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
 
 // AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
 // spread like all data.
-func (s *SizeEstimator) AsFree(members cluster.View, v *meta.FullView) cluster.View {
+func (s *SizeEstimator) AsFree(members cluster.View, v *meta.MaintenanceQueryView) cluster.View {
 	t, err := SpareTrash(v)
 	usage, usageErr := v.Usage()
 	if err != nil || usageErr != nil || t.Blocks == 0 {
@@ -286,7 +289,7 @@ func (s *SizeEstimator) AsFree(members cluster.View, v *meta.FullView) cluster.V
 
 // Limit returns the most bytes that removals can put into the trash: the size of the drive under the root's
 // layout. It returns 1 if files have filled the drive, and 0 while a member or a disk is away.
-func (s *SizeEstimator) Limit(members cluster.View, v *meta.FullView, root placement.Layout) int64 {
+func (s *SizeEstimator) Limit(members cluster.View, v *meta.MaintenanceQueryView, root placement.Layout) int64 {
 	members = placement.WithoutFar(s.AsFree(members, v))
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {

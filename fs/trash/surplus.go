@@ -46,7 +46,7 @@ func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, 
 }
 
 // quotasOf returns the quotas that limit the directory of a snapshot, or did so before its removal.
-func quotasOf(v *meta.FullView, s meta.Snapshot) ([]meta.Quota, error) {
+func quotasOf(v *meta.MaintenanceQueryView, s meta.Snapshot) ([]meta.Quota, error) {
 	dir, err := v.Stat(s.Dir)
 	if errors.Is(err, fault.NotExist) {
 		dir, err = v.Stat(s.Root())

@@ -27,7 +27,7 @@ func TestSnapshotsBeyondAQuotaGoBeforeTheTrashOfOthers(t *testing.T) {
 			r.make(1000, 0o755, "/ann/")
 			keep, err := ParseRetention(c.keep)
 			r.must(err)
-			r.do(meta.SetTrash{Dir: r.stat("/ann").Ino, Keep: keep})
+			r.do(meta.SetTrashRetention{Dir: r.stat("/ann").Ino, Keep: keep})
 			r.do(meta.SetQuota{Dir: r.stat("/ann").Ino, MaxBytes: c.quota * mib, MaxFiles: meta.NoLimit})
 
 			r.make(1000, 0o755, "/ann/d/")

@@ -49,37 +49,37 @@ func IsInternalName(name string) bool {
 
 const stagedMax = 1 << 13 // several batches of a synced folder
 
-// stagedNames has the log indexes at which the latest names for displaced files have appeared. A synced folder never
-// writes under such a name, and it cannot see a write that comes between its last look and the removal.
-type stagedNames struct {
+// displacedNameIndexes has the log indexes at which the latest names for displaced files have appeared. A synced folder
+// never writes under such a name, and it cannot see a write that comes between its last look and the removal.
+type displacedNameIndexes struct {
 	mu           sync.Mutex
 	newer, older map[meta.NameInDir]uint64
 }
 
 // note reports whether any of the changed names is such a name.
-func (s *stagedNames) note(names []meta.NameChange, index uint64) (found bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (d *displacedNameIndexes) note(names []meta.NameChange, index uint64) (found bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	for _, n := range names {
 		if !strings.HasPrefix(n.Name, syncPrefix) || !displacedName.MatchString(n.Name) {
 			continue
 		}
-		if s.newer == nil || len(s.newer) >= stagedMax {
-			s.newer, s.older = map[meta.NameInDir]uint64{}, s.newer
+		if d.newer == nil || len(d.newer) >= stagedMax {
+			d.newer, d.older = map[meta.NameInDir]uint64{}, d.newer
 		}
 		e := meta.NameInDir{Dir: n.Dir, Name: n.Name}
-		s.newer[e] = cmp.Or(s.newer[e], s.older[e], index)
+		d.newer[e] = cmp.Or(d.newer[e], d.older[e], index)
 		found = true
 	}
 	return found
 }
 
 // hiddenAt returns the log index at which the file of an entry was displaced, or else that of the entry.
-func (s *stagedNames) hiddenAt(e meta.TrashEntry) uint64 {
-	if s == nil {
+func (d *displacedNameIndexes) hiddenAt(e meta.TrashEntry) uint64 {
+	if d == nil {
 		return e.Key.Index
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return min(cmp.Or(s.newer[e.NameInDir], s.older[e.NameInDir], e.Key.Index), e.Key.Index)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return min(cmp.Or(d.newer[e.NameInDir], d.older[e.NameInDir], e.Key.Index), e.Key.Index)
 }

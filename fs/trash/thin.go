@@ -32,12 +32,12 @@ const (
 	longest // its contents have lasted longest; it may be the newest too
 )
 
-// favouriteVersions are the two versions of a document that people most likely want back. They may be the same.
-type favouriteVersions struct{ newest, longest *rankedVersion }
+// newestAndLongestVersions are the two versions of a document that people most likely want back. They may be the same.
+type newestAndLongestVersions struct{ newest, longest *rankedVersion }
 
 // findFavourites returns them by document. They point into list.
-func findFavourites(list []rankedVersion) map[meta.Ino]favouriteVersions {
-	favourites := map[meta.Ino]favouriteVersions{}
+func findFavourites(list []rankedVersion) map[meta.Ino]newestAndLongestVersions {
+	favourites := map[meta.Ino]newestAndLongestVersions{}
 	for i := range list {
 		v := &list[i]
 		f, known := favourites[v.document]
@@ -86,12 +86,12 @@ func weightOf(list []rankedVersion) (sum int64) {
 	return sum
 }
 
-// baselineFunc begins a prediction of freed room. It decides whether deleted files and snapshots still keep their
-// bytes.
-type baselineFunc func(without []meta.Snapshot) (*meta.FreeingForecast, error)
+// startFreeingForecastFunc begins a prediction of freed room. It decides whether deleted files and snapshots still keep
+// their bytes.
+type startFreeingForecastFunc func(without []meta.Snapshot) (*meta.FreeingForecast, error)
 
 // measure takes the bytes that files and snapshots need anyway out of the weights.
-func (o *evictionOrder) measure(list []rankedVersion, base baselineFunc) error {
+func (o *evictionOrder) measure(list []rankedVersion, base startFreeingForecastFunc) error {
 	largest := make([]*rankedVersion, len(list))
 	for i := range list {
 		largest[i] = &list[i]
@@ -157,7 +157,9 @@ func excessVersions(ranked []rankedVersion, limit int64) (due []entryRef) {
 }
 
 // rankedByBytes returns all versions. It may return none if they take at most limit bytes.
-func (o *evictionOrder) rankedByBytes(ctx context.Context, limit int64, base baselineFunc) ([]rankedVersion, error) {
+func (o *evictionOrder) rankedByBytes(
+	ctx context.Context, limit int64, base startFreeingForecastFunc,
+) ([]rankedVersion, error) {
 	list, err := o.readVersions(ctx)
 	if err != nil || weightOf(list) <= limit {
 		return nil, err

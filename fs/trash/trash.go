@@ -29,22 +29,22 @@ const pageSize = 256
 // UserView is the trash in one view of the state, for one user. Its memory grows with the directories of the entries.
 // It is not safe for concurrent use.
 type UserView struct {
-	view    *meta.FullView
+	view    *meta.MaintenanceQueryView
 	who     acl.Subject
 	removed map[meta.Ino]meta.TrashEntry // the directories in the trash
-	dirs    map[meta.Ino]*dirInfo
+	dirs    map[meta.Ino]*ancestorPathAndAccess
 	latest  map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
 }
 
-// dirInfo describes a directory that has entries in the trash, or is above one that has.
-type dirInfo struct {
+// ancestorPathAndAccess describes a directory that has entries in the trash, or is above one that has.
+type ancestorPathAndAccess struct {
 	path    string // without a slash at its end, so "" for the root
 	live    bool
 	access  acl.FilePerms
 	shared  meta.Ino // its shared folder
 	reached bool     // the user may search all directories above it
 
-	parent  *dirInfo
+	parent  *ancestorPathAndAccess
 	removal *meta.TrashEntry // its entry, if it is in the trash
 }
 
@@ -53,7 +53,7 @@ type PathEntry struct {
 	meta.TrashEntry
 	Path string
 
-	parentDir *dirInfo
+	parentDir *ancestorPathAndAccess
 	removed   *PathEntry // if an editor had moved the file aside: the entry under the name that it had then
 }
 
@@ -88,8 +88,9 @@ func ParseID(id string) (meta.TrashKey, error) {
 }
 
 // Open reads the trash of v. The user with the UID 0 has all rights.
-func Open(ctx context.Context, v *meta.FullView, who acl.Subject) (*UserView, error) {
-	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{}, dirs: map[meta.Ino]*dirInfo{}}
+func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*UserView, error) {
+	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{},
+		dirs: map[meta.Ino]*ancestorPathAndAccess{}}
 	return view, oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			view.removed[e.Ino] = e
@@ -101,7 +102,7 @@ func Open(ctx context.Context, v *meta.FullView, who acl.Subject) (*UserView, er
 // oldestFirst calls fn for the entries of the trash from a log index on, in the order of their removal, until it
 // returns false.
 func oldestFirst(
-	ctx context.Context, v *meta.FullView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
+	ctx context.Context, v *meta.MaintenanceQueryView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
 ) error {
 	retentions, err := v.TrashRetentions()
 	var queues [][]meta.TrashEntry // for each Keep its next entries
@@ -194,19 +195,20 @@ const pathMax = 16 << 10
 
 // lookupDir describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
 // it has a path that only root reaches.
-func (v *UserView) lookupDir(ino meta.Ino) (_ *dirInfo, err error) {
+func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorPathAndAccess, err error) {
 	type step struct {
-		*dirInfo
+		*ancestorPathAndAccess
 		meta.TrashEntry
 		removed bool
 	}
 
 	var way []step // upwards, until a directory that is known or has no name
 	for at := ino; v.dirs[at] == nil && err == nil; {
-		s := step{dirInfo: &dirInfo{path: fmt.Sprintf("/(lost directory %d)", at), reached: v.who.UID == 0}}
-		v.dirs[at] = s.dirInfo
+		s := step{ancestorPathAndAccess: &ancestorPathAndAccess{path: fmt.Sprintf("/(lost directory %d)", at),
+			reached: v.who.UID == 0}}
+		v.dirs[at] = s.ancestorPathAndAccess
 		s.TrashEntry, s.removed = v.removed[at]
-		s.NameInDir, err = v.readDirInfo(at, s.dirInfo)
+		s.NameInDir, err = v.readDirInfo(at, s.ancestorPathAndAccess)
 		if err == nil && s.Name != "" {
 			way = append(way, s)
 			at = s.Dir
@@ -233,7 +235,7 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *dirInfo, err error) {
 
 // readDirInfo fills in the facts of a directory that do not depend on those above it. It returns its name, if it has
 // one.
-func (v *UserView) readDirInfo(ino meta.Ino, d *dirInfo) (name meta.NameInDir, err error) {
+func (v *UserView) readDirInfo(ino meta.Ino, d *ancestorPathAndAccess) (name meta.NameInDir, err error) {
 	st, err := v.view.Stat(ino)
 	if fault.KindOf(err) == fault.NotExist {
 		return name, nil
@@ -289,7 +291,7 @@ func (v *UserView) allowed(f acl.FilePerms, want uint32) bool {
 }
 
 // accessAtRemoval returns the owner and the mode that an entry's directory had at the removal, with its present ACL.
-func accessAtRemoval(e meta.TrashEntry, in *dirInfo) acl.FilePerms {
+func accessAtRemoval(e meta.TrashEntry, in *ancestorPathAndAccess) acl.FilePerms {
 	f := acl.FilePerms{UID: e.DirUID, GID: e.DirGID, Mode: e.DirMode}
 	if in.access.List != nil {
 		f.List = slices.Clone(in.access.List).Chmod(e.DirMode)

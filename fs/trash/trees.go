@@ -14,7 +14,7 @@ import (
 
 // youngInOldTrees returns those entries, for the old directories that were removed after a log index. The list also
 // has the directories on their way, each before its entries, as meta.ProlongTrash needs them.
-func youngInOldTrees(ctx context.Context, v *meta.FullView, after uint64) ([]meta.TrashEntry, error) {
+func youngInOldTrees(ctx context.Context, v *meta.MaintenanceQueryView, after uint64) ([]meta.TrashEntry, error) {
 	if can, err := v.ThinsVersions(); err != nil || !can {
 		return nil, err
 	}
@@ -56,7 +56,9 @@ func partOfRemoval(e meta.TrashEntry) bool {
 }
 
 // oldDirectories returns, by removal, the directories from a log index on that had lasted for meta.BriefLife.
-func oldDirectories(ctx context.Context, v *meta.FullView, from uint64) (map[uint32]map[meta.Ino]bool, error) {
+func oldDirectories(
+	ctx context.Context, v *meta.MaintenanceQueryView, from uint64,
+) (map[uint32]map[meta.Ino]bool, error) {
 	old := map[uint32]map[meta.Ino]bool{}
 	return old, oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.Dir || e.Key.Keep <= meta.BriefRetention || !partOfRemoval(e) {

@@ -59,9 +59,9 @@ func TestScratchFilesAndYoungTreesGoSoon(t *testing.T) {
 
 func TestYoungEntriesFollowTheirRuleButDoNotOutliveTheirDirectory(t *testing.T) {
 	r := newProject(t, "/p/f", "/p/short/", "/p/short/f")
-	r.do(meta.SetTrash{Dir: r.stat("/p/short").Ino, Keep: 3600})
+	r.do(meta.SetTrashRetention{Dir: r.stat("/p/short").Ino, Keep: 3600})
 	r.remove("/p")
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: 2 * DefaultRetention})
+	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: 2 * DefaultRetention})
 	r.after(30*time.Minute, "/p /p/f /p/short /p/short/f")
 	r.after(time.Hour, "/p /p/f /p/short")
 	r.after(DefaultRetention.Duration(), "")

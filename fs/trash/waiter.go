@@ -18,7 +18,7 @@ const (
 	awaitIdle    = 15 * time.Second // a write fails if nothing has given way for this time
 	awaitFreed   = 35 * time.Second // or for this time, once something has: a hard disk compacts slowly
 	awaitMax     = 45 * time.Second // and in any case then, which is before the time limit of a flush
-	wantInterval = 2 * time.Second  // pause between two RequestRoom ops
+	wantInterval = 2 * time.Second  // pause between two RequestTrashEviction ops
 	refusedFor   = time.Minute      // after a wait in vain, like writes fail at once for this time
 
 	// The leader's denial counts if it has seen the state from deniedAfter after the last change of the supply. By
@@ -30,9 +30,9 @@ const (
 // RoomWaiter lets a write that has found the drive full wait for the space of the trash, of expendable snapshots, and
 // of files that were just deleted.
 type RoomWaiter struct {
-	View    func() (*meta.FullView, error)
+	View    func() (*meta.MaintenanceQueryView, error)
 	Propose ProposeFunc
-	Refusal *RefusalCache // of the mount
+	Refusal *FailedEvictionCache // of the mount
 	Layout  placement.Layout
 	Bytes   int
 	Loan    int64       // see placement.WithLoan
@@ -59,11 +59,11 @@ type evictableSupply struct {
 	listed    int // all snapshots: without one of them, the trash may free more
 }
 
-// RefusalCache remembers the last RoomWaiter for which nothing gave way. The zero value is ready.
-type RefusalCache struct{ last atomic.Pointer[RoomWaiter] }
+// FailedEvictionCache remembers the last RoomWaiter for which nothing gave way. The zero value is ready.
+type FailedEvictionCache struct{ last atomic.Pointer[RoomWaiter] }
 
-func (r *RefusalCache) covers(w *RoomWaiter, s evictableSupply, now time.Time) bool {
-	refused := r.last.Load()
+func (c *FailedEvictionCache) covers(w *RoomWaiter, s evictableSupply, now time.Time) bool {
+	refused := c.last.Load()
 	return refused != nil && refused.last == s && refused.Layout == w.Layout && refused.Bytes <= w.Bytes &&
 		refused.Loan >= w.Loan &&
 		now.Before(refused.until)
@@ -150,7 +150,7 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 		want := w.want().Layout
 		asked := trash.Wanted == want && trash.WantedLoan == w.Loan // perhaps by another write
 		if !asked || time.Duration(at-trash.WantedAt).Abs() >= wantInterval {
-			if _, err := w.Propose(ctx, meta.RequestRoom{Layout: want, Time: at, Loan: w.Loan}); err != nil {
+			if _, err := w.Propose(ctx, meta.RequestTrashEviction{Layout: want, Time: at, Loan: w.Loan}); err != nil {
 				return false
 			}
 		}
@@ -159,10 +159,10 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 }
 
 // want returns what w asks for. The unit of its layout tells the size of the write; 0 is the largest.
-func (w *RoomWaiter) want() meta.RoomRequest {
+func (w *RoomWaiter) want() meta.WriteSpaceDemand {
 	layout := w.Layout
 	layout.UnitBlocks = uint32(min((w.Bytes-1)/blockstore.Size+1, blockstore.MaxBlocks) % blockstore.MaxBlocks)
-	return meta.RoomRequest{Layout: layout, Loan: w.Loan}
+	return meta.WriteSpaceDemand{Layout: layout, Loan: w.Loan}
 }
 
 // isDenied reports whether the leader has found that nothing can give way to w.

@@ -12,19 +12,19 @@ import (
 	"dfs/fs/meta"
 )
 
-// ChangedFiles remembers the files that may belong to the writtenFiles since the last search: those that were written,
-// and those that only the trash keeps since then. It is safe for concurrent use.
-type ChangedFiles struct {
+// LateWriteCandidates remembers the files that may belong to the writtenAfterUnlinkFiles since the last search: those
+// that were written, and those that only the trash keeps since then. It is safe for concurrent use.
+type LateWriteCandidates struct {
 	files   job.DirtySet[meta.Ino]
 	written job.DirtySet[meta.Ino] // since the last search for lateWriteFinder
-	staged  stagedNames
+	staged  displacedNameIndexes
 	applied atomic.Uint64 // the log index up to which these are complete
 }
 
-var _ state.Subscriber = (*ChangedFiles)(nil)
+var _ state.Subscriber = (*LateWriteCandidates)(nil)
 
 // Applied implements state.Subscriber.
-func (c *ChangedFiles) Applied(e state.AppliedEntry) {
+func (c *LateWriteCandidates) Applied(e state.AppliedEntry) {
 	defer c.applied.Store(e.Index)
 	for _, change := range e.Changes {
 		if what, ok := change.What.(*meta.Change); ok {
@@ -44,22 +44,22 @@ func (c *ChangedFiles) Applied(e state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (c *ChangedFiles) Reset(index uint64) {
+func (c *LateWriteCandidates) Reset(index uint64) {
 	defer c.applied.Store(index)
 	c.files.MarkAll()
 	c.written.MarkAll()
 }
 
-// writtenFiles are the files of the trash that were written after their last name was removed. They are temporary
-// files, and must not push others out of the trash.
-type writtenFiles struct {
-	files map[meta.Ino]writtenFile // nil: unknown
-	index uint64                   // of the state in which they were searched
+// writtenAfterUnlinkFiles are the files of the trash that were written after their last name was removed. They are
+// temporary files, and must not push others out of the trash.
+type writtenAfterUnlinkFiles struct {
+	files map[meta.Ino]writtenAfterUnlinkFile // nil: unknown
+	index uint64                              // of the state in which they were searched
 
-	staged *stagedNames // if not nil, writes under these names count too
+	staged *displacedNameIndexes // if not nil, writes under these names count too
 }
 
-type writtenFile struct {
+type writtenAfterUnlinkFile struct {
 	bytes   int64
 	entries []meta.TrashEntry // the oldest first
 }
@@ -75,7 +75,7 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder
 	}
 
 	if everything || written.files == nil || uint64(len(changed)) > entries {
-		written.files = map[meta.Ino]writtenFile{}
+		written.files = map[meta.Ino]writtenAfterUnlinkFile{}
 		err = written.readAll(ctx, v)
 	} else {
 		err = written.readChanged(ctx, v, changed)
@@ -91,16 +91,16 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder
 }
 
 // judge notes whether a file was written after its removal. entries are its newest ones, the oldest first.
-func (f *writtenFiles) judge(st meta.Inode, entries []meta.TrashEntry) bool {
+func (f *writtenAfterUnlinkFiles) judge(st meta.Inode, entries []meta.TrashEntry) bool {
 	if st.DataGen <= f.staged.hiddenAt(entries[len(entries)-1]) {
 		delete(f.files, st.Ino)
 		return false
 	}
-	f.files[st.Ino] = writtenFile{bytesOf(st), entries}
+	f.files[st.Ino] = writtenAfterUnlinkFile{bytesOf(st), entries}
 	return true
 }
 
-func (f *writtenFiles) readAll(ctx context.Context, v *meta.FullView) error {
+func (f *writtenAfterUnlinkFiles) readAll(ctx context.Context, v *meta.MaintenanceQueryView) error {
 	return oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.File {
 			return true, nil
@@ -114,7 +114,9 @@ func (f *writtenFiles) readAll(ctx context.Context, v *meta.FullView) error {
 }
 
 // readChanged judges the changed files, and the written files that have lost entries.
-func (f *writtenFiles) readChanged(ctx context.Context, v *meta.FullView, changed []meta.Ino) error {
+func (f *writtenAfterUnlinkFiles) readChanged(
+	ctx context.Context, v *meta.MaintenanceQueryView, changed []meta.Ino,
+) error {
 	for _, ino := range changed {
 		delete(f.files, ino)
 	}
@@ -138,7 +140,9 @@ func (f *writtenFiles) readChanged(ctx context.Context, v *meta.FullView, change
 // searchEntries judges files. The trash has no index by inode, so it reads the entries since the last search, and then
 // ever longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each
 // written file.
-func (f *writtenFiles) searchEntries(ctx context.Context, v *meta.FullView, sought map[meta.Ino]meta.Inode) error {
+func (f *writtenAfterUnlinkFiles) searchEntries(
+	ctx context.Context, v *meta.MaintenanceQueryView, sought map[meta.Ino]meta.Inode,
+) error {
 	end := v.Index() + 1
 	for n := end - min(f.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {
 		from := end - min(n, end)
@@ -164,8 +168,8 @@ func (f *writtenFiles) searchEntries(ctx context.Context, v *meta.FullView, soug
 	return nil
 }
 
-func (f *writtenFiles) largestFirst() (list []entryRef) {
-	for _, file := range slices.SortedFunc(maps.Values(f.files), func(a, b writtenFile) int {
+func (f *writtenAfterUnlinkFiles) largestFirst() (list []entryRef) {
+	for _, file := range slices.SortedFunc(maps.Values(f.files), func(a, b writtenAfterUnlinkFile) int {
 		return cmp.Or(cmp.Compare(b.bytes, a.bytes), a.entries[0].Key.Compare(b.entries[0].Key))
 	}) {
 		for _, e := range file.entries {

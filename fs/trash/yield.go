@@ -29,28 +29,28 @@ type deletionYield struct {
 // capacityOf returns the capacity of p without the bytes that it has in excess.
 func capacityOf(p *cluster.Peer) int64 { return p.Capacity + min(0, placement.Room(p)) }
 
-// lowCapacities has the lowest recent capacity of each peer. btrfs counts written bytes late, so one report may be too
-// high.
-type lowCapacities struct {
+// recentMinPeerCapacities has the lowest recent capacity of each peer. btrfs counts written bytes late, so one report
+// may be too high.
+type recentMinPeerCapacities struct {
 	periods [2]map[cluster.PeerID]int64 // the present one, and the one before
 	began   time.Duration
 }
 
-func (l *lowCapacities) note(members cluster.View, now time.Duration) {
-	if l.periods[0] == nil || now-l.began > yieldLate {
-		l.periods = [2]map[cluster.PeerID]int64{{}, l.periods[0]}
-		l.began = now
+func (c *recentMinPeerCapacities) note(members cluster.View, now time.Duration) {
+	if c.periods[0] == nil || now-c.began > yieldLate {
+		c.periods = [2]map[cluster.PeerID]int64{{}, c.periods[0]}
+		c.began = now
 	}
 	for _, p := range members.Peers {
-		if low, noted := l.periods[0][p.ID]; placement.IsRoomKnown(&p) && (!noted || capacityOf(&p) < low) {
-			l.periods[0][p.ID] = capacityOf(&p)
+		if low, noted := c.periods[0][p.ID]; placement.IsRoomKnown(&p) && (!noted || capacityOf(&p) < low) {
+			c.periods[0][p.ID] = capacityOf(&p)
 		}
 	}
 }
 
-func (l *lowCapacities) lowest(p *cluster.Peer) int64 {
+func (c *recentMinPeerCapacities) lowest(p *cluster.Peer) int64 {
 	now := capacityOf(p)
-	return min(cmp.Or(l.periods[0][p.ID], now), cmp.Or(l.periods[1][p.ID], now))
+	return min(cmp.Or(c.periods[0][p.ID], now), cmp.Or(c.periods[1][p.ID], now))
 }
 
 // isPoor reports whether p has got little of the freed bytes. Room that was used again counts.
@@ -103,16 +103,16 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 	return barren
 }
 
-// without returns g for a drive on which some peers get no room from deletions.
-func (g roomGoal) without(barren []cluster.PeerID) roomGoal {
+// without returns p for a drive on which some peers get no room from deletions.
+func (p enoughSpacePredicate) without(barren []cluster.PeerID) enoughSpacePredicate {
 	if len(barren) == 0 {
-		return g
+		return p
 	}
-	return func(o deletionOutcome) bool {
+	return func(o predictedFreedSpace) bool {
 		o.freed = maps.Clone(o.freed)
 		for _, id := range barren {
 			delete(o.freed, id)
 		}
-		return g(o)
+		return p(o)
 	}
 }

@@ -15,8 +15,8 @@ const (
 	cutsPage       = 4096              // inodes that one view reads
 )
 
-// legacyCutFiles has the files that have lost their ends before level.OnlyCopy.
-type legacyCutFiles struct {
+// legacyTruncatedFiles has the files that have lost their ends before level.OnlyCopy.
+type legacyTruncatedFiles struct {
 	lastEvent uint64 // the last event that a search has followed
 	entered   bool   // the state lists them
 
@@ -24,14 +24,14 @@ type legacyCutFiles struct {
 	inos []meta.Ino
 }
 
-func (c *legacyCutFiles) get() []meta.Ino {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.inos
+func (f *legacyTruncatedFiles) get() []meta.Ino {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.inos
 }
 
 // CutFiles returns the files with a lost end that nobody has dealt with.
-func (sm *StoreMaintainer) CutFiles(v *meta.FullView) ([]meta.Inode, error) {
+func (sm *StoreMaintainer) CutFiles(v *meta.MaintenanceQueryView) ([]meta.Inode, error) {
 	return v.CutFiles(sm.olderCuts.get())
 }
 
@@ -62,7 +62,7 @@ func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
 	}
 
 	for part := range slices.Chunk(c.get(), meta.ReportMax) {
-		if _, err := sm.Store.Apply(ctx, meta.NoteLostEnds{Inos: part}); err != nil {
+		if _, err := sm.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part}); err != nil {
 			return err
 		}
 	}

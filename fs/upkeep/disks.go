@@ -39,12 +39,13 @@ func (sm *StoreMaintainer) pruneOutdated(
 		return false, nil
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()
-	pruner := repair.OutdatedCopyPruner{ReplicaReclaimer: sm.newReclaimer(), Gate: sm.Gate, Latest: sm.settledView}
+	pruner := repair.OutdatedCopyPruner{ReturnedReplicaRegistrar: sm.newReclaimer(), Gate: sm.Gate,
+		Latest: sm.settledView}
 	return pruner.Prune(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
 }
 
 // settledView returns a view that is at least as new as the call, once nobody reads an older one.
-func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.FullView, error) {
+func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.MaintenanceQueryView, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(namedTimeout))
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
@@ -73,8 +74,8 @@ func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
 	return sm.Healer.LostBlocks(id, confirmLossAfter)
 }
 
-func (sm *StoreMaintainer) newReclaimer() repair.ReplicaReclaimer {
-	return repair.ReplicaReclaimer{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Members: sm.Roster.View,
+func (sm *StoreMaintainer) newReclaimer() repair.ReturnedReplicaRegistrar {
+	return repair.ReturnedReplicaRegistrar{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Members: sm.Roster.View,
 		Store:   sm.Blocks,
 		Propose: sm.Store.Apply}
 }
@@ -82,8 +83,8 @@ func (sm *StoreMaintainer) newReclaimer() repair.ReplicaReclaimer {
 // reclaimInterval is the time between two checks for data that no present peer is known to have.
 const reclaimInterval = 5 * time.Second
 
-// runReclaimer runs the ReplicaReclaimer on a peer with further disks, whenever the unreadable data or the disks have
-// changed.
+// runReclaimer runs the ReturnedReplicaRegistrar on a peer with further disks, whenever the unreadable data or the
+// disks have changed.
 func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 	type situation struct {
 		unreadable meta.DataAmount
@@ -193,10 +194,13 @@ func (sm *StoreMaintainer) AddDisks(ctx context.Context, settings []disks.DiskSp
 // the only copy of something.
 func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
-		a := &repair.CopyAudit{Gate: sm.Gate, View: sm.Store.NewestFullView, Tries: auditTries}
-		a.Find = func(v *meta.FullView, at meta.WalkPosition) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
-			return sm.findOnLostDisk(ctx, v, at)
-		}
+		a := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView, Tries: auditTries}
+		a.Find =
+			func(
+				v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+			) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
+				return sm.findOnLostDisk(ctx, v, at)
+			}
 		sm.audits.Store(d.ID, a)
 		defer sm.audits.CompareAndDelete(d.ID, a)
 		if err := a.Run(ctx); ctx.Err() != nil {
@@ -220,12 +224,12 @@ func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, for
 // auditTries gives the other peers some chances to heal each other, before the removal of a lost disk is refused.
 const auditTries = 4
 
-// findOnLostDisk is repair.CopyAudit.Find for a disk that is out of use. It finds the pieces that this peer lacks, if
-// the maps still place them here, or if they wait for repair because it has given them up. It leaves out the old bytes
-// of far states: they never have a near copy, and their loss only brings the next state forward.
+// findOnLostDisk is repair.PreRemovalReplicaAudit.Find for a disk that is out of use. It finds the pieces that this
+// peer lacks, if the maps still place them here, or if they wait for repair because it has given them up. It leaves out
+// the old bytes of far states: they never have a near copy, and their loss only brings the next state forward.
 func (sm *StoreMaintainer) findOnLostDisk(
-	ctx context.Context, v *meta.FullView, at meta.WalkPosition,
-) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
+	ctx context.Context, v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
 	held, next, done, err := v.Replicas(sm.ID.ID(), at, repair.WalkStep)
 	old, oldErr := v.OnlyInFarStates()
 	held = slices.DeleteFunc(held, old)
@@ -233,11 +237,11 @@ func (sm *StoreMaintainer) findOnLostDisk(
 	below, _, _, belowErr := v.Repairs(at, repair.WalkStep)
 	for _, s := range below {
 		if l := s.Extent.Location; s.Have < s.Want && !l.IsStriped() && !slices.Contains(l.Peers, sm.ID.ID()) {
-			held = append(held, meta.MapEntry{Ino: s.Ino, Extent: s.Extent})
+			held = append(held, meta.InodeExtentPair{Ino: s.Ino, Extent: s.Extent})
 		}
 	}
 
-	held = slices.DeleteFunc(held, func(k meta.MapEntry) bool {
+	held = slices.DeleteFunc(held, func(k meta.InodeExtentPair) bool {
 		s := k.Extent.Span
 		has, err := sm.ExamineAt(ctx, sm.ID.ID(), ExamineRequest{Extent: s.Extent, Quick: true})
 		return err == nil && has.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
@@ -274,17 +278,17 @@ func (sm *StoreMaintainer) DiskTrouble() string {
 	return text
 }
 
-// rescuingStore is the store as the healer uses it. The healer gets the extents that no other peer has, and a failed
-// disk may still return them.
-type rescuingStore struct {
+// failedDiskSalvageStore is the store as the healer uses it. The healer gets the extents that no other peer has, and a
+// failed disk may still return them.
+type failedDiskSalvageStore struct {
 	*disks.Store
 	maintainer *StoreMaintainer
 }
 
 // Examine implements blockstore.Mender.
-func (r rescuingStore) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
-	if err := r.Rescue(ctx, id); err != nil && ctx.Err() == nil {
-		r.maintainer.Log.Debug("cannot copy an extent from a failed disk", "extent", id, "err", err)
+func (s failedDiskSalvageStore) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
+	if err := s.Rescue(ctx, id); err != nil && ctx.Err() == nil {
+		s.maintainer.Log.Debug("cannot copy an extent from a failed disk", "extent", id, "err", err)
 	}
-	return r.Store.Examine(ctx, id)
+	return s.Store.Examine(ctx, id)
 }

@@ -18,8 +18,8 @@ const (
 	endsNamedMax   = 3                // files that an event names
 )
 
-func (sm *StoreMaintainer) endChecker() *repair.FileEndChecker {
-	return &repair.FileEndChecker{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks,
+func (sm *StoreMaintainer) endChecker() *repair.LostFileTailChecker {
+	return &repair.LostFileTailChecker{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks,
 		Propose: sm.Store.Apply,
 		Recall:  sm.Recall, Whole: func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 }}
 }

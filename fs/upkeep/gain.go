@@ -18,16 +18,16 @@ const KindGain = wire.KindAdmin + 68
 // gainTimeout limits that question, because a write waits for it.
 const gainTimeout = 2 * time.Second
 
-// gainRequest is the request, and gainReply has the results of GainOn.
+// freeableSpaceRequest is the request, and freeableSpaceReply has the results of GainOn.
 type (
-	gainRequest struct{ spans []blockstore.Span }
-	gainReply   struct {
+	freeableSpaceRequest struct{ spans []blockstore.Span }
+	freeableSpaceReply   struct {
 		bytes  int64
 		useful []bool
 	}
 )
 
-func (m *gainRequest) fields(f *wire.FieldCodec) {
+func (m *freeableSpaceRequest) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.spans, meta.FreedSpansMax, func(s *blockstore.Span) {
 		for i := range s.Extent {
 			wire.Byte(f, &s.Extent[i])
@@ -36,29 +36,29 @@ func (m *gainRequest) fields(f *wire.FieldCodec) {
 	})
 }
 
-func (*gainRequest) Kind() wire.Kind          { return KindGain }
-func (m *gainRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *gainRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (*freeableSpaceRequest) Kind() wire.Kind          { return KindGain }
+func (m *freeableSpaceRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *freeableSpaceRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *gainReply) fields(f *wire.FieldCodec) {
+func (m *freeableSpaceReply) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &m.bytes)
 	wire.List(f, &m.useful, meta.FreedSpansMax, func(is *bool) { wire.Bools(f, is) })
 }
 
-func (*gainReply) Kind() wire.Kind          { return KindGain }
-func (m *gainReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *gainReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (*freeableSpaceReply) Kind() wire.Kind          { return KindGain }
+func (m *freeableSpaceReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *freeableSpaceReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
 // ServeGain answers GainOn.
 func (sm *StoreMaintainer) ServeGain(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
-	var m gainRequest
+	var m freeableSpaceRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
 	bytes, useful, err := sm.Blocks.Gain(ctx, m.spans)
-	return &gainReply{bytes, useful}, err
+	return &freeableSpaceReply{bytes, useful}, err
 }
 
 // GainOn is disks.Store.Gain on a member, for up to meta.FreedSpansMax spans.
@@ -71,8 +71,8 @@ func (sm *StoreMaintainer) GainOn(
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(gainTimeout))
 	defer cancel()
 
-	var reply gainReply
-	if err := sm.Net.Call(ctx, p, &gainRequest{spans}, &reply); err != nil {
+	var reply freeableSpaceReply
+	if err := sm.Net.Call(ctx, p, &freeableSpaceRequest{spans}, &reply); err != nil {
 		return 0, nil, err
 	}
 	if len(reply.useful) != len(spans) {

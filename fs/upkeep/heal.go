@@ -51,10 +51,10 @@ func (sm *StoreMaintainer) ServeSuspect(
 func (sm *StoreMaintainer) newHealer() *repair.Healer {
 	return &repair.Healer{
 		Self:   sm.ID.ID(),
-		Store:  rescuingStore{sm.Blocks, sm},
+		Store:  failedDiskSalvageStore{sm.Blocks, sm},
 		Read:   sm.readFromMembers,
 		Intact: sm.Intact,
-		Latest: func(ctx context.Context) (*meta.FullView, error) {
+		Latest: func(ctx context.Context) (*meta.MaintenanceQueryView, error) {
 			if !sm.Started.Load() {
 				return nil, fault.New("heal", fault.Busy, "starting")
 			}
@@ -93,7 +93,7 @@ func (sm *StoreMaintainer) readFromMembers(
 }
 
 // reportFinding records an event about one of this peer's replicas.
-func (sm *StoreMaintainer) reportFinding(f repair.ReplicaFinding) {
+func (sm *StoreMaintainer) reportFinding(f repair.BadReplicaEvent) {
 	if sm.held.hold(f) {
 		return
 	}

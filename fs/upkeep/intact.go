@@ -26,7 +26,7 @@ const (
 
 const (
 	standingMax      = 64 << 10        // maximal size of an answer
-	confirmLossAfter = 5 * time.Second // see repair.DropCheck.Confirm
+	confirmLossAfter = 5 * time.Second // see repair.ReplicaDropSafetyCheck.Confirm
 )
 
 var (
@@ -45,7 +45,7 @@ func (sm *StoreMaintainer) Intact(ctx context.Context, p cluster.PeerID, id bloc
 	return has.Live.Minus(has.Bad), nil
 }
 
-// indexedBlocks is repair.DropCheck.Indexed.
+// indexedBlocks is repair.ReplicaDropSafetyCheck.Indexed.
 func (sm *StoreMaintainer) indexedBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
 	has, err := sm.askStore(ctx, p, ExamineRequest{Extent: id, Quick: true})
 	if err != nil {
@@ -67,13 +67,13 @@ func (sm *StoreMaintainer) AllDisks(ctx context.Context, p cluster.PeerID) error
 	return err
 }
 
-// standingMessage is the question, which is empty, and the answer: a member.StoreCondition in JSON.
-type standingMessage struct{ Doc []byte }
+// storeConditionMessage is the question, which is empty, and the answer: a member.StoreCondition in JSON.
+type storeConditionMessage struct{ Doc []byte }
 
-func (*standingMessage) Kind() wire.Kind             { return KindStanding }
-func (m *standingMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *standingMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *standingMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, standingMax) }
+func (*storeConditionMessage) Kind() wire.Kind             { return KindStanding }
+func (m *storeConditionMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *storeConditionMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *storeConditionMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, standingMax) }
 
 // StoreCondition implements member.CopyVerifier.
 func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID) (s member.StoreCondition, err error) {
@@ -83,8 +83,8 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 	if sm.Store.Machine.Level() < level.Homes {
 		return s, errOldPeers
 	}
-	var reply standingMessage
-	if err = sm.Net.Call(ctx, p, &standingMessage{}, &reply); err == nil {
+	var reply storeConditionMessage
+	if err = sm.Net.Call(ctx, p, &storeConditionMessage{}, &reply); err == nil {
 		err = json.Unmarshal(reply.Doc, &s)
 	}
 	return s, err
@@ -94,11 +94,11 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 func (sm *StoreMaintainer) ServeStanding(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
-	if err := body.DecodeInto(&standingMessage{}); err != nil {
+	if err := body.DecodeInto(&storeConditionMessage{}); err != nil {
 		return nil, err
 	}
 	doc, err := json.Marshal(sm.standingHere())
-	return &standingMessage{doc}, err
+	return &storeConditionMessage{doc}, err
 }
 
 func (sm *StoreMaintainer) standingHere() member.StoreCondition {
@@ -117,20 +117,20 @@ func (sm *StoreMaintainer) standingHere() member.StoreCondition {
 	return s
 }
 
-// adoptRequest asks a peer to store the remains of a damaged piece or shard.
-type adoptRequest meta.MapEntry
+// storeRemnantsRequest asks a peer to store the remains of a damaged piece or shard.
+type storeRemnantsRequest meta.InodeExtentPair
 
-// adoptReply is its answer: they are on disk.
-type adoptReply struct{}
+// storeRemnantsReply is its answer: they are on disk.
+type storeRemnantsReply struct{}
 
-func (*adoptRequest) Kind() wire.Kind { return KindAdopt }
-func (m *adoptRequest) Append(b []byte) []byte {
+func (*storeRemnantsRequest) Kind() wire.Kind { return KindAdopt }
+func (m *storeRemnantsRequest) Append(b []byte) []byte {
 	e := &m.Extent
 	b = wire.AppendInt(wire.AppendUint(append(b, e.Span.Extent[:]...), uint64(m.Ino)), e.Off)
 	return e.Location.Append(wire.AppendUint(wire.AppendUint(b, uint64(e.Span.First)), uint64(e.Span.Count)))
 }
 
-func (m *adoptRequest) Decode(b []byte) error {
+func (m *storeRemnantsRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	e := &m.Extent
 	copy(e.Span.Extent[:], r.Fixed(len(e.Span.Extent)))
@@ -142,28 +142,28 @@ func (m *adoptRequest) Decode(b []byte) error {
 	return r.Done()
 }
 
-func (*adoptReply) Kind() wire.Kind        { return KindAdopt }
-func (*adoptReply) Append(b []byte) []byte { return b }
-func (*adoptReply) Decode(b []byte) error  { return wire.NewReader(b).Done() }
+func (*storeRemnantsReply) Kind() wire.Kind        { return KindAdopt }
+func (*storeRemnantsReply) Append(b []byte) []byte { return b }
+func (*storeRemnantsReply) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
 // Adopt implements repair.PeerStores.
-func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, k meta.MapEntry) error {
+func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error {
 	if sm.Store.Machine.Level() < level.Homes { // an older leader would take the remains for a whole copy
 		return errOldPeers
 	}
 	if p == sm.ID.ID() {
 		return sm.Healer.Adopt(ctx, k)
 	}
-	return sm.callWhileAlive(ctx, p, (*adoptRequest)(&k), &adoptReply{})
+	return sm.callWhileAlive(ctx, p, (*storeRemnantsRequest)(&k), &storeRemnantsReply{})
 }
 
 // ServeAdopt answers KindAdopt.
 func (sm *StoreMaintainer) ServeAdopt(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
-	var m adoptRequest
+	var m storeRemnantsRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	return &adoptReply{}, sm.Healer.Adopt(ctx, meta.MapEntry(m))
+	return &storeRemnantsReply{}, sm.Healer.Adopt(ctx, meta.InodeExtentPair(m))
 }

@@ -9,16 +9,16 @@ import (
 	"dfs/net/clock"
 )
 
-// delayedFindings delays the events about absent replicas after a start without some disk, which may only be mounted
-// late. The status does not wait.
-type delayedFindings struct {
+// delayedReplicaLossEvents delays the events about absent replicas after a start without some disk, which may only be
+// mounted late. The status does not wait.
+type delayedReplicaLossEvents struct {
 	mu      sync.Mutex
 	holding bool
-	list    []repair.ReplicaFinding // at most two for each suspect in the healer's table
+	list    []repair.BadReplicaEvent // at most two for each suspect in the healer's table
 }
 
 // hold reports whether the event about f is delayed.
-func (d *delayedFindings) hold(f repair.ReplicaFinding) bool {
+func (d *delayedReplicaLossEvents) hold(f repair.BadReplicaEvent) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	held := d.holding && (f.State == repair.Missing || f.State == repair.Damaged)

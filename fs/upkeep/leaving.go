@@ -31,7 +31,7 @@ func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
 			(p.ID == sm.ID.ID() || (sm.Leading() && !member.VerifiesItself(p)))
 	}
 
-	holdings := drive.DataHoldings{Store: sm.Store, Roster: sm.Roster}
+	holdings := drive.MemberDataDependencies{Store: sm.Store, Roster: sm.Roster}
 	for range clock.Ticks(ctx, stage.CheckInterval) {
 		members := sm.Roster.View()
 		for id, stop := range stops {
@@ -55,11 +55,14 @@ func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
 
 // auditLeaver begins the audit of a member. The result ends it, and forgets it.
 func (sm *StoreMaintainer) auditLeaver(ctx context.Context, id cluster.PeerID) (stop func()) {
-	a := &repair.CopyAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
-	a.Find = func(v *meta.FullView, at meta.WalkPosition) ([]*repair.DropRequest, meta.WalkPosition, bool, error) {
-		held, next, done, err := v.Replicas(id, at, repair.WalkStep)
-		return sm.dropRequests(id, held), next, done, err
-	}
+	a := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
+	a.Find =
+		func(
+			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+		) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
+			held, next, done, err := v.Replicas(id, at, repair.WalkStep)
+			return sm.dropRequests(id, held), next, done, err
+		}
 	sm.audits.Store(id.String(), a)
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -73,7 +76,7 @@ func (sm *StoreMaintainer) auditLeaver(ctx context.Context, id cluster.PeerID) (
 }
 
 // dropRequests returns the requests to drop a peer's copies, for which the other holders that are present must answer.
-func (sm *StoreMaintainer) dropRequests(id cluster.PeerID, held []meta.MapEntry) (list []*repair.DropRequest) {
+func (sm *StoreMaintainer) dropRequests(id cluster.PeerID, held []meta.InodeExtentPair) (list []*repair.DropRequest) {
 	members := sm.Roster.View()
 	going := []cluster.PeerID{id}
 	for _, k := range held {
@@ -95,7 +98,7 @@ func (sm *StoreMaintainer) Verification(id string) *cluster.Verification {
 	if !ok {
 		return nil
 	}
-	p := a.(*repair.CopyAudit).Progress()
+	p := a.(*repair.PreRemovalReplicaAudit).Progress()
 	v := &cluster.Verification{DoneBytes: p.Bytes, TotalBytes: p.Total, Done: p.Done}
 	if p.Waits != nil {
 		v.Problem = strings.TrimPrefix(fault.Text(p.Waits), "verify: ")

@@ -76,8 +76,8 @@ func (d *MissedDeletions) BeforeSnapshot() {
 	for _, f := range freed {
 		d.add(f.Spans...)
 	}
-	for at, done := (meta.WalkPosition{}), false; !done && err == nil; {
-		var held []meta.MapEntry
+	for at, done := (meta.ExtentScanCursor{}), false; !done && err == nil; {
+		var held []meta.InodeExtentPair
 		held, at, done, err = v.Replicas(d.maintainer.ID.ID(), at, repair.WalkStep)
 		for _, k := range held {
 			d.add(k.Extent.Span)

@@ -15,17 +15,17 @@ const (
 	locateMax  = 1024                // extents in a request
 )
 
-// locateRequest is the request, and locateReply has the number of a disk for each of its extents.
+// extentDiskRequest is the request, and extentDiskReply has the number of a disk for each of its extents.
 type (
-	locateRequest struct{ extents []blockstore.ID }
-	locateReply   struct{ disks []byte }
+	extentDiskRequest struct{ extents []blockstore.ID }
+	extentDiskReply   struct{ disks []byte }
 )
 
-func (*locateRequest) Kind() wire.Kind { return KindLocate }
+func (*extentDiskRequest) Kind() wire.Kind { return KindLocate }
 
-func (m *locateRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
+func (m *extentDiskRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
 
-func (m *locateRequest) Decode(b []byte) (err error) {
+func (m *extentDiskRequest) Decode(b []byte) (err error) {
 	m.extents, err = decodeIDs(b, locateMax)
 	return err
 }
@@ -47,19 +47,19 @@ func decodeIDs(b []byte, limit int) ([]blockstore.ID, error) {
 	return ids, r.Done()
 }
 
-func (*locateReply) Kind() wire.Kind          { return KindLocate }
-func (m *locateReply) Append(b []byte) []byte { return append(b, m.disks...) }
-func (m *locateReply) Decode(b []byte) error  { m.disks = slices.Clone(b); return nil }
+func (*extentDiskReply) Kind() wire.Kind          { return KindLocate }
+func (m *extentDiskReply) Append(b []byte) []byte { return append(b, m.disks...) }
+func (m *extentDiskReply) Decode(b []byte) error  { m.disks = slices.Clone(b); return nil }
 
 // ServeLocate answers DisksOf.
 func (sm *StoreMaintainer) ServeLocate(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
-	var m locateRequest
+	var m extentDiskRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	return &locateReply{sm.DisksOf(ctx, sm.ID.ID(), m.extents)}, nil
+	return &extentDiskReply{sm.DisksOf(ctx, sm.ID.ID(), m.extents)}, nil
 }
 
 // DisksOf returns for each extent the number of the member's disk that has it. A member that does not tell counts as
@@ -73,9 +73,9 @@ func (sm *StoreMaintainer) DisksOf(ctx context.Context, p cluster.PeerID, extent
 	}
 	_, member := sm.Roster.Member(p)
 	for part := range slices.Chunk(extents, locateMax) {
-		var reply locateReply
+		var reply extentDiskReply
 		if !member || sm.Store.Machine.Level() < level.OnlyCopy ||
-			sm.Net.Call(ctx, p, &locateRequest{part}, &reply) != nil || len(reply.disks) != len(part) {
+			sm.Net.Call(ctx, p, &extentDiskRequest{part}, &reply) != nil || len(reply.disks) != len(part) {
 			return make([]byte, len(extents))
 		}
 		disks = append(disks, reply.disks...)

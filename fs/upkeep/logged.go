@@ -21,7 +21,7 @@ const (
 	confirmInterval = time.Second
 
 	// A pass costs a disk about eight flushes, so a lasting trickle of small writes gets a longer pause. It must stay
-	// well below the wait of drive.LogCarrier.Secure.
+	// well below the wait of drive.WriteViaLogPolicy.Secure.
 	trickleInterval = 5 * time.Second
 	trickleAfter    = 3                         // confirmations in a row
 	trickleBlocks   = 1 << 20 / blockstore.Size // this number of logged and freed blocks end the pause
@@ -29,8 +29,8 @@ const (
 	hurryTimeout = time.Second
 )
 
-// loggedProgress is the progress of storeLogged.
-type loggedProgress struct {
+// logToStoreCopyProgress is the progress of storeLogged.
+type logToStoreCopyProgress struct {
 	deletable uint64
 	confirmed time.Time
 	inARow    atomic.Int64 // confirmations since the last lull or Hurry

@@ -24,7 +24,7 @@ const (
 // PurgedFile records for which run of the encryption this peer's blocks have nothing plain any more.
 const PurgedFile = "encrypted.json"
 
-type purgeRecord struct {
+type plaintextPurgedMarker struct {
 	Schema int   `json:"schema"`
 	Began  int64 `json:"began"` // of the run, as in the log
 }
@@ -116,7 +116,7 @@ func (p *plaintextPurger) load() (began int64, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
-	var record purgeRecord
+	var record plaintextPurgedMarker
 	if err == nil && json.Unmarshal(text, &record) != nil {
 		return 0, nil // it looks again
 	}
@@ -124,7 +124,7 @@ func (p *plaintextPurger) load() (began int64, err error) {
 }
 
 func (p *plaintextPurger) save(began int64) error {
-	text, err := json.Marshal(purgeRecord{Schema: 1, Began: began})
+	text, err := json.Marshal(plaintextPurgedMarker{Schema: 1, Began: began})
 	if err == nil {
 		err = disk.Replace(p.Data.Path, PurgedFile, append(text, '\n'))
 	}

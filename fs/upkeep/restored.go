@@ -8,13 +8,13 @@ import (
 	"dfs/net/fault"
 )
 
-// latestFunc is the type of repair.OrphanSweeper.Latest.
-type latestFunc = func(context.Context) ([]uint64, *meta.FullView, error)
+// sessionsAndViewFunc is the type of repair.OrphanSweeper.Latest.
+type sessionsAndViewFunc = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error)
 
 // sparingOtherHistories stops the sweep while this peer may have been restored from a backup. The extents of later
 // files, on a disk that was not restored, then look like orphans.
-func (sm *StoreMaintainer) sparingOtherHistories(latest latestFunc) latestFunc {
-	return func(ctx context.Context) ([]uint64, *meta.FullView, error) {
+func (sm *StoreMaintainer) sparingOtherHistories(latest sessionsAndViewFunc) sessionsAndViewFunc {
+	return func(ctx context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
 		if !sm.Confirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
 		}

@@ -31,7 +31,7 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 	u := &StoreMaintainer{Dependencies: Dependencies{Confirmed: func() bool { return confirmed }}, Blocks: store}
 	u.sweeper.Store = store
 	u.sweeper.Latest = u.sparingOtherHistories(
-		func(context.Context) ([]uint64, *meta.FullView, error) { return nil, nil, goesOn })
+		func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, goesOn })
 	expect := func(when string, want error) {
 		if _, err := u.sweeper.Pass(t.Context()); !errors.Is(err, want) {
 			t.Errorf("%s: %v", when, err)

@@ -152,7 +152,9 @@ func (s *sweepSchedule) notePass() {
 
 // latestView returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
 // call. The sessions include an ended one if a member still has to replay its journal.
-func (sm *StoreMaintainer) latestView(ctx context.Context) (sessions []uint64, v *meta.FullView, err error) {
+func (sm *StoreMaintainer) latestView(
+	ctx context.Context,
+) (sessions []uint64, v *meta.MaintenanceQueryView, err error) {
 	index, err := sm.Store.Applied.Quorum(ctx)
 	if err != nil {
 		return nil, nil, err

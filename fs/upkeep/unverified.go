@@ -19,8 +19,8 @@ import (
 // unverifiedFile exists in the data directory while the maps name copies of a returned disk that nobody has read.
 const unverifiedFile = "unverified"
 
-// unverifiedRecord is the content of unverifiedFile.
-type unverifiedRecord struct {
+// pendingScrubMarker is the content of unverifiedFile.
+type pendingScrubMarker struct {
 	passes  uint64 // all copies are read when the scrub's Passes has reached it
 	settled uint64 // the scrub's Ever when no finding waited for the healer
 }
@@ -61,8 +61,8 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 	return cluster.ScrubMinutesLeft(left/rate/60 + 1)
 }
 
-// scrubPace has the numbers for ScrubLeft, which must not wait for a disk.
-type scrubPace struct {
+// scrubTimeLeftEstimator has the numbers for ScrubLeft, which must not wait for a disk.
+type scrubTimeLeftEstimator struct {
 	passes atomic.Uint64 // of unverifiedFile
 	rate   atomic.Int64  // bytes a second of the fast pass; 0: not measured yet
 
@@ -71,23 +71,23 @@ type scrubPace struct {
 	first repair.ScrubState
 }
 
-func (p *scrubPace) measure(st repair.ScrubState) {
-	if !st.Fast || st.Paused || !p.first.Fast || st.Passes != p.first.Passes {
-		p.since = time.Now()
-		p.first = st
-	} else if spent := time.Since(p.since); spent >= time.Second {
-		p.rate.Store(int64(float64(st.Looked-p.first.Looked) / spent.Seconds()))
+func (e *scrubTimeLeftEstimator) measure(st repair.ScrubState) {
+	if !st.Fast || st.Paused || !e.first.Fast || st.Passes != e.first.Passes {
+		e.since = time.Now()
+		e.first = st
+	} else if spent := time.Since(e.since); spent >= time.Second {
+		e.rate.Store(int64(float64(st.Looked-e.first.Looked) / spent.Seconds()))
 	}
 }
 
 // loadUnverified returns zeros for the numbers that it cannot read, and whether the file may exist.
-func (sm *StoreMaintainer) loadUnverified() (record unverifiedRecord, exists bool) {
+func (sm *StoreMaintainer) loadUnverified() (record pendingScrubMarker, exists bool) {
 	b, err := os.ReadFile(sm.Data.PartPath(unverifiedFile))
 	_, _ = fmt.Sscan(string(b), &record.passes, &record.settled)
 	return record, !errors.Is(err, fs.ErrNotExist)
 }
 
-func (sm *StoreMaintainer) saveUnverified(record unverifiedRecord) error {
+func (sm *StoreMaintainer) saveUnverified(record pendingScrubMarker) error {
 	if old, _ := sm.loadUnverified(); old == record {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (sm *StoreMaintainer) noteUnverified() error {
 	sm.scrubOwed.Store(true)
 	st := sm.Scrubber.State()
 	sm.scrubPace.passes.Store(afterWholePass(st))
-	return sm.saveUnverified(unverifiedRecord{afterWholePass(st), st.Ever})
+	return sm.saveUnverified(pendingScrubMarker{afterWholePass(st), st.Ever})
 }
 
 // afterWholePass returns the scrub's Passes after a pass that has not begun yet.
@@ -142,7 +142,7 @@ func (sm *StoreMaintainer) verifyReturned() error {
 	case !settled:
 		return nil
 	case st.Passes < record.passes:
-		return sm.saveUnverified(unverifiedRecord{record.passes, st.Ever})
+		return sm.saveUnverified(pendingScrubMarker{record.passes, st.Ever})
 	}
 
 	err := disk.Remove(sm.Data.PartPath(unverifiedFile))
@@ -150,21 +150,22 @@ func (sm *StoreMaintainer) verifyReturned() error {
 	return err
 }
 
-// unreadStore is the store for a ReplicaReclaimer that enters copies in the maps without reading them.
-type unreadStore struct {
+// skipVerifyReclaimStore is the store for a ReturnedReplicaRegistrar that enters copies in the maps without reading
+// them.
+type skipVerifyReclaimStore struct {
 	*disks.Store
 	maintainer *StoreMaintainer
 }
 
-// CancelDeletes implements repair.ReclaimableStore.
-func (s unreadStore) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
+// CancelDeletes implements repair.ReturnedDiskStore.
+func (s skipVerifyReclaimStore) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 	return errors.Join(s.maintainer.noteUnverified(), s.Store.CancelDeletes(ctx, ids...))
 }
 
-// reclaimUnread runs one pass of the ReplicaReclaimer. It must not overlap with verifyReturned.
+// reclaimUnread runs one pass of the ReturnedReplicaRegistrar. It must not overlap with verifyReturned.
 func (sm *StoreMaintainer) reclaimUnread(ctx context.Context) (reclaimed, later int, err error) {
 	r := sm.newReclaimer()
-	r.Store = unreadStore{sm.Blocks, sm}
+	r.Store = skipVerifyReclaimStore{sm.Blocks, sm}
 	if reclaimed, later, err = r.Pass(ctx); reclaimed > 0 {
 		err = errors.Join(err, sm.noteUnverified()) // a scrub may have begun before the last op
 	}

@@ -73,12 +73,12 @@ type StoreMaintainer struct {
 
 	Blocks     *disks.Store
 	Burst      *job.DailyMaintenanceWindow
-	Claims     *repair.HoldingChecker
-	Gate       *repair.DropCheck
+	Claims     *repair.MissingReplicaDetector
+	Gate       *repair.ReplicaDropSafetyCheck
 	Healer     *repair.Healer
 	Scrubber   *repair.Scrubber
 	Leftovers  MissedDeletions
-	storer     repair.LoggedExtentStorer
+	storer     repair.RaftLogExtentFlusher
 	dropper    repair.FreedBlockDeleter
 	sweeper    repair.OrphanSweeper
 	sweepSaved time.Time
@@ -89,21 +89,22 @@ type StoreMaintainer struct {
 	Dropped         atomic.Uint64 // all blocks freed up to this index are deleted
 	OnlyHere        atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
 	Encrypted       atomic.Bool   // the disk has no plain data of users
-	olderCuts       legacyCutFiles
-	endsBegun       atomic.Bool    // repair.FileEndChecker.Begin has succeeded
-	storing         loggedProgress // used only by run, except for inARow
-	scrubbedStopped bool           // used only by run: a stopped block store is being read completely
+	olderCuts       legacyTruncatedFiles
+	endsBegun       atomic.Bool            // repair.LostFileTailChecker.Begin has succeeded
+	storing         logToStoreCopyProgress // used only by run, except for inARow
+	scrubbedStopped bool                   // used only by run: a stopped block store is being read completely
 
 	scrubOwed atomic.Bool // unverifiedFile exists, or could not be written
-	scrubPace scrubPace
+	scrubPace scrubTimeLeftEstimator
 	verified  verifiedExtents
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged
 	steadyAt   uint64        // changes + 1 at the last verifyReturned, which alone uses it
-	held       delayedFindings
+	held       delayedReplicaLossEvents
 	disksAdded sync.Once
-	audits     sync.Map // the *repair.CopyAudit of each member or disk that is about to go, by its ID as text
+	// the *repair.PreRemovalReplicaAudit of each member or disk that is about to go, by its ID as text
+	audits sync.Map
 }
 
 // Open opens the block store with opts, to which it adds its own callbacks. The caller runs and closes Blocks, and
@@ -133,7 +134,8 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 
 	sm.held.holding = !sm.Blocks.AllDisksInUse()
 	sm.Pool.RecordStart(sm.ID.ID(), sm.Blocks.Losses())
-	sm.Gate = &repair.DropCheck{Holders: sm, Pool: sm.Pool, Members: sm.Roster.View, Indexed: sm.indexedBlocks,
+	sm.Gate = &repair.ReplicaDropSafetyCheck{Holders: sm, Pool: sm.Pool, Members: sm.Roster.View,
+		Indexed: sm.indexedBlocks,
 		Confirm: confirmLossAfter}
 	sm.Healer = sm.newHealer()
 	sm.Scrubber = sm.newScrubber() // uses the healer
@@ -148,8 +150,8 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	return sm, nil
 }
 
-func (sm *StoreMaintainer) newClaims() *repair.HoldingChecker {
-	return &repair.HoldingChecker{
+func (sm *StoreMaintainer) newClaims() *repair.MissingReplicaDetector {
+	return &repair.MissingReplicaDetector{
 		Self:    sm.ID.ID(),
 		View:    sm.Store.NewestFullView,
 		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return sm.Blocks.Live(ctx, id) },
@@ -263,7 +265,7 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 
 // reportDamaged passes an extent without any known replica to the healer, which finds its file and tries again from
 // time to time.
-func (sm *StoreMaintainer) reportDamaged(k meta.MapEntry) { sm.Healer.SuspectMissing(k) }
+func (sm *StoreMaintainer) reportDamaged(k meta.InodeExtentPair) { sm.Healer.SuspectMissing(k) }
 
 // surveySlice is the time that the survey after a start takes of each tick.
 const surveySlice = 100 * time.Millisecond

@@ -45,7 +45,7 @@ func newBench(b *testing.B) *bench {
 	r.must(err)
 	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
-	r.do(meta.SetTrash{Dir: meta.Root, Keep: trash.DefaultRetention})
+	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
 	return r
 }
 
@@ -56,9 +56,9 @@ func (r *bench) must(err error) {
 	}
 }
 
-func (r *bench) clock() time.Time     { return r.now }
-func (r *bench) time() meta.Time      { return meta.Time(r.now.UnixNano()) }
-func (r *bench) view() *meta.FullView { return meta.NewView(r.Machine().At(0)) }
+func (r *bench) clock() time.Time                 { return r.now }
+func (r *bench) time() meta.Time                  { return meta.Time(r.now.UnixNano()) }
+func (r *bench) view() *meta.MaintenanceQueryView { return meta.NewView(r.Machine().At(0)) }
 
 func (r *bench) do(op meta.Op) meta.Inode {
 	res, err := r.Apply(r.b.Context(), op)
@@ -148,9 +148,9 @@ func BenchmarkStatusFile(b *testing.B) {
 func (r *bench) rewrite(every time.Duration) {
 	file := r.create("status", meta.File)
 	began := r.now
-	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.ChangedFiles{},
+	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.LateWriteCandidates{},
 		Size:    &trash.SizeEstimator{},
-		View:    func() (*meta.FullView, error) { return r.view(), nil },
+		View:    func() (*meta.MaintenanceQueryView, error) { return r.view(), nil },
 		Members: func() cluster.View { return cluster.View{} },
 		Open:    func() map[meta.Ino]bool { return nil },
 		Stuck:   func() bool { return false },

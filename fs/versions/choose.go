@@ -131,7 +131,7 @@ func movedBetween(file meta.Inode, from, to meta.Time) bool {
 }
 
 // nearestSnapshots returns of each series of snapshots the last one up to a time, and the first one after it.
-func nearestSnapshots(all []Snapshot, at meta.Time, seriesOf func(Snapshot) string) []Snapshot {
+func nearestSnapshots(all []SnapshotAtPath, at meta.Time, seriesOf func(SnapshotAtPath) string) []SnapshotAtPath {
 	before := map[string]uint64{}
 	after := map[string]uint64{}
 	for _, s := range all {
@@ -141,14 +141,14 @@ func nearestSnapshots(all []Snapshot, at meta.Time, seriesOf func(Snapshot) stri
 			after[series] = s.Number
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(s Snapshot) bool {
+	return slices.DeleteFunc(slices.Clone(all), func(s SnapshotAtPath) bool {
 		return s.Number != before[seriesOf(s)] && s.Number != after[seriesOf(s)]
 	})
 }
 
-func byDirectory(s Snapshot) string { return fmt.Sprint(s.Dir) }
+func byDirectory(s SnapshotAtPath) string { return fmt.Sprint(s.Dir) }
 
-func byCoverage(s Snapshot) string { return fmt.Sprint(s.Dir, s.Excluded()) }
+func byCoverage(s SnapshotAtPath) string { return fmt.Sprint(s.Dir, s.Excluded()) }
 
 // excludedAt returns the directories that keep no history now, or kept none around a time.
 func (h *FileHistory) excludedAt(at meta.Time) ([]meta.Ino, error) {

@@ -66,8 +66,8 @@ func (pl *restorePlanner) writtenInTime(p pathHistory, v Version) bool {
 	return v.writtenBetween(v.ContentsBegan()-mtimeSlack, pl.At) && !slices.ContainsFunc(p.snapshots, keptMtime)
 }
 
-// logPosition is an index that the log had reached at a time. Entries of the trash tell it, because they have both.
-type logPosition struct {
+// logIndexAtTime is an index that the log had reached at a time. Entries of the trash tell it, because they have both.
+type logIndexAtTime struct {
 	at     meta.Time
 	index  uint64
 	passed bool // further entries with earlier times have arrived late, or come from a slow clock
@@ -75,7 +75,7 @@ type logPosition struct {
 
 // advance takes the entries in the order of the log. One of the very next instant counts, too, because that is how a
 // restore asks for the state before a change.
-func (l *logPosition) advance(it trash.PathEntry) {
+func (l *logIndexAtTime) advance(it trash.PathEntry) {
 	l.passed = l.passed || it.Time-1 > l.at
 	if !l.passed {
 		l.index = it.Key.Index

@@ -57,7 +57,7 @@ func (h *FileHistory) tenuresOf(p *pathHistory, it trash.PathEntry) ([]pathTenur
 }
 
 // replacedAt returns when an entry lost its Path. Blender removes a backup only at its next save.
-func replacedAt(it trash.PathEntry, aside meta.MovedAsideMarks) meta.Time {
+func replacedAt(it trash.PathEntry, aside meta.SaveByRenameHistory) meta.Time {
 	if it.SavedAs == "" || aside.Succeeded == 0 {
 		return it.Time
 	}
@@ -65,12 +65,12 @@ func replacedAt(it trash.PathEntry, aside meta.MovedAsideMarks) meta.Time {
 }
 
 // asideOf returns the marks of an entry's file. It reads no inode for an entry that cannot concern p.
-func (h *FileHistory) asideOf(p *pathHistory, it trash.PathEntry) (meta.MovedAsideMarks, error) {
+func (h *FileHistory) asideOf(p *pathHistory, it trash.PathEntry) (meta.SaveByRenameHistory, error) {
 	if it.Type != meta.File || it.Origin.Kind == meta.Overwritten {
-		return meta.MovedAsideMarks{}, nil
+		return meta.SaveByRenameHistory{}, nil
 	}
 	if !isWithin(p.path, it.Path) && path.Dir(it.Path) != path.Dir(p.path) && !h.isSameDocument(p, it) {
-		return meta.MovedAsideMarks{}, nil
+		return meta.SaveByRenameHistory{}, nil
 	}
 
 	file, err := h.View.Stat(it.Ino)
@@ -83,7 +83,7 @@ func (h *FileHistory) isSameDocument(p *pathHistory, it trash.PathEntry) bool {
 }
 
 // pathFor returns the last path of which an entry is a version, or "" if that does not concern p.
-func (h *FileHistory) pathFor(p *pathHistory, it trash.PathEntry, aside meta.MovedAsideMarks) (string, error) {
+func (h *FileHistory) pathFor(p *pathHistory, it trash.PathEntry, aside meta.SaveByRenameHistory) (string, error) {
 	if h.isSameDocument(p, it) {
 		return p.path, nil
 	}

@@ -14,7 +14,7 @@ import (
 // A user names only the file of a missing database, but its last transactions may lie in a journal.
 
 // journalsRemovedWith returns the files with the names of journals that the removal of v has taken too.
-func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list []unitMember, err error) {
+func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list []repoOrDatabaseMember, err error) {
 	if v.Type != meta.File || v.Entry == nil || v.Entry.Origin.Kind != meta.Deliberate {
 		return nil, nil
 	}
@@ -33,14 +33,14 @@ func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list 
 			return err
 		}
 		p, err := h.historyOf(it.Path)
-		list = append(list, unitMember{p, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir}})
+		list = append(list, repoOrDatabaseMember{p, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir}})
 		return err
 	})
 	return list, err
 }
 
 // journalsInSnapshot returns the files with the names of journals that lie beside v in its snapshot.
-func (h *FileHistory) journalsInSnapshot(p pathHistory, v Version) (list []unitMember, _ error) {
+func (h *FileHistory) journalsInSnapshot(p pathHistory, v Version) (list []repoOrDatabaseMember, _ error) {
 	for _, suffix := range journalSuffixes {
 		if len(path.Base(p.path)+suffix) > meta.NameMax {
 			continue
@@ -51,7 +51,7 @@ func (h *FileHistory) journalsInSnapshot(p pathHistory, v Version) (list []unitM
 		}
 		for _, then := range beside.snapshots {
 			if then.Type == meta.File && then.Snapshot == v.Snapshot && then.dir == v.dir {
-				list = append(list, unitMember{beside, then})
+				list = append(list, repoOrDatabaseMember{beside, then})
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func (h *FileHistory) journalsInSnapshot(p pathHistory, v Version) (list []unitM
 // missingJournals returns the journals that belong to the version of a missing database.
 func (pl *restorePlanner) missingJournals(
 	ctx context.Context, p pathHistory, v Version,
-) (list []unitMember, err error) {
+) (list []repoOrDatabaseMember, err error) {
 	switch {
 	case p.now.Ino != 0 || v.Type != meta.File:
 	case pl.Newest:
@@ -69,7 +69,7 @@ func (pl *restorePlanner) missingJournals(
 	default:
 		list, err = pl.journalsRemovedWith(ctx, v)
 	}
-	isLog := func(m unitMember) bool { return m.path == p.path+"-wal" }
+	isLog := func(m repoOrDatabaseMember) bool { return m.path == p.path+"-wal" }
 	if err != nil || len(list) == 0 || slices.ContainsFunc(list, isLog) {
 		return list, err
 	}
@@ -81,20 +81,20 @@ func (pl *restorePlanner) missingJournals(
 
 // withJournals plans a missing database and its journals as a unit at the place to.
 func (pl *restorePlanner) withJournals(
-	ctx context.Context, to pathHistory, database unitMember, journals []unitMember,
+	ctx context.Context, to pathHistory, database repoOrDatabaseMember, journals []repoOrDatabaseMember,
 ) error {
 	alone := Version{Inode: database.Inode} // so only present journals are in the way
 	if err := pl.checkNoJournal(ctx, to, alone); err != nil {
 		return err
 	}
 
-	err := pl.planState(ctx, unitState{members: append([]unitMember{database}, journals...)})
+	err := pl.planState(ctx, repoOrDatabaseState{members: append([]repoOrDatabaseMember{database}, journals...)})
 	taken := func(s *RestoreStep) bool { return s.Over.Ino != 0 }
 	if err != nil || slices.ContainsFunc(pl.plan.Steps, taken) {
 		pl.plan = RestorePlan{}
 		return pl.skip(database.path, cmp.Or[error](err, Database))
 	}
-	later := func(m unitMember) bool { return m.lastWritten() > pl.At }
+	later := func(m repoOrDatabaseMember) bool { return m.lastWritten() > pl.At }
 	if pl.ID == "" && !pl.Newest && slices.ContainsFunc(journals, later) {
 		return pl.skip(database.path, otherTimeError("before its removal"))
 	}

@@ -36,7 +36,7 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 
 	var list []Version
 	bySave := map[saveID]int{}
-	byBlocks := map[mapHash]int{}
+	byBlocks := map[extentMapHash]int{}
 	for _, v := range versions {
 		readable, err := h.mayRead(ctx, p, v)
 		if err != nil {
@@ -178,10 +178,10 @@ type saveID struct {
 
 func saveIDOf(v Version) saveID { return saveID{v.Btime, v.DataGen, v.Size} }
 
-// mapHash is the hash of a file's map. Clones have the same one until their blocks are rewritten.
-type mapHash [sha256.Size]byte
+// extentMapHash is the hash of a file's map. Clones have the same one until their blocks are rewritten.
+type extentMapHash [sha256.Size]byte
 
-func (h *FileHistory) hashMap(v Version) (mapHash, error) {
+func (h *FileHistory) hashMap(v Version) (extentMapHash, error) {
 	sum := sha256.New()
 	fmt.Fprintln(sum, v.Size)
 	var run extent.Extent // a later write in place splits the pieces that a snapshot shows, so they are joined
@@ -208,7 +208,7 @@ func (h *FileHistory) hashMap(v Version) (mapHash, error) {
 		}
 		if err != nil || len(pieces) < pageSize {
 			endRun()
-			return mapHash(sum.Sum(nil)), err
+			return extentMapHash(sum.Sum(nil)), err
 		}
 	}
 }

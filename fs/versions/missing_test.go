@@ -188,7 +188,7 @@ func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
 func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	const all = "/home/p/ /home/p/.git/ /home/p/.git/a /home/p/.git/b /home/p/f"
 	s := newSchool(t)
-	s.do(meta.SetTrash{Dir: meta.Root})
+	s.do(meta.SetTrashRetention{Dir: meta.Root})
 	s.tree("/home/ " + all)
 	s.chmod("/home/p/.git/b", 0o600)
 	s.snapshot()
@@ -200,7 +200,7 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 		"/out/p@1 /out/p/f@1 /home/p/.git:denied")
 
 	s = newSchool(t)
-	s.do(meta.SetTrash{Dir: meta.Root})
+	s.do(meta.SetTrashRetention{Dir: meta.Root})
 	s.create("/home", meta.Dir, 0o700)
 	s.tree("/home/f")
 	s.snapshot()

@@ -71,7 +71,7 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 }
 
 // inSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
-func (h *FileHistory) inSnapshot(s *Snapshot, dir meta.Ino) (v Version, _ error) {
+func (h *FileHistory) inSnapshot(s *SnapshotAtPath, dir meta.Ino) (v Version, _ error) {
 	below, found, err := h.View.PathIn(s.Snapshot, dir)
 	if err != nil || !found || !isWithin(h.Within, path.Join(s.Top, below)) {
 		return v, err

@@ -41,7 +41,7 @@ func (s *school) plans(uid uint32, ask RestoreRequest, want string) *RestorePlan
 func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 	for mode, want := range map[uint32]bool{0o755: true, 0o700: false} {
 		afterSaveAndRemoval(t, func(s *school, discard func(string)) {
-			s.do(meta.SetTrash{Dir: meta.Root})
+			s.do(meta.SetTrashRetention{Dir: meta.Root})
 			s.create("/home", meta.Dir, mode)
 			s.create("/home/exam", meta.Dir, 0o755)
 			s.save("/home/exam/f", "answers")
@@ -93,7 +93,7 @@ func TestAFolderTakesTheNameOfAnother(t *testing.T) {
 		false: "/a/g@1 /a:moved /a/g:other-time",
 	} {
 		s := newSchool(t)
-		s.do(meta.SetTrash{Dir: meta.Root})
+		s.do(meta.SetTrashRetention{Dir: meta.Root})
 		s.tree("/a/ /a/f /b/ /b/g")
 		s.snapshot()
 		then := s.tick()

@@ -113,7 +113,7 @@ type restorePlanner struct {
 	dirs     map[string]*targetDir
 	excluded []meta.Ino
 	moved    map[meta.Ino]bool // directories that were found at other paths
-	losses   map[meta.Ino][]meta.DroppedNames
+	losses   map[meta.Ino][]meta.PurgedTrashEntryCount
 	madeUp   int // names that only snapshots have; see noteDropped
 }
 
@@ -193,7 +193,7 @@ func (pl *restorePlanner) planSingleFile(ctx context.Context, p pathHistory, v V
 		return err
 	}
 	if len(journals) > 0 {
-		return pl.withJournals(ctx, to, unitMember{p, v}, journals)
+		return pl.withJournals(ctx, to, repoOrDatabaseMember{p, v}, journals)
 	}
 
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
@@ -273,8 +273,8 @@ func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err
 		return pl.skip(p.path, err)
 	}
 
-	pl.losses = map[meta.Ino][]meta.DroppedNames{}
-	err = pl.View.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
+	pl.losses = map[meta.Ino][]meta.PurgedTrashEntryCount{}
+	err = pl.View.EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
 		pl.losses[dir] = append(pl.losses[dir], l)
 	})
 	if err != nil {

@@ -22,7 +22,7 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	if err != nil {
 		return err
 	}
-	var before []acl.AccessPath
+	var before []acl.FileAndAncestorPerms
 	for _, guard := range guards {
 		was, err := h.exposureOf(guard)
 		if err != nil {
@@ -38,8 +38,10 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	for _, bits := range withdrawals {
 		file := s.attributes.FilePerms
 		file.Mode &^= bits
-		now := acl.AccessPath{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
-		if !slices.ContainsFunc(before, func(was acl.AccessPath) bool { return now.WiderThan(was, h.Who.UID) }) {
+		now := acl.FileAndAncestorPerms{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
+		if !slices.ContainsFunc(before, func(was acl.FileAndAncestorPerms) bool {
+			return now.WiderThan(was, h.Who.UID)
+		}) {
 			s.Narrowed = bits != 0
 			s.attributes.Mode = file.Mode
 			return nil
@@ -67,7 +69,7 @@ func (h *FileHistory) guardsOf(ctx context.Context, p pathHistory, v Version) ([
 	return slices.DeleteFunc(guards, func(g Version) bool { return g.Type != v.Type }), nil
 }
 
-func (h *FileHistory) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.FilePerms, _ error) {
+func (h *FileHistory) accessOnWay(dir meta.Ino, in *SnapshotAtPath) (list []acl.FilePerms, _ error) {
 	way, err := h.ancestorsOf(dir, in)
 	for _, n := range way {
 		f, err := h.View.Access(n)
@@ -79,7 +81,7 @@ func (h *FileHistory) accessOnWay(dir meta.Ino, in *Snapshot) (list []acl.FilePe
 	return list, err
 }
 
-func (h *FileHistory) exposureOf(v Version) (e acl.AccessPath, err error) {
+func (h *FileHistory) exposureOf(v Version) (e acl.FileAndAncestorPerms, err error) {
 	e.File, err = h.View.Access(v.Inode)
 	if err != nil {
 		return e, err

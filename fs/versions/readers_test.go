@@ -11,7 +11,8 @@ import (
 func newStaffRoom(t *testing.T) *school {
 	s := newSchool(t)
 	s.create("/all", meta.Dir, 0o775)
-	s.do(meta.SetSharing{Folder: meta.SharedFolder{Dir: s.stat("/all").Ino, GID: pupil, Stage: meta.SharingBegins}})
+	s.do(meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{Dir: s.stat("/all").Ino, GID: pupil,
+		Stage: meta.SharingBegins}})
 	return s
 }
 

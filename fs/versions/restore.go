@@ -32,7 +32,7 @@ const (
 // Restorer carries out plans. It checks no rights.
 type Restorer struct {
 	FS    *vfs.FS
-	View  func() (*meta.FullView, error) // the newest state
+	View  func() (*meta.MaintenanceQueryView, error) // the newest state
 	Apply func(context.Context, meta.Op) (meta.Result, error)
 	Now   func() meta.Time
 	Space func(placement.Layout) placement.DriveSpace // with the trash as free
@@ -64,7 +64,7 @@ func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
 	for _, s := range p.Steps {
 		replaced += int64(s.Over.Blocks) * blockstore.Size
 	}
-	trashes := map[*targetDir]trashState{}
+	trashes := map[*targetDir]trashAvailability{}
 	for _, s := range p.Steps {
 		if s.Over.Ino == 0 {
 			continue
@@ -82,23 +82,23 @@ func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
 	return nil
 }
 
-// trashState describes the trash of a directory.
-type trashState struct {
+// trashAvailability describes the trash of a directory.
+type trashAvailability struct {
 	on      bool
 	hasRoom bool // the next writes will leave it the files that the plan replaces
 }
 
 // keeps reports whether a replaced file may go to the trash. A refused save leaves an empty one, which needs no room.
-func (t trashState) keeps(file meta.Inode) bool { return t.on && (t.hasRoom || file.Size == 0) }
+func (t trashAvailability) keeps(file meta.Inode) bool { return t.on && (t.hasRoom || file.Size == 0) }
 
-func (r *Restorer) trashStateOf(v *meta.FullView, dir meta.Inode, bytes int64) (trashState, error) {
+func (r *Restorer) trashStateOf(v *meta.MaintenanceQueryView, dir meta.Inode, bytes int64) (trashAvailability, error) {
 	keep, _, err := v.TrashRule(dir)
 	space := r.Space(dir.Layout)
-	return trashState{on: keep > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
+	return trashAvailability{on: keep > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
 }
 
 // asideName returns the first free name like "letter.before-restore-2".
-func asideName(v *meta.FullView, s *RestoreStep) string {
+func asideName(v *meta.MaintenanceQueryView, s *RestoreStep) string {
 	for n, suffix := 2, asideSuffix; ; n++ {
 		name := path.Base(s.Path)
 		if room := meta.NameMax - len(suffix); len(name) > room {

@@ -17,7 +17,7 @@ func (s *school) restore(plan *RestorePlan, before func(meta.Op)) {
 	r := Restorer{
 		FS: fstest.NewFS(s.Machine(), s.Local, fstest.NewBlocks(), coherencetest.SingleMount{Store: s.Local},
 			vfs.Options{Session: s.Session()}),
-		View: func() (*meta.FullView, error) { return meta.NewView(s.Machine().At(0)), nil },
+		View: func() (*meta.MaintenanceQueryView, error) { return meta.NewView(s.Machine().At(0)), nil },
 		Apply: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			before(op)
 			return s.Apply(ctx, op)

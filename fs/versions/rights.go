@@ -148,7 +148,7 @@ func (h *FileHistory) newInodeAttrs(model, dir meta.Inode, isCopy bool) (inodeAt
 }
 
 // ancestorsOf returns a directory and those above it, also across the top of a snapshot.
-func (h *FileHistory) ancestorsOf(dir meta.Ino, in *Snapshot) (way []meta.Inode, _ error) {
+func (h *FileHistory) ancestorsOf(dir meta.Ino, in *SnapshotAtPath) (way []meta.Inode, _ error) {
 	for dir != 0 {
 		n, err := h.View.Stat(dir)
 		if errors.Is(err, fault.NotExist) { // the directory of the snapshot is gone

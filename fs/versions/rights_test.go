@@ -36,7 +36,7 @@ func newSchoolAt(t *testing.T, format uint32) *school {
 	s.must(err)
 	_, err = s.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
 	s.must(err)
-	s.do(meta.SetTrash{Dir: meta.Root, Keep: trash.DefaultRetention})
+	s.do(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
 	s.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})
 	s.create("/out", meta.Dir, 0o777)
 	return s
@@ -67,7 +67,7 @@ func (s *school) as(uid uint32) *FileHistory {
 	all, err := h.View.Snapshots()
 	s.must(err)
 	for _, taken := range all {
-		h.Snapshots = append(h.Snapshots, Snapshot{Snapshot: taken, Top: "/"})
+		h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: taken, Top: "/"})
 	}
 	return h
 }
@@ -166,7 +166,7 @@ func TestAFileInASnapshotNeedsTheRightToRead(t *testing.T) {
 		for _, keep := range []bool{true, false} {
 			afterSaveAndRemoval(t, func(s *school, discard func(string)) {
 				if !keep {
-					s.do(meta.SetTrash{Dir: meta.Root})
+					s.do(meta.SetTrashRetention{Dir: meta.Root})
 				}
 				s.save("/f", "answers")
 				s.chmod("/f", mode)

@@ -15,13 +15,13 @@ import (
 
 const (
 	singleChanges = 10                         // the newest ones, which a list shows one by one
-	changePause   = meta.Time(2 * time.Second) // ends a ChangeSeries
+	changePause   = meta.Time(2 * time.Second) // ends a SaveOrRemovalBurst
 )
 
 // RestoreSources says from where a path can be restored.
 type RestoreSources struct {
 	Present meta.Inode
-	Changes []ChangeSeries // below a present directory, the newest first
+	Changes []SaveOrRemovalBurst // below a present directory, the newest first
 
 	// The last inodes at the path. Each may be absent.
 	InTrash, InSnapshot Version
@@ -31,8 +31,8 @@ type RestoreSources struct {
 	Journal             bool        // InTrash may be a database that was removed with its journal
 }
 
-// ChangeSeries is a series of saves, or of removals.
-type ChangeSeries struct {
+// SaveOrRemovalBurst is a series of saves, or of removals.
+type SaveOrRemovalBurst struct {
 	Began   meta.Time
 	Removal bool
 	Count   int
@@ -134,13 +134,13 @@ func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ 
 }
 
 // changesBelow returns the changes that the trash shows below a directory, the newest first. Older ones are joined.
-func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSeries, error) {
+func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]SaveOrRemovalBurst, error) {
 	bin, err := trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return nil, err
 	}
 
-	var series []ChangeSeries
+	var series []SaveOrRemovalBurst
 	latest := map[bool]int{} // the index of the last removal, and of the last save
 	err = bin.Each(ctx, dir, func(it trash.PathEntry) error {
 		if it.Origin.Temporary() || trash.IsInternalName(it.Name) {
@@ -159,7 +159,7 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSer
 		if !known || began-series[i].ended > changePause {
 			i = len(series)
 			latest[removal] = i
-			series = append(series, ChangeSeries{Began: began, Removal: removal})
+			series = append(series, SaveOrRemovalBurst{Began: began, Removal: removal})
 		}
 
 		c := &series[i]
@@ -179,14 +179,14 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeSer
 	}
 	older := series[singleChanges:]
 	runs := slices.Concat(joinRuns(older, false), joinRuns(older, true))
-	slices.SortStableFunc(runs, func(a, b ChangeSeries) int { return cmp.Compare(b.Began, a.Began) })
+	slices.SortStableFunc(runs, func(a, b SaveOrRemovalBurst) int { return cmp.Compare(b.Began, a.Began) })
 	return slices.Concat(series[:singleChanges], runs), nil
 }
 
 // joinRuns shortens the saves or the removals in a list that has the newest first. No fixed pause tells where a run
 // began, because a job may overwrite a file every few seconds or once an hour. So a row begins after each pause that is
 // over twice as long as all later ones. A year has at most 25 such rows.
-func joinRuns(changes []ChangeSeries, removal bool) (runs []ChangeSeries) {
+func joinRuns(changes []SaveOrRemovalBurst, removal bool) (runs []SaveOrRemovalBurst) {
 	var longest meta.Time
 	for _, c := range changes {
 		if c.Removal != removal {

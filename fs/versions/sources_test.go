@@ -29,7 +29,7 @@ func TestTheListOffersTheBeginningOfASlowRun(t *testing.T) {
 
 			found, err := s.as(teacher).Sources(t.Context(), "/p")
 			s.must(err)
-			undoesTheRun := func(c ChangeSeries) bool {
+			undoesTheRun := func(c SaveOrRemovalBurst) bool {
 				plan, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p", At: c.Began - 1})
 				s.must(err)
 				return len(plan.Steps) == files && plan.Unchanged == 1

@@ -18,14 +18,14 @@ import (
 // A unit is a repository, the directory of a database, or a database's file with its journals. A missing one comes back
 // from one source, as it was at one moment, or not at all.
 
-// unitState is a unit at one moment.
-type unitState struct {
-	members []unitMember // a directory comes before its entries
-	exact   bool         // nothing shows that the unit was different at the time of the restore
-	when    string       // for people
+// repoOrDatabaseState is a unit at one moment.
+type repoOrDatabaseState struct {
+	members []repoOrDatabaseMember // a directory comes before its entries
+	exact   bool                   // nothing shows that the unit was different at the time of the restore
+	when    string                 // for people
 }
 
-type unitMember struct {
+type repoOrDatabaseMember struct {
 	pathHistory
 	Version
 }
@@ -58,7 +58,7 @@ func (pl *restorePlanner) planUnit(ctx context.Context, cause SkipCause, tops ..
 	return cmp.Or(refused, fmt.Errorf("%w, and no whole state of it is kept that you may read", cause))
 }
 
-func (pl *restorePlanner) planState(ctx context.Context, state unitState) error {
+func (pl *restorePlanner) planState(ctx context.Context, state repoOrDatabaseState) error {
 	top := state.members[0]
 	first := len(pl.plan.Steps)
 	madeUp := 0
@@ -81,8 +81,8 @@ func (pl *restorePlanner) planState(ctx context.Context, state unitState) error 
 }
 
 // statesOf returns the whole states of a unit, the best first.
-func (pl *restorePlanner) statesOf(tops []pathHistory) (states []unitState, _ error) {
-	removed := trashedUnit{restorePlanner: pl, quiet: pl.At}
+func (pl *restorePlanner) statesOf(tops []pathHistory) (states []repoOrDatabaseState, _ error) {
+	removed := trashedRepoOrDatabase{restorePlanner: pl, quiet: pl.At}
 	if !pl.Newest {
 		if err := removed.read(tops); err != nil {
 			return nil, err
@@ -95,7 +95,7 @@ func (pl *restorePlanner) statesOf(tops []pathHistory) (states []unitState, _ er
 			continue
 		}
 		s := top.Snapshot
-		state := unitState{when: s.when()}
+		state := repoOrDatabaseState{when: s.when()}
 		err := pl.addFromSnapshot(&state, top, tops)
 		if errors.Is(err, fault.Permission) || errors.Is(err, NoVersion) {
 			continue
@@ -105,14 +105,16 @@ func (pl *restorePlanner) statesOf(tops []pathHistory) (states []unitState, _ er
 		}
 
 		if s.Time > pl.At {
-			state.exact = !slices.ContainsFunc(state.members, func(m unitMember) bool { return m.Ctime > pl.At })
+			state.exact = !slices.ContainsFunc(state.members, func(m repoOrDatabaseMember) bool {
+				return m.Ctime > pl.At
+			})
 		} else {
 			state.exact = !removed.changedBetween(s.Time, pl.At)
 		}
 		states = append(states, state)
 	}
 
-	var exact, others []unitState
+	var exact, others []repoOrDatabaseState
 	for _, state := range states {
 		if state.exact {
 			exact = append(exact, state)
@@ -123,7 +125,7 @@ func (pl *restorePlanner) statesOf(tops []pathHistory) (states []unitState, _ er
 	return append(exact, others...), nil
 }
 
-func (pl *restorePlanner) addFromSnapshot(state *unitState, first Version, tops []pathHistory) error {
+func (pl *restorePlanner) addFromSnapshot(state *repoOrDatabaseState, first Version, tops []pathHistory) error {
 	for _, p := range tops {
 		i := slices.IndexFunc(p.snapshots, func(v Version) bool {
 			return v.dir == first.dir && v.Snapshot == first.Snapshot && v.Ino != 0
@@ -131,7 +133,7 @@ func (pl *restorePlanner) addFromSnapshot(state *unitState, first Version, tops 
 		if i < 0 {
 			continue
 		}
-		if err := pl.addTree(state, unitMember{p, p.snapshots[i]}); err != nil {
+		if err := pl.addTree(state, repoOrDatabaseMember{p, p.snapshots[i]}); err != nil {
 			return err
 		}
 	}
@@ -139,7 +141,7 @@ func (pl *restorePlanner) addFromSnapshot(state *unitState, first Version, tops 
 }
 
 // addTree adds a file or a tree of a snapshot. It returns NoVersion if the snapshot leaves out a part.
-func (pl *restorePlanner) addTree(state *unitState, top unitMember) error {
+func (pl *restorePlanner) addTree(state *repoOrDatabaseState, top repoOrDatabaseMember) error {
 	state.members = append(state.members, top)
 	if err := checkSize(len(state.members), top.pathHistory); err != nil || top.Type != meta.Dir {
 		return err
@@ -159,36 +161,36 @@ func (pl *restorePlanner) addTree(state *unitState, top unitMember) error {
 		if err != nil {
 			return err
 		}
-		if err := pl.addTree(state, unitMember{p, v}); err != nil {
+		if err := pl.addTree(state, repoOrDatabaseMember{p, v}); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// trashedUnit has the entries of a unit in the trash. Writes in place leave no versions, so the earliest state that
-// they surely show is the one after the last write.
-type trashedUnit struct {
+// trashedRepoOrDatabase has the entries of a unit in the trash. Writes in place leave no versions, so the earliest
+// state that they surely show is the one after the last write.
+type trashedRepoOrDatabase struct {
 	*restorePlanner
-	last    []unitMember // the last entry of each name
-	dirs    []meta.Ino   // from which they were removed
-	quiet   meta.Time    // that of the restore, or of a later write
-	changes []meta.Time  // of saves and births
-	unknown bool         // the user does not see all entries, or the trash is off for some
+	last    []repoOrDatabaseMember // the last entry of each name
+	dirs    []meta.Ino             // from which they were removed
+	quiet   meta.Time              // that of the restore, or of a later write
+	changes []meta.Time            // of saves and births
+	unknown bool                   // the user does not see all entries, or the trash is off for some
 }
 
-func (u *trashedUnit) read(tops []pathHistory) error {
-	i := slices.IndexFunc(tops[0].trashed, func(v Version) bool { return v.Replaced > u.At })
+func (d *trashedRepoOrDatabase) read(tops []pathHistory) error {
+	i := slices.IndexFunc(tops[0].trashed, func(v Version) bool { return v.Replaced > d.At })
 	if i < 0 {
 		return nil
 	}
 	first := tops[0].trashed[i]
 	if first.Type == meta.Dir {
-		return u.add(unitMember{tops[0], first})
+		return d.add(repoOrDatabaseMember{tops[0], first})
 	}
-	u.dirs = append(u.dirs, first.dir)
+	d.dirs = append(d.dirs, first.dir)
 	for _, p := range tops {
-		if err := u.addName(p, first.dir); err != nil || len(u.last) == 0 {
+		if err := d.addName(p, first.dir); err != nil || len(d.last) == 0 {
 			return err
 		}
 	}
@@ -196,53 +198,53 @@ func (u *trashedUnit) read(tops []pathHistory) error {
 }
 
 // addName adds the entries that a name has in one directory.
-func (u *trashedUnit) addName(p pathHistory, dir meta.Ino) error {
+func (d *trashedRepoOrDatabase) addName(p pathHistory, dir meta.Ino) error {
 	entries := slices.DeleteFunc(slices.Clone(p.trashed), func(v Version) bool {
 		return v.dir != dir || v.Entry.Path != p.path || trash.IsInternalName(v.Entry.Name) ||
 			(v.Type != meta.Dir && v.Entry.Origin.Temporary())
 	})
 	for i, v := range entries {
 		if i == len(entries)-1 && !v.Entry.Origin.Replaced() {
-			return u.add(unitMember{p, v})
+			return d.add(repoOrDatabaseMember{p, v})
 		}
-		u.noteChanges(v.Replaced)
+		d.noteChanges(v.Replaced)
 	}
 	return nil
 }
 
-func (u *trashedUnit) add(m unitMember) error {
-	u.last = append(u.last, m)
-	u.noteChanges(m.Btime, m.lastWritten())
-	if err := checkSize(len(u.last), m.pathHistory); err != nil || m.Type != meta.Dir {
+func (d *trashedRepoOrDatabase) add(m repoOrDatabaseMember) error {
+	d.last = append(d.last, m)
+	d.noteChanges(m.Btime, m.lastWritten())
+	if err := checkSize(len(d.last), m.pathHistory); err != nil || m.Type != meta.Dir {
 		return err
 	}
 
-	listable, err := u.hasRights(m.Inode, acl.MayRead|acl.MaySearch)
+	listable, err := d.hasRights(m.Inode, acl.MayRead|acl.MaySearch)
 	if err != nil {
 		return err
 	}
-	keep, _, err := u.View.TrashRule(m.Inode)
+	keep, _, err := d.View.TrashRule(m.Inode)
 	if err != nil {
 		return err
 	}
 
-	u.dirs = append(u.dirs, m.Ino)
-	u.unknown = u.unknown || !listable || keep == 0
-	for _, name := range slices.Sorted(maps.Keys(u.entries[m.path])) {
-		p, err := u.child(m.pathHistory, name)
+	d.dirs = append(d.dirs, m.Ino)
+	d.unknown = d.unknown || !listable || keep == 0
+	for _, name := range slices.Sorted(maps.Keys(d.entries[m.path])) {
+		p, err := d.child(m.pathHistory, name)
 		if err != nil {
 			return err
 		}
-		if err := u.addName(p, m.Ino); err != nil {
+		if err := d.addName(p, m.Ino); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (u *trashedUnit) noteChanges(times ...meta.Time) {
-	u.changes = append(u.changes, times...)
-	u.quiet = max(u.quiet, slices.Max(times))
+func (d *trashedRepoOrDatabase) noteChanges(times ...meta.Time) {
+	d.changes = append(d.changes, times...)
+	d.quiet = max(d.quiet, slices.Max(times))
 }
 
 // lastWritten returns the last time at which an entry is known to have got contents.
@@ -257,22 +259,22 @@ func (v Version) lastWritten() meta.Time {
 }
 
 // changedBetween reports whether the entries tell of a change in (from, to].
-func (u *trashedUnit) changedBetween(from, to meta.Time) bool {
-	return slices.ContainsFunc(u.changes, func(t meta.Time) bool { return from < t && t <= to })
+func (d *trashedRepoOrDatabase) changedBetween(from, to meta.Time) bool {
+	return slices.ContainsFunc(d.changes, func(t meta.Time) bool { return from < t && t <= to })
 }
 
 // state returns the unit after its last write. It has no members if the trash lacks some, or if the removal had begun
 // by then.
-func (u *trashedUnit) state() (none unitState) {
-	lacks := func(dir meta.Ino) bool { return u.droppedFrom(dir, u.quiet) > 0 }
-	if len(u.last) == 0 || u.unknown || slices.ContainsFunc(u.dirs, lacks) {
+func (d *trashedRepoOrDatabase) state() (none repoOrDatabaseState) {
+	lacks := func(dir meta.Ino) bool { return d.droppedFrom(dir, d.quiet) > 0 }
+	if len(d.last) == 0 || d.unknown || slices.ContainsFunc(d.dirs, lacks) {
 		return none
 	}
-	state := unitState{exact: u.quiet == u.At, when: "before its removal"}
-	for _, m := range u.last {
-		if m.Replaced > u.quiet {
+	state := repoOrDatabaseState{exact: d.quiet == d.At, when: "before its removal"}
+	for _, m := range d.last {
+		if m.Replaced > d.quiet {
 			state.members = append(state.members, m)
-		} else if m.Entry.Origin.Removal == u.last[0].Entry.Origin.Removal {
+		} else if m.Entry.Origin.Removal == d.last[0].Entry.Origin.Removal {
 			return none
 		}
 	}

@@ -24,22 +24,22 @@ import (
 
 // FileHistory answers one question. Paths are clean and absolute, and no symbolic link is followed.
 type FileHistory struct {
-	View      *meta.FullView
-	Who       acl.Subject // the UID 0 has all rights
-	GID       uint32      // of the user's new files
-	Snapshots []Snapshot  // that the user can reach, the oldest first
-	Within    string      // a file also has its versions from other paths below this directory
+	View      *meta.MaintenanceQueryView
+	Who       acl.Subject      // the UID 0 has all rights
+	GID       uint32           // of the user's new files
+	Snapshots []SnapshotAtPath // that the user can reach, the oldest first
+	Within    string           // a file also has its versions from other paths below this directory
 
 	// Read returns bytes of a file. Only plans need it.
 	Read func(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error)
 
 	trashView *trash.UserView
 	entries   map[string]map[string][]pathTenure // by the path of their directory and by name, the oldest first
-	reached   logPosition                        // at the time that loadTrash was given
+	reached   logIndexAtTime                     // at the time that loadTrash was given
 }
 
-// Snapshot is a snapshot under one of the paths of its directory.
-type Snapshot struct {
+// SnapshotAtPath is a snapshot under one of the paths of its directory.
+type SnapshotAtPath struct {
 	meta.Snapshot
 	Top string
 }
@@ -48,7 +48,7 @@ type Snapshot struct {
 type Version struct {
 	meta.Inode
 	Entry    *trash.PathEntry
-	Snapshot *Snapshot
+	Snapshot *SnapshotAtPath
 	Replaced meta.Time // of an entry: when it lost the path
 
 	dir     meta.Ino  // in which it lay
@@ -118,7 +118,7 @@ func (h *FileHistory) loadTrash(ctx context.Context, at string, since meta.Time)
 		return p, err
 	}
 
-	h.reached = logPosition{at: since}
+	h.reached = logIndexAtTime{at: since}
 	err = h.trashView.Each(ctx, h.Within, func(it trash.PathEntry) error {
 		h.reached.advance(it)
 		return h.addEntry(&p, it, since)

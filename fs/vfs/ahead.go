@@ -164,24 +164,24 @@ type readAheadCache struct {
 	nonEmpty atomic.Bool // steps is not empty
 
 	mu            sync.Mutex
-	steps         map[stepKey]*list.Element // of *fetchedStep
-	order         *list.List                // most recently used first
+	steps         map[readAheadStepKey]*list.Element // of *readAheadStepBuffer
+	order         *list.List                         // most recently used first
 	bytes         int64
 	jobs          int
 	bytesInFlight int64 // bytes that the jobs read
-	readCounts    hotStepCounter[stepKey]
+	readCounts    randomReadHotspotFinder[readAheadStepKey]
 }
 
-// stepKey identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
-type stepKey struct {
+// readAheadStepKey identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
+type readAheadStepKey struct {
 	ino    meta.Ino // small files share extents
 	extent blockstore.ID
 	index  uint32 // number of the step in its extent
 }
 
-// fetchedStep is the part of a step that one extent of a file's map covers.
-type fetchedStep struct {
-	stepKey
+// readAheadStepBuffer is the part of a step that one extent of a file's map covers.
+type readAheadStepBuffer struct {
+	readAheadStepKey
 	span  blockstore.Span
 	left  int64         // bytes not read yet; guarded by readAheadCache.mu
 	users int           // the cache, the job that fills data, and readers; guarded by readAheadCache.mu
@@ -191,10 +191,10 @@ type fetchedStep struct {
 }
 
 // afterFetchFunc is called when a step of e has been read. It may use x.data until it returns.
-type afterFetchFunc func(e extent.Extent, x *fetchedStep)
+type afterFetchFunc func(e extent.Extent, x *readAheadStepBuffer)
 
 func newReadAheadCache(blocks BlockPool, limit int64, tasks *taskGroup) *readAheadCache {
-	return &readAheadCache{blocks: blocks, limit: limit, tasks: tasks, steps: map[stepKey]*list.Element{},
+	return &readAheadCache{blocks: blocks, limit: limit, tasks: tasks, steps: map[readAheadStepKey]*list.Element{},
 		order: list.New()}
 }
 
@@ -207,7 +207,7 @@ func (a *readAheadCache) fetchRange(ino meta.Ino, e extent.Extent, from, until i
 		next := min((stepIndex+1)*stepBlocks, end)
 		span := blockstore.Span{Extent: e.Span.Extent, First: first, Count: next - first}
 		off := e.Off + int64(first-e.Span.First)*blockstore.Size
-		if off >= until || !a.fetchStep(e, stepKey{ino, e.Span.Extent, stepIndex}, span, afterFetch) {
+		if off >= until || !a.fetchStep(e, readAheadStepKey{ino, e.Span.Extent, stepIndex}, span, afterFetch) {
 			return off
 		}
 		first = next
@@ -217,7 +217,9 @@ func (a *readAheadCache) fetchRange(ino meta.Ino, e extent.Extent, from, until i
 
 // fetchStep starts to read one step unless it is cached. It returns false if there are too many reads already.
 // afterFetch may be nil.
-func (a *readAheadCache) fetchStep(e extent.Extent, key stepKey, span blockstore.Span, afterFetch afterFetchFunc) bool {
+func (a *readAheadCache) fetchStep(
+	e extent.Extent, key readAheadStepKey, span blockstore.Span, afterFetch afterFetchFunc,
+) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.steps[key] != nil {
@@ -228,7 +230,8 @@ func (a *readAheadCache) fetchStep(e extent.Extent, key stepKey, span blockstore
 	}
 
 	// The step starts with two users: the cache, and the goroutine that fetches it.
-	step := &fetchedStep{stepKey: key, span: span, left: span.Bytes(), users: 2, done: make(chan struct{})}
+	step := &readAheadStepBuffer{readAheadStepKey: key, span: span, left: span.Bytes(), users: 2,
+		done: make(chan struct{})}
 	started := a.tasks.start(func() {
 		ctx, cancel := progress.WithIdleTimeout(context.Background(), aheadTimeout)
 		defer cancel()
@@ -277,7 +280,7 @@ func (a *readAheadCache) hasAny(ino meta.Ino, m extent.Map) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(m, func(e extent.Extent) bool {
-		return a.steps[stepKey{ino, e.Span.Extent, e.Span.First / stepBlocks}] != nil
+		return a.steps[readAheadStepKey{ino, e.Span.Extent, e.Span.First / stepBlocks}] != nil
 	})
 }
 
@@ -290,25 +293,25 @@ func (a *readAheadCache) dropAll() {
 
 func (a *readAheadCache) shrinkLocked(limit int64) {
 	for a.bytes > limit {
-		a.dropLocked(a.order.Back().Value.(*fetchedStep))
+		a.dropLocked(a.order.Back().Value.(*readAheadStepBuffer))
 	}
 }
 
-func (a *readAheadCache) dropLocked(step *fetchedStep) {
+func (a *readAheadCache) dropLocked(step *readAheadStepBuffer) {
 	// The step may have been dropped already, and another one fetched under its key.
-	el := a.steps[step.stepKey]
+	el := a.steps[step.readAheadStepKey]
 	if el == nil || el.Value != step {
 		return
 	}
 	a.order.Remove(el)
-	delete(a.steps, step.stepKey)
+	delete(a.steps, step.readAheadStepKey)
 	a.nonEmpty.Store(len(a.steps) > 0)
 	a.bytes -= step.span.Bytes()
 	step.unrefLocked()
 }
 
 // unrefLocked ends one use of x. The last one gives its memory back.
-func (x *fetchedStep) unrefLocked() {
+func (x *readAheadStepBuffer) unrefLocked() {
 	x.users--
 	if x.users == 0 {
 		bufpool.Put(x.data)
@@ -327,14 +330,14 @@ func (a *readAheadCache) read(
 
 	pos := int64(e.Span.First)*blockstore.Size + off - e.Off // inside the extent
 	end := pos + int64(len(p))
-	var steps []*fetchedStep
+	var steps []*readAheadStepBuffer
 	a.mu.Lock()
 	for at := pos; at < end; {
-		el := a.steps[stepKey{ino, e.Span.Extent, uint32(at / (stepBlocks * blockstore.Size))}]
+		el := a.steps[readAheadStepKey{ino, e.Span.Extent, uint32(at / (stepBlocks * blockstore.Size))}]
 		if el == nil {
 			break
 		}
-		step := el.Value.(*fetchedStep)
+		step := el.Value.(*readAheadStepBuffer)
 		from := int64(step.span.First) * blockstore.Size
 		if at < from || at >= from+step.span.Bytes() {
 			break
@@ -375,7 +378,7 @@ func (a *readAheadCache) read(
 }
 
 // unrefSteps ends a reader's use of steps.
-func (a *readAheadCache) unrefSteps(steps []*fetchedStep) {
+func (a *readAheadCache) unrefSteps(steps []*readAheadStepBuffer) {
 	if len(steps) == 0 {
 		return
 	}
@@ -387,7 +390,7 @@ func (a *readAheadCache) unrefSteps(steps []*fetchedStep) {
 }
 
 // noteConsumed records that n bytes of step were read.
-func (a *readAheadCache) noteConsumed(step *fetchedStep, n int) {
+func (a *readAheadCache) noteConsumed(step *readAheadStepBuffer, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	step.left -= int64(n)
@@ -405,7 +408,7 @@ func (a *readAheadCache) forget(ino meta.Ino) {
 	var next *list.Element
 	for el := a.order.Front(); el != nil; el = next {
 		next = el.Next()
-		if x := el.Value.(*fetchedStep); x.ino == ino {
+		if x := el.Value.(*readAheadStepBuffer); x.ino == ino {
 			a.dropLocked(x)
 		}
 	}

@@ -362,7 +362,7 @@ func (f *FS) truncate(
 		return 0, err
 	}
 
-	n.file.Observe(res.Inode, writeback.WriterInfo{})
+	n.file.Observe(res.Inode, writeback.ForeignWriteKnowledge{})
 	n.file.Truncated(event, *s, cutTail)
 	s.Mask = 0
 	return res.Index, nil

@@ -17,24 +17,24 @@ const (
 	backlogMemory = 10 * time.Second       // an older rate may be that of another network
 )
 
-// flushBacklog counts the bytes of delayed flushes, and learns how many of them the peers take in about a second. Its
-// lock is the innermost one.
-type flushBacklog struct {
+// delayedFlushThrottle counts the bytes of delayed flushes, and learns how many of them the peers take in about a
+// second. Its lock is the innermost one.
+type delayedFlushThrottle struct {
 	mu       sync.Mutex
-	entries  []*backlogEntry         // in the order of their closes
-	newest   map[*node]*backlogEntry // of each file, until it ends
-	bytes    int64                   // of all entries
-	stored   int64                   // bytes that delayed flushes have stored so far
+	entries  []*delayedFlushCharge         // in the order of their closes
+	newest   map[*node]*delayedFlushCharge // of each file, until it ends
+	bytes    int64                         // of all entries
+	stored   int64                         // bytes that delayed flushes have stored so far
 	limit    int64
 	measured time.Time
 	shrunk   clock.ChangeBroadcaster
 }
 
-// backlogEntry is one delayed flush, from the close until the end of the flush.
-type backlogEntry struct {
+// delayedFlushCharge is one delayed flush, from the close until the end of the flush.
+type delayedFlushCharge struct {
 	bytes  int64
 	closed time.Time
-	stored int64 // flushBacklog.stored at the close
+	stored int64 // delayedFlushThrottle.stored at the close
 	ended  bool
 
 	// These are closed and stored of the oldest entry at the close, which may be this one.
@@ -42,63 +42,63 @@ type backlogEntry struct {
 	oldestStored int64
 }
 
-func (b *flushBacklog) add(n *node, bytes int64, now time.Time) *backlogEntry {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.newest == nil {
-		b.newest = map[*node]*backlogEntry{}
+func (t *delayedFlushThrottle) add(n *node, bytes int64, now time.Time) *delayedFlushCharge {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.newest == nil {
+		t.newest = map[*node]*delayedFlushCharge{}
 	}
-	if now.Sub(b.measured) > backlogMemory {
-		b.limit = backlogFloor
+	if now.Sub(t.measured) > backlogMemory {
+		t.limit = backlogFloor
 	}
 
-	entry := &backlogEntry{bytes: bytes, closed: now, stored: b.stored}
-	b.entries = append(b.entries, entry)
-	b.newest[n] = entry
-	entry.oldestClosed = b.entries[0].closed
-	entry.oldestStored = b.entries[0].stored
-	b.bytes += bytes
+	entry := &delayedFlushCharge{bytes: bytes, closed: now, stored: t.stored}
+	t.entries = append(t.entries, entry)
+	t.newest[n] = entry
+	entry.oldestClosed = t.entries[0].closed
+	entry.oldestStored = t.entries[0].stored
+	t.bytes += bytes
 	return entry
 }
 
 // resize changes the bytes that the delayed flush of n has to store, if there is such a flush.
-func (b *flushBacklog) resize(n *node, bytes int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if d := b.newest[n]; d != nil {
-		b.bytes += bytes - d.bytes
+func (t *delayedFlushThrottle) resize(n *node, bytes int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if d := t.newest[n]; d != nil {
+		t.bytes += bytes - d.bytes
 		d.bytes = bytes
 	}
 }
 
 // noteFlushed removes files that were flushed together. The rate since the first of their closes corrects the limit.
 // That rate is too low if programs had little to write, so only a late flush lowers the limit.
-func (b *flushBacklog) noteFlushed(files []closedFile, now time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *delayedFlushThrottle) noteFlushed(files []closedFileAwaitingFlush, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, c := range files {
 		c.backlogEntry.ended = true
-		b.bytes -= c.backlogEntry.bytes
-		b.stored += c.backlogEntry.bytes
-		if b.newest[c.node] == c.backlogEntry {
-			delete(b.newest, c.node)
+		t.bytes -= c.backlogEntry.bytes
+		t.stored += c.backlogEntry.bytes
+		if t.newest[c.node] == c.backlogEntry {
+			delete(t.newest, c.node)
 		}
 	}
-	b.entries = slices.DeleteFunc(b.entries, func(d *backlogEntry) bool { return d.ended })
+	t.entries = slices.DeleteFunc(t.entries, func(d *delayedFlushCharge) bool { return d.ended })
 
 	first := files[0].backlogEntry
 	took := now.Sub(first.closed)
-	newLimit := bytesInTargetTime(b.stored-first.stored, took)
-	if newLimit >= b.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
-		newLimit = max(b.limit, min(newLimit,
-			bytesInTargetTime(b.stored-first.oldestStored, now.Sub(first.oldestClosed))))
+	newLimit := bytesInTargetTime(t.stored-first.stored, took)
+	if newLimit >= t.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
+		newLimit = max(t.limit, min(newLimit,
+			bytesInTargetTime(t.stored-first.oldestStored, now.Sub(first.oldestClosed))))
 	}
-	if newLimit >= b.limit || took > backlogLate {
-		b.limit = min(max(newLimit, backlogFloor), backlogMax)
+	if newLimit >= t.limit || took > backlogLate {
+		t.limit = min(max(newLimit, backlogFloor), backlogMax)
 	}
 
-	b.measured = now
-	b.shrunk.Send()
+	t.measured = now
+	t.shrunk.Send()
 }
 
 // bytesInTargetTime returns the bytes that the peers take in backlogTarget, at the given rate.
@@ -107,33 +107,33 @@ func bytesInTargetTime(bytes int64, took time.Duration) int64 {
 }
 
 // isHalfFull reports whether flushes should start at once, so that closes need not wait.
-func (b *flushBacklog) isHalfFull() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.bytes > b.limit/2
+func (t *delayedFlushThrottle) isHalfFull() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.bytes > t.limit/2
 }
 
 // isOversized reports whether a file of the given size exceeds the limit by itself.
-func (b *flushBacklog) isOversized(bytes int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return bytes > b.limit
+func (t *delayedFlushThrottle) isOversized(bytes int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return bytes > t.limit
 }
 
 // shouldOvertake reports whether a file of the given size is small, and would queue behind an oversized one.
-func (b *flushBacklog) shouldOvertake(bytes int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return bytes <= backlogFloor && b.bytes > b.limit &&
-		slices.ContainsFunc(b.entries, func(d *backlogEntry) bool { return d.bytes > b.limit })
+func (t *delayedFlushThrottle) shouldOvertake(bytes int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return bytes <= backlogFloor && t.bytes > t.limit &&
+		slices.ContainsFunc(t.entries, func(d *delayedFlushCharge) bool { return d.bytes > t.limit })
 }
 
 // closeBlocker returns nil if the close of n may return. Otherwise ask again when the channel is closed.
-func (b *flushBacklog) closeBlocker(n *node, now time.Time) <-chan struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.newest[n] == nil || (b.bytes <= b.limit && now.Sub(b.entries[0].closed) <= backlogLate) {
+func (t *delayedFlushThrottle) closeBlocker(n *node, now time.Time) <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.newest[n] == nil || (t.bytes <= t.limit && now.Sub(t.entries[0].closed) <= backlogLate) {
 		return nil
 	}
-	return b.shrunk.C()
+	return t.shrunk.C()
 }

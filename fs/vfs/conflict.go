@@ -15,11 +15,12 @@ import (
 // If another mount has overtaken late bytes (late.go), the file keeps the newer bytes, and the late ones go into a
 // conflict copy. If the other mount has removed the file, the copy goes into its owner's lost+found directory.
 
-// LastKnownFiles remembers the files in new directories beyond the loss of their delegation. fs/delegate implements it.
-type LastKnownFiles interface {
+// LastKnownNameLookup remembers the files in new directories beyond the loss of their delegation. fs/delegate
+// implements it.
+type LastKnownNameLookup interface {
 	// Label returns the last known name and owner of a file. It has no name if the file is unknown, or if this mount
 	// has removed it.
-	Label(ino meta.Ino) meta.LastKnownFile
+	Label(ino meta.Ino) meta.LastKnownFileAttrs
 	// RemovedByOthers reports whether a file has lost its last name since this mount lost its delegation.
 	RemovedByOthers(ino meta.Ino) bool
 }
@@ -27,7 +28,7 @@ type LastKnownFiles interface {
 // conflictCopy has bytes of one file that wait for their copy.
 type conflictCopy struct {
 	rescueCopy
-	original  meta.LastKnownFile
+	original  meta.LastKnownFileAttrs
 	attrs     meta.SetAttr
 	more      bool   // further bytes will follow, so the copy is not announced yet
 	replayed  bool   // an earlier daemon may have put the bytes into the file itself
@@ -41,16 +42,16 @@ const (
 	conflictPauseMax = 16 * time.Second
 )
 
-func (f *FS) newConflictCopy(r writeback.RecordedChanges) *conflictCopy {
+func (f *FS) newConflictCopy(r writeback.JournaledWrites) *conflictCopy {
 	c := &conflictCopy{original: f.lastKnownFile(r.Ino), attrs: r.Attrs(), done: func() {}}
 	c.ino = r.Ino
 	c.add(r)
 	return c
 }
 
-func (f *FS) lastKnownFile(ino meta.Ino) meta.LastKnownFile {
+func (f *FS) lastKnownFile(ino meta.Ino) meta.LastKnownFileAttrs {
 	if f.opts.Labels == nil {
-		return meta.LastKnownFile{}
+		return meta.LastKnownFileAttrs{}
 	}
 	return f.opts.Labels.Label(ino)
 }
@@ -64,7 +65,7 @@ func (f *FS) removedByOthers(ino meta.Ino) bool {
 func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writeback.ActionResult) writeback.ActionResult {
 	stopped, _ := answer.(writeback.ActionStopped)
 	proposed, isProposed := answer.(writeback.ProposeResult)
-	outcome, _ := answer.(writeback.OutcomeResult)
+	outcome, _ := answer.(writeback.CommitOutcomeResult)
 	gone := stopped.Gone || proposed.Gone
 	committed := (isProposed && proposed.Err == nil) || outcome.Happened
 	if !gone && !committed {
@@ -132,7 +133,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, e
 	if promised {
 		c := f.newConflictCopy(r)
 		if known := run.node.lastName.Load(); known != nil && c.original.Name == "" {
-			c.original = known.LastKnownFile
+			c.original = known.LastKnownFileAttrs
 		}
 		if err := f.makeConflictCopy(ctx, c); err != nil {
 			return c, err
@@ -144,7 +145,9 @@ func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, e
 }
 
 // Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
-func (f *FS) Overtaken(ctx context.Context, file meta.LastKnownFile, commits []meta.Commit, wait bool, done func()) {
+func (f *FS) Overtaken(
+	ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool, done func(),
+) {
 	c := &conflictCopy{original: file, replayed: wait, done: done}
 	c.ino = commits[0].Ino
 

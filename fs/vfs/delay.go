@@ -18,10 +18,10 @@ const (
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
 type delayedFlushes struct {
 	fs      *FS
-	backlog flushBacklog
+	backlog delayedFlushThrottle
 
 	mu          sync.Mutex
-	queue       []closedFile
+	queue       []closedFileAwaitingFlush
 	workers     int
 	flushBefore time.Time // files that were closed before this time are flushed now
 	// stuck is set if a file that was restored from the journal after a crash could not be flushed. The replay of the
@@ -36,12 +36,12 @@ func (d *delayedFlushes) hasQueued() bool {
 	return len(d.queue) > 0
 }
 
-// closedFile is an entry of delayedFlushes.
-type closedFile struct {
+// closedFileAwaitingFlush is an entry of delayedFlushes.
+type closedFileAwaitingFlush struct {
 	*node        // pinned
 	closedAt     time.Time
 	slot         uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
-	backlogEntry *backlogEntry
+	backlogEntry *delayedFlushCharge
 }
 
 // inNewDir reports whether n is a delegated file in a delegated directory that this mount has created. The close of
@@ -61,7 +61,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost()) // its close would have to wait anyway
 	delayed := d.disabled.Load() == 0 && !overtakes && n.file.DelayFlush(event) && d.fs.writeJournalRecords(n)
 	enqueue := delayed && n.file.QueueDelayed()
-	closed := closedFile{node: n, closedAt: d.fs.opts.Now()}
+	closed := closedFileAwaitingFlush{node: n, closedAt: d.fs.opts.Now()}
 	if enqueue {
 		closed.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
 		closed.backlogEntry = d.backlog.add(n, n.file.Cost(), closed.closedAt)
@@ -137,7 +137,7 @@ func (d *delayedFlushes) startWorker(filesPerWorker int) bool {
 
 // isDue reports whether c must be flushed now: c has waited for the given delay, room is short, or FlushClosed was
 // called after its close. The caller holds f.delayed.mu.
-func (d *delayedFlushes) isDue(c closedFile, delay time.Duration) bool {
+func (d *delayedFlushes) isDue(c closedFileAwaitingFlush, delay time.Duration) bool {
 	return d.isUnderPressure() || d.fs.opts.Now().Sub(c.closedAt) >= delay || !c.closedAt.After(d.flushBefore)
 }
 
@@ -177,7 +177,7 @@ func (d *delayedFlushes) runWorker() {
 
 // takeBatch takes the worker's next files from the queue. If no file is due, the worker must end, and takeBatch
 // lowers the number of workers.
-func (d *delayedFlushes) takeBatch() (files []closedFile) {
+func (d *delayedFlushes) takeBatch() (files []closedFileAwaitingFlush) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 

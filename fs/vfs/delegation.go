@@ -83,13 +83,13 @@ type delegationRecaller struct {
 	tries int
 	since time.Duration
 
-	denials coherence.DenialTracker
+	denials coherence.FutileRecallDetector
 }
 
 // recall asks the mount to which st is delegated, the holder, to flush the file and end the delegation. A nil result
 // does not prove that the delegation has ended: the caller must read the state again, and repeat the call if necessary.
 // recall returns fault.CutOff after Options.RecallWait without progress of the holder, and fault.Timeout when ctx ends.
-// It also returns the error of coherence.DenialTracker.
+// It also returns the error of coherence.FutileRecallDetector.
 func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) error {
 	now := f.opts.Boot()
 	r.tries++

@@ -14,12 +14,12 @@ import (
 
 // lastKnownName is a name that a file had while it was open for writing, and this mount's session at that time.
 type lastKnownName struct {
-	meta.LastKnownFile
+	meta.LastKnownFileAttrs
 	session uint64
 }
 
 func (f *FS) rememberName(n *node, st meta.Inode, name string) {
-	n.lastName.Store(&lastKnownName{meta.LastKnownFile{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax},
+	n.lastName.Store(&lastKnownName{meta.LastKnownFileAttrs{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax},
 		f.session.Load()})
 }
 
@@ -84,7 +84,7 @@ func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
 // copyUnclosed is copyIfRemoved for the bytes that no close has confirmed. deleted says that the file's other bytes are
 // gone, or soon will be.
 func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*conflictCopy, error) {
-	var r writeback.RecordedChanges
+	var r writeback.JournaledWrites
 	run.node.mu.Lock()
 	if !run.flush.Promised() {
 		r = run.node.file.Changes(run.flush, 0)
@@ -100,7 +100,7 @@ func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*co
 
 	c := f.newConflictCopy(r)
 	if known := run.node.lastName.Load(); known != nil {
-		c.original = known.LastKnownFile
+		c.original = known.LastKnownFileAttrs
 	}
 	err := f.makeConflictCopy(ctx, c)
 	run.copied = err == nil

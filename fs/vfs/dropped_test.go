@@ -29,7 +29,7 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 			m.A.Locks().RevokeAll()
 		},
 		"a conflict copy": func(m *vfstest.MountPair, ino meta.Ino, _ vfs.Handle) {
-			m.A.Overtaken(bg, meta.LastKnownFile{}, []meta.Commit{{Ino: ino}}, true, func() {})
+			m.A.Overtaken(bg, meta.LastKnownFileAttrs{}, []meta.Commit{{Ino: ino}}, true, func() {})
 		},
 		"refused pages": func(m *vfstest.MountPair, _ meta.Ino, h vfs.Handle) {
 			_, err := m.A.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)

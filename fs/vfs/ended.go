@@ -39,7 +39,7 @@ func lostFiles(l *ledger.Ledger) (lost, late []uint64) {
 // NoteRefusal is NoteLoss for a change that came after that of another mount. Its bytes, if any, are in a copy.
 func NoteRefusal(l *ledger.Ledger, ino meta.Ino) {
 	l.Void()
-	l.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported | flagTooLate})
+	l.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported | flagTooLate})
 }
 
 // NoteLoss records that a change of ino was lost between two daemons, so that the mount must end. 0 stands for all
@@ -47,7 +47,7 @@ func NoteRefusal(l *ledger.Ledger, ino meta.Ino) {
 func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 	l.Void()
 	if ino != 0 {
-		l.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported})
+		l.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported})
 		return
 	}
 	for _, e := range l.All(ledger.Handle) {
@@ -73,6 +73,6 @@ func carryOverLosses(ended, next *ledger.Ledger) {
 	}
 	for ino, flags := range files {
 		onlyLate := flags&(flagTooLate|flagAtRisk) == flagTooLate
-		next.Add(ledger.Entry{Kind: ledger.File, Ino: ino, Flags: loss.Unreported | flagTooLate.If(onlyLate)})
+		next.Add(ledger.RecordContent{Kind: ledger.File, Ino: ino, Flags: loss.Unreported | flagTooLate.If(onlyLate)})
 	}
 }

@@ -12,7 +12,7 @@ import (
 // flushTogether flushes closed files, and does not wait until other mounts see them. The bytes of a small file are
 // usually a single writeback.Payload. All such files are stored together, with few requests to each peer. All
 // files share one sync.
-func (f *FS) flushTogether(ctx context.Context, files []closedFile) {
+func (f *FS) flushTogether(ctx context.Context, files []closedFileAwaitingFlush) {
 	var runs []*flushRun
 	var slowFlushes []func() error
 	for _, c := range files {
@@ -125,7 +125,8 @@ func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout pla
 	}
 
 	for i, run := range runs {
-		f.stepFlush(run, writeback.PlaceResult{Payloads: [][]extent.Extent{placed[i]}, Notes: owners[i : i+1],
+		f.stepFlush(run, writeback.PayloadPlacementResult{Payloads: [][]extent.Extent{placed[i]},
+			Notes: owners[i : i+1],
 			Since: since})
 	}
 }

@@ -15,21 +15,21 @@ const (
 	smallReadBytes = 64 << 10 // smaller steps are not fetched, and larger reads not counted
 )
 
-// hotStepCounter counts the small reads of each step (a part of an extent that is fetched as a whole). It finds the
-// steps to which scattered reads return again and again, and reports them as hot. The count of such a step then
-// restarts at 0.
-type hotStepCounter[S comparable] struct {
+// randomReadHotspotFinder counts the small reads of each step (a part of an extent that is fetched as a whole). It
+// finds the steps to which scattered reads return again and again, and reports them as hot. The count of such a step
+// then restarts at 0.
+type randomReadHotspotFinder[S comparable] struct {
 	reads map[S]*list.Element
-	order *list.List // of *readCount, most recently read first
+	order *list.List // of *hotspotReadCount, most recently read first
 }
 
-type readCount[S comparable] struct {
+type hotspotReadCount[S comparable] struct {
 	step  S
 	reads int
 }
 
 // countRead counts a read of s, and reports whether that makes it hot.
-func (h *hotStepCounter[S]) countRead(s S, threshold int) bool {
+func (h *randomReadHotspotFinder[S]) countRead(s S, threshold int) bool {
 	if h.reads == nil {
 		h.reads = map[S]*list.Element{}
 		h.order = list.New()
@@ -37,15 +37,15 @@ func (h *hotStepCounter[S]) countRead(s S, threshold int) bool {
 
 	el := h.reads[s]
 	if el == nil {
-		el = h.order.PushFront(&readCount[S]{step: s})
+		el = h.order.PushFront(&hotspotReadCount[S]{step: s})
 		h.reads[s] = el
 		if h.order.Len() > hotSteps {
-			delete(h.reads, h.order.Remove(h.order.Back()).(*readCount[S]).step)
+			delete(h.reads, h.order.Remove(h.order.Back()).(*hotspotReadCount[S]).step)
 		}
 	}
 
 	h.order.MoveToFront(el)
-	count := el.Value.(*readCount[S])
+	count := el.Value.(*hotspotReadCount[S])
 	count.reads++
 	if count.reads < threshold {
 		return false
@@ -56,8 +56,8 @@ func (h *hotStepCounter[S]) countRead(s S, threshold int) bool {
 	return true
 }
 
-// isSmallRead reports whether hotStepCounter counts a read of n bytes. The kernel always reads whole pages, even if a
-// program asks for less.
+// isSmallRead reports whether randomReadHotspotFinder counts a read of n bytes. The kernel always reads whole pages,
+// even if a program asks for less.
 func (f *FS) isSmallRead(n int) bool { return n < smallReadBytes || n <= f.opts.PageBytes }
 
 // noteCacheMiss counts a read of n bytes at file offset off inside e that was not read ahead. If the step around it is
@@ -74,7 +74,7 @@ func (f *FS) noteCacheMiss(ino meta.Ino, e extent.Extent, off int64, n int) {
 		return
 	}
 
-	key := stepKey{ino, e.Span.Extent, stepIndex}
+	key := readAheadStepKey{ino, e.Span.Extent, stepIndex}
 	f.ahead.mu.Lock()
 	hot := f.ahead.readCounts.countRead(key, hotReads)
 	f.ahead.mu.Unlock()

@@ -42,9 +42,9 @@ type inheritedState struct {
 	lost, late []uint64 // see FS.LostFiles
 }
 
-func (h *openHandle) ledgerEntry(id Handle) ledger.Entry {
+func (h *openHandle) ledgerEntry(id Handle) ledger.RecordContent {
 	m := h.mode
-	e := ledger.Entry{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
+	e := ledger.RecordContent{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
 	e.Flags = flagDir.If(h.node == nil) | flagRead.If(m.Read) | flagWrite.If(m.Write) | flagAppend.If(m.Append) |
 		flagSync.If(m.Sync) |
 		flagNoAtime.If(m.NoAtime) | flagUncached.If(m.Uncached)
@@ -71,7 +71,7 @@ func (f *FS) updateLedgerRecord(n *node) {
 	}
 	flags := (flagAtRisk | flagSpooled.If(f.checkSpool(n))).If(n.file.AtRisk())
 	if n.record == nil && flags != 0 {
-		n.record = f.opts.Ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(n.ino)})
+		n.record = f.opts.Ledger.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(n.ino)})
 	}
 	n.record.Mark(flags, true)
 	n.record.Mark(^flags, false) // last, so that the record never promises too much
@@ -102,7 +102,7 @@ func (f *FS) restoreFromLedger() {
 		h.record = r
 		h.node.opens.Add(1)
 		f.files.handles[Handle(e.ID)] = h
-		f.losses.Open(&h.loss, r, ledger.Entry{Ino: e.Ino})
+		f.losses.Open(&h.loss, r, ledger.RecordContent{Ino: e.Ino})
 	}
 
 	for r, e := range l.All(ledger.Append) {
@@ -113,7 +113,7 @@ func (f *FS) restoreFromLedger() {
 	}
 }
 
-func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
+func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 	if e.Has(flagDir) {
 		f.files.handles[Handle(e.ID)] = &openHandle{record: r, dir: meta.Ino(e.Ino)}
 		return
@@ -128,7 +128,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.Entry) {
 	h.locks.Overwrites.Store(h.mode.Write)
 }
 
-func (f *FS) inheritFile(r *ledger.Record, e ledger.Entry) {
+func (f *FS) inheritFile(r *ledger.Record, e ledger.RecordContent) {
 	switch n := f.files.nodes[meta.Ino(e.Ino)]; {
 	case e.Has(loss.Unreported): // FS.losses has it
 	case e.Has(flagSpooled):

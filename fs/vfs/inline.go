@@ -22,7 +22,9 @@ func (f *FS) fitsInline(size int64, layout placement.Layout) bool {
 // placeInline carries out the action PlacePayloads for a file that is small enough to be stored in its inode. It
 // contacts no peer, and returns an extent that contains the bytes themselves. For other files it does nothing and
 // returns false.
-func (f *FS) placeInline(ino meta.Ino, action writeback.PlacePayloads) (result writeback.PlaceResult, ok bool) {
+func (f *FS) placeInline(
+	ino meta.Ino, action writeback.PlacePayloads,
+) (result writeback.PayloadPlacementResult, ok bool) {
 	if len(action.Payloads) != 1 || !f.fitsInline(action.Size, action.Layout) {
 		return result, false
 	}

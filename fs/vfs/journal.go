@@ -34,7 +34,7 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 			n.file.JournalFailed()
 			n.tickets = nil
 		case r.Kind == writeback.KindChanges:
-			n.tickets = append(n.tickets, journalTicket{r.Number, ticket})
+			n.tickets = append(n.tickets, journalRecordRef{r.Number, ticket})
 		case r.Kind == writeback.KindRevoke:
 			for len(n.tickets) > 0 && n.tickets[0].number <= r.Number {
 				f.opts.Journal.Done(n.tickets[0].Ticket)
@@ -165,7 +165,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 }
 
 // replayIntoBuffer writes r to the buffer of n, and reports whether the journal has it.
-func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.RecordedChanges) (journaled bool, err error) {
+func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.JournaledWrites) (journaled bool, err error) {
 	if err := n.takeTurnAndDrain(ctx); err != nil {
 		return false, err
 	}

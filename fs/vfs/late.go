@@ -13,8 +13,8 @@ import (
 
 // Late bytes never replace newer ones (fs/writeback/late.go). This file tells each node what other mounts write.
 
-// observedLogRange is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
-type observedLogRange struct {
+// writesSeenLogRange is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
+type writesSeenLogRange struct {
 	from atomic.Uint64
 	to   atomic.Uint64 // 0: no entry was observed yet
 }
@@ -79,8 +79,9 @@ func (f *FS) appliedIndex() uint64 {
 
 // writersOf describes the writes that have led to st. It also returns fault.Busy in the moment before the node has
 // learned of the last one.
-func (f *FS) writersOf(st meta.Inode) (writeback.WriterInfo, error) {
-	w := writeback.WriterInfo{Foreign: st.Writer != 0 && f.isForeignSession(st.Writer), HeardFrom: math.MaxUint64}
+func (f *FS) writersOf(st meta.Inode) (writeback.ForeignWriteKnowledge, error) {
+	w := writeback.ForeignWriteKnowledge{Foreign: st.Writer != 0 && f.isForeignSession(st.Writer),
+		HeardFrom: math.MaxUint64}
 	if to := f.observed.to.Load(); to != 0 {
 		w.HeardFrom = f.observed.from.Load()
 		if w.Foreign && st.DataGen > to {
@@ -129,8 +130,8 @@ func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 	c.grows = n.file.FollowRefused(target, end)
 }
 
-// divertToCopy carries out the action DivertChanges.
-func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertChanges) writeback.ActionResult {
+// divertToCopy carries out the action DivertToConflictCopy.
+func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertToConflictCopy) writeback.ActionResult {
 	if action.To.After != nil {
 		if err := await(ctx, action.To.After); err != nil {
 			return writeback.ActionStopped{Err: err}
@@ -139,7 +140,7 @@ func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertC
 
 	c := f.newConflictCopy(action.Changes)
 	if known := n.lastName.Load(); known != nil && c.original.Name == "" {
-		c.original = known.LastKnownFile
+		c.original = known.LastKnownFileAttrs
 	}
 	c.copy = action.To.Ino
 	c.more = action.More
@@ -152,5 +153,5 @@ func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertC
 	if err != nil {
 		return writeback.ActionStopped{Err: err}
 	}
-	return writeback.DivertResult{}
+	return writeback.ConflictCopyDone{}
 }

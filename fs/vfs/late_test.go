@@ -208,7 +208,7 @@ func TestLateBytes(t *testing.T) {
 			put(t, r.B, r.hb, 6, "b")
 			r.failFlush()
 			refused := meta.Commit{Ino: r.ino, End: 6, Extents: []extent.Extent{extent.NewInline(1, "queued")}}
-			r.B.Overtaken(bg, meta.LastKnownFile{}, []meta.Commit{refused}, true, func() {})
+			r.B.Overtaken(bg, meta.LastKnownFileAttrs{}, []meta.Commit{refused}, true, func() {})
 			r.want("....", "queuedb")
 		},
 	} {

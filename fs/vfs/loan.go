@@ -18,11 +18,11 @@ type ReadLoan struct {
 type lentPart struct {
 	off  int64
 	data []byte
-	step *fetchedStep
+	step *readAheadStepBuffer
 }
 
 // add keeps data, which belongs to step, until Return. The caller is a user of step.
-func (l *ReadLoan) add(cache *readAheadCache, step *fetchedStep, off int64, data []byte) {
+func (l *ReadLoan) add(cache *readAheadCache, step *readAheadStepBuffer, off int64, data []byte) {
 	cache.mu.Lock()
 	step.users++
 	cache.mu.Unlock()

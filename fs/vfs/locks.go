@@ -13,7 +13,7 @@ func (f *FS) Locks() *locking.Manager { return f.locks }
 
 func (f *FS) newLockManager() *locking.Manager {
 	view := lockStateView{f}
-	return locking.New(locking.Mount{
+	return locking.New(locking.MountDependencies{
 		HandleTable: view, WriteBuffers: view, StateReader: view, SessionInfo: view, Proposer: f.proposer,
 		Coherence: f.coh,
 		Ledger:    f.opts.Ledger, Log: f.opts.Log,
@@ -21,7 +21,7 @@ func (f *FS) newLockManager() *locking.Manager {
 		Thread: threadOf, Process: f.callerOf,
 		Go: f.tasks.run, Chores: f.chores,
 		Now: f.opts.Now, Boot: f.opts.Boot, Stretch: f.opts.Stretch, FlushTimeout: f.opts.FlushTimeout,
-	}, lockDataHandler{f}, f.opts.Locks)
+	}, lockFlushDiscardAdapter{f}, f.opts.Locks)
 }
 
 // lockStateView answers the lock manager's questions. Its interfaces describe the methods.
@@ -55,9 +55,9 @@ func lockFilesOf(handles map[Handle]*openHandle) map[Handle]*locking.OpenFile {
 	return files
 }
 
-func (v lockStateView) Status(ino meta.Ino) (s locking.FileStatus) {
+func (v lockStateView) Status(ino meta.Ino) (s locking.WriteBufferStatus) {
 	v.fs.files.withNode(ino, func(n *node) {
-		s = locking.FileStatus{
+		s = locking.WriteBufferStatus{
 			Journaled: n.file.Recorded(), Stuck: n.file.Stuck(), WaitsForRoom: n.file.WaitsForRoom(),
 			HadName: n.lastName.Load() != nil, Unlinked: n.nameless.Load(),
 		}

@@ -8,13 +8,14 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// lockDataHandler carries out the lock manager's decisions about written bytes. Its interface describes the methods.
-type lockDataHandler struct{ fs *FS }
+// lockFlushDiscardAdapter carries out the lock manager's decisions about written bytes. Its interface describes the
+// methods.
+type lockFlushDiscardAdapter struct{ fs *FS }
 
-var _ locking.WriteControl = lockDataHandler{}
+var _ locking.FlushDiscardRevoker = lockFlushDiscardAdapter{}
 
 // withPinnedNode calls fn with the node of ino, if there is one.
-func (d lockDataHandler) withPinnedNode(ino meta.Ino, fn func(*node) error) error {
+func (d lockFlushDiscardAdapter) withPinnedNode(ino meta.Ino, fn func(*node) error) error {
 	n := d.fs.files.pinExisting(ino)
 	if n == nil {
 		return nil
@@ -23,27 +24,29 @@ func (d lockDataHandler) withPinnedNode(ino meta.Ino, fn func(*node) error) erro
 	return fn(n)
 }
 
-func (d lockDataHandler) Commit(ctx context.Context, ino meta.Ino) error {
+func (d lockFlushDiscardAdapter) Commit(ctx context.Context, ino meta.Ino) error {
 	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 }
 
-func (d lockDataHandler) Flush(ctx context.Context, ino meta.Ino) error {
+func (d lockFlushDiscardAdapter) Flush(ctx context.Context, ino meta.Ino) error {
 	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{}) })
 }
 
-func (d lockDataHandler) Publish(ctx context.Context, ino meta.Ino) error {
+func (d lockFlushDiscardAdapter) Publish(ctx context.Context, ino meta.Ino) error {
 	return d.withPinnedNode(ino, func(n *node) error { return d.fs.publish(ctx, n) })
 }
 
-func (d lockDataHandler) TryPublish(ctx context.Context, ino meta.Ino) { d.fs.tryPublish(ctx, ino) }
+func (d lockFlushDiscardAdapter) TryPublish(ctx context.Context, ino meta.Ino) {
+	d.fs.tryPublish(ctx, ino)
+}
 
-func (d lockDataHandler) Background(ino meta.Ino, fn func(context.Context)) {
+func (d lockFlushDiscardAdapter) Background(ino meta.Ino, fn func(context.Context)) {
 	n := d.fs.files.pin(ino)
 	defer d.fs.files.unpin(n)
 	d.fs.runInBackground(n, fn)
 }
 
-func (d lockDataHandler) DropUnclosed(ino meta.Ino) {
+func (d lockFlushDiscardAdapter) DropUnclosed(ino meta.Ino) {
 	f := d.fs
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -74,11 +77,11 @@ func (d lockDataHandler) DropUnclosed(ino meta.Ino) {
 	}
 }
 
-func (d lockDataHandler) DivertUnflushed(ino meta.Ino) {
+func (d lockFlushDiscardAdapter) DivertUnflushed(ino meta.Ino) {
 	d.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
 }
 
-func (d lockDataHandler) DivertUnclosed(ino meta.Ino) {
+func (d lockFlushDiscardAdapter) DivertUnclosed(ino meta.Ino) {
 	d.fs.files.withNode(ino, func(n *node) {
 		if n.file.Unclosed() {
 			n.file.MarkOvertaken()
@@ -86,8 +89,10 @@ func (d lockDataHandler) DivertUnclosed(ino meta.Ino) {
 	})
 }
 
-func (d lockDataHandler) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
+func (d lockFlushDiscardAdapter) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
 
-func (d lockDataHandler) FailFile(ino meta.Ino) { d.fs.losses.Record(ino, loss.FailForGood, nil) }
+func (d lockFlushDiscardAdapter) FailFile(ino meta.Ino) {
+	d.fs.losses.Record(ino, loss.FailForGood, nil)
+}
 
-func (d lockDataHandler) CloseOrphan(id Handle) { d.fs.Release(id) }
+func (d lockFlushDiscardAdapter) CloseOrphan(id Handle) { d.fs.Release(id) }

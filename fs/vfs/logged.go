@@ -10,9 +10,9 @@ import (
 	"dfs/fs/writeback"
 )
 
-// LogCarrier lets small synced writes travel in the log, so that an fsync waits for no block store. See
+// InlineLogWriter lets small synced writes travel in the log, so that an fsync waits for no block store. See
 // meta.Commit.Logged.
-type LogCarrier interface {
+type InlineLogWriter interface {
 	// Seal returns data as an extent for the log, and as a piece at offset 0. The extent is nil if the bytes must be
 	// stored at peers first.
 	Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent)
@@ -22,7 +22,7 @@ type LogCarrier interface {
 }
 
 // placeInLog carries out the action PlacePayloads without a request to a peer, if the commit can carry the bytes.
-func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeback.PlaceResult, ok bool) {
+func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeback.PayloadPlacementResult, ok bool) {
 	if !action.MayLog {
 		return result, false
 	}
@@ -34,7 +34,7 @@ func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeba
 	}
 
 	n.logged.Store(&action.Layout)
-	return writeback.PlaceResult{
+	return writeback.PayloadPlacementResult{
 		Payloads: [][]extent.Extent{{piece}}, Notes: []blockstore.ExtentOwner{owner}, Since: f.blocks.RestartMark(),
 		Logged: sealed,
 	}, true

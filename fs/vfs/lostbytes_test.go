@@ -46,7 +46,7 @@ func TestClosedBytesSurviveAPowerCut(t *testing.T) {
 }
 
 // logged returns a file as the log has it.
-func logged(t *testing.T, d *fstest.Drive, ino meta.Ino) (meta.Inode, meta.FileEndState) {
+func logged(t *testing.T, d *fstest.Drive, ino meta.Ino) (meta.Inode, meta.FileTailDurability) {
 	t.Helper()
 	v, err := d.Meta.At(0)
 	must(t, err)

@@ -12,8 +12,8 @@ import (
 // writable map needs a handle that reads and writes, and the kernel must fill a page before a program can change it. So
 // while a file has such a handle, the pages that the kernel has filled count as data.
 
-// mappedPages is the part of a node that knows which holes may be dirty in the kernel.
-type mappedPages struct {
+// mmapDirtyHoles is the part of a node that knows which holes may be dirty in the kernel.
+type mmapDirtyHoles struct {
 	handles int         // that can read and write
 	filled  pageset.Set // empty without handles
 	adopted bool        // adoptPages has dealt with the pages from before the first handle
@@ -89,7 +89,7 @@ func (f *FS) releaseMappable(n *node) {
 	n.mapped.handles--
 	outdated := n.mapped.handles == 0 && n.mapped.counted
 	if n.mapped.handles == 0 {
-		n.mapped = mappedPages{}
+		n.mapped = mmapDirtyHoles{}
 	}
 	n.mu.Unlock()
 	if outdated {

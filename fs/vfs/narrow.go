@@ -62,8 +62,8 @@ func (s *readSequence) notePushed(n int64) {
 }
 
 // pushStep pushes a step of e that was read ahead for h. The pushed bytes then count as read.
-func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, step *fetchedStep) {
-	page := int64(pp.fs.opts.PageBytes)
+func (k *kernelCachePreloader) pushStep(h *openHandle, e extent.Extent, step *readAheadStepBuffer) {
+	page := int64(k.fs.opts.PageBytes)
 	off := e.Off + int64(step.span.First-e.Span.First)*blockstore.Size
 
 	// The range has whole pages only, and leaves out the step's first page.
@@ -73,8 +73,8 @@ func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, step *fetchedStep
 	}
 
 	var pushedBytes int64
-	pp.pushWith(step.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
-		if same, err := pp.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
+	k.pushWith(step.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+		if same, err := k.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
 		pushedBytes = to - from
@@ -82,16 +82,18 @@ func (pp *pagePusher) pushStep(h *openHandle, e extent.Extent, step *fetchedStep
 		return from, step.data[from-off : to-off], nil
 	})
 
-	pp.fs.ahead.noteConsumed(step, int(pushedBytes))
+	k.fs.ahead.noteConsumed(step, int(pushedBytes))
 }
 
 // stillMapsTo reports whether a read of [from, to) would now return the bytes of e.
-func (pp *pagePusher) stillMapsTo(ctx context.Context, n *node, e extent.Extent, from, to int64) (bool, error) {
+func (k *kernelCachePreloader) stillMapsTo(
+	ctx context.Context, n *node, e extent.Extent, from, to int64,
+) (bool, error) {
 	var m extent.Map
 	var st meta.Inode
 	var viewIndex uint64
-	mergeCount := pp.fs.merged.count(n.ino)
-	_, err := pp.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
+	mergeCount := k.fs.merged.count(n.ino)
+	_, err := k.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		viewIndex = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
 			m, err = piecesToRead(v, &st, from, to-from, 0)
@@ -108,6 +110,6 @@ func (pp *pagePusher) stillMapsTo(ctx context.Context, n *node, e extent.Extent,
 	}
 
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
-	overlay, err := pp.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
-	return len(overlay.Committed) == 0 && mergeCount == pp.fs.merged.count(n.ino), err
+	overlay, err := k.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
+	return len(overlay.Committed) == 0 && mergeCount == k.fs.merged.count(n.ino), err
 }

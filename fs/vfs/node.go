@@ -41,16 +41,16 @@ type node struct {
 
 	mu        sync.Mutex
 	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
-	stamp     locking.WriteStamp
+	stamp     locking.DirtyWriteAttribution
 	counted   bufferUsage
-	progress  clock.ChangeBroadcaster // signalled when a flush ends, begins to wait, or gets the answer to its op
-	tickets   []journalTicket         // the file's journal records that are still needed, in order
-	lastRead  meta.Time               // when uncommitted bytes were last read
-	writers   int                     // handles open for writing
-	refills   *refill.FileTracker     // nil without writers
-	mapped    mappedPages
+	progress  clock.ChangeBroadcaster      // signalled when a flush ends, begins to wait, or gets the answer to its op
+	tickets   []journalRecordRef           // the file's journal records that are still needed, in order
+	lastRead  meta.Time                    // when uncommitted bytes were last read
+	writers   int                          // handles open for writing
+	refills   *refill.ReadWriteRaceTracker // nil without writers
+	mapped    mmapDirtyHoles
 	fragments map[int64]int
-	pushed    pushState
+	pushed    fileCachePreloadState
 	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
 	record    *ledger.Record // nil until the file is written
 	spool     writeSpool
@@ -83,7 +83,7 @@ func (n *node) countWriters(delta int) {
 	if n.writers == 0 {
 		n.refills = nil
 	} else if n.refills == nil {
-		n.refills = new(refill.FileTracker)
+		n.refills = new(refill.ReadWriteRaceTracker)
 	}
 }
 
@@ -101,18 +101,18 @@ func usageOf(file *writeback.File) bufferUsage {
 	return u
 }
 
-// journalTicket refers to one of a file's records in the journal.
-type journalTicket struct {
+// journalRecordRef refers to one of a file's records in the journal.
+type journalRecordRef struct {
 	number uint64
 	journal.Ticket
 }
 
 // lockNode locks n for a change of n.file, and returns the time, session and record number that the methods of n.file
 // take as an argument. unlockNode must follow.
-func (f *FS) lockNode(n *node) writeback.EventContext {
+func (f *FS) lockNode(n *node) writeback.TimeAndLogPosition {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	event := writeback.EventContext{Now: f.opts.Now(), Session: f.session.Load(), Record: f.records.Add(1),
+	event := writeback.TimeAndLogPosition{Now: f.opts.Now(), Session: f.session.Load(), Record: f.records.Add(1),
 		Applied: applied}
 	if n.file.Recorded() {
 		event.Numbered = f.store.Level() >= level.Homes

@@ -33,80 +33,82 @@ type fileStretch struct {
 	index int64
 }
 
-// pagePusher has the state of all pushes.
-type pagePusher struct {
+// kernelCachePreloader has the state of all pushes.
+type kernelCachePreloader struct {
 	fs *FS
 
 	mu         sync.Mutex
-	readCounts hotStepCounter[fileStretch]
+	readCounts randomReadHotspotFinder[fileStretch]
 	active     int
 	free       [][]byte
 }
 
 // takeBuffer returns a buffer for a push, or nil if there are too many pushes.
-func (pp *pagePusher) takeBuffer() []byte {
-	pp.mu.Lock()
-	defer pp.mu.Unlock()
-	if pp.active == pushesMax {
+func (k *kernelCachePreloader) takeBuffer() []byte {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.active == pushesMax {
 		return nil
 	}
-	pp.active++
-	if n := len(pp.free); n > 0 {
-		b := pp.free[n-1]
-		pp.free = pp.free[:n-1]
+	k.active++
+	if n := len(k.free); n > 0 {
+		b := k.free[n-1]
+		k.free = k.free[:n-1]
 		return b
 	}
 	return make([]byte, pushBytes)
 }
 
 // putBuffer returns a buffer. Free buffers are kept only while other pushes are in progress.
-func (pp *pagePusher) putBuffer(b []byte) {
-	pp.mu.Lock()
-	defer pp.mu.Unlock()
-	pp.free = append(pp.free, b)
-	pp.active--
-	if pp.active == 0 {
-		pp.free = nil
+func (k *kernelCachePreloader) putBuffer(b []byte) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.free = append(k.free, b)
+	k.active--
+	if k.active == 0 {
+		k.free = nil
 	}
 }
 
 // noteScattered counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
-func (pp *pagePusher) noteScattered(h *openHandle, off int64, size int) {
-	if pp.fs.opts.Pusher == nil || h.mode.Uncached || !pp.fs.isSmallRead(size) || h.seq.isSequential() {
+func (k *kernelCachePreloader) noteScattered(h *openHandle, off int64, size int) {
+	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.seq.isSequential() {
 		return
 	}
 
 	s := fileStretch{h.node.ino, off / pushBytes}
-	pp.mu.Lock()
-	hot := pp.readCounts.countRead(s, pushReads)
-	pp.mu.Unlock()
+	k.mu.Lock()
+	hot := k.readCounts.countRead(s, pushReads)
+	k.mu.Unlock()
 	if hot {
-		pp.fs.tasks.start(func() { pp.push(s) })
+		k.fs.tasks.start(func() { k.push(s) })
 	}
 }
 
 // push puts the whole pages of a stretch into the kernel's cache, unless there are too many pushes or programs here may
 // write the file.
-func (pp *pagePusher) push(s fileStretch) {
-	buf := pp.takeBuffer()
+func (k *kernelCachePreloader) push(s fileStretch) {
+	buf := k.takeBuffer()
 	if buf == nil {
 		return
 	}
-	defer pp.putBuffer(buf)
-	pp.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+	defer k.putBuffer(buf)
+	k.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 
 		// No offset is near this one, so the read does not count as sequential and starts no read-ahead.
 		h.seq.next = math.MinInt64 / 2
-		got, err := pp.fs.readMapped(ctx, h, s.index*pushBytes, buf, nil)
-		return s.index * pushBytes, buf[:got-got%pp.fs.opts.PageBytes], err
+		got, err := k.fs.readMapped(ctx, h, s.index*pushBytes, buf, nil)
+		return s.index * pushBytes, buf[:got-got%k.fs.opts.PageBytes], err
 	})
 }
 
 // pushWith pushes the whole pages that read returns, unless programs here may write the file.
-func (pp *pagePusher) pushWith(ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error)) {
-	n := pp.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
-	defer pp.fs.files.unpin(n)
+func (k *kernelCachePreloader) pushWith(
+	ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error),
+) {
+	n := k.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
+	defer k.fs.files.unpin(n)
 
 	pushCtx, ok := n.beginPush(true)
 	if !ok {
@@ -116,7 +118,7 @@ func (pp *pagePusher) pushWith(ino meta.Ino, read func(context.Context, *node) (
 
 	ctx, cancel := progress.WithIdleTimeout(pushCtx, aheadTimeout)
 	defer cancel()
-	err := pp.fs.opts.Pusher.Push(ino, func() (int64, []byte, error) {
+	err := k.fs.opts.Pusher.Push(ino, func() (int64, []byte, error) {
 		off, p, err := read(ctx, n)
 		if err == nil && len(p) == 0 { // an empty push would set the size
 			err = io.EOF
@@ -124,7 +126,7 @@ func (pp *pagePusher) pushWith(ino meta.Ino, read func(context.Context, *node) (
 		return off, p, err
 	})
 	if err != nil {
-		pp.fs.opts.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
+		k.fs.opts.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
 	}
 }
 
@@ -164,8 +166,8 @@ func (f *FS) pushSize(ctx context.Context, n *node) error {
 	})
 }
 
-// pushState has the pushes of one file. Guarded by node.mu.
-type pushState struct {
+// fileCachePreloadState has the pushes of one file. Guarded by node.mu.
+type fileCachePreloadState struct {
 	active  int
 	done    chan struct{}      // closed when no push is in progress
 	ctx     context.Context    // ends when somebody waits for done

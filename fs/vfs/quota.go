@@ -42,7 +42,7 @@ type quotaAccount struct {
 	total    int64
 	newBytes int64 // since the last settling began
 
-	nameless map[meta.Ino]*namelessFile
+	nameless map[meta.Ino]*unlinkedFileQuotaState
 }
 
 // fileCharge is the account of one file.
@@ -55,7 +55,7 @@ type fileCharge struct {
 func newQuotaAccount(f *FS) quotaAccount {
 	return quotaAccount{fs: f, turn: make(chan struct{}, 1), files: map[meta.Ino]*fileCharge{},
 		dirs:     map[meta.Ino]int64{},
-		nameless: map[meta.Ino]*namelessFile{}}
+		nameless: map[meta.Ino]*unlinkedFileQuotaState{}}
 }
 
 // adjust adds bytes to a charge. The caller holds mu.

@@ -11,11 +11,11 @@ import (
 	"dfs/net/fault"
 )
 
-// namelessFile is an open file without a name that this mount has written to, below a quota. Its writes are charged
-// like all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one costs no
-// op.
-type namelessFile struct {
-	exempt    uint64 // see meta.NamelessFile
+// unlinkedFileQuotaState is an open file without a name that this mount has written to, below a quota. Its writes are
+// charged like all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one
+// costs no op.
+type unlinkedFileQuotaState struct {
+	exempt    uint64 // see meta.OpenUnlinkedFile
 	requested bool   // the log may count it
 	counted   bool   // it does, as long as the following session lasts
 	session   uint64
@@ -25,7 +25,7 @@ type namelessFile struct {
 // noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
 // count to the quotas.
 func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
-	file := &namelessFile{}
+	file := &unlinkedFileQuotaState{}
 	for again := st.Parent == 0; again && err == nil; { // it had a name
 		merges := a.fs.merged.count(st.Ino)
 		err = a.fs.withNewest(func(v meta.View) error {
@@ -59,7 +59,7 @@ func (a *quotaAccount) forgetNameless(ino meta.Ino) {
 
 // namelessUpdate returns what the log must learn. With recount, that includes the counted files that were written
 // since: the mount that had asked first may have closed them.
-func (a *quotaAccount) namelessUpdate(recount bool) (op meta.CountNameless) {
+func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFilesToQuota) {
 	a.mu.Lock()
 	files := slices.Collect(maps.Keys(a.nameless))
 	a.mu.Unlock()
@@ -81,7 +81,7 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.CountNameless) {
 		case !isOpen:
 			delete(a.nameless, ino)
 		case !file.counted || file.session != a.fs.session.Load() || (recount && a.files[ino] != nil):
-			op.Open = append(op.Open, meta.NamelessFile{Ino: ino, Exempt: file.exempt})
+			op.Open = append(op.Open, meta.OpenUnlinkedFile{Ino: ino, Exempt: file.exempt})
 			file.requested = true
 		}
 	}
@@ -89,10 +89,10 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.CountNameless) {
 }
 
 // countNameless proposes the update. The caller has the turn to settle, and the log has all queued ops.
-func (a *quotaAccount) countNameless(ctx context.Context, update meta.CountNameless) error {
+func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnlinkedFilesToQuota) error {
 	session := a.fs.session.Load()
 	for len(update.Open)+len(update.Closed) > 0 {
-		op := meta.CountNameless{Open: update.Open[:min(len(update.Open), meta.NamelessMax)],
+		op := meta.ChargeUnlinkedFilesToQuota{Open: update.Open[:min(len(update.Open), meta.NamelessMax)],
 			Closed: update.Closed[:min(len(update.Closed), meta.NamelessMax)]}
 		update.Open = update.Open[len(op.Open):]
 		update.Closed = update.Closed[len(op.Closed):]

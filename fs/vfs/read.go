@@ -218,7 +218,7 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 	steady, narrow := h.seq.isSteady()
 	var afterFetch afterFetchFunc
 	if narrow && f.opts.Pusher != nil && !h.mode.Uncached {
-		afterFetch = func(e extent.Extent, x *fetchedStep) { f.pusher.pushStep(h, e, x) }
+		afterFetch = func(e extent.Extent, x *readAheadStepBuffer) { f.pusher.pushStep(h, e, x) }
 	}
 
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.

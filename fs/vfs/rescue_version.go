@@ -28,7 +28,7 @@ type rescuedPiece struct {
 }
 
 // add adds the bytes of a record or a flush.
-func (b *rescuedBytes) add(r writeback.RecordedChanges) {
+func (b *rescuedBytes) add(r writeback.JournaledWrites) {
 	b.mtime = max(b.mtime, r.Mtime())
 	r.Each(func(off int64, data []byte) {
 		b.pieces = append(b.pieces, rescuedPiece{off: off, end: off + int64(len(data)), data: data})

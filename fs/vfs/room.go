@@ -191,10 +191,12 @@ func (f *FS) stillLacksRoom(n *node) bool {
 	return refused && f.opts.WithoutTrash(f.layoutOf(n.ino)).Writable < bytes
 }
 
-type probeKey struct{}
+type spaceProbeContextKey struct{}
 
 // IsProbe reports whether a call of BlockPool.Write repeats one that has found the drive full, with little hope. It
 // must not wait for room, because a recall, a snapshot or a stop may be waiting for it.
-func IsProbe(ctx context.Context) bool { return ctx.Value(probeKey{}) != nil }
+func IsProbe(ctx context.Context) bool { return ctx.Value(spaceProbeContextKey{}) != nil }
 
-func asProbe(ctx context.Context) context.Context { return context.WithValue(ctx, probeKey{}, true) }
+func asProbe(ctx context.Context) context.Context {
+	return context.WithValue(ctx, spaceProbeContextKey{}, true)
+}

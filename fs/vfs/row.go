@@ -23,17 +23,17 @@ type dirReadPredictor struct {
 	reads int
 
 	inos   []meta.Ino // ascending; nil until listDir has run
-	marks  []prefetchMark
+	marks  []siblingPrefetchStatus
 	orders [4]fileOrder
 	order  int // which of them the reader seems to follow
 }
 
-type prefetchMark uint8
+type siblingPrefetchStatus uint8
 
 const (
-	untouched  prefetchMark = iota
-	considered              // it was fetched ahead, or need not be
-	consumed                // a program has read it
+	untouched  siblingPrefetchStatus = iota
+	considered                       // it was fetched ahead, or need not be
+	consumed                         // a program has read it
 )
 
 // fileOrder has the numbers of a row's files in one order, and the position of each file in that list.
@@ -73,7 +73,7 @@ func (r *dirReadPredictor) listDir(v meta.View) error {
 	}
 	slices.SortFunc(files, func(a, b fileSortKeys) int { return cmp.Compare(a.ino, b.ino) })
 	r.inos = make([]meta.Ino, len(files))
-	r.marks = make([]prefetchMark, len(files))
+	r.marks = make([]siblingPrefetchStatus, len(files))
 	for i := range files {
 		r.inos[i] = files[i].ino
 	}

@@ -24,8 +24,8 @@ type flushRun struct {
 	node  *node
 	flush *writeback.Flush
 	next  writeback.FlushAction // the action to carry out next
-	// progress is set when the next action is writeback.AwaitFlush or AwaitGather. It is closed when another flush of
-	// the file has made progress.
+	// progress is set when the next action is writeback.AwaitFlush or AwaitFlushWithTimeout. It is closed when another
+	// flush of the file has made progress.
 	progress <-chan struct{}
 	rescued  bool // see FS.copyIfRemoved
 	copied   bool // see FS.copyUnclosed
@@ -58,8 +58,8 @@ func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 }
 
 // doAction carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
-// their own: PlacePayloads, which sends bytes to peers, and AwaitFlush and AwaitGather, which wait for other flushes of
-// the file.
+// their own: PlacePayloads, which sends bytes to peers, and AwaitFlush and AwaitFlushWithTimeout, which wait for other
+// flushes of the file.
 func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult {
 	switch a := run.next.(type) {
 	case writeback.AwaitFlush:
@@ -67,12 +67,12 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 			return writeback.ActionStopped{Err: err}
 		}
 		return nil
-	case writeback.AwaitGather:
+	case writeback.AwaitFlushWithTimeout:
 		select {
 		case <-run.progress:
 			return nil
 		case <-time.After(a.For):
-			return writeback.GatherExpired{}
+			return writeback.FlushWaitTimedOut{}
 		}
 	case writeback.PlacePayloads:
 		return f.placePayloads(ctx, run.node, a)
@@ -81,15 +81,15 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))
 	defer cancel()
 	switch a := run.next.(type) {
-	case writeback.QueryOutcome:
+	case writeback.QueryCommitOutcome:
 		happened, index, err := a.Commit.Outcome(ctx)
-		return f.rescueIfRemoved(ctx, run, writeback.OutcomeResult{Happened: happened, Index: index, Err: err})
+		return f.rescueIfRemoved(ctx, run, writeback.CommitOutcomeResult{Happened: happened, Index: index, Err: err})
 	case writeback.ReadFileState:
 		return f.rescueIfRemoved(ctx, run, f.readFlushState(ctx, run.node.ino, a))
 	case writeback.FenceHandles:
 		f.failLostWrites(run.node.ino)
 		return writeback.FenceResult{}
-	case writeback.DivertChanges:
+	case writeback.DivertToConflictCopy:
 		return f.divertToCopy(ctx, run.node, a)
 	case writeback.FetchBlocks:
 		return f.fetchOldBlocks(ctx, run.node.ino, a.Blocks)
@@ -166,7 +166,7 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 			n.progress.Send()
 		}
 		run.progress = n.progress.C()
-	case writeback.AwaitGather:
+	case writeback.AwaitFlushWithTimeout:
 		run.progress = n.progress.C()
 	case writeback.EndFlush:
 		if a.Dropped {
@@ -249,7 +249,7 @@ func (f *FS) placePayloads(ctx context.Context, n *node, action writeback.PlaceP
 		return p
 	}
 
-	result := writeback.PlaceResult{
+	result := writeback.PayloadPlacementResult{
 		Payloads: make([][]extent.Extent, len(action.Payloads)),
 		Notes:    make([]blockstore.ExtentOwner, len(action.Payloads)),
 		Since:    f.blocks.RestartMark(),

@@ -17,9 +17,10 @@ import (
 	"dfs/net/fault"
 )
 
-// fileSave lasts from the truncation of a file to size 0 until the handle that has emptied it is released, and its
-// bytes are committed. Meanwhile the trash keeps the old contents through any shortage (meta.SaveFallback).
-type fileSave struct {
+// truncateAndRewriteSave lasts from the truncation of a file to size 0 until the handle that has emptied it is
+// released, and its bytes are committed. Meanwhile the trash keeps the old contents through any shortage
+// (meta.VersionBeforeUnfinishedSave).
+type truncateAndRewriteSave struct {
 	logged bool // the log may have a fallback for it
 
 	oldSize  atomic.Int64
@@ -53,8 +54,8 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 	_ = f.reportRefusal(ctx, h.node.ino, s) // endSaves repeats it
 }
 
-// reportRefusal makes the trash hold the old text of a save (meta.FailedSave).
-func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *fileSave) error {
+// reportRefusal makes the trash hold the old text of a save (meta.IncompletelySavedFile).
+func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *truncateAndRewriteSave) error {
 	if !s.logged || s.reported.Load() || f.store.Level() < level.WayBack {
 		return nil
 	}
@@ -68,7 +69,8 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *fileSave) error
 		return nil
 	}
 
-	op := meta.EndSaves{Saves: []meta.EndedSave{{File: ino, State: meta.SaveRefused}}, Seen: seen, Time: f.now()}
+	op := meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: ino, State: meta.SaveRefused}}, Seen: seen,
+		Time: f.now()}
 	if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 		return err
 	}
@@ -77,12 +79,12 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *fileSave) error
 }
 
 // oldSizeCovers reports whether the old contents reached up to end, in the blocks of a local disk. s may be nil.
-func (s *fileSave) oldSizeCovers(end int64) bool {
+func (s *truncateAndRewriteSave) oldSizeCovers(end int64) bool {
 	return s != nil && end <= roundToDiskBlocks(max(s.oldSize.Load(), 1))
 }
 
 // loan returns the loan for a write that ends at end. A longer file must find room as if the old contents were gone.
-func (s *fileSave) loan(end int64) int64 {
+func (s *truncateAndRewriteSave) loan(end int64) int64 {
 	if s.oldSizeCovers(end) {
 		return placement.WholeAllowance
 	}
@@ -90,11 +92,11 @@ func (s *fileSave) loan(end int64) int64 {
 }
 
 // mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
-func (s *fileSave) mayBorrow(end int64) bool {
+func (s *truncateAndRewriteSave) mayBorrow(end int64) bool {
 	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admitted.Load()))
 }
 
-func (s *fileSave) outcome() meta.SaveState {
+func (s *truncateAndRewriteSave) outcome() meta.FileSaveProgress {
 	switch {
 	case s.failed.Load():
 		return meta.SaveFailed
@@ -105,7 +107,7 @@ func (s *fileSave) outcome() meta.SaveState {
 }
 
 // joinSave lets s last as long as h, in place of the handle's earlier save. s may be nil.
-func (h *openHandle) joinSave(s *fileSave) {
+func (h *openHandle) joinSave(s *truncateAndRewriteSave) {
 	if s != nil {
 		s.handles.Add(1)
 	}
@@ -117,23 +119,23 @@ func (h *openHandle) joinSave(s *fileSave) {
 	}
 }
 
-// saveTable has the newest save of each file, until the log knows its end.
-type saveTable struct {
+// inProgressRewriteTable has the newest save of each file, until the log knows its end.
+type inProgressRewriteTable struct {
 	inherits atomic.Bool // the log may have saves of the last daemon
 	ending   atomic.Bool // endSaves is running
 
 	mu    sync.Mutex
-	files map[meta.Ino]*fileSave
+	files map[meta.Ino]*truncateAndRewriteSave
 	last  time.Time // when isDue was last true
 }
 
-func (t *saveTable) get(ino meta.Ino) *fileSave {
+func (t *inProgressRewriteTable) get(ino meta.Ino) *truncateAndRewriteSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.files[ino]
 }
 
-func (t *saveTable) snapshot() map[meta.Ino]*fileSave {
+func (t *inProgressRewriteTable) snapshot() map[meta.Ino]*truncateAndRewriteSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.files)
@@ -143,7 +145,7 @@ func (t *saveTable) snapshot() map[meta.Ino]*fileSave {
 const endSavesInterval = 5 * time.Second
 
 // isDue reports whether endSaves shall run now.
-func (t *saveTable) isDue(now time.Time, nearlyFull bool) bool {
+func (t *inProgressRewriteTable) isDue(now time.Time, nearlyFull bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	pending := len(t.files) > 0 || t.inherits.Load()
@@ -154,14 +156,14 @@ func (t *saveTable) isDue(now time.Time, nearlyFull bool) bool {
 	return true
 }
 
-func (t *saveTable) set(ino meta.Ino, s *fileSave) {
+func (t *inProgressRewriteTable) set(ino meta.Ino, s *truncateAndRewriteSave) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.files[ino] = s
 }
 
 // replace sets the save of a file if it is still old, and reports whether it did. nil stands for none.
-func (t *saveTable) replace(ino meta.Ino, old, s *fileSave) bool {
+func (t *inProgressRewriteTable) replace(ino meta.Ino, old, s *truncateAndRewriteSave) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.files[ino] != old {
@@ -233,7 +235,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		n.mu.Unlock()
 	}
 
-	save := &fileSave{logged: mask&meta.Saving != 0 || (previous != nil && previous.logged)}
+	save := &truncateAndRewriteSave{logged: mask&meta.Saving != 0 || (previous != nil && previous.logged)}
 	save.oldSize.Store(oldSize)
 	f.saves.set(n.ino, save)
 	if h != nil {
@@ -257,7 +259,7 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
 
 	switch {
 	case save == nil:
-		save = &fileSave{}
+		save = &truncateAndRewriteSave{}
 	case save.handles.Load() == 0: // endSaves may be about to forget it
 		save = save.successor()
 	case save == h.save.Load() && save.refused.Load(): // the next write decides: the program may only be cleaning up
@@ -275,8 +277,8 @@ func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
 }
 
 // successor returns a save that takes the place of s.
-func (s *fileSave) successor() *fileSave {
-	next := &fileSave{logged: s.logged}
+func (s *truncateAndRewriteSave) successor() *truncateAndRewriteSave {
+	next := &truncateAndRewriteSave{logged: s.logged}
 	next.oldSize.Store(s.oldSize.Load())
 	next.doubtful.Store(s.doubtful.Load())
 	next.failed.Store(s.failed.Load())
@@ -311,7 +313,7 @@ func (f *FS) storeStuckText(ctx context.Context, n *node) error {
 	}
 }
 
-func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.SaveFallback, err error) {
+func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.VersionBeforeUnfinishedSave, err error) {
 	err = f.withNewest(func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil {
 			fallback, err = v.FallbackOf(ino)
@@ -323,7 +325,7 @@ func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.SaveFallbac
 
 // saveProgress reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
 // another program that keeps the file open, because an emptied log must give room.
-func (f *FS) saveProgress(ino meta.Ino, s *fileSave) (finished, stuck bool) {
+func (f *FS) saveProgress(ino meta.Ino, s *truncateAndRewriteSave) (finished, stuck bool) {
 	finished = true
 	f.files.withNode(ino, func(n *node) {
 		stuck = n.file.WaitsForRoom()
@@ -344,7 +346,7 @@ func (f *FS) endSaves() {
 		f.saves.inherits.Store(false)
 	}
 
-	var ended []meta.EndedSave
+	var ended []meta.FileSaveOutcome
 	saves := f.saves.snapshot()
 	for ino, s := range saves {
 		finished, stuck := f.saveProgress(ino, s)
@@ -358,7 +360,7 @@ func (f *FS) endSaves() {
 		switch {
 		case !finished:
 		case s.logged:
-			ended = append(ended, meta.EndedSave{File: ino, State: s.outcome()})
+			ended = append(ended, meta.FileSaveOutcome{File: ino, State: s.outcome()})
 		default:
 			f.saves.replace(ino, s, nil)
 		}
@@ -371,9 +373,9 @@ func (f *FS) endSaves() {
 
 	seen := f.opts.Applied() // first, so that a save which the next line misses has a later index
 	// A file whose next save has begun meanwhile must keep its fallback.
-	ended = slices.DeleteFunc(ended, func(e meta.EndedSave) bool { return f.saves.get(e.File) != saves[e.File] })
+	ended = slices.DeleteFunc(ended, func(e meta.FileSaveOutcome) bool { return f.saves.get(e.File) != saves[e.File] })
 	for part := range slices.Chunk(ended, meta.EndSavesMax) {
-		op := meta.EndSaves{Saves: part, Seen: seen, Time: f.now()}
+		op := meta.ReportFileSaveOutcomes{Saves: part, Seen: seen, Time: f.now()}
 		if _, err := f.proposer.ApplyUnreleased(f.chores, op); err != nil {
 			f.opts.Log.Debug("cannot report the end of saves", "err", err)
 			return
@@ -396,11 +398,11 @@ func (f *FS) inheritLoggedSaves() error {
 	return f.withNewest(func(v meta.View) error { return v.EachFallback(f.inheritSave) })
 }
 
-func (f *FS) inheritSave(old *meta.SaveFallback) {
+func (f *FS) inheritSave(old *meta.VersionBeforeUnfinishedSave) {
 	if old.State != meta.SaveRuns || old.Peer != f.opts.Self {
 		return
 	}
-	s := &fileSave{logged: true}
+	s := &truncateAndRewriteSave{logged: true}
 	s.oldSize.Store(old.OldSize())
 
 	// The last daemon may have refused writes of this save.

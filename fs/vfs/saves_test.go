@@ -33,7 +33,7 @@ func (d *tight) close(t *testing.T, h vfs.Handle) {
 }
 
 // saveIs checks the state of a file's save after its report. Unless it is complete, the essay must be its fallback.
-func (d *tight) saveIs(t *testing.T, ino meta.Ino, want meta.SaveState) {
+func (d *tight) saveIs(t *testing.T, ino meta.Ino, want meta.FileSaveProgress) {
 	t.Helper()
 	time.Sleep(6 * time.Second)
 	v, err := d.Meta.At(0)

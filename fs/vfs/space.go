@@ -58,8 +58,9 @@ func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.DriveSpace 
 	return f.opts.ShownSpace(ctx, f.layoutOf(ino))
 }
 
-// unlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that later.
-type unlinkCounts struct{ total, awaited atomic.Uint64 }
+// pendingUnlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that
+// later.
+type pendingUnlinkCounts struct{ total, awaited atomic.Uint64 }
 
 // queueTimeout limits awaitQueuedOps, because df must also answer without the other peers.
 const queueTimeout = 5 * time.Second
@@ -89,8 +90,8 @@ func (f *FS) layoutOf(ino meta.Ino) (layout placement.Layout) {
 	return layout
 }
 
-// spaceShortage remembers the layouts under which the drive is nearly full. checkSpace renews it.
-type spaceShortage struct {
+// nearlyFullLayoutCache remembers the layouts under which the drive is nearly full. checkSpace renews it.
+type nearlyFullLayoutCache struct {
 	anyPeer atomic.Bool // some peer is nearly full; otherwise no layout is
 	layouts sync.Map    // placement.Layout to bool
 }

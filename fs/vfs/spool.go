@@ -26,7 +26,7 @@ const (
 
 // writeSpool is the copy of a node's uncommitted writes. node.mu guards it.
 type writeSpool struct {
-	ledger.Spool
+	ledger.FileByteBuffer
 	incomplete bool   // there are changes, and no copy
 	edits      uint64 // the file's count that the copy includes
 	since      uint64 // the log index
@@ -60,14 +60,15 @@ func (f *FS) addToSpool(n *node, off int64, p []byte) {
 		head = native.AppendUint64(native.AppendUint64(head, f.session.Load()), s.since)
 	}
 	head = native.AppendUint64(native.AppendUint64(head, uint64(off)), uint64(len(p)))
-	if s.incomplete || !l.Append(&s.Spool, uint64(n.ino), head) || !l.Append(&s.Spool, uint64(n.ino), p) {
+	if s.incomplete || !l.Append(&s.FileByteBuffer, uint64(n.ino), head) ||
+		!l.Append(&s.FileByteBuffer, uint64(n.ino), p) {
 		f.clearSpool(n)
 	}
 }
 
 func (f *FS) clearSpool(n *node) {
 	n.record.Mark(flagSpooled, false) // first, so that nobody repeats a part
-	f.opts.Ledger.Clear(&n.spool.Spool)
+	f.opts.Ledger.Clear(&n.spool.FileByteBuffer)
 	n.spool.incomplete = true
 }
 
@@ -159,7 +160,7 @@ func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		}
 		p := spool[:size]
 		spool = spool[size:]
-		err = f.modifyFile(ctx, h, func(at writeback.EventContext) bool {
+		err = f.modifyFile(ctx, h, func(at writeback.TimeAndLogPosition) bool {
 			at.Applied = index
 			return n.file.Repeat(at, int64(off), p, overtaken)
 		})

@@ -11,16 +11,18 @@ import (
 	"dfs/net/fault"
 )
 
-// strandedBytes has the bytes of a file that a power cut has left in the journal, or in extents that only the journal
-// names.
-type strandedBytes struct {
+// powerCutJournalBytes has the bytes of a file that a power cut has left in the journal, or in extents that only the
+// journal names.
+type powerCutJournalBytes struct {
 	rescueCopy
-	original meta.LastKnownFile
+	original meta.LastKnownFileAttrs
 }
 
 // newStrandedBytes leaves out the records that the file st has committed.
-func newStrandedBytes(st meta.Inode, original meta.LastKnownFile, changes []writeback.JournalEntry) strandedBytes {
-	s := strandedBytes{original: original}
+func newStrandedBytes(
+	st meta.Inode, original meta.LastKnownFileAttrs, changes []writeback.JournaledWriteOrOp,
+) powerCutJournalBytes {
+	s := powerCutJournalBytes{original: original}
 	for _, c := range changes {
 		switch op := c.Op.(type) {
 		case meta.Commit:
@@ -51,7 +53,7 @@ func newStrandedBytes(st meta.Inode, original meta.LastKnownFile, changes []writ
 // the file itself. It returns the durable copy, or 0 if none is needed. partial says that the copy may lack bytes. A
 // call that has failed or was cut short can be repeated.
 func (f *FS) Rescue(
-	ctx context.Context, ino meta.Ino, original meta.LastKnownFile, changes []writeback.JournalEntry,
+	ctx context.Context, ino meta.Ino, original meta.LastKnownFileAttrs, changes []writeback.JournaledWriteOrOp,
 ) (copy meta.Ino, partial bool, err error) {
 	var st meta.Inode
 	if err := f.withNewest(func(v meta.View) (err error) {

@@ -24,12 +24,12 @@ func TestRescueComparesBytes(t *testing.T) {
 		put(t, d.FS, h, 0, has)
 		must(t, d.FS.Flush(bg, h))
 		rescue := func(texts ...string) meta.Ino {
-			var changes []writeback.JournalEntry
+			var changes []writeback.JournaledWriteOrOp
 			for _, text := range texts {
 				op := meta.Commit{Ino: ino, End: int64(len(text)), Extents: []extent.Extent{extent.NewInline(1, text)}}
-				changes = append(changes, writeback.JournalEntry{Op: op})
+				changes = append(changes, writeback.JournaledWriteOrOp{Op: op})
 			}
-			copy, partial, err := d.FS.Rescue(bg, ino, meta.LastKnownFile{Name: "f"}, changes)
+			copy, partial, err := d.FS.Rescue(bg, ino, meta.LastKnownFileAttrs{Name: "f"}, changes)
 			if err != nil || partial {
 				t.Fatalf("beside %q: partial %v, %v", has, partial, err)
 			}
@@ -52,12 +52,12 @@ func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
 	text := essay[:blockstore.Size]
 	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.ExtentOwner{}, placement.Layout{}, true)
 	must(t, err)
-	changes := []writeback.JournalEntry{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
+	changes := []writeback.JournaledWriteOrOp{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
-	_, _, err = d.FS.Rescue(bg, gone, meta.LastKnownFile{Name: "f"}, changes)
+	_, _, err = d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	isKind(t, err, fault.Unreachable)
 	d.Blocks.OnRead = nil
-	copy, partial, err := d.FS.Rescue(bg, gone, meta.LastKnownFile{Name: "f"}, changes)
+	copy, partial, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	must(t, err)
 	if partial || content(t, d.FS, copy) != text {
 		t.Error("the copy lacks the bytes")
@@ -72,12 +72,12 @@ func TestRescueOutlastsItsDraft(t *testing.T) {
 		return errorOf(d.Meta.Apply(bg, meta.ReapOrphans{Inos: d.FS.OpenOrphans()}))
 	}
 	const gone = 999
-	changes := []writeback.JournalEntry{
+	changes := []writeback.JournaledWriteOrOp{
 		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.NewInline(1, "text")}}},
 	}
-	_, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFile{Name: "f"}, changes)
+	_, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	isKind(t, err, fault.Busy)
-	copy, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFile{Name: "f"}, changes)
+	copy, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	must(t, err)
 	if got := content(t, d.FS, copy); got != "text" {
 		t.Errorf("the copy has %q", got)

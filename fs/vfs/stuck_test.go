@@ -46,7 +46,7 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 			}
 			return nil
 		}
-		_, err := d.Meta.Apply(bg, meta.SetTrash{Dir: meta.Root, Keep: meta.TrashRetention(1000)})
+		_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: meta.TrashRetention(1000)})
 		must(t, err)
 		running(t, d.FS)
 		synctest.Wait()

@@ -84,9 +84,9 @@ func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 	return f.opts.SecureNames(ctx, f.opts.Applied(), st.Layout)
 }
 
-// syncExtents syncs the extents at the given locations. The parameter "since" is a timestamp (Syncer.RestartMark) from
-// before the extents were stored. The result lists the peers that did not sync, and those that have restarted after
-// that timestamp.
+// syncExtents syncs the extents at the given locations. The parameter "since" is a timestamp
+// (PeerExtentSyncer.RestartMark) from before the extents were stored. The result lists the peers that did not sync, and
+// those that have restarted after that timestamp.
 func (f *FS) syncExtents(
 	ctx context.Context, locations []placement.ExtentLocation, since uint64,
 ) (o writeback.SyncOutcome, err error) {
@@ -109,7 +109,7 @@ func (f *FS) syncExtents(
 // never shortened for them.
 func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	var st meta.Inode
-	var end meta.FileEndState
+	var end meta.FileTailDurability
 	var peers []cluster.PeerID
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil && st.Size > 0 {

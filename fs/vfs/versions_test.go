@@ -15,7 +15,7 @@ import (
 func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		_, err := d.Meta.Apply(bg, meta.SetTrash{Dir: meta.Root, Keep: 3600})
+		_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
 		must(t, err)
 		tree := fstest.Paths(d.FS)
 		flushes := 0
@@ -54,7 +54,7 @@ func TestRoomThatTheTrashHoldsIsRoomForAVersion(t *testing.T) {
 				return placement.DriveSpace{Total: 1 << 30, Writable: room}
 			}
 			d := fstest.NewDrive(t, vfs.Options{Room: fullOfTrash{}, WithoutTrash: space})
-			_, err := d.Meta.Apply(bg, meta.SetTrash{Dir: meta.Root, Keep: 3600})
+			_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
 			must(t, err)
 			for range 2 {
 				f, err := fstest.Paths(d.FS).Open("photo", fstest.Fresh)

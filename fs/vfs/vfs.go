@@ -36,8 +36,8 @@
 //     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
-// handles), quotaAccount, pendingAtimes, delayedFlushes, readAheadCache and pagePusher. File locks are in package
-// locking, which changes buffers and handles only through locks_data.go.
+// handles), quotaAccount, pendingAtimes, delayedFlushes, readAheadCache and kernelCachePreloader. File locks are in
+// package locking, which changes buffers and handles only through locks_data.go.
 //
 // The tree shows the lock order, outer first; package locking adds its own mutexes to it. A turn is a channel with one
 // slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store, BlockPool or
@@ -48,8 +48,8 @@
 //	    delayedFlushes.mu, readSequence.mu
 //	      openFileTable.mu      tables of nodes and handles
 //	        node.mu         one file's state
-//	          readAheadCache.mu, delegationEndQueue.mu, pagePusher.mu, siblingPrefetcher.mu
-//	            the mu of pendingAtimes, flushBacklog, saveBursts, quotaAccount, ReadLoan, saveTable, taskGroup, loss
+//	          readAheadCache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu
+//	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, ReadLoan, inProgressRewriteTable, taskGroup, loss
 package vfs
 
 import (
@@ -101,11 +101,11 @@ type BlockPool interface {
 	// Discard schedules the deletion of an extent that was stored but will never be committed. note is the note that
 	// was passed to Write.
 	Discard(s blockstore.Span, note blockstore.ExtentOwner, peers []cluster.PeerID)
-	Syncer
+	PeerExtentSyncer
 }
 
-// Syncer syncs extents to disk.
-type Syncer interface {
+// PeerExtentSyncer syncs extents to disk.
+type PeerExtentSyncer interface {
 	// Sync returns when all peers at these locations have synced their extents. If some peers do not answer, Sync still
 	// succeeds as long as one peer of each location has synced. The result "failed" lists the peers that did not sync.
 	// Only a patient Sync waits for a silent peer whose link may merely be full.
@@ -233,19 +233,19 @@ type FS struct {
 	endChores        context.CancelFunc
 	ahead            *readAheadCache
 	siblings         siblingPrefetcher
-	pusher           pagePusher
+	pusher           kernelCachePreloader
 	delegationEnds   delegationEndQueue
 	delayed          delayedFlushes
 	bursts           saveBursts
-	saves            saveTable
-	shortage         spaceShortage
+	saves            inProgressRewriteTable
+	shortage         nearlyFullLayoutCache
 	claims           roomClaims
-	unlinks          unlinkCounts
+	unlinks          pendingUnlinkCounts
 	removals         atomic.Int32 // running calls that may still reach noteRemovedHere
 	charges          quotaAccount
 	records          atomic.Uint64 // number of the newest journal record
-	merged           mergeCounters
-	observed         observedLogRange
+	merged           overlayMergeGenerations
+	observed         writesSeenLogRange
 	locks            *locking.Manager
 	atimes           pendingAtimes
 	origins          *origin.RemovalTracker
@@ -280,7 +280,7 @@ func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 	f.ahead = newReadAheadCache(blocks, opts.AheadBytes, &f.tasks)
 	f.siblings.fs = f
 	f.siblings.cache = newReadAheadCache(blocks, siblingsBytes, &f.tasks)
-	f.saves.files = map[meta.Ino]*fileSave{}
+	f.saves.files = map[meta.Ino]*truncateAndRewriteSave{}
 	f.delegationEnds.recalled = map[meta.Ino]bool{}
 	f.noWriters.turn = make(chan struct{}, 1)
 

@@ -67,7 +67,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 
 // Refills returns the record to which Linux's reads and writes of a file must be reported. It is nil if no program here
 // can write to the file.
-func (f *FS) Refills(ino meta.Ino) (record *refill.FileTracker) {
+func (f *FS) Refills(ino meta.Ino) (record *refill.ReadWriteRaceTracker) {
 	f.files.withNode(ino, func(n *node) { record = n.refills })
 	return record
 }
@@ -193,7 +193,7 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.node
 	applied := f.opts.Applied()
-	return f.modifyFile(ctx, h, func(event writeback.EventContext) (done bool) {
+	return f.modifyFile(ctx, h, func(event writeback.TimeAndLogPosition) (done bool) {
 		writtenOff := off
 		if off == AtEnd {
 			writtenOff = n.file.AppendOffset()
@@ -210,7 +210,7 @@ func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byt
 
 // modifyFile calls fn with the node of h locked. fn changes the file, or returns false if earlier changes must be
 // flushed first. In that case the file is flushed, and fn is called again.
-func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.EventContext) bool) error {
+func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.TimeAndLogPosition) bool) error {
 	author := f.callerOf(ctx, h.mode.PID)
 	for n := h.node; ; {
 		event := f.lockNode(n)

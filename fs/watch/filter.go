@@ -24,7 +24,7 @@ type Filter struct {
 type Event struct {
 	Index uint64
 	Time  meta.Time
-	Kind  meta.EventKind // never meta.EventReplace
+	Kind  meta.FileChangeKind // never meta.EventReplace
 	Type  meta.InodeType
 	Ino   meta.Ino
 	Path  string
@@ -40,7 +40,7 @@ const (
 // Page returns the first of the selected events, and the index at which to continue. It never divides an entry. v is
 // the state after the last of events.
 func (f Filter) Page(
-	ctx context.Context, v *meta.FullView, events []LoggedEvent,
+	ctx context.Context, v *meta.MaintenanceQueryView, events []LoggedEvent,
 ) (page []Event, next uint64, err error) {
 	builder := pageBuilder{Filter: f, past: newPastTree(v, events)}
 	builder.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
@@ -97,7 +97,7 @@ func (p *pageBuilder) visiblePath(e meta.NameInDir) (path string, depth int, err
 	return b.String(), len(elems), err
 }
 
-func (p *pageBuilder) add(e LoggedEvent, kind meta.EventKind, path, from string) {
+func (p *pageBuilder) add(e LoggedEvent, kind meta.FileChangeKind, path, from string) {
 	out := Event{Index: e.Index, Time: e.Time, Kind: kind, Type: e.Type, Ino: e.Ino, Path: path, From: from}
 	if n := len(p.page); n > 0 && kind == meta.EventChange && p.page[n-1] == out {
 		return

@@ -19,7 +19,7 @@ const RingCapacity = 1 << 16
 
 // LoggedEvent is an event with the index of its log entry.
 type LoggedEvent struct {
-	meta.Event
+	meta.FileChangeEvent
 	Index uint64
 }
 

@@ -238,7 +238,7 @@ func TestRingKnowsWhatItLacks(t *testing.T) {
 	r := &rig{t: t}
 	r.ring.Reset(10)
 	const each = 1000 // does not divide RingCapacity, so the oldest entry is there only in part
-	events := make([]meta.Event, each)
+	events := make([]meta.FileChangeEvent, each)
 	last := uint64(10)
 	for range 2 * RingCapacity / each {
 		last++

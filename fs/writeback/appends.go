@@ -64,7 +64,7 @@ func (c *changeSet) endsWithAppend() bool {
 // splitOffAppends takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all
 // other bytes from c, and returns them as a change that must be committed before c.
 func (c *changeSet) splitOffAppends() (first changeSet) {
-	first = changeSet{mtime: c.mtime, closeAcked: c.closeAcked, changeAge: c.changeAge}
+	first = changeSet{mtime: c.mtime, closeAcked: c.closeAcked, staleWriteState: c.staleWriteState}
 	var tail []byte
 	first.bytes, tail = c.bytes.splitByRanges(c.appends)
 	c.tail = append(c.tail, tail...)

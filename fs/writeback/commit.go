@@ -12,7 +12,7 @@ import (
 
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
-func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
+func (f *File) propose(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	try := &fl.try
 	if try.extentLimit == 0 {
 		try.extentLimit = extentsMax
@@ -51,7 +51,7 @@ func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 // the flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
 // their own.
 func (f *File) buildCommit(
-	ev EventContext, fl *Flush, chunks []commitChunk, all, last bool,
+	ev TimeAndLogPosition, fl *Flush, chunks []commitChunk, all, last bool,
 ) (op *meta.Commit, from int64) {
 	try := &fl.try
 	ino := f.Ino
@@ -125,7 +125,7 @@ func (f *File) buildCommit(
 }
 
 // handleProposed handles the answer to the action ProposeCommit, and returns the next action.
-func (f *File) handleProposed(ev EventContext, fl *Flush, answer ProposeResult) FlushAction {
+func (f *File) handleProposed(ev TimeAndLogPosition, fl *Flush, answer ProposeResult) FlushAction {
 	try := &fl.try
 	proposal := try.proposal
 	err := answer.Err

@@ -8,8 +8,8 @@ import (
 	"dfs/net/fault"
 )
 
-// EventContext is what a File needs to know about the outside world when an event happens.
-type EventContext struct {
+// TimeAndLogPosition is what a File needs to know about the outside world when an event happens.
+type TimeAndLogPosition struct {
 	Now      time.Time
 	Session  uint64 // of this mount
 	Applied  uint64 // a log index from before the event
@@ -17,7 +17,7 @@ type EventContext struct {
 	Numbered bool   // commits may name journal records (level.Homes)
 }
 
-func (ev EventContext) time() meta.Time { return meta.Time(ev.Now.UnixNano()) }
+func (p TimeAndLogPosition) time() meta.Time { return meta.Time(p.Now.UnixNano()) }
 
 // File holds this mount's writes to one file, until they are committed and every view contains them. The zero value is
 // a file without writes; the caller must only set Ino.
@@ -69,13 +69,13 @@ type changeSet struct {
 	followsRecord uint64         // the newest journal record at the last write; "leading" supersedes its attributes
 	coversRecord  uint64         // the journal records up to this number have nothing of later changes
 	closeAcked    bool           // a close has reported success for some of it
-	changeAge
+	staleWriteState
 }
 
 // unknownCommit is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether
 // the commit was applied, because other mounts may have replaced its blocks since. Committing the bytes a second time
 // could overwrite such newer blocks, or append the bytes twice. So the next flush first finds out whether the commit
-// was applied (the action QueryOutcome).
+// was applied (the action QueryCommitOutcome).
 type unknownCommit struct {
 	op          *meta.Commit
 	notInIndex  uint64 // views up to this index do not contain the op
@@ -171,7 +171,7 @@ func (f *File) uncommittedEnd() int64 {
 
 // Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
 // them. Write then does nothing and returns false; the caller must flush the file and try again.
-func (f *File) Write(ev EventContext, off int64, p []byte) bool {
+func (f *File) Write(ev TimeAndLogPosition, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
@@ -186,7 +186,7 @@ func (f *File) Write(ev EventContext, off int64, p []byte) bool {
 // commit. That requires that no flush is in progress, that the buffer has no other bytes and no new size, and that the
 // tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
 // try again.
-func (f *File) Append(ev EventContext, p []byte) bool {
+func (f *File) Append(ev TimeAndLogPosition, p []byte) bool {
 	f.stampAge(ev)
 	c := &f.buffered
 	switch offset := f.AppendOffset(); {
@@ -205,7 +205,7 @@ func (f *File) Append(ev EventContext, p []byte) bool {
 
 // Grow extends the file to at least the given size, and updates its times. If keepSize is true, it only updates the
 // times. If the buffer has appended bytes that have no offset yet, Grow does nothing and returns false.
-func (f *File) Grow(ev EventContext, end int64, keepSize bool) bool {
+func (f *File) Grow(ev TimeAndLogPosition, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
@@ -219,7 +219,7 @@ func (f *File) Grow(ev EventContext, end int64, keepSize bool) bool {
 
 // SetAttrs stores attributes for the next commit. That is allowed only while the file is delegated. Otherwise SetAttrs
 // does nothing and returns false, and the caller must propose an op that sets the attributes.
-func (f *File) SetAttrs(ev EventContext, attrs meta.SetAttr) bool {
+func (f *File) SetAttrs(ev TimeAndLogPosition, attrs meta.SetAttr) bool {
 	if !f.delegated || f.isEndingDelegation() {
 		return false
 	}
@@ -232,12 +232,12 @@ func (f *File) SetAttrs(ev EventContext, attrs meta.SetAttr) bool {
 }
 
 // KillPriv makes the next commit remove the setuid and setgid bits.
-func (f *File) KillPriv(ev EventContext) {
+func (f *File) KillPriv(ev TimeAndLogPosition) {
 	f.buffered.attrs = f.buffered.attrs.Merge(meta.SetAttr{Ino: f.Ino, Mask: meta.KillPriv, Time: ev.time()})
 }
 
 // touch updates the file's mtime after a write.
-func (f *File) touch(ev EventContext) {
+func (f *File) touch(ev TimeAndLogPosition) {
 	// Each write advances the mtime, even if the clock has not moved.
 	f.buffered.mtime = max(ev.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
@@ -247,7 +247,7 @@ func (f *File) touch(ev EventContext) {
 	f.noteChange(ev)
 }
 
-func (f *File) noteChange(ev EventContext) {
+func (f *File) noteChange(ev TimeAndLogPosition) {
 	f.edits++
 	f.lastChange = ev.Now
 	if f.firstChange.IsZero() {
@@ -283,7 +283,7 @@ func combineAttrs(a, b meta.SetAttr) meta.SetAttr {
 }
 
 // AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
-func (f *File) AttrsCommitted(ev EventContext, s meta.SetAttr) {
+func (f *File) AttrsCommitted(ev TimeAndLogPosition, s meta.SetAttr) {
 	if f.Attrs() == s {
 		f.buffered.attrs = meta.SetAttr{}
 		f.buffered.leading = meta.SetAttr{}
@@ -344,7 +344,7 @@ func (f *File) CanEmptyUnflushed() (cutTail int, ok bool) {
 // Truncate tries to set the file's size in the buffer alone, without an op. That works if the file is delegated and the
 // new size cuts off no committed bytes. Otherwise Truncate returns false. The caller must then propose an op that sets
 // the size, and report the result by calling Truncated or TruncateFailed.
-func (f *File) Truncate(ev EventContext, size int64) bool {
+func (f *File) Truncate(ev TimeAndLogPosition, size int64) bool {
 	// maxLogSize includes unanswered ops. If one of them may reach beyond the new size, only the log can cut the file.
 	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
@@ -368,7 +368,7 @@ func (f *File) MustLogEmptying() { f.maxLogSize = max(f.maxLogSize, 1) }
 // Truncated records that op has changed the file's size. cutTail is the number of appended bytes
 // without an offset that op has made obsolete, as TailCutBy returned it before op. Bytes that were appended during op
 // stay.
-func (f *File) Truncated(ev EventContext, op meta.SetAttr, cutTail int) {
+func (f *File) Truncated(ev TimeAndLogPosition, op meta.SetAttr, cutTail int) {
 	size := op.Size
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
 	f.buffered.tail = f.buffered.tail[cutTail:]

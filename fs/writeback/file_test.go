@@ -21,7 +21,7 @@ var peer = cluster.PeerID{1}
 type lab struct {
 	*testing.T
 	f      File
-	at     EventContext
+	at     TimeAndLogPosition
 	size   int64                           // of the file in the log
 	answer func(ActionResult) ActionResult // changes an answer; nil: none
 	ops    []meta.Commit
@@ -29,13 +29,13 @@ type lab struct {
 }
 
 func newLab(t *testing.T) *lab {
-	l := &lab{T: t, at: EventContext{Now: time.Unix(1, 0), Session: 1}}
+	l := &lab{T: t, at: TimeAndLogPosition{Now: time.Unix(1, 0), Session: 1}}
 	l.f.Ino = 7
 	return l
 }
 
 // now returns the next moment.
-func (l *lab) now() EventContext {
+func (l *lab) now() TimeAndLogPosition {
 	l.at.Now = l.at.Now.Add(time.Millisecond)
 	l.at.Record++
 	return l.at
@@ -76,16 +76,16 @@ func (l *lab) carry(fl *Flush) error {
 
 func (l *lab) act(a FlushAction) ActionResult {
 	switch a := a.(type) {
-	case QueryOutcome:
+	case QueryCommitOutcome:
 		happened, index, err := a.Commit.Outcome(context.Background())
-		return OutcomeResult{happened, index, err}
-	case AwaitGather:
-		return GatherExpired{}
+		return CommitOutcomeResult{happened, index, err}
+	case AwaitFlushWithTimeout:
+		return FlushWaitTimedOut{}
 	case ReadFileState:
 		return FileStateResult{Index: 1, Inode: meta.Inode{Size: l.size},
 			Blocks: make([]extent.Extent, len(a.PartialBlocks(l.size)))}
 	case PlacePayloads:
-		p := PlaceResult{Since: 1}
+		p := PayloadPlacementResult{Since: 1}
 		for _, payload := range a.Payloads {
 			l.ids++
 			span := blockstore.Span{Extent: blockstore.ID{l.ids}, Count: uint32(len(payload.Bytes()) / blockstore.Size)}

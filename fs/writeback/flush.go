@@ -40,7 +40,7 @@ type Flush struct {
 
 	// after is an earlier flush that must end before this flush reads old blocks, or nil; see changesBaseOf.
 	after  *Flush
-	parts  []*flushPart
+	parts  []*blockRangeUpload
 	stored []StoredExtent // all extents that were stored for it
 	synced bool           // all peers of its extents have synced them
 
@@ -170,7 +170,7 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
 	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extend > 0) {
 		fl.changeSet = changeSet{
-			tail: oldest.tail, unknown: oldest.unknown, mtime: oldest.mtime, changeAge: oldest.changeAge,
+			tail: oldest.tail, unknown: oldest.unknown, mtime: oldest.mtime, staleWriteState: oldest.staleWriteState,
 			closeAcked: oldest.closeAcked,
 		}
 		fl.takeLeadingAttrs(oldest)
@@ -230,7 +230,7 @@ func (f *File) takeWindow(w int64) *Flush {
 	fl.changeSet = changeSet{bytes: c.bytes.takeWindow(w), appends: clipRanges(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipRanges(c.appends, 0, from), clipRanges(c.appends, to, infinity)...)
 	fl.closeAcked = c.closeAcked
-	fl.changeAge = c.changeAge
+	fl.staleWriteState = c.staleWriteState
 	fl.takeLeadingAttrs(c)
 
 	if c.bytes.empty() {
@@ -374,7 +374,7 @@ func (f *File) requeueFailed() {
 			f.mergeChanges(fl.changeSet, fl.committedTo)
 			if len(fl.moved) > 0 {
 				f.mergeChanges(changeSet{tail: fl.moved, mtime: fl.mtime, closeAcked: fl.closeAcked,
-					changeAge: fl.changeAge}, 0)
+					staleWriteState: fl.staleWriteState}, 0)
 			}
 			f.buffered.coversRecord = max(f.buffered.coversRecord, covers)
 		}
@@ -409,9 +409,9 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 	}
 
 	if !older.hasData() {
-		older.changeAge = c.changeAge
+		older.staleWriteState = c.staleWriteState
 	} else if c.hasData() {
-		older.changeAge = older.mergedWith(c.changeAge)
+		older.staleWriteState = older.mergedWith(c.staleWriteState)
 	}
 
 	for _, r := range c.bytes.runsAfter(from) {
@@ -446,10 +446,10 @@ func (c *changeSet) mergeAttrs(newer *changeSet) {
 	c.attrs = combineAttrs(c.attrs, newer.attrs)
 }
 
-// handleOutcome handles the answer to the action QueryOutcome, which tells whether an earlier, unanswered commit was
-// applied. If the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that the
-// outcome can never be found out. The next flush then commits the bytes without asking, perhaps a second time.
-func (f *File) handleOutcome(fl *Flush, answer OutcomeResult) error {
+// handleOutcome handles the answer to the action QueryCommitOutcome, which tells whether an earlier, unanswered commit
+// was applied. If the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that
+// the outcome can never be found out. The next flush then commits the bytes without asking, perhaps a second time.
+func (f *File) handleOutcome(fl *Flush, answer CommitOutcomeResult) error {
 	if answer.Err != nil && !errors.Is(answer.Err, fault.Ended) {
 		return answer.Err
 	}

@@ -40,7 +40,7 @@ func (f *File) storingFlushes() int {
 
 // gather returns the next action of the oldest flush, which is ready for its commit. It returns nil if the flush must
 // propose that commit now.
-func (f *File) gather(ev EventContext, fl *Flush) FlushAction {
+func (f *File) gather(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	if !fl.gathers || !fl.isJoinable() {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (f *File) gather(ev EventContext, fl *Flush) FlushAction {
 	}
 
 	if left := fl.gatherUntil.Sub(ev.Now); left > 0 {
-		return AwaitGather{min(left, gatherMax)}
+		return AwaitFlushWithTimeout{min(left, gatherMax)}
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (f *File) joinFlushes(fl, next *Flush) {
 	joined.coversRecord = next.coversRecord
 	joined.closeAcked = joined.closeAcked || next.closeAcked
 	if next.hasData() {
-		joined.changeAge = joined.mergedWith(next.changeAge)
+		joined.staleWriteState = joined.mergedWith(next.staleWriteState)
 	}
 
 	next.try.base.replaced = append(fl.try.base.replaced, next.try.base.replaced...)

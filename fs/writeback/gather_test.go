@@ -22,7 +22,7 @@ func (l *lab) reach(fl *Flush, want FlushAction) {
 	l.Helper()
 	for a := ActionResult(nil); ; {
 		switch action := l.f.Step(l.now(), fl, a); action.(type) {
-		case AwaitFlush, AwaitGather, EndFlush:
+		case AwaitFlush, AwaitFlushWithTimeout, EndFlush:
 			if reflect.TypeOf(action) != reflect.TypeOf(want) {
 				l.Fatalf("the flush reaches %#v, want %T", action, want)
 			}
@@ -38,7 +38,7 @@ func (l *lab) gathered(n int64) *Flush {
 	l.Helper()
 	fl := l.window(0)
 	for w := int64(1); w < n; w++ {
-		l.reach(fl, AwaitGather{})
+		l.reach(fl, AwaitFlushWithTimeout{})
 		next := l.window(w)
 		l.reach(next, AwaitFlush{})
 		l.reach(fl, EndFlush{})
@@ -86,7 +86,7 @@ func TestGatheringEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
 			fl := l.gathered(2)
-			l.reach(fl, AwaitGather{})
+			l.reach(fl, AwaitFlushWithTimeout{})
 			event(l)
 			l.reach(fl, EndFlush{})
 			if len(l.ops) != 1 || len(l.ops[0].Extents) != 2 || !l.ops[0].Synced {

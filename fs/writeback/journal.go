@@ -52,7 +52,7 @@ func (f *File) TakeJournal() []JournalRecord {
 
 // DelayFlush prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed.
 // It returns false if the close must flush the file instead.
-func (f *File) DelayFlush(ev EventContext) (ok bool) {
+func (f *File) DelayFlush(ev TimeAndLogPosition) (ok bool) {
 	if f.failures > 0 || len(f.flushes) > 0 {
 		return false
 	}
@@ -79,7 +79,7 @@ func (f *File) QueueDelayed() bool {
 func (f *File) DequeueDelayed() { f.delayed = false }
 
 // prepareRecord prepares a journal record of all pending changes. It returns false if they do not fit into one record.
-func (f *File) prepareRecord(ev EventContext) bool {
+func (f *File) prepareRecord(ev TimeAndLogPosition) bool {
 	if f.recorded && len(f.records) > 0 {
 		return true // the newest record already has all changes
 	}
@@ -115,7 +115,7 @@ func (f *File) Recordable() bool {
 
 // renewRecord replaces the file's journal record after some pending changes were committed or truncated. If the
 // remaining changes do not fit into a record, the old record stays, because it still has the state at the close.
-func (f *File) renewRecord(ev EventContext) {
+func (f *File) renewRecord(ev TimeAndLogPosition) {
 	last := f.lastRecord()
 	if last == 0 {
 		return
@@ -187,8 +187,8 @@ func (f *File) RecordFailed(number uint64) {
 // count.
 func (f *File) JournalFailed() { f.records = nil }
 
-// RecordedChanges has the contents of a KindChanges record, for the daemon that follows a crash.
-type RecordedChanges struct {
+// JournaledWrites has the contents of a KindChanges record, for the daemon that follows a crash.
+type JournaledWrites struct {
 	Ino    meta.Ino
 	Writer uint64 // session that wrote it
 	number uint64
@@ -196,7 +196,7 @@ type RecordedChanges struct {
 }
 
 // ReadChanges reads a KindChanges record.
-func ReadChanges(body []byte) (r RecordedChanges, err error) {
+func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	reader := wire.NewReader(body)
 	r.Ino = meta.Ino(reader.Uint())
 	r.number = reader.Uint()
@@ -228,18 +228,18 @@ func ReadChanges(body []byte) (r RecordedChanges, err error) {
 	return r, reader.Done()
 }
 
-// WithoutAttrs returns r without its attributes.
-func (r RecordedChanges) WithoutAttrs() RecordedChanges {
-	r.change.attrs.Mask = 0
-	return r
+// WithoutAttrs returns w without its attributes.
+func (w JournaledWrites) WithoutAttrs() JournaledWrites {
+	w.change.attrs.Mask = 0
+	return w
 }
 
-// ForInode returns r for the file st. If a commit has set newer attributes before the crash, r loses its own.
-func (r RecordedChanges) ForInode(st meta.Inode) RecordedChanges {
-	if number, _ := st.Record(); number == r.number {
-		return r.WithoutAttrs()
+// ForInode returns w for the file st. If a commit has set newer attributes before the crash, w loses its own.
+func (w JournaledWrites) ForInode(st meta.Inode) JournaledWrites {
+	if number, _ := st.Record(); number == w.number {
+		return w.WithoutAttrs()
 	}
-	return r
+	return w
 }
 
 // IsRecordCompleted reports whether the file st has the commit that completes the KindChanges record with this number.
@@ -250,19 +250,19 @@ func IsRecordCompleted(st meta.Inode, number uint64) bool {
 
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
 // may be in progress, because its commit would revoke the new record.
-func (f *File) Replay(ev EventContext, r RecordedChanges) bool {
+func (f *File) Replay(ev TimeAndLogPosition, r JournaledWrites) bool {
 	f.Adopt(ev, r)
 	return f.prepareRecord(ev)
 }
 
 // Adopt is Replay without a new record.
-func (f *File) Adopt(ev EventContext, r RecordedChanges) {
+func (f *File) Adopt(ev TimeAndLogPosition, r JournaledWrites) {
 	rewritten := f.rewritten
 	f.touch(ev)
 	f.rewritten = rewritten // the record stands for a close
 
 	r.change.closeAcked = true
-	r.change.changeAge = changeAge{index: ev.Applied, truncGen: f.truncGen}
+	r.change.staleWriteState = staleWriteState{index: ev.Applied, truncGen: f.truncGen}
 	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
 	f.mergeChanges(r.change, 0)
 	f.buffered.mtime = r.change.mtime
@@ -298,8 +298,9 @@ func ReadIntent(body []byte) (intent CommitIntent, err error) {
 	return intent, d.Done()
 }
 
-// JournalEntry is a change of a file in a journal: the body of a KindChanges record, or else a commit or a truncation.
-type JournalEntry struct {
+// JournaledWriteOrOp is a change of a file in a journal: the body of a KindChanges record, or else a commit or a
+// truncation.
+type JournaledWriteOrOp struct {
 	Record []byte
 	Op     meta.Op
 }

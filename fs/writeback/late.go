@@ -19,8 +19,8 @@ import (
 // yieldTries is the number of tries in which a commit that is not late yields to every write of other mounts.
 const yieldTries = 4
 
-// changeAge relates a change to the writes of other mounts.
-type changeAge struct {
+// staleWriteState relates a change to the writes of other mounts.
+type staleWriteState struct {
 	index        uint64 // a log index from before the change
 	truncGen     uint64 // Inode.TruncGen at that time, or less
 	late         bool
@@ -29,9 +29,10 @@ type changeAge struct {
 }
 
 // mergedWith returns the age of two merged changes.
-func (a changeAge) mergedWith(b changeAge) changeAge {
-	return changeAge{min(a.index, b.index), min(a.truncGen, b.truncGen), a.late || b.late, a.overtaken || b.overtaken,
-		a.conflictCopy}
+func (s staleWriteState) mergedWith(b staleWriteState) staleWriteState {
+	return staleWriteState{min(s.index, b.index), min(s.truncGen, b.truncGen), s.late || b.late,
+		s.overtaken || b.overtaken,
+		s.conflictCopy}
 }
 
 // ConflictCopy is a conflict copy that several flushes fill, one after the other.
@@ -62,12 +63,12 @@ func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 }
 
 // stampAge is called before bytes or a size go into the buffer.
-func (f *File) stampAge(ev EventContext) {
+func (f *File) stampAge(ev TimeAndLogPosition) {
 	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.hasUnknownCommit() {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}
 	if !f.buffered.hasData() {
-		f.buffered.changeAge = changeAge{index: ev.Applied, truncGen: f.truncGen}
+		f.buffered.staleWriteState = staleWriteState{index: ev.Applied, truncGen: f.truncGen}
 	}
 }
 
@@ -116,14 +117,14 @@ func (c *changeSet) overlaps(ranges ...Range) (found bool) {
 	return found
 }
 
-// WriterInfo says what the caller knows about the writes that have led to a state of the file.
-type WriterInfo struct {
+// ForeignWriteKnowledge says what the caller knows about the writes that have led to a state of the file.
+type ForeignWriteKnowledge struct {
 	Foreign   bool   // another mount has written last
 	HeardFrom uint64 // File.NoteOtherWrite has got all writes after this log index
 }
 
 // Observe reports a state of the file. Writes of other mounts that NoteOtherWrite has missed may have been anywhere.
-func (f *File) Observe(st meta.Inode, w WriterInfo) {
+func (f *File) Observe(st meta.Inode, w ForeignWriteKnowledge) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
 		if c.index < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
@@ -189,15 +190,15 @@ func (f *File) setAsideDiverted() {
 }
 
 // divertAction returns the action that puts the changes of the oldest flush into their conflict copy.
-func (f *File) divertAction(fl *Flush) DivertChanges {
+func (f *File) divertAction(fl *Flush) DivertToConflictCopy {
 	more := slices.ContainsFunc(f.flushes[1:], func(later *Flush) bool {
 		return later.conflictCopy == fl.conflictCopy
 	}) ||
 		slices.ContainsFunc(f.retries, func(c changeSet) bool { return c.conflictCopy == fl.conflictCopy })
-	return DivertChanges{f.Changes(fl, fl.conflictCopy.size), fl.conflictCopy, more}
+	return DivertToConflictCopy{f.Changes(fl, fl.conflictCopy.size), fl.conflictCopy, more}
 }
 
-// handleDiverted handles the answer to DivertChanges.
+// handleDiverted handles the answer to DivertToConflictCopy.
 func (fl *Flush) handleDiverted() {
 	fl.conflictCopy.size += int64(len(fl.tail) + len(fl.moved))
 	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
@@ -267,8 +268,8 @@ func (f *File) setYieldAtOldLevel(fl *Flush, op *meta.Commit) {
 	case st.DelegatedTo == 0:
 		op.Append = st.Size == 0
 		op.AppendAt = st.Size
-	case f.closed && st.Size == 0 && op.Extents[0].Off == 0 && !slices.Contains(op.Edges, meta.PartialBlock{}):
-		op.Edges = append(op.Edges, meta.PartialBlock{}) // the first block must still be a hole
+	case f.closed && st.Size == 0 && op.Extents[0].Off == 0 && !slices.Contains(op.Edges, meta.ReadModifyWriteBlock{}):
+		op.Edges = append(op.Edges, meta.ReadModifyWriteBlock{}) // the first block must still be a hole
 	}
 }
 

@@ -13,30 +13,30 @@ import (
 // of 4 KiB need only one request to each peer. The file's map still has an entry for each piece.
 const sharedExtentBelow = 64 << 10
 
-// flushPart is one range of whole blocks that a flush writes (a piece), with its progress. A part is first placed
-// (stored at peers), and then committed. A block of which the program has written only some bytes is called partial.
-// Its other bytes are copied from the file's existing block.
-type flushPart struct {
+// blockRangeUpload is one range of whole blocks that a flush writes (a piece), with its progress. A part is first
+// placed (stored at peers), and then committed. A block of which the program has written only some bytes is called
+// partial. Its other bytes are copied from the file's existing block.
+type blockRangeUpload struct {
 	blockRange
-	partialBlocks []int64             // offsets of the partial blocks
-	edges         []meta.PartialBlock // their existing blocks; the commit fails if the file has others by then
-	oldBytes      map[int64][]byte    // the existing bytes of the partial blocks, by offset
-	// for each partial block: the existing block at the last call of flushPart.preparePartials
-	oldBlocks []oldBlockState
+	partialBlocks []int64                     // offsets of the partial blocks
+	edges         []meta.ReadModifyWriteBlock // their existing blocks; the commit fails if the file has others by then
+	oldBytes      map[int64][]byte            // the existing bytes of the partial blocks, by offset
+	// for each partial block: the existing block at the last call of blockRangeUpload.preparePartials
+	oldBlocks []partlyOverwrittenBlock
 	// for each partial block: the existing block now; set only within Flush.handleFileState
 	current     []extent.Extent
-	extents     []extent.Extent // nil until placed
-	samePayload []*flushPart    // parts that were placed in the same payload, including this one
-	session     uint64          // the session in which the part was placed
-	placedSince uint64          // timestamp (vfs.Syncer.RestartMark) from before the part was placed
+	extents     []extent.Extent     // nil until placed
+	samePayload []*blockRangeUpload // parts that were placed in the same payload, including this one
+	session     uint64              // the session in which the part was placed
+	placedSince uint64              // timestamp (vfs.PeerExtentSyncer.RestartMark) from before the part was placed
 	committed   bool
 }
 
-func newParts(pieces []blockRange) []*flushPart {
-	backing := make([]flushPart, len(pieces))
-	parts := make([]*flushPart, len(pieces))
+func newParts(pieces []blockRange) []*blockRangeUpload {
+	backing := make([]blockRangeUpload, len(pieces))
+	parts := make([]*blockRangeUpload, len(pieces))
 	for i, p := range pieces {
-		backing[i] = flushPart{blockRange: p, partialBlocks: p.partialOffsets()}
+		backing[i] = blockRangeUpload{blockRange: p, partialBlocks: p.partialOffsets()}
 		parts[i] = &backing[i]
 	}
 	return parts
@@ -46,12 +46,12 @@ func newParts(pieces []blockRange) []*flushPart {
 // file, or several small ranges joined together, and has at most WindowBytes. It becomes one extent, or several if the
 // layout asks for smaller extents.
 type Payload struct {
-	parts []*flushPart
+	parts []*blockRangeUpload
 	size  int64
 }
 
 // groupPayloads groups the parts that are not stored at peers yet into payloads.
-func groupPayloads(parts []*flushPart) []Payload {
+func groupPayloads(parts []*blockRangeUpload) []Payload {
 	var payloads []Payload
 	open := -1 // index of the payload that collects small parts; -1: none yet
 	for _, part := range parts {
@@ -65,7 +65,7 @@ func groupPayloads(parts []*flushPart) []Payload {
 			payloads[open].size += part.size
 			continue
 		}
-		payloads = append(payloads, Payload{parts: []*flushPart{part}, size: part.size})
+		payloads = append(payloads, Payload{parts: []*blockRangeUpload{part}, size: part.size})
 		if small {
 			open = len(payloads) - 1
 		}
@@ -123,25 +123,25 @@ func (l Payload) assignExtents(extents []extent.Extent, session, since uint64) {
 	}
 }
 
-func isCommitted(part *flushPart) bool { return part.committed }
-func isPending(part *flushPart) bool   { return !part.committed }
+func isCommitted(part *blockRangeUpload) bool { return part.committed }
+func isPending(part *blockRangeUpload) bool   { return !part.committed }
 
-// oldBlockState is an existing block that a flush overwrites in part.
-type oldBlockState struct {
+// partlyOverwrittenBlock is an existing block that a flush overwrites in part.
+type partlyOverwrittenBlock struct {
 	span     blockstore.Span
 	validEnd int64 // file offset at which the block's valid bytes end; the rest counts as zeros
-	read     bool  // the block needs no further read: its bytes are in flushPart.oldBytes, or are not needed
+	read     bool  // the block needs no further read: its bytes are in blockRangeUpload.oldBytes, or are not needed
 }
 
 // oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
 // zeros.
-func oldBlockAt(e extent.Extent, off, size int64) oldBlockState {
-	return oldBlockState{span: e.Span, validEnd: min(size, e.ValidEnd(), off+blockstore.Size)}
+func oldBlockAt(e extent.Extent, off, size int64) partlyOverwrittenBlock {
+	return partlyOverwrittenBlock{span: e.Span, validEnd: min(size, e.ValidEnd(), off+blockstore.Size)}
 }
 
 // baseChanged reports whether the existing content of a partial block has changed since the last call of
-// flushPart.preparePartials.
-func (x *flushPart) baseChanged(size int64) bool {
+// blockRangeUpload.preparePartials.
+func (x *blockRangeUpload) baseChanged(size int64) bool {
 	for i, e := range x.current {
 		if i >= len(x.oldBlocks) || !x.oldBlocks[i].equal(oldBlockAt(e, x.partialBlocks[i], size)) {
 			return true
@@ -150,23 +150,23 @@ func (x *flushPart) baseChanged(size int64) bool {
 	return false
 }
 
-func (u oldBlockState) equal(v oldBlockState) bool {
+func (u partlyOverwrittenBlock) equal(v partlyOverwrittenBlock) bool {
 	return u.span == v.span && u.validEnd == v.validEnd
 }
 
 // preparePartials prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must
 // still be read.
-func (x *flushPart) preparePartials(size int64) (toFetch []PartialBlock) {
+func (x *blockRangeUpload) preparePartials(size int64) (toFetch []PartialBlock) {
 	prevBlocks := x.oldBlocks
 	prevBytes := x.oldBytes
-	x.oldBlocks = make([]oldBlockState, len(x.current))
+	x.oldBlocks = make([]partlyOverwrittenBlock, len(x.current))
 	x.edges = nil
 	x.oldBytes = map[int64][]byte{}
 
 	for i, e := range x.current {
 		off := x.partialBlocks[i]
 		state := oldBlockAt(e, x.partialBlocks[i], size)
-		x.edges = append(x.edges, meta.PartialBlock{Off: off, Span: e.Span})
+		x.edges = append(x.edges, meta.ReadModifyWriteBlock{Off: off, Span: e.Span})
 		x.oldBlocks[i] = state
 
 		// The old bytes are not needed for a hole, nor if the flush overwrites all valid bytes of the block.
@@ -197,7 +197,7 @@ func (x *flushPart) preparePartials(size int64) (toFetch []PartialBlock) {
 // Such a part may share its extent with other parts. These are stored again, too, so that the old extent can be deleted
 // as a whole. Otherwise its unused blocks would never be freed. But if one of the sharing parts is already committed,
 // the old extent must stay anyway, and the other parts keep using it.
-func unplacePayloads(parts []*flushPart, redo func(*flushPart) bool) {
+func unplacePayloads(parts []*blockRangeUpload, redo func(*blockRangeUpload) bool) {
 	for _, part := range parts {
 		if redo(part) ||
 			(slices.ContainsFunc(part.samePayload, redo) && !slices.ContainsFunc(part.samePayload, isCommitted)) {
@@ -210,7 +210,7 @@ func unplacePayloads(parts []*flushPart, redo func(*flushPart) bool) {
 //   - Parts that were stored in an earlier session. The uncommitted extents of an ended session may have been deleted.
 //   - A part that earlier ops have committed only up to the given offset. Defragmentation or erasure coding may have
 //     freed its extents since.
-func unplaceExpired(parts []*flushPart, session uint64, from int64) {
+func unplaceExpired(parts []*blockRangeUpload, session uint64, from int64) {
 	for _, part := range parts {
 		if !part.committed && (part.session != session || part.off < from) {
 			part.extents = nil
@@ -219,7 +219,7 @@ func unplaceExpired(parts []*flushPart, session uint64, from int64) {
 }
 
 // unplaceAll forgets the extents of all uncommitted parts, so that these parts are stored again.
-func unplaceAll(parts []*flushPart) {
+func unplaceAll(parts []*blockRangeUpload) {
 	for _, part := range parts {
 		if !part.committed {
 			part.extents = nil
@@ -248,14 +248,14 @@ func appendLocation(list []placement.ExtentLocation, l placement.ExtentLocation)
 // commitChunk has extents of one part that are committed by the same op. A part with too many extents for one op is
 // divided into several chunks.
 type commitChunk struct {
-	part    *flushPart
+	part    *blockRangeUpload
 	extents []extent.Extent
-	edges   []meta.PartialBlock
+	edges   []meta.ReadModifyWriteBlock
 	last    bool // this is the last chunk of its part
 }
 
 // pendingChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
-func pendingChunks(parts []*flushPart, maxExtents int) []commitChunk {
+func pendingChunks(parts []*blockRangeUpload, maxExtents int) []commitChunk {
 	chunks := make([]commitChunk, 0, len(parts))
 	for _, part := range parts {
 		if !part.committed {
@@ -297,6 +297,8 @@ func halveFirstExtent(chunks []commitChunk) []commitChunk {
 	return chunks
 }
 
-func edgesWithin(edges []meta.PartialBlock, from, to int64) []meta.PartialBlock {
-	return slices.DeleteFunc(slices.Clone(edges), func(e meta.PartialBlock) bool { return e.Off < from || e.Off >= to })
+func edgesWithin(edges []meta.ReadModifyWriteBlock, from, to int64) []meta.ReadModifyWriteBlock {
+	return slices.DeleteFunc(slices.Clone(edges), func(e meta.ReadModifyWriteBlock) bool {
+		return e.Off < from || e.Off >= to
+	})
 }

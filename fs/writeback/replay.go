@@ -3,47 +3,47 @@ package writeback
 import "dfs/fs/meta"
 
 // Each calls fn for each range of bytes in the record, in order.
-func (r RecordedChanges) Each(fn func(off int64, data []byte)) {
-	for _, run := range r.change.bytes.allRuns() {
+func (w JournaledWrites) Each(fn func(off int64, data []byte)) {
+	for _, run := range w.change.bytes.allRuns() {
 		fn(run.off, run.data)
 	}
 }
 
 // Commit returns the op that gives the file st the size, the times and the attributes in the record, but no bytes.
-func (r RecordedChanges) Commit(st meta.Inode) meta.Commit {
-	c := r.ForInode(st).change
-	op := meta.Commit{Ino: r.Ino, TruncGen: st.TruncGen, End: c.extend, Mtime: c.mtime, Attrs: c.attrs,
+func (w JournaledWrites) Commit(st meta.Inode) meta.Commit {
+	c := w.ForInode(st).change
+	op := meta.Commit{Ino: w.Ino, TruncGen: st.TruncGen, End: c.extend, Mtime: c.mtime, Attrs: c.attrs,
 		Time: max(c.mtime, c.attrs.Time)}
-	op.Attrs.Ino = r.Ino
+	op.Attrs.Ino = w.Ino
 	op.Attrs.Time = op.Time
-	r.Each(func(off int64, data []byte) { op.End = max(op.End, off+int64(len(data))) })
+	w.Each(func(off int64, data []byte) { op.End = max(op.End, off+int64(len(data))) })
 	return op
 }
 
 // ChangesOfWrite returns the changes of one write.
-func ChangesOfWrite(off int64, data []byte, mtime meta.Time) (r RecordedChanges) {
+func ChangesOfWrite(off int64, data []byte, mtime meta.Time) (r JournaledWrites) {
 	r.change.bytes.write(off, data)
 	r.change.mtime = mtime
 	return r
 }
 
-// HasBytes reports whether r writes any.
-func (r RecordedChanges) HasBytes() bool { return !r.change.bytes.empty() }
+// HasBytes reports whether w writes any.
+func (w JournaledWrites) HasBytes() bool { return !w.change.bytes.empty() }
 
-// Mtime returns the time of the last write in r, or 0.
-func (r RecordedChanges) Mtime() meta.Time { return r.change.mtime }
+// Mtime returns the time of the last write in w, or 0.
+func (w JournaledWrites) Mtime() meta.Time { return w.change.mtime }
 
-// Attrs returns the attributes that r sets.
-func (r RecordedChanges) Attrs() meta.SetAttr { return r.change.attrs }
+// Attrs returns the attributes that w sets.
+func (w JournaledWrites) Attrs() meta.SetAttr { return w.change.attrs }
 
-// AfterOthers returns r for a file that another mount has changed since. Of its attributes r keeps only the rights, and
+// AfterOthers returns w for a file that another mount has changed since. Of its attributes w keeps only the rights, and
 // only if st proves that the change was of another kind.
-func (r RecordedChanges) AfterOthers(st meta.Inode, sessions []uint64) RecordedChanges {
+func (w JournaledWrites) AfterOthers(st meta.Inode, sessions []uint64) JournaledWrites {
 	if !st.ChangedByOthers(sessions) || st.RightsSetByOthers(sessions...) {
-		return r.WithoutAttrs()
+		return w.WithoutAttrs()
 	}
-	r.change.attrs.Mask &= meta.SetRights
-	return r
+	w.change.attrs.Mask &= meta.SetRights
+	return w
 }
 
 // Promised reports whether a close has reported success for changes of the flush.
@@ -53,8 +53,8 @@ func (fl *Flush) Promised() bool { return fl.closeAcked }
 func (fl *Flush) Late() bool { return fl.isLate() }
 
 // Changes returns a copy of the flush's changes. Appended bytes without an offset follow the given size.
-func (f *File) Changes(fl *Flush, size int64) RecordedChanges {
-	r := RecordedChanges{Ino: f.Ino, change: changeSet{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
+func (f *File) Changes(fl *Flush, size int64) JournaledWrites {
+	r := JournaledWrites{Ino: f.Ino, change: changeSet{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
 	if len(fl.tail) > 0 {
 		r.change.bytes.write(size, fl.tail)
 	}

@@ -25,12 +25,12 @@ type (
 	// wait was aborted.
 	AwaitFlush struct{}
 
-	// AwaitGather is AwaitFlush with a time limit. Answer with GatherExpired if that time has passed.
-	AwaitGather struct{ For time.Duration }
+	// AwaitFlushWithTimeout is AwaitFlush with a time limit. Answer with FlushWaitTimedOut if that time has passed.
+	AwaitFlushWithTimeout struct{ For time.Duration }
 
-	// QueryOutcome: find out whether an earlier Commit op, whose answer was lost, was applied. Answer with
-	// OutcomeResult.
-	QueryOutcome struct{ Commit meta.UnknownOutcome }
+	// QueryCommitOutcome: find out whether an earlier Commit op, whose answer was lost, was applied. Answer with
+	// CommitOutcomeResult.
+	QueryCommitOutcome struct{ Commit meta.UnknownOutcome }
 
 	// ReadFileState: read the newest state of the file. Answer with FileStateResult.
 	ReadFileState struct{ flush *Flush }
@@ -39,7 +39,8 @@ type (
 	// bytes of a block needs the block's other bytes. Answer with FetchResult.
 	FetchBlocks struct{ Blocks []PartialBlock }
 
-	// PlacePayloads: store bytes at peers. Each Payload becomes one or more extents. Answer with PlaceResult.
+	// PlacePayloads: store bytes at peers. Each Payload becomes one or more extents. Answer with
+	// PayloadPlacementResult.
 	PlacePayloads struct {
 		Payloads []Payload
 		Layout   placement.Layout
@@ -47,7 +48,8 @@ type (
 		Session  uint64 // the session that owns the extents until they are committed
 		Size     int64  // size of the file after the flush; a tiny file may be stored in its inode
 		Promised bool   // a close has reported success for some of the bytes, so fewer copies are better than none
-		MayLog   bool   // there is one small payload, and it may travel in the commit instead; see PlaceResult.Logged
+		// there is one small payload, and it may travel in the commit instead; see PayloadPlacementResult.Logged
+		MayLog bool
 	}
 
 	// SyncExtents: sync the extents at these locations, which were stored after the timestamp Since. Answer with
@@ -67,9 +69,10 @@ type (
 	// a conflict copy. Answer with FenceResult.
 	FenceHandles struct{}
 
-	// DivertChanges: put the changes into a conflict copy, because the file has newer bytes. Answer with DivertResult.
-	DivertChanges struct {
-		Changes RecordedChanges
+	// DivertToConflictCopy: put the changes into a conflict copy, because the file has newer bytes. Answer with
+	// ConflictCopyDone.
+	DivertToConflictCopy struct {
+		Changes JournaledWrites
 		To      *ConflictCopy
 		More    bool // later flushes add to the same copy
 	}
@@ -82,17 +85,17 @@ type (
 	}
 )
 
-func (AwaitFlush) action()    {}
-func (AwaitGather) action()   {}
-func (QueryOutcome) action()  {}
-func (ReadFileState) action() {}
-func (FetchBlocks) action()   {}
-func (PlacePayloads) action() {}
-func (SyncExtents) action()   {}
-func (ProposeCommit) action() {}
-func (FenceHandles) action()  {}
-func (DivertChanges) action() {}
-func (EndFlush) action()      {}
+func (AwaitFlush) action()            {}
+func (AwaitFlushWithTimeout) action() {}
+func (QueryCommitOutcome) action()    {}
+func (ReadFileState) action()         {}
+func (FetchBlocks) action()           {}
+func (PlacePayloads) action()         {}
+func (SyncExtents) action()           {}
+func (ProposeCommit) action()         {}
+func (FenceHandles) action()          {}
+func (DivertToConflictCopy) action()  {}
+func (EndFlush) action()              {}
 
 // ActionResult is how an action ended.
 type ActionResult interface{ answer() }
@@ -104,12 +107,12 @@ type (
 		Gone bool // the file no longer exists
 	}
 
-	// GatherExpired answers AwaitGather.
-	GatherExpired struct{}
+	// FlushWaitTimedOut answers AwaitFlushWithTimeout.
+	FlushWaitTimedOut struct{}
 
-	// OutcomeResult answers QueryOutcome. If Err is set, it is still unknown whether the op was applied. If Err is
-	// fault.Ended, that can never be found out.
-	OutcomeResult struct {
+	// CommitOutcomeResult answers QueryCommitOutcome. If Err is set, it is still unknown whether the op was applied. If
+	// Err is fault.Ended, that can never be found out.
+	CommitOutcomeResult struct {
 		Happened bool
 		Index    uint64 // log index of the op; 0 if every view from now on contains the op
 		Err      error
@@ -119,7 +122,7 @@ type (
 	FileStateResult struct {
 		Index   uint64 // log index of the state that was read
 		Inode   meta.Inode
-		Writers WriterInfo
+		Writers ForeignWriteKnowledge
 		Level   uint32     // of the cluster
 		Under   extent.Map // the blocks that the flush replaces; see ReadFileState.ReplacedBlocks
 		// the current extent of each block that ReadFileState.PartialBlocks lists; zero for a hole
@@ -130,11 +133,11 @@ type (
 	// were freed or moved meanwhile. All other blocks have been read into their PartialBlock.Block.
 	FetchResult struct{ Missed []int64 }
 
-	// PlaceResult answers PlacePayloads. Even if Err is set, some payloads may have been stored.
-	PlaceResult struct {
+	// PayloadPlacementResult answers PlacePayloads. Even if Err is set, some payloads may have been stored.
+	PayloadPlacementResult struct {
 		Payloads [][]extent.Extent        // each payload's extents, with offsets from its start; nil if it failed
 		Notes    []blockstore.ExtentOwner // for each payload, the note that was stored with its extents
-		Since    uint64                   // vfs.Syncer.RestartMark from before the extents were stored
+		Since    uint64                   // vfs.PeerExtentSyncer.RestartMark from before the extents were stored
 		Err      error
 		// Logged is set if no peer was asked. The commit must carry this extent, which counts as synced then.
 		Logged *blockstore.Extent
@@ -143,8 +146,8 @@ type (
 	// FenceResult answers FenceHandles.
 	FenceResult struct{}
 
-	// DivertResult answers DivertChanges.
-	DivertResult struct{}
+	// ConflictCopyDone answers DivertToConflictCopy.
+	ConflictCopyDone struct{}
 
 	// SyncResult answers SyncExtents.
 	SyncResult struct{ Outcome SyncOutcome }
@@ -158,16 +161,16 @@ type (
 	}
 )
 
-func (ActionStopped) answer()   {}
-func (GatherExpired) answer()   {}
-func (OutcomeResult) answer()   {}
-func (FileStateResult) answer() {}
-func (FetchResult) answer()     {}
-func (PlaceResult) answer()     {}
-func (FenceResult) answer()     {}
-func (DivertResult) answer()    {}
-func (SyncResult) answer()      {}
-func (ProposeResult) answer()   {}
+func (ActionStopped) answer()          {}
+func (FlushWaitTimedOut) answer()      {}
+func (CommitOutcomeResult) answer()    {}
+func (FileStateResult) answer()        {}
+func (FetchResult) answer()            {}
+func (PayloadPlacementResult) answer() {}
+func (FenceResult) answer()            {}
+func (ConflictCopyDone) answer()       {}
+func (SyncResult) answer()             {}
+func (ProposeResult) answer()          {}
 
 // PartialBlock is an existing block of which the flush overwrites only some bytes. The field Shown says how many bytes
 // at the start of the block belong to the file; the rest counts as zeros.
@@ -184,26 +187,26 @@ type StoredExtent struct {
 }
 
 // Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.
-func (f *File) Step(ev EventContext, fl *Flush, answer ActionResult) FlushAction {
+func (f *File) Step(ev TimeAndLogPosition, fl *Flush, answer ActionResult) FlushAction {
 	var err error
 	switch a := answer.(type) {
 	case nil:
 	case ActionStopped:
 		return f.retryOrEnd(ev, fl, a.Err, a.Gone)
-	case GatherExpired:
+	case FlushWaitTimedOut:
 		fl.gathers = false
-	case OutcomeResult:
+	case CommitOutcomeResult:
 		err = f.handleOutcome(fl, a)
 	case FileStateResult:
 		f.Observe(a.Inode, a.Writers)
 		fl.handleFileState(ev, a)
 	case FenceResult:
 		f.assignToCopy(&ConflictCopy{})
-	case DivertResult:
+	case ConflictCopyDone:
 		fl.handleDiverted()
 	case FetchResult:
 		err = fl.handleFetched(a)
-	case PlaceResult:
+	case PayloadPlacementResult:
 		err = fl.handlePlaced(a)
 	case SyncResult:
 		err = fl.handleSynced(a.Outcome)
@@ -220,7 +223,7 @@ func (f *File) Step(ev EventContext, fl *Flush, answer ActionResult) FlushAction
 // nextAction returns the next action of a flush. That is the first of these steps that is still to do: read the file's
 // state, read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
-func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
+func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	try := &fl.try
 	previous := f.previousFlush(fl)
 
@@ -253,7 +256,7 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		case previous != nil && (len(fl.tail) > 0 || try.retries > 0 || slices.Contains(f.flushes, fl.after)):
 			return AwaitFlush{}
 		case fl.unknown != nil:
-			return QueryOutcome{fl.unknown.UnknownOutcome}
+			return QueryCommitOutcome{fl.unknown.UnknownOutcome}
 		}
 		try.first = previous == nil
 		try.contended = f.otherWriteIndex != 0
@@ -306,7 +309,7 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 // changesBaseOf reports whether a later flush must wait for fl before it reads old blocks. The argument has the byte
 // ranges of the later flush. Where such a range covers only some bytes of a block, the later flush copies the block's
 // other bytes from the file. It must wait if fl may change that block.
-func (fl *Flush) changesBaseOf(parts []*flushPart) (overlaps bool) {
+func (fl *Flush) changesBaseOf(parts []*blockRangeUpload) (overlaps bool) {
 	for _, part := range parts {
 		for _, off := range part.partialBlocks {
 			fl.bytes.forEachIn(off, off+blockstore.Size, func(byteRun) { overlaps = true })
@@ -344,7 +347,7 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 // handleFileState handles the answer to the action ReadFileState, which is the file's current state. It gives appended
 // bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
 // this state, it marks them to be stored again.
-func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
+func (fl *Flush) handleFileState(ev TimeAndLogPosition, result FileStateResult) {
 	try := &fl.try
 	size := result.Inode.Size
 	if fl.mustMoveAppends(size) {
@@ -365,7 +368,7 @@ func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
 		}
 		part.current, result.Blocks = result.Blocks[:len(part.partialBlocks)], result.Blocks[len(part.partialBlocks):]
 	}
-	unplacePayloads(fl.parts, func(part *flushPart) bool { return !part.committed && part.baseChanged(size) })
+	unplacePayloads(fl.parts, func(part *blockRangeUpload) bool { return !part.committed && part.baseChanged(size) })
 	for _, part := range fl.parts {
 		if !part.committed && part.extents == nil {
 			try.toFetch = append(try.toFetch, part.preparePartials(size)...)
@@ -397,7 +400,7 @@ func (fl *Flush) handleFetched(result FetchResult) error {
 
 // handlePlaced handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were
 // stored.
-func (fl *Flush) handlePlaced(result PlaceResult) error {
+func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 	try := &fl.try
 	placedEarlier := false
 	for _, part := range fl.parts {
@@ -449,7 +452,7 @@ func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 
 // retryOrEnd handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other
 // error ends the flush.
-func (f *File) retryOrEnd(ev EventContext, fl *Flush, err error, gone bool) FlushAction {
+func (f *File) retryOrEnd(ev TimeAndLogPosition, fl *Flush, err error, gone bool) FlushAction {
 	if !errors.Is(err, fault.Conflict) || fl.try.retries >= triesMax {
 		return f.endFlush(fl, err, gone)
 	}
@@ -465,7 +468,8 @@ func (fl *Flush) locations() (list []placement.ExtentLocation) {
 	return list
 }
 
-// earliestPlaced returns the earliest timestamp (vfs.Syncer.RestartMark) at which a part of the flush was stored.
+// earliestPlaced returns the earliest timestamp (vfs.PeerExtentSyncer.RestartMark) at which a part of the flush was
+// stored.
 func (fl *Flush) earliestPlaced() (since uint64) {
 	for _, part := range fl.parts {
 		if len(part.extents) > 0 {

@@ -7,7 +7,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// earlierMoment returns the earlier of two timestamps (see vfs.Syncer.RestartMark). It ignores an argument that is 0.
+// earlierMoment returns the earlier of two timestamps (see vfs.PeerExtentSyncer.RestartMark). It ignores an argument
+// that is 0.
 func earlierMoment(a, b uint64) uint64 {
 	if a == 0 || b == 0 {
 		return a + b

@@ -86,7 +86,7 @@ func scanAndWalk(m *Machine) bool {
 	return ask(m, func(ctx context.Context, n *node.Node) (bool, error) {
 		in := n.Inspector
 		c := check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs}
-		mounts := check.PendingChanges{Unflushed: in.FS.Unflushed,
+		mounts := check.UnflushedChangeProbes{Unflushed: in.FS.Unflushed,
 			Current:     func(i meta.Inode) bool { return i.DelegatedTo == in.Session.ID.Load() },
 			RecallBelow: func(context.Context, meta.Inode) error { return nil }}
 		v := in.Store.FullView(0)

@@ -132,7 +132,8 @@ func (m Mount) appendUnsynced(path string, n int) error {
 	note := blockstore.ExtentOwner{Ino: uint64(st.Ino), Off: st.Size, Session: peer.Session.ID.Load()}
 	data := make([]byte, extent.Ceil(int64(n)))
 	copy(data, newBytes(n))
-	stored, err := drive.Blocks{Pool: peer.Upkeep.Pool, Store: peer.Store}.Write(m.ctx, data, note, st.Layout, false)
+	stored, err := drive.BlockPoolAdapter{Pool: peer.Upkeep.Pool, Store: peer.Store}.Write(m.ctx, data, note, st.Layout,
+		false)
 	if err != nil {
 		return err
 	}

@@ -179,7 +179,7 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 		expect := func(path string, chaCha bool) {
 			h.Must(pc.Use(func(d Mount) error { return d.SaveFile(path, letter(path)) }))
 			h.Must(pc.Ctl(func(ctx context.Context, n *node.Node) error {
-				return n.WithInode(ctx, path, func(v *meta.FullView, st meta.Inode) error {
+				return n.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, st meta.Inode) error {
 					m, err := v.Extents(st.Ino, 0, st.Size)
 					if err == nil && (m[0].Location.Key%2 == 1) != chaCha {
 						t.Errorf("%s has the key %d", path, m[0].Location.Key)

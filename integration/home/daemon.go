@@ -32,8 +32,8 @@ type daemon struct {
 }
 
 var (
-	_ drive.Kernel = (*daemon)(nil)
-	_ drive.Front  = (*daemon)(nil)
+	_ drive.FakeKernelMounter = (*daemon)(nil)
+	_ drive.OSMountFrontend   = (*daemon)(nil)
 )
 
 func newDaemon(m *Machine) *daemon {
@@ -42,7 +42,7 @@ func newDaemon(m *Machine) *daemon {
 	return d
 }
 
-func (d *daemon) Mount(fs *vfs.FS) drive.Front {
+func (d *daemon) Mount(fs *vfs.FS) drive.OSMountFrontend {
 	d.kernel = newKernel(fs)
 	d.machine.daemon.Store(d)
 	d.machine.home.daemons.Store(d.node.Inspector.ID.ID(), d)

@@ -78,7 +78,7 @@ func (k *kernel) ExpireNames() error                        { k.names.dropAll();
 func (k *kernel) CanExpire() bool                           { return true }
 func (k *kernel) Moved(meta.Ino)                            {}
 func (k *kernel) NestedLately() bool                        { return false }
-func (k *kernel) Guard() coherence.Guard                    { return nil }
+func (k *kernel) Guard() coherence.LeaseExpiryWatchdog      { return nil }
 func (k *kernel) Figures() mount.Stats                      { return mount.Stats{} }
 
 // answerCache keeps answers of the daemon. An answer that was on its way during a drop is not kept.

@@ -53,7 +53,7 @@ type stack struct {
 type holder struct {
 	cluster.Member
 	blocks          *segment.Store
-	storer          repair.LoggedExtentStorer
+	storer          repair.RaftLogExtentFlusher
 	dropper         repair.FreedBlockDeleter
 	synced, dropped uint64
 }
@@ -85,7 +85,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		return nil, fmt.Errorf("state: %w", err)
 	}
 	s.machine, err = state.New(s.kv,
-		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}, Log: log})
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}}, Log: log})
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
@@ -109,7 +109,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		if err != nil {
 			return nil, fmt.Errorf("blocks: %w", err)
 		}
-		h.storer = repair.LoggedExtentStorer{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
+		h.storer = repair.RaftLogExtentFlusher{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply}
 		h.dropper = repair.FreedBlockDeleter{Self: h.ID, View: s.view, Store: h.blocks}
 		stores[h.ID] = h.blocks
 		members = append(members, cluster.Peer{Member: h.Member})
@@ -143,7 +143,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	return s, s.begin(ctx, layout)
 }
 
-func (s *stack) view() (*meta.FullView, error) {
+func (s *stack) view() (*meta.MaintenanceQueryView, error) {
 	r, at := s.machine.At(0)
 	return meta.NewView(r, at), nil
 }
@@ -218,7 +218,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 // verify finds the replicas that the cut has lost, and shortens the files whose ends are gone.
 func (s *stack) verify(ctx context.Context) error {
 	for _, h := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
-		ends := repair.FileEndChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
+		ends := repair.LostFileTailChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
 			Whole: func() bool { return true }}
 		if err := ends.Begin(ctx); err != nil {
 			return err
@@ -249,12 +249,13 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 		}
 		at := v.Index()
 		v.Close()
-		var words []repair.PeerReport
+		var words []repair.PeerSyncWatermarks
 		for _, h := range s.peers {
 			if h.blocks.Sync(ctx) == nil {
 				h.synced = at
 			}
-			words = append(words, repair.PeerReport{Peer: h.ID, Acked: at, Synced: h.synced, Dropped: h.dropped})
+			words = append(words, repair.PeerSyncWatermarks{Peer: h.ID, Acked: at, Synced: h.synced,
+				Dropped: h.dropped})
 		}
 		words[0].Session = s.session
 		_ = s.repairer.Settle(ctx, words, nil)
@@ -342,7 +343,7 @@ func (d data) Sync(ctx context.Context, at []placement.ExtentLocation, _ bool) (
 	return d.SyncLocations(ctx, at)
 }
 
-// Seal implements vfs.LogCarrier. Every second size is stored at the peers first, so that the cuts meet both ways.
+// Seal implements vfs.InlineLogWriter. Every second size is stored at the peers first, so that the cuts meet both ways.
 func (d data) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent) {
 	if len(p)/blockstore.Size%2 == 1 {
 		return nil, extent.Extent{}

@@ -112,7 +112,8 @@ func TestImportsPointOneWay(t *testing.T) {
 	}
 }
 
-// The lock manager reaches buffers only through locking.WriteControl, so that one file says what locks can do to data.
+// The lock manager reaches buffers only through locking.FlushDiscardRevoker, so that one file says what locks can do to
+// data.
 func TestLocksCannotReachBuffers(t *testing.T) {
 	checked := 0
 	for _, f := range tree(t) {

@@ -132,7 +132,7 @@ func (a *Auditor) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text string, err e
 }
 
 // dirPath returns the path of a directory, or its inode number if it cannot be found.
-func dirPath(v *meta.FullView, ino meta.Ino) string {
+func dirPath(v *meta.MaintenanceQueryView, ino meta.Ino) string {
 	if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
 		return paths[0]
 	}

@@ -62,7 +62,7 @@ func (u driveUser) hasRights(perms acl.FilePerms, want uint32) bool {
 }
 
 // canAccess is hasRights for an inode of v.
-func (u driveUser) canAccess(v *meta.FullView, inode meta.Inode, want uint32) (bool, error) {
+func (u driveUser) canAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32) (bool, error) {
 	if u.UID == 0 {
 		return true, nil
 	}
@@ -71,7 +71,7 @@ func (u driveUser) canAccess(v *meta.FullView, inode meta.Inode, want uint32) (b
 }
 
 // checkAccess returns fault.Permission unless u has all rights of want to inode, the inode of path.
-func (u driveUser) checkAccess(v *meta.FullView, inode meta.Inode, want uint32, path string) error {
+func (u driveUser) checkAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32, path string) error {
 	ok, err := u.canAccess(v, inode, want)
 	if err == nil && !ok {
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
@@ -80,7 +80,9 @@ func (u driveUser) checkAccess(v *meta.FullView, inode meta.Inode, want uint32, 
 }
 
 // list is v.List, or returns fault.Permission unless u may read and search the directory.
-func (u driveUser) list(v *meta.FullView, dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error) {
+func (u driveUser) list(
+	v *meta.MaintenanceQueryView, dir meta.Ino, after meta.DirCursor, limit int,
+) ([]meta.Dentry, error) {
 	d, err := v.Stat(dir)
 	if err == nil {
 		err = u.checkAccess(v, d, acl.MayRead|acl.MaySearch, ".")
@@ -101,17 +103,17 @@ func (u driveUser) checkOwner(op, name string, owner uint32) error {
 
 // searchCheckedView is a view in which a user looks up names only in the directories that this user may search.
 type searchCheckedView struct {
-	*meta.FullView
+	*meta.MaintenanceQueryView
 	user driveUser
 }
 
 func (s searchCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
 	d, err := s.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
-		err = s.user.checkAccess(s.FullView, d, acl.MaySearch, name)
+		err = s.user.checkAccess(s.MaintenanceQueryView, d, acl.MaySearch, name)
 	}
 	if err != nil {
 		return meta.Inode{}, err
 	}
-	return s.FullView.Lookup(dir, name)
+	return s.MaintenanceQueryView.Lookup(dir, name)
 }

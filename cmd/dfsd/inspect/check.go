@@ -27,7 +27,7 @@ func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc adm
 // FsckParts implements admin.ManagedPeer.
 func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
 	var top meta.Inode
-	err := in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
+	err := in.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		top = i
 		return nil
 	})
@@ -53,7 +53,7 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 
 // markSafeExtents says which extents of where are safe. extents has the same extents.
 func (in *Inspector) markSafeExtents(
-	ctx context.Context, v *meta.FullView, where *admin.Where, layout placement.Layout, extents extent.Map,
+	ctx context.Context, v *meta.MaintenanceQueryView, where *admin.Where, layout placement.Layout, extents extent.Map,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(whereLogsTimeout))
 	defer cancel()

@@ -16,7 +16,9 @@ import (
 var _ echo.CloseChecker = (*Inspector)(nil)
 
 // Closed implements echo.CloseChecker.
-func (in *Inspector) Closed(ctx context.Context, w echo.Writer, inos []meta.Ino) ([]meta.Ino, uint64, error) {
+func (in *Inspector) Closed(
+	ctx context.Context, w echo.FileWriterSessions, inos []meta.Ino,
+) ([]meta.Ino, uint64, error) {
 	if in.Machine.Level() < level.Programs {
 		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")
 	}

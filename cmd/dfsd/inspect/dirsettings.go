@@ -18,7 +18,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 		return doc, err
 	}
 
-	err = in.WithInode(ctx, path, func(v *meta.FullView, top meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, top meta.Inode) error {
 		if top.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}
@@ -62,7 +62,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 }
 
 // indexedSettings returns the quotas, schedules, exclusions and trash times of at least top and all below it.
-func indexedSettings(v *meta.FullView, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
+func indexedSettings(v *meta.MaintenanceQueryView, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
 	dirs, err := v.SettingsBelow(top)
 	quotas, qerr := v.Quotas()
 	schedules, serr := v.Schedules()

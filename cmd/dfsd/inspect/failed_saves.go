@@ -19,20 +19,20 @@ func (o *Observer) failedSavesStatus(ctx context.Context) admin.FailedSaves {
 
 // describeHeld returns the files whose texts stay when the caller empties a directory.
 func (in *Inspector) describeHeld(
-	ctx context.Context, v *meta.FullView, held []trash.PathEntry,
+	ctx context.Context, v *meta.MaintenanceQueryView, held []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
 	for _, item := range held {
 		files[item.Successor] = true
 	}
 	saves, err := v.FailedSaves()
-	saves = slices.DeleteFunc(saves, func(s meta.FailedSave) bool { return !files[s.File.Ino] })
+	saves = slices.DeleteFunc(saves, func(s meta.IncompletelySavedFile) bool { return !files[s.File.Ino] })
 	return describeFailedSaves(ctx, v, in.callerOf(ctx), saves, in.Store.Cramped.Load()), err
 }
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.FullView, who driveUser, saves []meta.FailedSave, cramped bool,
+	ctx context.Context, v *meta.MaintenanceQueryView, who driveUser, saves []meta.IncompletelySavedFile, cramped bool,
 ) admin.FailedSaves {
 	doc := admin.FailedSaves{Count: len(saves), NamesRefused: cramped && len(saves) > 0}
 	for _, s := range saves {

@@ -62,7 +62,7 @@ func (o *Observer) describeFarState(status *admin.FarStatus, p cluster.Peer) {
 }
 
 // hasLostFarData reports whether far peers wait for data that only dead and removed peers have.
-func hasLostFarData(v *meta.FullView, members cluster.View) bool {
+func hasLostFarData(v *meta.MaintenanceQueryView, members cluster.View) bool {
 	var left []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.State != cluster.Dead {

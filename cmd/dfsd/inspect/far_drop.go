@@ -22,7 +22,7 @@ func (s *Snapshotter) DropFarState(ctx context.Context, req admin.DropStateAsk) 
 		return doc, err
 	}
 
-	var states meta.FarStates
+	var states meta.FarSiteSnapshotStatus
 	var risk string
 	silent, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
 	if err == nil {
@@ -58,15 +58,17 @@ func (s *Snapshotter) DropFarState(ctx context.Context, req admin.DropStateAsk) 
 
 // planDrop returns the ops that free a peer of its states. One that no peer has yet goes too, because it may hold
 // deleted files. Far peers share their states, so others may lose theirs.
-func planDrop(states meta.FarStates, id cluster.PeerID, members cluster.View) (doc admin.StateDropped, ops []meta.Op) {
-	var left meta.FarStates
+func planDrop(
+	states meta.FarSiteSnapshotStatus, id cluster.PeerID, members cluster.View,
+) (doc admin.StateDropped, ops []meta.Op) {
+	var left meta.FarSiteSnapshotStatus
 	for _, s := range states.List {
 		switch {
 		case slices.Contains(s.Holders, id):
 			doc.State = s.TakenAt()
-			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarObsolete})
+			ops = append(ops, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: meta.FarObsolete})
 		case len(s.OfferingPeers()) == 0:
-			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarYields})
+			ops = append(ops, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: meta.FarYields})
 		default:
 			left.List = append(left.List, s)
 		}
@@ -76,14 +78,14 @@ func planDrop(states meta.FarStates, id cluster.PeerID, members cluster.View) (d
 			doc.Peers = append(doc.Peers, p.Name)
 		}
 	}
-	return doc, append(ops, meta.RequestFarState{})
+	return doc, append(ops, meta.RequestFarSiteSnapshot{})
 }
 
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
 // that have answered, and that vouch for all their copies.
 func (s *Snapshotter) farStatesAndRisk(
 	ctx context.Context, silent []string,
-) (states meta.FarStates, _ string, _ error) {
+) (states meta.FarSiteSnapshotStatus, _ string, _ error) {
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
 	var sound []cluster.PeerID
 	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {

@@ -28,7 +28,7 @@ func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, e
 	if path == "" {
 		return in.allLocks(ctx, doc)
 	}
-	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
 		}
@@ -70,7 +70,7 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 }
 
 func (in *Inspector) locksOf(
-	ctx context.Context, v *meta.FullView, ino meta.Ino, silent silentSessions,
+	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silent silentSessions,
 ) (file admin.LockedFile, err error) {
 	file = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	table, err := v.Locks(ino)

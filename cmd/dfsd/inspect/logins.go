@@ -39,8 +39,8 @@ type loginsDoc struct {
 	people.Logins
 	Register people.UnixIDRegistry `json:"register,omitempty"`
 
-	Who    string           `json:"who,omitempty"`    // a question for the Person with this name
-	Person *mount.DriveUser `json:"person,omitempty"` // nil: the answering machine has no such account
+	Who    string                     `json:"who,omitempty"`    // a question for the Person with this name
+	Person *mount.WindowsUserIdentity `json:"person,omitempty"` // nil: the answering machine has no such account
 }
 
 func (d loginsDoc) equal(o loginsDoc) bool {

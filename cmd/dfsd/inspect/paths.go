@@ -90,13 +90,15 @@ func pathError(path, name string, err error) error {
 
 // WithInode runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to
 // another mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
-func (in *Inspector) WithInode(ctx context.Context, path string, fn func(*meta.FullView, meta.Inode) error) error {
+func (in *Inspector) WithInode(
+	ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
+) error {
 	return in.withInodeAs(ctx, actorOf(ctx, in.IDs, in.Roster.Role()), path, fn)
 }
 
 // withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
 func (in *Inspector) withInodeAs(
-	ctx context.Context, who driveUser, path string, fn func(*meta.FullView, meta.Inode) error,
+	ctx context.Context, who driveUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
 		if in.Delegations != nil {
@@ -189,7 +191,7 @@ func (in *Inspector) requireQuorum(op string) error {
 // Stat implements admin.ManagedPeer.
 func (in *Inspector) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.FullView, inode meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
 		extents, err := v.ExtentCount(inode.Ino)
 		if err != nil {
 			return err
@@ -267,7 +269,7 @@ func peerCount(n int) string {
 // Layout implements admin.ManagedPeer.
 func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 		l = in.describeLayout(i.Layout)
 		return addTrashRule(&l, v, i)
 	})
@@ -280,11 +282,11 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	in.catchUp(ctx) // the path may just have got another directory
 
 	var set meta.SetAttr
-	var rule *meta.SetTrash
+	var rule *meta.SetTrashRetention
 	var oldRedundancy placement.Redundancy
 	rest := text
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err := in.withInodeAs(ctx, who, path, func(_ *meta.FullView, inode meta.Inode) (err error) {
+	err := in.withInodeAs(ctx, who, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
 		if err := who.checkOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
@@ -369,7 +371,7 @@ func (q *peerQuery) add(id blockstore.ID, piece pieceQuery) {
 // WhereFrom implements admin.ManagedPeer.
 func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
 	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.FullView, inode meta.Inode) error {
+	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
 		if inode.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}

@@ -22,10 +22,10 @@ const personFile = "person" // the last result of FindPerson
 
 // FindPerson returns the user with a name in the register, and the groups that the user has on the admins' machines.
 // If an admin is away and no other has the account, the groups of the last call count.
-func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.DriveUser, error) {
+func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.WindowsUserIdentity, error) {
 	answers := l.queryAdmins(ctx, name)
 	record, err := l.userNamed(name)
-	person := mount.DriveUser{UID: record.Number}
+	person := mount.WindowsUserIdentity{UID: record.Number}
 	register := l.Register
 	for _, a := range answers {
 		if err == nil && a != nil && a.Person != nil && a.Person.UID == person.UID {
@@ -100,7 +100,7 @@ func (l *LoginExchange) userNamed(name string) (people.UnixIDOwnerRecord, error)
 }
 
 // localPerson returns a user of the register with the groups of this machine, except root's. nil: there is no account.
-func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.DriveUser {
+func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.WindowsUserIdentity {
 	record, err := l.userNamed(name)
 	if err != nil {
 		return nil
@@ -110,7 +110,7 @@ func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.Drive
 		return nil
 	}
 
-	person := &mount.DriveUser{UID: record.Number}
+	person := &mount.WindowsUserIdentity{UID: record.Number}
 	extraGroups, _ := nss.GroupIDs(account) // the first group is enough for a mount
 	for _, text := range append([]string{account.Gid}, extraGroups...) {
 		if n, err := strconv.ParseUint(text, 10, 32); err == nil && n != 0 {

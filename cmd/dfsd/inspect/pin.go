@@ -26,7 +26,7 @@ type Pinner struct {
 }
 
 // PinRights returns the rights of a pin's user.
-func (in *Inspector) PinRights(owner pin.Pin) pin.Rights {
+func (in *Inspector) PinRights(owner pin.Pin) pin.ReadAccessChecker {
 	return pinRights{func() driveUser {
 		return newDriveUser(toDriveIDs(in.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
 			in.Roster.Role())
@@ -36,11 +36,11 @@ func (in *Inspector) PinRights(owner pin.Pin) pin.Rights {
 // pinRights asks for the user each time, because the role of this peer may change.
 type pinRights struct{ who func() driveUser }
 
-func (r pinRights) Find(v *meta.FullView, path string) (meta.Inode, error) {
+func (r pinRights) Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error) {
 	return resolveFollowing(v, r.who(), path)
 }
 
-func (r pinRights) MayRead(v *meta.FullView, n meta.Inode) (bool, error) {
+func (r pinRights) MayRead(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
 	if n.Type == meta.Dir {
 		return r.who().canAccess(v, n, mayList)
 	}

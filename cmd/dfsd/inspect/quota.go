@@ -14,7 +14,7 @@ import (
 
 // Quotas implements admin.ManagedPeer.
 func (in *Inspector) Quotas(ctx context.Context, path string) (doc admin.DirQuotas, err error) {
-	err = in.WithInode(ctx, path, func(v *meta.FullView, i meta.Inode) (err error) {
+	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) (err error) {
 		if path == "" {
 			doc, err = allQuotas(v)
 			return err
@@ -28,7 +28,7 @@ func (in *Inspector) Quotas(ctx context.Context, path string) (doc admin.DirQuot
 	return doc, err
 }
 
-func allQuotas(v *meta.FullView) (admin.DirQuotas, error) {
+func allQuotas(v *meta.MaintenanceQueryView) (admin.DirQuotas, error) {
 	list, err := v.Quotas()
 	if err != nil {
 		return admin.DirQuotas{}, err
@@ -38,7 +38,7 @@ func allQuotas(v *meta.FullView) (admin.DirQuotas, error) {
 	return d, err
 }
 
-func describeQuotas(v *meta.FullView, list []meta.Quota) (doc admin.DirQuotas, err error) {
+func describeQuotas(v *meta.MaintenanceQueryView, list []meta.Quota) (doc admin.DirQuotas, err error) {
 	dirs := make([]meta.Ino, len(list))
 	for i, q := range list {
 		dirs[i] = q.Dir
@@ -98,7 +98,7 @@ func (in *Inspector) SetQuota(ctx context.Context, path string, limits admin.Quo
 		op.MaxFiles = *limits.Files
 	}
 
-	err := in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
+	err := in.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		op.Dir = i.Ino
 		switch {
 		case i.Type != meta.Dir:

@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-var stageText = map[meta.SharingStage]string{
+var stageText = map[meta.FolderSharingProgress]string{
 	meta.NotShared: admin.FolderNone, meta.SharingBegins: admin.FolderAdding,
 	meta.FullyShared: admin.FolderShared, meta.SharingEnds: admin.FolderRemoving,
 }
@@ -26,7 +26,7 @@ var stageText = map[meta.SharingStage]string{
 func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	in.catchUp(ctx)
 	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err = in.WithInode(ctx, "/", func(v *meta.FullView, _ meta.Inode) error {
+	err = in.WithInode(ctx, "/", func(v *meta.MaintenanceQueryView, _ meta.Inode) error {
 		all, err := in.sharedFolders(v)
 		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, who, f.Path) })
 		return err
@@ -35,13 +35,13 @@ func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, 
 }
 
 // canReach reports whether a user may enter all directories above a path.
-func canReach(v *meta.FullView, who driveUser, path admin.Path) bool {
+func canReach(v *meta.MaintenanceQueryView, who driveUser, path admin.Path) bool {
 	_, err := resolvePath(searchCheckedView{v, who}, string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
 // sharedFolders returns the folders that are in the tree, sorted by their paths.
-func (in *Inspector) sharedFolders(v *meta.FullView) ([]admin.SharedFolder, error) {
+func (in *Inspector) sharedFolders(v *meta.MaintenanceQueryView) ([]admin.SharedFolder, error) {
 	all, err := v.SharedFolders()
 	list := []admin.SharedFolder{}
 	for i := 0; i < len(all) && err == nil; i++ {
@@ -54,7 +54,9 @@ func (in *Inspector) sharedFolders(v *meta.FullView) ([]admin.SharedFolder, erro
 	return list, err
 }
 
-func (in *Inspector) describeFolder(v *meta.FullView, f meta.SharedFolder) (admin.SharedFolder, error) {
+func (in *Inspector) describeFolder(
+	v *meta.MaintenanceQueryView, f meta.GroupSharedFolder,
+) (admin.SharedFolder, error) {
 	paths, err := v.Paths(f.Dir)
 	if err != nil {
 		return admin.SharedFolder{}, err
@@ -72,7 +74,7 @@ func (in *Inspector) describeFolder(v *meta.FullView, f meta.SharedFolder) (admi
 type shareOperation struct {
 	inspector *Inspector
 	doc       admin.Sharing
-	sharing.FolderConversion
+	sharing.FolderPermsConversion
 }
 
 // Share implements admin.ManagedPeer.
@@ -84,13 +86,14 @@ func (in *Inspector) Share(ctx context.Context, path string, req admin.ShareAsk)
 	}
 
 	op := shareOperation{inspector: in,
-		FolderConversion: sharing.FolderConversion{Newest: in.Store.NewestFullView, Apply: in.applyUndelegated}}
+		FolderPermsConversion: sharing.FolderPermsConversion{Newest: in.Store.NewestFullView,
+			Apply: in.applyUndelegated}}
 	if _, err := in.Flushes.FlushAll(ctx); err != nil {
 		return op.doc, err
 	}
 
 	in.catchUp(ctx)
-	err := in.WithInode(ctx, path, func(v *meta.FullView, dir meta.Inode) error {
+	err := in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, dir meta.Inode) error {
 		if err := op.prepare(v, dir, path, req); err != nil {
 			return err
 		}
@@ -124,7 +127,7 @@ func pathsOf(s sharing.PathSample) []admin.Path {
 }
 
 // prepare checks that the request is possible for dir, and notes its aim.
-func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, req admin.ShareAsk) error {
+func (s *shareOperation) prepare(v *meta.MaintenanceQueryView, dir meta.Inode, path string, req admin.ShareAsk) error {
 	switch {
 	case dir.Type != meta.Dir:
 		return fault.New(path, fault.NotDir, "only a directory can be shared")
@@ -141,7 +144,7 @@ func (s *shareOperation) prepare(v *meta.FullView, dir meta.Inode, path string, 
 
 	folders, err := s.inspector.sharedFolders(v)
 	if err == nil {
-		s.doc.SharedFolder, err = s.inspector.describeFolder(v, meta.SharedFolder{Dir: dir.Ino, GID: s.Top.GID})
+		s.doc.SharedFolder, err = s.inspector.describeFolder(v, meta.GroupSharedFolder{Dir: dir.Ino, GID: s.Top.GID})
 	}
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
 }
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
-func describeShortened(v *meta.FullView, who driveUser, files []meta.Inode) (s admin.Shortened) {
+func describeShortened(v *meta.MaintenanceQueryView, who driveUser, files []meta.Inode) (s admin.Shortened) {
 	s.Count = len(files)
 	if s.Count > 0 {
 		s.Files = []admin.Path{}
@@ -39,7 +39,7 @@ func describeShortened(v *meta.FullView, who driveUser, files []meta.Inode) (s a
 	return s
 }
 
-func pathOrNumber(v *meta.FullView, ino meta.Ino) string {
+func pathOrNumber(v *meta.MaintenanceQueryView, ino meta.Ino) string {
 	filePath, _ := v.Path(ino)
 	return cmp.Or(filePath, fmt.Sprintf("/(inode %d)", ino))
 }
@@ -71,7 +71,7 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 
 	for part := range slices.Chunk(inos, meta.ReportMax) {
 		if err == nil && yes {
-			_, err = o.Store.Apply(ctx, meta.NoteLostEnds{Inos: part, Accept: seenIndex})
+			_, err = o.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part, Accept: seenIndex})
 		}
 	}
 	return doc, err

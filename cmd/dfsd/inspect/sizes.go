@@ -47,7 +47,7 @@ func (in *Inspector) Sizes(ctx context.Context, at string, top int) (admin.Sizes
 }
 
 // resolveFollowing returns the inode at the end of a path. It follows a last symbolic link, and ignores delegations.
-func resolveFollowing(v *meta.FullView, who driveUser, at string) (meta.Inode, error) {
+func resolveFollowing(v *meta.MaintenanceQueryView, who driveUser, at string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
 	n, err := resolvePath(searchCheckedView{v, who}, at, always)
 	if err == nil && n.Type == meta.Symlink {
@@ -58,7 +58,7 @@ func resolveFollowing(v *meta.FullView, who driveUser, at string) (meta.Inode, e
 
 // sizeCounter adds up the entries of one directory.
 type sizeCounter struct {
-	view    *meta.FullView
+	view    *meta.MaintenanceQueryView
 	user    driveUser
 	entries []admin.SizedEntry // Path is only the name
 	dirs    []pendingInode     // not listed yet
@@ -72,7 +72,9 @@ type pendingInode struct {
 	entry int
 }
 
-func sizesOf(ctx context.Context, v *meta.FullView, who driveUser, at string, top int) (admin.Sizes, error) {
+func sizesOf(
+	ctx context.Context, v *meta.MaintenanceQueryView, who driveUser, at string, top int,
+) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
 	counter := sizeCounter{view: v, user: who, linked: map[meta.Ino]bool{}}
 	n, err := resolveFollowing(v, who, at)

@@ -115,7 +115,7 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 		return doc, err
 	}
 
-	taken, err := s.Taker.Take(ctx, func(v *meta.FullView) (meta.TakeSnapshot, error) {
+	taken, err := s.Taker.Take(ctx, func(v *meta.MaintenanceQueryView) (meta.TakeSnapshot, error) {
 		top, dirPath, err := snapshotTop(op, v, who, dir)
 		return meta.TakeSnapshot{Dir: top, Name: name, Path: dirPath, Replace: replace, Owner: who.UID}, err
 	})
@@ -136,7 +136,7 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 }
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
-func liveDirectory(op string, v *meta.FullView, who driveUser, dir string) (meta.Inode, string, error) {
+func liveDirectory(op string, v *meta.MaintenanceQueryView, who driveUser, dir string) (meta.Inode, string, error) {
 	n, err := resolvePath(searchCheckedView{v, who}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
@@ -152,7 +152,7 @@ func liveDirectory(op string, v *meta.FullView, who driveUser, dir string) (meta
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
-func snapshotTop(op string, v *meta.FullView, who driveUser, dir string) (meta.Ino, string, error) {
+func snapshotTop(op string, v *meta.MaintenanceQueryView, who driveUser, dir string) (meta.Ino, string, error) {
 	n, dirPath, err := liveDirectory(op, v, who, dir)
 	if err != nil {
 		return 0, "", err

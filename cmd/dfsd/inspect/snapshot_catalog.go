@@ -24,7 +24,7 @@ import (
 // was taken, because the directory may have been renamed or removed since.
 type snapshotCatalog struct {
 	op          string
-	view        *meta.FullView
+	view        *meta.MaintenanceQueryView
 	user        driveUser
 	visible     []catalogEntry // the oldest first
 	unreachable []catalogEntry // those that the user took, and cannot reach any more
@@ -47,7 +47,7 @@ type dirLocation struct {
 	visible bool // by the user
 }
 
-func newCatalog(op string, v *meta.FullView, who driveUser, users *people.Map) (*snapshotCatalog, error) {
+func newCatalog(op string, v *meta.MaintenanceQueryView, who driveUser, users *people.Map) (*snapshotCatalog, error) {
 	c := &snapshotCatalog{op: op, view: v, user: who, locations: map[meta.Ino]dirLocation{}}
 	all, err := v.Snapshots()
 	for _, s := range all {

@@ -58,7 +58,7 @@ func (s stuckFiles) describe(paths []string) string {
 }
 
 // mayKnow reports whether a report may name the file n at a path to u.
-func (u driveUser) mayKnow(v *meta.FullView, n meta.Inode, at string) bool {
+func (u driveUser) mayKnow(v *meta.MaintenanceQueryView, n meta.Inode, at string) bool {
 	if u.UID == 0 {
 		return true
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // withTrash runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
-func (in *Inspector) withTrash(ctx context.Context, fn func(*meta.FullView, *trash.UserView) error) error {
+func (in *Inspector) withTrash(ctx context.Context, fn func(*meta.MaintenanceQueryView, *trash.UserView) error) error {
 	if in.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
@@ -66,7 +66,7 @@ func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list ad
 		return list, err
 	}
 
-	err = in.withTrash(ctx, func(v *meta.FullView, userTrash *trash.UserView) error {
+	err = in.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
 		found, err := userTrash.List(ctx, trash.ListQuery{Path: list.Path, Shallow: req.Shallow, Before: before,
 			Limit: req.Limit,
 			Brief: req.Brief})
@@ -112,7 +112,7 @@ const listBytesMax = 4 << 20
 
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
-func (in *Inspector) describeDirectory(ctx context.Context, v *meta.FullView, list *admin.TrashList) error {
+func (in *Inspector) describeDirectory(ctx context.Context, v *meta.MaintenanceQueryView, list *admin.TrashList) error {
 	dir, err := resolvePath(searchCheckedView{v, in.callerOf(ctx)}, list.Path, func(meta.Inode) bool { return true })
 	if err != nil && list.Total+list.Temporary == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
@@ -138,7 +138,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (resu
 	}
 
 	var plan trash.RestorePlan
-	if err := in.withTrash(ctx, func(_ *meta.FullView, userTrash *trash.UserView) (err error) {
+	if err := in.withTrash(ctx, func(_ *meta.MaintenanceQueryView, userTrash *trash.UserView) (err error) {
 		plan, err = userTrash.PlanRestore(ctx, query)
 		return err
 	}); err != nil {
@@ -283,7 +283,7 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
 	var drop []meta.TrashEntry
-	err = in.withTrash(ctx, func(v *meta.FullView, userTrash *trash.UserView) error {
+	err = in.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
 		plan, err := userTrash.PlanEmpty(ctx, result.Path)
 		if err != nil {
 			return err
@@ -316,7 +316,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result
 }
 
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
-func addTrashRule(l *admin.Layout, v *meta.FullView, dir meta.Inode) error {
+func addTrashRule(l *admin.Layout, v *meta.MaintenanceQueryView, dir meta.Inode) error {
 	if dir.Type != meta.Dir {
 		return nil
 	}
@@ -329,7 +329,7 @@ func addTrashRule(l *admin.Layout, v *meta.FullView, dir meta.Inode) error {
 }
 
 // setTrashRule proposes a rule for a directory.
-func (in *Inspector) setTrashRule(ctx context.Context, set meta.SetTrash) (err error) {
+func (in *Inspector) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
 	if in.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}

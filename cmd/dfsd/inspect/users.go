@@ -88,7 +88,7 @@ func (in *Inspector) localOpeners(ino meta.Ino) (openers []admin.User) {
 // Users implements admin.ManagedPeer.
 func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
-	err = in.WithInode(ctx, path, func(_ *meta.FullView, i meta.Inode) error {
+	err = in.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		doc.Ino = uint64(i.Ino)
 		return nil
 	})

@@ -46,7 +46,7 @@ func (in *Inspector) withHistory(ctx context.Context, req admin.VersionAsk, fn h
 
 	for _, s := range catalog.visible {
 		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
-			history.Snapshots = append(history.Snapshots, versions.Snapshot{Snapshot: s.Snapshot, Top: top})
+			history.Snapshots = append(history.Snapshots, versions.SnapshotAtPath{Snapshot: s.Snapshot, Top: top})
 		}
 	}
 	return fn(history)

@@ -20,7 +20,7 @@ const (
 	watchPause   = 10 * time.Millisecond // after events that the watcher does not see, so that more come together
 )
 
-var eventText = map[meta.EventKind]string{
+var eventText = map[meta.FileChangeKind]string{
 	meta.EventCreate: "create", meta.EventChange: "change", meta.EventRemove: "remove", meta.EventRename: "rename",
 	meta.EventExchange: "exchange",
 }
@@ -105,7 +105,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who driveUser, req admin.Wa
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.FullView, who driveUser, requested string) (string, error) {
+func watchedPath(v *meta.MaintenanceQueryView, who driveUser, requested string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
 	current := requested
 	for range linksMax + 1 {

@@ -82,14 +82,15 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 	indexes := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
-		answers[i] = lookupAnswer(in.withInodeAs(ctx, who, path, func(v *meta.FullView, n meta.Inode) error {
-			err := who.checkAccess(v, n, acl.MayRead, path)
-			if err == nil {
-				indexes[n.Ino] = append(indexes[n.Ino], i)
-				versions[n.Ino] = n.DataGen
-			}
-			return err
-		}))
+		answers[i] = lookupAnswer(in.withInodeAs(ctx, who, path,
+			func(v *meta.MaintenanceQueryView, n meta.Inode) error {
+				err := who.checkAccess(v, n, acl.MayRead, path)
+				if err == nil {
+					indexes[n.Ino] = append(indexes[n.Ino], i)
+					versions[n.Ino] = n.DataGen
+				}
+				return err
+			}))
 	}
 
 	written, silent, err := in.writtenAnywhere(ctx, slices.Sorted(maps.Keys(indexes)))

@@ -51,7 +51,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		must(t, err)
 		a.until("it says that some is only here", a.upkeep.OnlyHere.Load)
 		on := func() (peers [][]cluster.PeerID) { // of each extent
-			must(t, a.WithInode(context.Background(), "/f", func(v *meta.FullView, i meta.Inode) error {
+			must(t, a.WithInode(context.Background(), "/f", func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 				m, err := v.Extents(ino, 0, i.Size)
 				for _, e := range m {
 					peers = append(peers, e.Location.Peers)

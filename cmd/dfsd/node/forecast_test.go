@@ -77,7 +77,7 @@ func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 		_, err := c.store.Apply(t.Context(), meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/"})
 		must(t, err)
 		a.until("all is on disk", a.durable)
-		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.FullView, i meta.Inode) error {
+		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 			_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: i.Ino, Mask: meta.SetSize})
 			return err
 		}))

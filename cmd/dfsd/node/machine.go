@@ -22,10 +22,10 @@ import (
 type Machine struct {
 	ID      string // replicas prefer different machines
 	Network peer.Network
-	Now     func() time.Time // the wall clock that stamps files, log entries and scheduled snapshots
-	Kernel  drive.Kernel     // nil: the operating system mounts the drive
-	Disks   disk.Interceptor // nil: files are on the disks of the operating system
-	NoAES   bool             // the processor has no instructions for AES
+	Now     func() time.Time        // the wall clock that stamps files, log entries and scheduled snapshots
+	Kernel  drive.FakeKernelMounter // nil: the operating system mounts the drive
+	Disks   disk.Interceptor        // nil: files are on the disks of the operating system
+	NoAES   bool                    // the processor has no instructions for AES
 
 	FollowAddrs func(context.Context, func([]netip.Addr))              // see addr.Follow
 	WatchSleep  func(context.Context, suspend.SleepWakeListener) error // see suspend.Watch

@@ -166,9 +166,9 @@ type Node struct {
 	pool       *pool.Pool
 	upkeep     *upkeep.StoreMaintainer
 	cache      *cache.Cache
-	earlyMount *drive.EarlyMount
+	earlyMount *drive.StartupWriteGate
 	mounted    *drive.Mount
-	demand     *drive.DemandCounter
+	demand     *drive.ForegroundActivityCounter
 	repairs    *repair.Jobs
 	rewrites   *rewrite.Jobs
 

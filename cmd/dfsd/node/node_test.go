@@ -122,7 +122,7 @@ func (l *live) write(name string, p []byte) meta.Ino {
 // holds reports whether this peer's own store has the whole file.
 func (l *live) holds(path string, want []byte) bool {
 	var got []byte
-	err := l.WithInode(context.Background(), path, func(v *meta.FullView, i meta.Inode) error {
+	err := l.WithInode(context.Background(), path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 		m, err := v.Extents(i.Ino, 0, i.Size)
 		for _, e := range m {
 			b := make([]byte, e.Span.Bytes())

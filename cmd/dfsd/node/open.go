@@ -105,7 +105,7 @@ func (n *Node) subscribe() {
 	n.store.Recent.Reset(n.store.Machine.Applied())
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
-		repair.OrphanSubscriber{Repairer: n.leader.repairer, Leading: n.leading.Load},
+		repair.UnlinkedInodeWatcher{Repairer: n.leader.repairer, Leading: n.leading.Load},
 		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes, n.Clocks,
 	} {
 		n.store.Machine.Subscribe(s)

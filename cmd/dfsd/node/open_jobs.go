@@ -36,7 +36,7 @@ func (n *Node) openJobs() {
 		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
 	n.repairs = repair.NewJobs(repairer, hooks)
 
-	n.demand = &drive.DemandCounter{Mount: n.mounted}
+	n.demand = &drive.ForegroundActivityCounter{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
 		ClusterHooks: hooks, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.ReadFacts,
 		Propose:      n.store.Propose,

@@ -27,7 +27,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		Roster: n.roster,
 		Events: n.events, Paths: events.PrivateDetailStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
 
-	holdings := &drive.DataHoldings{Store: n.store, Roster: n.roster}
+	holdings := &drive.MemberDataDependencies{Store: n.store, Roster: n.roster}
 	n.absences = &member.AbsenceTracker{
 		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
 		Grace: absence.GraceTimes{

@@ -198,7 +198,7 @@ func (d linkDelays) isFar(id cluster.PeerID) bool {
 
 // stateParts returns the parts of the state that follow the log, besides the facts.
 func stateParts(log *slog.Logger) map[byte]state.SubStateMachine {
-	return map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}, state.TagPlane: plane.Part{Log: log}}
+	return map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}, state.TagPlane: plane.Part{Log: log}}
 }
 
 // StateParts returns the parts of the replicated state, for a program that applies the log of a stopped peer.

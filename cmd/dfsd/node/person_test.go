@@ -23,18 +23,18 @@ import (
 
 // briefMount calls a function in place of mounting.
 type briefMount struct {
-	drive.Front
+	drive.OSMountFrontend
 	call func()
 }
 
-func (m *briefMount) Mount(*vfs.FS) drive.Front { m.call(); return m }
-func (*briefMount) Run(context.Context) error   { return nil }
-func (*briefMount) Unmount() error              { return nil }
-func (*briefMount) CanExpire() bool             { return false }
-func (*briefMount) Guard() coherence.Guard      { return nil }
+func (m *briefMount) Mount(*vfs.FS) drive.OSMountFrontend { m.call(); return m }
+func (*briefMount) Run(context.Context) error             { return nil }
+func (*briefMount) Unmount() error                        { return nil }
+func (*briefMount) CanExpire() bool                       { return false }
+func (*briefMount) Guard() coherence.LeaseExpiryWatchdog  { return nil }
 
 // findAtStart runs a peer until it mounts, and looks for a person at that moment.
-func findAtStart(t *testing.T, name, data string, change ...func(*Config)) (p *mount.DriveUser, err error) {
+func findAtStart(t *testing.T, name, data string, change ...func(*Config)) (p *mount.WindowsUserIdentity, err error) {
 	cfg := config(t, data, change...)
 	m := &briefMount{}
 	cfg.Mount = t.TempDir()

@@ -45,7 +45,9 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 		}
 		c = up(t, c.data)
 		c.until("it has what is new again", func() bool {
-			return c.WithInode(t.Context(), "/f", func(*meta.FullView, meta.Inode) error { return nil }) == nil
+			return c.WithInode(t.Context(), "/f", func(*meta.MaintenanceQueryView, meta.Inode) error {
+				return nil
+			}) == nil
 		})
 		a.until("all vote again", func() bool { return a.healthy() && a.voters() == 3 })
 	})

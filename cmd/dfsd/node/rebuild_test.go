@@ -39,7 +39,7 @@ func (l *live) cutLog() {
 }
 
 func (l *live) has(path string) bool {
-	return l.WithInode(l.t.Context(), path, func(*meta.FullView, meta.Inode) error { return nil }) == nil
+	return l.WithInode(l.t.Context(), path, func(*meta.MaintenanceQueryView, meta.Inode) error { return nil }) == nil
 }
 
 // flip inverts a bit of the first file in data that matches.

@@ -16,7 +16,7 @@ const (
 
 // describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
-	err = p.At(ctx, path, func(v *meta.FullView, i meta.Inode) error {
+	err = p.At(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 		s := localityScan{view: v, held: map[cluster.PeerID]uint64{}, namesLeft: inputNamesMax,
 			extentsLeft: inputExtentsMax}
 		err := s.scan(i)
@@ -34,7 +34,7 @@ func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, 
 
 // localityScan adds up which peers have the blocks of files.
 type localityScan struct {
-	view                   *meta.FullView
+	view                   *meta.MaintenanceQueryView
 	blocks                 uint64
 	held                   map[cluster.PeerID]uint64
 	namesLeft, extentsLeft int // how many it may still examine

@@ -63,7 +63,7 @@ func (p *peer) readVisible(obj coherence.CachedObject, fn func(at uint64)) (unti
 	}
 }
 
-func (p *peer) awaitView(obj coherence.CachedObject, q *coherence.ReadQuery) (at uint64, cache bool) {
+func (p *peer) awaitView(obj coherence.CachedObject, q *coherence.RetriableObjectRead) (at uint64, cache bool) {
 	for {
 		p.markUsed()
 		if (p.held && p.clock() < p.until) || p.s.opts.Break == IgnoreLease {

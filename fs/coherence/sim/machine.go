@@ -41,7 +41,7 @@ func newMachine(sessions int, appends bool) (*realMachine, error) {
 	m := &realMachine{peer: statetest.Member(0).ID}
 	var err error
 	m.Machine, err = state.New(mem.New(),
-		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}})
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}}})
 	if err != nil {
 		return nil, err
 	}

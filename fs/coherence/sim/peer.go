@@ -12,7 +12,7 @@ import (
 )
 
 // peer is one machine: a replica that follows the log, its side of the lease, and, if it has a mount, the daemon behind
-// a kernel. All decisions are those of the real lease.Holder and coherence.Core.
+// a kernel. All decisions are those of the real lease.Holder and coherence.InvalidationTracker.
 type peer struct {
 	s       *sim
 	n       int
@@ -37,7 +37,7 @@ type peer struct {
 	shortcut         releaseShortcut
 
 	holder   *lease.Holder
-	mount    *coherence.Core // nil if there is no mount
+	mount    *coherence.InvalidationTracker // nil if there is no mount
 	kernel   *kernel
 	readers  waitQueue // wakes waiting readers
 	work     waitQueue
@@ -48,7 +48,7 @@ type peer struct {
 	until    time.Duration
 	watched  time.Duration    // newest end of a lease that the guard knows
 	lookups  map[meta.Ino]int // look-ups that were answered or are being answered
-	marks    coherence.LongNameMarks
+	marks    coherence.LongTTLDentryTable
 	files    map[meta.Ino]*unflushedFile
 	calls    map[uint64]*proposalOutcome // current proposals with their outcome; nil if it is unknown
 	seq      uint64

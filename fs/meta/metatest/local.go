@@ -30,7 +30,7 @@ func NewLocal(kvs kv.Store, opts LocalOptions) (*Local, error) {
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
-	parts := map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}
+	parts := map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}}
 	log, err := statetest.New(kvs, parts, max(opts.Peers, 1), max(opts.Session, 1), opts.Now)
 	if err != nil {
 		return nil, err

@@ -162,7 +162,7 @@ func (r *HelperRunner) launch(ctx context.Context) error {
 
 	p := &helperProcess{cmd: cmd, conn: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
 	r.process = p
-	var recorded helperThread
+	var recorded echoThreadID
 	p.thread, err = p.exchange(ctx, nil)
 	if err == nil {
 		recorded, err = r.Threads.add(p.thread)

@@ -21,7 +21,7 @@ type inodeChange struct {
 
 // replayChanges repeats changes of bytes and attributes.
 func (r *Replayer) replayChanges(ctx context.Context, events []eventSnapshot) {
-	written := map[Writer][]inodeChange{}
+	written := map[FileWriterSessions][]inodeChange{}
 	for _, event := range events {
 		// The watcher must hear of the file's name before it hears of its bytes.
 		if r.Queue.awaitsName(event.ino) {
@@ -38,7 +38,7 @@ func (r *Replayer) replayChanges(ctx context.Context, events []eventSnapshot) {
 		names, status := r.watchedNames(event, names)
 		switch change := (inodeChange{event, n.DataGen, CanReplayClose(&n), names}); {
 		case !r.isReady(ctx, event, status):
-		case event.writer == Writer{} || n.Type != meta.File:
+		case event.writer == FileWriterSessions{} || n.Type != meta.File:
 			r.finishOrRetry(event, r.touch(ctx, change))
 		case n.Size == 0 && time.Since(event.at) < lateAfter: // no gap yet, because its bytes may follow
 			_ = r.touch(ctx, change) // the next try repeats it
@@ -75,7 +75,7 @@ func (r *Replayer) statWithNames(ino meta.Ino) (n meta.Inode, names []meta.NameI
 // watchedNames selects the names of an inode that are in watched directories. Any name serves the inode's own watchers.
 func (r *Replayer) watchedNames(
 	event eventSnapshot, names []meta.NameInDir,
-) (selected []meta.NameInDir, status watchStatus) {
+) (selected []meta.NameInDir, status eventWatchVerdict) {
 	for _, name := range names {
 		parentStatus := r.judgeParent(name.Dir, event)
 		status = max(status, parentStatus)
@@ -90,7 +90,7 @@ func (r *Replayer) watchedNames(
 }
 
 // replayCloses gives CLOSE_WRITE to the files that writer has closed. The others get ATTRIB, and wait.
-func (r *Replayer) replayCloses(ctx context.Context, writer Writer, files []inodeChange) {
+func (r *Replayer) replayCloses(ctx context.Context, writer FileWriterSessions, files []inodeChange) {
 	inos := make([]meta.Ino, len(files))
 	for i, c := range files {
 		inos[i] = c.ino
@@ -102,7 +102,7 @@ func (r *Replayer) replayCloses(ctx context.Context, writer Writer, files []inod
 		case errors.Is(closedErr, fault.Ended), change.wrote && change.dataGen <= redone:
 			r.finishOrRetry(change.eventSnapshot, cmp.Or[error](r.touch(ctx, change), InUse))
 		case closedErr == nil && slices.Contains(closed, change.ino) &&
-			r.Queue.stateOf(change.queuedEvent) == change.eventState:
+			r.Queue.stateOf(change.queuedEvent) == change.latestInodeChange:
 			err := error(InUse)
 			if change.closable {
 				err = r.repeatAll(ctx, Close, change)

@@ -74,8 +74,8 @@ func CanReplayClose(n *meta.Inode) bool {
 // IsExecutable reports whether anybody may run a file.
 func IsExecutable(n *meta.Inode) bool { return n.Type == meta.File && n.Mode&0o111 != 0 }
 
-// Writer names the mounts that may still write to a file.
-type Writer struct {
+// FileWriterSessions names the mounts that may still write to a file.
+type FileWriterSessions struct {
 	Session uint64 // of the latest change; 0 if no mount has made it, as in a restore from the trash
 	Others  bool   // any other mount may write, too
 }

@@ -69,7 +69,7 @@ func (r *Replayer) replaceWithAttrib(ctx context.Context, event eventSnapshot) (
 }
 
 // judgeParent lets an event wait for the earlier event of its directory, after which that may be watched.
-func (r *Replayer) judgeParent(dir meta.Ino, event eventSnapshot) watchStatus {
+func (r *Replayer) judgeParent(dir meta.Ino, event eventSnapshot) eventWatchVerdict {
 	v := r.watches.statusOf(dir, event.at)
 	if v == unwatched && r.undecided[dir] {
 		return unknown
@@ -101,7 +101,7 @@ func (r *Replayer) replayName(ctx context.Context, event eventSnapshot) (err err
 		err = r.replaceWithAttrib(ctx, event)
 	}
 	if err == nil && event.typ == meta.File {
-		r.Queue.noteCreated(event.ino, event.eventState)
+		r.Queue.noteCreated(event.ino, event.latestInodeChange)
 	}
 	return err
 }

@@ -22,33 +22,33 @@ type queuedEvent struct {
 	from, to meta.NameInDir // both are zero for changes of the inode
 
 	// Queue.mu guards these.
-	latest eventState
+	latest latestInodeChange
 	done   bool
 
 	// Only the Replayer uses these.
 	tries           int       // that have failed
 	lastTry         time.Time // when it was last left for another try
-	notifiedChanges int       // eventState.changes at its last ATTRIB
+	notifiedChanges int       // latestInodeChange.changes at its last ATTRIB
 	busySince       time.Time // when it was first refused as Busy
 	countedAsGap    bool      // it has been counted as a gap for that
 }
 
 func (e *queuedEvent) isNameEvent() bool { return e.from.Dir != 0 || e.to.Dir != 0 }
 
-// eventState is the part of an event that further changes of the inode replace.
-type eventState struct {
+// latestInodeChange is the part of an event that further changes of the inode replace.
+type latestInodeChange struct {
 	index   uint64 // in the log
 	at      time.Time
 	changes int
-	writer  Writer // zero: no CLOSE_WRITE is due
-	wrote   bool   // the writer has changed bytes, and not just given the file a name
+	writer  FileWriterSessions // zero: no CLOSE_WRITE is due
+	wrote   bool               // the writer has changed bytes, and not just given the file a name
 }
 
 // pendingName is the state of a name that has events.
 type pendingName struct {
 	events int
 	seen   bool
-	visits DirLookups
+	visits DirLookupTimesByThread
 }
 
 // Queue has the events that wait for their replay, in the order of the log. It never blocks, and is safe for concurrent
@@ -93,7 +93,8 @@ func (q *Queue) Add(c *meta.Change) {
 		case meta.EventReplace: // the rename that follows tells of it
 		default:
 			q.appendLocked(&queuedEvent{ino: e.Ino, typ: e.Type, from: e.From, to: e.To,
-				latest: eventState{index: c.Index, at: now, writer: Writer{Session: c.Session, Others: true}}})
+				latest: latestInodeChange{index: c.Index, at: now,
+					writer: FileWriterSessions{Session: c.Session, Others: true}}})
 		}
 	}
 
@@ -104,13 +105,13 @@ func (q *Queue) Add(c *meta.Change) {
 	}
 }
 
-func (s *eventState) noteWrite(session uint64) {
-	s.writer = Writer{Session: session, Others: s.wrote && s.writer != Writer{Session: session}}
-	s.wrote = true
+func (c *latestInodeChange) noteWrite(session uint64) {
+	c.writer = FileWriterSessions{Session: session, Others: c.wrote && c.writer != FileWriterSessions{Session: session}}
+	c.wrote = true
 }
 
 // changeLocked returns the event state of an inode, for the caller to add to.
-func (q *Queue) changeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now time.Time) *eventState {
+func (q *Queue) changeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now time.Time) *latestInodeChange {
 	e := q.byInode[ino]
 	if e == nil {
 		e = &queuedEvent{ino: ino, typ: typ}
@@ -160,7 +161,7 @@ func (q *Queue) countLocked(e *queuedEvent, delta int) {
 
 // noteCreated makes a CLOSE_WRITE due for a file that has got CREATE. Importers wait for it, also if the file was
 // written elsewhere or without a name.
-func (q *Queue) noteCreated(ino meta.Ino, by eventState) {
+func (q *Queue) noteCreated(ino meta.Ino, by latestInodeChange) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.byInode[ino] == nil {
@@ -223,7 +224,7 @@ func (q *Queue) pendingEvents() (events []*queuedEvent, lost bool) {
 	return slices.Clone(q.events), lost
 }
 
-func (q *Queue) stateOf(e *queuedEvent) eventState {
+func (q *Queue) stateOf(e *queuedEvent) latestInodeChange {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return e.latest
@@ -244,7 +245,7 @@ func (q *Queue) floodEnd() time.Time {
 }
 
 // finish removes an event, unless its state differs from the handled one.
-func (q *Queue) finish(e *queuedEvent, handled eventState) {
+func (q *Queue) finish(e *queuedEvent, handled latestInodeChange) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	e.done = e.latest == handled

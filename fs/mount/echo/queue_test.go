@@ -8,7 +8,7 @@ import (
 
 func writeOf(ino meta.Ino, index, session uint64) *meta.Change {
 	return &meta.Change{Index: index, Session: session, Data: []meta.DataChange{{Ino: ino}},
-		Events: []meta.Event{{Kind: meta.EventChange, Type: meta.File, Ino: ino}}}
+		Events: []meta.FileChangeEvent{{Kind: meta.EventChange, Type: meta.File, Ino: ino}}}
 }
 
 func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
@@ -16,7 +16,7 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 	q.begin(false)
 	chmod := writeOf(7, 3, 2)
 	chmod.Data = nil
-	var handled eventState
+	var handled latestInodeChange
 	for i, c := range []*meta.Change{writeOf(7, 1, 1), writeOf(7, 2, 1), chmod, writeOf(7, 4, 2), writeOf(7, 5, 2)} {
 		q.Add(c)
 		q.finish(q.byInode[7], handled) // this change has overtaken the step
@@ -24,9 +24,9 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 		if len(events) != 1 {
 			t.Fatalf("%d events after change %d", len(events), i)
 		}
-		want := Writer{Session: 1}
+		want := FileWriterSessions{Session: 1}
 		if c.Index > chmod.Index {
-			want = Writer{Session: 2, Others: true}
+			want = FileWriterSessions{Session: 2, Others: true}
 		}
 		if handled = q.stateOf(events[0]); handled.writer != want || handled.index != c.Index {
 			t.Errorf("after change %d: %+v", i, handled)
@@ -49,10 +49,10 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 	}
 	q.begin(false)
 	q.NoteLookup(entry)
-	q.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventRemove, Ino: 7, From: entry}}})
+	q.Add(&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventRemove, Ino: 7, From: entry}}})
 	expect(true, false)
 	q.NoteLookup(entry)
-	q.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventCreate, Ino: 8, To: entry}}})
+	q.Add(&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventCreate, Ino: 8, To: entry}}})
 	for _, e := range q.events {
 		expect(true, true)
 		q.finish(e, e.latest)

@@ -32,7 +32,7 @@ type WatchedMount interface {
 
 // MetaSource is this peer's metadata.
 type MetaSource interface {
-	NewestFullView() (*meta.FullView, error)
+	NewestFullView() (*meta.MaintenanceQueryView, error)
 	Released(ctx context.Context, index uint64) error
 }
 
@@ -41,7 +41,7 @@ type CloseChecker interface {
 	// Closed returns the files that w is known to have closed, when their commits are applied here. The error is
 	// fault.Ended if w's session has ended, so that its files may be incomplete. So may those that it has written
 	// up to the log index redone, from the journal of an earlier session.
-	Closed(ctx context.Context, w Writer, inos []meta.Ino) (closed []meta.Ino, redone uint64, err error)
+	Closed(ctx context.Context, w FileWriterSessions, inos []meta.Ino) (closed []meta.Ino, redone uint64, err error)
 }
 
 // ReplayCounts are the results of a Replayer.
@@ -78,7 +78,7 @@ type Replayer struct {
 // eventSnapshot is an event with its state at one moment.
 type eventSnapshot struct {
 	*queuedEvent
-	eventState
+	latestInodeChange
 }
 
 // Run repeats events until ctx ends.
@@ -174,10 +174,10 @@ func (r *Replayer) postpone(event eventSnapshot) {
 }
 
 // isReady reports whether an event may be repeated now. It discards an unwatched one.
-func (r *Replayer) isReady(ctx context.Context, event eventSnapshot, status watchStatus) bool {
+func (r *Replayer) isReady(ctx context.Context, event eventSnapshot, status eventWatchVerdict) bool {
 	switch {
 	case status == unwatched:
-		r.Queue.finish(event.queuedEvent, event.eventState)
+		r.Queue.finish(event.queuedEvent, event.latestInodeChange)
 	case status == unknown:
 		r.schedulePass(2 * passIntervalMin)
 	case r.State.Released(ctx, event.index) != nil: // until then, the watcher would read the old state
@@ -206,7 +206,7 @@ func (r *Replayer) finishOrRetry(event eventSnapshot, err error) {
 	}
 
 	event.tries = 0
-	r.Queue.finish(event.queuedEvent, event.eventState)
+	r.Queue.finish(event.queuedEvent, event.latestInodeChange)
 }
 
 // isTransient reports whether a step has failed, and may succeed later.

@@ -70,7 +70,7 @@ func (r *rig) Remembered() []meta.Ino       { return nil }
 
 func (r *rig) Released(context.Context, uint64) error { defer r.lock()(); return r.unreleased }
 
-func (r *rig) NewestFullView() (*meta.FullView, error) {
+func (r *rig) NewestFullView() (*meta.MaintenanceQueryView, error) {
 	defer r.lock()()
 	return meta.NewView(r.drive.Meta.Machine().At(0)), nil
 }
@@ -81,7 +81,7 @@ func (r *rig) Watches() (map[meta.Ino]bool, time.Duration) {
 	return maps.Clone(r.marks), r.searchCost
 }
 
-func (r *rig) Closed(_ context.Context, _ Writer, inos []meta.Ino) ([]meta.Ino, uint64, error) {
+func (r *rig) Closed(_ context.Context, _ FileWriterSessions, inos []meta.Ino) ([]meta.Ino, uint64, error) {
 	defer r.lock()()
 	if r.closed != nil {
 		if closed, err := r.closed(); !closed {
@@ -251,7 +251,8 @@ func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
 		r.expect("close f", r.append("f"))
 	})
 	for dataGen, want := range map[uint64]bool{5: false, 6: true} {
-		if CanReplayClose(&meta.Inode{Type: meta.File, Size: 1, DataGen: dataGen, Loss: meta.EndLoss{DataGen: 5}}) !=
+		if CanReplayClose(&meta.Inode{Type: meta.File, Size: 1, DataGen: dataGen,
+			Loss: meta.FileStampAfterTailLoss{DataGen: 5}}) !=
 			want {
 			t.Errorf("version %d is closable: %v", dataGen, !want)
 		}

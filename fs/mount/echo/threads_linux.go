@@ -23,13 +23,13 @@ type HelperThreads struct {
 	Disconnected func() bool // reports whether the mount's connection has ended
 
 	ledger    *ledger.Ledger
-	inherited []helperThread
+	inherited []echoThreadID
 
 	mu      sync.Mutex // for changes
-	current atomic.Pointer[[]helperThread]
+	current atomic.Pointer[[]echoThreadID]
 }
 
-type helperThread struct {
+type echoThreadID struct {
 	id     uint32
 	start  uint64 // tells it from a later thread with the same id
 	record *ledger.Record
@@ -39,7 +39,7 @@ type helperThread struct {
 func (h *HelperThreads) Use(l *ledger.Ledger) {
 	h.ledger = l
 	for record, e := range l.All(ledger.Echo) {
-		h.inherited = append(h.inherited, helperThread{e.PID, e.Count, record})
+		h.inherited = append(h.inherited, echoThreadID{e.PID, e.Count, record})
 	}
 	h.current.Store(&h.inherited)
 	l.RequireEchoes(len(h.inherited) > 0)
@@ -59,27 +59,27 @@ func (h *HelperThreads) Run(ctx context.Context) {
 
 // Has reports whether a thread's requests are repeated calls.
 func (h *HelperThreads) Has(id uint32) bool {
-	return slices.ContainsFunc(h.list(), func(t helperThread) bool { return t.id == id })
+	return slices.ContainsFunc(h.list(), func(t echoThreadID) bool { return t.id == id })
 }
 
-func (h *HelperThreads) list() []helperThread {
+func (h *HelperThreads) list() []echoThreadID {
 	if all := h.current.Load(); all != nil {
 		return *all
 	}
 	return nil
 }
 
-func (h *HelperThreads) add(id uint32) (helperThread, error) {
+func (h *HelperThreads) add(id uint32) (echoThreadID, error) {
 	stat, err := procstat.Read(int(id))
 	if err != nil {
-		return helperThread{}, err
+		return echoThreadID{}, err
 	}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ledger.RequireEchoes(true)
-	t := helperThread{id, stat.StartTicks,
-		h.ledger.Add(ledger.Entry{Kind: ledger.Echo, PID: id, Count: stat.StartTicks})}
+	t := echoThreadID{id, stat.StartTicks,
+		h.ledger.Add(ledger.RecordContent{Kind: ledger.Echo, PID: id, Count: stat.StartTicks})}
 	all := append(slices.Clone(h.list()), t)
 	h.current.Store(&all)
 	return t, nil
@@ -87,20 +87,20 @@ func (h *HelperThreads) add(id uint32) (helperThread, error) {
 
 // remove forgets a thread that has ended. No request of it is left then, because a thread waits for its answers. But
 // the end of the connection ends that wait, while the daemon may have just read the request.
-func (h *HelperThreads) remove(t helperThread) {
+func (h *HelperThreads) remove(t echoThreadID) {
 	if h.Disconnected() {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := slices.DeleteFunc(slices.Clone(h.list()), func(other helperThread) bool { return other == t })
+	all := slices.DeleteFunc(slices.Clone(h.list()), func(other echoThreadID) bool { return other == t })
 	h.current.Store(&all)
 	h.ledger.Remove(t.record)
 	h.ledger.RequireEchoes(len(all) > 0)
 }
 
 // hasEnded reports whether the thread has certainly ended.
-func (t helperThread) hasEnded() bool {
+func (t echoThreadID) hasEnded() bool {
 	stat, err := procstat.Read(int(t.id))
 	endedOrReused := err == nil && (stat.State == procstat.Zombie || stat.StartTicks != t.start)
 	return endedOrReused || unix.Kill(int(t.id), 0) == unix.ESRCH

@@ -9,8 +9,8 @@ import (
 // lookupLifetime is longer than even a starved thread needs from a look-up to the end of its call.
 const lookupLifetime = time.Second
 
-// DirLookups are the look-ups of a directory whose name waits for an event.
-type DirLookups struct {
+// DirLookupTimesByThread are the look-ups of a directory whose name waits for an event.
+type DirLookupTimesByThread struct {
 	Recent   map[uint32]time.Time // the latest one of each thread
 	Stranger bool                 // /proc has hidden one of the threads, and so may hide its children
 }
@@ -23,20 +23,20 @@ func (q *Queue) NoteDirLookup(entry meta.NameInDir, thread uint32, stranger bool
 	if !waits {
 		return
 	}
-	n.visits = DirLookups{n.visits.recent(), n.visits.Stranger || stranger}
+	n.visits = DirLookupTimesByThread{n.visits.recent(), n.visits.Stranger || stranger}
 	n.visits.Recent[thread] = time.Now()
 	q.names[entry] = n
 }
 
 // DirLookups returns the look-ups of a name.
-func (q *Queue) DirLookups(entry meta.NameInDir) DirLookups {
+func (q *Queue) DirLookups(entry meta.NameInDir) DirLookupTimesByThread {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	v := q.names[entry].visits
-	return DirLookups{v.recent(), v.Stranger}
+	return DirLookupTimesByThread{v.recent(), v.Stranger}
 }
 
-func (l DirLookups) recent() map[uint32]time.Time {
+func (l DirLookupTimesByThread) recent() map[uint32]time.Time {
 	recent := map[uint32]time.Time{}
 	for thread, at := range l.Recent {
 		if time.Since(at) < lookupLifetime {

@@ -14,12 +14,12 @@ const (
 	watchDelayMax = 250 * time.Millisecond
 )
 
-// watchStatus says what to do with an event. Of several, the largest counts.
-type watchStatus uint8
+// eventWatchVerdict says what to do with an event. Of several, the largest counts.
+type eventWatchVerdict uint8
 
 const (
-	unwatched watchStatus = iota
-	unknown               // until a later search
+	unwatched eventWatchVerdict = iota
+	unknown                     // until a later search
 	watched
 )
 
@@ -35,7 +35,7 @@ type watchTracker struct {
 }
 
 // statusOf decides on an event of the inode, or of an entry in it, that was queued at the given time.
-func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) watchStatus {
+func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) eventWatchVerdict {
 	known := ino != 0 && w.mount.Has(ino) // a watch keeps its inode in the kernel
 	if known && w.searchedAt.Before(queued) {
 		w.search()

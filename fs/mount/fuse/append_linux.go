@@ -23,7 +23,7 @@ func noteAppend(l *ledger.Ledger, req *requestBuffer) *ledger.Record {
 		requestAs[fuse.WriteIn](req).Flags&unix.O_APPEND == 0 {
 		return nil
 	}
-	return l.Add(ledger.Entry{Kind: ledger.Append, ID: requestAs[fuse.WriteIn](req).Fh})
+	return l.Add(ledger.RecordContent{Kind: ledger.Append, ID: requestAs[fuse.WriteIn](req).Fh})
 }
 
 // sendCounted sends a reply, and reports whether it did. The kernel then has set the count of r to its length.

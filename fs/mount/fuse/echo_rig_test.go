@@ -100,7 +100,8 @@ func (r *echoRig) openQueue() {
 // queue adds the event that has created a name.
 func (r *echoRig) queue(name string) {
 	s := r.step(echo.Create, "", name)
-	r.raw.events.Add(&meta.Change{Events: []meta.Event{{Kind: meta.EventCreate, Ino: s.Ino, To: s.To.NameInDir}}})
+	r.raw.events.Add(
+		&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventCreate, Ino: s.Ino, To: s.To.NameInDir}}})
 }
 
 func (r *echoRig) must(errs ...error) {

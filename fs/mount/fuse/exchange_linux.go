@@ -181,7 +181,7 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 		n = int(h.Length)
 	}
 
-	var lent *readLoan
+	var lent *borrowedReadBytes
 	if requestAs[fuse.InHeader](r).Opcode == opRead {
 		lent = takeLoan(out)
 	}

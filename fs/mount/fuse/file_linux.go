@@ -25,7 +25,7 @@ func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *f
 		return r.nameChangeStatus(err, nameInNode{in.NodeId, name})
 	}
 
-	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
+	r.fillEntry(ctx.requestThreadAndTime, &out.EntryOut, &entry)
 	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
 	return fuse.OK
 }
@@ -43,7 +43,7 @@ func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOu
 		return r.status(err)
 	}
 
-	r.fillEntry(ctx.requestStamp, &out.EntryOut, &entry)
+	r.fillEntry(ctx.requestThreadAndTime, &out.EntryOut, &entry)
 	r.fillOpen(&out.OpenOut, opened, mode, in.Flags)
 	return fuse.OK
 }
@@ -77,7 +77,7 @@ func (r *rawFS) fillOpen(out *fuse.OpenOut, opened vfs.OpenResult, mode vfs.Open
 	r.readahead.prepare(opened.Distant)
 	if opened.Direct || (mode.Write && flags&syscall.O_APPEND != 0) {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
-		r.direct.Store(out.Fh, r.ledger.Add(ledger.Entry{Kind: ledger.Direct, ID: out.Fh}))
+		r.direct.Store(out.Fh, r.ledger.Add(ledger.RecordContent{Kind: ledger.Direct, ID: out.Fh}))
 	}
 	if opened.KeepCache {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
@@ -91,7 +91,7 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	loan := &readLoan{off: int64(in.Offset)}
+	loan := &borrowedReadBytes{off: int64(in.Offset)}
 	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
 		r.fs.PagesFilled(ctx.node, loan.off, loan.off+min(int64(in.Size), math.MaxInt64-loan.off))
 		defer r.fs.Refills(ctx.node).BeginRead(in.Pid, loan.off, int(in.Size))()
@@ -138,7 +138,7 @@ func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written ui
 		appends = false // mapped bytes keep their offset
 		defer r.fs.Refills(ctx.node).BeginMappedWrite(off, p)()
 	case !direct || appends || in.Flags&syscall.O_DIRECT == 0: // otherwise the kernel itself drops the pages
-		w := refill.WriteRequest{Thread: in.Pid, Off: off, Data: p, Direct: direct}
+		w := refill.NonMmapWrite{Thread: in.Pid, Off: off, Data: p, Direct: direct}
 		end := r.fs.Refills(ctx.node).BeginWrite(ctx, w, ctx.dropRange)
 		defer func() { end(int(written)) }()
 	}

@@ -48,7 +48,7 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 }
 
 func (s *Server) quiesce(
-	ctx context.Context, halt *haltState, timeout time.Duration, settle func(context.Context) error,
+	ctx context.Context, halt *workerPauseGate, timeout time.Duration, settle func(context.Context) error,
 ) error {
 	waitUntil := func(done func() bool) bool {
 		for end := time.Now().Add(timeout); !done(); {
@@ -84,15 +84,15 @@ func (s *Server) quiesce(
 	return nil
 }
 
-// haltState keeps the workers of a loop from reading.
-type haltState struct {
+// workerPauseGate keeps the workers of a loop from reading.
+type workerPauseGate struct {
 	parked  atomic.Int32 // workers that wait for resumed
 	resumed chan struct{}
 }
 
 // halt makes all workers stop before their next request.
-func (l *requestLoop) halt() (*haltState, error) {
-	h := &haltState{resumed: make(chan struct{})}
+func (l *requestLoop) halt() (*workerPauseGate, error) {
+	h := &workerPauseGate{resumed: make(chan struct{})}
 	l.halted.Store(h)
 	err := l.control(func(device int) error { return unix.SetNonblock(device, true) })
 	if err == nil {
@@ -105,7 +105,7 @@ func (l *requestLoop) halt() (*haltState, error) {
 }
 
 // resume undoes halt.
-func (l *requestLoop) resume(h *haltState) {
+func (l *requestLoop) resume(h *workerPauseGate) {
 	_ = l.control(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
 	l.halted.Store(nil)
 	close(h.resumed)

@@ -45,7 +45,7 @@ func (s *Server) giveToHolder(terms ledger.MountTerms, ended *ledger.Ledger) err
 
 	l := ledger.New(memory, terms)
 	l.BeginReading()
-	unserved := l.Add(ledger.Entry{Kind: ledger.Unserved})
+	unserved := l.Add(ledger.RecordContent{Kind: ledger.Unserved})
 	if ended != nil {
 		unserved.SetCount(1)
 		vfs.CarryOverLedger(ended, l)

@@ -8,15 +8,15 @@ import (
 	"dfs/net/fault"
 )
 
-var _ coherence.NestingKernel = (*Server)(nil)
+var _ coherence.SubmountAwareKernel = (*Server)(nil)
 
-// Nested implements coherence.NestingKernel.
+// Nested implements coherence.SubmountAwareKernel.
 func (s *Server) Nested() bool { return s.IsOverlayUpper() || s.raw.nested.SearchThrottled().Any }
 
 // NestedLately is Nested for regular checks. It may be some seconds behind.
 func (s *Server) NestedLately() bool { return s.IsOverlayUpper() || s.raw.nested.SearchLazily().Any }
 
-// InvalOwnEntry implements coherence.NestingKernel.
+// InvalOwnEntry implements coherence.SubmountAwareKernel.
 func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
 	return s.invalEntry(dir, name, s.raw.nested.SearchThrottled().Names[name])
 }

@@ -55,7 +55,7 @@ func (r *rawFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) f
 
 	if opened.UseCache {
 		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
-		listing.record = r.ledger.Add(ledger.Entry{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})
+		listing.record = r.ledger.Add(ledger.RecordContent{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})
 		r.cachedDirs.Store(out.Fh, listing)
 	} else if listing != nil {
 		listing.close()

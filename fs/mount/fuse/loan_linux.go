@@ -14,12 +14,12 @@ import (
 // in the read-ahead cache. So rawFS.Read leaves them out of the buffer, and the exchange sends them from where they
 // are.
 
-// readLoans has a *readLoan for each READ that is between rawFS.Read and its reply. The key is the address of its
-// buffer.
+// readLoans has a *borrowedReadBytes for each READ that is between rawFS.Read and its reply. The key is the address of
+// its buffer.
 var readLoans sync.Map
 
-// readLoan has the bytes that are missing in the buffer of a READ.
-type readLoan struct {
+// borrowedReadBytes has the bytes that are missing in the buffer of a READ.
+type borrowedReadBytes struct {
 	vfs.ReadLoan
 	off int64
 }
@@ -27,16 +27,16 @@ type readLoan struct {
 const outHeaderBytes = int(unsafe.Sizeof(fuse.OutHeader{}))
 
 // takeLoan returns the loan of the READ that was answered into out, or nil. The caller must return it.
-func takeLoan(out []byte) *readLoan {
+func takeLoan(out []byte) *borrowedReadBytes {
 	if l, ok := readLoans.LoadAndDelete(&out[outHeaderBytes]); ok {
-		return l.(*readLoan)
+		return l.(*borrowedReadBytes)
 	}
 	return nil
 }
 
 // write writes a successful reply together with its lent bytes.
-func (l *readLoan) write(device int, reply []byte) (err error) {
-	parts := append([][]byte{reply[:outHeaderBytes]}, l.Parts(l.off, reply[outHeaderBytes:])...)
+func (b *borrowedReadBytes) write(device int, reply []byte) (err error) {
+	parts := append([][]byte{reply[:outHeaderBytes]}, b.Parts(b.off, reply[outHeaderBytes:])...)
 	for err = unix.EINTR; err == unix.EINTR; {
 		_, err = unix.Writev(device, parts)
 	}

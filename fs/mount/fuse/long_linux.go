@@ -24,7 +24,7 @@ const oldFileAge = time.Minute
 var _ coherence.PruningKernel = (*Server)(nil)
 
 // UseLongNames implements coherence.PruningKernel. Call it after UseEvents and before Run.
-func (s *Server) UseLongNames(names coherence.LongNameGranter) *coherence.LongNameMarks {
+func (s *Server) UseLongNames(names coherence.LongTTLDentryGranter) *coherence.LongTTLDentryTable {
 	r := s.raw
 	if s.Guard() != nil && r.events == nil && mount.Device(s.deviceFD).CanPrune() {
 		r.longNames = names
@@ -39,7 +39,7 @@ func (s *Server) recordMark(ino meta.Ino) (erase func()) {
 	if element == nil {
 		return nil
 	}
-	record := s.raw.ledger.Add(ledger.Entry{Kind: ledger.Mark, Ino: uint64(ino)})
+	record := s.raw.ledger.Add(ledger.RecordContent{Kind: ledger.Mark, Ino: uint64(ino)})
 	return func() {
 		element.Store(0)
 		s.raw.ledger.Remove(record)

@@ -24,7 +24,7 @@ type requestLoop struct {
 	done     chan struct{} // closed when the last worker has ended
 	refusals sync.Map      // the opcodes of the requests whose refused reply was logged
 	isCutOff atomic.Bool   // by cutOff
-	halted   atomic.Pointer[haltState]
+	halted   atomic.Pointer[workerPauseGate]
 	ledger   *ledger.Ledger
 
 	intercept func(*requestBuffer) (reply []byte) // answers in place of protocol, or returns nil

@@ -97,7 +97,7 @@ func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
 	s.raw.refs.noteRemoteChange(ino)
 	err := s.invalInode(ino, off, n)
 	if err == nil {
-		s.raw.refs.withSizeTracker(ino, func(z *sizeTracker) { z.notifyEnded(time.Now()) })
+		s.raw.refs.withSizeTracker(ino, func(z *kernelFileSizeTracker) { z.notifyEnded(time.Now()) })
 	} else {
 		s.raw.refs.markSizeSettled(ino)
 	}

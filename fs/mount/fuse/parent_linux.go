@@ -28,7 +28,7 @@ type dirReplyTracker struct {
 }
 
 // noteReply notes a reply with the attributes, and reports whether the kernel may cache it.
-func (t *dirReplyTracker) noteReply(request requestStamp, now time.Time) bool {
+func (t *dirReplyTracker) noteReply(request requestThreadAndTime, now time.Time) bool {
 	if t.replies > 0 && t.thread != request.thread {
 		t.thread = 0
 	} else {
@@ -63,9 +63,9 @@ func (r *kernelRefs) withDirTracker(dir meta.Ino, f func(p *dirReplyTracker)) {
 	f(c.dirReplies)
 }
 
-var _ coherence.NameChangeRequest = (*requestCtx)(nil)
+var _ coherence.InvalidatingReplyContext = (*requestCtx)(nil)
 
-// ReplyInvalidates implements coherence.NameChangeRequest.
+// ReplyInvalidates implements coherence.InvalidatingReplyContext.
 func (c *requestCtx) ReplyInvalidates(dir meta.Ino) (enough bool) {
 	if dir != c.node {
 		return false

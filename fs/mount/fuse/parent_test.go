@@ -30,7 +30,7 @@ type parentModel struct {
 func (m *parentModel) getattr(thread uint32, pause func()) {
 	version := m.version
 	pause()
-	to := requestStamp{thread, m.now}
+	to := requestThreadAndTime{thread, m.now}
 	pause()
 	state := m.state
 	pause()

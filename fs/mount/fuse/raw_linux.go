@@ -34,20 +34,21 @@ type rawFS struct {
 	dirUsers           dirUseTracker
 	calls              waitingRequests
 	meter              *mount.RequestMeter
-	barriers           coherence.DirBarriers // nil: the mount has no driver
+	barriers           coherence.DirBarrierController // nil: the mount has no driver
 	listings           coherence.ListingCache
-	listed             *mount.ListedDirSet // the directories of cachedDirs; the guard reads it
-	cachedDirs         sync.Map            // the *cachedListing of each handle that uses the kernel's cache
-	direct             sync.Map            // the *ledger.Record of each handle whose pages the kernel does not cache
-	mapsDirect         bool                // the kernel allows mmap through such handles
-	cachesListings     bool                // see dropsAtOpen
-	setxattrExt        bool                // SETXATTR requests have the extended format, with more flags
-	isEnding           atomic.Bool         // the mount is ending, so no reply may be cached
-	disconnected       chan struct{}       // closed when the connection has ended
+	listed             *mount.KernelCachedDirSet // the directories of cachedDirs; the guard reads it
+	cachedDirs         sync.Map                  // the *cachedListing of each handle that uses the kernel's cache
+	// the *ledger.Record of each handle whose pages the kernel does not cache
+	direct         sync.Map
+	mapsDirect     bool          // the kernel allows mmap through such handles
+	cachesListings bool          // see dropsAtOpen
+	setxattrExt    bool          // SETXATTR requests have the extended format, with more flags
+	isEnding       atomic.Bool   // the mount is ending, so no reply may be cached
+	disconnected   chan struct{} // closed when the connection has ended
 
-	longNames   coherence.LongNameGranter // nil: the mount has no long names
-	allFilesOld bool                      // Options.OldFiles
-	isSquashed  func() bool               // Options.Squash
+	longNames   coherence.LongTTLDentryGranter // nil: the mount has no long names
+	allFilesOld bool                           // Options.OldFiles
+	isSquashed  func() bool                    // Options.Squash
 
 	ledger    *ledger.Ledger
 	inherited map[meta.Ino][]uint64 // the handles of earlier daemons; it does not change
@@ -57,7 +58,7 @@ type rawFS struct {
 	forgetPages   func(ino meta.Ino) error
 	invalidations sync.WaitGroup
 
-	readahead readaheadWindow
+	readahead kernelReadaheadTuner
 }
 
 var _ fuse.RawFileSystem = (*rawFS)(nil)
@@ -65,7 +66,7 @@ var _ fuse.RawFileSystem = (*rawFS)(nil)
 func newRawFS(fs *vfs.FS) *rawFS {
 	return &rawFS{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.RequestMeter{Names: requestNames},
-		disconnected: make(chan struct{}), listed: new(mount.ListedDirSet),
+		disconnected: make(chan struct{}), listed: new(mount.KernelCachedDirSet),
 	}
 }
 
@@ -89,7 +90,7 @@ func (r *rawFS) replyNewEntry(
 	if err != nil {
 		return r.nameChangeStatus(err, names...)
 	}
-	r.fillEntry(ctx.requestStamp, out, &e)
+	r.fillEntry(ctx.requestThreadAndTime, out, &e)
 	return fuse.OK
 }
 
@@ -137,7 +138,7 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *
 
 	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
 	long := r.tryLongName(entry, &e, changes, user)
-	r.fillEntry(ctx.requestStamp, out, &e)
+	r.fillEntry(ctx.requestThreadAndTime, out, &e)
 	if long && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longLeft(e.Inode.Ino))
 	}
@@ -177,23 +178,23 @@ func (r *rawFS) Forget(nodeid, n uint64) {
 	r.releaseIfForgotten(meta.Ino(nodeid))
 }
 
-// pageCheckCtx is a GETATTR, which comes before a read from the kernel's cache.
-type pageCheckCtx struct{ *requestCtx }
+// getattrBeforeReadCtx is a GETATTR, which comes before a read from the kernel's cache.
+type getattrBeforeReadCtx struct{ *requestCtx }
 
-var _ coherence.PageCheckRequest = pageCheckCtx{}
+var _ coherence.RevalidatingGetattrContext = getattrBeforeReadCtx{}
 
-// ChecksPages implements coherence.PageCheckRequest.
-func (pageCheckCtx) ChecksPages() bool { return true }
+// ChecksPages implements coherence.RevalidatingGetattrContext.
+func (getattrBeforeReadCtx) ChecksPages() bool { return true }
 
 // GetAttr answers GETATTR, which the kernel sends when it has no valid cached attributes of the inode.
 func (r *rawFS) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	a, err := r.fs.Getattr(pageCheckCtx{ctx}, meta.Ino(in.NodeId))
+	a, err := r.fs.Getattr(getattrBeforeReadCtx{ctx}, meta.Ino(in.NodeId))
 	if err != nil {
 		return r.status(err)
 	}
-	r.fillAttrOut(ctx.requestStamp, out, &a)
+	r.fillAttrOut(ctx.requestThreadAndTime, out, &a)
 	return fuse.OK
 }
 
@@ -206,7 +207,7 @@ func (r *rawFS) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) f
 		return r.status(err)
 	}
 	r.fillStatx(out, &a.Inode)
-	out.SetTimeout(r.attrValidity(ctx.requestStamp, &a.Inode, a.Until))
+	out.SetTimeout(r.attrValidity(ctx.requestThreadAndTime, &a.Inode, a.Until))
 	return fuse.OK
 }
 
@@ -226,7 +227,7 @@ func (r *rawFS) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut
 
 	// An invalidation may overtake this reply, and the kernel would cache its attributes nevertheless.
 	a.Until = 0
-	r.fillAttrOut(ctx.requestStamp, out, &a)
+	r.fillAttrOut(ctx.requestThreadAndTime, out, &a)
 	return fuse.OK
 }
 

@@ -33,13 +33,13 @@ const (
 	overloadRatio = 2.0 / 3
 )
 
-// workerAction is what a worker does after a reply.
-type workerAction int
+// workerNextReadMode is what a worker does after a reply.
+type workerNextReadMode int
 
 const (
-	stepRead workerAction = iota // wait in read(2)
-	stepPoll                     // poll for up to pollDuration, then wait in read(2)
-	stepEnd                      // end, because enough other workers read
+	stepRead workerNextReadMode = iota // wait in read(2)
+	stepPoll                           // poll for up to pollDuration, then wait in read(2)
+	stepEnd                            // end, because enough other workers read
 )
 
 // requestOrigin tells who sent a request, and whether it may be answered in serial mode.
@@ -60,8 +60,8 @@ type workerScheduler struct {
 	reading int // workers that wait for a request, or are about to
 	serial  bool
 
-	thread  uint32          // sender of the last request
-	streaks [64]quickStreak // by thread number; threads that collide replace each other
+	thread  uint32               // sender of the last request
+	streaks [64]fastReplyCounter // by thread number; threads that collide replace each other
 
 	periodStart   time.Time     // start of the current loadPeriod
 	answering     time.Duration // time of all answers since then
@@ -75,18 +75,18 @@ type workerScheduler struct {
 	pause, nextPause int // replies until the next poll; the pause after the next poll that finds nothing
 }
 
-// quickStreak counts the quick answers that a thread has got in a row.
-type quickStreak struct{ thread, quick uint32 }
+// fastReplyCounter counts the quick answers that a thread has got in a row.
+type fastReplyCounter struct{ thread, quick uint32 }
 
 // newWorkerScheduler returns the state of a mount whose first worker is about to read.
 func newWorkerScheduler(processors int) *workerScheduler {
 	return &workerScheduler{readersMax: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
 }
 
-func (w *workerScheduler) streakOf(thread uint32) *quickStreak {
+func (w *workerScheduler) streakOf(thread uint32) *fastReplyCounter {
 	s := &w.streaks[thread%uint32(len(w.streaks))]
 	if s.thread != thread {
-		*s = quickStreak{thread: thread}
+		*s = fastReplyCounter{thread: thread}
 	}
 	return s
 }
@@ -156,7 +156,7 @@ func (w *workerScheduler) checkStall() (startWorker, check bool) {
 }
 
 // noteAnswered notes that a worker has replied, and returns its next step.
-func (w *workerScheduler) noteAnswered(from requestOrigin, began, now time.Time) workerAction {
+func (w *workerScheduler) noteAnswered(from requestOrigin, began, now time.Time) workerNextReadMode {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 

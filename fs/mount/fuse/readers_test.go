@@ -35,7 +35,7 @@ func (c *crew) request(from requestOrigin) {
 	c.start(c.noteReceived(from))
 }
 
-func (c *crew) reply(from requestOrigin, took time.Duration) workerAction {
+func (c *crew) reply(from requestOrigin, took time.Duration) workerNextReadMode {
 	c.busy--
 	c.now = c.now.Add(took)
 	next := c.noteAnswered(from, c.now.Add(-took), c.now)
@@ -53,14 +53,14 @@ func (c *crew) tick() {
 }
 
 // play plays one request with its reply. It reports whether the worker answered without another one reading.
-func (c *crew) play(from requestOrigin, took time.Duration) (alone bool, next workerAction) {
+func (c *crew) play(from requestOrigin, took time.Duration) (alone bool, next workerNextReadMode) {
 	c.request(from)
 	alone = c.idle == 0
 	return alone, c.reply(from, took)
 }
 
 // quick plays n quick requests of thread 7, and returns the step after the last.
-func (c *crew) quick(n int) (next workerAction) {
+func (c *crew) quick(n int) (next workerNextReadMode) {
 	for range n {
 		_, next = c.play(requestOrigin{thread: 7}, 0)
 	}

@@ -16,7 +16,7 @@ const refShards = 16 // number of tables, so that look-ups do not share one lock
 // kernelRefs counts the kernel's references to inodes.
 type kernelRefs struct {
 	ledger   *ledger.Ledger
-	marks    coherence.LongNameMarks
+	marks    coherence.LongTTLDentryTable
 	oldSizes staleSizeSet
 	shards   [refShards]struct {
 		mu     sync.Mutex
@@ -27,8 +27,8 @@ type kernelRefs struct {
 // inodeRef is the state of one inode that the kernel knows.
 type inodeRef struct {
 	count        uint64
-	remoteChange *remoteChange    // nil until another mount changes the file's bytes
-	dirReplies   *dirReplyTracker // nil unless the inode is a directory
+	remoteChange *remotelyWrittenFile // nil until another mount changes the file's bytes
+	dirReplies   *dirReplyTracker     // nil unless the inode is a directory
 	record       *ledger.Record
 
 	inherited bool   // count may be too high: an earlier daemon may have died before a reply, or during a FORGET
@@ -36,11 +36,11 @@ type inodeRef struct {
 	surplus   uint64 // count when the kernel turned out not to know the inode
 }
 
-// remoteChange is the state of an inode whose bytes another mount has changed.
-type remoteChange struct {
+// remotelyWrittenFile is the state of an inode whose bytes another mount has changed.
+type remotelyWrittenFile struct {
 	at          time.Time // of the last notify about the bytes
 	refusedFrom int64     // 1 + the lowest offset at which mustFailPastEnd has failed a READ since then; 0: none
-	sizeTracker
+	kernelFileSizeTracker
 }
 
 var _ vfs.KernelRefs = (*kernelRefs)(nil)
@@ -59,7 +59,7 @@ func (r *kernelRefs) Add(ino meta.Ino) {
 	ref.count++
 	ref.added = true
 	if ref.record == nil {
-		ref.record = r.ledger.Add(ledger.Entry{Kind: ledger.Inode, Ino: uint64(ino), Count: ref.count})
+		ref.record = r.ledger.Add(ledger.RecordContent{Kind: ledger.Inode, Ino: uint64(ino), Count: ref.count})
 	}
 	ref.record.SetCount(ref.count)
 	s.counts[ino] = ref
@@ -152,7 +152,7 @@ func (r *kernelRefs) noteRemoteChange(ino meta.Ino) {
 	}
 
 	if c.remoteChange == nil {
-		c.remoteChange = &remoteChange{}
+		c.remoteChange = &remotelyWrittenFile{}
 		s.counts[ino] = c
 	}
 	c.remoteChange.at = time.Now()

@@ -22,43 +22,43 @@ import (
 // settleTime is much longer than a request needs to reach the daemon, or a reply to reach the kernel.
 const settleTime = time.Second
 
-// sizePhase says what is known about the kernel's size of a file.
-type sizePhase uint8
+// kernelSizeFreshness says what is known about the kernel's size of a file.
+type kernelSizeFreshness uint8
 
 const (
-	sizeSettled   sizePhase = iota // the kernel has the size
-	sizeNotifying                  // a notify about the bytes is being sent
-	sizeNotified                   // no request is known to follow the notify
-	sizeAnswered                   // a reply is on its way, and the kernel will take it
+	sizeSettled   kernelSizeFreshness = iota // the kernel has the size
+	sizeNotifying                            // a notify about the bytes is being sent
+	sizeNotified                             // no request is known to follow the notify
+	sizeAnswered                             // a reply is on its way, and the kernel will take it
 )
 
-// sizeTracker tracks the kernel's size of one file.
-type sizeTracker struct {
-	phase     sizePhase
-	last      requestStamp // the request that the next one must follow
-	since     time.Time    // the begin of the phase
-	skippedAt time.Time    // when a notify was last skipped
+// kernelFileSizeTracker tracks the kernel's size of one file.
+type kernelFileSizeTracker struct {
+	phase     kernelSizeFreshness
+	last      requestThreadAndTime // the request that the next one must follow
+	since     time.Time            // the begin of the phase
+	skippedAt time.Time            // when a notify was last skipped
 }
 
-// requestStamp describes the request that a reply answers.
-type requestStamp struct {
+// requestThreadAndTime describes the request that a reply answers.
+type requestThreadAndTime struct {
 	thread uint32 // 0 if unknown
 	began  time.Time
 }
 
 // notifyBegins must be called before a notify about the bytes, and notifyEnded after it.
-func (t *sizeTracker) notifyBegins() { t.phase = sizeNotifying }
+func (t *kernelFileSizeTracker) notifyBegins() { t.phase = sizeNotifying }
 
-func (t *sizeTracker) notifyEnded(now time.Time) {
+func (t *kernelFileSizeTracker) notifyEnded(now time.Time) {
 	if t.phase != sizeSettled {
 		t.phase = sizeNotified
-		t.last = requestStamp{}
+		t.last = requestThreadAndTime{}
 		t.since = now
 	}
 }
 
 // mustSkipNotify reports whether a notify about the attributes must be skipped.
-func (t *sizeTracker) mustSkipNotify(now time.Time) bool {
+func (t *kernelFileSizeTracker) mustSkipNotify(now time.Time) bool {
 	if t.phase < sizeNotified {
 		return false
 	}
@@ -67,7 +67,7 @@ func (t *sizeTracker) mustSkipNotify(now time.Time) bool {
 }
 
 // noteReply notes a reply with the current size, and reports whether the kernel may cache it.
-func (t *sizeTracker) noteReply(request requestStamp, now time.Time) bool {
+func (t *kernelFileSizeTracker) noteReply(request requestThreadAndTime, now time.Time) bool {
 	if t.phase >= sizeNotified {
 		follows := request.began.Sub(t.since) >= settleTime ||
 			(request.thread != 0 && request.thread == t.last.thread && request.began.After(t.last.began))
@@ -86,29 +86,29 @@ func (t *sizeTracker) noteReply(request requestStamp, now time.Time) bool {
 	return t.phase == sizeSettled && request.began.After(t.skippedAt)
 }
 
-// withSizeTracker calls f with the sizeTracker of ino, if others have changed the inode's bytes.
-func (r *kernelRefs) withSizeTracker(ino meta.Ino, f func(z *sizeTracker)) {
+// withSizeTracker calls f with the kernelFileSizeTracker of ino, if others have changed the inode's bytes.
+func (r *kernelRefs) withSizeTracker(ino meta.Ino, f func(z *kernelFileSizeTracker)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.counts[ino].remoteChange; c != nil {
-		f(&c.sizeTracker)
+		f(&c.kernelFileSizeTracker)
 	}
 }
 
 // skipNotify reports whether a notify about the attributes of ino must be skipped.
 func (r *kernelRefs) skipNotify(ino meta.Ino) (skip bool) {
-	r.withSizeTracker(ino, func(z *sizeTracker) { skip = z.mustSkipNotify(time.Now()) })
+	r.withSizeTracker(ino, func(z *kernelFileSizeTracker) { skip = z.mustSkipNotify(time.Now()) })
 	return skip
 }
 
 // markSizeSettled makes the kernel get all further notifies about ino.
 func (r *kernelRefs) markSizeSettled(ino meta.Ino) {
-	r.withSizeTracker(ino, func(z *sizeTracker) { z.phase = sizeSettled })
+	r.withSizeTracker(ino, func(z *kernelFileSizeTracker) { z.phase = sizeSettled })
 }
 
 // attrValidity is like remaining, for the attributes in a reply. It returns 0 while the file is unsettled.
-func (r *rawFS) attrValidity(request requestStamp, st *meta.Inode, until time.Duration) time.Duration {
+func (r *rawFS) attrValidity(request requestThreadAndTime, st *meta.Inode, until time.Duration) time.Duration {
 	left := r.remaining(until)
 	if st.Type == meta.Dir {
 		r.hideLongNames(st)
@@ -127,7 +127,7 @@ func (r *rawFS) attrValidity(request requestStamp, st *meta.Inode, until time.Du
 	}
 
 	left = r.lengthenAttrs(st, left)
-	r.refs.withSizeTracker(st.Ino, func(z *sizeTracker) {
+	r.refs.withSizeTracker(st.Ino, func(z *kernelFileSizeTracker) {
 		if st.Type != meta.File {
 			z.phase = sizeSettled
 		}

@@ -248,7 +248,7 @@ func (s *Server) startGuard(ctx context.Context) {
 		return
 	}
 
-	g, err := guard.New(guard.MountInfo{Device: s.deviceFD, Point: s.point, Number: s.device, Names: s.canExpire,
+	g, err := guard.New(guard.GuardedMount{Device: s.deviceFD, Point: s.point, Number: s.device, Names: s.canExpire,
 		Held: s.raw.ledger != nil}, s.opts.Log, s.opts.Guard...)
 	if err != nil {
 		s.opts.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
@@ -265,7 +265,7 @@ func (s *Server) startGuard(ctx context.Context) {
 func (s *Server) Use(fs *vfs.FS) { s.raw.fs = fs }
 
 // UseBarriers implements coherence.BarrierKernel. Call it before Run.
-func (s *Server) UseBarriers(g coherence.DirBarriers) { s.raw.barriers = g }
+func (s *Server) UseBarriers(g coherence.DirBarrierController) { s.raw.barriers = g }
 
 func (s *Server) options() *fuse.MountOptions {
 	return &fuse.MountOptions{
@@ -476,7 +476,7 @@ func (s *Server) Point() string { return s.point }
 func (s *Server) CanExpire() bool { return s.canExpire }
 
 // Guard returns the mount's guard, or nil if there is none that can expire names.
-func (s *Server) Guard() coherence.Guard {
+func (s *Server) Guard() coherence.LeaseExpiryWatchdog {
 	if s.guard == nil || !s.canExpire {
 		return nil
 	}

@@ -32,7 +32,7 @@ func (*Server) Point() string                           { return "" }
 func (*Server) HiddenFiles() (string, []string)         { return "", nil }
 func (*Server) NestedLately() bool                      { return false }
 func (*Server) CanExpire() bool                         { return false }
-func (*Server) Guard() coherence.Guard                  { return nil }
+func (*Server) Guard() coherence.LeaseExpiryWatchdog    { return nil }
 func (*Server) Inodes() int                             { return 0 }
 func (*Server) Figures() mount.Stats                    { return mount.Stats{} }
 func (*Server) Has(meta.Ino) bool                       { return false }

@@ -54,7 +54,8 @@ func (s *rootSquashFS) newChecker(h *fuse.InHeader) *accessChecker {
 		return nil
 	}
 
-	checker := &accessChecker{fs: s.fs, ctx: &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}}}
+	checker := &accessChecker{fs: s.fs,
+		ctx: &requestCtx{raw: s.rawFS, requestThreadAndTime: requestThreadAndTime{thread: h.Pid}}}
 	if h.Uid == 0 {
 		// root could have chosen any group
 		h.Uid = nobody

@@ -2,7 +2,7 @@ package fuse
 
 import "dfs/fs/vfs"
 
-var _ vfs.ThreadContext = (*requestCtx)(nil)
+var _ vfs.CallerThreadIDContext = (*requestCtx)(nil)
 
-// Thread implements vfs.ThreadContext.
+// Thread implements vfs.CallerThreadIDContext.
 func (c *requestCtx) Thread() uint32 { return c.thread }

@@ -50,12 +50,13 @@ const (
 func noteUndone(l *ledger.Ledger, request []byte) {
 	switch native := binary.NativeEndian; {
 	case isClose(request):
-		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Count: native.Uint64(request[56:]),
+		l.Add(ledger.RecordContent{Kind: ledger.Closed, ID: native.Uint64(request[40:]),
+			Count: native.Uint64(request[56:]),
 			Flags: flushOnly.If(native.Uint32(request[4:]) == opFlush)})
 	case isMappedWrite(request):
 		vfs.NoteLoss(l, meta.Ino(native.Uint64(request[16:])))
 	case isUnlock(request):
-		l.Add(ledger.Entry{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Flags: unlockOnly})
+		l.Add(ledger.RecordContent{Kind: ledger.Closed, ID: native.Uint64(request[40:]), Flags: unlockOnly})
 	}
 }
 

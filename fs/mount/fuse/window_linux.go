@@ -9,10 +9,10 @@ import (
 // distantReadahead is the kernel's own default for the window, which the mounts of ordinary users always have.
 const distantReadahead = 128 << 10
 
-// readaheadWindow chooses how far the kernel reads ahead in each open file. There is only a setting for the whole
+// kernelReadaheadTuner chooses how far the kernel reads ahead in each open file. There is only a setting for the whole
 // mount, but the kernel copies it at the end of each open. Concurrent opens may get each other's window, which only
 // costs speed.
-type readaheadWindow struct {
+type kernelReadaheadTuner struct {
 	mu         sync.Mutex
 	device     string // "": the setting cannot be changed
 	usualBytes int
@@ -20,30 +20,30 @@ type readaheadWindow struct {
 }
 
 // begin sets the usual window. Only root may.
-func (w *readaheadWindow) begin(device string, usual int) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (t *kernelReadaheadTuner) begin(device string, usual int) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	err := mount.SetReadahead(device, usual)
 	if err == nil {
-		w.device = device
-		w.usualBytes = usual
+		t.device = device
+		t.usualBytes = usual
 	}
 	return err
 }
 
 // prepare must come before the reply to an open.
-func (w *readaheadWindow) prepare(distant bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.device == "" || distant == w.distant {
+func (t *kernelReadaheadTuner) prepare(distant bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.device == "" || distant == t.distant {
 		return
 	}
 
-	bytes := w.usualBytes
+	bytes := t.usualBytes
 	if distant {
 		bytes = min(bytes, distantReadahead)
 	}
-	if mount.SetReadahead(w.device, bytes) == nil {
-		w.distant = distant
+	if mount.SetReadahead(t.device, bytes) == nil {
+		t.distant = distant
 	}
 }

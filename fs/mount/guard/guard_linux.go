@@ -30,8 +30,8 @@ const (
 	lastMessageMax = 4096        // bytes of a process's last message
 )
 
-// MountInfo describes the mount of a guard.
-type MountInfo struct {
+// GuardedMount describes the mount of a guard.
+type GuardedMount struct {
 	Device int    // descriptor of its FUSE device; the caller closes it after Run has returned
 	Point  string // where it is mounted
 	Number string // "major:minor", as in the kernel's table of mounts
@@ -41,19 +41,19 @@ type MountInfo struct {
 
 // Guard keeps a guard process running for one mount.
 type Guard struct {
-	mount      MountInfo
+	mount      GuardedMount
 	program    []string
 	log        *slog.Logger
-	shared     *os.File                // the memory behind the page; each process gets it
-	lease      *atomic.Int64           // in the page: the end of the lease, by CLOCK_BOOTTIME
-	listed     *mount.ListedDirSet     // in the page
-	marked     *mount.MarkedFileSet    // in the page
-	pid        atomic.Uint32           // of the working process; 0 if there is none
-	lifeSocket atomic.Pointer[os.File] // of the newest process, also while it starts
-	process    *guardProcess           // the newest one; nil if there is none
+	shared     *os.File                  // the memory behind the page; each process gets it
+	lease      *atomic.Int64             // in the page: the end of the lease, by CLOCK_BOOTTIME
+	listed     *mount.KernelCachedDirSet // in the page
+	marked     *mount.LongNameFileSet    // in the page
+	pid        atomic.Uint32             // of the working process; 0 if there is none
+	lifeSocket atomic.Pointer[os.File]   // of the newest process, also while it starts
+	process    *guardProcess             // the newest one; nil if there is none
 }
 
-var _ coherence.Guard = (*Guard)(nil)
+var _ coherence.LeaseExpiryWatchdog = (*Guard)(nil)
 
 // guardProcess is the daemon's view of a guard process.
 type guardProcess struct {
@@ -65,7 +65,7 @@ type guardProcess struct {
 }
 
 // New returns a guard of m without a process. program is the command that calls Main. Call Begin, then Run.
-func New(m MountInfo, log *slog.Logger, program ...string) (*Guard, error) {
+func New(m GuardedMount, log *slog.Logger, program ...string) (*Guard, error) {
 	description, err := json.Marshal(guardedDaemon{os.Getpid(), m})
 	if err != nil {
 		return nil, fault.Wrap("prepare guard", err)
@@ -101,21 +101,21 @@ func leaseIn(page []byte) *atomic.Int64 {
 	return (*atomic.Int64)(unsafe.Pointer(unsafe.SliceData(page)))
 }
 
-func listedIn(page []byte) *mount.ListedDirSet {
-	return (*mount.ListedDirSet)(unsafe.Pointer(&page[listedOffset]))
+func listedIn(page []byte) *mount.KernelCachedDirSet {
+	return (*mount.KernelCachedDirSet)(unsafe.Pointer(&page[listedOffset]))
 }
 
-func markedIn(page []byte) *mount.MarkedFileSet {
-	return (*mount.MarkedFileSet)(unsafe.Pointer(&page[markedOffset]))
+func markedIn(page []byte) *mount.LongNameFileSet {
+	return (*mount.LongNameFileSet)(unsafe.Pointer(&page[markedOffset]))
 }
 
 // Marked returns the set of files whose attributes the guard drops.
-func (g *Guard) Marked() *mount.MarkedFileSet { return g.marked }
+func (g *Guard) Marked() *mount.LongNameFileSet { return g.marked }
 
 // Listed returns the set of open directories whose listings the guard expires.
-func (g *Guard) Listed() *mount.ListedDirSet { return g.listed }
+func (g *Guard) Listed() *mount.KernelCachedDirSet { return g.listed }
 
-// Watch implements coherence.Guard.
+// Watch implements coherence.LeaseExpiryWatchdog.
 func (g *Guard) Watch(lease time.Duration) {
 	if lease != 0 {
 		lease -= clock.Paused()
@@ -134,7 +134,7 @@ func wake(life *os.File) {
 	}
 }
 
-// Working implements coherence.Guard.
+// Working implements coherence.LeaseExpiryWatchdog.
 func (g *Guard) Working() bool { return g.pid.Load() != 0 }
 
 // Begin starts the process and returns when it works. After an error Run tries again.

@@ -80,7 +80,7 @@ func now(t *testing.T) time.Duration {
 }
 
 // start starts a guard and runs it until stop is called. stop returns after Run has.
-func start(t *testing.T, m MountInfo, args ...string) (g *Guard, stop func()) {
+func start(t *testing.T, m GuardedMount, args ...string) (g *Guard, stop func()) {
 	t.Helper()
 	m.Point = t.TempDir() // an empty path would match every overlay of this machine
 	g, err := New(m, slog.New(slog.DiscardHandler), append([]string{os.Args[0], "guard"}, args...)...)
@@ -107,7 +107,7 @@ func start(t *testing.T, m MountInfo, args ...string) (g *Guard, stop func()) {
 func TestGuardExpiresNamesBeforeTheLeaseEnds(t *testing.T) {
 	fd, expired := fakeDevice(t)
 	defer unix.Close(fd)
-	g, _ := start(t, MountInfo{Device: fd, Names: true})
+	g, _ := start(t, GuardedMount{Device: fd, Names: true})
 	if expired(2 * coherence.GuardMargin) {
 		t.Fatal("names were expired without a lease")
 	}
@@ -129,7 +129,7 @@ func TestGuardExpiresNamesBeforeTheLeaseEnds(t *testing.T) {
 
 func TestGuardEndsWithTheDaemon(t *testing.T) {
 	fd, expired := fakeDevice(t)
-	g, stop := start(t, MountInfo{Device: fd, Names: true})
+	g, stop := start(t, GuardedMount{Device: fd, Names: true})
 	if !g.Working() {
 		t.Fatal("the guard does not work")
 	}
@@ -151,7 +151,7 @@ func TestBeginRefusesAProgramThatIsNoGuard(t *testing.T) {
 	fd, _ := fakeDevice(t)
 	defer unix.Close(fd)
 	for _, program := range []string{"/bin/false", "/nowhere/guard"} {
-		g, err := New(MountInfo{Device: fd, Names: true}, slog.New(slog.DiscardHandler), program)
+		g, err := New(GuardedMount{Device: fd, Names: true}, slog.New(slog.DiscardHandler), program)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +169,7 @@ func TestBeginRefusesAProgramThatIsNoGuard(t *testing.T) {
 func TestGuardSurvivesGarbageCollections(t *testing.T) {
 	fd, expired := fakeDevice(t)
 	defer unix.Close(fd)
-	g, _ := start(t, MountInfo{Device: fd, Names: true}, collecting)
+	g, _ := start(t, GuardedMount{Device: fd, Names: true}, collecting)
 	first := g.pid.Load()
 	if expired(time.Second) {
 		t.Error("names were expired without a lease")
@@ -187,7 +187,7 @@ func TestGuardSurvivesGarbageCollections(t *testing.T) {
 func TestKilledGuardIsReplaced(t *testing.T) {
 	fd, expired := fakeDevice(t)
 	defer unix.Close(fd)
-	g, _ := start(t, MountInfo{Device: fd, Names: true})
+	g, _ := start(t, GuardedMount{Device: fd, Names: true})
 	first := g.pid.Load()
 	end := now(t) + 2*time.Second
 	g.Watch(end)

@@ -30,7 +30,7 @@ const (
 
 const (
 	daemonOffset      = 8    // offset of the guardedDaemon in the page: JSON, followed by zeros
-	listedOffset      = 8192 // offset of the mount.ListedDirSet; the mount's path has at most 4096 bytes
+	listedOffset      = 8192 // offset of the mount.KernelCachedDirSet; the mount's path has at most 4096 bytes
 	markedOffset      = listedOffset + 8*mount.ListedDirsMax
 	pageBytes         = markedOffset + 8*mount.MarkedFilesMax
 	detachedArg       = "--detached"           // argument of the second of the two processes that a start needs
@@ -44,7 +44,7 @@ const (
 // guardedDaemon is the description of the daemon and its mount, which the process reads from the page.
 type guardedDaemon struct {
 	PID int // of the daemon
-	MountInfo
+	GuardedMount
 }
 
 // fuseConn is the mount's FUSE connection.
@@ -55,31 +55,31 @@ type fuseConn interface {
 	Nested(within time.Duration) bool // another file system builds on the drive
 }
 
-// deviceConn is the connection of a real mount.
-type deviceConn struct {
+// kernelFUSEConn is the connection of a real mount.
+type kernelFUSEConn struct {
 	mount.Device
-	MountInfo
-	listed *mount.ListedDirSet
-	marked *mount.MarkedFileSet
+	GuardedMount
+	listed *mount.KernelCachedDirSet
+	marked *mount.LongNameFileSet
 }
 
 // ExpireNames also expires the names in the cached listings of open directories.
-func (d deviceConn) ExpireNames() error {
-	if err := d.Device.ExpireNames(); err != nil {
+func (f kernelFUSEConn) ExpireNames() error {
+	if err := f.Device.ExpireNames(); err != nil {
 		return err
 	}
-	return d.Device.ExpireListings(d.listed)
+	return f.Device.ExpireListings(f.listed)
 }
 
 // ExpireMarked drops the attributes of the files with long names. That fails only if the connection has ended.
-func (d deviceConn) ExpireMarked() { _ = d.Device.ExpireMarked(d.marked) }
+func (f kernelFUSEConn) ExpireMarked() { _ = f.Device.ExpireMarked(f.marked) }
 
-func (d deviceConn) Abort() error { return mount.Abort(d.Point, d.Number) }
+func (f kernelFUSEConn) Abort() error { return mount.Abort(f.Point, f.Number) }
 
 // Nested answers false if the search outlasts timeout, because the names would then expire too late.
-func (d deviceConn) Nested(timeout time.Duration) bool {
+func (f kernelFUSEConn) Nested(timeout time.Duration) bool {
 	found := make(chan bool, 1)
-	go func() { found <- mount.NewNestedMountFinder(d.Point, d.Number).SearchThrottled().Any }() // ends with the search
+	go func() { found <- mount.NewNestedMountFinder(f.Point, f.Number).SearchThrottled().Any }() // ends with the search
 	select {
 	case nested := <-found:
 		return nested
@@ -127,7 +127,8 @@ func runGuard() error {
 		return fmt.Errorf("report to the daemon: %w", err)
 	}
 
-	return watch(leaseIn(page), daemon, lifeFD, deviceConn{deviceFD, daemon.MountInfo, listedIn(page), markedIn(page)})
+	return watch(leaseIn(page), daemon, lifeFD,
+		kernelFUSEConn{deviceFD, daemon.GuardedMount, listedIn(page), markedIn(page)})
 }
 
 // watch expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended. It

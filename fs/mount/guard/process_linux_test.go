@@ -67,7 +67,8 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 	daemon, guard := life(t)
 	defer unix.Close(daemon)
 	var k strict
-	if err := watch(new(atomic.Int64), guardedDaemon{cmd.Process.Pid, MountInfo{Names: true}}, guard, &k); err != nil {
+	if err := watch(new(atomic.Int64), guardedDaemon{cmd.Process.Pid, GuardedMount{Names: true}}, guard,
+		&k); err != nil {
 		t.Error(err)
 	}
 	if !slices.Equal(k.did, []string{"expire", "abort"}) {
@@ -80,7 +81,7 @@ func TestNamesExpireWhenTheDaemonHasEnded(t *testing.T) {
 	daemon, guard := life(t)
 	unix.Close(daemon)
 	var k strict
-	if err := watch(new(atomic.Int64), guardedDaemon{os.Getpid(), MountInfo{Names: true}}, guard, &k); err != nil {
+	if err := watch(new(atomic.Int64), guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &k); err != nil {
 		t.Error(err)
 	}
 	if !slices.Equal(k.did, []string{"expire"}) {
@@ -99,7 +100,7 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	lease.Store(int64(now))
-	if err := watch(&lease, guardedDaemon{os.Getpid(), MountInfo{Names: true}}, guard, &k); err != nil {
+	if err := watch(&lease, guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &k); err != nil {
 		t.Error(err)
 	}
 }
@@ -131,7 +132,7 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 	defer unix.Close(pair[0])
 	kernel := os.NewFile(uintptr(pair[1]), "kernel")
 	defer kernel.Close()
-	g, stop := start(t, MountInfo{Device: pair[0], Names: true})
+	g, stop := start(t, GuardedMount{Device: pair[0], Names: true})
 	const open = mount.ListedDirsMax - 1
 	closed := g.Listed().Add(open + mount.ListedDirsMax)
 	g.Listed().Add(open)

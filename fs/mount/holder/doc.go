@@ -26,8 +26,8 @@ func (m *HeldMount) Descriptors() []int {
 	return slices.DeleteFunc([]int{m.Device, m.Ledger, m.Below}, func(fd int) bool { return fd == 0 })
 }
 
-// Daemon is what a Holder may ask of its daemon before a reload.
-type Daemon interface {
+// MountHandOverSource is what a Holder may ask of its daemon before a reload.
+type MountHandOverSource interface {
 	// PrepareHandOver does the slow part of HandOver while the mount is served. It returns the refusals that it
 	// foresees.
 	PrepareHandOver(context.Context) error

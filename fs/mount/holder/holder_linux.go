@@ -183,10 +183,10 @@ func (h *Holder) Adopt(m *HeldMount) {
 	h.awaitDaemonLocked()
 }
 
-// PrepareHandOver calls that method of the Daemon.
+// PrepareHandOver calls that method of the MountHandOverSource.
 func (h *Holder) PrepareHandOver() error { return h.requestDaemon(requestPrepare) }
 
-// HandOver calls that method of the Daemon.
+// HandOver calls that method of the MountHandOverSource.
 func (h *Holder) HandOver() error { return h.requestDaemon(requestHandOver) }
 
 var errStarting = fault.New("reload", fault.Busy, "the daemon is still opening its data")

@@ -21,8 +21,8 @@ const (
 	requestHold     = "hold"      // the request has a new mount
 	requestDrop     = "drop"      // close the mount's device
 	requestServing  = "serving"   // requests are answered again
-	requestPrepare  = "prepare"   // to the daemon: Daemon.PrepareHandOver
-	requestHandOver = "hand over" // Daemon.HandOver
+	requestPrepare  = "prepare"   // to the daemon: MountHandOverSource.PrepareHandOver
+	requestHandOver = "hand over" // MountHandOverSource.HandOver
 )
 
 // message is a request, or the reply to one.

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// answerTimeout limits each request to the Daemon.
+// answerTimeout limits each request to the MountHandOverSource.
 const answerTimeout = 20 * time.Second
 
 // DaemonLink connects a daemon to its holder, for the life of the process. A nil DaemonLink is a holder that holds
 // nothing. If the holder ends, so does the daemon; so errors of the connection are not reported.
 type DaemonLink struct {
 	conn   *controlConn
-	daemon atomic.Pointer[Daemon]
+	daemon atomic.Pointer[MountHandOverSource]
 }
 
 // Dial returns the link to the holder that has started this process, or nil.
@@ -37,7 +37,7 @@ func Dial() *DaemonLink {
 }
 
 // SetDaemon lets d answer the holder's requests.
-func (l *DaemonLink) SetDaemon(d Daemon) {
+func (l *DaemonLink) SetDaemon(d MountHandOverSource) {
 	if l != nil {
 		l.daemon.Store(&d)
 	}

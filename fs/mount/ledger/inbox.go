@@ -40,16 +40,16 @@ func (l *Ledger) ReturnInbox(loan uint64) {
 // Inboxes returns the inboxes themselves, which change at any moment.
 func (l *Ledger) Inboxes() []RequestInbox { return l.inboxes[:] }
 
-// UndoneRequests has the requests that earlier daemons have read and not carried out.
-type UndoneRequests struct {
+// UnfinishedRequests has the requests that earlier daemons have read and not carried out.
+type UnfinishedRequests struct {
 	Inboxes  []RequestInbox // some may be empty
 	Stale    bool           // they may also have WRITEs that were carried out, because 0.4.0 leaves those there
 	Untraced bool           // further requests had no inbox
 }
 
 // UndoneRequests returns the content of the inboxes.
-func (l *Ledger) UndoneRequests() UndoneRequests {
-	m := UndoneRequests{Inboxes: l.inboxes[:], Stale: true}
+func (l *Ledger) UndoneRequests() UnfinishedRequests {
+	m := UnfinishedRequests{Inboxes: l.inboxes[:], Stale: true}
 	for _, e := range l.All(Reader) {
 		m.Stale = m.Stale && e.ID < l.FirstNumber()
 		m.Untraced = m.Untraced || e.Count > 0
@@ -63,5 +63,5 @@ func (l *Ledger) BeginReading() {
 	for r := range l.All(Reader) {
 		l.Remove(r)
 	}
-	l.reader = l.Add(Entry{Kind: Reader, ID: l.FirstNumber()})
+	l.reader = l.Add(RecordContent{Kind: Reader, ID: l.FirstNumber()})
 }

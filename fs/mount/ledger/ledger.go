@@ -32,7 +32,7 @@ const voidBit = 1 << 63
 // RecordKind is the kind of a record.
 type RecordKind uint8
 
-// The kinds, with the fields of Entry that they use.
+// The kinds, with the fields of RecordContent that they use.
 const (
 	Inode   RecordKind = iota + 1 // the kernel may know Ino; Count: its references, or more
 	Handle                        // ID is an open of Ino by PID; Count: the errors of the file that it has reported
@@ -47,7 +47,7 @@ const (
 	Orphan
 	// the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
 	Unserved
-	Chunk // part ID of the Spool of Ino is the first Count bytes of chunk End
+	Chunk // part ID of the FileByteBuffer of Ino is the first Count bytes of chunk End
 	_     // used by 0.5.0
 	_     // likewise
 	_     // likewise
@@ -74,18 +74,18 @@ func (f RecordFlags) If(on bool) RecordFlags {
 	return 0
 }
 
-// Entry is the content of a record.
-type Entry struct {
+// RecordContent is the content of a record.
+type RecordContent struct {
 	Kind                RecordKind
 	Flags               RecordFlags
 	PID                 uint32
 	Ino, ID, Count, End uint64
 }
 
-// Has reports whether e has one of the flags.
-func (e Entry) Has(f RecordFlags) bool { return e.Flags&f != 0 }
+// Has reports whether c has one of the flags.
+func (c RecordContent) Has(f RecordFlags) bool { return c.Flags&f != 0 }
 
-// Record is an Entry in a ledger. It must not be used after Ledger.Remove.
+// Record is a RecordContent in a ledger. It must not be used after Ledger.Remove.
 type Record struct {
 	head         atomic.Uint64 // PID, kind and flags; 0: the record is free
 	count        atomic.Uint64
@@ -103,17 +103,17 @@ func (r *Record) Mark(f RecordFlags, on bool) {
 	}
 }
 
-// SetCount changes Entry.Count.
+// SetCount changes RecordContent.Count.
 func (r *Record) SetCount(n uint64) {
 	if r != nil {
 		r.count.Store(n)
 	}
 }
 
-// CountForKernel returns the place of Entry.Count, for a system call to write to. r must not be nil.
+// CountForKernel returns the place of RecordContent.Count, for a system call to write to. r must not be nil.
 func (r *Record) CountForKernel() *int64 { return (*int64)(unsafe.Pointer(&r.count)) }
 
-// AddCount adds n to Entry.Count.
+// AddCount adds n to RecordContent.Count.
 func (r *Record) AddCount(n int) {
 	if r != nil {
 		r.count.Add(uint64(n))
@@ -240,7 +240,7 @@ func (l *Ledger) FirstNumber() uint64 {
 }
 
 // Add writes a record. If the ledger is full, it becomes void, and the result is nil.
-func (l *Ledger) Add(e Entry) *Record {
+func (l *Ledger) Add(e RecordContent) *Record {
 	if l == nil {
 		return nil
 	}
@@ -280,8 +280,8 @@ func (l *Ledger) Remove(r *Record) {
 }
 
 // All returns the records of one kind. Meanwhile only the caller may remove records of that kind.
-func (l *Ledger) All(k RecordKind) iter.Seq2[*Record, Entry] {
-	return func(yield func(*Record, Entry) bool) {
+func (l *Ledger) All(k RecordKind) iter.Seq2[*Record, RecordContent] {
+	return func(yield func(*Record, RecordContent) bool) {
 		if l == nil {
 			return
 		}
@@ -291,7 +291,7 @@ func (l *Ledger) All(k RecordKind) iter.Seq2[*Record, Entry] {
 			if RecordKind(head>>16) != k {
 				continue
 			}
-			if !yield(r, Entry{k, RecordFlags(head), uint32(head >> 32), r.ino, r.id, r.count.Load(), r.end}) {
+			if !yield(r, RecordContent{k, RecordFlags(head), uint32(head >> 32), r.ino, r.id, r.count.Load(), r.end}) {
 				return
 			}
 		}

@@ -13,7 +13,7 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	rng := testenv.PCG(t, 1, 1)
 	memory := make([]byte, SizeFor(room))
 	l := New(memory, MountTerms{Sum: [32]byte{7}})
-	want := map[*Record]Entry{}
+	want := map[*Record]RecordContent{}
 	for range 100 {
 		for r, e := range l.All(Lock) {
 			e.Count = rng.Uint64()
@@ -35,12 +35,12 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 			t.Fatalf("%v, want %v", maps.Collect(l.All(Lock)), want)
 		}
 		for len(want) < room {
-			e := Entry{Lock, RecordFlags(rng.Uint32()), rng.Uint32(), rng.Uint64(), rng.Uint64(), rng.Uint64(),
+			e := RecordContent{Lock, RecordFlags(rng.Uint32()), rng.Uint32(), rng.Uint64(), rng.Uint64(), rng.Uint64(),
 				rng.Uint64()}
 			want[l.Add(e)] = e
 		}
 	}
-	if l.Add(Entry{Kind: Inode}) != nil || Open(memory).Valid() {
+	if l.Add(RecordContent{Kind: Inode}) != nil || Open(memory).Valid() {
 		t.Error("a ledger that lacks a record is taken over")
 	}
 }

@@ -10,15 +10,15 @@ const (
 	chunkDivisor = 16 // chunks are the last sixteenth of a ledger: 40 MiB, or 2.5 MiB with 32-bit addresses
 )
 
-// Spool is a series of bytes in a ledger that belongs to a file. The zero value is empty. It is not safe for concurrent
-// use.
-type Spool struct {
+// FileByteBuffer is a series of bytes in a ledger that belongs to a file. The zero value is empty. It is not safe for
+// concurrent use.
+type FileByteBuffer struct {
 	parts []*Record // all but the last are full
 	bytes int
 }
 
 // Len returns the number of bytes.
-func (s *Spool) Len() int { return s.bytes }
+func (b *FileByteBuffer) Len() int { return b.bytes }
 
 func splitChunks(memory []byte) (rest, chunks []byte) {
 	split := len(memory) - len(memory)/chunkDivisor/chunkBytes*chunkBytes
@@ -52,7 +52,7 @@ func (l *Ledger) chunkOf(r *Record) []byte { return l.chunks[r.end*chunkBytes:][
 
 // Append adds p to the spool of ino. If there is no room, it returns false. Then, and after a crash, the spool may end
 // with the beginning of p.
-func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
+func (l *Ledger) Append(s *FileByteBuffer, ino uint64, p []byte) bool {
 	for len(p) > 0 {
 		off := s.bytes % chunkBytes
 		if off == 0 && !l.addPart(s, ino) {
@@ -70,12 +70,12 @@ func (l *Ledger) Append(s *Spool, ino uint64, p []byte) bool {
 	return true
 }
 
-func (l *Ledger) addPart(s *Spool, ino uint64) bool {
+func (l *Ledger) addPart(s *FileByteBuffer, ino uint64) bool {
 	chunk, ok := l.takeChunk()
 	if !ok {
 		return false
 	}
-	r := l.Add(Entry{Kind: Chunk, Ino: ino, ID: uint64(len(s.parts)), End: chunk})
+	r := l.Add(RecordContent{Kind: Chunk, Ino: ino, ID: uint64(len(s.parts)), End: chunk})
 	if r != nil {
 		s.parts = append(s.parts, r)
 	}
@@ -83,7 +83,7 @@ func (l *Ledger) addPart(s *Spool, ino uint64) bool {
 }
 
 // Clear empties a spool. A crash meanwhile may leave any of its parts.
-func (l *Ledger) Clear(s *Spool) {
+func (l *Ledger) Clear(s *FileByteBuffer) {
 	if len(s.parts) == 0 {
 		return
 	}
@@ -94,12 +94,12 @@ func (l *Ledger) Clear(s *Spool) {
 		l.free = append(l.free, r)
 		l.freeChunks = append(l.freeChunks, r.end)
 	}
-	*s = Spool{parts: s.parts[:0]}
+	*s = FileByteBuffer{parts: s.parts[:0]}
 }
 
 // TakeSpools removes the spools of earlier daemons, and returns their bytes by inode. Call it before Append.
 func (l *Ledger) TakeSpools() map[uint64][]byte {
-	var all Spool
+	var all FileByteBuffer
 	for r := range l.All(Chunk) {
 		all.parts = append(all.parts, r)
 	}

@@ -19,17 +19,17 @@ const pathCacheMax = 4096
 // pathCache remembers the paths of inodes. It is safe for concurrent use.
 type pathCache struct {
 	mu       sync.Mutex
-	new, old map[meta.Ino]string     // when new is full, it replaces old
-	pins     map[meta.Ino]pinnedPath // open files and directories, which a program may watch for days
+	new, old map[meta.Ino]string             // when new is full, it replaces old
+	pins     map[meta.Ino]refCountedOpenPath // open files and directories, which a program may watch for days
 }
 
-type pinnedPath struct {
+type refCountedOpenPath struct {
 	path  string
 	opens int
 }
 
 func newPathCache() *pathCache {
-	return &pathCache{new: map[meta.Ino]string{}, pins: map[meta.Ino]pinnedPath{}}
+	return &pathCache{new: map[meta.Ino]string{}, pins: map[meta.Ino]refCountedOpenPath{}}
 }
 
 // pin remembers a path until unpin has been called as often.
@@ -37,14 +37,14 @@ func (c *pathCache) pin(ino meta.Ino, path string) {
 	c.add(ino, path)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pins[ino] = pinnedPath{path, c.pins[ino].opens + 1}
+	c.pins[ino] = refCountedOpenPath{path, c.pins[ino].opens + 1}
 }
 
 func (c *pathCache) unpin(ino meta.Ino) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.pins[ino]; p.opens > 1 {
-		c.pins[ino] = pinnedPath{p.path, p.opens - 1}
+		c.pins[ino] = refCountedOpenPath{p.path, p.opens - 1}
 	} else {
 		delete(c.pins, ino)
 	}

@@ -18,21 +18,21 @@ type openFile struct {
 	path      string // as in the request that opened it
 	shownPath string
 
-	handleLimits
+	handleAccessDenials
 
 	dir  meta.Ino // with name, its place after this mount's renames; guarded by pathFS.mu
 	name string
 }
 
-// handleLimits are the rights that a handle lacks.
-type handleLimits struct {
+// handleAccessDenials are the rights that a handle lacks.
+type handleAccessDenials struct {
 	readOnly   bool // a file that was opened without the right to write
 	unreadable bool // see checkReadOpen
 }
 
 // addOpenFile records the handle of the file at p, which was asked for as path.
-func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, limits handleLimits) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleLimits: limits, dir: p.dir.Ino,
+func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, limits handleAccessDenials) uint64 {
+	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleAccessDenials: limits, dir: p.dir.Ino,
 		name: p.name}
 	pf.paths.pin(f.ino, f.shownPath)
 	if p.node.Type == meta.File && !limits.readOnly {

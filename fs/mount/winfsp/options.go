@@ -20,7 +20,7 @@ type Options struct {
 	Squash     func() bool // true: this peer's role lacks the rights of root; nil: false
 
 	// Person has the rights of every call, and owns new files. It needs Windows. With nil, modes bind nobody.
-	Person *mount.DriveUser
+	Person *mount.WindowsUserIdentity
 
 	Log *slog.Logger
 }

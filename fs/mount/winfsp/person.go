@@ -106,8 +106,8 @@ func (pf *pathFS) checkSetAttr(ino meta.Ino, s meta.SetAttr) error {
 	return pf.checkPerson(&a.Inode, mayWrite)
 }
 
-// clearedFlags are attributes of a file that this mount does not show, as long as the file has this ctime.
-type clearedFlags struct {
+// suppressedFileAttributes are attributes of a file that this mount does not show, as long as the file has this ctime.
+type suppressedFileAttributes struct {
 	flags meta.WindowsFlags
 	ctime meta.Time
 }
@@ -124,7 +124,7 @@ func (pf *pathFS) clearFlagsLocally(path string, kept meta.WindowsFlags) bool {
 	if kept&^onDrive != 0 {
 		return false
 	}
-	pf.cleared.put(p.node.Ino, clearedFlags{onDrive &^ kept, p.node.Ctime})
+	pf.cleared.put(p.node.Ino, suppressedFileAttributes{onDrive &^ kept, p.node.Ctime})
 	return true
 }
 

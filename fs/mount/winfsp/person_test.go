@@ -12,7 +12,7 @@ import (
 
 const ann, bob, family, guests = 1000, 1001, 2000, 2001
 
-var annsMount = &mount.DriveUser{UID: ann, Groups: []uint32{ann, family}}
+var annsMount = &mount.WindowsUserIdentity{UID: ann, Groups: []uint32{ann, family}}
 
 // linux returns a tree of the same drive that checks nothing.
 func (f forest) linux() forest { return forest{newPathFS(f.ctx, f.fs, false), f.t} }

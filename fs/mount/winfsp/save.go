@@ -54,16 +54,16 @@ type foldedName struct {
 
 func (p resolvedPath) folded() foldedName { return foldedName{p.dir.Ino, strings.Map(upper, p.name)} }
 
-// vacatedName describes the file that has last left a name.
-type vacatedName struct {
+// formerFilePerms describes the file that has last left a name.
+type formerFilePerms struct {
 	rights  *acl.FilePerms // nil: it passes none on
 	since   time.Time
 	renamed bool // and not deleted
 	ino     meta.Ino
 }
 
-// createdFile describes a file that this mount has created.
-type createdFile struct {
+// newFileInitialPerms describes a file that this mount has created.
+type newFileInitialPerms struct {
 	rights  acl.FilePerms // its first ones
 	usualIn meta.Ino      // the directory that gave it these rights; 0 if a document did
 	born    time.Time
@@ -92,7 +92,7 @@ func (pf *pathFS) vacateName(p resolvedPath, renamed bool, remove func() error) 
 	}
 	if err == nil {
 		pf.noteTwin(p)
-		pf.vacated.put(pf.vacancyKey(p), vacatedName{rights, time.Now(), renamed, p.node.Ino})
+		pf.vacated.put(pf.vacancyKey(p), formerFilePerms{rights, time.Now(), renamed, p.node.Ino})
 	}
 	return err
 }
@@ -130,11 +130,11 @@ func (pf *pathFS) vacancyKey(p resolvedPath) foldedName {
 }
 
 // vacancyAt returns the zero value unless a file has left the name of p shortly before born, or since then.
-func (pf *pathFS) vacancyAt(p resolvedPath, born time.Time) vacatedName {
+func (pf *pathFS) vacancyAt(p resolvedPath, born time.Time) formerFilePerms {
 	if v := pf.vacated.get(pf.vacancyKey(p)); born.Sub(v.since) < saveWindow {
 		return v
 	}
-	return vacatedName{}
+	return formerFilePerms{}
 }
 
 // noteCreated remembers the first rights of a new file. If it takes the name of a document that was just renamed, it
@@ -145,7 +145,7 @@ func (pf *pathFS) noteCreated(p resolvedPath, born time.Time) error {
 		return err
 	}
 
-	file := &createdFile{first, p.dir.Ino, born}
+	file := &newFileInitialPerms{first, p.dir.Ino, born}
 	vacancy := pf.vacancyAt(p, born)
 	follows := vacancy.renamed && vacancy.rights != nil
 	if follows && !sameRights(first, *vacancy.rights) {
@@ -156,7 +156,7 @@ func (pf *pathFS) noteCreated(p resolvedPath, born time.Time) error {
 		if err != nil {
 			return err
 		}
-		file = &createdFile{acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}, 0, born}
+		file = &newFileInitialPerms{acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}, 0, born}
 	}
 
 	if follows {

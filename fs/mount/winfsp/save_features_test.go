@@ -90,7 +90,8 @@ func TestSaveInSharedFolderWithSnapshot(t *testing.T) {
 	_, err := d.Meta.Apply(f.ctx, meta.Create{Dir: meta.Root, Name: "all", Type: meta.Dir, Mode: 0o700, UID: bob})
 	f.ok("mkdir", err)
 	_, err = d.Meta.Apply(f.ctx,
-		meta.SetSharing{Folder: meta.SharedFolder{Dir: f.attrs("/all").Ino, GID: family, Stage: meta.SharingBegins}})
+		meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{Dir: f.attrs("/all").Ino, GID: family,
+			Stage: meta.SharingBegins}})
 	f.ok("share", err)
 	f.plant("/all/doc", meta.File, owned(bob, bob, 0o600))
 	f.plant("/denied", meta.File, naming(owned(bob, bob, 0o664), acl.User, ann, 0))

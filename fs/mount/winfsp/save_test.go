@@ -50,7 +50,7 @@ func TestSaveKeepsRights(t *testing.T) {
 	private := owned(ann, ann, 0o600)
 	listed := naming(owned(bob, bob, 0o660), acl.User, ann, 6)
 	for name, c := range map[string]struct {
-		person        *mount.DriveUser
+		person        *mount.WindowsUserIdentity
 		noAdmin       bool
 		defaults      acl.ACL
 		before, after acl.FilePerms

@@ -203,7 +203,7 @@ func (s *Server) CanExpire() bool { return true }
 func (s *Server) NestedLately() bool { return false }
 
 // Guard returns nil. The kernel caches nothing that could outlast a lease.
-func (s *Server) Guard() coherence.Guard { return nil }
+func (s *Server) Guard() coherence.LeaseExpiryWatchdog { return nil }
 
 // Inodes returns the number of inodes with a known path.
 func (s *Server) Inodes() int { return s.tree.paths.len() }

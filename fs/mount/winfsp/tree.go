@@ -20,17 +20,17 @@ type pathFS struct {
 	fs      *vfs.FS
 	ctx     context.Context // context of every request; it ends when the mount is given up
 	windows bool
-	squash  func() bool      // see Options.Squash
-	person  *mount.DriveUser // see Options.Person
+	squash  func() bool                // see Options.Squash
+	person  *mount.WindowsUserIdentity // see Options.Person
 	paths   *pathCache
 
 	driverPath  func() string             // see driverRequest.path
 	driverReads func(meta.InodeType) bool // see driverRequest.readsContents
 
-	created recentMap[meta.Ino, *createdFile]
+	created recentMap[meta.Ino, *newFileInitialPerms]
 	written recentMap[meta.Ino, bool] // files that were opened for writing
-	cleared recentMap[meta.Ino, clearedFlags]
-	vacated recentMap[foldedName, vacatedName]
+	cleared recentMap[meta.Ino, suppressedFileAttributes]
+	vacated recentMap[foldedName, formerFilePerms]
 	twins   sync.Map // see noteTwin; at most one foldedName for each pair of files, and never forgotten
 
 	mu     sync.Mutex           // taken before paths.mu
@@ -442,7 +442,7 @@ func (pf *pathFS) create(c vfs.Caller, path string, mode uint32, m vfs.OpenMode)
 			return noHandle, vfs.OpenResult{}, err
 		}
 	}
-	return pf.addOpenFile(opened.Handle, path, p, handleLimits{readOnly: !m.Write}), opened, nil
+	return pf.addOpenFile(opened.Handle, path, p, handleAccessDenials{readOnly: !m.Write}), opened, nil
 }
 
 func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, error) {
@@ -451,7 +451,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 		err = fault.New("open", fault.IsDir, "%s", path)
 	}
 
-	limits := handleLimits{readOnly: !m.Write}
+	limits := handleAccessDenials{readOnly: !m.Write}
 	switch writes := m.Write || m.Trunc; {
 	case err != nil:
 	case writes && m.Read: // one entry of an ACL must give both
@@ -500,7 +500,7 @@ func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, e
 
 func (pf *pathFS) opendir(path string) (uint64, error) {
 	p, err := pf.walkExisting(path)
-	var limits handleLimits
+	var limits handleAccessDenials
 	if err == nil {
 		limits.unreadable, err = pf.checkReadOpen(&p.node)
 	}

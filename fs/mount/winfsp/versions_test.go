@@ -12,7 +12,7 @@ import (
 func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	f := forest{newPathFS(t.Context(), d.FS, true), t}
-	_, err := d.Meta.Apply(f.ctx, meta.SetTrash{Dir: meta.Root, Keep: 3600})
+	_, err := d.Meta.Apply(f.ctx, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
 	f.ok("set the trash", err)
 	f.write("/f", "first")
 	fh, _, err := f.open("/f", vfs.OpenMode{Write: true})

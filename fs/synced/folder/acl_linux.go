@@ -11,7 +11,7 @@ import (
 )
 
 // Denied allows for two things: the group bits of a mode show the mask, and a named user may be in any class.
-func (t *fsTree) Denied(name string) (bits uint16, err error) {
+func (t *syscallDirTree) Denied(name string) (bits uint16, err error) {
 	var value []byte
 	err = t.withParent("read the ACL of", name, func(dir int, base string) error {
 		path := fmt.Sprintf("/proc/self/fd/%d/%s", dir, base) // an open would cost the drive further requests

@@ -16,7 +16,7 @@ import (
 // buffers are as large as a request of FUSE.
 var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
-func (t *fsTree) Create(name string, as synced.FileInfo, replaces string, content io.Reader) error {
+func (t *syscallDirTree) Create(name string, as synced.FileInfo, replaces string, content io.Reader) error {
 	return t.withParent("create", name, func(dir int, base string) error {
 		rights, err := t.rightsIn(dir, as)
 		if err != nil {
@@ -77,7 +77,7 @@ func writeContent(f *os.File, size int64, content io.Reader) error {
 }
 
 // inheritRights gives f the rights of a file in the same directory.
-func (t *fsTree) inheritRights(f *os.File, dir int, replaces string, as synced.FileInfo) error {
+func (t *syscallDirTree) inheritRights(f *os.File, dir int, replaces string, as synced.FileInfo) error {
 	oldInfo, err := t.statAt(dir, path.Base(replaces))
 	// A rename alone would also replace a file that only its owner may edit.
 	if err == nil && oldInfo.Foreign && oldInfo.Perm&0o200 != 0 {

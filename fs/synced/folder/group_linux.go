@@ -8,21 +8,21 @@ import (
 	"dfs/fs/synced"
 )
 
-// initialRights has the rights of a new file or directory.
-type initialRights struct {
+// newFileModeAndGroup has the rights of a new file or directory.
+type newFileModeAndGroup struct {
 	perm  uint32 // with which it is created
 	group int    // that it gets then, or -1
 	later uint32 // bits that it gets only with that group
 }
 
 // rightsIn decides on them. If the source's group has more rights than everybody, no other group may get these.
-func (t *fsTree) rightsIn(dir int, as synced.FileInfo) (initialRights, error) {
+func (t *syscallDirTree) rightsIn(dir int, as synced.FileInfo) (newFileModeAndGroup, error) {
 	var st unix.Statx_t
 	err := ignoringEINTR(func() error {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
 	})
 
-	rights := initialRights{perm: uint32(as.Perm | 0o400), group: -1}
+	rights := newFileModeAndGroup{perm: uint32(as.Perm | 0o400), group: -1}
 	defaultGID := uint32(os.Getegid())
 	if st.Mode&unix.S_ISGID != 0 {
 		defaultGID = st.Gid
@@ -49,13 +49,13 @@ func (t *fsTree) rightsIn(dir int, as synced.FileInfo) (initialRights, error) {
 }
 
 // applyGroup changes nothing unless this user is in the group.
-func (r initialRights) applyGroup(f *os.File) error {
-	if r.group < 0 || f.Chown(-1, r.group) != nil || r.later == 0 {
+func (g newFileModeAndGroup) applyGroup(f *os.File) error {
+	if g.group < 0 || f.Chown(-1, g.group) != nil || g.later == 0 {
 		return nil
 	}
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
-	return f.Chmod(info.Mode() | os.FileMode(r.later))
+	return f.Chmod(info.Mode() | os.FileMode(g.later))
 }

@@ -28,12 +28,12 @@ type DaemonClient interface {
 }
 
 type driveTree struct {
-	*fsTree
+	*syscallDirTree
 	daemon   DaemonClient
 	dir, era string
 }
 
-type localTree struct{ *fsTree }
+type localTree struct{ *syscallDirTree }
 
 var (
 	_ synced.Tree = driveTree{}

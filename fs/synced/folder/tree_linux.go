@@ -17,8 +17,8 @@ import (
 // parallelSyncsMax lets many fsyncs share one commit of a disk's journal, or of the drive's log.
 const parallelSyncsMax = 64
 
-// fsTree has the calls that are the same on both sides.
-type fsTree struct {
+// syscallDirTree has the calls that are the same on both sides.
+type syscallDirTree struct {
 	ctx        context.Context
 	root       int
 	dev        uint64
@@ -27,8 +27,8 @@ type fsTree struct {
 	reserve    int64 // bytes that WriteAt allocates ahead, so that the base can grow on a full disk
 }
 
-func openTree(ctx context.Context, dir string) (*fsTree, error) {
-	t := &fsTree{ctx: ctx, uid: uint32(os.Geteuid())}
+func openTree(ctx context.Context, dir string) (*syscallDirTree, error) {
+	t := &syscallDirTree{ctx: ctx, uid: uint32(os.Geteuid())}
 	err := ignoringEINTR(func() (err error) {
 		t.root, err = unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		return err
@@ -46,7 +46,7 @@ func openTree(ctx context.Context, dir string) (*fsTree, error) {
 	return t, nil
 }
 
-func (t *fsTree) Close() error { return unix.Close(t.root) }
+func (t *syscallDirTree) Close() error { return unix.Close(t.root) }
 
 // ignoringEINTR repeats a call that a signal has interrupted. That must do no harm if the first call took effect.
 func ignoringEINTR(call func() error) error {
@@ -65,7 +65,7 @@ func pathError(op, name string, err error) error {
 }
 
 // open takes a symbolic link on the way for an absent name.
-func (t *fsTree) open(name string, flags int) (fd int, err error) {
+func (t *syscallDirTree) open(name string, flags int) (fd int, err error) {
 	if err := context.Cause(t.ctx); err != nil {
 		return -1, err
 	}
@@ -86,7 +86,7 @@ func (t *fsTree) open(name string, flags int) (fd int, err error) {
 	return fd, pathError("open", name, err)
 }
 
-func (t *fsTree) withFD(op, name string, flags int, use func(fd int) error) error {
+func (t *syscallDirTree) withFD(op, name string, flags int, use func(fd int) error) error {
 	fd, err := t.open(name, flags)
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (t *fsTree) withFD(op, name string, flags int, use func(fd int) error) erro
 }
 
 // withFile is like withFD, and reports an error of the close. It does not wait for the writer of a pipe.
-func (t *fsTree) withFile(name string, flags int, use func(*os.File) error) error {
+func (t *syscallDirTree) withFile(name string, flags int, use func(*os.File) error) error {
 	fd, err := t.open(name, flags|unix.O_NONBLOCK)
 	if err != nil {
 		return err
@@ -115,13 +115,13 @@ func useFile(fd int, name string, use func(*os.File) error) error {
 }
 
 // withParent calls use with the directory of a path, and its last name.
-func (t *fsTree) withParent(op, name string, use func(dir int, base string) error) error {
+func (t *syscallDirTree) withParent(op, name string, use func(dir int, base string) error) error {
 	return t.withFD(op, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY, func(dir int) error {
 		return pathError(op, name, use(dir, path.Base(name)))
 	})
 }
 
-func (t *fsTree) Stat(name string) (info synced.FileInfo, err error) {
+func (t *syscallDirTree) Stat(name string) (info synced.FileInfo, err error) {
 	err = t.withParent("stat", name, func(dir int, base string) (err error) {
 		info, err = t.statAt(dir, base)
 		return err
@@ -129,7 +129,7 @@ func (t *fsTree) Stat(name string) (info synced.FileInfo, err error) {
 	return info, err
 }
 
-func (t *fsTree) statAt(dir int, base string) (synced.FileInfo, error) {
+func (t *syscallDirTree) statAt(dir int, base string) (synced.FileInfo, error) {
 	var st unix.Statx_t
 	if err := ignoringEINTR(func() error {
 		return unix.Statx(dir, base, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
@@ -156,7 +156,7 @@ func (t *fsTree) statAt(dir int, base string) (synced.FileInfo, error) {
 	return info, nil
 }
 
-func (t *fsTree) Free() (int64, error) {
+func (t *syscallDirTree) Free() (int64, error) {
 	var st unix.Statfs_t
 	err := ignoringEINTR(func() error { return unix.Fstatfs(t.root, &st) })
 	if err == nil && st.Blocks == 0 { // it does not tell its size
@@ -165,7 +165,7 @@ func (t *fsTree) Free() (int64, error) {
 	return int64(st.Bavail) * int64(st.Frsize), err
 }
 
-func (t *fsTree) List(dir string) (entries map[string]synced.FileInfo, err error) {
+func (t *syscallDirTree) List(dir string) (entries map[string]synced.FileInfo, err error) {
 	entries = map[string]synced.FileInfo{}
 	err = t.withFile(dir, unix.O_RDONLY|unix.O_DIRECTORY, func(f *os.File) error {
 		for t.ctx.Err() == nil {
@@ -185,7 +185,7 @@ func (t *fsTree) List(dir string) (entries map[string]synced.FileInfo, err error
 	return entries, nil
 }
 
-func (t *fsTree) Read(name string, use func(io.Reader) error) error {
+func (t *syscallDirTree) Read(name string, use func(io.Reader) error) error {
 	opened := false
 	err := t.withFile(name, unix.O_RDONLY, func(f *os.File) error {
 		opened = true
@@ -206,7 +206,7 @@ func (t *fsTree) Read(name string, use func(io.Reader) error) error {
 	})
 }
 
-func (t *fsTree) WriteAt(name string, data []byte, off int64) error {
+func (t *syscallDirTree) WriteAt(name string, data []byte, off int64) error {
 	return t.withFile(name, unix.O_WRONLY, func(f *os.File) error {
 		if t.reserve > 0 {
 			unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, off, t.reserve) // the write reports a lack of room
@@ -216,7 +216,7 @@ func (t *fsTree) WriteAt(name string, data []byte, off int64) error {
 	})
 }
 
-func (t *fsTree) SetAttrs(name string, perm uint16, mtime int64) error {
+func (t *syscallDirTree) SetAttrs(name string, perm uint16, mtime int64) error {
 	err := t.withFile(name, unix.O_RDONLY, func(f *os.File) error {
 		info, err := f.Stat()
 		if err != nil || info.Mode().Type()&^fs.ModeDir != 0 || info.Mode().Perm() == fs.FileMode(perm) {
@@ -238,7 +238,7 @@ func setMtime(dir int, base string, mtime int64) error {
 	return ignoringEINTR(func() error { return unix.UtimesNanoAt(dir, base, times, unix.AT_SYMLINK_NOFOLLOW) })
 }
 
-func (t *fsTree) Sync(paths []string) []error {
+func (t *syscallDirTree) Sync(paths []string) []error {
 	errs := make([]error, len(paths))
 	synced.InParallel(parallelSyncsMax, len(paths), func(i int) {
 		errs[i] = t.withFile(paths[i], unix.O_RDONLY, (*os.File).Sync)
@@ -246,7 +246,7 @@ func (t *fsTree) Sync(paths []string) []error {
 	return errs
 }
 
-func (t *fsTree) Rename(from, to string, mode synced.RenameMode) error {
+func (t *syscallDirTree) Rename(from, to string, mode synced.RenameMode) error {
 	return t.withParent("rename", from, func(fromDir int, from string) error {
 		return t.withParent("rename to", to, func(toDir int, to string) error {
 			return unix.Renameat2(fromDir, from, toDir, to, uint(mode))
@@ -254,11 +254,11 @@ func (t *fsTree) Rename(from, to string, mode synced.RenameMode) error {
 	})
 }
 
-func (t *fsTree) Unlink(name string) error {
+func (t *syscallDirTree) Unlink(name string) error {
 	return t.withParent("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) })
 }
 
-func (t *fsTree) Rmdir(name string) error {
+func (t *syscallDirTree) Rmdir(name string) error {
 	return t.withParent("remove", name, func(dir int, base string) error {
 		return unix.Unlinkat(dir, base, unix.AT_REMOVEDIR)
 	})

@@ -39,25 +39,25 @@ type RemovalTracker struct {
 	threads   map[uint32]cachedThread
 	processes map[uint32]*trackedProcess
 	handles   map[uint64]openHandle
-	recent    []*removal // the newest last
+	recent    []*bulkDeleteOperation // the newest last
 	swept     time.Time
 }
 
-// removal is one act.
-type removal struct {
+// bulkDeleteOperation is one act.
+type bulkDeleteOperation struct {
 	id               uint32
 	began, last      time.Time
 	names, processes int
 	unsynced         bool // no fsync has followed its last name
 	ended            bool
-	lineage          []Process                // of the newest process
-	program          string                   // that removes its files
-	dirs             map[meta.Ino]*removalDir // from which it has removed names, and those above them
+	lineage          []Process                      // of the newest process
+	program          string                         // that removes its files
+	dirs             map[meta.Ino]*dirDeletionTally // from which it has removed names, and those above them
 }
 
-// removalDir is a directory of a removal.
-type removalDir struct {
-	parent       *removalDir
+// dirDeletionTally is a directory of a removal.
+type dirDeletionTally struct {
+	parent       *dirDeletionTally
 	firstRemoved time.Time // when the first name below it was removed
 	names        int       // below it
 	direct       bool      // one of them was its own
@@ -227,8 +227,8 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 }
 
 // join returns the removal that a new process continues, as under find -exec, or else a new one.
-func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time) *removal {
-	r := &removal{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*removalDir{}}
+func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time) *bulkDeleteOperation {
+	r := &bulkDeleteOperation{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*dirDeletionTally{}}
 	for i, other := range slices.Backward(t.recent) {
 		if t.continues(other, line, way, rmdir, now) {
 			r = other
@@ -246,7 +246,9 @@ func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now ti
 	return r
 }
 
-func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, rmdir bool, now time.Time) bool {
+func (t *RemovalTracker) continues(
+	r *bulkDeleteOperation, line []Process, way []meta.Ino, rmdir bool, now time.Time,
+) bool {
 	up := commonAncestor(line, r.lineage)
 	if up == 0 || (!rmdir && r.program != "" && r.program != line[0].Name) {
 		return false
@@ -273,56 +275,58 @@ func (t *RemovalTracker) continues(r *removal, line []Process, way []meta.Ino, r
 	return r.continuesAfterPause(driver, way, loop || r.processes >= seriesMin, now)
 }
 
-func (r *removal) has(dir meta.Ino) bool { return r.dirs[dir] != nil }
+func (o *bulkDeleteOperation) has(dir meta.Ino) bool { return o.dirs[dir] != nil }
 
-func (r *removal) isBusy(now time.Time) bool { return !r.ended && now.Sub(r.last) <= shortPause }
+func (o *bulkDeleteOperation) isBusy(now time.Time) bool {
+	return !o.ended && now.Sub(o.last) <= shortPause
+}
 
-// continuesAfterPause reports whether r goes on after its present pause. driver is the process that chooses the names.
-func (r *removal) continuesAfterPause(
+// continuesAfterPause reports whether o goes on after its present pause. driver is the process that chooses the names.
+func (o *bulkDeleteOperation) continuesAfterPause(
 	driver *trackedProcess, way []meta.Ino, isSeries bool, now time.Time,
 ) (walking bool) {
-	switch pause := now.Sub(r.last); {
-	case r.ended || pause > walkPause:
+	switch pause := now.Sub(o.last); {
+	case o.ended || pause > walkPause:
 		return false
 	case pause <= shortPause || (isSeries && pause <= longPause):
 		return true
 	}
 	for _, dir := range way {
-		if u := driver.listed.byIno[dir]; u != nil && r.has(dir) {
-			if u.last.Sub(r.last) > shortPause { // a server has a new request
+		if u := driver.listed.byIno[dir]; u != nil && o.has(dir) {
+			if u.last.Sub(o.last) > shortPause { // a server has a new request
 				return false
 			}
-			walking = walking || (u.open > 0 && r.began.Sub(u.last) <= memoryDuration)
+			walking = walking || (u.open > 0 && o.began.Sub(u.last) <= memoryDuration)
 		}
 	}
 	return walking
 }
 
-// interrupt ends r because its remover has turned to something else in dir. A server may do that for another client,
+// interrupt ends o because its remover has turned to something else in dir. A server may do that for another client,
 // so a large removal goes on.
-func (r *removal) interrupt(dir meta.Ino, now time.Time) {
-	r.ended = r.dirs[dir].names < bulkNamesMin || !r.isBusy(now)
+func (o *bulkDeleteOperation) interrupt(dir meta.Ino, now time.Time) {
+	o.ended = o.dirs[dir].names < bulkNamesMin || !o.isBusy(now)
 }
 
-// add counts a name of dir. way may be nil if r has that directory.
-func (r *removal) add(dir meta.Ino, way []meta.Ino, now time.Time) {
-	r.names++
-	r.last = now
-	r.unsynced = true
+// add counts a name of dir. way may be nil if o has that directory.
+func (o *bulkDeleteOperation) add(dir meta.Ino, way []meta.Ino, now time.Time) {
+	o.names++
+	o.last = now
+	o.unsynced = true
 
-	if len(r.dirs) >= dirsMax {
-		maps.DeleteFunc(r.dirs, func(ino meta.Ino, _ *removalDir) bool { return !slices.Contains(way, ino) })
+	if len(o.dirs) >= dirsMax {
+		maps.DeleteFunc(o.dirs, func(ino meta.Ino, _ *dirDeletionTally) bool { return !slices.Contains(way, ino) })
 	}
 
-	var up *removalDir
+	var up *dirDeletionTally
 	for _, ino := range slices.Backward(way) {
-		if !r.has(ino) {
-			r.dirs[ino] = &removalDir{firstRemoved: now, parent: up}
+		if !o.has(ino) {
+			o.dirs[ino] = &dirDeletionTally{firstRemoved: now, parent: up}
 		}
-		up = r.dirs[ino]
+		up = o.dirs[ino]
 	}
 
-	own := r.dirs[dir]
+	own := o.dirs[dir]
 	for d := own; d != nil; d = d.parent {
 		d.names++
 		d.direct = d.direct || d == own

@@ -83,7 +83,7 @@ func TestWhereARemovalEnds(t *testing.T) {
 func TestTemporaryFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*rig)
-		want   meta.OriginKind
+		want   meta.RemovalCause
 	}{
 		"a lock":    {func(r *rig) { r.NoteClose(2, r.write(2, file)) }, meta.OwnFile},
 		"old":       {func(r *rig) { r.NoteClose(2, r.write(2, file)); r.wait(time.Hour) }, meta.Deliberate},

@@ -21,7 +21,7 @@ type trackedProcess struct {
 	open        map[*inodeUse]bool
 	listed      inodeUses // directories
 	written     inodeUses // files
-	removal     *removal
+	removal     *bulkDeleteOperation
 	refused     meta.Ino // the directory that was not empty at its last call of rmdir
 }
 
@@ -135,7 +135,7 @@ func commonAncestor(a, b []Process) int {
 
 // kindOf says whether p removes a file as its own housekeeping. A process that lists the directory after writing may
 // have found the file there like any other, as a file server does for its client.
-func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.OriginKind {
+func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.RemovalCause {
 	file := p.written.byIno[ino]
 	list := p.listed.byIno[dir]
 	if file == nil || !file.within(memoryDuration, now) ||

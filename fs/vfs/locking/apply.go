@@ -34,7 +34,7 @@ func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, through ...*OpenF
 
 // applyAndAwaitRelease is ApplyLocked with a description of op for the fences.
 func (m *Manager) applyAndAwaitRelease(
-	ctx context.Context, op meta.Op, edit inodeEdit, through ...*OpenFile,
+	ctx context.Context, op meta.Op, edit fenceCheckedChange, through ...*OpenFile,
 ) (meta.Result, error) {
 	res, err := m.applyEdit(ctx, op, edit, through)
 	if err == nil || res.Index != 0 { // a refusal may reveal an unreleased change
@@ -49,7 +49,7 @@ func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, through
 }
 
 func (m *Manager) applyEdit(
-	ctx context.Context, op meta.Op, edit inodeEdit, handles []*OpenFile,
+	ctx context.Context, op meta.Op, edit fenceCheckedChange, handles []*OpenFile,
 ) (res meta.Result, err error) {
 	fences := &m.fences
 	for range 2 { // if the op is refused because its session has ended, the next one is open

@@ -15,18 +15,18 @@ import (
 
 // CheckOpen returns nil if the caller may open a file for writing.
 func (m *Manager) CheckOpen(ctx context.Context, ino meta.Ino) error {
-	return m.fences.admit(ctx, inodeEdit{ino: ino, opens: true})
+	return m.fences.admit(ctx, fenceCheckedChange{ino: ino, opens: true})
 }
 
 // CheckChange returns nil if the caller may change an inode.
 func (m *Manager) CheckChange(ctx context.Context, ino meta.Ino) error {
-	return m.fences.admit(ctx, inodeEdit{ino: ino})
+	return m.fences.admit(ctx, fenceCheckedChange{ino: ino})
 }
 
 // SkipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
 // before they take the lock anew, and the truncation would be refused.
 func (m *Manager) SkipsTruncation(ctx context.Context, st meta.Inode) bool {
-	return st.Size == 0 && m.fences.armed.Load() && slices.ContainsFunc(m.fences.list(), func(f *fence) bool {
+	return st.Size == 0 && m.fences.armed.Load() && slices.ContainsFunc(m.fences.list(), func(f *lostLockFence) bool {
 		return f.ino == st.Ino && m.fences.covers(f, m.mount.Thread(ctx))
 	})
 }
@@ -36,7 +36,7 @@ func (m *Manager) CheckWrite(ctx context.Context, h *OpenFile) error {
 	if m.fences.armed.Load() && h.writer.Load() == 0 {
 		h.writer.Store(processOf(m.mount.Thread(ctx)))
 	}
-	return m.fences.admit(ctx, inodeEdit{ino: h.Ino})
+	return m.fences.admit(ctx, fenceCheckedChange{ino: h.Ino})
 }
 
 // CheckMappedWrite is CheckChange for mapped pages. The kernel names no thread for them, so they count as the opener's.
@@ -45,7 +45,7 @@ func (m *Manager) CheckMappedWrite(ctx context.Context, id Handle) error {
 	if err != nil || h.Ino == 0 {
 		return err
 	}
-	return m.fences.admitFor(ctx, cmp.Or(h.writer.Load(), h.Opener), inodeEdit{ino: h.Ino})
+	return m.fences.admitFor(ctx, cmp.Or(h.writer.Load(), h.Opener), fenceCheckedChange{ino: h.Ino})
 }
 
 // CheckRead returns nil if a read through h may return the bytes of st.
@@ -84,7 +84,7 @@ func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
 		return RevokedError(h.Ino)
 	}
 
-	return m.fences.admit(ctx, inodeEdit{ino: h.Ino, acknowledges: true})
+	return m.fences.admit(ctx, fenceCheckedChange{ino: h.Ino, acknowledges: true})
 }
 
 // RevokedError returns the error of a call through a handle that has lost locks or written bytes.

@@ -6,9 +6,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// WriteControl has all that locks can do to the written bytes of programs: flush them early, drop them, divert them
-// into a conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to read
-// them. Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
+// FlushDiscardRevoker has all that locks can do to the written bytes of programs: flush them early, drop them, divert
+// them into a conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to
+// read them. Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
 // Commits wait while locks are unconfirmed (AwaitReclaim), and locks can keep a close from delaying its flush
 // (MayDrop, LockedBeside). The Manager never changes committed bytes by itself.
 //
@@ -31,7 +31,7 @@ import (
 // The Manager holds none of its mutexes during these calls, except lockRecovery.ending, and lockRecovery.mu for
 // FailHandles. So the others may call the Manager. Except for Background, they do nothing for a file that is neither
 // open nor has unflushed changes.
-type WriteControl interface {
+type FlushDiscardRevoker interface {
 	FileFlusher
 	WriteDiscarder
 	HandleRevoker
@@ -47,7 +47,8 @@ type FileFlusher interface {
 	Publish(ctx context.Context, ino meta.Ino) error
 	// TryPublish is Publish, but skips stuck bytes, and leaves an error to the file's writer.
 	TryPublish(ctx context.Context, ino meta.Ino)
-	// Background is Mount.Go for work on an open file. The file's FileStatus lasts until fn has returned.
+	// Background is MountDependencies.Go for work on an open file. The file's WriteBufferStatus lasts until fn has
+	// returned.
 	Background(ino meta.Ino, fn func(context.Context))
 }
 

@@ -11,9 +11,9 @@ import (
 	"dfs/net/fault"
 )
 
-// lockedDirs knows the directories of the files on which programs of this mount hold exclusive locks. It looks them up
-// only when it is asked, so a lock costs no read of the state.
-type lockedDirs struct {
+// lockedFileParents knows the directories of the files on which programs of this mount hold exclusive locks. It looks
+// them up only when it is asked, so a lock costs no read of the state.
+type lockedFileParents struct {
 	nonEmpty atomic.Bool // files is not empty
 
 	mu       sync.Mutex // taken last
@@ -23,8 +23,8 @@ type lockedDirs struct {
 	lastMark uint64
 }
 
-func newLockedDirs() lockedDirs {
-	return lockedDirs{files: map[meta.Ino][]meta.Ino{}, counts: map[meta.Ino]int{}, stale: map[meta.Ino]uint64{}}
+func newLockedDirs() lockedFileParents {
+	return lockedFileParents{files: map[meta.Ino][]meta.Ino{}, counts: map[meta.Ino]int{}, stale: map[meta.Ino]uint64{}}
 }
 
 // LockedIn reports whether a program of this mount holds an exclusive lock on a file of dir. It also returns true if it
@@ -89,71 +89,71 @@ func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 }
 
 // setLocked records whether a file has an exclusive lock.
-func (d *lockedDirs) setLocked(ino meta.Ino, locked bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if _, wasLocked := d.files[ino]; wasLocked == locked {
+func (p *lockedFileParents) setLocked(ino meta.Ino, locked bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, wasLocked := p.files[ino]; wasLocked == locked {
 		return
 	}
 
-	d.replaceDirsLocked(ino, nil)
+	p.replaceDirsLocked(ino, nil)
 	if locked {
-		d.markStaleLocked(ino)
+		p.markStaleLocked(ino)
 	} else {
-		delete(d.files, ino)
-		delete(d.stale, ino)
+		delete(p.files, ino)
+		delete(p.stale, ino)
 	}
-	d.nonEmpty.Store(len(d.files) > 0)
+	p.nonEmpty.Store(len(p.files) > 0)
 }
 
 // markRenamed marks the files whose names c may have changed.
-func (d *lockedDirs) markRenamed(c meta.Change) {
-	if !d.nonEmpty.Load() || len(c.Names) == 0 {
+func (p *lockedFileParents) markRenamed(c meta.Change) {
+	if !p.nonEmpty.Load() || len(c.Names) == 0 {
 		return
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for _, ino := range c.Attrs {
-		if _, locked := d.files[ino]; locked {
-			d.markStaleLocked(ino)
+		if _, locked := p.files[ino]; locked {
+			p.markStaleLocked(ino)
 		}
 	}
 }
 
 // markAll marks all files.
-func (d *lockedDirs) markAll() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for ino := range d.files {
-		d.markStaleLocked(ino)
+func (p *lockedFileParents) markAll() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for ino := range p.files {
+		p.markStaleLocked(ino)
 	}
 }
 
-func (d *lockedDirs) markStaleLocked(ino meta.Ino) {
-	d.lastMark++
-	d.stale[ino] = d.lastMark
+func (p *lockedFileParents) markStaleLocked(ino meta.Ino) {
+	p.lastMark++
+	p.stale[ino] = p.lastMark
 }
 
 // storeDirs stores the directories of a file, unless it was marked again or unlocked meanwhile.
-func (d *lockedDirs) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.stale[ino] == mark {
-		delete(d.stale, ino)
-		d.replaceDirsLocked(ino, dirs)
+func (p *lockedFileParents) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stale[ino] == mark {
+		delete(p.stale, ino)
+		p.replaceDirsLocked(ino, dirs)
 	}
 }
 
-func (d *lockedDirs) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
-	for _, dir := range d.files[ino] {
-		d.counts[dir]--
-		if d.counts[dir] == 0 {
-			delete(d.counts, dir)
+func (p *lockedFileParents) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
+	for _, dir := range p.files[ino] {
+		p.counts[dir]--
+		if p.counts[dir] == 0 {
+			delete(p.counts, dir)
 		}
 	}
-	d.files[ino] = dirs
+	p.files[ino] = dirs
 	for _, dir := range dirs {
-		d.counts[dir]++
+		p.counts[dir]++
 	}
 }
 

@@ -20,13 +20,13 @@ import (
 // fenceSet has the fences of a mount.
 type fenceSet struct {
 	manager *Manager
-	mount   *Mount
+	mount   *MountDependencies
 	armed   atomic.Bool // there are candidates or fences
 
 	mu         sync.Mutex // taken last; it also guards the maps of each fence
 	candidates map[Handle]fenceCandidate
-	raised     []*fence  // replaced for each change
-	confirmed  logMoment // the log still had the locks then
+	raised     []*lostLockFence // replaced for each change
+	confirmed  logIndexAndTime  // the log still had the locks then
 }
 
 // fenceCandidate is kept for a handle from its first request for an exclusive lock. By the time that the lock is lost,
@@ -34,28 +34,28 @@ type fenceSet struct {
 type fenceCandidate struct {
 	dir         meta.Ino      // 0: the file had no name
 	opener      uint32        // the process
-	requestedAt time.Duration // the last request, on the clock Mount.Boot
+	requestedAt time.Duration // the last request, on the clock MountDependencies.Boot
 }
 
-// logMoment is a log index, and a time of this machine.
-type logMoment struct {
+// logIndexAndTime is a log index, and a time of this machine.
+type logIndexAndTime struct {
 	index uint64
 	time  meta.Time
 }
 
-type fence struct {
+type lostLockFence struct {
 	fenceCandidate
 	handle Handle
 	ino    meta.Ino
-	locker uint32    // the process
-	since  logMoment // later changes may be those of the lock's next holder
+	locker uint32          // the process
+	since  logIndexAndTime // later changes may be those of the lock's next holder
 
 	reportOnce     sync.Once   // the first refusal
 	reported       atomic.Bool // by ReportFenced
 	record         *ledger.Record
-	notes          map[fenceNoteKey]fenceNote // nil when the fence has ended
-	coverCache     map[uint32]uint32          // see fenceSet.coveringProcess
-	cacheClearedAt time.Time                  // when coverCache was last emptied
+	notes          map[fenceLedgerFactKey]fenceLedgerFact // nil when the fence has ended
+	coverCache     map[uint32]uint32                      // see fenceSet.coveringProcess
+	cacheClearedAt time.Time                              // when coverCache was last emptied
 }
 
 // Kinds of notes, which are the flags of ledger.FenceNote.
@@ -67,12 +67,12 @@ const (
 	notedRelocked                                // a descendant that has taken the lock anew; the value is that time
 )
 
-type fenceNoteKey struct {
+type fenceLedgerFactKey struct {
 	kind ledger.RecordFlags
 	id   uint64
 }
 
-type fenceNote struct {
+type fenceLedgerFact struct {
 	value  uint64
 	record *ledger.Record
 }
@@ -80,21 +80,21 @@ type fenceNote struct {
 // notesMax limits the notes of a fence. Beyond it, the changes of its processes count as those of others.
 const notesMax = 1 << 17
 
-func (set *fenceSet) list() []*fence {
+func (set *fenceSet) list() []*lostLockFence {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	return set.raised
 }
 
-func (set *fenceSet) now() logMoment {
-	return logMoment{time: meta.Time(set.mount.Now().UnixNano()), index: set.mount.AppliedIndex()}
+func (set *fenceSet) now() logIndexAndTime {
+	return logIndexAndTime{time: meta.Time(set.mount.Now().UnixNano()), index: set.mount.AppliedIndex()}
 }
 
 // confirm records that the session of the locks has lasted beyond m.
-func (set *fenceSet) confirm(m logMoment) {
+func (set *fenceSet) confirm(m logIndexAndTime) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	set.confirmed = logMoment{max(set.confirmed.index, m.index), max(set.confirmed.time, m.time)}
+	set.confirmed = logIndexAndTime{max(set.confirmed.index, m.index), max(set.confirmed.time, m.time)}
 }
 
 // addCandidate is called before a handle gets an exclusive lock.
@@ -122,7 +122,7 @@ func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
 
 // raise gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least until
 // the given index. The caller holds lockRegistry.mu, unless lockRegistry.files lacks the owner.
-func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raised []*fence) {
+func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raised []*lostLockFence) {
 	i := slices.IndexFunc(owner.table.Held, func(l lock.Lock) bool { return l.Write && l.PID != 0 })
 	if i < 0 {
 		return nil
@@ -132,12 +132,12 @@ func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raise
 	defer set.mu.Unlock()
 	for id := range owner.handles {
 		candidate, found := set.candidates[id]
-		if !found || slices.ContainsFunc(set.raised, func(x *fence) bool { return x.handle == id }) {
+		if !found || slices.ContainsFunc(set.raised, func(x *lostLockFence) bool { return x.handle == id }) {
 			continue
 		}
 
-		raisedFence := &fence{fenceCandidate: candidate, handle: id, ino: ino, locker: owner.table.Held[i].PID,
-			since: logMoment{max(index, set.confirmed.index), set.confirmed.time}}
+		raisedFence := &lostLockFence{fenceCandidate: candidate, handle: id, ino: ino, locker: owner.table.Held[i].PID,
+			since: logIndexAndTime{max(index, set.confirmed.index), set.confirmed.time}}
 		raisedFence.writeToLedger(set.mount.Ledger)
 		set.raised = append(slices.Clone(set.raised), raisedFence)
 		raised = append(raised, raisedFence)
@@ -166,7 +166,7 @@ func (m *Manager) failOwner(h holderKey) {
 }
 
 // stopWriters applies new fences to the bytes that their processes have written before the loss was known.
-func (set *fenceSet) stopWriters(raised []*fence) {
+func (set *fenceSet) stopWriters(raised []*lostLockFence) {
 	m := set.manager
 	for _, h := range m.mount.Writers() {
 		for _, f := range raised {
@@ -177,7 +177,7 @@ func (set *fenceSet) stopWriters(raised []*fence) {
 			removed := m.mount.NamelessInLog(h.Ino) || m.firstDirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.data.FailFile(h.Ino)
-			} else if verdict, err := set.judge(f, inodeEdit{ino: h.Ino}); err != nil || verdict.refused {
+			} else if verdict, err := set.judge(f, fenceCheckedChange{ino: h.Ino}); err != nil || verdict.refused {
 				m.data.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
 				set.noteChanged(f, verdict.below)
@@ -196,7 +196,7 @@ func (m *Manager) Unfence(id Handle) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	delete(set.candidates, id)
-	if i := slices.IndexFunc(set.raised, func(x *fence) bool { return x.handle == id }); i >= 0 {
+	if i := slices.IndexFunc(set.raised, func(x *lostLockFence) bool { return x.handle == id }); i >= 0 {
 		ended := set.raised[i]
 		set.mount.Ledger.Remove(ended.record)
 		for _, note := range ended.notes {
@@ -227,7 +227,7 @@ func (m *Manager) ReportFenced() (processes []origin.Process) {
 
 // reportRefusal tells people why a process and its descendants get errors. A fence that a failed flush has raised has
 // had no event yet.
-func (set *fenceSet) reportRefusal(f *fence, process uint32) {
+func (set *fenceSet) reportRefusal(f *lostLockFence, process uint32) {
 	opts := &set.manager.opts
 	set.mount.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
 		"ino", f.ino)

@@ -43,13 +43,13 @@ func lineage(thread uint32) iter.Seq[uint32] {
 
 // covers reports whether f covers a thread. It uses a cache, so its answer is good enough to permit a change, but not
 // to refuse one.
-func (set *fenceSet) covers(f *fence, thread uint32) bool {
+func (set *fenceSet) covers(f *lostLockFence, thread uint32) bool {
 	return set.coveringProcess(f, thread, true) != 0
 }
 
 // coveringProcess returns the process because of which f covers a thread, or 0. That is the nearest among the thread's
 // process and its ancestors that keeps the handle of f open, unless a nearer one has taken the lock anew.
-func (set *fenceSet) coveringProcess(f *fence, thread uint32, useCache bool) (covering uint32) {
+func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache bool) (covering uint32) {
 	var visited []uint32
 	for thread != 0 && len(visited) < ancestorsMax {
 		if known, found := set.cachedCover(f, thread); found && useCache {
@@ -82,7 +82,7 @@ func (set *fenceSet) coveringProcess(f *fence, thread uint32, useCache bool) (co
 }
 
 // cachedCover returns a recent result of coveringProcess.
-func (set *fenceSet) cachedCover(f *fence, thread uint32) (covering uint32, found bool) {
+func (set *fenceSet) cachedCover(f *lostLockFence, thread uint32) (covering uint32, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	if time.Since(f.cacheClearedAt) > coverCacheTTL {
@@ -111,18 +111,18 @@ func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 	}
 }
 
-// wasRunningAt reports whether a process had its number already at a time of the clock Mount.Boot.
+// wasRunningAt reports whether a process had its number already at a time of the clock MountDependencies.Boot.
 func (set *fenceSet) wasRunningAt(process uint32, at time.Duration) bool {
 	return set.manager.opts.Processes == nil || set.manager.opts.Processes.Started(process) <= at
 }
 
 // openedOrLocked reports whether a process has opened or locked the handle of f.
-func (set *fenceSet) openedOrLocked(f *fence, process uint32) bool {
+func (set *fenceSet) openedOrLocked(f *lostLockFence, process uint32) bool {
 	return (process == f.locker || process == f.opener) && set.wasRunningAt(process, f.requestedAt)
 }
 
 // keepsOpen reports whether a thread of a process has a descriptor of the handle of f.
-func (set *fenceSet) keepsOpen(f *fence, thread, process uint32) bool {
+func (set *fenceSet) keepsOpen(f *lostLockFence, thread, process uint32) bool {
 	if _, err := set.mount.OpenFile(f.handle); err != nil {
 		return false
 	}
@@ -145,7 +145,7 @@ func (set *fenceSet) keepsOpen(f *fence, thread, process uint32) bool {
 // inheritedFile reports whether a process that has the file of f open has got it from the holder of the lock, like the
 // command of flock(1). The kernel does not tell the handle of a descriptor, so the nearest ancestor decides that has
 // opened the file.
-func (set *fenceSet) inheritedFile(f *fence, process uint32) bool {
+func (set *fenceSet) inheritedFile(f *lostLockFence, process uint32) bool {
 	others := map[uint32]bool{}
 	onlyHandle := true
 	for id, h := range set.mount.OpenFilesOf(f.ino) {

@@ -15,8 +15,8 @@ import (
 // directories that others have changed since. Files that a covered process has created exclusively are exempt, and so
 // are their names.
 
-// inodeEdit describes a change.
-type inodeEdit struct {
+// fenceCheckedChange describes a change.
+type fenceCheckedChange struct {
 	ino          meta.Ino         // it changes this inode, or gives it a name; may be 0
 	names        []meta.NameInDir // it adds, removes or replaces these
 	exclusive    bool             // it creates a file with O_EXCL, or without a name
@@ -24,41 +24,41 @@ type inodeEdit struct {
 	acknowledges bool             // it only reports success for earlier writes to ino
 }
 
-// isChange reports whether e itself changes anything.
-func (e inodeEdit) isChange() bool { return !e.opens && !e.acknowledges }
+// isChange reports whether c itself changes anything.
+func (c fenceCheckedChange) isChange() bool { return !c.opens && !c.acknowledges }
 
-func editOf(op meta.Op) inodeEdit {
+func editOf(op meta.Op) fenceCheckedChange {
 	switch op := op.(type) {
 	case meta.Create:
 		if op.Name == meta.Nameless {
-			return inodeEdit{exclusive: true}
+			return fenceCheckedChange{exclusive: true}
 		}
-		return inodeEdit{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Link:
-		return inodeEdit{ino: op.Ino, names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fenceCheckedChange{ino: op.Ino, names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Unlink:
-		return inodeEdit{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Rmdir:
-		return inodeEdit{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Rename:
-		return inodeEdit{names: []meta.NameInDir{{Dir: op.OldDir, Name: op.OldName},
+		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.OldDir, Name: op.OldName},
 			{Dir: op.NewDir, Name: op.NewName}}}
 	case meta.SetAttr:
-		return inodeEdit{ino: op.Ino}
+		return fenceCheckedChange{ino: op.Ino}
 	case meta.SetXattr:
-		return inodeEdit{ino: op.Ino}
+		return fenceCheckedChange{ino: op.Ino}
 	case meta.RemoveXattr:
-		return inodeEdit{ino: op.Ino}
+		return fenceCheckedChange{ino: op.Ino}
 	case meta.PunchHole:
-		return inodeEdit{ino: op.Ino}
+		return fenceCheckedChange{ino: op.Ino}
 	case meta.CloneRange:
-		return inodeEdit{ino: op.Dst}
+		return fenceCheckedChange{ino: op.Dst}
 	}
-	return inodeEdit{}
+	return fenceCheckedChange{}
 }
 
-// inodes returns the existing inodes that e changes, and the directories of its names.
-func (e inodeEdit) inodes(v meta.View) (subjects, dirs []meta.Inode, statErr error) {
+// inodes returns the existing inodes that c changes, and the directories of its names.
+func (c fenceCheckedChange) inodes(v meta.View) (subjects, dirs []meta.Inode, statErr error) {
 	existing := func(st meta.Inode, err error) []meta.Inode {
 		if err == nil {
 			return []meta.Inode{st}
@@ -69,10 +69,10 @@ func (e inodeEdit) inodes(v meta.View) (subjects, dirs []meta.Inode, statErr err
 		return nil
 	}
 
-	if e.ino != 0 {
-		subjects = existing(v.Stat(e.ino))
+	if c.ino != 0 {
+		subjects = existing(v.Stat(c.ino))
 	}
-	for _, n := range e.names {
+	for _, n := range c.names {
 		subjects = append(subjects, existing(v.Lookup(n.Dir, n.Name))...)
 		dirs = append(dirs, existing(v.Stat(n.Dir))...)
 	}
@@ -85,7 +85,7 @@ type fenceVerdict struct {
 	below   []meta.Ino // the edit's inodes further down that others have not changed
 }
 
-func (set *fenceSet) judge(f *fence, e inodeEdit) (verdict fenceVerdict, err error) {
+func (set *fenceSet) judge(f *lostLockFence, e fenceCheckedChange) (verdict fenceVerdict, err error) {
 	if e.opens && e.ino == f.ino { // the program may want to read, or to ask for the lock
 		return verdict, nil
 	}
@@ -135,7 +135,7 @@ func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err e
 }
 
 // changedByOthers reports whether a process that f does not cover has changed st since the loss of the lock.
-func (set *fenceSet) changedByOthers(f *fence, st meta.Inode) bool {
+func (set *fenceSet) changedByOthers(f *lostLockFence, st meta.Inode) bool {
 	ctime, own := set.lookupNote(f, notedChanged, uint64(st.Ino))
 	_, writtenHere := set.lookupNote(f, notedSession, st.Writer)
 	written := st.Type == meta.File && st.DataGen > f.since.index
@@ -154,7 +154,7 @@ func (set *fenceSet) changedByOthers(f *fence, st meta.Inode) bool {
 }
 
 // noteChanged records that a covered process has changed inodes.
-func (set *fenceSet) noteChanged(f *fence, inos []meta.Ino) {
+func (set *fenceSet) noteChanged(f *lostLockFence, inos []meta.Ino) {
 	set.setNote(f, notedSession, set.mount.Session(), 0)
 	for _, ino := range inos {
 		_ = set.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
@@ -167,11 +167,13 @@ func (set *fenceSet) noteChanged(f *fence, inos []meta.Ino) {
 	}
 }
 
-// editPermits has the fences that cover the maker of an edit, each with its fenceVerdict.below.
-type editPermits map[*fence][]meta.Ino
+// fenceExemptInodes has the fences that cover the maker of an edit, each with its fenceVerdict.below.
+type fenceExemptInodes map[*lostLockFence][]meta.Ino
 
 // check returns fault.Ended if a fence refuses the edit of a thread.
-func (set *fenceSet) check(ctx context.Context, thread uint32, e inodeEdit) (permits editPermits, err error) {
+func (set *fenceSet) check(
+	ctx context.Context, thread uint32, e fenceCheckedChange,
+) (permits fenceExemptInodes, err error) {
 	for _, f := range set.list() {
 		verdict, err := set.judge(f, e)
 		switch {
@@ -189,7 +191,7 @@ func (set *fenceSet) check(ctx context.Context, thread uint32, e inodeEdit) (per
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", f.ino)
 			}
 		case permits == nil:
-			permits = editPermits{f: verdict.below}
+			permits = fenceExemptInodes{f: verdict.below}
 		default:
 			permits[f] = verdict.below
 		}
@@ -207,7 +209,7 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 }
 
 // recordEdit records a permitted edit. created is the inode that it has created, or 0.
-func (set *fenceSet) recordEdit(permits editPermits, e inodeEdit, created meta.Ino) {
+func (set *fenceSet) recordEdit(permits fenceExemptInodes, e fenceCheckedChange, created meta.Ino) {
 	for f, below := range permits {
 		if created != 0 && e.exclusive {
 			set.setNote(f, notedCreated, uint64(created), 0)
@@ -219,11 +221,11 @@ func (set *fenceSet) recordEdit(permits editPermits, e inodeEdit, created meta.I
 }
 
 // admit returns nil if the caller may make an edit that needs no op of its own.
-func (set *fenceSet) admit(ctx context.Context, e inodeEdit) error {
+func (set *fenceSet) admit(ctx context.Context, e fenceCheckedChange) error {
 	return set.admitFor(ctx, set.mount.Thread(ctx), e)
 }
 
-func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e inodeEdit) error {
+func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e fenceCheckedChange) error {
 	if !set.armed.Load() || thread == 0 {
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 // locks are reclaimed or lost together. Two files are in one group if they share a directory, or if a holder of a lock
 // and its descendants use both. Groups with a common file are one.
 
-// fileUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.
-type fileUse struct {
+// lockOrWriteUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.
+type lockOrWriteUse struct {
 	ino     meta.Ino
 	dirs    []meta.Ino // in which the file was locked
 	threads []uint32   // that have opened, locked or written it
@@ -20,16 +20,16 @@ type fileUse struct {
 	ended   bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
 }
 
-// groupMember is an inode or a process.
-type groupMember struct {
+// inodeOrProcessKey is an inode or a process.
+type inodeOrProcessKey struct {
 	ino     meta.Ino
 	process uint32
 }
 
 // disjointSets has disjoint sets. It maps each member to another of its set, except for the set's representative.
-type disjointSets map[groupMember]groupMember
+type disjointSets map[inodeOrProcessKey]inodeOrProcessKey
 
-func (s disjointSets) find(m groupMember) groupMember {
+func (s disjointSets) find(m inodeOrProcessKey) inodeOrProcessKey {
 	next, found := s[m]
 	if !found {
 		return m
@@ -38,7 +38,7 @@ func (s disjointSets) find(m groupMember) groupMember {
 	return s[m]
 }
 
-func (s disjointSets) join(a, b groupMember) {
+func (s disjointSets) join(a, b inodeOrProcessKey) {
 	if a, b := s.find(a), s.find(b); a != b {
 		s[a] = b
 	}
@@ -53,16 +53,16 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 		return [][]meta.FileLocks{attempt.Files}, nil
 	}
 
-	filesBySet := map[groupMember][]meta.FileLocks{}
-	locked := map[groupMember]bool{}
+	filesBySet := map[inodeOrProcessKey][]meta.FileLocks{}
+	locked := map[inodeOrProcessKey]bool{}
 	for _, u := range uses {
 		if u.locks {
-			locked[sets.find(groupMember{ino: u.ino})] = true
+			locked[sets.find(inodeOrProcessKey{ino: u.ino})] = true
 		}
 	}
 
 	for _, file := range attempt.Files {
-		if set := sets.find(groupMember{ino: file.Ino}); locked[set] {
+		if set := sets.find(inodeOrProcessKey{ino: file.Ino}); locked[set] {
 			filesBySet[set] = append(filesBySet[set], file)
 		} else {
 			others = append(others, file)
@@ -72,17 +72,17 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 }
 
 // listFileUses lists the reasons for the files of an attempt.
-func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []fileUse) {
+func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []lockOrWriteUse) {
 	for id, h := range attempt.writers {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
 		writer := h.writer.Load()
 		exited := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
-		uses = append(uses, fileUse{ino: h.Ino, threads: []uint32{opener, writer}, ended: err != nil || exited})
+		uses = append(uses, lockOrWriteUse{ino: h.Ino, threads: []uint32{opener, writer}, ended: err != nil || exited})
 	}
 
 	for _, owner := range attempt.owners {
-		use := fileUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, ended: true}
+		use := lockOrWriteUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, ended: true}
 		for _, id := range owner.handles {
 			if h, err := m.mount.OpenFile(id); err == nil {
 				candidate := m.fences.candidateOf(id)
@@ -98,7 +98,7 @@ func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []fileUse) {
 
 // joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if
 // all users of an open file may be hidden.
-func (s disjointSets) joinByProcess(uses []fileUse) bool {
+func (s disjointSets) joinByProcess(uses []lockOrWriteUse) bool {
 	lineages := map[uint32][]uint32{}
 	holders := map[uint32]bool{}
 	for _, u := range uses {
@@ -121,7 +121,7 @@ func (s disjointSets) joinByProcess(uses []fileUse) bool {
 		for _, thread := range u.threads {
 			for _, process := range lineages[thread] {
 				if holders[process] {
-					s.join(groupMember{ino: u.ino}, groupMember{process: process})
+					s.join(inodeOrProcessKey{ino: u.ino}, inodeOrProcessKey{process: process})
 				}
 			}
 		}
@@ -130,7 +130,7 @@ func (s disjointSets) joinByProcess(uses []fileUse) bool {
 }
 
 // joinByDirectory joins each file with its directories. It returns false if it cannot read them.
-func (m *Manager) joinByDirectory(sets disjointSets, uses []fileUse) bool {
+func (m *Manager) joinByDirectory(sets disjointSets, uses []lockOrWriteUse) bool {
 	for _, u := range uses {
 		dirs, err := m.dirsOf(u.ino)
 		if err != nil {
@@ -138,14 +138,14 @@ func (m *Manager) joinByDirectory(sets disjointSets, uses []fileUse) bool {
 		}
 		for _, dir := range append(dirs, u.dirs...) {
 			if dir != 0 {
-				sets.join(groupMember{ino: u.ino}, groupMember{ino: dir})
+				sets.join(inodeOrProcessKey{ino: u.ino}, inodeOrProcessKey{ino: dir})
 			}
 		}
 	}
 
 	for _, database := range m.mappedDatabases() { // others may have moved some of its files
 		for _, ino := range database[1:] {
-			sets.join(groupMember{ino: ino}, groupMember{ino: database[0]})
+			sets.join(inodeOrProcessKey{ino: ino}, inodeOrProcessKey{ino: database[0]})
 		}
 	}
 	return true

@@ -267,7 +267,7 @@ func (m *Manager) decideRequest(
 	ctx context.Context, req *lockRequest, wait bool,
 ) (res meta.Result, decidedHere bool, err error) {
 	reservations := &m.reservations
-	key := reservationKey{req.ino, req.lock.Whole}
+	key := localGrantKey{req.ino, req.lock.Whole}
 
 	// A reservation may begin between tryLock and the proposal. The request then goes round again.
 	for {
@@ -410,7 +410,7 @@ func (m *Manager) Applied(changes ...meta.Change) {
 		}
 		for _, ino := range c.Locked {
 			if c.Session != m.mount.Session() {
-				m.reservations.markContended(reservationKey{ino: ino})
+				m.reservations.markContended(localGrantKey{ino: ino})
 			}
 		}
 	}

@@ -34,7 +34,7 @@
 //	    lockRecovery.mu         may be held while the state is read
 //	      openFiles.mu and node.mu of vfs
 //	        lockRegistry.mu
-//	          fenceSet.mu, lockedDirs.mu, reservationTable.mu, streamingFiles.mu
+//	          fenceSet.mu, lockedFileParents.mu, localGrantTable.mu, largeWriteBufferFiles.mu
 package locking
 
 import (
@@ -60,7 +60,7 @@ type Options struct {
 	Processes ProcessInspector
 	// FenceRefused is called at the first refusal of a fence, unless ReportFenced has listed p. nil: no calls.
 	FenceRefused func(p origin.Process, locked meta.Ino)
-	// MayReserve reports whether the mount has a lease and may propose meta.ReserveLocks. nil: never.
+	// MayReserve reports whether the mount has a lease and may propose meta.SwapLocksForReservation. nil: never.
 	MayReserve func() bool
 	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
 	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
@@ -70,17 +70,17 @@ type Options struct {
 type Manager struct {
 	lockRegistry
 	opts  Options
-	mount Mount
-	data  WriteControl
+	mount MountDependencies
+	data  FlushDiscardRevoker
 
-	reservations reservationTable
+	reservations localGrantTable
 	fences       fenceSet
 	recovery     lockRecovery
 	closeDrain   atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
 }
 
 // New returns the Manager of a mount. The mount must have restored the handles of its ledger.
-func New(mount Mount, data WriteControl, opts Options) *Manager {
+func New(mount MountDependencies, data FlushDiscardRevoker, opts Options) *Manager {
 	if opts.MayReserve == nil {
 		opts.MayReserve = func() bool { return false }
 	}

@@ -11,12 +11,12 @@ import (
 	"dfs/fs/mount/ledger"
 )
 
-// Mount is the Manager's view of its mount. Nothing here changes the buffer of a file; see WriteControl for that. All
-// parts but the Ledger are required.
+// MountDependencies is the Manager's view of its mount. Nothing here changes the buffer of a file; see
+// FlushDiscardRevoker for that. All parts but the Ledger are required.
 //
 // Only functions with a context wait for the network, and Go may run its function at once. During calls, the Manager
 // holds no mutex but those of recovery. The exceptions are Ledger and Now, which must not call the Manager.
-type Mount struct {
+type MountDependencies struct {
 	HandleTable
 	WriteBuffers
 	StateReader
@@ -85,15 +85,15 @@ type HandleTable interface {
 
 // WriteBuffers describes the files that are open or have unflushed changes. For other files it returns zero values.
 type WriteBuffers interface {
-	Status(ino meta.Ino) FileStatus
+	Status(ino meta.Ino) WriteBufferStatus
 	// BufferedSize returns the size that this mount's recent changes alone give a file.
 	BufferedSize(ino meta.Ino) int64
 	// DirtyFiles returns the files with changes that other mounts may not see yet.
 	DirtyFiles() []DirtyFile
 }
 
-// FileStatus is the mount's knowledge of a file.
-type FileStatus struct {
+// WriteBufferStatus is the mount's knowledge of a file.
+type WriteBufferStatus struct {
 	Journaled    bool // it has unflushed bytes whose close has succeeded
 	Stuck        bool // the drive refuses its bytes
 	WaitsForRoom bool // because the drive is full
@@ -105,7 +105,7 @@ type FileStatus struct {
 type DirtyFile struct {
 	Ino   meta.Ino
 	Bytes int64 // in its buffer
-	Stamp WriteStamp
+	Stamp DirtyWriteAttribution
 }
 
 // StateReader reads the newest applied metadata, even if it is not released yet.

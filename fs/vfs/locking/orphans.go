@@ -37,8 +37,8 @@ func AdoptOrphans(ended, next *ledger.Ledger) {
 		id := firstOrphan + uint64(len(adopted))
 		flags := e.Flags & flagWholeFile
 		adopted[holderOf(e)] = true
-		next.Add(ledger.Entry{Kind: ledger.Locker, Flags: flags, Ino: e.Ino, ID: e.ID, Count: id})
-		orphan := next.Add(ledger.Entry{Kind: ledger.Orphan, Flags: flags, Ino: e.Ino, ID: id, PID: e.PID})
+		next.Add(ledger.RecordContent{Kind: ledger.Locker, Flags: flags, Ino: e.Ino, ID: e.ID, Count: id})
+		orphan := next.Add(ledger.RecordContent{Kind: ledger.Orphan, Flags: flags, Ino: e.Ino, ID: id, PID: e.PID})
 		if e.Has(flagWholeFile) { // in `exec 9>file; flock 9`, the lock belongs to the shell
 			orphan.SetCount(uint64(origin.Describe(opener).ID))
 		}
@@ -72,21 +72,21 @@ func lockOpeners(l *ledger.Ledger) map[holderKey]uint32 {
 
 // isOwnerless reports whether the processes of an orphan have ended. A process outside the daemon's namespace has the
 // number 0, and is never known to have ended.
-func isOwnerless(orphan ledger.Entry) bool {
+func isOwnerless(orphan ledger.RecordContent) bool {
 	return orphan.PID != 0 && processEnded(int(orphan.PID)) && (orphan.Count == 0 || processEnded(int(orphan.Count)))
 }
 
 // endOrphansFor ends the orphans that must not block a request for l. The range locks of one process never conflict, so
 // a program that opens its database again gets rid of its old ones. The number 0 may stand for any process.
 func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
-	m.endOrphans(func(e ledger.Entry) bool {
+	m.endOrphans(func(e ledger.RecordContent) bool {
 		own := l.PID != 0 && e.PID == l.PID
 		return meta.Ino(e.Ino) == ino && ((own && !l.Whole && !e.Has(flagWholeFile)) || isOwnerless(e))
 	})
 }
 
 // endOrphans gives up the selected orphans.
-func (m *Manager) endOrphans(selected func(ledger.Entry) bool) {
+func (m *Manager) endOrphans(selected func(ledger.RecordContent) bool) {
 	if len(m.recovery.liveOrphans()) == 0 {
 		return
 	}
@@ -104,7 +104,7 @@ func (m *Manager) endOrphans(selected func(ledger.Entry) bool) {
 }
 
 // liveOrphans returns the orphans, but none before Recover.
-func (r *lockRecovery) liveOrphans() []ledger.Entry {
+func (r *lockRecovery) liveOrphans() []ledger.RecordContent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.locks != nil || len(r.orphans) == 0 {

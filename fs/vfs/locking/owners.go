@@ -27,8 +27,8 @@ type lockRegistry struct {
 	metRival    sync.Map                         // has handles as keys; see Manager.checkRivals
 	brokenMaps  sync.Map                         // has inodes as keys; see lockRegistry.isBrokenMap
 	ledger      *ledger.Ledger
-	dirs        lockedDirs
-	streams     streamingFiles
+	dirs        lockedFileParents
+	streams     largeWriteBufferFiles
 
 	mu             sync.Mutex
 	lastRequestID  uint64 // number of the newest request
@@ -100,7 +100,7 @@ type lockRequest struct {
 	// one slot: index of the op that granted it, if it had to wait; closed: repeat the request
 	granted chan uint64
 
-	reservation *reservation // under which it was granted; nil: the log has granted it
+	reservation *localGrantReservation // under which it was granted; nil: the log has granted it
 }
 
 func newLockRegistry() lockRegistry {
@@ -167,7 +167,7 @@ func (lr *lockRegistry) beginRequest(
 	owner.requests++
 	owner.inLog = owner.inLog || !offline
 	if _, known := owner.handles[id]; !known {
-		owner.handles[id] = lr.ledger.Add(ledger.Entry{Kind: ledger.Locker, Flags: flagWholeFile.If(key.whole),
+		owner.handles[id] = lr.ledger.Add(ledger.RecordContent{Kind: ledger.Locker, Flags: flagWholeFile.If(key.whole),
 			Ino: uint64(ino),
 			ID:  key.id, Count: uint64(id)})
 	}

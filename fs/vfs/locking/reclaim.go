@@ -354,7 +354,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 
 	failing := m.breakMaps(selected)
 	dropping := slices.Collect(maps.Keys(failing))
-	var raised []*fence
+	var raised []*lostLockFence
 	m.mu.Lock()
 	for _, req := range m.requests { // first, or an unlock below could grant one
 		m.queuedUnlocks = append(m.queuedUnlocks, meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Cancel: req.id})
@@ -377,7 +377,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	}
 	m.mu.Unlock()
 
-	// FailHandles and DropUnclosed must be called without the mutex; see WriteControl.
+	// FailHandles and DropUnclosed must be called without the mutex; see FlushDiscardRevoker.
 	for _, handles := range failing {
 		m.data.FailHandles(handles)
 	}

@@ -27,12 +27,12 @@ type lockRecovery struct {
 
 	mu      sync.Mutex
 	locks   map[holderKey]*ownerState // until Recover
-	orphans map[Handle]ledger.Entry
+	orphans map[Handle]ledger.RecordContent
 }
 
 // readLedger restores the locks and fences of the inherited handles.
 func (m *Manager) readLedger() {
-	m.recovery.orphans = map[Handle]ledger.Entry{}
+	m.recovery.orphans = map[Handle]ledger.RecordContent{}
 	for _, e := range m.mount.Ledger.All(ledger.Orphan) {
 		m.recovery.orphans[Handle(e.ID)] = e
 	}
@@ -77,7 +77,7 @@ func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
 		r, found := old[l]
 		delete(old, l)
 		if !found {
-			r = lr.ledger.Add(ledger.Entry{Kind: ledger.Lock,
+			r = lr.ledger.Add(ledger.RecordContent{Kind: ledger.Lock,
 				Flags: flagWholeFile.If(l.Whole) | flagExclusive.If(l.Write),
 				PID:   l.PID, Ino: uint64(ino), ID: l.Owner.ID, Count: l.From, End: l.End})
 		}
@@ -105,7 +105,7 @@ func (lr *lockRegistry) unrecordOwner(owner *ownerState) {
 func (m *Manager) UnlockFailed(id Handle) { m.data.FailHandles([]Handle{id}) }
 
 // holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
-func holderOf(e ledger.Entry) holderKey {
+func holderOf(e ledger.RecordContent) holderKey {
 	return holderKey{meta.Ino(e.Ino), ownerKey{e.ID, e.Has(flagWholeFile)}}
 }
 
@@ -211,7 +211,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				m.reservations.inheritReservation(reservationKey{ino, l.Whole}, owners)
+				m.reservations.inheritReservation(localGrantKey{ino, l.Whole}, owners)
 				continue
 			}
 
@@ -271,21 +271,21 @@ func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 }
 
 // inheritReservation restores a reservation. Tick replaces it.
-func (rt *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState) {
-	r := &reservation{session: rt.mount.Session(), leaving: true}
+func (lgt *localGrantTable) inheritReservation(k localGrantKey, owners map[holderKey]*ownerState) {
+	r := &localGrantReservation{session: lgt.mount.Session(), leaving: true}
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {
 				if ok, _ := r.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					rt.manager.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
+					lgt.manager.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 				}
 			}
 		}
 	}
 
-	rt.mu.Lock()
-	defer rt.mu.Unlock()
-	rt.byKey[k] = r
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
+	lgt.byKey[k] = r
 }
 
 // CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.

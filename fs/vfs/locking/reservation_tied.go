@@ -25,26 +25,26 @@ const (
 )
 
 // mayTie reports whether a request is a reason for a tied reservation.
-func (rt *reservationTable) mayTie(req *lockRequest) bool {
+func (lgt *localGrantTable) mayTie(req *lockRequest) bool {
 	match := func(l lock.Lock) bool { return !l.Whole && (req.lock.Write || meta.MayBePresenceLock(l)) }
-	return !req.lock.Whole && rt.manager.anyOwnerHolds(req.ino, match) && rt.manager.opts.MayReserve() &&
-		!rt.manager.hasQueuedUnlocks()
+	return !req.lock.Whole && lgt.manager.anyOwnerHolds(req.ino, match) && lgt.manager.opts.MayReserve() &&
+		!lgt.manager.hasQueuedUnlocks()
 }
 
 // tie replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
-func (rt *reservationTable) tie(
-	ctx context.Context, k reservationKey, reserved *reservation, req *lockRequest, wait bool,
+func (lgt *localGrantTable) tie(
+	ctx context.Context, k localGrantKey, reserved *localGrantReservation, req *lockRequest, wait bool,
 ) bool {
 	var t lock.Table
 	var presence lock.Lock
-	err := rt.mount.Newest(func(v meta.View) (err error) {
+	err := lgt.mount.Newest(func(v meta.View) (err error) {
 		if t, err = v.Locks(k.ino); err == nil {
 			presence, _, err = v.Rival(k.ino, lock.Lock{End: lock.EndOfAll})
 		}
 		return err
 	})
 
-	op := meta.ReserveLocks{Ino: k.ino, PID: req.lock.PID, Held: t.Ranges()}
+	op := meta.SwapLocksForReservation{Ino: k.ino, PID: req.lock.PID, Held: t.Ranges()}
 	l := req.lock
 	if presence.Valid() {
 		op.PID = presence.PID
@@ -55,26 +55,26 @@ func (rt *reservationTable) tie(
 
 	l.Owner.Session = reserved.session
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(t.Blockers(l)) > 0) ||
-		rt.manager.anyMayQueue(op.Held) || !t.Reserve(reserved.session, op.PID) {
-		rt.markContended(k)
+		lgt.manager.anyMayQueue(op.Held) || !t.Reserve(reserved.session, op.PID) {
+		lgt.markContended(k)
 		return false
 	}
 
-	rt.mu.Lock()
+	lgt.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
 		reserved.TryLock(l)
 	}
-	rt.mu.Unlock()
+	lgt.mu.Unlock()
 
-	res, err := rt.mount.ApplyUnder(ctx, reserved.session, op)
+	res, err := lgt.mount.ApplyUnder(ctx, reserved.session, op)
 	if isRefusal(err) || errors.Is(err, fault.Conflict) {
-		rt.markContended(k)
+		lgt.markContended(k)
 		return false
 	}
 
-	rt.mu.Lock()
-	defer rt.mu.Unlock()
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
 	reserved.presence = presence
 	reserved.index = res.Index
 	reserved.leaving = reserved.leaving || err != nil // meta.RegainLocks undoes either outcome
@@ -82,34 +82,34 @@ func (rt *reservationTable) tie(
 }
 
 // isUntied reports whether the locks to which x is tied have ended.
-func (x *reservation) isUntied() bool {
+func (x *localGrantReservation) isUntied() bool {
 	return x.tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
 		return !x.presence.Valid() || (l.Owner.ID == x.presence.Owner.ID && l.End == x.presence.End)
 	})
 }
 
 // untie replaces the tied reservation of a file, if there is one, and prevents another for a while.
-func (rt *reservationTable) untie(ctx context.Context, ino meta.Ino) error {
-	k := reservationKey{ino: ino}
-	if !rt.isTied(k) {
+func (lgt *localGrantTable) untie(ctx context.Context, ino meta.Ino) error {
+	k := localGrantKey{ino: ino}
+	if !lgt.isTied(k) {
 		return nil
 	}
-	rt.markContended(k)
-	return rt.handOver(ctx, k)
+	lgt.markContended(k)
+	return lgt.handOver(ctx, k)
 }
 
-func (rt *reservationTable) isTied(k reservationKey) bool {
-	rt.mu.Lock()
-	defer rt.mu.Unlock()
-	return rt.byKey[k] != nil && rt.byKey[k].tied
+func (lgt *localGrantTable) isTied(k localGrantKey) bool {
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
+	return lgt.byKey[k] != nil && lgt.byKey[k].tied
 }
 
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
-func (rt *reservationTable) beforeQueue(ctx context.Context, req *lockRequest) error {
+func (lgt *localGrantTable) beforeQueue(ctx context.Context, req *lockRequest) error {
 	req.mayQueue.Store(true)
-	for _, k := range rt.keys() {
-		if rt.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
-			if err := rt.untie(ctx, k.ino); err != nil {
+	for _, k := range lgt.keys() {
+		if lgt.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
+			if err := lgt.untie(ctx, k.ino); err != nil {
 				return err
 			}
 		}

@@ -24,8 +24,8 @@ func (s fileSet) intersect(other fileSet) (both fileSet) {
 	return both
 }
 
-// streamingFiles knows the files that have at least streamBytes in their buffers. Its mutex is an innermost one.
-type streamingFiles struct {
+// largeWriteBufferFiles knows the files that have at least streamBytes in their buffers. Its mutex is an innermost one.
+type largeWriteBufferFiles struct {
 	mu    sync.Mutex
 	files fileSet
 }

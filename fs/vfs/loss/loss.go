@@ -13,12 +13,12 @@ import (
 	"dfs/net/fault"
 )
 
-// Effect says which calls a loss makes fail. Effects can be combined.
-type Effect uint8
+// FailingCallMask says which calls a loss makes fail. Effects can be combined.
+type FailingCallMask uint8
 
 const (
-	FailOnce    Effect = 1 << iota // the next close or fsync of each handle that is open now
-	FailForGood                    // all calls of these handles
+	FailOnce    FailingCallMask = 1 << iota // the next close or fsync of each handle that is open now
+	FailForGood                             // all calls of these handles
 	// FailNextSync fails the next fsync through any handle, because programs like PostgreSQL open a file again to sync
 	// it. It implies Pages.
 	FailNextSync
@@ -96,7 +96,7 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 }
 
 // Open adds a handle, which has the entry e in the record r.
-func (t *Tracker) Open(h *HandleErrors, r *ledger.Record, e ledger.Entry) {
+func (t *Tracker) Open(h *HandleErrors, r *ledger.Record, e ledger.RecordContent) {
 	h.record = r
 	h.flags.Store(uint32(e.Flags))
 	if e.Has(flagErrorPending) {
@@ -117,12 +117,12 @@ func (t *Tracker) Release(h *HandleErrors) {
 }
 
 // Record notes a loss of ino. Only FailOnce and FailDirSync need err.
-func (t *Tracker) Record(ino meta.Ino, effect Effect, err error) {
+func (t *Tracker) Record(ino meta.Ino, effect FailingCallMask, err error) {
 	if effect&(FailNextSync|Pages) != 0 {
 		t.stalePages.Store(true)
 	}
 	if effect&FailNextSync != 0 {
-		t.addUnreported(ino, t.ledger.Add(ledger.Entry{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
+		t.addUnreported(ino, t.ledger.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(ino), Flags: Unreported}))
 	}
 
 	t.mu.Lock()

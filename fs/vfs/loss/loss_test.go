@@ -21,7 +21,7 @@ func start(memory []byte) (*Tracker, *HandleErrors) {
 	return b, h
 }
 
-func ledgerWith(entries ...ledger.Entry) []byte {
+func ledgerWith(entries ...ledger.RecordContent) []byte {
 	memory := make([]byte, 1<<20)
 	l := ledger.New(memory, ledger.MountTerms{})
 	for _, e := range entries {
@@ -32,11 +32,11 @@ func ledgerWith(entries ...ledger.Entry) []byte {
 
 func TestEffectsOutliveTheirDaemon(t *testing.T) {
 	calls := [...]ReportingCall{Close, Close, Sync, Sync}
-	for effect, want := range map[Effect][len(calls)]bool{
+	for effect, want := range map[FailingCallMask][len(calls)]bool{
 		FailOnce: {true}, FailForGood: {true, true, true, true}, FailNextSync: {2: true}, FailDirSync: {}, Pages: {},
 	} {
 		for _, crashes := range []bool{false, true} {
-			memory := ledgerWith(ledger.Entry{Kind: ledger.Handle, Ino: ino})
+			memory := ledgerWith(ledger.RecordContent{Kind: ledger.Handle, Ino: ino})
 			b, h := start(memory)
 			b.Record(ino, effect, fault.Quota)
 			b.Record(ino+1, FailOnce|FailForGood|FailNextSync, fault.Quota)
@@ -54,8 +54,8 @@ func TestEffectsOutliveTheirDaemon(t *testing.T) {
 
 func TestCountedErrorsOfAReleaseAreReportedOnce(t *testing.T) {
 	for reported, fails := range map[uint64]bool{1: true, 2: false} {
-		memory := ledgerWith(ledger.Entry{Kind: ledger.Handle, Ino: ino, Count: reported},
-			ledger.Entry{Kind: ledger.File, Ino: ino, Count: 2})
+		memory := ledgerWith(ledger.RecordContent{Kind: ledger.Handle, Ino: ino, Count: reported},
+			ledger.RecordContent{Kind: ledger.File, Ino: ino, Count: 2})
 		for _, want := range []bool{fails, false} {
 			if b, h := start(memory); (b.Report(Close, ino, h, nil) != nil) != want {
 				t.Errorf("with %d of 2 errors reported, the close should fail: %v", reported, want)

@@ -46,73 +46,73 @@ func (r byteRange) intersect(other byteRange) byteRange {
 
 func (r byteRange) empty() bool { return r.from >= r.end }
 
-// cacheRead is a READ that fills cached pages. It has their locks until it is answered.
-type cacheRead struct {
+// pageCacheFillRead is a READ that fills cached pages. It has their locks until it is answered.
+type pageCacheFillRead struct {
 	byteRange
 	safeFor    uint32 // a thread whose next write begins after the read has begun; 0: none is known
 	endedFirst bool   // it has ended before the daemon got the next write
 }
 
-// WriteRequest is a WRITE that does not come from a memory map.
-type WriteRequest struct {
+// NonMmapWrite is a WRITE that does not come from a memory map.
+type NonMmapWrite struct {
 	Thread uint32 // 0: unknown
 	Off    int64
 	Data   []byte
 	Direct bool // it bypasses the cache, and so locks no page
 }
 
-func (w *WriteRequest) byteRange() byteRange { return rangeOf(w.Off, len(w.Data)) }
+func (w *NonMmapWrite) byteRange() byteRange { return rangeOf(w.Off, len(w.Data)) }
 
-// FileTracker follows the requests for one file that is open for writing. The zero value is ready for use. The methods
-// of a nil FileTracker do nothing.
-type FileTracker struct {
+// ReadWriteRaceTracker follows the requests for one file that is open for writing. The zero value is ready for use. The
+// methods of a nil ReadWriteRaceTracker do nothing.
+type ReadWriteRaceTracker struct {
 	mu        sync.Mutex
-	reads     []*cacheRead                // since the previous write
-	write     *WriteRequest               // in progress, or nil
+	reads     []*pageCacheFillRead        // since the previous write
+	write     *NonMmapWrite               // in progress, or nil
 	mapped    map[chan struct{}]byteRange // the mapped writes in progress; each closes its channel when it ends
 	lateDrops []<-chan struct{}           // drops that have outlasted the wait of their write
 }
 
 // BeginRead must be called before the bytes for cached pages are read. Call end afterwards.
-func (f *FileTracker) BeginRead(thread uint32, off int64, bytes int) (end func()) {
-	if f == nil {
+func (t *ReadWriteRaceTracker) BeginRead(thread uint32, off int64, bytes int) (end func()) {
+	if t == nil {
 		return func() {}
 	}
 
-	r := &cacheRead{byteRange: rangeOf(off, bytes), safeFor: thread}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.reads) >= readsMax {
-		f.compactReads()
+	r := &pageCacheFillRead{byteRange: rangeOf(off, bytes), safeFor: thread}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.reads) >= readsMax {
+		t.compactReads()
 	}
-	f.reads = append(f.reads, r)
+	t.reads = append(t.reads, r)
 	return func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		r.endedFirst = f.write == nil
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		r.endedFirst = t.write == nil
 	}
 }
 
 // compactReads replaces most reads by one of the whole file. It prefers to keep those that show that a write has no
 // lock.
-func (f *FileTracker) compactReads() {
-	kept := slices.DeleteFunc(f.reads, func(r *cacheRead) bool {
-		return r.endedFirst || (f.write != nil && r.intersect(f.write.byteRange()).empty())
+func (t *ReadWriteRaceTracker) compactReads() {
+	kept := slices.DeleteFunc(t.reads, func(r *pageCacheFillRead) bool {
+		return r.endedFirst || (t.write != nil && r.intersect(t.write.byteRange()).empty())
 	})
 	kept = kept[:min(len(kept), readsMax/2)]
-	f.reads = append(kept, &cacheRead{byteRange: byteRange{0, math.MaxInt64}, endedFirst: true})
+	t.reads = append(kept, &pageCacheFillRead{byteRange: byteRange{0, math.MaxInt64}, endedFirst: true})
 }
 
 // AboutToWrite reports a request of a thread that has not yet copied any bytes, so the reads up to now cannot harm its
 // next write. That avoids most needless drops and waits: whenever the kernel has got new attributes, and so may have
 // dropped pages, it asks for security.capability before a write.
-func (f *FileTracker) AboutToWrite(thread uint32) {
-	if f == nil {
+func (t *ReadWriteRaceTracker) AboutToWrite(thread uint32) {
+	if t == nil {
 		return
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, r := range f.reads {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, r := range t.reads {
 		r.safeFor = thread
 	}
 }
@@ -121,23 +121,23 @@ func (f *FileTracker) AboutToWrite(thread uint32) {
 type DropFunc func(off, bytes int64) <-chan struct{}
 
 // BeginWrite must be called before w is carried out. Call end before the reply.
-func (f *FileTracker) BeginWrite(ctx context.Context, w WriteRequest, drop DropFunc) (end func(written int)) {
-	if f == nil {
+func (t *ReadWriteRaceTracker) BeginWrite(ctx context.Context, w NonMmapWrite, drop DropFunc) (end func(written int)) {
+	if t == nil {
 		return func(int) {}
 	}
-	for _, ended := range f.startWrite(&w) {
+	for _, ended := range t.startWrite(&w) {
 		await(ctx, ended, longWait)
 	}
-	return func(written int) { f.finishWrite(ctx, &w, written, drop) }
+	return func(written int) { t.finishWrite(ctx, &w, written, drop) }
 }
 
 // finishWrite drops the refilled pages of w, also after an error: a write with O_SYNC can fail after it has taken its
 // bytes.
-func (f *FileTracker) finishWrite(ctx context.Context, w *WriteRequest, written int, drop DropFunc) {
-	f.mu.Lock()
-	parts := f.rangesToDrop(w)
+func (t *ReadWriteRaceTracker) finishWrite(ctx context.Context, w *NonMmapWrite, written int, drop DropFunc) {
+	t.mu.Lock()
+	parts := t.rangesToDrop(w)
 	w.Data = w.Data[:written] // BeginMappedWrite must not store refused bytes
-	f.mu.Unlock()
+	t.mu.Unlock()
 
 	var drops []<-chan struct{}
 	for _, part := range parts {
@@ -149,34 +149,34 @@ func (f *FileTracker) finishWrite(ctx context.Context, w *WriteRequest, written 
 		drops = append(drops, done)
 	}
 
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.reads = nil
-	f.write = nil
-	f.lateDrops = slices.DeleteFunc(append(f.lateDrops, drops...), isClosed)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.reads = nil
+	t.write = nil
+	t.lateDrops = slices.DeleteFunc(append(t.lateDrops, drops...), isClosed)
 }
 
 // AwaitDrops waits for the drops of answered writes. Call it in an fsync, which also follows each write with O_DSYNC.
 // So a commit does not depend on briefWait.
-func (f *FileTracker) AwaitDrops(ctx context.Context) {
-	if f == nil {
+func (t *ReadWriteRaceTracker) AwaitDrops(ctx context.Context) {
+	if t == nil {
 		return
 	}
-	f.mu.Lock()
-	late := slices.Clone(f.lateDrops)
-	f.mu.Unlock()
+	t.mu.Lock()
+	late := slices.Clone(t.lateDrops)
+	t.mu.Unlock()
 	for _, done := range late {
 		await(ctx, done, longWait)
 	}
 }
 
 // startWrite returns the mapped writes that must end before w, because they may have the old bytes.
-func (f *FileTracker) startWrite(w *WriteRequest) (mustEnd []chan struct{}) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.write = w
-	for ended, s := range f.mapped {
-		if f.mayBeRefilled(w, s) {
+func (t *ReadWriteRaceTracker) startWrite(w *NonMmapWrite) (mustEnd []chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.write = w
+	for ended, s := range t.mapped {
+		if t.mayBeRefilled(w, s) {
 			mustEnd = append(mustEnd, ended)
 		}
 	}
@@ -184,9 +184,9 @@ func (f *FileTracker) startWrite(w *WriteRequest) (mustEnd []chan struct{}) {
 }
 
 // mayBeRefilled reports whether the cache may lack some of w's bytes in s. The caller holds mu.
-func (f *FileTracker) mayBeRefilled(w *WriteRequest, s byteRange) bool {
+func (t *ReadWriteRaceTracker) mayBeRefilled(w *NonMmapWrite, s byteRange) bool {
 	s = s.intersect(w.byteRange())
-	return slices.ContainsFunc(f.reads, func(r *cacheRead) bool {
+	return slices.ContainsFunc(t.reads, func(r *pageCacheFillRead) bool {
 		harmless := r.endedFirst && r.safeFor == w.Thread && w.Thread != 0
 		return !harmless && !r.intersect(s).empty()
 	})
@@ -199,21 +199,21 @@ type pendingDrop struct {
 }
 
 // rangesToDrop returns the parts of w that may be refilled. The caller holds mu.
-func (f *FileTracker) rangesToDrop(w *WriteRequest) (parts []pendingDrop) {
+func (t *ReadWriteRaceTracker) rangesToDrop(w *NonMmapWrite) (parts []pendingDrop) {
 	written := w.byteRange()
 	lastPage := (written.end - 1) / pageBytes * pageBytes
 	front := byteRange{written.from, lastPage}
 	last := byteRange{max(written.from, lastPage), written.end}
 
-	if f.mayBeRefilled(w, front) {
+	if t.mayBeRefilled(w, front) {
 		parts = append(parts, pendingDrop{front, longWait})
 	}
-	if !f.mayBeRefilled(w, last) {
+	if !t.mayBeRefilled(w, last) {
 		return parts
 	}
 
 	// If a read has had the page's lock during the write, the write does not have it.
-	readMeanwhile := slices.ContainsFunc(f.reads, func(r *cacheRead) bool {
+	readMeanwhile := slices.ContainsFunc(t.reads, func(r *pageCacheFillRead) bool {
 		return !r.endedFirst && !r.intersect(last).empty()
 	})
 	if w.Direct || last.end-last.from == pageBytes || readMeanwhile {
@@ -225,27 +225,27 @@ func (f *FileTracker) rangesToDrop(w *WriteRequest) (parts []pendingDrop) {
 // BeginMappedWrite must be called before mapped pages are written. Call end afterwards. A program may have changed
 // a refilled page, whose other bytes would then undo the write in progress. So BeginMappedWrite puts that write's bytes
 // into p.
-func (f *FileTracker) BeginMappedWrite(off int64, p []byte) (end func()) {
-	if f == nil {
+func (t *ReadWriteRaceTracker) BeginMappedWrite(off int64, p []byte) (end func()) {
+	if t == nil {
 		return func() {}
 	}
 	s := rangeOf(off, len(p))
 	ended := make(chan struct{})
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if w := f.write; w != nil && !w.Direct && f.mayBeRefilled(w, s) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if w := t.write; w != nil && !w.Direct && t.mayBeRefilled(w, s) {
 		from := max(off, w.Off)
 		copy(p[from-off:], w.Data[from-w.Off:])
 	}
 
-	if f.mapped == nil {
-		f.mapped = map[chan struct{}]byteRange{}
+	if t.mapped == nil {
+		t.mapped = map[chan struct{}]byteRange{}
 	}
-	f.mapped[ended] = s
+	t.mapped[ended] = s
 	return func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		delete(f.mapped, ended)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.mapped, ended)
 		close(ended)
 	}
 }

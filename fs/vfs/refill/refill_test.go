@@ -13,21 +13,21 @@ const writer, other = 7, 8
 // No drop ever ends here, so the time of a write shows which waits it has chosen.
 func TestWriteDropsRefilledPages(t *testing.T) {
 	page := int(pageBytes)
-	readBy := func(thread uint32) func(*FileTracker) {
-		return func(f *FileTracker) { f.BeginRead(thread, 0, 2*page)() }
+	readBy := func(thread uint32) func(*ReadWriteRaceTracker) {
+		return func(f *ReadWriteRaceTracker) { f.BeginRead(thread, 0, 2*page)() }
 	}
-	askBy := func(thread uint32) func(*FileTracker) {
-		return func(f *FileTracker) { f.AboutToWrite(thread) }
+	askBy := func(thread uint32) func(*ReadWriteRaceTracker) {
+		return func(f *ReadWriteRaceTracker) { f.AboutToWrite(thread) }
 	}
-	readElsewhere := func(f *FileTracker) { f.BeginRead(other, pageBytes, page)() }
-	slowRead := func(f *FileTracker) { f.BeginRead(other, 0, page) }
+	readElsewhere := func(f *ReadWriteRaceTracker) { f.BeginRead(other, pageBytes, page)() }
+	slowRead := func(f *ReadWriteRaceTracker) { f.BeginRead(other, 0, page) }
 
-	type steps []func(*FileTracker)
-	small := WriteRequest{Thread: writer, Off: 16, Data: make([]byte, 8)}
+	type steps []func(*ReadWriteRaceTracker)
+	small := NonMmapWrite{Thread: writer, Off: 16, Data: make([]byte, 8)}
 	itsBytes := []byteRange{{16, 24}}
 	for name, c := range map[string]struct {
 		before, during steps
-		write          WriteRequest
+		write          NonMmapWrite
 		drops          []byteRange
 		waits          time.Duration
 	}{
@@ -42,7 +42,7 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 			before: steps{readBy(other), askBy(other)}, write: small, drops: itsBytes, waits: briefWait,
 		},
 		"unknown threads": {
-			before: steps{readBy(0)}, write: WriteRequest{Off: 16, Data: small.Data}, drops: itsBytes, waits: briefWait,
+			before: steps{readBy(0)}, write: NonMmapWrite{Off: 16, Data: small.Data}, drops: itsBytes, waits: briefWait,
 		},
 		"a forgotten read": {
 			before: append(steps{readBy(other)}, slices.Repeat(steps{readElsewhere}, readsMax)...),
@@ -55,20 +55,20 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 			write:  small, drops: itsBytes, waits: longWait,
 		},
 		"direct": {
-			before: steps{readBy(other)}, write: WriteRequest{Thread: writer, Off: 16, Data: small.Data, Direct: true},
+			before: steps{readBy(other)}, write: NonMmapWrite{Thread: writer, Off: 16, Data: small.Data, Direct: true},
 			drops: itsBytes, waits: longWait,
 		},
 		"a whole page": {
-			before: steps{readBy(other)}, write: WriteRequest{Thread: writer, Data: make([]byte, page)},
+			before: steps{readBy(other)}, write: NonMmapWrite{Thread: writer, Data: make([]byte, page)},
 			drops: []byteRange{{0, pageBytes}}, waits: longWait,
 		},
 		"parts of two pages": {
-			before: steps{readBy(other)}, write: WriteRequest{Thread: writer, Off: 16, Data: make([]byte, page)},
+			before: steps{readBy(other)}, write: NonMmapWrite{Thread: writer, Off: 16, Data: make([]byte, page)},
 			drops: []byteRange{{16, pageBytes}, {pageBytes, pageBytes + 16}}, waits: longWait + briefWait,
 		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			var f FileTracker
+			var f ReadWriteRaceTracker
 			var drops []byteRange
 			drop := func(off, bytes int64) <-chan struct{} {
 				drops = append(drops, byteRange{off, off + bytes})
@@ -95,11 +95,11 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 
 func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var f FileTracker
+		var f ReadWriteRaceTracker
 		f.BeginRead(other, 0, 8)()
 		began := time.Now()
 		time.AfterFunc(time.Second, f.BeginMappedWrite(0, []byte("oooooooo")))
-		f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("new")}, nil)
+		f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("new")}, nil)
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("the write has begun after %v", waited)
 		}
@@ -108,13 +108,13 @@ func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 
 func TestFsyncAwaitsALateDrop(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var f FileTracker
+		var f ReadWriteRaceTracker
 		f.BeginRead(other, 0, 8)()
 		began := time.Now()
 		done := make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(done) })
 		drop := func(_, _ int64) <-chan struct{} { return done }
-		f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(3)
+		f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Data: []byte("new")}, drop)(3)
 		f.AwaitDrops(t.Context())
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("the fsync has gone on after %v", waited)
@@ -125,14 +125,14 @@ func TestFsyncAwaitsALateDrop(t *testing.T) {
 func TestDropStoresNoRefusedBytes(t *testing.T) {
 	for written, want := range []string{"ooo", "noo", "neo", "new"} {
 		clocktest.Run(t, func(t *testing.T) {
-			var f FileTracker
+			var f ReadWriteRaceTracker
 			f.BeginRead(other, 0, 8)()
 			page := []byte("ooo")
 			drop := func(_, _ int64) <-chan struct{} {
 				f.BeginMappedWrite(0, page)()
 				return nil
 			}
-			f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Data: []byte("new")}, drop)(written)
+			f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Data: []byte("new")}, drop)(written)
 			if string(page) != want {
 				t.Errorf("after a write of %d bytes: %q, want %q", written, page, want)
 			}
@@ -141,8 +141,8 @@ func TestDropStoresNoRefusedBytes(t *testing.T) {
 }
 
 func TestOnlyRefilledPagesGetTheWrittenBytes(t *testing.T) {
-	var f FileTracker
-	f.BeginWrite(t.Context(), WriteRequest{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
+	var f ReadWriteRaceTracker
+	f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
 	f.BeginRead(other, 0, 4)()
 	f.BeginRead(other, 8, 8)()
 	for off, want := range map[int64]string{0: "ooab", 4: "oooo", 8: "ghoo", 12: "oooo"} {

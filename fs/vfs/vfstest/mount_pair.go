@@ -93,7 +93,7 @@ type hookedStore struct {
 
 func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	switch op.(type) {
-	case meta.Lock, meta.Unlock, meta.ReserveLocks, meta.RegainLocks:
+	case meta.Lock, meta.Unlock, meta.SwapLocksForReservation, meta.RegainLocks:
 		s.m.Ops.Add(1)
 	}
 	if s.m.Hold != nil {

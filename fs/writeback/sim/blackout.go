@@ -10,8 +10,8 @@ import (
 )
 
 // With Options.Blackouts all machines lose power at once, and with it any of the unsynced extents. The real
-// repair.FileEndChecker runs afterwards. Then the file must be readable, and must be its last committed state. With
-// Options.Older it may be a beginning of that, which has at least the bytes from before the peers last synced.
+// repair.LostFileTailChecker runs afterwards. Then the file must be readable, and must be its last committed state.
+// With Options.Older it may be a beginning of that, which has at least the bytes from before the peers last synced.
 
 // leaveUnsynced undoes the sync of a commit that only extends the file.
 func (m *mount) leaveUnsynced(op *meta.Commit) {
@@ -33,7 +33,8 @@ func (m *mount) settleCommits() {
 	st, _ := v.Stat(m.ino)
 	m.disk.sync()
 	m.model.syncedSize = st.Size - m.region.Off
-	if _, err := m.log.Apply(bg, meta.MarkStable{Marks: []meta.SyncMark{{Peer: onlyPeer[0], Index: v.Index()}}}); err !=
+	if _, err := m.log.Apply(bg,
+		meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: onlyPeer[0], Index: v.Index()}}}); err !=
 		nil {
 		m.fail("stable: %v", err)
 	}
@@ -55,8 +56,10 @@ func (m *mount) blackout() {
 
 	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
 	m.disk.cutPower()
-	ends := repair.FileEndChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
-		Propose: m.log.Apply, View: func() (*meta.FullView, error) { return meta.NewView(m.log.Machine().At(0)), nil }}
+	ends := repair.LostFileTailChecker{Self: onlyPeer[0], Store: m.disk, Whole: func() bool { return true },
+		Propose: m.log.Apply, View: func() (*meta.MaintenanceQueryView, error) {
+			return meta.NewView(m.log.Machine().At(0)), nil
+		}}
 	if err := ends.Begin(bg); err != nil {
 		m.fail("begin the check: %v", err)
 	}

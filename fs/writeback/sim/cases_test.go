@@ -73,7 +73,7 @@ func TestKillAfterARepeatedCommit(t *testing.T) {
 	x := m.flush(writeback.FlushOptions{})
 	write(20, "waiting")
 	m.stepFlush(x)
-	x.answer = writeback.OutcomeResult{Err: fault.Timeout}
+	x.answer = writeback.CommitOutcomeResult{Err: fault.Timeout}
 	m.stepFlush(x)
 	for x = m.flush(writeback.FlushOptions{}); !x.ended; {
 		m.stepFlush(x)

@@ -12,8 +12,9 @@ import (
 )
 
 // With Options.Shared both mounts write to one file, which is divided into cells. Each writes to every second cell, so
-// most blocks have bytes of both. The real coherence.Core of each mount decides which state its programs see. Changes,
-// notifies to the kernel and releases take any time, and the two replicas follow the log at their own pace.
+// most blocks have bytes of both. The real coherence.InvalidationTracker of each mount decides which state its programs
+// see. Changes, notifies to the kernel and releases take any time, and the two replicas follow the log at their own
+// pace.
 //
 // A read shows every cell whole. A mount's own cells have their newest contents. Those of the other mount are not older
 // than at its last close, nor than what any earlier read has shown.
@@ -35,7 +36,7 @@ func (c *cellVersions) promise(n int) { c.floor = max(c.floor, n) }
 
 // mountCoherence is a mount's part in the coherence of the drive.
 type mountCoherence struct {
-	core       *coherence.Core
+	core       *coherence.InvalidationTracker
 	nextChange int                // the first change in sim.changes that this replica does not have
 	sent       []coherence.Notify // to the kernel
 	begun      map[uint64]bool    // those that it is carrying out
@@ -86,7 +87,7 @@ func (m *mount) viewAt(index uint64) meta.View {
 }
 
 // answer updates the view to the state that coherence permits for q. It returns false if q must wait.
-func (m *mount) answer(q *coherence.ReadQuery) bool {
+func (m *mount) answer(q *coherence.RetriableObjectRead) bool {
 	if m.daemon != nil && !m.daemon.hasLease() {
 		return false
 	}
@@ -253,7 +254,7 @@ func (m *mount) readShared() pendingCall {
 }
 
 // readPages returns the file from the kernel's cache, or else from the daemon. ok is false if the read must wait.
-func (m *mount) readPages(q *coherence.ReadQuery) (data string, ok bool) {
+func (m *mount) readPages(q *coherence.RetriableObjectRead) (data string, ok bool) {
 	d := m.daemon
 	if d != nil && d.pages != nil && d.Clock() < d.leaseUntil {
 		m.report.Cached++

@@ -55,7 +55,7 @@ type proposal struct {
 func (d *daemon) Open() raft.Machine {
 	var err error
 	d.machine, err = state.New(d.store,
-		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.StatePart{}}})
+		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}}})
 	if err != nil {
 		panic(err) // unreachable: a store in memory is always whole
 	}

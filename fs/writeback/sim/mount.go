@@ -154,12 +154,12 @@ func (m *mount) stepFlush(x *runningFlush) {
 // performAction carries out the action of a flush. It returns nil if the flush must wait.
 func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 	switch a := x.action.(type) {
-	case writeback.QueryOutcome:
+	case writeback.QueryCommitOutcome:
 		happened, index, err := a.Commit.Outcome(bg)
 		if errors.Is(err, fault.Timeout) && !m.chance(50) {
 			return nil
 		}
-		return writeback.OutcomeResult{Happened: happened, Index: index, Err: err}
+		return writeback.CommitOutcomeResult{Happened: happened, Index: index, Err: err}
 	case writeback.ReadFileState:
 		v := m.newestView()
 		defer v.Close()
@@ -175,7 +175,7 @@ func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 		return l
 	case writeback.FenceHandles:
 		return writeback.FenceResult{}
-	case writeback.DivertChanges:
+	case writeback.DivertToConflictCopy:
 		return m.divert(a)
 	case writeback.FetchBlocks:
 		var missed []int64
@@ -226,7 +226,7 @@ func blockAt(list extent.Map, off int64) extent.Extent {
 }
 
 func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
-	p := writeback.PlaceResult{Since: m.disk.restarts + 1}
+	p := writeback.PayloadPlacementResult{Since: m.disk.restarts + 1}
 	if m.opts.Tiny && a.Size <= extent.InlineMax {
 		e := extent.NewInline(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
 		p.Payloads = [][]extent.Extent{{e}}

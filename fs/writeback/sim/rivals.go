@@ -85,7 +85,7 @@ func (m *mount) isForeign(session uint64) bool {
 // describeWriters completes the answer to a Look.
 func (m *mount) describeWriters(a writeback.ReadFileState, v meta.View, l *writeback.FileStateResult) {
 	l.Level = level.Newest
-	l.Writers = writeback.WriterInfo{Foreign: m.isForeign(l.Inode.Writer), HeardFrom: m.heardFrom}
+	l.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(l.Inode.Writer), HeardFrom: m.heardFrom}
 	l.Under, _ = a.ReplacedBlocks(v, l.Inode)
 }
 
@@ -118,7 +118,7 @@ func (k *writeKnowledge) markClosed() {
 	k.blind = false
 }
 
-func (m *mount) divert(a writeback.DivertChanges) writeback.ActionResult {
+func (m *mount) divert(a writeback.DivertToConflictCopy) writeback.ActionResult {
 	if m.unlucky(4) {
 		return writeback.ActionStopped{Err: fault.NoSpace}
 	}
@@ -127,7 +127,7 @@ func (m *mount) divert(a writeback.DivertChanges) writeback.ActionResult {
 			m.markEnded(m.rivalWrites[binary.BigEndian.Uint32(data)-1])
 		}
 	})
-	return writeback.DivertResult{}
+	return writeback.ConflictCopyDone{}
 }
 
 // rivalProgram returns a program that writes to any slot through m.

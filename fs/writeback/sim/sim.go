@@ -21,13 +21,13 @@
 // there once, complete, and in the order of its writer. With odd seeds the file has a header, which the first program
 // rewrites, and is delegated to the first mount until that loses its lease.
 //
-// With Options.Shared both mounts write to the file at the same time, and the real coherence.Core of each decides which
-// state it shows.
+// With Options.Shared both mounts write to the file at the same time, and the real coherence.InvalidationTracker of
+// each decides which state it shows.
 //
 // With Options.Raft there are three mounts, and each has a real raft.Core and log. Their messages carry the ops of
-// the flushes, the kernels' acknowledgements, the leases and the releases, and these drive each coherence.Core.
-// Meanwhile leaders change, messages are lost, peers are cut off or crash, and snapshots are installed. The programs
-// and the models are those above, but the file is not delegated and there is no journal.
+// the flushes, the kernels' acknowledgements, the leases and the releases, and these drive each
+// coherence.InvalidationTracker. Meanwhile leaders change, messages are lost, peers are cut off or crash, and snapshots
+// are installed. The programs and the models are those above, but the file is not delegated and there is no journal.
 //
 // Break switches one rule off. The model must notice each break within a few seeds.
 package sim
@@ -335,10 +335,10 @@ func (s *sim) settle() {
 
 func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
-func (s *sim) eventContext(m *mount) writeback.EventContext {
+func (s *sim) eventContext(m *mount) writeback.TimeAndLogPosition {
 	s.record++
 	skew := time.Duration(m.n) * time.Duration(int(s.opts.Seed%3)-1) * 5 * time.Second
-	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
+	at := writeback.TimeAndLogPosition{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
 	at.Applied = m.heardTo
 	if !slices.Contains(m.sessions, m.session) {
 		m.sessions = append(m.sessions, m.session)
