@@ -38,7 +38,7 @@ func TableFacts(text string) ([]trace.Line, error) {
 }
 
 // toFacts converts the trace that t stands for.
-func (t processTable) toFacts(lines []trace.Line) (facts []trace.Line, err error) {
+func (t parsedInputTable) toFacts(lines []trace.Line) (facts []trace.Line, err error) {
 	p, err := parseProblem(lines)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (t processTable) toFacts(lines []trace.Line) (facts []trace.Line, err error
 }
 
 // resourceNames returns the names of m resources: those in the second line of the header, or else R1, R2 and so on.
-func (t processTable) resourceNames(m int) (names []string) {
+func (t parsedInputTable) resourceNames(m int) (names []string) {
 	if len(t.resources) >= m && len(slices.Compact(slices.Sorted(slices.Values(t.resources[:m])))) == m {
 		return t.resources[:m]
 	}

@@ -54,14 +54,14 @@ func splitVector(cell string) []string {
 	return strings.FieldsFunc(cell, func(r rune) bool { return strings.ContainsRune(" \t,()[]<>=", r) })
 }
 
-// processTable is a table of processes, and the lines with a verb above and below it.
-type processTable struct {
+// parsedInputTable is a table of processes, and the lines with a verb above and below it.
+type parsedInputTable struct {
 	trace.Table
 	verbLines []trace.Line
 	resources []string // the words in the second line of the header, if there is one
 }
 
-func readTable(text string) (t processTable, err error) {
+func readTable(text string) (t parsedInputTable, err error) {
 	t.Table, err = processForm.ReadTable(strings.NewReader(text))
 	if t.Header.Word(verbColumn) != "" {
 		return t, err
@@ -106,8 +106,8 @@ func tableLines(text string) ([]trace.Line, error) {
 }
 
 // traceLines returns the trace that t stands for. claim returns the claim in a row.
-func (t processTable) traceLines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
-	builder := traceBuilder{claim: claim}
+func (t parsedInputTable) traceLines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
+	builder := tableToTraceConverter{claim: claim}
 	for _, l := range t.Lines {
 		if err := builder.addRow(l); err != nil {
 			return nil, err
@@ -153,8 +153,8 @@ func extractVerbLines(text string) (rest string, taken []trace.Line, err error) 
 // packedVector matches a vector without spaces, such as 010 for 0 1 0.
 var packedVector = regexp.MustCompile(`^0\d+$`)
 
-// traceBuilder collects the lines of a table.
-type traceBuilder struct {
+// tableToTraceConverter collects the lines of a table.
+type tableToTraceConverter struct {
 	claim func(l trace.Line, allocated []int64) ([]int64, error)
 
 	lines, requests  []trace.Line
@@ -164,34 +164,34 @@ type traceBuilder struct {
 }
 
 // addLine adds a line that is not a process.
-func (b *traceBuilder) addLine(l trace.Line, verb, rest string) {
+func (c *tableToTraceConverter) addLine(l trace.Line, verb, rest string) {
 	words := splitVector(rest)
-	target := map[string]*trace.Line{"total": &b.total, "available": &b.available}[verb]
+	target := map[string]*trace.Line{"total": &c.total, "available": &c.available}[verb]
 	switch {
 	case target == nil:
-		b.lines = append(b.lines, trace.Line{Number: l.Number, Words: append([]string{verb}, words...)})
+		c.lines = append(c.lines, trace.Line{Number: l.Number, Words: append([]string{verb}, words...)})
 	case len(words) == 0:
 	case target.Words == nil:
 		*target = trace.Line{Number: l.Number, Words: words}
 	case !slices.Equal(target.Words, words):
-		b.duplicateErr = cmp.Or(b.duplicateErr, l.Errorf("%s differs from line %d: give it once", verb, target.Number))
+		c.duplicateErr = cmp.Or(c.duplicateErr, l.Errorf("%s differs from line %d: give it once", verb, target.Number))
 	}
 }
 
 // addRow adds a row of the table.
-func (b *traceBuilder) addRow(l trace.Line) error {
-	b.addLine(l, "total", l.Word(totalColumn))
-	b.addLine(l, "available", l.Word(availableColumn))
+func (c *tableToTraceConverter) addRow(l trace.Line) error {
+	c.addLine(l, "total", l.Word(totalColumn))
+	c.addLine(l, "available", l.Word(availableColumn))
 
 	id := l.Word(idColumn)
 	amount := splitVector(l.Word(amountColumn))
 	switch verb := verbOf(l.Word(verbColumn)); verb {
 	case "total", "available":
-		b.addLine(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))
+		c.addLine(l, verb, cmp.Or(l.Word(amountColumn), l.Word(maxColumn), l.Word(allocatedColumn)))
 		return nil
 	case "", "process":
 	default:
-		b.lines = append(b.lines, trace.Line{Number: l.Number, Words: append([]string{verb, id}, amount...)})
+		c.lines = append(c.lines, trace.Line{Number: l.Number, Words: append([]string{verb, id}, amount...)})
 		return nil
 	}
 
@@ -203,25 +203,25 @@ func (b *traceBuilder) addRow(l trace.Line) error {
 	if err != nil {
 		return err
 	}
-	claim, err := b.claim(l, allocated)
+	claim, err := c.claim(l, allocated)
 	if err != nil {
 		return err
 	}
 
-	if b.allocated == nil {
-		b.allocated = make([]int64, len(allocated))
+	if c.allocated == nil {
+		c.allocated = make([]int64, len(allocated))
 	}
-	if len(allocated) != len(b.allocated) {
-		return l.Errorf("allocation has %d numbers, want %d", len(allocated), len(b.allocated))
+	if len(allocated) != len(c.allocated) {
+		return l.Errorf("allocation has %d numbers, want %d", len(allocated), len(c.allocated))
 	}
 	for k, n := range allocated {
-		b.allocated[k] = min(b.allocated[k]+n, trace.MaxNumber+1) // too large for a total, and no overflow
+		c.allocated[k] = min(c.allocated[k]+n, trace.MaxNumber+1) // too large for a total, and no overflow
 	}
 
-	b.lines = append(b.lines, trace.Line{Number: l.Number, Words: slices.Concat([]string{"process", id, "max"},
+	c.lines = append(c.lines, trace.Line{Number: l.Number, Words: slices.Concat([]string{"process", id, "max"},
 		formatVector(claim), []string{"allocated"}, formatVector(allocated))})
 	if len(amount) > 0 {
-		b.requests = append(b.requests, trace.Line{Number: l.Number, Words: append([]string{"request", id}, amount...)})
+		c.requests = append(c.requests, trace.Line{Number: l.Number, Words: append([]string{"request", id}, amount...)})
 	}
 	return nil
 }
@@ -254,27 +254,27 @@ func parseVectorCell(l trace.Line, column int, like []int64) ([]int64, error) {
 }
 
 // totalLine returns the first line of the trace. The total is given, or is what is available and allocated.
-func (b *traceBuilder) totalLine(header trace.Line) (trace.Line, error) {
-	total := b.total
+func (c *tableToTraceConverter) totalLine(header trace.Line) (trace.Line, error) {
+	total := c.total
 	switch {
-	case b.duplicateErr != nil:
-		return total, b.duplicateErr
-	case b.available.Words == nil && total.Words == nil:
+	case c.duplicateErr != nil:
+		return total, c.duplicateErr
+	case c.available.Words == nil && total.Words == nil:
 		return total, header.Missing(trace.Column{Names: []string{"available", "total"}})
-	case b.available.Words != nil:
-		if b.allocated == nil {
-			b.allocated = make([]int64, len(b.available.Words))
+	case c.available.Words != nil:
+		if c.allocated == nil {
+			c.allocated = make([]int64, len(c.available.Words))
 		}
-		available, err := parseVector(b.available, b.available.Words, len(b.allocated))
+		available, err := parseVector(c.available, c.available.Words, len(c.allocated))
 		if err != nil {
 			return total, err
 		}
 
-		sum := plus(available, b.allocated)
+		sum := plus(available, c.allocated)
 		if given, _ := parseVector(total, total.Words, len(sum)); total.Words != nil && !slices.Equal(given, sum) {
 			return total, total.Errorf("the total is not available plus allocated, %v: delete one of the two", sum)
 		}
-		total = trace.Line{Number: b.available.Number, Words: formatVector(sum)}
+		total = trace.Line{Number: c.available.Number, Words: formatVector(sum)}
 	}
 	total.Words = append([]string{"total"}, total.Words...)
 	return total, nil

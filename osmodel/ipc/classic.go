@@ -19,7 +19,7 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 		if ordered && i == n-1 {
 			first, second = second, first
 		}
-		s.actors = append(s.actors, &runningActor{Actor: Actor{
+		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 			Name: fmt.Sprintf("P%d", i+1),
 			Script: repeat(rounds, s.waitLine(forks[first], fork(first)), s.waitLine(forks[second], fork(second)),
 				s.actionLine(func(who string) { s.Say("%s eats", who) }), s.postLine(forks[second], fork(second)),
@@ -53,13 +53,13 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 	}
 
 	for i := range makers {
-		s.actors = append(s.actors, &runningActor{Actor: Actor{
+		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 			Name:   fmt.Sprintf("maker%d", i+1),
 			Script: repeat(goods, first, second, put, s.postLine(lock, "the lock"), s.postLine(full, "a full place")),
 		}})
 	}
 
-	s.actors = append(s.actors, &runningActor{Actor: Actor{
+	s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 		Name: "consumer",
 		Script: repeat(goods*makers, s.waitLine(full, "a full place"), s.waitLine(lock, "the lock"),
 			s.actionLine(func(who string) {
@@ -95,7 +95,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 	}
 
 	for i := range readers {
-		s.actors = append(s.actors, &runningActor{Actor: Actor{
+		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 			Name: fmt.Sprintf("reader%d", i+1),
 			Script: repeat(rounds, acquire(lock.Read, "the lock to read"), s.actionLine(func(who string) {
 				s.Say("%s reads %d", who, text)
@@ -110,7 +110,7 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 			script = append([]Line{acquire(lock.Read, "the lock to read"), acquire(lock.Upgrade, "to write as well")},
 				write...)
 		}
-		s.actors = append(s.actors, &runningActor{Actor: Actor{Name: fmt.Sprintf("writer%d", i+1),
+		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{Name: fmt.Sprintf("writer%d", i+1),
 			Script: repeat(rounds, script...)}})
 	}
 	return s
@@ -132,7 +132,7 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 	if wrong {
 		first, second = second, first
 	}
-	s.actors = append(s.actors, &runningActor{Actor: Actor{
+	s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 		Name: "barber",
 		Script: []Line{first, second, s.actionLine(func(string) {
 			seated--
@@ -142,7 +142,7 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 	}})
 
 	for i := range customers {
-		s.actors = append(s.actors, &runningActor{Actor: Actor{Name: fmt.Sprintf("customer%d", i+1)}})
+		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{Name: fmt.Sprintf("customer%d", i+1)}})
 		customer := s.actors[i+1]
 		leaveIfFull := func(who string) (Next, []Wake) { // leave if all chairs are taken: skip the rest of the script
 			if seated < chairs {

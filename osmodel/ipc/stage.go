@@ -28,7 +28,7 @@ type Actor struct {
 
 // Stage lets actors play one line at a time, in turns or in a random order, until all are done or none can go on.
 type Stage struct {
-	actors        []*runningActor
+	actors        []*actorScriptCursor
 	Log           []string // the remarks of Say
 	Moves         []Move   // every played line
 	currentAction string   // describes the current line
@@ -42,7 +42,7 @@ type Move struct {
 	Woke    []string
 }
 
-type runningActor struct {
+type actorScriptCursor struct {
 	Actor
 	nextLine int
 	blocked  bool
@@ -58,7 +58,7 @@ type Outcome struct {
 func NewStage(actors ...Actor) *Stage {
 	s := &Stage{}
 	for _, a := range actors {
-		s.actors = append(s.actors, &runningActor{Actor: a})
+		s.actors = append(s.actors, &actorScriptCursor{Actor: a})
 	}
 	return s
 }
@@ -120,7 +120,7 @@ func (s *Stage) readyActors() (indices []int) {
 	return indices
 }
 
-func (s *Stage) playLine(actor *runningActor) {
+func (s *Stage) playLine(actor *actorScriptCursor) {
 	s.currentAction = ""
 	next, wakes := actor.Script[actor.nextLine](actor.Name)
 	s.Moves = append(s.Moves, Move{actor.Name, strings.TrimPrefix(s.currentAction, actor.Name+" "), next != Goes,

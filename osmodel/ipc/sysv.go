@@ -13,11 +13,11 @@ type TypedQueue struct {
 	capacity, used int
 	messages       []Message
 	senders        waitQueue[Message]
-	receivers      waitQueue[receiveRequest]
+	receivers      waitQueue[msgrcvArgs]
 	removed        bool
 }
 
-type receiveRequest struct {
+type msgrcvArgs struct {
 	kind     int64
 	buffer   int
 	truncate bool
@@ -84,7 +84,7 @@ func (q *TypedQueue) selectMessage(kind int64) int {
 }
 
 // dequeue removes the selected message. With ErrSize the message stays in the queue.
-func (q *TypedQueue) dequeue(req receiveRequest) (Message, error) {
+func (q *TypedQueue) dequeue(req msgrcvArgs) (Message, error) {
 	i := q.selectMessage(req.kind)
 	if i < 0 {
 		return Message{}, ErrNoMsg
@@ -112,10 +112,10 @@ func (q *TypedQueue) Receive(who string, kind int64, buffer int, truncate, noWai
 		return Message{}, false, nil, ErrInvalid
 	}
 
-	req := receiveRequest{kind, buffer, truncate}
+	req := msgrcvArgs{kind, buffer, truncate}
 	m, err = q.dequeue(req)
 	if err == ErrNoMsg && !noWait {
-		q.receivers = append(q.receivers, waiter[receiveRequest]{who, req})
+		q.receivers = append(q.receivers, waiter[msgrcvArgs]{who, req})
 		return Message{}, true, nil, nil
 	}
 	if err != nil {

@@ -109,46 +109,48 @@ func (p *secondChancePolicy) chooseVictim(int) int {
 	}
 }
 
-// frameHeap is a heap of frames. It skips entries that a newer entry of the same frame has replaced.
-type frameHeap struct {
-	entries []frameRank
+// evictionCandidateHeap is a heap of frames. It skips entries that a newer entry of the same frame has replaced.
+type evictionCandidateHeap struct {
+	entries []frameEvictionRank
 	version []int // of the valid entry of each frame
 }
 
-type frameRank struct {
+type frameEvictionRank struct {
 	frame, version int
 	rank, tieBreak int // the smaller one is taken first
 }
 
-func (h *frameHeap) Len() int { return len(h.entries) }
-func (h *frameHeap) Less(i, j int) bool {
+func (h *evictionCandidateHeap) Len() int { return len(h.entries) }
+func (h *evictionCandidateHeap) Less(i, j int) bool {
 	a, b := h.entries[i], h.entries[j]
 	if a.rank != b.rank {
 		return a.rank < b.rank
 	}
 	return a.tieBreak < b.tieBreak
 }
-func (h *frameHeap) Swap(i, j int) { h.entries[i], h.entries[j] = h.entries[j], h.entries[i] }
-func (h *frameHeap) Push(x any)    { h.entries = append(h.entries, x.(frameRank)) }
-func (h *frameHeap) Pop() any {
+func (h *evictionCandidateHeap) Swap(i, j int) {
+	h.entries[i], h.entries[j] = h.entries[j], h.entries[i]
+}
+func (h *evictionCandidateHeap) Push(x any) { h.entries = append(h.entries, x.(frameEvictionRank)) }
+func (h *evictionCandidateHeap) Pop() any {
 	last := h.entries[len(h.entries)-1]
 	h.entries = h.entries[:len(h.entries)-1]
 	return last
 }
 
 // set changes the rank of frame.
-func (h *frameHeap) set(frame, rank, tieBreak int) {
+func (h *evictionCandidateHeap) set(frame, rank, tieBreak int) {
 	for frame >= len(h.version) {
 		h.version = append(h.version, 0)
 	}
 	h.version[frame]++
-	heap.Push(h, frameRank{frame, h.version[frame], rank, tieBreak})
+	heap.Push(h, frameEvictionRank{frame, h.version[frame], rank, tieBreak})
 }
 
 // popFrame removes the frame with the smallest rank.
-func (h *frameHeap) popFrame() int {
+func (h *evictionCandidateHeap) popFrame() int {
 	for {
-		if r := heap.Pop(h).(frameRank); r.version == h.version[r.frame] {
+		if r := heap.Pop(h).(frameEvictionRank); r.version == h.version[r.frame] {
 			return r.frame
 		}
 	}
@@ -157,7 +159,7 @@ func (h *frameHeap) popFrame() int {
 // optPolicy replaces the page whose next use is furthest away.
 type optPolicy struct {
 	nextUse []int // for each reference the next one to the same page
-	ranks   frameHeap
+	ranks   evictionCandidateHeap
 }
 
 func newOPT(refs []Ref) *optPolicy {
@@ -181,7 +183,7 @@ func (p *optPolicy) chooseVictim(int) int         { return p.ranks.popFrame() }
 // lfuPolicy replaces the page with the fewest uses since it came in.
 type lfuPolicy struct {
 	uses  []int
-	ranks frameHeap
+	ranks evictionCandidateHeap
 }
 
 func (p *lfuPolicy) onHit(i, frame int) {

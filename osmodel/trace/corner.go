@@ -8,14 +8,14 @@ import (
 
 // fillCorner gives a header the name of the Corner column, if the rows have names and the header has none for them.
 // indent counts the tabs before the header. It returns the new cells and indent.
-func (ci columnIndex) fillCorner(cells []string, indent int, below []rawRow, sep rune) ([]string, int) {
-	k := slices.IndexFunc(ci.columns, func(c Column) bool { return c.Corner })
+func (cnr columnNameResolver) fillCorner(cells []string, indent int, below []rawRow, sep rune) ([]string, int) {
+	k := slices.IndexFunc(cnr.columns, func(c Column) bool { return c.Corner })
 	if k < 0 || len(below) == 0 {
 		return cells, indent
 	}
 
-	h := ci.locateColumns(cells)
-	name := ci.columns[k].Names[:1]
+	h := cnr.locateColumns(cells)
+	name := cnr.columns[k].Names[:1]
 	if h.cellIndices[k] != nil || h.columnCount() == 0 {
 		return cells, indent
 	}
@@ -28,10 +28,10 @@ func (ci columnIndex) fillCorner(cells []string, indent int, below []rawRow, sep
 
 	last := splitWords(below[len(below)-1].text, sep)
 	fits := len(last) == len(cells)+1
-	if slices.ContainsFunc(ci.columns, func(c Column) bool { return c.Vector }) { // such rows differ in width
-		first, _ := ci.find(cells[0])
+	if slices.ContainsFunc(cnr.columns, func(c Column) bool { return c.Vector }) { // such rows differ in width
+		first, _ := cnr.find(cells[0])
 		named := len(last) > 0 && strings.ContainsFunc(last[0], unicode.IsLetter)
-		fits = h.columnCount() > 1 && ci.columns[first.column].Vector && (named || indent > 0)
+		fits = h.columnCount() > 1 && cnr.columns[first.column].Vector && (named || indent > 0)
 	}
 
 	if !fits {

@@ -87,7 +87,7 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 }
 
 // parseHeader returns the best way to read top as a header of the rows below it.
-func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
+func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) (best headerLayout, ok bool) {
 	text := top.text
 	if len(text) > headerBytesMax {
 		return best, false
@@ -108,13 +108,13 @@ func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best he
 		candidates := [][]string{cells}
 		if s == space {
 			candidates = [][]string{joinNames(cells, func(name string) bool {
-				return ci.literalColumn(name) >= 0
-			}), joinNames(cells, ci.isKnown)}
+				return cnr.literalColumn(name) >= 0
+			}), joinNames(cells, cnr.isKnown)}
 		}
 
 		for _, cells := range candidates {
-			cells, indent := ci.fillCorner(cells, top.indent, below, s)
-			h := ci.locateColumns(cells)
+			cells, indent := cnr.fillCorner(cells, top.indent, below, s)
+			h := cnr.locateColumns(cells)
 			if h.named+h.ignored == 0 {
 				continue
 			}
@@ -129,12 +129,12 @@ func (ci columnIndex) parseHeader(top rawRow, below []rawRow, sep rune) (best he
 
 			width := h.width
 			if s == '\t' && indent > 0 && width == indent+len(cells) { // the first columns have no name
-				h = ci.locateColumns(append(make([]string, indent), cells...))
+				h = cnr.locateColumns(append(make([]string, indent), cells...))
 				indent = 0
 				h.width = width
 			}
 
-			h = ci.widenVectors(h, s)
+			h = cnr.widenVectors(h, s)
 			h.sep = s
 			h.indent = indent
 			h.literal = h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
@@ -169,21 +169,21 @@ func (h headerLayout) columnCount() (n int) {
 }
 
 // locateColumns finds the columns among the cells of a header.
-func (ci columnIndex) locateColumns(cells []string) headerLayout {
-	h := headerLayout{cells: cells, cellIndices: make([][]int, len(ci.columns)), missing: -1, literal: true}
-	ranks := make([]int, len(ci.columns))
+func (cnr columnNameResolver) locateColumns(cells []string) headerLayout {
+	h := headerLayout{cells: cells, cellIndices: make([][]int, len(cnr.columns)), missing: -1, literal: true}
+	ranks := make([]int, len(cnr.columns))
 	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before
 
 	for i, cell := range cells {
-		m, ok := ci.find(cell)
+		m, ok := cnr.find(cell)
 		if cell == "" && vector >= 0 { // merged cells are saved as empty ones
 			m = columnMatch{column: vector}
 			ok = true
 		}
 		vector = -1
 		if !ok {
-			if ci.isKnown(cell) {
+			if cnr.isKnown(cell) {
 				h.ignored++
 			}
 			continue
@@ -191,7 +191,7 @@ func (ci columnIndex) locateColumns(cells []string) headerLayout {
 
 		h.named++
 		switch k := m.column; {
-		case ci.columns[k].Vector:
+		case cnr.columns[k].Vector:
 			h.cellIndices[k] = append(h.cellIndices[k], i)
 			elements[i] = m.element
 			vector = k
@@ -201,7 +201,7 @@ func (ci columnIndex) locateColumns(cells []string) headerLayout {
 		}
 	}
 
-	for k, c := range ci.columns {
+	for k, c := range cnr.columns {
 		sortVectorCells(h.cellIndices[k], elements)
 		if !c.Optional && (h.cellIndices[k] == nil || ranks[k] > 0) {
 			h.literal = false
@@ -231,8 +231,8 @@ func sortVectorCells(indices []int, elements []string) {
 
 // widenVectors lets Vector columns span the cells by which the rows are wider than the header. Between spaces, all
 // vectors share them evenly. Otherwise they belong to the last column, whose empty cells were dropped.
-func (ci columnIndex) widenVectors(h headerLayout, sep rune) headerLayout {
-	isVector := func(cell string) bool { m, ok := ci.find(cell); return ok && ci.columns[m.column].Vector }
+func (cnr columnNameResolver) widenVectors(h headerLayout, sep rune) headerLayout {
+	isVector := func(cell string) bool { m, ok := cnr.find(cell); return ok && cnr.columns[m.column].Vector }
 	vectors := 0
 	for _, cell := range h.cells {
 		if isVector(cell) {
@@ -257,7 +257,7 @@ func (ci columnIndex) widenVectors(h headerLayout, sep rune) headerLayout {
 		}
 	}
 
-	wide := ci.locateColumns(cells)
+	wide := cnr.locateColumns(cells)
 	wide.width = h.width
 	return wide
 }

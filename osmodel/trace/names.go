@@ -55,14 +55,14 @@ type columnMatch struct {
 	element      string // of a Vector column, such as "a" in "Max A"
 }
 
-// columnIndex finds the columns of a Form by their names.
-type columnIndex struct {
+// columnNameResolver finds the columns of a Form by their names.
+type columnNameResolver struct {
 	columns []Column
 	byKey   map[string]columnMatch
 }
 
-func newColumnIndex(columns []Column) columnIndex {
-	index := columnIndex{columns, map[string]columnMatch{}}
+func newColumnIndex(columns []Column) columnNameResolver {
+	index := columnNameResolver{columns, map[string]columnMatch{}}
 	add := func(name string, m columnMatch) {
 		if old, ok := index.byKey[nameKey(name)]; !ok || m.rank < old.rank {
 			index.byKey[nameKey(name)] = m
@@ -80,26 +80,26 @@ func newColumnIndex(columns []Column) columnIndex {
 }
 
 // literalColumn returns the column that has name among its Names, or -1.
-func (ci columnIndex) literalColumn(name string) int {
+func (cnr columnNameResolver) literalColumn(name string) int {
 	name = strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
 		return r == '_' || r == '-' || unicode.IsSpace(r)
 	}), " ")
-	return slices.IndexFunc(ci.columns, func(c Column) bool { return slices.Contains(c.Names, name) })
+	return slices.IndexFunc(cnr.columns, func(c Column) bool { return slices.Contains(c.Names, name) })
 }
 
 // find returns the column of a name. A literal name has rank 0.
-func (ci columnIndex) find(name string) (columnMatch, bool) {
-	if k := ci.literalColumn(name); k >= 0 {
+func (cnr columnNameResolver) find(name string) (columnMatch, bool) {
+	if k := cnr.literalColumn(name); k >= 0 {
 		return columnMatch{column: k}, true
 	}
-	if m, ok := ci.byKey[nameKey(name)]; ok {
+	if m, ok := cnr.byKey[nameKey(name)]; ok {
 		return m, true
 	}
 	words := nameWords(name)
 	for i := 1; i < min(len(words), 4); i++ {
 		before, after := strings.Join(words[:i], " "), strings.Join(words[i:], " ")
 		for _, parts := range [][2]string{{before, after}, {after, before}} {
-			if m, ok := ci.byKey[nameKey(parts[0])]; ok && ci.columns[m.column].Vector {
+			if m, ok := cnr.byKey[nameKey(parts[0])]; ok && cnr.columns[m.column].Vector {
 				m.element = parts[1]
 				return m, true
 			}
@@ -109,8 +109,8 @@ func (ci columnIndex) find(name string) (columnMatch, bool) {
 }
 
 // isKnown reports whether name is that of a column, or a usual one of those that are ignored.
-func (ci columnIndex) isKnown(name string) bool {
-	_, ok := ci.byKey[nameKey(name)]
+func (cnr columnNameResolver) isKnown(name string) bool {
+	_, ok := cnr.byKey[nameKey(name)]
 	return ok || slices.Contains(ignoredColumns, nameKey(name))
 }
 

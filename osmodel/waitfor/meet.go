@@ -28,7 +28,7 @@ func (g *Graph) Prevent(rule func(requester, holder Stamp) Verdict) Prevention {
 func (g *Graph) WatchPrevention(
 	rule func(requester, holder Stamp) Verdict, observe func(Meeting, *Graph) bool,
 ) Prevention {
-	run := &preventionRun{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
+	run := &deadlockPreventionSim{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
 		holder: map[string]string{}}
 	for i, p := range g.processes {
 		run.age[p] = Stamp{Time: uint64(i), Node: p}
@@ -52,8 +52,8 @@ func (g *Graph) WatchPrevention(
 	return run.Prevention
 }
 
-// preventionRun computes a Prevention.
-type preventionRun struct {
+// deadlockPreventionSim computes a Prevention.
+type deadlockPreventionSim struct {
 	Prevention
 	rule   func(requester, holder Stamp) Verdict
 	age    map[string]Stamp
@@ -67,7 +67,7 @@ type preventionRun struct {
 }
 
 // notifyObserver calls observe with the last meeting. A process that was rolled back holds and wants nothing.
-func (pr *preventionRun) notifyObserver() {
+func (pr *deadlockPreventionSim) notifyObserver() {
 	if pr.observe == nil {
 		return
 	}
@@ -93,7 +93,7 @@ func (pr *preventionRun) notifyObserver() {
 }
 
 // decideRequest decides the request of process for resource.
-func (pr *preventionRun) decideRequest(process, resource string) {
+func (pr *deadlockPreventionSim) decideRequest(process, resource string) {
 	h, held := pr.holder[resource]
 	if !held {
 		pr.Meetings = append(pr.Meetings, Meeting{Process: process, Resource: resource})
@@ -117,7 +117,7 @@ func (pr *preventionRun) decideRequest(process, resource string) {
 	}
 }
 
-func (pr *preventionRun) acquire(process, resource string) {
+func (pr *deadlockPreventionSim) acquire(process, resource string) {
 	pr.holder[resource] = process
 	if !slices.Contains(pr.held, resource) {
 		pr.held = append(pr.held, resource)
@@ -125,7 +125,7 @@ func (pr *preventionRun) acquire(process, resource string) {
 }
 
 // rollback rolls process back and releases its resources.
-func (pr *preventionRun) rollback(process string) {
+func (pr *deadlockPreventionSim) rollback(process string) {
 	pr.RolledBack = append(pr.RolledBack, process)
 	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool { return w.From == process })
 	pr.notifyObserver()
@@ -138,7 +138,7 @@ func (pr *preventionRun) rollback(process string) {
 }
 
 // handOver gives a free resource to the first process that waits for it. The others meet the new holder.
-func (pr *preventionRun) handOver(resource string) {
+func (pr *deadlockPreventionSim) handOver(resource string) {
 	var waiters []Edge
 	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool {
 		if w.Over == resource {

@@ -66,8 +66,8 @@ type Options struct {
 // levelsMax is the limit of Options.Levels.
 const levelsMax = 1024
 
-// policyRule is a discipline. waiting has at least one item, in the order of entry.
-type policyRule interface {
+// schedulingAlgorithm is a discipline. waiting has at least one item, in the order of entry.
+type schedulingAlgorithm interface {
 	pick(now int64, waiting []*queueEntry) int // index of the next item to run
 	// its longest slice; 0: to the end of its burst
 	slice(now int64, e *queueEntry, waiting []*queueEntry) int64
@@ -101,7 +101,7 @@ func (e *queueEntry) arrivedBefore(other *queueEntry) bool {
 
 // Queue is a run queue. It is not safe for concurrent use.
 type Queue struct {
-	rule    policyRule
+	rule    schedulingAlgorithm
 	waiting []*queueEntry          // in the order of entry
 	running map[string]*queueEntry // popped, and neither returned nor left yet
 	away    map[string]*queueEntry // left and will come back: they keep their level, pass and virtual time
@@ -116,7 +116,7 @@ func New(opts Options) (*Queue, error) {
 	return &Queue{rule: r, running: map[string]*queueEntry{}, away: map[string]*queueEntry{}}, nil
 }
 
-func newRule(opts *Options) (policyRule, error) {
+func newRule(opts *Options) (schedulingAlgorithm, error) {
 	if opts.Quantum < 0 || opts.Aging < 0 || opts.Levels < 0 || opts.Allotment < 0 || opts.Boost < 0 ||
 		opts.Latency < 0 ||
 		opts.Granularity < 0 {
