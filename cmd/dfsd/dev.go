@@ -127,7 +127,7 @@ type devCluster struct {
 	flags                       []string // for new and existing peers
 	out                         io.Writer
 
-	trust *trust.Registry // nil without --trust-own-tasks
+	trust *trust.OwnTaskRegistry // nil without --trust-own-tasks
 
 	dashboard sync.WaitGroup // its process, and the printing of its links
 

@@ -24,7 +24,7 @@ import (
 
 const runtimeProbeTimeout = 20 * time.Second // a sandbox is tried, on a machine that may be busy
 
-// runtimeStatus is a runtime of the sidecar; see runner.Ability, whose package has all interpreters.
+// runtimeStatus is a runtime of the sidecar; see runner.RuntimeAvailability, whose package has all interpreters.
 type runtimeStatus struct {
 	Runtime string `json:"runtime"`
 	Missing string `json:"missing"`

@@ -21,8 +21,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// Candidate is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
-type Candidate struct {
+// CandidatePeer is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
+type CandidatePeer struct {
 	plane.Report
 	Running   uint64 // number of running tasks without a terminal
 	Terminals uint64 // number of running tasks with a terminal, which use no CPU slot
@@ -37,7 +37,7 @@ const terminalsMax = 32
 
 // Candidates returns the peers that may run tasks, each with its capacity and its number of running tasks. reply is the
 // daemon's answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
-func Candidates(reply plane.Reply) (peers []Candidate) {
+func Candidates(reply plane.Reply) (peers []CandidatePeer) {
 	running := map[string]uint64{}
 	terminals := map[string]uint64{}
 	for _, a := range reply.Attempts {
@@ -53,14 +53,14 @@ func Candidates(reply plane.Reply) (peers []Candidate) {
 		if reply.Schedule.TimeSliced() {
 			report.Capacity = tasksPerSlot * report.Slots
 		}
-		peers = append(peers, Candidate{Report: report, Running: running[report.Peer],
+		peers = append(peers, CandidatePeer{Report: report, Running: running[report.Peer],
 			Terminals: terminals[report.Peer]})
 	}
 	return peers
 }
 
 // Refuses reports whether c cannot run t now.
-func (c *Candidate) Refuses(t plane.Ready) bool {
+func (c *CandidatePeer) Refuses(t plane.Ready) bool {
 	for range c.Refusals(t) {
 		return true
 	}
@@ -69,7 +69,7 @@ func (c *Candidate) Refuses(t plane.Ready) bool {
 
 // Refusals yields every reason why c cannot run t now. If c is unavailable (silent, being drained, or without a sidecar
 // that takes tasks), that is the last reason yielded. The remaining checks would use figures that may be out of date.
-func (c *Candidate) Refusals(t plane.Ready) iter.Seq[string] {
+func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if t.OnlyPeer != "" && t.OnlyPeer != c.Peer && !yield("the task is for "+t.OnlyPeer+" alone") {
 			return
@@ -97,7 +97,7 @@ func (c *Candidate) Refusals(t plane.Ready) iter.Seq[string] {
 }
 
 // AddTask adds t to the count of c's tasks.
-func (c *Candidate) AddTask(t plane.Ready) {
+func (c *CandidatePeer) AddTask(t plane.Ready) {
 	if t.Terminal {
 		c.Terminals++
 	} else {
@@ -106,7 +106,7 @@ func (c *Candidate) AddTask(t plane.Ready) {
 }
 
 // loadWithTask returns the load per CPU slot that c would have with one more task. 1000 means one fully used CPU.
-func (c *Candidate) loadWithTask() uint64 {
+func (c *CandidatePeer) loadWithTask() uint64 {
 	return ((c.Running+1)*1000 + c.OtherLoad) / max(c.Slots, 1)
 }
 
@@ -135,11 +135,11 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (unmet []plane.Amount) {
 //
 // Among the members of a task group, the one with the fewest running tasks comes first. turns is Reply.Tasks.
 func Plan(
-	tasks []plane.Ready, peers []Candidate, freeResources map[string]int64, turns ...plane.Task,
+	tasks []plane.Ready, peers []CandidatePeer, freeResources map[string]int64, turns ...plane.Task,
 ) (plan []Assignment) {
 	fits := func(t plane.Ready) bool {
 		return len(UnmetClaims(t, freeResources)) == 0 &&
-			slices.ContainsFunc(peers, func(p Candidate) bool { return !p.Refuses(t) })
+			slices.ContainsFunc(peers, func(p CandidatePeer) bool { return !p.Refuses(t) })
 	}
 
 	waiting := newFairQueues(tasks, turns)
@@ -176,7 +176,7 @@ const loadStep = 250
 // suitsBetter reports whether the first peer (a) suits the task better than the second (b). If load and input are
 // equal, a hash of the peer's name and the task's id decides. The hash spreads tasks over equal peers, and is the same
 // on every machine.
-func suitsBetter(a, b *Candidate, t *plane.Ready) bool {
+func suitsBetter(a, b *CandidatePeer, t *plane.Ready) bool {
 	loadA := a.loadWithTask()
 	loadB := b.loadWithTask()
 	if loadA/loadStep == loadB/loadStep {
@@ -193,7 +193,7 @@ func suitsBetter(a, b *Candidate, t *plane.Ready) bool {
 
 // FallbackRank orders the peers that step in when the chosen peer fails to take a task. It returns the position of peer
 // peer in that order; the peer at position 0 tries first. Each task has a different order.
-func FallbackRank(peer string, peers []Candidate, task uint64) (rank int) {
+func FallbackRank(peer string, peers []CandidatePeer, task uint64) (rank int) {
 	for i := range peers {
 		if tieBreak(peers[i].Peer, task) < tieBreak(peer, task) {
 			rank++
@@ -208,7 +208,7 @@ func tieBreak(peer string, task uint64) uint64 {
 	return rand.NewPCG(task, h.Sum64()).Uint64()
 }
 
-func explainChoice(peer *Candidate, task *plane.Ready, eligible int) string {
+func explainChoice(peer *CandidatePeer, task *plane.Ready, eligible int) string {
 	if eligible == 1 {
 		return "the only peer that can run it"
 	}

@@ -7,22 +7,22 @@ import (
 	"dfs/sched/plane"
 )
 
-func peer(name string, running, busy uint64) Candidate {
+func peer(name string, running, busy uint64) CandidatePeer {
 	w := plane.Report{Peer: name, Available: true, Slots: 2, Capacity: 2, OtherLoad: busy, Memory: 1 << 30,
 		Runtimes: plane.RuntimesOf("auto", "native")}
-	return Candidate{Report: w, Running: running}
+	return CandidatePeer{Report: w, Running: running}
 }
 
 func TestTheLeastLoadedRuns(t *testing.T) {
 	one := []plane.Ready{{ID: 1, Runtime: "auto"}}
 	for _, x := range []struct {
-		peers []Candidate
+		peers []CandidatePeer
 		want  string
 	}{
-		{[]Candidate{peer("a", 1, 0), peer("b", 0, 0)}, "b"},
-		{[]Candidate{peer("a", 0, 2000), peer("b", 0, 0)}, "b"},
-		{[]Candidate{peer("a", 0, 2000), peer("b", 1, 0)}, "b"}, // measured load counts like tasks
-		{[]Candidate{peer("a", 0, 2000), peer("b", 2, 0)}, "a"}, // but a free slot comes first
+		{[]CandidatePeer{peer("a", 1, 0), peer("b", 0, 0)}, "b"},
+		{[]CandidatePeer{peer("a", 0, 2000), peer("b", 0, 0)}, "b"},
+		{[]CandidatePeer{peer("a", 0, 2000), peer("b", 1, 0)}, "b"}, // measured load counts like tasks
+		{[]CandidatePeer{peer("a", 0, 2000), peer("b", 2, 0)}, "a"}, // but a free slot comes first
 	} {
 		if plan := Plan(one, x.peers, nil); len(plan) != 1 || plan[0].Peer != x.want {
 			t.Errorf("%+v, want %s", plan, x.want)
@@ -34,7 +34,7 @@ func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 	away, full := peer("a", 0, 0), peer("a", 2, 0)
 	away.Available = false
 	for _, x := range []struct {
-		p Candidate
+		p CandidatePeer
 		t plane.Ready
 	}{
 		{away, plane.Ready{}}, {full, plane.Ready{}},
@@ -45,11 +45,11 @@ func TestUnableOrBusyPeersGetNoTask(t *testing.T) {
 		if !x.p.Refuses(x.t) {
 			t.Errorf("%+v runs %+v", x.p, x.t)
 		}
-		if plan := Plan([]plane.Ready{x.t}, []Candidate{x.p}, nil); len(plan) != 0 {
+		if plan := Plan([]plane.Ready{x.t}, []CandidatePeer{x.p}, nil); len(plan) != 0 {
 			t.Errorf("%+v", plan)
 		}
 	}
-	if (&Candidate{Report: peer("a", 0, 0).Report}).Refuses(plane.Ready{OnlyPeer: "a"}) {
+	if (&CandidatePeer{Report: peer("a", 0, 0).Report}).Refuses(plane.Ready{OnlyPeer: "a"}) {
 		t.Error("a does not run what is for it alone")
 	}
 }
@@ -59,7 +59,7 @@ func TestTerminalsTakeNoSlot(t *testing.T) {
 	work := []plane.Ready{{ID: 1, Terminal: true}, {ID: 2, Terminal: true}, {ID: 3, Terminal: true}, {ID: 4}, {ID: 5},
 		{ID: 6}, {ID: 7, Terminal: true}}
 	given := map[uint64]bool{}
-	for _, c := range Plan(work, []Candidate{peer("a", 0, 0)}, nil) {
+	for _, c := range Plan(work, []CandidatePeer{peer("a", 0, 0)}, nil) {
 		given[c.Task] = true
 	}
 	if len(given) != 6 || given[6] {
@@ -79,7 +79,7 @@ func TestPlanFillsEveryRoom(t *testing.T) {
 		work = append(work, plane.Ready{ID: id, Runtime: "auto"})
 	}
 	count := map[string]int{}
-	plan := Plan(work, []Candidate{peer("a", 0, 0), peer("b", 0, 0), peer("c", 1, 0)}, nil)
+	plan := Plan(work, []CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 1, 0)}, nil)
 	for i, c := range plan {
 		count[c.Peer]++
 		if c.Task != uint64(i)+2 {
@@ -95,7 +95,7 @@ func TestPlanFillsEveryRoom(t *testing.T) {
 func TestEqualsShare(t *testing.T) {
 	count := map[string]int{}
 	for id := range uint64(300) {
-		count[Plan([]plane.Ready{{ID: id}}, []Candidate{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 0)},
+		count[Plan([]plane.Ready{{ID: id}}, []CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 0)},
 			nil)[0].Peer]++
 	}
 	for name, n := range count {
@@ -109,13 +109,13 @@ func TestEqualsShare(t *testing.T) {
 func TestInputsDrawTasks(t *testing.T) {
 	task := plane.Ready{ID: 1, Input: 100, Near: []plane.PeerBlocks{{Peer: "c", Blocks: 80}, {Peer: "b", Blocks: 20}}}
 	for _, x := range []struct {
-		peers     []Candidate
+		peers     []CandidatePeer
 		want, why string
 	}{
-		{[]Candidate{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 0)}, "c", "80% of the input"},
-		{[]Candidate{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 400)}, "c", "80% of the input"},
-		{[]Candidate{peer("a", 0, 0), peer("b", 0, 0), peer("c", 1, 0)}, "b", "20% of the input"},
-		{[]Candidate{peer("a", 0, 0), peer("b", 1, 0), peer("c", 1, 0)}, "a", "0% of the input"},
+		{[]CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 0)}, "c", "80% of the input"},
+		{[]CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 0, 400)}, "c", "80% of the input"},
+		{[]CandidatePeer{peer("a", 0, 0), peer("b", 0, 0), peer("c", 1, 0)}, "b", "20% of the input"},
+		{[]CandidatePeer{peer("a", 0, 0), peer("b", 1, 0), peer("c", 1, 0)}, "a", "0% of the input"},
 	} {
 		if plan := Plan([]plane.Ready{task}, x.peers, nil); plan[0].Peer != x.want ||
 			!strings.Contains(plan[0].Why, x.why) {
@@ -128,7 +128,7 @@ func TestInputsDrawTasks(t *testing.T) {
 func TestClaims(t *testing.T) {
 	two := []plane.Amount{{Resource: "gpu", N: 2}}
 	work := []plane.Ready{{ID: 1, Claims: two}, {ID: 2, Claims: two}, {ID: 3}}
-	plan := Plan(work, []Candidate{peer("a", 0, 0), peer("b", 0, 0)}, map[string]int64{"gpu": 3})
+	plan := Plan(work, []CandidatePeer{peer("a", 0, 0), peer("b", 0, 0)}, map[string]int64{"gpu": 3})
 	if len(plan) != 2 || plan[0].Task != 1 || plan[1].Task != 3 {
 		t.Error(plan)
 	}

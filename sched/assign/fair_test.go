@@ -55,7 +55,7 @@ func TestMembersShareTheSlots(t *testing.T) {
 		p.Runtimes |= plane.WholeSandbox
 		p.Capacity = uint64(len(x.want))
 		var got []uint64
-		for _, c := range Plan(ready, []Candidate{p}, nil, turns...) {
+		for _, c := range Plan(ready, []CandidatePeer{p}, nil, turns...) {
 			got = append(got, c.Task)
 		}
 		if !slices.Equal(got, x.want) {

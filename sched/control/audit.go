@@ -12,15 +12,15 @@ import (
 // auditLog records the acts that only machines with the role admin may carry out.
 type auditLog struct {
 	logger *slog.Logger
-	acts   actRecorder // nil: nobody remembers them
+	acts   adminActionRecorder // nil: nobody remembers them
 }
 
-// actRecorder remembers administrative acts.
-type actRecorder interface {
+// adminActionRecorder remembers administrative acts.
+type adminActionRecorder interface {
 	Record(ctx context.Context, a admin.Act) error
 }
 
-var _ actRecorder = (*admin.Client)(nil)
+var _ adminActionRecorder = (*admin.Client)(nil)
 
 const recordTimeout = 2 * time.Second
 

@@ -59,14 +59,14 @@ type BankWait struct {
 	Want    map[string]int64 `json:"want"`
 }
 
-// bankHandler serves resources that are granted by the banker's algorithm.
-type bankHandler struct {
+// bankersAlgorithmHandler serves resources that are granted by the banker's algorithm.
+type bankersAlgorithmHandler struct {
 	log      stateClient
 	topics   *topicWatcher
 	sessions *sessionRenewer
 }
 
-func (b *bankHandler) registerRoutes(mux *http.ServeMux) {
+func (b *bankersAlgorithmHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "bank/resource", b.setResource)
 	handle(mux, "bank/register", b.register)
 	handle(mux, "bank/request", b.request)
@@ -83,7 +83,7 @@ func sortedAmounts(m map[string]int64) (list []plane.Amount) {
 }
 
 // setResource sets how many units there are.
-func (b *bankHandler) setResource(ctx context.Context, req BankAsk) (BankState, error) {
+func (b *bankersAlgorithmHandler) setResource(ctx context.Context, req BankAsk) (BankState, error) {
 	for _, amount := range sortedAmounts(req.Amounts) {
 		if _, err := b.log.propose(ctx, &plane.SetResource{Name: amount.Resource, Total: amount.N}); err != nil {
 			return BankState{}, err
@@ -92,7 +92,7 @@ func (b *bankHandler) setResource(ctx context.Context, req BankAsk) (BankState, 
 	return b.state(ctx, req)
 }
 
-func (b *bankHandler) register(ctx context.Context, req BankAsk) (BankDone, error) {
+func (b *bankersAlgorithmHandler) register(ctx context.Context, req BankAsk) (BankDone, error) {
 	op := &plane.Register{Name: req.Process, Claim: sortedAmounts(req.Amounts)}
 	if req.Hold != nil {
 		openCtx, cancel := withTimeoutOrDefault(ctx, 0)
@@ -109,7 +109,7 @@ func (b *bankHandler) register(ctx context.Context, req BankAsk) (BankDone, erro
 }
 
 // request asks for more units and waits until they are available.
-func (b *bankHandler) request(ctx context.Context, req BankAsk) (BankDone, error) {
+func (b *bankersAlgorithmHandler) request(ctx context.Context, req BankAsk) (BankDone, error) {
 	doc := BankDone{Schema: Schema, Process: req.Process, Outcome: "granted"}
 	res, err := b.log.propose(ctx,
 		&plane.RequestUnits{Name: req.Process, Want: sortedAmounts(req.Amounts), Try: req.Try})
@@ -137,7 +137,7 @@ func (b *bankHandler) request(ctx context.Context, req BankAsk) (BankDone, error
 }
 
 // awaitGrant returns when the request of process no longer waits, that is when it was granted.
-func (b *bankHandler) awaitGrant(ctx context.Context, process string) error {
+func (b *bankersAlgorithmHandler) awaitGrant(ctx context.Context, process string) error {
 	return b.topics.waitUntil(ctx, plane.TopicBank, func(ctx context.Context) (bool, error) {
 		r, _, err := b.log.Ask(ctx, plane.Ask{What: plane.AskBank}, false)
 		if err != nil {
@@ -152,7 +152,7 @@ func (b *bankHandler) awaitGrant(ctx context.Context, process string) error {
 
 // cancelRequest cancels a request that failed with cause. If no request waits any more it was granted, and
 // cancelRequest returns nil.
-func (b *bankHandler) cancelRequest(ctx context.Context, process string, cause error) error {
+func (b *bankersAlgorithmHandler) cancelRequest(ctx context.Context, process string, cause error) error {
 	cancelCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	res, err := b.log.proposeUntilKnown(cancelCtx, &plane.CancelRequest{Name: process})
@@ -166,13 +166,13 @@ func (b *bankHandler) cancelRequest(ctx context.Context, process string, cause e
 	return cause
 }
 
-func (b *bankHandler) release(ctx context.Context, req BankAsk) (BankDone, error) {
+func (b *bankersAlgorithmHandler) release(ctx context.Context, req BankAsk) (BankDone, error) {
 	res, err := b.log.propose(ctx,
 		&plane.ReleaseUnits{Name: req.Process, Give: sortedAmounts(req.Amounts), All: req.All})
 	return BankDone{Schema: Schema, Process: req.Process, Outcome: "done", Granted: res.Names}, err
 }
 
-func (b *bankHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
+func (b *bankersAlgorithmHandler) state(ctx context.Context, _ BankAsk) (BankState, error) {
 	reply, err := b.log.askFresh(ctx, plane.Ask{What: plane.AskBank})
 	doc := BankState{
 		Schema: Schema, Resources: []Resource{}, Processes: []Banker{}, Waiting: []BankWait{},

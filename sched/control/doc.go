@@ -31,10 +31,10 @@
 // connection passes through these parts:
 //
 //   - gate_auth.go identifies the client by its TLS certificate or by its token.
-//   - The type messageReader divides the bytes from the client into messages.
-//   - The type messageFields decodes the fields of a message. The files messages_*.go handle the messages, group by
-//     group.
-//   - The type callerTable finds the message's caller. The caller will own the permits and other things that the
+//   - The type jsonRequestStreamReader divides the bytes from the client into messages.
+//   - The type jsonRequestFieldReader decodes the fields of a message. The files messages_*.go handle the messages,
+//     group by group.
+//   - The type clientSessionTable finds the message's caller. The caller will own the permits and other things that the
 //     message acquires. If the message has the field "process", the caller is the process with that name. Otherwise
 //     the connection itself is the caller.
 //

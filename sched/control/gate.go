@@ -37,8 +37,8 @@ type Gate struct {
 	dataDir    string
 	token      string // "": everybody may ask
 	listAdmins func(context.Context) ([]cluster.PeerID, error)
-	handlers   map[string]messageHandler // by type
-	callers    *callerTable
+	handlers   map[string]jsonRequestHandlerFunc // by type
+	callers    *clientSessionTable
 	largeSlots chan struct{} // one slot for each large message in memory
 }
 
@@ -70,7 +70,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 	defer conns.Wait()
 	defer cancel()
 
-	table := &connTable{}
+	table := &clientConnLimiter{}
 	for {
 		conn, err := l.Accept()
 		if ctx.Err() != nil {
@@ -117,7 +117,7 @@ func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 	}
 
 	in := bufio.NewReader(conn)
-	reader := &messageReader{conn: conn, in: in, largeSlots: g.largeSlots}
+	reader := &jsonRequestStreamReader{conn: conn, in: in, largeSlots: g.largeSlots}
 	taskIDs := map[string]string{}
 	state := g.callers.newConnState(raw.RemoteAddr().String(), raw.LocalAddr().String())
 	defer state.disconnect()
@@ -132,7 +132,7 @@ func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 		}
 
 		var answer map[string]any
-		fields := &messageFields{values: msg.values, body: msg.body, taskIDs: taskIDs, conn: state}
+		fields := &jsonRequestFieldReader{values: msg.values, body: msg.body, taskIDs: taskIDs, conn: state}
 		if err = msg.parseErr; err == nil { // the error of a malformed message needs no token
 			err = g.admit(ctx, auth, msg.values)
 		}
@@ -163,7 +163,9 @@ var blockingMessages = []string{"CPU_TASK", "CPU_BATCH", "RECEIVE_MESSAGE", "WAI
 	"WAIT_PROCESS"}
 
 // answerUntilClosed is answer. It ends early if the client closes its connection.
-func (g *Gate) answerUntilClosed(ctx context.Context, reader *messageReader, f *messageFields) (map[string]any, error) {
+func (g *Gate) answerUntilClosed(
+	ctx context.Context, reader *jsonRequestStreamReader, f *jsonRequestFieldReader,
+) (map[string]any, error) {
 	if !slices.Contains(blockingMessages, f.kind()) || len(reader.queued) > 0 {
 		return g.answer(ctx, f)
 	}
@@ -195,13 +197,13 @@ func (g *Gate) answerUntilClosed(ctx context.Context, reader *messageReader, f *
 }
 
 // kind returns the type of a message. Its case does not matter, and "set-mem" is SET_MEM.
-func (f *messageFields) kind() string {
+func (f *jsonRequestFieldReader) kind() string {
 	text, _ := f.values["type"].(string)
 	return strings.ToUpper(strings.ReplaceAll(text, "-", "_"))
 }
 
 // answer carries out a message.
-func (g *Gate) answer(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (g *Gate) answer(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	handler := g.handlers[f.kind()]
 	if handler == nil {
 		return nil, g.unknownTypeError(f)
@@ -216,7 +218,7 @@ func (g *Gate) answer(ctx context.Context, f *messageFields) (map[string]any, er
 }
 
 // unknownTypeError is the error of a message without a known type.
-func (g *Gate) unknownTypeError(f *messageFields) error {
+func (g *Gate) unknownTypeError(f *jsonRequestFieldReader) error {
 	types := strings.Join(slices.Sorted(maps.Keys(g.handlers)), ", ")
 	if f.values["type"] == nil {
 		return fault.New("plane", fault.Unsupported, "the message has no type: one of %s", types)

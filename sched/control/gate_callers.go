@@ -19,51 +19,52 @@ const (
 	namedHome       = "JSON protocol" // Session.Home of named processes; any gate may renew their sessions
 )
 
-// callerTable has the callers of a gate. A caller is the process that a message names, or else the connection. All
-// grants of a caller belong to one session. The session lasts as long as the caller has a connection. For a named
+// clientSessionTable has the callers of a gate. A caller is the process that a message names, or else the connection.
+// All grants of a caller belong to one session. The session lasts as long as the caller has a connection. For a named
 // process it lasts namedCallerTTL longer.
-type callerTable struct {
+type clientSessionTable struct {
 	log       stateClient
 	sessions  *sessionRenewer
 	processes *processHandler
 
 	mu    sync.Mutex
-	named map[string]*callerState // the processes that open connections have named
+	named map[string]*clientSessionState // the processes that open connections have named
 }
 
-// callerState is the state of one caller: a named process, or a connection without a name.
-type callerState struct {
+// clientSessionState is the state of one caller: a named process, or a connection without a name.
+type clientSessionState struct {
 	name  string
-	conns int // number of connections that have named it; guarded by callerTable.mu
+	conns int // number of connections that have named it; guarded by clientSessionTable.mu
 
 	opening ctxMutex // guards session
 	session uint64
 }
 
-// connState is the state of one connection. It belongs to one goroutine.
-type connState struct {
-	table      *callerTable
-	self       *callerState
-	addr       string                  // of the gate, as the client knows it
-	named      map[string]*callerState // the processes that this connection has named
-	subscribed map[string]bool         // queues whose broadcasts it gets, with the caller
+// clientConnState is the state of one connection. It belongs to one goroutine.
+type clientConnState struct {
+	table      *clientSessionTable
+	self       *clientSessionState
+	addr       string                         // of the gate, as the client knows it
+	named      map[string]*clientSessionState // the processes that this connection has named
+	subscribed map[string]bool                // queues whose broadcasts it gets, with the caller
 }
 
-func newCallerTable(s *Service) *callerTable {
-	return &callerTable{log: s.log, sessions: s.sessions, processes: s.processes, named: map[string]*callerState{}}
+func newCallerTable(s *Service) *clientSessionTable {
+	return &clientSessionTable{log: s.log, sessions: s.sessions, processes: s.processes,
+		named: map[string]*clientSessionState{}}
 }
 
 // newConnState returns the state for a new connection. from is the client's address, and addr is the gate's. The caller
 // must call disconnect when the connection ends.
-func (v *callerTable) newConnState(from, addr string) *connState {
-	return &connState{
-		table: v, self: &callerState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,
-		named: map[string]*callerState{}, subscribed: map[string]bool{},
+func (v *clientSessionTable) newConnState(from, addr string) *clientConnState {
+	return &clientConnState{
+		table: v, self: &clientSessionState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,
+		named: map[string]*clientSessionState{}, subscribed: map[string]bool{},
 	}
 }
 
 // callerNamed returns the caller with a name.
-func (x *connState) callerNamed(name string) (*callerState, error) {
+func (x *clientConnState) callerNamed(name string) (*clientSessionState, error) {
 	if name == x.self.name {
 		return x.self, nil
 	}
@@ -78,7 +79,7 @@ func (x *connState) callerNamed(name string) (*callerState, error) {
 	defer x.table.mu.Unlock()
 	caller := x.table.named[name]
 	if caller == nil {
-		caller = &callerState{name: name, opening: newCtxMutex()}
+		caller = &clientSessionState{name: name, opening: newCtxMutex()}
 		x.table.named[name] = caller
 	}
 	caller.conns++
@@ -87,7 +88,7 @@ func (x *connState) callerNamed(name string) (*callerState, error) {
 }
 
 // session returns the session of a caller.
-func (x *connState) session(ctx context.Context, name string) (uint64, error) {
+func (x *clientConnState) session(ctx context.Context, name string) (uint64, error) {
 	caller, err := x.callerNamed(name)
 	if err != nil {
 		return 0, err
@@ -117,7 +118,7 @@ func (x *connState) session(ctx context.Context, name string) (uint64, error) {
 }
 
 // findNamedSession returns the session of a named process: that of its earlier connections, or a new one.
-func (v *callerTable) findNamedSession(ctx context.Context, name string) (uint64, error) {
+func (v *clientSessionTable) findNamedSession(ctx context.Context, name string) (uint64, error) {
 	r, _, err := v.log.Ask(ctx, plane.Ask{What: plane.AskSessions}, true)
 	if err != nil {
 		return 0, err
@@ -140,11 +141,11 @@ func (v *callerTable) findNamedSession(ctx context.Context, name string) (uint64
 }
 
 // holdsGrants reports whether closing the connection could end a grant, a claim or a subscription.
-func (x *connState) holdsGrants() bool { return x.self.session != 0 || len(x.named) > 0 }
+func (x *clientConnState) holdsGrants() bool { return x.self.session != 0 || len(x.named) > 0 }
 
 // disconnect is called when the connection ends. It releases the grants of the unnamed caller. A named process keeps
 // its grants for namedCallerTTL after its last connection.
-func (x *connState) disconnect() {
+func (x *clientConnState) disconnect() {
 	x.table.mu.Lock()
 	for name, caller := range x.named {
 		caller.conns--
@@ -162,7 +163,7 @@ func (x *connState) disconnect() {
 }
 
 // caller returns the name of the caller of a message.
-func (f *messageFields) caller() string {
+func (f *jsonRequestFieldReader) caller() string {
 	if f.values["process"] == nil {
 		return f.conn.self.name
 	}
@@ -175,7 +176,7 @@ func (f *messageFields) caller() string {
 
 // hold returns how long the caller keeps what this message acquires. That is the time in the field "hold" or, without
 // that field, the lifetime of the caller's session.
-func (f *messageFields) hold(ctx context.Context, caller string) (Hold, error) {
+func (f *jsonRequestFieldReader) hold(ctx context.Context, caller string) (Hold, error) {
 	if ttl := f.seconds("hold"); ttl > 0 && f.err == nil {
 		return Hold{TTL: ttl, Owner: caller}, nil
 	}
@@ -188,7 +189,7 @@ func (f *messageFields) hold(ctx context.Context, caller string) (Hold, error) {
 
 // showWaiting shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done
 // when the wait is over.
-func (f *messageFields) showWaiting(ctx context.Context, caller string) (done func()) {
+func (f *jsonRequestFieldReader) showWaiting(ctx context.Context, caller string) (done func()) {
 	if caller == f.conn.self.name {
 		return func() {}
 	}

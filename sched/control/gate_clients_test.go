@@ -136,7 +136,7 @@ func answerer(t *testing.T, answer map[string]any) string {
 			return
 		}
 		defer conn.Close()
-		box := &messageReader{conn: conn, in: bufio.NewReader(conn), largeSlots: make(chan struct{}, 1)}
+		box := &jsonRequestStreamReader{conn: conn, in: bufio.NewReader(conn), largeSlots: make(chan struct{}, 1)}
 		if _, err := box.read(true, false); err == nil {
 			_ = writeAnswer(conn, answer, false) // the client checks it
 		}

@@ -12,18 +12,18 @@ import (
 	"dfs/sched/plane"
 )
 
-// messageFields reads the fields of a message. The first error stays in err.
-type messageFields struct {
+// jsonRequestFieldReader reads the fields of a message. The first error stays in err.
+type jsonRequestFieldReader struct {
 	values    map[string]any
 	body      []byte // the message as it was sent, nil if it is large
 	err       error
 	taskIDs   map[string]string // ids of the tasks submitted on this connection, by the client's names for them
-	conn      *connState
+	conn      *clientConnState
 	onWritten func(ok bool) // set by an answer: called when it was written, or could not be
 }
 
 // field returns a field of type T. A field that is missing or null is an error only if required is true.
-func field[T any](f *messageFields, name string, required bool) (v T) {
+func field[T any](f *jsonRequestFieldReader, name string, required bool) (v T) {
 	value, found := f.values[name]
 	if !found || value == nil {
 		if required {
@@ -52,16 +52,16 @@ func abbreviate(v any) string {
 	return string(b)
 }
 
-func (f *messageFields) fail(format string, args ...any) {
+func (f *jsonRequestFieldReader) fail(format string, args ...any) {
 	if f.err == nil {
 		f.err = fault.New("plane", fault.Invalid, format, args...)
 	}
 }
 
-func (f *messageFields) text(name string) string { return field[string](f, name, true) }
+func (f *jsonRequestFieldReader) text(name string) string { return field[string](f, name, true) }
 
 // firstText returns the first of several fields that is there: they are names for the same thing.
-func (f *messageFields) firstText(names ...string) string {
+func (f *jsonRequestFieldReader) firstText(names ...string) string {
 	for _, name := range names {
 		if f.values[name] != nil {
 			return f.text(name)
@@ -71,7 +71,7 @@ func (f *messageFields) firstText(names ...string) string {
 }
 
 // choice returns a text that must be one of choices, "" if it is missing.
-func (f *messageFields) choice(name string, choices ...string) string {
+func (f *jsonRequestFieldReader) choice(name string, choices ...string) string {
 	v := field[string](f, name, false)
 	if v != "" && !slices.Contains(choices, v) {
 		f.fail("the field %s is %q: it is one of %s", name, v, strings.Join(choices, ", "))
@@ -80,7 +80,7 @@ func (f *messageFields) choice(name string, choices ...string) string {
 }
 
 // boolean returns a boolean field, or fallback if it is missing.
-func (f *messageFields) boolean(name string, fallback bool) bool {
+func (f *jsonRequestFieldReader) boolean(name string, fallback bool) bool {
 	if f.values[name] == nil {
 		return fallback
 	}
@@ -88,7 +88,7 @@ func (f *messageFields) boolean(name string, fallback bool) bool {
 }
 
 // number returns a number, or fallback if it is missing.
-func (f *messageFields) number(name string, fallback float64) float64 {
+func (f *jsonRequestFieldReader) number(name string, fallback float64) float64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {
 		return fallback
@@ -101,7 +101,7 @@ func (f *messageFields) number(name string, fallback float64) float64 {
 }
 
 // unsigned returns a whole number from 0 on, or fallback if it is missing.
-func (f *messageFields) unsigned(name string, fallback uint64) uint64 {
+func (f *jsonRequestFieldReader) unsigned(name string, fallback uint64) uint64 {
 	n := f.integer(name, int64(fallback))
 	if n < 0 {
 		f.fail("the field %s is a whole number from 0 on, not %d", name, n)
@@ -110,7 +110,7 @@ func (f *messageFields) unsigned(name string, fallback uint64) uint64 {
 }
 
 // integer returns a whole number, or fallback if it is missing. Some languages write 1 as 1.0.
-func (f *messageFields) integer(name string, fallback int64) int64 {
+func (f *jsonRequestFieldReader) integer(name string, fallback int64) int64 {
 	text := field[json.Number](f, name, false)
 	if text == "" {
 		return fallback
@@ -127,13 +127,13 @@ func (f *messageFields) integer(name string, fallback int64) int64 {
 }
 
 // pid returns the number of a process, which must not be missing.
-func (f *messageFields) pid() uint64 {
+func (f *jsonRequestFieldReader) pid() uint64 {
 	field[json.Number](f, "pid", true)
 	return f.unsigned("pid", 0)
 }
 
 // seconds returns a time, 0 if it is missing.
-func (f *messageFields) seconds(name string) time.Duration {
+func (f *jsonRequestFieldReader) seconds(name string) time.Duration {
 	n := f.number(name, 0)
 	if limit := plane.TTLMax.Seconds(); n < 0 || n > limit {
 		f.fail("the field %s is a number of seconds from 0 to %.0f, not %s", name, limit, abbreviate(f.values[name]))
@@ -142,7 +142,7 @@ func (f *messageFields) seconds(name string) time.Duration {
 }
 
 // id returns a text, or the text of a number.
-func (f *messageFields) id(name string) string {
+func (f *jsonRequestFieldReader) id(name string) string {
 	switch v := f.values[name].(type) {
 	case string:
 		return v
@@ -153,7 +153,7 @@ func (f *messageFields) id(name string) string {
 }
 
 // value returns any value as JSON. It may be null, but must not be missing.
-func (f *messageFields) value(name string) json.RawMessage {
+func (f *jsonRequestFieldReader) value(name string) json.RawMessage {
 	if _, found := f.values[name]; !found {
 		f.fail("the field %s is missing", name)
 	}
@@ -161,7 +161,7 @@ func (f *messageFields) value(name string) json.RawMessage {
 }
 
 // raw returns any value as JSON, nil if it is missing. Numbers and the order of fields are as the client wrote them.
-func (f *messageFields) raw(name string) json.RawMessage {
+func (f *jsonRequestFieldReader) raw(name string) json.RawMessage {
 	v, found := f.values[name]
 	if !found {
 		return nil

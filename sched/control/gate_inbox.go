@@ -23,20 +23,20 @@ const (
 
 var byteOrderMark = []byte("\uFEFF")
 
-// messageReader reads the messages of a client. They come in frames, or as plain JSON text; the first byte tells which,
-// because a frame that began like a text would be longer than frameMax.
-type messageReader struct {
+// jsonRequestStreamReader reads the messages of a client. They come in frames, or as plain JSON text; the first byte
+// tells which, because a frame that began like a text would be longer than frameMax.
+type jsonRequestStreamReader struct {
 	conn       net.Conn
 	in         *bufio.Reader // reads conn
 	largeSlots chan struct{} // one slot for each large message in memory
 
 	plain       bool // the client sends text, and gets a line for each answer
 	formatKnown bool
-	queued      []clientMessage // further objects of the last frame
+	queued      []parsedJSONRequest // further objects of the last frame
 }
 
-// clientMessage is a JSON object that a client has sent, or the reason why its bytes are not such an object.
-type clientMessage struct {
+// parsedJSONRequest is a JSON object that a client has sent, or the reason why its bytes are not such an object.
+type parsedJSONRequest struct {
 	values   map[string]any
 	body     []byte
 	parseErr error
@@ -44,7 +44,7 @@ type clientMessage struct {
 
 // read reads a message. An error of kind fault.Other means that the client has gone. Other errors are for the client,
 // and nothing more can be read from it. A client that holds something may be silent for as long as it lives.
-func (r *messageReader) read(trusted, holdsGrants bool) (clientMessage, error) {
+func (r *jsonRequestStreamReader) read(trusted, holdsGrants bool) (parsedJSONRequest, error) {
 	if len(r.queued) > 0 {
 		next := r.queued[0]
 		r.queued = r.queued[1:]
@@ -57,7 +57,7 @@ func (r *messageReader) read(trusted, holdsGrants bool) (clientMessage, error) {
 	}
 	first, err := r.in.Peek(1)
 	if err != nil {
-		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
+		return parsedJSONRequest{}, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	if !r.formatKnown {
@@ -76,14 +76,14 @@ func (r *messageReader) read(trusted, holdsGrants bool) (clientMessage, error) {
 
 	body, err := r.readFrame(limit)
 	if err != nil {
-		return clientMessage{}, err
+		return parsedJSONRequest{}, err
 	}
 	messages := parseMessages(body)
 	r.queued = messages[1:]
 	return messages[0], nil
 }
 
-func (r *messageReader) readFrame(limit int64) ([]byte, error) {
+func (r *jsonRequestStreamReader) readFrame(limit int64) ([]byte, error) {
 	var head [4]byte
 	r.conn.SetReadDeadline(time.Now().Add(partTimeout))
 	if _, err := io.ReadFull(r.in, head[:]); err != nil {
@@ -115,7 +115,7 @@ func tooLongError(size, limit int64) error {
 }
 
 // readBody reads the size bytes of a message. Its memory grows with the bytes that arrive.
-func (r *messageReader) readBody(size int64) (body []byte, err error) {
+func (r *jsonRequestStreamReader) readBody(size int64) (body []byte, err error) {
 	for left := size; left > 0; left = size - int64(len(body)) {
 		r.conn.SetReadDeadline(time.Now().Add(partTimeout))
 		part, err := io.ReadAll(io.LimitReader(r.in, min(left, partBytes)))
@@ -129,9 +129,9 @@ func (r *messageReader) readBody(size int64) (body []byte, err error) {
 
 // readText reads the next object of a text. The text may break it over lines, or have several on one. Text that is no
 // object ends the connection: so no web page can send messages inside an HTTP request.
-func (r *messageReader) readText(limit int) (clientMessage, error) {
+func (r *jsonRequestStreamReader) readText(limit int) (parsedJSONRequest, error) {
 	if err := r.skipSeparators(); err != nil {
-		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
+		return parsedJSONRequest{}, fault.WrapKind("plane", fault.Other, err)
 	}
 
 	parts := 0
@@ -148,18 +148,18 @@ func (r *messageReader) readText(limit int) (clientMessage, error) {
 
 	switch {
 	case errors.Is(err, errNoObject):
-		return clientMessage{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
+		return parsedJSONRequest{}, fault.Advise(fault.New("plane", fault.Unsupported, "%v", err),
 			"send JSON objects as text, or in frames: "+framingAdvice)
 	case errors.Is(err, errTooLong):
-		return clientMessage{}, tooLongError(int64(limit)+1, int64(limit))
+		return parsedJSONRequest{}, tooLongError(int64(limit)+1, int64(limit))
 	case err != nil:
-		return clientMessage{}, fault.WrapKind("plane", fault.Other, err)
+		return parsedJSONRequest{}, fault.WrapKind("plane", fault.Other, err)
 	}
 	return parseMessages(body)[0], nil
 }
 
 // skipSeparators skips what may stand between the objects of a text.
-func (r *messageReader) skipSeparators() error {
+func (r *jsonRequestStreamReader) skipSeparators() error {
 	for {
 		next, err := r.in.Peek(1)
 		if err != nil {
@@ -227,10 +227,10 @@ func readObject(in io.ByteReader, limit int, onPart func()) (body []byte, err er
 }
 
 // parseMessages returns the objects in the body of a frame, at least one. Mostly it is one.
-func parseMessages(body []byte) (messages []clientMessage) {
+func parseMessages(body []byte) (messages []parsedJSONRequest) {
 	body = bytes.TrimPrefix(body, byteOrderMark)
 	if !utf8.Valid(body) {
-		return []clientMessage{{parseErr: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
+		return []parsedJSONRequest{{parseErr: fault.New("plane", fault.Unsupported, "the message is not UTF-8")}}
 	}
 
 	decoder := json.NewDecoder(bytes.NewReader(body))
@@ -243,10 +243,10 @@ func parseMessages(body []byte) (messages []clientMessage) {
 		case err == io.EOF && len(messages) > 0:
 			return messages
 		case err != nil || values == nil:
-			return []clientMessage{{parseErr: notObjectError(err)}}
+			return []parsedJSONRequest{{parseErr: notObjectError(err)}}
 		}
 
-		message := clientMessage{values: values}
+		message := parsedJSONRequest{values: values}
 		// The fields of larger messages are no small values.
 		if end := decoder.InputOffset(); end-begin <= requestBytesMax {
 			message.body = body[begin:end]
@@ -281,7 +281,7 @@ func parseObject(body []byte) map[string]any {
 // the connection. awaitClose also returns when ctx ends. A client that sends text may close only its sending half, and
 // still read the answers. To find out whether it does, awaitClose writes a space now and then, which JSON parsers
 // ignore.
-func (r *messageReader) awaitClose(ctx context.Context) bool {
+func (r *jsonRequestStreamReader) awaitClose(ctx context.Context) bool {
 	if !r.plain {
 		_, err := r.in.Peek(1)
 		return err != nil

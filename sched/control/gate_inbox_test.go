@@ -21,7 +21,8 @@ func heardAll(t testing.TB, text []byte) (all []string, err error) {
 		there.Close()
 	}()
 	defer here.Close()
-	box := &messageReader{conn: here, in: bufio.NewReader(here), largeSlots: make(chan struct{}, largeMessagesMax)}
+	box := &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here),
+		largeSlots: make(chan struct{}, largeMessagesMax)}
 	for {
 		x, err := box.read(true, false)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 
 // errorAnswer is the answer to a message that failed.
 func errorAnswer(message map[string]any, err error) map[string]any {
-	f := messageFields{values: message}
+	f := jsonRequestFieldReader{values: message}
 	answer := map[string]any{
 		"type": "ERROR", "error": fault.Text(err), "kind": fault.KindOf(err).String(),
 		"next": cmp.Or(commandToMessage(fault.NextStep(err)), defaultNextStep(f.kind(), fault.KindOf(err))),

@@ -15,7 +15,7 @@ const connTaskIDsMax = 10_000 // tasks that a connection remembers
 
 // taskName returns the client's name for its task. It becomes the name of the task in the log, which is remembered as
 // long as the task.
-func (f *messageFields) taskName() string {
+func (f *jsonRequestFieldReader) taskName() string {
 	if f.values["task_id"] == nil {
 		return defaultTaskName
 	}
@@ -36,7 +36,7 @@ func clientName(task TaskInfo) string {
 }
 
 // rememberTask notes the id of a task that was submitted on this connection with a name.
-func (f *messageFields) rememberTask(name, id string) {
+func (f *jsonRequestFieldReader) rememberTask(name, id string) {
 	if len(f.taskIDs) >= connTaskIDsMax {
 		clear(f.taskIDs) // taskNameIndex.find still finds them in the log
 	}
@@ -46,7 +46,7 @@ func (f *messageFields) rememberTask(name, id string) {
 }
 
 // withTaskID puts the task_id of the client into an answer.
-func (f *messageFields) withTaskID(answer map[string]any) map[string]any {
+func (f *jsonRequestFieldReader) withTaskID(answer map[string]any) map[string]any {
 	if id := f.values["task_id"]; id != nil {
 		answer["task_id"] = id
 	}

@@ -65,7 +65,8 @@ func TestLargeMessagesOnSlowLines(t *testing.T) {
 		const rate = 100 << 10 // bytes a second
 		text := `{"data": "` + strings.Repeat("x", 3*partBytes) + `"}`
 		here, there := net.Pipe()
-		box := &messageReader{conn: here, in: bufio.NewReader(here), largeSlots: make(chan struct{}, largeMessagesMax)}
+		box := &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here),
+			largeSlots: make(chan struct{}, largeMessagesMax)}
 		var sender sync.WaitGroup
 		defer sender.Wait()
 		sender.Go(func() {

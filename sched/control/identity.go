@@ -8,16 +8,16 @@ import (
 	"dfs/sched/plane"
 )
 
-type identityKey struct{}
+type runAsUserContextKey struct{}
 
 // withIdentity returns a context in which submitted tasks run as the user id.
 func withIdentity(ctx context.Context, id *plane.Identity) context.Context {
-	return context.WithValue(ctx, identityKey{}, id)
+	return context.WithValue(ctx, runAsUserContextKey{}, id)
 }
 
 // identityOf returns the user who sent a request, or nil if the user is unknown.
 func identityOf(ctx context.Context) *plane.Identity {
-	id, _ := ctx.Value(identityKey{}).(*plane.Identity)
+	id, _ := ctx.Value(runAsUserContextKey{}).(*plane.Identity)
 	return id
 }
 

@@ -60,10 +60,10 @@ type Arenas struct {
 	Memories []ArenaInfo `json:"memories"`
 }
 
-// memoryHandler serves simulated memories.
-type memoryHandler struct{ log stateClient }
+// simulatedMemoryHandler serves simulated memories.
+type simulatedMemoryHandler struct{ log stateClient }
 
-func (m *memoryHandler) registerRoutes(mux *http.ServeMux) {
+func (m *simulatedMemoryHandler) registerRoutes(mux *http.ServeMux) {
 	handleOp(m.log, mux, "mem/create", func(a ArenaAsk) (plane.Op, string) {
 		return &plane.CreateArena{Name: a.Name, Fit: a.Fit, Size: a.Size}, a.Name
 	})
@@ -80,7 +80,7 @@ func (m *memoryHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "mem/list", m.list)
 }
 
-func (m *memoryHandler) allocate(ctx context.Context, req ArenaAsk) (Allocated, error) {
+func (m *simulatedMemoryHandler) allocate(ctx context.Context, req ArenaAsk) (Allocated, error) {
 	res, err := m.log.propose(ctx, &plane.Allocate{Arena: req.Name, Name: req.Block, Size: req.Size})
 	if err == nil && res.Outcome == plane.Empty {
 		err = fault.Advise(fault.New("mem allocate", fault.Refused, "no hole of %s takes %d units", req.Name, req.Size),
@@ -99,7 +99,7 @@ func adviseOnSize(memory string, err error) error {
 }
 
 // free frees all blocks with a name, or with Address the one that begins there.
-func (m *memoryHandler) free(ctx context.Context, req ArenaAsk) (Allocated, error) {
+func (m *simulatedMemoryHandler) free(ctx context.Context, req ArenaAsk) (Allocated, error) {
 	op := &plane.Vacate{Arena: req.Name, Process: req.Block, All: req.Address == nil}
 	if !op.All {
 		op.Address = *req.Address
@@ -111,7 +111,7 @@ func (m *memoryHandler) free(ctx context.Context, req ArenaAsk) (Allocated, erro
 	return Allocated{Schema: Schema, Name: req.Name, Block: req.Block, Size: res.Count}, err
 }
 
-func (m *memoryHandler) show(ctx context.Context, req ArenaAsk) (ArenaInfo, error) {
+func (m *simulatedMemoryHandler) show(ctx context.Context, req ArenaAsk) (ArenaInfo, error) {
 	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: req.Name})
 	if err != nil {
 		return ArenaInfo{}, err
@@ -121,7 +121,7 @@ func (m *memoryHandler) show(ctx context.Context, req ArenaAsk) (ArenaInfo, erro
 	return doc, err
 }
 
-func (m *memoryHandler) list(ctx context.Context, _ struct{}) (Arenas, error) {
+func (m *simulatedMemoryHandler) list(ctx context.Context, _ struct{}) (Arenas, error) {
 	doc := Arenas{Schema: Schema, Memories: []ArenaInfo{}}
 	r, err := m.log.askFresh(ctx, plane.Ask{What: plane.AskArenas})
 	for _, a := range r.Arenas {

@@ -7,25 +7,26 @@ import (
 	"dfs/cluster/admin"
 )
 
-// messageHandler answers one type of message of the JSON protocol.
-type messageHandler func(context.Context, *messageFields) (map[string]any, error)
+// jsonRequestHandlerFunc answers one type of message of the JSON protocol.
+type jsonRequestHandlerFunc func(context.Context, *jsonRequestFieldReader) (map[string]any, error)
 
 // protocolUser is the user whose quota counts everything that clients of the JSON protocol submit and set.
 const protocolUser = "protocol"
 
 // newMessageHandlers returns the messages of the package comment by their type.
-func newMessageHandlers(s *Service, dataDir string, open bool, mount func() string) map[string]messageHandler {
+func newMessageHandlers(s *Service, dataDir string, open bool, mount func() string) map[string]jsonRequestHandlerFunc {
 	daemon := admin.NewClient(dataDir)
-	handlers := map[string]messageHandler{}
+	handlers := map[string]jsonRequestHandlerFunc{}
 	for _, group := range []interface {
-		handlers() map[string]messageHandler
+		handlers() map[string]jsonRequestHandlerFunc
 	}{
-		&taskMessages{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
+		&taskSubmitResultJSONAPI{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
 			names: taskNameIndex{tasks: s.tasks}},
-		keyMessages{s.log}, fileMessages{mount, daemon, open}, processMessages{s.processes},
-		statusMessages{s.schedule, daemon},
-		bankMessages{s.log, s.bank, s.deadlocks}, memoryMessages{s.log, s.memories}, queueMessages{s.log, s.queues},
-		semaphoreMessages{s.log, s.semaphores}, presenceMessages{s.log, s.keys},
+		keyValueJSONAPI{s.log}, fileReadWriteJSONAPI{mount, daemon, open}, processTableJSONAPI{s.processes},
+		clusterStatusJSONAPI{s.schedule, daemon},
+		bankersAlgorithmJSONAPI{s.log, s.bank, s.deadlocks}, simulatedMemoryJSONAPI{s.log, s.memories},
+		messageQueueJSONAPI{s.log, s.queues},
+		semaphoreJSONAPI{s.log, s.semaphores}, externalProcessJSONAPI{s.log, s.keys},
 	} {
 		maps.Copy(handlers, group.handlers())
 	}

@@ -8,15 +8,15 @@ import (
 	"dfs/sched/plane"
 )
 
-// bankMessages requests resources of the bank, and checks for deadlocks.
-type bankMessages struct {
+// bankersAlgorithmJSONAPI requests resources of the bank, and checks for deadlocks.
+type bankersAlgorithmJSONAPI struct {
 	log       stateClient
-	bank      *bankHandler
+	bank      *bankersAlgorithmHandler
 	deadlocks *deadlockHandler
 }
 
-func (b bankMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{
+func (b bankersAlgorithmJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{
 		"REQUEST_RESOURCE": b.request, "RELEASE_RESOURCE": b.release, "SET_RESOURCE": b.set, "LIST_RESOURCES": b.list,
 		"DEADLOCK_CHECK": b.check,
 	}
@@ -24,7 +24,7 @@ func (b bankMessages) handlers() map[string]messageHandler {
 
 // request requests units of a resource. An unknown process is registered first, with max or the requested amount as its
 // claim. If it is the connection, the claim ends with that.
-func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (b bankersAlgorithmJSONAPI) request(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	process := f.caller()
 	resource := f.text("resource")
 	amount := int64(f.unsigned("amount", 1))
@@ -68,21 +68,21 @@ func (b bankMessages) request(ctx context.Context, f *messageFields) (map[string
 }
 
 // claimOf returns the claim in the field max: a number for the requested resource, or an object with one for each.
-func claimOf(f *messageFields, resource string, amount int64) map[string]int64 {
+func claimOf(f *jsonRequestFieldReader, resource string, amount int64) map[string]int64 {
 	perResource, ok := f.values["max"].(map[string]any)
 	if !ok {
 		return map[string]int64{resource: int64(f.unsigned("max", uint64(amount)))}
 	}
 	claim := map[string]int64{resource: amount}
 	for name, n := range perResource {
-		one := messageFields{values: map[string]any{"max." + name: n}}
+		one := jsonRequestFieldReader{values: map[string]any{"max." + name: n}}
 		claim[name] = int64(one.unsigned("max."+name, 0))
 		f.err = cmp.Or(f.err, one.err)
 	}
 	return claim
 }
 
-func (b bankMessages) release(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (b bankersAlgorithmJSONAPI) release(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	req := BankAsk{Process: f.caller()}
 	if resource := field[string](f, "resource", false); resource != "" {
 		req.Amounts = map[string]int64{resource: int64(f.unsigned("amount", 1))}
@@ -96,7 +96,7 @@ func (b bankMessages) release(ctx context.Context, f *messageFields) (map[string
 	return map[string]any{"type": "RELEASE_RESOURCE", "process": doc.Process}, err
 }
 
-func (b bankMessages) set(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (b bankersAlgorithmJSONAPI) set(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	op := &plane.SetResource{Name: f.text("resource"), Total: int64(f.unsigned("total", 1))}
 	if f.err != nil {
 		return nil, f.err
@@ -105,7 +105,7 @@ func (b bankMessages) set(ctx context.Context, f *messageFields) (map[string]any
 	return map[string]any{"type": "SET_RESOURCE", "resource": op.Name, "total": op.Total}, err
 }
 
-func (b bankMessages) list(ctx context.Context, _ *messageFields) (map[string]any, error) {
+func (b bankersAlgorithmJSONAPI) list(ctx context.Context, _ *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := b.bank.state(ctx, BankAsk{})
 	return map[string]any{
 		"type": "LIST_RESOURCES", "resources": doc.Resources, "processes": doc.Processes, "waiting": doc.Waiting,
@@ -113,7 +113,7 @@ func (b bankMessages) list(ctx context.Context, _ *messageFields) (map[string]an
 	}, err
 }
 
-func (b bankMessages) check(ctx context.Context, _ *messageFields) (map[string]any, error) {
+func (b bankersAlgorithmJSONAPI) check(ctx context.Context, _ *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := b.deadlocks.check(ctx, struct{}{})
 	return map[string]any{
 		"type": "DEADLOCK_CHECK", "deadlock": len(doc.Deadlocked) > 0, "processes": doc.Deadlocked,

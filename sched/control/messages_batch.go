@@ -12,7 +12,7 @@ import (
 
 // batch submits the tasks of an array, each with the fields of a CPU_TASK. If one of them is wrong, none is submitted.
 // It answers when all have ended, or at once if the client does not wait.
-func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (t *taskSubmitResultJSONAPI) batch(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	var rawTasks []json.RawMessage
 	field[[]any](f, "tasks", true)
 	if f.err == nil {
@@ -27,10 +27,10 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 	}
 
 	var batch Batch
-	var taskFields []*messageFields
+	var taskFields []*jsonRequestFieldReader
 	for i, text := range rawTasks {
 		message := parseMessages(text)[0]
-		entry := &messageFields{values: message.values, body: message.body, taskIDs: f.taskIDs, conn: f.conn,
+		entry := &jsonRequestFieldReader{values: message.values, body: message.body, taskIDs: f.taskIDs, conn: f.conn,
 			err: message.parseErr}
 		if message.parseErr == nil {
 			batch.Tasks = append(batch.Tasks, BatchTask{TaskAsk: t.taskRequest(entry)})
@@ -70,7 +70,7 @@ func (t *taskMessages) batch(ctx context.Context, f *messageFields) (map[string]
 }
 
 // cancelTask cancels a task, and answers when it no longer runs.
-func (t *taskMessages) cancelTask(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (t *taskSubmitResultJSONAPI) cancelTask(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	info, err := t.findTask(ctx, f)
 	if err == nil {
 		info, err = t.tasks.cancel(ctx, TaskName{ID: info.ID})
@@ -81,7 +81,7 @@ func (t *taskMessages) cancelTask(ctx context.Context, f *messageFields) (map[st
 }
 
 // history lists tasks that have ended, the newest last.
-func (t *taskMessages) history(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (t *taskSubmitResultJSONAPI) history(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	filter := TaskFilter{
 		Limit: f.unsigned("limit", 100), State: f.choice("state", "done", "failed", "cancelled"),
 		Owner: field[string](f, "owner", false),

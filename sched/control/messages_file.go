@@ -16,19 +16,19 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// fileMessages reads and writes files of the drive.
-type fileMessages struct {
+// fileReadWriteJSONAPI reads and writes files of the drive.
+type fileReadWriteJSONAPI struct {
 	mount  func() string // where the drive is mounted, "" if it is not
-	daemon daemonFiles
+	daemon unmountedFileClient
 	open   bool // clients need no token
 }
 
-func (d fileMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{"PUT_FILE": d.put, "GET_FILE": d.get}
+func (d fileReadWriteJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{"PUT_FILE": d.put, "GET_FILE": d.get}
 }
 
 // fileName returns the path of a message within the drive.
-func fileName(f *messageFields) (string, error) {
+func fileName(f *jsonRequestFieldReader) (string, error) {
 	name := strings.TrimPrefix(path.Clean("/"+f.firstText("path", "filename")), "/")
 	if f.err != nil {
 		return "", f.err
@@ -73,7 +73,7 @@ func tooBigError(name string, size int64) error {
 }
 
 // put replaces a whole file at once, and answers after the sync.
-func (d fileMessages) put(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (d fileReadWriteJSONAPI) put(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	data, err := base64.StdEncoding.DecodeString(f.text("data"))
 	if err != nil {
 		return nil, fault.New("plane file", fault.Invalid, "data is not base64")
@@ -124,7 +124,7 @@ func putMounted(ctx context.Context, mount, name string, data []byte) error {
 	return nil
 }
 
-func (d fileMessages) get(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (d fileReadWriteJSONAPI) get(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name, err := fileName(f)
 	if err != nil {
 		return nil, err

@@ -43,10 +43,10 @@ func (d *oneFile) FetchFile(_ context.Context, ask admin.FileAsk, use func(admin
 
 func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
 	daemon := &oneFile{t: t, path: "/a"}
-	files := fileMessages{mount: func() string { return "" }, daemon: daemon, open: true}
+	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon, open: true}
 
-	_, getErr := files.get(t.Context(), &messageFields{values: map[string]any{"path": "a"}})
-	_, putErr := files.put(t.Context(), &messageFields{values: map[string]any{"path": "a", "data": "aGk="}})
+	_, getErr := files.get(t.Context(), &jsonRequestFieldReader{values: map[string]any{"path": "a"}})
+	_, putErr := files.put(t.Context(), &jsonRequestFieldReader{values: map[string]any{"path": "a", "data": "aGk="}})
 	if fault.KindOf(getErr) != fault.Permission || fault.KindOf(putErr) != fault.Permission || daemon.data != nil {
 		t.Errorf("get: %v; put: %v; stored %q", getErr, putErr, daemon.data)
 	}
@@ -54,12 +54,13 @@ func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
 
 func TestFilesWithoutAMount(t *testing.T) {
 	daemon := &oneFile{t: t}
-	files := fileMessages{mount: func() string { return "" }, daemon: daemon}
+	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon}
 	get := func(path string) (map[string]any, error) {
-		return files.get(t.Context(), &messageFields{values: map[string]any{"path": path}})
+		return files.get(t.Context(), &jsonRequestFieldReader{values: map[string]any{"path": path}})
 	}
 
-	if _, err := files.put(t.Context(), &messageFields{values: map[string]any{"path": "a/b", "data": "aGk="}}); err !=
+	if _, err := files.put(t.Context(),
+		&jsonRequestFieldReader{values: map[string]any{"path": "a/b", "data": "aGk="}}); err !=
 		nil {
 		t.Fatal(err)
 	}

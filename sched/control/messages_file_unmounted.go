@@ -9,13 +9,13 @@ import (
 	"dfs/net/fault"
 )
 
-// daemonFiles is the way to the files of a peer without a mount.
-type daemonFiles interface {
+// unmountedFileClient is the way to the files of a peer without a mount.
+type unmountedFileClient interface {
 	PutFile(ctx context.Context, ask admin.FileAsk, src io.Reader) error
 	FetchFile(ctx context.Context, ask admin.FileAsk, use func(admin.FileEntry, io.Reader) error) error
 }
 
-var _ daemonFiles = (*admin.Client)(nil)
+var _ unmountedFileClient = (*admin.Client)(nil)
 
 // errOpenPort keeps the files of a peer without a mount from everybody who can log in to its machine.
 var errOpenPort = fault.Advise(
@@ -24,7 +24,7 @@ var errOpenPort = fault.Advise(
 
 // putUnmounted stores a file through the daemon. A client of the port need not be the peer's owner, so the daemon
 // checks the rights as a kernel would.
-func (d fileMessages) putUnmounted(ctx context.Context, name string, data []byte) error {
+func (d fileReadWriteJSONAPI) putUnmounted(ctx context.Context, name string, data []byte) error {
 	if d.open {
 		return errOpenPort
 	}
@@ -37,7 +37,7 @@ func (d fileMessages) putUnmounted(ctx context.Context, name string, data []byte
 }
 
 // getUnmounted reads a file through the daemon, with the same rights as putUnmounted.
-func (d fileMessages) getUnmounted(ctx context.Context, name string) (data []byte, err error) {
+func (d fileReadWriteJSONAPI) getUnmounted(ctx context.Context, name string) (data []byte, err error) {
 	if d.open {
 		return nil, errOpenPort
 	}

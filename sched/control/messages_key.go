@@ -8,14 +8,14 @@ import (
 	"dfs/sched/plane"
 )
 
-// keyMessages reads and writes the shared memory.
-type keyMessages struct{ log stateClient }
+// keyValueJSONAPI reads and writes the shared memory.
+type keyValueJSONAPI struct{ log stateClient }
 
-func (k keyMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{"SET_MEM": k.set, "GET_MEM": k.get}
+func (k keyValueJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{"SET_MEM": k.set, "GET_MEM": k.get}
 }
 
-func (k keyMessages) set(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (k keyValueJSONAPI) set(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name := f.text("key")
 	v := f.value("value")
 	if f.err != nil {
@@ -26,7 +26,7 @@ func (k keyMessages) set(ctx context.Context, f *messageFields) (map[string]any,
 	return map[string]any{"type": "MEM_RESPONSE", "key": name, "revision": res.Revision}, err
 }
 
-func (k keyMessages) get(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (k keyValueJSONAPI) get(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name := f.text("key")
 	if f.err != nil {
 		return nil, f.err

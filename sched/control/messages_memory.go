@@ -17,22 +17,22 @@ const (
 	defaultUnits  = 1 << 20
 )
 
-// memoryMessages allocates in simulated memories.
-type memoryMessages struct {
+// simulatedMemoryJSONAPI allocates in simulated memories.
+type simulatedMemoryJSONAPI struct {
 	log      stateClient
-	memories *memoryHandler
+	memories *simulatedMemoryHandler
 }
 
-func (m memoryMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{"ALLOCATE_MEMORY": m.allocate, "FREE_MEMORY": m.free}
+func (m simulatedMemoryJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{"ALLOCATE_MEMORY": m.allocate, "FREE_MEMORY": m.free}
 }
 
-func memoryName(f *messageFields) string {
+func memoryName(f *jsonRequestFieldReader) string {
 	return cmp.Or(field[string](f, "memory", false), defaultMemory)
 }
 
 // strategyField returns the strategy that a message asks for, "" for that of the memory. "best_fit" is "best".
-func strategyField(f *messageFields) string {
+func strategyField(f *jsonRequestFieldReader) string {
 	text := field[string](f, "strategy", false)
 	if text == "" {
 		return ""
@@ -48,7 +48,7 @@ func strategyField(f *messageFields) string {
 }
 
 // allocate allocates in a simulated memory. It creates the memory if there is none.
-func (m memoryMessages) allocate(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (m simulatedMemoryJSONAPI) allocate(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	op := &plane.Place{
 		Arena: memoryName(f), Process: f.id("process"), Size: int64(f.unsigned("size", 0)), Fit: strategyField(f),
 	}
@@ -85,7 +85,7 @@ func (m memoryMessages) allocate(ctx context.Context, f *messageFields) (map[str
 
 // place proposes op. If members of an earlier version do not know it, place proposes Allocate instead, which allows one
 // block for each process and only the strategy of the memory.
-func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Result, error) {
+func (m simulatedMemoryJSONAPI) place(ctx context.Context, op *plane.Place) (plane.Result, error) {
 	res, err := m.log.propose(ctx, op)
 	if fault.KindOf(err) != fault.Unsupported {
 		return res, err
@@ -98,7 +98,7 @@ func (m memoryMessages) place(ctx context.Context, op *plane.Place) (plane.Resul
 }
 
 // free frees the block of a process at an address, or all its blocks.
-func (m memoryMessages) free(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (m simulatedMemoryJSONAPI) free(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	req := ArenaAsk{Name: memoryName(f), Block: f.id("process")}
 	if f.values["address"] != nil {
 		address := int64(f.unsigned("address", 0))

@@ -17,21 +17,21 @@ const (
 	presenceTTL    = 30 * time.Second
 )
 
-// presenceMessages registers programs outside the cluster, and names the peer that would run a task now.
-type presenceMessages struct {
+// externalProcessJSONAPI registers programs outside the cluster, and names the peer that would run a task now.
+type externalProcessJSONAPI struct {
 	log  stateClient
 	keys *kvHandler
 }
 
-func (p presenceMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{
+func (p externalProcessJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{
 		"REGISTER": p.register, "UPDATE_LOAD": p.updateLoad, "UNREGISTER": p.unregister, "REQUEST_CPU": p.requestCPU,
 	}
 }
 
 // register stores that a program is present, and everything else that the message says. The entry expires unless the
 // program registers again.
-func (p presenceMessages) register(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (p externalProcessJSONAPI) register(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name := f.text("name")
 	if f.err != nil {
 		return nil, f.err
@@ -41,7 +41,7 @@ func (p presenceMessages) register(ctx context.Context, f *messageFields) (map[s
 }
 
 // updateLoad is register, but fields that the message does not name keep their values.
-func (p presenceMessages) updateLoad(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (p externalProcessJSONAPI) updateLoad(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name := f.text("name")
 	if f.err != nil {
 		return nil, f.err
@@ -73,7 +73,7 @@ func (p presenceMessages) updateLoad(ctx context.Context, f *messageFields) (map
 }
 
 // storePresence stores a program's report about itself if the conditions hold. It reports whether they did.
-func (p presenceMessages) storePresence(ctx context.Context, name string, report map[string]any,
+func (p externalProcessJSONAPI) storePresence(ctx context.Context, name string, report map[string]any,
 	conditions ...kv.Condition) (bool, error) {
 	// All clients can read the entry, so it must not have the token.
 	report = maps.Clone(report)
@@ -91,11 +91,11 @@ func (p presenceMessages) storePresence(ctx context.Context, name string, report
 	return err == nil && res.KV.Held, err
 }
 
-func presenceAnswer(f *messageFields, name string) map[string]any {
+func presenceAnswer(f *jsonRequestFieldReader, name string) map[string]any {
 	return map[string]any{"type": f.kind(), "name": name, "seconds": presenceTTL.Seconds()}
 }
 
-func (p presenceMessages) unregister(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (p externalProcessJSONAPI) unregister(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name := f.text("name")
 	if f.err != nil {
 		return nil, f.err
@@ -107,7 +107,7 @@ func (p presenceMessages) unregister(ctx context.Context, f *messageFields) (map
 
 // requestCPU returns the peer that would run a task now, for the field peer of CPU_TASK, and the registered programs.
 // The address is that of this gate, which brings the task there: others may be out of the client's reach.
-func (p presenceMessages) requestCPU(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (p externalProcessJSONAPI) requestCPU(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {
 		return nil, err

@@ -6,15 +6,15 @@ import (
 	"dfs/sched/plane"
 )
 
-// processMessages shows and changes the process table.
-type processMessages struct{ processes *processHandler }
+// processTableJSONAPI shows and changes the process table.
+type processTableJSONAPI struct{ processes *processHandler }
 
-func (p processMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{
-		"CREATE_PROCESS": func(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (p processTableJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{
+		"CREATE_PROCESS": func(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 			return p.change(ctx, f, plane.ProcessCreate, ProcessAsk{Name: f.text("name"), PID: f.unsigned("parent", 0)})
 		},
-		"TERMINATE_PROCESS": func(ctx context.Context, f *messageFields) (map[string]any, error) {
+		"TERMINATE_PROCESS": func(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 			return p.change(ctx, f, plane.ProcessTerminate, ProcessAsk{PID: f.pid()})
 		},
 		"SIGNAL_PROCESS": p.signal,
@@ -23,8 +23,8 @@ func (p processMessages) handlers() map[string]messageHandler {
 	}
 }
 
-func (p processMessages) change(
-	ctx context.Context, f *messageFields, action uint8, req ProcessAsk,
+func (p processTableJSONAPI) change(
+	ctx context.Context, f *jsonRequestFieldReader, action uint8, req ProcessAsk,
 ) (map[string]any, error) {
 	if f.err != nil {
 		return nil, f.err
@@ -33,7 +33,7 @@ func (p processMessages) change(
 	return map[string]any{"type": f.kind(), "pid": doc.PID, "pids": doc.PIDs}, err
 }
 
-func (p processMessages) signal(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (p processTableJSONAPI) signal(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	req := ProcessAsk{PID: f.pid(), Signal: f.text("signal")}
 	if f.err != nil {
 		return nil, f.err
@@ -45,7 +45,7 @@ func (p processMessages) signal(ctx context.Context, f *messageFields) (map[stri
 	return map[string]any{"type": "SIGNAL_PROCESS", "pid": doc.PID, "pids": doc.PIDs}, err
 }
 
-func (p processMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (p processTableJSONAPI) wait(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	req := ProcessAsk{PID: f.pid(), Other: f.unsigned("child", 0), Timeout: f.seconds("timeout")}
 	if f.err != nil {
 		return nil, f.err
@@ -55,7 +55,7 @@ func (p processMessages) wait(ctx context.Context, f *messageFields) (map[string
 	return map[string]any{"type": "WAIT_PROCESS", "pid": doc.PID, "status": doc.Status}, err
 }
 
-func (p processMessages) tree(ctx context.Context, _ *messageFields) (map[string]any, error) {
+func (p processTableJSONAPI) tree(ctx context.Context, _ *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := p.processes.list(ctx, struct{}{})
 	return map[string]any{"type": "PROCESS_TREE", "processes": doc.Processes, "tree": doc.Tree}, err
 }

@@ -10,19 +10,19 @@ import (
 // broadcastReceiver is the receiver of a broadcast.
 const broadcastReceiver = "*"
 
-// queueMessages sends and receives messages of queues.
-type queueMessages struct {
+// messageQueueJSONAPI sends and receives messages of queues.
+type messageQueueJSONAPI struct {
 	log    stateClient
 	queues *queueHandler
 }
 
-func (q queueMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{
+func (q messageQueueJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{
 		"CREATE_QUEUE": q.create, "SEND_MESSAGE": q.send, "RECEIVE_MESSAGE": q.receive, "LIST_QUEUES": q.list,
 	}
 }
 
-func (q queueMessages) create(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (q messageQueueJSONAPI) create(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name := f.text("name")
 	limit := f.unsigned("max", 0)
 	if f.err != nil {
@@ -33,7 +33,7 @@ func (q queueMessages) create(ctx context.Context, f *messageFields) (map[string
 }
 
 // queueOf returns the queue that a message names. A receiver has a queue of its own name; the second result says so.
-func queueOf(f *messageFields) (name string, isMailbox bool) {
+func queueOf(f *jsonRequestFieldReader) (name string, isMailbox bool) {
 	name = field[string](f, "queue", false)
 	to := field[string](f, "receiver", false)
 	switch {
@@ -49,7 +49,7 @@ func queueOf(f *messageFields) (name string, isMailbox bool) {
 }
 
 // ensureMailbox makes the queue of a receiver if it is missing.
-func (q queueMessages) ensureMailbox(ctx context.Context, name string) error {
+func (q messageQueueJSONAPI) ensureMailbox(ctx context.Context, name string) error {
 	_, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskReady, Name: name})
 	if fault.KindOf(err) == fault.NotExist {
 		_, err = q.log.propose(ctx, &plane.CreateQueue{Name: name})
@@ -57,7 +57,7 @@ func (q queueMessages) ensureMailbox(ctx context.Context, name string) error {
 	return err
 }
 
-func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (q messageQueueJSONAPI) send(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name, isMailbox := queueOf(f)
 	body := encodeValue(f.value("message"))
 	if f.err != nil {
@@ -77,7 +77,7 @@ func (q queueMessages) send(ctx context.Context, f *messageFields) (map[string]a
 }
 
 // broadcast sends a copy to each client that receives from a queue, or from any queue if everyQueue is set.
-func (q queueMessages) broadcast(
+func (q messageQueueJSONAPI) broadcast(
 	ctx context.Context, name string, everyQueue bool, body []byte,
 ) (map[string]any, error) {
 	to := []string{name}
@@ -107,7 +107,7 @@ func (q queueMessages) broadcast(
 
 // receive receives a message, null if none came in time. The message is acknowledged once the answer was written. From
 // then on the caller gets a copy of each broadcast.
-func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (q messageQueueJSONAPI) receive(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name, isMailbox := queueOf(f)
 	timeout := f.seconds("timeout")
 	caller := f.caller()
@@ -168,7 +168,7 @@ func (q queueMessages) receive(ctx context.Context, f *messageFields) (map[strin
 
 // subscribe lets a caller receive the broadcasts of a queue, and returns the caller's session. The session is 0 if the
 // queue has too many subscribers; the caller still gets messages.
-func (q queueMessages) subscribe(ctx context.Context, f *messageFields, caller, name string) uint64 {
+func (q messageQueueJSONAPI) subscribe(ctx context.Context, f *jsonRequestFieldReader, caller, name string) uint64 {
 	id, err := f.conn.session(ctx, caller)
 	if err == nil {
 		_, err = q.log.propose(ctx, &plane.Subscribe{Name: name, Session: id})
@@ -180,7 +180,7 @@ func (q queueMessages) subscribe(ctx context.Context, f *messageFields, caller, 
 	return id
 }
 
-func (q queueMessages) list(ctx context.Context, _ *messageFields) (map[string]any, error) {
+func (q messageQueueJSONAPI) list(ctx context.Context, _ *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := q.queues.list(ctx, struct{}{})
 	return map[string]any{"type": "LIST_QUEUES", "queues": doc.Queues}, err
 }

@@ -7,20 +7,20 @@ import (
 	"dfs/sched/plane"
 )
 
-// semaphoreMessages waits for semaphores and signals them.
-type semaphoreMessages struct {
+// semaphoreJSONAPI waits for semaphores and signals them.
+type semaphoreJSONAPI struct {
 	log        stateClient
 	semaphores *semaphoreHandler
 }
 
-func (s semaphoreMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{
+func (s semaphoreJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{
 		"CREATE_SEMAPHORE": s.create, "WAIT_SEMAPHORE": s.wait, "SIGNAL_SEMAPHORE": s.signal, "LIST_SEMAPHORES": s.list,
 	}
 }
 
 // create makes a semaphore. If it is there it stays as it is, because signals may have changed its permits.
-func (s semaphoreMessages) create(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (s semaphoreJSONAPI) create(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	op := &plane.CreateSemaphore{Name: f.text("name"), Permits: f.unsigned("value", 1),
 		Binary: f.boolean("binary", false)}
 	if f.err != nil {
@@ -35,7 +35,7 @@ func (s semaphoreMessages) create(ctx context.Context, f *messageFields) (map[st
 }
 
 // wait waits for a permit. The grant is given back if the answer cannot be written.
-func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (s semaphoreJSONAPI) wait(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	req := SemaphoreAsk{Name: f.text("name"), Timeout: f.seconds("timeout"), Consume: !f.boolean("undo", true)}
 	caller := f.caller()
 	var err error
@@ -64,7 +64,7 @@ func (s semaphoreMessages) wait(ctx context.Context, f *messageFields) (map[stri
 }
 
 // signal gives back a grant, or else the newest grant of the caller. A caller that has none adds a permit.
-func (s semaphoreMessages) signal(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (s semaphoreJSONAPI) signal(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	name := f.text("name")
 	grant := f.unsigned("grant", 0)
 	caller := f.caller()
@@ -84,7 +84,7 @@ func (s semaphoreMessages) signal(ctx context.Context, f *messageFields) (map[st
 
 // signalAs carries out a signal without a grant, and returns the number of free permits. It starts again if another
 // signal has changed the semaphore between the read and the op.
-func (s semaphoreMessages) signalAs(ctx context.Context, name, caller string) (int64, error) {
+func (s semaphoreJSONAPI) signalAs(ctx context.Context, name, caller string) (int64, error) {
 	for {
 		info, err := s.semaphores.info(ctx, SemaphoreAsk{Name: name})
 		if err != nil {
@@ -120,7 +120,7 @@ func (s *SemaphoreInfo) grantToRelease(caller string) (grant uint64) {
 	return grant
 }
 
-func (s semaphoreMessages) list(ctx context.Context, _ *messageFields) (map[string]any, error) {
+func (s semaphoreJSONAPI) list(ctx context.Context, _ *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := s.semaphores.list(ctx, struct{}{})
 	return map[string]any{"type": "LIST_SEMAPHORES", "semaphores": doc.Semaphores}, err
 }

@@ -6,17 +6,17 @@ import (
 	"dfs/cluster/admin"
 )
 
-// statusMessages says how the cluster is, and what its peers do.
-type statusMessages struct {
-	schedule *scheduleHandler
+// clusterStatusJSONAPI says how the cluster is, and what its peers do.
+type clusterStatusJSONAPI struct {
+	schedule *schedulingPolicyHandler
 	daemon   *admin.Client
 }
 
-func (s statusMessages) handlers() map[string]messageHandler {
-	return map[string]messageHandler{"STATUS": s.status}
+func (s clusterStatusJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
+	return map[string]jsonRequestHandlerFunc{"STATUS": s.status}
 }
 
-func (s statusMessages) status(ctx context.Context, f *messageFields) (map[string]any, error) {
+func (s clusterStatusJSONAPI) status(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	doc, err := s.schedule.runQueue(ctx, struct{}{})
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 )
 
 // printer has attempts that have printed hello, and a warning.
-type printer struct{ localAttempts }
+type printer struct{ localTaskIO }
 
 func (printer) Read(_ context.Context, _, _ uint64, from int64) ([]worker.Piece, int64, bool, error) {
 	if from > 0 {

@@ -16,13 +16,13 @@ import (
 )
 
 // heardBy returns the fields of a message from a connection of its own.
-func heardBy(g *Gate, text string) *messageFields {
+func heardBy(g *Gate, text string) *jsonRequestFieldReader {
 	x := parseMessages([]byte(text))[0]
-	return &messageFields{values: x.values, body: x.body, err: x.parseErr,
+	return &jsonRequestFieldReader{values: x.values, body: x.body, err: x.parseErr,
 		conn: g.callers.newConnState("test", "gate:9000")}
 }
 
-func owned(f *messageFields, own map[string]string) *messageFields {
+func owned(f *jsonRequestFieldReader, own map[string]string) *jsonRequestFieldReader {
 	f.taskIDs = own
 	return f
 }
@@ -40,7 +40,7 @@ func TestProtocolHasAQuota(t *testing.T) {
 	}
 	for _, m := range []map[string]any{{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"}} {
-		f := &messageFields{values: m, conn: g.callers.newConnState("test", "")}
+		f := &jsonRequestFieldReader{values: m, conn: g.callers.newConnState("test", "")}
 		if _, err := g.answer(t.Context(), f); fault.KindOf(err) != fault.Quota {
 			t.Errorf("%v: %v", m, err)
 		}
@@ -66,7 +66,7 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 		`{"type": "WAIT_SEMAPHORE", "name": "s", "hold": 3600}`} {
 		here, there := net.Pipe()
 		there.Close()
-		answer, err := g.answerUntilClosed(t.Context(), &messageReader{conn: here, in: bufio.NewReader(here)},
+		answer, err := g.answerUntilClosed(t.Context(), &jsonRequestStreamReader{conn: here, in: bufio.NewReader(here)},
 			heardBy(g, text))
 		if err == nil && (answer["message"] != nil || answer["grant"] != nil) {
 			t.Errorf("%s: %v", text, answer)

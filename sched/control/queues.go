@@ -81,7 +81,7 @@ type queueHandler struct {
 	log       stateClient
 	topics    *topicWatcher
 	sessions  *sessionRenewer
-	receivers *waitLines // of receivers, by queue
+	receivers *waiterQueuesByName // of receivers, by queue
 }
 
 func (q *queueHandler) registerRoutes(mux *http.ServeMux) {

@@ -11,9 +11,9 @@ import (
 	"dfs/sched/worker"
 )
 
-// localAttempts reads the output of the tasks on this peer, and sends them standard input and signals. *worker.Worker
+// localTaskIO reads the output of the tasks on this peer, and sends them standard input and signals. *worker.Worker
 // implements it.
-type localAttempts interface {
+type localTaskIO interface {
 	Read(ctx context.Context, task, attempt uint64, from int64) (ps []worker.Piece, next int64, ended bool, err error)
 	Feed(ctx context.Context, task uint64, chunk worker.StdinChunk) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error

@@ -13,8 +13,8 @@ import (
 
 const reportsCacheTTL = time.Second // how long reports are cached; peers renew them about as often
 
-// runtimeCache knows which runtimes the peers have. Safe for concurrent use.
-type runtimeCache struct {
+// installedRuntimesCache knows which runtimes the peers have. Safe for concurrent use.
+type installedRuntimesCache struct {
 	log stateClient
 
 	mu        sync.Mutex
@@ -26,7 +26,7 @@ type runtimeCache struct {
 // be that no peer has the runtime. If the submitter chose it against the program's type (--runtime), the result is
 // normally an error. If the runtime follows from the program's type, the result is "auto": any peer may then take the
 // task, and fails it with an explanation.
-func (o *runtimeCache) runtimeToStore(ctx context.Context, req TaskAsk) (string, error) {
+func (o *installedRuntimesCache) runtimeToStore(ctx context.Context, req TaskAsk) (string, error) {
 	need := neededRuntime(req)
 	if need == "auto" {
 		return need, nil
@@ -64,7 +64,7 @@ func neededRuntime(req TaskAsk) string {
 	return "auto"
 }
 
-func (o *runtimeCache) reports(ctx context.Context) []plane.Report {
+func (o *installedRuntimesCache) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
 	if time.Since(o.fetchedAt) < reportsCacheTTL {
 		defer o.mu.Unlock()

@@ -53,13 +53,13 @@ type WorkingPeer struct {
 	Memory  uint64   `json:"memory_free_bytes"`
 }
 
-// scheduleHandler serves the order of tasks, and the cache of their results.
-type scheduleHandler struct {
+// schedulingPolicyHandler serves the order of tasks, and the cache of their results.
+type schedulingPolicyHandler struct {
 	log   stateClient
 	audit *auditLog
 }
 
-func (s *scheduleHandler) registerRoutes(mux *http.ServeMux) {
+func (s *schedulingPolicyHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "sched/get", func(ctx context.Context, _ struct{}) (Discipline, error) {
 		r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 		schedule := r.Schedule
@@ -72,7 +72,7 @@ func (s *scheduleHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "cache/set", s.setResultCache)
 }
 
-func (s *scheduleHandler) setDiscipline(ctx context.Context, req DisciplineAsk) (Done, error) {
+func (s *schedulingPolicyHandler) setDiscipline(ctx context.Context, req DisciplineAsk) (Done, error) {
 	op := &plane.SetDiscipline{Discipline: req.Discipline, Quantum: int64(req.Quantum), Aging: int64(req.Aging)}
 	for {
 		res, err := s.log.propose(ctx, op)
@@ -83,7 +83,7 @@ func (s *scheduleHandler) setDiscipline(ctx context.Context, req DisciplineAsk) 
 	}
 }
 
-func (s *scheduleHandler) setResultCache(ctx context.Context, req Results) (Results, error) {
+func (s *schedulingPolicyHandler) setResultCache(ctx context.Context, req Results) (Results, error) {
 	_, err := s.log.propose(ctx, &plane.SetResults{Most: req.Most, Fresh: int64(req.Fresh)})
 	s.audit.record(ctx, fmt.Sprintf("sched cache set --entries %d --keep %v", req.Most, req.Fresh), "", err)
 	if err != nil {
@@ -92,14 +92,14 @@ func (s *scheduleHandler) setResultCache(ctx context.Context, req Results) (Resu
 	return s.resultCache(ctx, struct{}{})
 }
 
-func (s *scheduleHandler) resultCache(ctx context.Context, _ struct{}) (Results, error) {
+func (s *schedulingPolicyHandler) resultCache(ctx context.Context, _ struct{}) (Results, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskEnded, Limit: 1})
 	schedule := r.Schedule
 	return Results{Schema: Schema, Most: schedule.Results, Fresh: time.Duration(schedule.Fresh), Hits: schedule.Hits,
 		Misses: schedule.Misses}, err
 }
 
-func (s *scheduleHandler) runQueue(ctx context.Context, _ struct{}) (RunQueue, error) {
+func (s *schedulingPolicyHandler) runQueue(ctx context.Context, _ struct{}) (RunQueue, error) {
 	r, err := s.log.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	doc := RunQueue{
 		Schema: Schema, Discipline: r.Schedule.Discipline, Pending: r.Schedule.Pending, Running: r.Schedule.Running,

@@ -26,11 +26,11 @@ type Service struct {
 	keys       *kvHandler
 	semaphores *semaphoreHandler
 	queues     *queueHandler
-	bank       *bankHandler
-	memories   *memoryHandler
+	bank       *bankersAlgorithmHandler
+	memories   *simulatedMemoryHandler
 	deadlocks  *deadlockHandler
 	processes  *processHandler
-	schedule   *scheduleHandler
+	schedule   *schedulingPolicyHandler
 	quotas     *quotaHandler
 
 	submitter *taskSubmitter
@@ -53,10 +53,10 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	s.keys = &kvHandler{client, s.topics, s.sessions}
 	s.semaphores = &semaphoreHandler{client, s.topics, s.sessions, newReadCoalescer(client)}
 	s.queues = &queueHandler{client, s.topics, s.sessions, newWaitLines()}
-	s.bank = &bankHandler{client, s.topics, s.sessions}
-	s.memories = &memoryHandler{client}
+	s.bank = &bankersAlgorithmHandler{client, s.topics, s.sessions}
+	s.memories = &simulatedMemoryHandler{client}
 	s.deadlocks = &deadlockHandler{client, s.audit}
-	s.schedule = &scheduleHandler{client, s.audit}
+	s.schedule = &schedulingPolicyHandler{client, s.audit}
 	s.quotas = &quotaHandler{client, s.audit}
 
 	s.signals = &signalSender{log: client}
@@ -65,7 +65,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 		log: client, topics: s.topics, sessions: s.sessions, tasks: s.tasks, bindMu: newCtxMutex(), signals: s.signals,
 	}
 
-	s.submitter = &taskSubmitter{log: client, tasks: s.tasks, runtimes: &runtimeCache{log: client}}
+	s.submitter = &taskSubmitter{log: client, tasks: s.tasks, runtimes: &installedRuntimesCache{log: client}}
 	s.outputs = &outputHandler{log: client, topics: s.topics, tasks: s.tasks}
 	s.feeder = &stdinFeeder{log: client, topics: s.topics}
 	return s

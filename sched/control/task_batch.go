@@ -26,8 +26,8 @@ type BatchTask struct {
 	File string `json:"file,omitempty"`
 }
 
-// batchOp is one op of a batch.
-type batchOp struct {
+// batchSubmitChunk is one op of a batch.
+type batchSubmitChunk struct {
 	*plane.Submit
 	confidential bool
 	exclusive    bool // no other tasks may join it
@@ -62,7 +62,7 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 }
 
 // buildBatchOps returns the ops for a batch. Neighbours with the same program and owner share an op.
-func (s *taskSubmitter) buildBatchOps(ctx context.Context, batch Batch) (ops []batchOp, err error) {
+func (s *taskSubmitter) buildBatchOps(ctx context.Context, batch Batch) (ops []batchSubmitChunk, err error) {
 	count := 0
 	languages := s.newLanguageChooser()
 	for i, t := range batch.Tasks {
@@ -79,7 +79,7 @@ func (s *taskSubmitter) buildBatchOps(ctx context.Context, batch Batch) (ops []b
 			return nil, fault.New("task batch", fault.Quota, "at most %d tasks", plane.TasksMax)
 		}
 
-		next := batchOp{
+		next := batchSubmitChunk{
 			Submit: op, confidential: t.Confidential, exclusive: t.Confidential || t.Array != nil || t.Key != "",
 			size: len(plane.Encode(&plane.Submit{Tasks: op.Tasks})),
 		}
@@ -94,8 +94,8 @@ func (s *taskSubmitter) buildBatchOps(ctx context.Context, batch Batch) (ops []b
 	return ops, nil
 }
 
-// canMerge reports whether the tasks of next can join those of o.
-func (o *batchOp) canMerge(next *batchOp) bool {
-	return !o.exclusive && !next.exclusive && bytes.Equal(o.Program, next.Program) && o.Owner == next.Owner &&
-		len(o.Tasks) < plane.TasksAtOnce && o.size+next.size <= batchOpBytesMax
+// canMerge reports whether the tasks of next can join those of c.
+func (c *batchSubmitChunk) canMerge(next *batchSubmitChunk) bool {
+	return !c.exclusive && !next.exclusive && bytes.Equal(c.Program, next.Program) && c.Owner == next.Owner &&
+		len(c.Tasks) < plane.TasksAtOnce && c.size+next.size <= batchOpBytesMax
 }

@@ -14,37 +14,37 @@ import (
 
 const closedBatchesMax = 1000 // batches that a sidecar remembers
 
-// batchKey identifies a batch. It includes the member, who could copy the name of another's batch.
-type batchKey struct {
+// ownerAndBatchName identifies a batch. It includes the member, who could copy the name of another's batch.
+type ownerAndBatchName struct {
 	member string
 	name   plane.BatchName
 }
 
-func batchKeyOf(owner string, spec *plane.Spec) batchKey {
+func batchKeyOf(owner string, spec *plane.Spec) ownerAndBatchName {
 	if !plane.IsMember(owner) {
 		owner = ""
 	}
 	opts, _ := spec.RunOptions()
-	return batchKey{owner, opts.Batch}
+	return ownerAndBatchName{owner, opts.Batch}
 }
 
-// closedBatches are the newest batches that accept no more tasks.
-type closedBatches struct {
+// sealedTaskBatches are the newest batches that accept no more tasks.
+type sealedTaskBatches struct {
 	mu   sync.Mutex
-	keys []batchKey
+	keys []ownerAndBatchName
 }
 
-func (c *closedBatches) add(k batchKey) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.keys = append(c.keys, k)
-	c.keys = c.keys[max(0, len(c.keys)-closedBatchesMax):]
+func (b *sealedTaskBatches) add(k ownerAndBatchName) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.keys = append(b.keys, k)
+	b.keys = b.keys[max(0, len(b.keys)-closedBatchesMax):]
 }
 
-func (c *closedBatches) has(k batchKey) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return k.name.Size > 0 && slices.Contains(c.keys, k)
+func (b *sealedTaskBatches) has(k ownerAndBatchName) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return k.name.Size > 0 && slices.Contains(b.keys, k)
 }
 
 // closeBatch serves "task/close-batch".

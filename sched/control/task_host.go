@@ -69,7 +69,7 @@ type hostCallArgs struct {
 	Consume                                     bool
 }
 
-// Call implements runner.Host. Calls must not run at the same time.
+// Call implements runner.HostCallHandler. Calls must not run at the same time.
 func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error) {
 	var params hostCallArgs
 	if err := json.Unmarshal(args, &params); err != nil {

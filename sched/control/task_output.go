@@ -61,7 +61,7 @@ type outputHandler struct {
 	log      stateClient
 	topics   *topicWatcher
 	tasks    taskFinder
-	attempts localAttempts // nil: this peer runs no tasks
+	attempts localTaskIO // nil: this peer runs no tasks
 }
 
 // taskFinder is the part of *taskHandler that outputHandler needs.

@@ -32,7 +32,7 @@ func (t *taskHandler) pendingReasons(ctx context.Context, task plane.Task) ([]st
 
 	peers := assign.Candidates(r)
 	if task.ChosenPeer() != "" {
-		peers = slices.DeleteFunc(peers, func(p assign.Candidate) bool { return p.Peer != task.OnlyPeer })
+		peers = slices.DeleteFunc(peers, func(p assign.CandidatePeer) bool { return p.Peer != task.OnlyPeer })
 		if len(peers) == 0 {
 			reasons = append(reasons, fmt.Sprintf("%s is no longer a member: dfsctl task move %d PEER", task.OnlyPeer,
 				task.ID))

@@ -16,7 +16,7 @@ import (
 // signalSender delivers signals to the programs of tasks, on whatever peer they run.
 type signalSender struct {
 	log      stateClient
-	attempts localAttempts // nil: this peer runs no tasks
+	attempts localTaskIO // nil: this peer runs no tasks
 }
 
 // remoteSignalRequest asks a peer to deliver a signal to a task that runs there.

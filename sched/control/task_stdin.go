@@ -27,8 +27,8 @@ type Fed struct {
 	Next   int64  `json:"next"`  // position of the next part
 }
 
-// remoteFeedRequest is a part of standard input on its way to another peer.
-type remoteFeedRequest struct {
+// forwardStdinRequest is a part of standard input on its way to another peer.
+type forwardStdinRequest struct {
 	Task uint64 `json:"task"`
 	worker.StdinChunk
 }
@@ -37,13 +37,13 @@ type remoteFeedRequest struct {
 type stdinFeeder struct {
 	log      stateClient
 	topics   *topicWatcher
-	attempts localAttempts // nil: this peer runs no tasks
+	attempts localTaskIO // nil: this peer runs no tasks
 	trust    *trust.Client
 }
 
 func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/feed", f.feed)
-	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, req remoteFeedRequest) (int64, error) {
+	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, req forwardStdinRequest) (int64, error) {
 		if err := checkNotConfidential(ctx, f.log, "task feed", req.Task); err != nil {
 			return 0, err
 		}
@@ -52,7 +52,7 @@ func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
 }
 
 // feedLocal gives a part to a task that runs on this peer.
-func (f *stdinFeeder) feedLocal(ctx context.Context, req remoteFeedRequest) (int64, error) {
+func (f *stdinFeeder) feedLocal(ctx context.Context, req forwardStdinRequest) (int64, error) {
 	if f.attempts == nil {
 		return 0, fault.New("task feed", fault.NotExist, "this peer runs no tasks")
 	}
@@ -73,7 +73,7 @@ func (f *stdinFeeder) feed(ctx context.Context, req FeedAsk) (doc Fed, err error
 	}
 
 	if registry := trustOf(ctx); registry != nil {
-		end, err := registry.Lend(ctx, remoteFeedRequest{id, req.Food}.mark())
+		end, err := registry.Lend(ctx, forwardStdinRequest{id, req.Food}.mark())
 		if err != nil {
 			return doc, err
 		}
@@ -96,7 +96,7 @@ func (f *stdinFeeder) feed(ctx context.Context, req FeedAsk) (doc Fed, err error
 			}
 
 			// The transfer may outlast waitCtx. The daemon ends it if no bytes move.
-			next, err := askRemote(ctx, f.log, t.Peer, "feed", remoteFeedRequest{t.ID, req.Food}, f.feedLocal)
+			next, err := askRemote(ctx, f.log, t.Peer, "feed", forwardStdinRequest{t.ID, req.Food}, f.feedLocal)
 			switch fault.KindOf(err) {
 			case fault.NotExist, fault.Unreachable, fault.Timeout: // the task is starting, or its peer is not reachable
 				if !clock.Sleep(waitCtx, noOutputDelay) {

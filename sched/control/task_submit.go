@@ -22,7 +22,7 @@ type taskSubmitter struct {
 	tasks    *taskHandler
 	secrets  secretStore // nil: this peer runs no tasks
 	mount    func() string
-	runtimes *runtimeCache
+	runtimes *installedRuntimesCache
 	ids      people.IDs
 	readable func(*plane.Identity, string) error // see worker.Readable
 

@@ -9,7 +9,7 @@ import (
 	"dfs/sched/trust"
 )
 
-type trustKey struct{}
+type trustRegistryContextKey struct{}
 
 // OwnerCaller is Caller for the socket in the data directory. Under `dfsd dev --trust-own-tasks`, the tasks that the
 // peer's own user submits there are trusted.
@@ -22,12 +22,12 @@ func (s *Service) withTrust(ctx context.Context, trusted bool) context.Context {
 	if trusted {
 		registry = s.trust
 	}
-	return context.WithValue(ctx, trustKey{}, registry)
+	return context.WithValue(ctx, trustRegistryContextKey{}, registry)
 }
 
 // trustOf returns the place for the marks of a trusted caller, and nil for all other callers.
 func trustOf(ctx context.Context) *trust.Client {
-	registry, _ := ctx.Value(trustKey{}).(*trust.Client)
+	registry, _ := ctx.Value(trustRegistryContextKey{}).(*trust.Client)
 	return registry
 }
 
@@ -56,10 +56,10 @@ func proposeAndMark(ctx context.Context, op *plane.Submit,
 	return res, err
 }
 
-func (a remoteFeedRequest) mark() trust.Mark { return trust.InputMark(a.Task, a.From, a.Data, a.End) }
+func (a forwardStdinRequest) mark() trust.Mark { return trust.InputMark(a.Task, a.From, a.Data, a.End) }
 
 // checkOrigin refuses the input of others for a trusted task, which may be a shell.
-func (f *stdinFeeder) checkOrigin(ctx context.Context, req remoteFeedRequest) error {
+func (f *stdinFeeder) checkOrigin(ctx context.Context, req forwardStdinRequest) error {
 	if f.trust == nil {
 		return nil
 	}

@@ -56,8 +56,8 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 
 	typed := worker.StdinChunk{Data: []byte("ls")}
 	other := worker.StdinChunk{Data: []byte("id")}
-	defer must[func()](t)(s.trust.Lend(t.Context(), remoteFeedRequest{own.ID, typed}.mark()))()
-	for part, want := range map[*remoteFeedRequest]error{
+	defer must[func()](t)(s.trust.Lend(t.Context(), forwardStdinRequest{own.ID, typed}.mark()))()
+	for part, want := range map[*forwardStdinRequest]error{
 		{own.ID, typed}: nil, {own.ID, other}: fault.Permission, {foreign.ID, other}: nil,
 	} {
 		// Relayed requests come from the daemon, which is a process of the owner.

@@ -20,7 +20,7 @@ type taskHandler struct {
 	topics  *topicWatcher
 	secrets secretStore // nil: this peer runs no tasks
 	signals *signalSender
-	closed  closedBatches
+	closed  sealedTaskBatches
 }
 
 // secretStore keeps on this peer the parts of confidential tasks that must not enter the log. *worker.Worker is one.

@@ -82,7 +82,7 @@ func FuzzValues(f *testing.F) {
 		if len(all) != 1 || all[0].parseErr != nil {
 			t.Skip()
 		}
-		in := (&messageFields{values: all[0].values, body: all[0].body}).raw("v")
+		in := (&jsonRequestFieldReader{values: all[0].values, body: all[0].body}).raw("v")
 		if out := compactJSON(decodeValue(encodeValue(in))); !same1(in, out) {
 			t.Errorf("%s came back as %s", in, out)
 		}

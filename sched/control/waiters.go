@@ -8,38 +8,40 @@ import (
 	"dfs/sched/plane"
 )
 
-// waitLines groups the calls that wait for the same thing, such as a message of one queue. In each group, called a
-// line, only the call that holds the line's lock checks the state. So a change of the state costs the same for one
-// waiting call and for a thousand.
-type waitLines struct {
+// waiterQueuesByName groups the calls that wait for the same thing, such as a message of one queue. In each group,
+// called a line, only the call that holds the line's lock checks the state. So a change of the state costs the same for
+// one waiting call and for a thousand.
+type waiterQueuesByName struct {
 	mu     sync.Mutex
-	byName map[string]*waitLine
+	byName map[string]*blockedCallerQueue
 }
 
-type waitLine struct {
+type blockedCallerQueue struct {
 	ctxMutex
 	members int
 }
 
-func newWaitLines() *waitLines { return &waitLines{byName: map[string]*waitLine{}} }
+func newWaitLines() *waiterQueuesByName {
+	return &waiterQueuesByName{byName: map[string]*blockedCallerQueue{}}
+}
 
 // join returns the line with a name. The caller must leave it.
-func (l *waitLines) join(name string) (turn ctxMutex, leave func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	line := l.byName[name]
+func (n *waiterQueuesByName) join(name string) (turn ctxMutex, leave func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	line := n.byName[name]
 	if line == nil {
-		line = &waitLine{ctxMutex: newCtxMutex()}
-		l.byName[name] = line
+		line = &blockedCallerQueue{ctxMutex: newCtxMutex()}
+		n.byName[name] = line
 	}
 
 	line.members++
 	return line.ctxMutex, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+		n.mu.Lock()
+		defer n.mu.Unlock()
 		line.members--
 		if line.members == 0 {
-			delete(l.byName, name)
+			delete(n.byName, name)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func New(r *runner.Runner, s *control.Service) *Launcher {
 }
 
 // Abilities returns those of the runner, but describes trusted jobs only if there can be any.
-func (s *Launcher) Abilities() []runner.Ability {
+func (s *Launcher) Abilities() []runner.RuntimeAvailability {
 	abilities := slices.Clone(s.runner.Abilities())
 	if !s.Trusting {
 		for i := range abilities {
@@ -91,10 +91,11 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	host := s.service.NewHost(attempt)
 	job := runner.Job{
 		ID: attempt.ID, User: task.Owner, Runtime: task.PlainRuntime(), Trusted: attempt.Trusted, Command: task.Command,
-		Code: runner.Code{Name: task.Name, Program: attempt.Program, Function: task.Function, Args: task.Args,
+		ProgramWithArgs: runner.ProgramWithArgs{Name: task.Name, Program: attempt.Program, Function: task.Function,
+			Args:     task.Args,
 			Restored: attempt.Restored},
-		View:  sandboxView(attempt, env, options.As),
-		Grace: options.Grace, Network: task.Network, Host: host,
+		ProgramEnvironment: sandboxView(attempt, env, options.As),
+		Grace:              options.Grace, Network: task.Network, Host: host,
 		Limits: runner.Limits{Time: time.Duration(task.Timeout), CPU: time.Duration(task.CPU), Memory: task.Memory,
 			Output: task.Output},
 		Stdout: attempt.Output.Writer(worker.Stdout), Stderr: attempt.Output.Writer(worker.Stderr),
@@ -102,7 +103,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 
 	job.Umask = options.Umask
 	job.Notes = options.Notes
-	job.Path = scriptPath(job.View, options.Script)
+	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
 	job.Reusable = len(task.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
@@ -111,7 +112,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 		job.Stdin = attempt.Feed
 	}
 	if task.Columns > 0 {
-		job.Terminal = &runner.Size{Columns: uint16(task.Columns), Rows: uint16(task.Rows)}
+		job.Terminal = &runner.TerminalSize{Columns: uint16(task.Columns), Rows: uint16(task.Rows)}
 	}
 
 	process, err := s.runner.Start(ctx, job)
@@ -125,7 +126,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	if job.Terminal != nil && attempt.Feed != nil {
 		// Resize fails only if the program has ended.
 		attempt.Feed.Resized(func(columns, rows uint16) {
-			_ = process.Resize(runner.Size{Columns: columns, Rows: rows})
+			_ = process.Resize(runner.TerminalSize{Columns: columns, Rows: rows})
 		})
 	}
 	return taskProcess{process, host, attempt.Feed, s.pythonAdvice(attempt, options)}, nil
@@ -150,9 +151,10 @@ func (s *Launcher) needsTrust(job worker.Job, runtime string) bool {
 
 // sandboxView returns the directories and environment variables that the job's program sees, and the user as whom it
 // runs.
-func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.View {
+func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.ProgramEnvironment {
 	task := job.Task
-	view := runner.View{Env: append([]string{"DFS_PEER=" + task.Peer}, env...), As: (*runner.Identity)(identity),
+	view := runner.ProgramEnvironment{Env: append([]string{"DFS_PEER=" + task.Peer}, env...),
+		As:       (*runner.Identity)(identity),
 		Hostname: hostname(task.Peer, task.Token), Serial: task.Token}
 
 	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
@@ -187,7 +189,7 @@ func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.
 }
 
 // scriptPath returns RunOptions.Script as the program sees it, or "" if the program sees no drive.
-func scriptPath(view runner.View, script string) string {
+func scriptPath(view runner.ProgramEnvironment, script string) string {
 	drive := view.Drive
 	if len(view.Binds) > 0 {
 		drive = &view.Binds[0]
@@ -213,9 +215,9 @@ func hostname(peer string, token uint64) string {
 }
 
 var (
-	_ worker.Process         = taskProcess{}
-	_ worker.RuntimeReporter = taskProcess{}
-	_ worker.Signaler        = taskProcess{}
+	_ worker.Process                = taskProcess{}
+	_ worker.MissingRuntimeReporter = taskProcess{}
+	_ worker.Signaler               = taskProcess{}
 )
 
 // taskProcess is a runner.Process with the methods of worker.Process.
@@ -235,7 +237,7 @@ func (p taskProcess) Signal(name string) error {
 	return p.Process.Signal(s)
 }
 
-// LackedRuntime implements worker.RuntimeReporter.
+// LackedRuntime implements worker.MissingRuntimeReporter.
 func (p taskProcess) LackedRuntime() bool { return p.Process.Wait().LackedRuntime }
 
 // Wait implements worker.Process.

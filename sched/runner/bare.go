@@ -12,7 +12,8 @@ import (
 	"dfs/sched/runner/jail"
 )
 
-// probeTrusted finds out how trusted jobs run on a machine whose sandbox may be incomplete. It returns Ability.Trusted.
+// probeTrusted finds out how trusted jobs run on a machine whose sandbox may be incomplete. It returns
+// RuntimeAvailability.Trusted.
 func (r *Runner) probeTrusted() string {
 	if runtime.GOOS != "linux" {
 		return ""

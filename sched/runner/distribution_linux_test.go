@@ -39,7 +39,7 @@ var usualPrograms = []struct{ name, file, script, want string }{
 func TestProgramsOfTheDistribution(t *testing.T) {
 	testenv.NeedAll(t, "it starts large programs")
 	r := sandboxed(t)
-	view := View{Env: []string{"PATH=/usr/bin:/bin"}}
+	view := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}}
 	if os.Getuid() == 0 {
 		view.As = &Identity{UID: 54321, GID: 54321} // its account is on another machine
 	}
@@ -50,7 +50,7 @@ func TestProgramsOfTheDistribution(t *testing.T) {
 			}
 			var text buffer
 			out := run(t, r, Job{Command: []string{"sh", "-ec", p.script}, Stdout: &text, Stderr: &text,
-				View: view, Limits: Limits{Time: 5 * time.Minute}})
+				ProgramEnvironment: view, Limits: Limits{Time: 5 * time.Minute}})
 			if out.ExitCode != 0 || !strings.Contains(text.String(), p.want) {
 				t.Errorf("%+v\n%.1000s", out, text.String())
 			}

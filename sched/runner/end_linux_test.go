@@ -59,7 +59,7 @@ func TestBombs(t *testing.T) {
 	for _, c := range []struct {
 		name, script string
 		limits       Limits
-		want         Cause
+		want         ExitCause
 		code         int
 	}{
 		{"memory", "x=xxxxxxxxxxxxxxxx; while :; do x=$x$x; done", Limits{}, OutOfMemory, 137},
@@ -142,12 +142,13 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 	for _, c := range []struct {
 		job   Job
 		stop  time.Duration // 0: it is stopped by its limit of time
-		cause Cause
+		cause ExitCause
 		code  int
 		out   string
 	}{
 		{Job{Command: polite}, time.Minute, Killed, 5, "hi\nbye\n"},
-		{Job{Code: Code{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5, "hi\nbye\n"},
+		{Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5,
+			"hi\nbye\n"},
 		{Job{Command: polite, Limits: Limits{Time: time.Hour}}, 0, TimedOut, 5, "hi\nbye\n"},
 		{Job{Command: stubborn}, 50 * time.Millisecond, Killed, 137, "hi\n"},
 		{Job{Command: stubborn, Limits: Limits{Time: time.Hour}, Grace: 50 * time.Millisecond}, 0, TimedOut, 137,

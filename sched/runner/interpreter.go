@@ -30,7 +30,7 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 		rights += fmt.Sprint(" umask ", *job.Umask)
 	}
 
-	worker, err := r.pool.take(workerKey{job.User, rights, job.Limits.Memory, fmt.Sprint(job.Binds)})
+	worker, err := r.pool.take(workerReuseKey{job.User, rights, job.Limits.Memory, fmt.Sprint(job.Binds)})
 	if err != nil {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}
@@ -86,7 +86,7 @@ type workerProcess struct {
 	exited chan struct{}
 	closed sync.Once // closes our ends once
 
-	key        workerKey
+	key        workerReuseKey
 	tasks      int // number of started tasks
 	idleSince  time.Time
 	cpuAtStart time.Duration // CPU time when its task started

@@ -40,8 +40,9 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 			{{Host: drive, Inside: "/d", Writable: true}, {Host: drive, Inside: "/d/up/made"}},
 		} {
 			out := run(t, r, Job{Runtime: runtime,
-				Code: Code{Program: []byte("def main(): return files.list('/d')"), Function: "main"},
-				View: View{Binds: binds}})
+				ProgramWithArgs: ProgramWithArgs{Program: []byte("def main(): return files.list('/d')"),
+					Function: "main"},
+				ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 			if strings.Contains(string(out.Result), "secret") || (runtime == Native && out.Cause != Refused) {
 				t.Errorf("%s %v: %s %+v", runtime, binds, out.Result, out)
 			}
@@ -75,7 +76,8 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 	bind := Bind{Host: drive, Inside: "/root/dfs", Writable: true}
 	const script = "id -u; id -G; cat team; cat secret || echo >/dev/stderr refused; echo x >new || echo refused; " +
 		"echo x >ann/new"
-	for _, j := range []Job{{View: View{Binds: []Bind{bind}}}, {View: View{Drive: &bind}}} {
+	for _, j := range []Job{{ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}}},
+		{ProgramEnvironment: ProgramEnvironment{Drive: &bind}}} {
 		var text, errs buffer
 		j.Command = []string{"sh", "-c", "cd /root/dfs; " + script}
 		j.As = ann
@@ -93,16 +95,18 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 
 	for _, runtime := range []string{Starlark, Native} {
 		for _, file := range []string{"secret", "new"} {
-			out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("files.append('" + file + "', 'x')")},
-				View: View{Binds: []Bind{bind}, As: ann}})
+			out := run(t, r, Job{Runtime: runtime,
+				ProgramWithArgs:    ProgramWithArgs{Program: []byte("files.append('" + file + "', 'x')")},
+				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
 			if out.ExitCode != 1 || !strings.Contains(out.Err, "ermission") {
 				t.Errorf("%s changed %s: %+v", runtime, file, out)
 			}
 		}
 
 		out := run(t, r, Job{Runtime: runtime,
-			Code: Code{Program: []byte("files.write('ann/" + runtime + "', files.read('team'))")},
-			View: View{Binds: []Bind{bind}, As: ann}})
+			ProgramWithArgs: ProgramWithArgs{Program: []byte("files.write('ann/" + runtime +
+				"', files.read('team'))")},
+			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
 		if i, err := os.Stat(filepath.Join(drive, "ann", runtime)); err != nil ||
 			i.Sys().(*syscall.Stat_t).Uid != 1234 {
 			t.Errorf("%s: %v, %v %+v", runtime, i, err, out)
@@ -162,9 +166,9 @@ def main(port):
         unreachable(port)]`
 
 	out := run(t, r, Job{Runtime: Native,
-		Code: Code{Program: []byte(program), Function: "main",
+		ProgramWithArgs: ProgramWithArgs{Program: []byte(program), Function: "main",
 			Args: fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port)},
-		View: View{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}}})
+		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}}})
 	want := `["HELLO","HELLO","HELLO","HELLO",[1,2],true,true,true]`
 	if got := strings.ReplaceAll(string(out.Result), " ", ""); got != want {
 		t.Errorf("%s, want %s: %+v", got, want, out)
@@ -181,7 +185,7 @@ func TestNetworkIfAsked(t *testing.T) {
 	connect := fmt.Sprintf("import socket\nsocket.create_connection(('127.0.0.1', %d), 5)",
 		l.Addr().(*net.TCPAddr).Port)
 	for _, network := range []bool{false, true} {
-		if out := run(t, r, Job{Code: Code{Program: []byte(connect)},
+		if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(connect)},
 			Network: network}); (out.ExitCode == 0) != network {
 			t.Errorf("network %v: %+v", network, out)
 		}
@@ -192,8 +196,9 @@ func TestNetworkIfAsked(t *testing.T) {
 func TestWorkersCloseDirectories(t *testing.T) {
 	r := start(t, Options{Warm: -1})
 	dir := filepath.Join(t.TempDir(), "d")
-	j := Job{Runtime: Starlark, Code: Code{Program: []byte("def main(): return files.list()"), Function: "main"},
-		View: View{Binds: []Bind{{Host: dir, Inside: "/d"}}}}
+	j := Job{Runtime: Starlark,
+		ProgramWithArgs:    ProgramWithArgs{Program: []byte("def main(): return files.list()"), Function: "main"},
+		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}}
 	if out := run(t, r, j); out.Cause != Refused {
 		t.Errorf("a directory that is not there: %+v", out)
 	}
@@ -255,8 +260,8 @@ func TestEscapes(t *testing.T) {
 	}
 
 	r := sandboxed(t)
-	out := run(t, r, Job{Runtime: Native, Code: Code{Program: probes, Function: "main"},
-		View: View{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}}})
+	out := run(t, r, Job{Runtime: Native, ProgramWithArgs: ProgramWithArgs{Program: probes, Function: "main"},
+		ProgramEnvironment: ProgramEnvironment{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}}})
 	var got map[string]string
 	if err := json.Unmarshal(out.Result, &got); err != nil {
 		t.Fatalf("%v %+v", err, out)
@@ -314,12 +319,13 @@ func TestOrdinaryUser(t *testing.T) {
 		t.Errorf("%+v %q", out, text.String())
 	}
 
-	j = Job{Runtime: Native, Code: Code{Program: []byte("x = bytearray(1 << 30)")},
+	j = Job{Runtime: Native, ProgramWithArgs: ProgramWithArgs{Program: []byte("x = bytearray(1 << 30)")},
 		Limits: Limits{Memory: 128 << 20}, Weaker: true}
 	if out := run(t, r, j); out.Cause != OutOfMemory {
 		t.Errorf("%+v", out)
 	}
-	if out := run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
+	if out := run(t, r, Job{Runtime: Starlark,
+		ProgramWithArgs: ProgramWithArgs{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
 

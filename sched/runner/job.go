@@ -34,33 +34,33 @@ type Job struct {
 	Runtime string   // "" is Auto
 	Command []string // a command line; with a Program, its arguments
 	Path    string   // where a native Program sees the file from which it was read, maybe relative to Dir; "": nowhere
-	Code
+	ProgramWithArgs
 	// Env is added to a small default environment. Dir defaults to the first bind, else to /tmp. Starlark and wasm
 	// programs do not see Drive.
-	View
+	ProgramEnvironment
 
 	Limits   Limits
-	Grace    time.Duration // between TERM and KILL after Limits.Time; 0 is defaultGrace, below 0 is none
-	Network  bool          // allow the machine's network, including its loopback services
-	Weaker   bool          // allow this machine to lack a layer of the sandbox
-	Trusted  bool          // allow it to lack any, also the namespaces; As must be the user of this process
-	Notes    bool          // tell people on Stderr of lost files, and of missing layers
-	Reusable bool          // the result may be cached, so python3 takes the time to find Outcome.Repeatable
-	Terminal *Size         // the program has a terminal: Stdin is its keyboard, Stdout its screen
-	Stdin    io.Reader     // nil: empty. A blocked read does not keep the attempt from ending
-	Stdout   io.Writer     // nil: discarded. Must have no other writer, and must not block for ever
-	Stderr   io.Writer     // may be Stdout
-	Host     Host          // for calls to the control plane; nil: every call fails
+	Grace    time.Duration   // between TERM and KILL after Limits.Time; 0 is defaultGrace, below 0 is none
+	Network  bool            // allow the machine's network, including its loopback services
+	Weaker   bool            // allow this machine to lack a layer of the sandbox
+	Trusted  bool            // allow it to lack any, also the namespaces; As must be the user of this process
+	Notes    bool            // tell people on Stderr of lost files, and of missing layers
+	Reusable bool            // the result may be cached, so python3 takes the time to find Outcome.Repeatable
+	Terminal *TerminalSize   // the program has a terminal: Stdin is its keyboard, Stdout its screen
+	Stdin    io.Reader       // nil: empty. A blocked read does not keep the attempt from ending
+	Stdout   io.Writer       // nil: discarded. Must have no other writer, and must not block for ever
+	Stderr   io.Writer       // may be Stdout
+	Host     HostCallHandler // for calls to the control plane; nil: every call fails
 }
 
-// Code is a program with its arguments.
-type Code = protocol.Code
+// ProgramWithArgs is a program with its arguments.
+type ProgramWithArgs = protocol.ProgramWithArgs
 
-// View is the part of the machine that a program sees.
-type View = jail.ProgramView
+// ProgramEnvironment is the part of the machine that a program sees.
+type ProgramEnvironment = jail.ProgramEnvironment
 
-// Size is the size of a terminal.
-type Size struct{ Columns, Rows uint16 }
+// TerminalSize is the size of a terminal.
+type TerminalSize struct{ Columns, Rows uint16 }
 
 // Bind shows a directory of this machine to a program.
 type Bind = files.Bind
@@ -68,10 +68,10 @@ type Bind = files.Bind
 // Identity is a user with the user's groups.
 type Identity = jail.Identity
 
-// Host answers a program's calls to the control plane. protocol.Calls lists the calls, and args is a JSON object with
-// the parameters. An attempt makes one call at a time. ctx ends with the attempt. The program sees the text of an
-// error.
-type Host interface {
+// HostCallHandler answers a program's calls to the control plane. protocol.Calls lists the calls, and args is a JSON
+// object with the parameters. An attempt makes one call at a time. ctx ends with the attempt. The program sees the text
+// of an error.
+type HostCallHandler interface {
 	Call(ctx context.Context, name string, args json.RawMessage) (json.RawMessage, error)
 }
 
@@ -124,7 +124,8 @@ func formatSize(size int64) string {
 
 // runMessage returns the Run message for an interpreter, with the fields that all interpreters need.
 func (j *Job) runMessage() *protocol.RunRequest {
-	return &protocol.RunRequest{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory, As: j.As, Umask: j.Umask}
+	return &protocol.RunRequest{ProgramWithArgs: j.ProgramWithArgs, Command: j.Command, Memory: j.Limits.Memory,
+		As: j.As, Umask: j.Umask}
 }
 
 // programMax is small enough that the program, encoded as base64, fits into protocol.ToProgramMax.
@@ -208,8 +209,8 @@ func SignalOf(name string) (Signal, bool) {
 	return Signal(i), i >= 0
 }
 
-// Ability is a runtime of this machine. Missing says what it lacks; "" if it works.
-type Ability struct {
+// RuntimeAvailability is a runtime of this machine. Missing says what it lacks; "" if it works.
+type RuntimeAvailability struct {
 	Runtime string `json:"runtime"`
 	Missing string `json:"missing,omitempty"`
 	Fix     string `json:"fix,omitempty"`     // one step that adds it

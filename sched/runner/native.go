@@ -54,9 +54,10 @@ func (r *Runner) runNative(p *Process) Outcome {
 	refused := func(reason string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: reason, Runtime: Native} }
 
 	spec := jail.Spec{
-		Argv: job.Command, ProgramView: job.View, Network: job.Network, Terminal: job.Terminal != nil,
-		Weaker: job.Weaker,
-		Memory: job.Limits.Memory, Scratch: job.Limits.Memory / 2, Processes: job.Limits.Processes,
+		Argv: job.Command, ProgramEnvironment: job.ProgramEnvironment, Network: job.Network,
+		Terminal: job.Terminal != nil,
+		Weaker:   job.Weaker,
+		Memory:   job.Limits.Memory, Scratch: job.Limits.Memory / 2, Processes: job.Limits.Processes,
 	}
 	spec.Binds = slices.Clone(job.Binds)
 	if r.opts.Further != nil {
@@ -109,7 +110,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		return refused(fault.Text(err))
 	}
 
-	p.attach(sandboxControl{sandbox})
+	p.attach(sandboxProcessAdapter{sandbox})
 	var done *protocol.DoneReport
 	if conn != nil {
 		go func() { sandbox.Wait(); p.cancelCalls() }() // ends a call whose program has gone
@@ -204,7 +205,7 @@ func safeFileName(name string) string {
 	return name
 }
 
-// sandboxControl is a jail.Sandbox with the methods of processControl.
-type sandboxControl struct{ *jail.Sandbox }
+// sandboxProcessAdapter is a jail.Sandbox with the methods of processControl.
+type sandboxProcessAdapter struct{ *jail.Sandbox }
 
-var _ processControl = sandboxControl{}
+var _ processControl = sandboxProcessAdapter{}

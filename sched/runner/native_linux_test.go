@@ -26,8 +26,9 @@ func TestCommands(t *testing.T) {
 		{Job{Command: []string{"sh", "-c", "exec ls /proc/self/fd"}}, 0, "0\n1\n2\n3\n"},
 		{Job{Command: []string{"cat"}, Stdin: strings.NewReader("typed")}, 0, "typed"},
 		{Job{Command: []string{"sh", "-c", "echo $A $PWD $HOME"},
-			View: View{Env: []string{"A=b", "HOME=/"}}}, 0, "b /tmp /\n"},
-		{Job{Code: Code{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"}, Command: []string{"one"}}, 0,
+			ProgramEnvironment: ProgramEnvironment{Env: []string{"A=b", "HOME=/"}}}, 0, "b /tmp /\n"},
+		{Job{ProgramWithArgs: ProgramWithArgs{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"},
+			Command: []string{"one"}}, 0,
 			"/run/hi.sh one\n"},
 		{Job{Command: []string{"sh", "-c", "mktemp -u | cut -c1-5; test -t 0 || echo no terminal"}}, 0,
 			"/tmp/\nno terminal\n"},
@@ -67,7 +68,8 @@ func TestProgramsThatCannotStart(t *testing.T) {
 		{"true", "/nowhere", 126, "/nowhere"},
 	} {
 		out := run(t, r, Job{Command: []string{c.command},
-			View: View{Dir: bytetext.Text(c.dir), Binds: []Bind{{Host: dir, Inside: "/dir"}}}})
+			ProgramEnvironment: ProgramEnvironment{Dir: bytetext.Text(c.dir),
+				Binds: []Bind{{Host: dir, Inside: "/dir"}}}})
 		if out.Cause != Refused || out.ExitCode != c.code || !strings.Contains(out.Err, c.err) {
 			t.Errorf("%s: %+v", c.command, out)
 		}
@@ -98,8 +100,9 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 	for _, runtime := range []string{Starlark, Native} {
 		program := "def main():\n  files.write('result', files.read('../in') + '!')\n  files.mkdir('d')\n" +
 			"  files.rename('result', 'd/r')\n  return [files.list(), files.exists('/home/ann/dfs/in')]"
-		out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(program), Function: "main"},
-			View: View{Binds: binds}})
+		out := run(t, r, Job{Runtime: runtime,
+			ProgramWithArgs:    ProgramWithArgs{Program: []byte(program), Function: "main"},
+			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[["d"],true]` {
 			t.Errorf("%s: %s %+v", runtime, got, out)
 		}
@@ -107,8 +110,9 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 			t.Errorf("%s: %q %v", runtime, b, err)
 		}
 		os.RemoveAll(filepath.Join(drive, "d"))
-		out = run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
-			View: View{Binds: binds}})
+		out = run(t, r, Job{Runtime: runtime,
+			ProgramWithArgs:    ProgramWithArgs{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
+			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 		if b, _ := os.ReadFile(filepath.Join(inputs, "in")); out.ExitCode != 1 || string(b) != "data" {
 			t.Errorf("%s wrote to a read-only directory: %q %+v", runtime, b, out)
 		}
@@ -118,7 +122,8 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 func TestCallsEndWithTheirProgram(t *testing.T) {
 	r := sandboxed(t)
 	program := "import os, threading\nthreading.Timer(0.05, os._exit, [3]).start()\nsem.wait('s')"
-	out := run(t, r, Job{Code: Code{Program: []byte(program)}, Host: &plane{values: map[string]json.RawMessage{}}})
+	out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(program)},
+		Host: &plane{values: map[string]json.RawMessage{}}})
 	if out.Cause != Exited || out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
@@ -137,7 +142,8 @@ func TestAuto(t *testing.T) {
 		{"def main(x): return 1 // 0", Native, ""},
 		{"def main(x): fail('no')", Starlark, ""},
 	} {
-		out := run(t, r, Job{Code: Code{Program: []byte(c.program), Function: "main", Args: json.RawMessage("[5]")}})
+		out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(c.program), Function: "main",
+			Args: json.RawMessage("[5]")}})
 		if out.Runtime != c.runtime || string(out.Result) != c.result || (out.ExitCode == 0) != (c.result != "") {
 			t.Errorf("%s: %s %+v", c.program, out.Result, out)
 		}
@@ -145,7 +151,7 @@ func TestAuto(t *testing.T) {
 	r.python = ""
 	for program, unfit := range map[string]bool{"import math": true, "print(1)\n[c for c in 'a']": false,
 		"fail('no')": false} {
-		if out := run(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 ||
+		if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(program)}}); out.ExitCode != 1 ||
 			out.LackedRuntime != unfit {
 			t.Errorf("without python3, %s: %+v", program, out)
 		}
@@ -159,14 +165,14 @@ func TestTerminal(t *testing.T) {
 	var screen buffer
 	p := begin(t, r, Job{
 		Command:  []string{"sh", "-c", "stty size; exec 3</dev/tty; read x <&3; echo got $x; stty size; sleep 3600"},
-		Terminal: &Size{80, 25}, Stdin: keys, Stdout: &screen,
+		Terminal: &TerminalSize{80, 25}, Stdin: keys, Stdout: &screen,
 	})
 	go func() { // nobody reads keys that are pressed later
 		<-p.done
 		keys.Close()
 	}()
 	await(t, "its size", func() bool { return strings.Contains(screen.String(), "25 80") })
-	if err := p.Resize(Size{132, 50}); err != nil {
+	if err := p.Resize(TerminalSize{132, 50}); err != nil {
 		t.Fatal(err)
 	}
 	io.WriteString(keyboard, "line\n")
@@ -193,7 +199,8 @@ func BenchmarkSandbox(b *testing.B) {
 	for name, c := range map[string]Job{
 		"command": {Command: []string{"true"}},
 		"python3": {Runtime: Native,
-			Code: Code{Program: []byte("def main(x): return x * x"), Function: "main", Args: json.RawMessage(`[5]`)}},
+			ProgramWithArgs: ProgramWithArgs{Program: []byte("def main(x): return x * x"), Function: "main",
+				Args: json.RawMessage(`[5]`)}},
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
@@ -231,8 +238,9 @@ if __name__ == "__main__":
             print(__file__, pool.map_async(square, [2, 3]).get(50))
 `
 	var text, errors buffer
-	out := run(t, sandboxed(t), Job{Code: Code{Name: "pool.py", Program: []byte(program)}, Runtime: Native,
-		Stdout: &text, Stderr: &errors})
+	out := run(t, sandboxed(t), Job{ProgramWithArgs: ProgramWithArgs{Name: "pool.py", Program: []byte(program)},
+		Runtime: Native,
+		Stdout:  &text, Stderr: &errors})
 	if out.ExitCode != 0 || text.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {
 		t.Errorf("%+v %q %.500s", out, text.String(), errors.String())
 	}

@@ -5,30 +5,30 @@ import (
 	"time"
 )
 
-// Cause is the reason for the end of an attempt.
-type Cause int
+// ExitCause is the reason for the end of an attempt.
+type ExitCause int
 
 const (
-	Exited        Cause = iota // it ended by itself with ExitCode
-	TimedOut                   // Limits.Time
-	Killed                     // Kill, Signal, or the end of its context
-	OutOfMemory                // Limits.Memory
-	OutOfCPU                   // Limits.CPU or Limits.Steps
-	TooMuchOutput              // Limits.Output
-	Crashed                    // by a signal from elsewhere, or it broke the protocol
-	Refused                    // the program never started; Err says what is missing
+	Exited        ExitCause = iota // it ended by itself with ExitCode
+	TimedOut                       // Limits.Time
+	Killed                         // Kill, Signal, or the end of its context
+	OutOfMemory                    // Limits.Memory
+	OutOfCPU                       // Limits.CPU or Limits.Steps
+	TooMuchOutput                  // Limits.Output
+	Crashed                        // by a signal from elsewhere, or it broke the protocol
+	Refused                        // the program never started; Err says what is missing
 )
 
 var causeText = []string{
 	"exited", "timed out", "killed", "out of memory", "out of CPU time", "too much output", "crashed", "refused",
 }
 
-func (c Cause) String() string { return causeText[c] }
+func (c ExitCause) String() string { return causeText[c] }
 
 // Outcome says how an attempt ended. If Cause is Refused, ExitCode is 126 or 127, as in a shell, when a running sandbox
 // reported the failure. Otherwise ExitCode is 1, for example if Python is missing, or no sandbox or worker starts.
 type Outcome struct {
-	Cause         Cause
+	Cause         ExitCause
 	ExitCode      int             // 128 + the signal that ended it; 1 after an error in a function
 	Result        json.RawMessage // of Function
 	Err           string          // the error of the program with its traceback, or the exceeded limit

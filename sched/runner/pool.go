@@ -16,8 +16,8 @@ const (
 	tasksPerWorkerMax = 1000
 )
 
-// workerKey selects the programs that a used worker may run: those of the same user with the same isolation.
-type workerKey struct {
+// workerReuseKey selects the programs that a used worker may run: those of the same user with the same isolation.
+type workerReuseKey struct {
 	user     string
 	identity string
 	memory   int64
@@ -86,7 +86,7 @@ func (p *workerPool) unusedCount() int {
 }
 
 // take returns a worker that was last used for k, or a new one.
-func (p *workerPool) take(key workerKey) (*workerProcess, error) {
+func (p *workerPool) take(key workerReuseKey) (*workerProcess, error) {
 	for {
 		w, err := p.pickOrStart(key)
 		if err != nil {
@@ -101,7 +101,7 @@ func (p *workerPool) take(key workerKey) (*workerProcess, error) {
 	}
 }
 
-func (p *workerPool) pickOrStart(key workerKey) (*workerProcess, error) {
+func (p *workerPool) pickOrStart(key workerReuseKey) (*workerProcess, error) {
 	p.mu.Lock()
 
 	// A used worker with the same key is preferred to an unused one, which any program can take.

@@ -29,9 +29,9 @@ type Process struct {
 	mu       sync.Mutex     // may be held during system calls on procs, but never while waiting for the program
 	procs    processControl // nil before its processes start and after they end
 	cpuSpent time.Duration
-	cause    Cause // why the attempt is being killed; Exited if it is not
+	cause    ExitCause // why the attempt is being killed; Exited if it is not
 	reason   string
-	term     *termRequest // set once the program has been sent TERM
+	term     *pendingTermination // set once the program has been sent TERM
 	frozen   bool
 	ran      time.Duration // wall time that the attempt had run at the time since
 	since    time.Time     // when the attempt started or was last thawed
@@ -52,9 +52,9 @@ type processControl interface {
 
 var errNoSignals = errors.New("cannot receive signals")
 
-// termRequest records that the program was sent TERM, and why.
-type termRequest struct {
-	cause    Cause
+// pendingTermination records that the program was sent TERM, and why.
+type pendingTermination struct {
+	cause    ExitCause
 	reason   string
 	deadline time.Time // deadline at which the timer kills the program
 	kill     *time.Timer
@@ -183,7 +183,7 @@ func (p *Process) Signal(s Signal) error {
 // grace.
 func (p *Process) Stop(grace time.Duration) { p.stop(Killed, "cancelled", grace) }
 
-func (p *Process) stop(cause Cause, reason string, grace time.Duration) {
+func (p *Process) stop(cause ExitCause, reason string, grace time.Duration) {
 	p.mu.Lock()
 	if p.term != nil || p.cause != Exited {
 		if p.term != nil && time.Now().Add(grace).Before(p.term.deadline) {
@@ -196,7 +196,7 @@ func (p *Process) stop(cause Cause, reason string, grace time.Duration) {
 
 	mustKill := p.procs == nil || grace <= 0 || p.procs.Signal(TERM.String()) != nil
 	if !mustKill {
-		p.term = &termRequest{cause, reason, time.Now().Add(grace), time.AfterFunc(grace, func() {
+		p.term = &pendingTermination{cause, reason, time.Now().Add(grace), time.AfterFunc(grace, func() {
 			p.kill(cause, reason)
 		})}
 	}
@@ -213,7 +213,7 @@ func (p *Process) setTerminal(screen *os.File) {
 }
 
 // Resize changes the size of the terminal. Without a terminal it does nothing.
-func (p *Process) Resize(size Size) error {
+func (p *Process) Resize(size TerminalSize) error {
 	p.mu.Lock()
 	screen := p.screen
 	p.mu.Unlock()
@@ -238,7 +238,7 @@ func (p *Process) cpuLocked() time.Duration {
 }
 
 // kill kills the attempt. Only the first cause counts.
-func (p *Process) kill(cause Cause, reason string) {
+func (p *Process) kill(cause ExitCause, reason string) {
 	p.mu.Lock()
 	if p.cause == Exited {
 		p.cause = cause
@@ -315,7 +315,7 @@ const cpuCheckMin = 5 * time.Millisecond
 
 // checkLimits returns the cause if a time limit is exceeded. Otherwise it returns Exited, and the time until the next
 // check.
-func checkLimits(limits Limits, ran, cpu time.Duration, frozen bool) (time.Duration, Cause) {
+func checkLimits(limits Limits, ran, cpu time.Duration, frozen bool) (time.Duration, ExitCause) {
 	switch {
 	case cpu >= limits.CPU:
 		return 0, OutOfCPU

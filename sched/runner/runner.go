@@ -44,10 +44,10 @@ type Options struct {
 // Runner runs programs. Safe for concurrent use.
 type Runner struct {
 	opts        Options
-	abilities   []Ability
+	abilities   []RuntimeAvailability
 	python      string // path of python3; "" if it is not installed
 	pool        *workerPool
-	trustedNote string // see Ability.Trusted
+	trustedNote string // see RuntimeAvailability.Trusted
 	bare        bool   // see Bare
 
 	mu      sync.Mutex
@@ -81,7 +81,7 @@ func New(opts Options) (*Runner, error) {
 		r.trustedNote = r.probeTrusted()
 	}
 
-	python := Ability{Runtime: Python}
+	python := RuntimeAvailability{Runtime: Python}
 	if runtime.GOOS != "linux" {
 		python.Missing = "python3 programs need Linux"
 		python.Fix = "run it on a peer with Linux"
@@ -93,7 +93,7 @@ func New(opts Options) (*Runner, error) {
 		}
 	}
 
-	r.abilities = []Ability{
+	r.abilities = []RuntimeAvailability{
 		{Runtime: Starlark, Missing: worker}, {Runtime: Wasm, Missing: worker},
 		{Runtime: Native, Missing: sandbox.Problem, Fix: sandbox.Fix, Trusted: r.trustedNote}, python,
 	}
@@ -119,7 +119,7 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 // Abilities lists all runtimes, and says for each what this machine lacks to run it, if anything.
-func (r *Runner) Abilities() []Ability { return r.abilities }
+func (r *Runner) Abilities() []RuntimeAvailability { return r.abilities }
 
 // WholeSandbox reports whether programs get every layer of the sandbox of Linux.
 func (r *Runner) WholeSandbox() bool {
@@ -134,7 +134,7 @@ func (r *Runner) PythonMissing() string {
 func (r *Runner) missingReason(runtime string) string {
 	for _, a := range r.abilities {
 		if a.Runtime == runtime {
-			return prereq.MissingPart{Problem: a.Missing, Fix: a.Fix}.String()
+			return prereq.MissingSandboxFeature{Problem: a.Missing, Fix: a.Fix}.String()
 		}
 	}
 	return "there is no runtime " + runtime

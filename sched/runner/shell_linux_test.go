@@ -46,8 +46,9 @@ if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=s
 		{unchanged + ", 1",
 			"note: src/x has changed since it was submitted, so its earlier text runs as /run/x\n/run/x a b1\n"},
 	} {
-		got, out := printed(t, r, Job{Runtime: Native, Code: Code{Name: "x", Program: []byte(c[0])}, Path: "src/x",
-			Command: []string{"a b"}, View: View{Binds: []Bind{{Host: dir, Inside: "/d"}}}})
+		got, out := printed(t, r, Job{Runtime: Native,
+			ProgramWithArgs: ProgramWithArgs{Name: "x", Program: []byte(c[0])}, Path: "src/x",
+			Command: []string{"a b"}, ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}})
 		if got != c[1] || out.Err != "" {
 			t.Errorf("%s\nprinted %q, want %q: %+v", c[0], got, c[1], out)
 		}
@@ -60,7 +61,7 @@ func TestNeighboursHaveTheirOwnNumbersAndNames(t *testing.T) {
 	for i, user := range []*Identity{nil, nil, {UID: 1234, GID: 1234}, {UID: 1234, GID: 1234}} {
 		name := fmt.Sprint("peer-task-", i)
 		text, out := printed(t, r, Job{Command: []string{"sh", "-c", "sh -c 'echo $$'; getent ahostsv4 $(uname -n)"},
-			View: View{Hostname: name, Serial: uint64(i), As: user}})
+			ProgramEnvironment: ProgramEnvironment{Hostname: name, Serial: uint64(i), As: user}})
 		var pid int
 		if _, err := fmt.Sscan(text, &pid); err != nil || !strings.Contains(text, name) {
 			t.Fatalf("%q %+v", text, out)
@@ -91,7 +92,7 @@ func TestAFailureNamesItsLimit(t *testing.T) {
 		{"#!/bin/sh\ncat /dev/zero >/tmp/x; rm /tmp/x; false", 0, "/tmp holds at most 32 MiB"},
 		{"import os\nwhile True: os.dup(0)", 0, "ulimit -n 4096"},
 	} {
-		out := run(t, r, Job{Runtime: Native, Code: Code{Program: []byte(c.program)},
+		out := run(t, r, Job{Runtime: Native, ProgramWithArgs: ProgramWithArgs{Program: []byte(c.program)},
 			Limits: Limits{Memory: 64 << 20, Processes: c.processes}})
 		if out.ExitCode == 0 || !strings.Contains(out.Err, c.want) || (c.want == "") != (out.Err == "") {
 			t.Errorf("%s\n%+v", c.program, out)
@@ -116,8 +117,10 @@ if __name__ == "__main__":
 		t.Fatal(err)
 	}
 	for _, network := range []bool{false, true} {
-		text, out := printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}, Network: network,
-			Notes: true, Host: &plane{values: map[string]json.RawMessage{}}, View: View{As: &Identity{UID: 1234}}})
+		text, out := printed(t, r, Job{Runtime: Python, ProgramWithArgs: ProgramWithArgs{Program: []byte(program)},
+			Network: network,
+			Notes:   true, Host: &plane{values: map[string]json.RawMessage{}},
+			ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 1234}}})
 		if text != "{0}\n{0}\n{0}\n" {
 			t.Errorf("network %v: %s %+v", network, text, out)
 		}

@@ -68,7 +68,7 @@ func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, erro
 }
 
 // openTerminal makes a terminal between the program and the reader and writer of the job.
-func (s *sandboxStdio) openTerminal(size Size) (*os.File, error) {
+func (s *sandboxStdio) openTerminal(size TerminalSize) (*os.File, error) {
 	ours, theirs, err := openTerminal(size)
 	if err != nil {
 		return nil, err

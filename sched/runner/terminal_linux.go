@@ -11,7 +11,7 @@ import (
 )
 
 // openTerminal opens a terminal. Ours is its keyboard and screen; the program gets theirs.
-func openTerminal(size Size) (ours, theirs *os.File, err error) {
+func openTerminal(size TerminalSize) (ours, theirs *os.File, err error) {
 	ours, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		return nil, nil, fault.WrapKind("terminal", fault.Unsupported, err)
@@ -39,7 +39,7 @@ func openTerminal(size Size) (ours, theirs *os.File, err error) {
 }
 
 // resizeTerminal changes the size of a terminal, which the kernel tells its program.
-func resizeTerminal(ours *os.File, size Size) error {
+func resizeTerminal(ours *os.File, size TerminalSize) error {
 	return withFD(ours, func(fd int) error {
 		return unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Col: size.Columns, Row: size.Rows})
 	})

@@ -20,7 +20,8 @@ func TestTaskFromADifferentMachine(t *testing.T) {
 	var text buffer
 	out := run(t, r, Job{Stdout: &text, Stderr: &text,
 		Command: []string{"sh", "-c", "id -un; id -un 0; ls -d /srv/d/bin /srv/dfs/*"},
-		View:    View{As: &Identity{UID: 54321, GID: 54321}, Binds: []Bind{{Host: drive, Inside: "/srv/dfs"}}}})
+		ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 54321, GID: 54321},
+			Binds: []Bind{{Host: drive, Inside: "/srv/dfs"}}}})
 	if text.String() != "user54321\nroot\n/srv/d/bin\n/srv/dfs/photos\n" {
 		t.Errorf("%+v\n%s", out, text.String())
 	}

@@ -52,8 +52,9 @@ func TestWasm(t *testing.T) {
 		{"none", "[]", "", 1}, {"", "", "", 7},
 	} {
 		var text buffer
-		out := run(t, r, Job{Code: Code{Program: sample, Function: c.function, Args: json.RawMessage(c.args)},
-			Stdout: &text, Limits: Limits{Memory: 128 << 20}})
+		out := run(t, r,
+			Job{ProgramWithArgs: ProgramWithArgs{Program: sample, Function: c.function, Args: json.RawMessage(c.args)},
+				Stdout: &text, Limits: Limits{Memory: 128 << 20}})
 		if out.Cause != Exited || out.Runtime != Wasm || string(out.Result) != c.result || out.ExitCode != c.code ||
 			(out.Err != "") != (c.code == 1) {
 			t.Errorf("%s%s = %s %+v", c.function, c.args, out.Result, out)
@@ -62,15 +63,17 @@ func TestWasm(t *testing.T) {
 			t.Errorf("wrote %q", text.String())
 		}
 	}
-	if out := run(t, r, Job{Code: Code{Program: sample, Function: "spin"},
+	if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: sample, Function: "spin"},
 		Limits: Limits{Time: 50 * time.Millisecond}}); out.Cause != TimedOut {
 		t.Errorf("%+v", out)
 	}
-	if out := run(t, r, Job{Code: Code{Program: sample[:60]}}); out.Cause != Exited || out.Err == "" {
+	if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: sample[:60]}}); out.Cause != Exited ||
+		out.Err == "" {
 		t.Errorf("%+v", out)
 	}
 	library := []byte(strings.Replace(string(sample), "_start", "_other", 1))
-	if out := run(t, r, Job{Code: Code{Program: library}}); out.ExitCode != 1 || !strings.Contains(out.Err, "_start") {
+	if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: library}}); out.ExitCode != 1 ||
+		!strings.Contains(out.Err, "_start") {
 		t.Errorf("a module without _start: %+v", out)
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"dfs/net/localrpc"
 )
 
-// Client is a sidecar's access to the Registry. Safe for concurrent use.
+// Client is a sidecar's access to the OwnTaskRegistry. Safe for concurrent use.
 type Client struct {
 	dataDir  string
-	lifeline *registryConn // stays open, to show the end of the Registry
+	lifeline *trustRegistryClientConn // stays open, to show the end of the OwnTaskRegistry
 }
 
-// Find returns a Client that lasts until ctx ends, or nil if no Registry of this user serves the data directory.
+// Find returns a Client that lasts until ctx ends, or nil if no OwnTaskRegistry of this user serves the data directory.
 func Find(ctx context.Context, dataDir string) *Client {
 	lifeline, err := dial(ctx, dataDir)
 	if err != nil {
@@ -25,10 +25,10 @@ func Find(ctx context.Context, dataDir string) *Client {
 	return &Client{dataDir, lifeline}
 }
 
-// Wait returns when the Registry or the Client has ended.
+// Wait returns when the OwnTaskRegistry or the Client has ended.
 func (c *Client) Wait() { _, _ = io.Copy(io.Discard, c.lifeline.conn) } // an error is an end, too
 
-// Has reports whether the Registry has a mark. A nil Client has none.
+// Has reports whether the OwnTaskRegistry has a mark. A nil Client has none.
 func (c *Client) Has(ctx context.Context, m Mark) (bool, error) {
 	if c == nil {
 		return false, nil
@@ -74,14 +74,14 @@ func (c *Client) Lend(ctx context.Context, m Mark) (end func(), err error) {
 	return conn.close, nil
 }
 
-// registryConn is a connection that ends with its context at the latest.
-type registryConn struct {
+// trustRegistryClientConn is a connection that ends with its context at the latest.
+type trustRegistryClientConn struct {
 	conn  net.Conn
 	in    *json.Decoder
 	close context.CancelFunc
 }
 
-func dial(ctx context.Context, dataDir string) (*registryConn, error) {
+func dial(ctx context.Context, dataDir string) (*trustRegistryClientConn, error) {
 	conn, err := localrpc.Dial(ctx, dataDir, socketName)
 	if err != nil {
 		return nil, fault.Wrap("dfsd dev", err)
@@ -93,11 +93,11 @@ func dial(ctx context.Context, dataDir string) (*registryConn, error) {
 
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { conn.Close() })
-	return &registryConn{conn, json.NewDecoder(conn), cancel}, nil
+	return &trustRegistryClientConn{conn, json.NewDecoder(conn), cancel}, nil
 }
 
-func (x *registryConn) send(verb string, marks ...Mark) (answer bool, err error) {
-	if err = json.NewEncoder(x.conn).Encode(registryRequest{verb, marks}); err == nil {
+func (x *trustRegistryClientConn) send(verb string, marks ...Mark) (answer bool, err error) {
+	if err = json.NewEncoder(x.conn).Encode(taskDigestRequest{verb, marks}); err == nil {
 		err = x.in.Decode(&answer)
 	}
 	return answer, fault.WrapKind("dfsd dev", fault.Unreachable, err)

@@ -17,8 +17,8 @@ import (
 // grantsMax is the size of a generation of marks. Two generations are kept.
 const grantsMax = 1 << 20
 
-// Registry has the marks. Safe for concurrent use.
-type Registry struct {
+// OwnTaskRegistry has the marks. Safe for concurrent use.
+type OwnTaskRegistry struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	serving sync.WaitGroup
@@ -29,21 +29,21 @@ type Registry struct {
 	announced      map[chan struct{}]bool // each is closed with its connection
 }
 
-// NewRegistry returns an empty Registry, which the caller must close.
-func NewRegistry() *Registry {
-	r := &Registry{granted: map[Mark]bool{}, lent: map[Mark]int{}, announced: map[chan struct{}]bool{}}
+// NewRegistry returns an empty OwnTaskRegistry, which the caller must close.
+func NewRegistry() *OwnTaskRegistry {
+	r := &OwnTaskRegistry{granted: map[Mark]bool{}, lent: map[Mark]int{}, announced: map[chan struct{}]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }
 
 // Close ends all trust, and removes the sockets.
-func (r *Registry) Close() {
+func (r *OwnTaskRegistry) Close() {
 	r.cancel()
 	r.serving.Wait()
 }
 
 // ServeDir serves the sidecars that start in a data directory from now on.
-func (r *Registry) ServeDir(dataDir string) error {
+func (r *OwnTaskRegistry) ServeDir(dataDir string) error {
 	l, err := localrpc.Listen(dataDir, socketName)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (r *Registry) ServeDir(dataDir string) error {
 	return nil
 }
 
-func (r *Registry) serve(conn net.Conn) {
+func (r *OwnTaskRegistry) serve(conn net.Conn) {
 	defer conn.Close()
 	defer context.AfterFunc(r.ctx, func() { conn.Close() })()
 	if !SameUser(conn) {
@@ -77,7 +77,7 @@ func (r *Registry) serve(conn net.Conn) {
 	}
 
 	for in := json.NewDecoder(conn); ; {
-		var req registryRequest
+		var req taskDigestRequest
 		if in.Decode(&req) != nil {
 			return
 		}
@@ -103,7 +103,7 @@ func (r *Registry) serve(conn net.Conn) {
 	}
 }
 
-func (r *Registry) announce() (end func()) {
+func (r *OwnTaskRegistry) announce() (end func()) {
 	ended := make(chan struct{})
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,7 +116,7 @@ func (r *Registry) announce() (end func()) {
 	}
 }
 
-func (r *Registry) grant(marks []Mark) {
+func (r *OwnTaskRegistry) grant(marks []Mark) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.granted) >= grantsMax {
@@ -127,7 +127,7 @@ func (r *Registry) grant(marks []Mark) {
 	}
 }
 
-func (r *Registry) lend(m Mark, change int) {
+func (r *OwnTaskRegistry) lend(m Mark, change int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lent[m] += change
@@ -138,7 +138,7 @@ func (r *Registry) lend(m Mark, change int) {
 
 // awaitMark reports whether there is a mark. A peer may take a task before its submitter has heard the id, so a refusal
 // waits for the submissions that are under way.
-func (r *Registry) awaitMark(m Mark) bool {
+func (r *OwnTaskRegistry) awaitMark(m Mark) bool {
 	r.mu.Lock()
 	underWay := slices.Collect(maps.Keys(r.announced))
 	r.mu.Unlock()
@@ -151,7 +151,7 @@ func (r *Registry) awaitMark(m Mark) bool {
 	return r.has(m)
 }
 
-func (r *Registry) has(m Mark) bool {
+func (r *OwnTaskRegistry) has(m Mark) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.granted[m] || r.older[m] || r.lent[m] > 0

@@ -2,7 +2,8 @@
 // with any part of the sandbox missing.
 //
 // Other machines can write the log, so nothing in it can prove the origin of a task. The proof is a Mark in the memory
-// of `dfsd dev` (Registry), which the sidecars of its peers reach through a socket in their data directories (Client).
+// of `dfsd dev` (OwnTaskRegistry), which the sidecars of its peers reach through a socket in their data directories
+// (Client).
 package trust
 
 import (
@@ -43,8 +44,8 @@ func SameUser(conn net.Conn) bool {
 	return user >= 0 && user == os.Getuid()
 }
 
-// registryRequest is a line of JSON, which the Registry answers with true or false.
-type registryRequest struct {
+// taskDigestRequest is a line of JSON, which the OwnTaskRegistry answers with true or false.
+type taskDigestRequest struct {
 	Verb  string
 	Marks []Mark
 }

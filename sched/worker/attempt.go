@@ -196,7 +196,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	op.Ending = proc.Wait()
 
 	// Another peer may have the runtime that is missing here. A confidential task can run only on this peer.
-	if reporter, ok := proc.(RuntimeReporter); ok && reporter.LackedRuntime() && secretName == "" &&
+	if reporter, ok := proc.(MissingRuntimeReporter); ok && reporter.LackedRuntime() && secretName == "" &&
 		w.missingRuntime.recordFirst(a.ID, w.clock()) {
 		return &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
 	}

@@ -14,22 +14,22 @@ import (
 	"dfs/sched/runqueue"
 )
 
-// slotScheduler shares the CPU slots of this peer among its attempts. The cluster's scheduling discipline decides which
-// attempt gets a slot next. A turn is the time for which an attempt has a slot. With a discipline such as round robin,
-// a turn lasts one time slice, and the attempt is frozen between its turns. Without time slices, an attempt keeps its
-// slot until it ends. Safe for concurrent use.
-type slotScheduler struct {
+// cpuSlotScheduler shares the CPU slots of this peer among its attempts. The cluster's scheduling discipline decides
+// which attempt gets a slot next. A turn is the time for which an attempt has a slot. With a discipline such as round
+// robin, a turn lasts one time slice, and the attempt is frozen between its turns. Without time slices, an attempt
+// keeps its slot until it ends. Safe for concurrent use.
+type cpuSlotScheduler struct {
 	queue *runqueue.Queue
 
 	mu       sync.Mutex
 	schedule plane.Schedule
-	byJobID  map[string]*slotState
+	byJobID  map[string]*attemptCPUSlotState
 	halted   bool
 	changed  clock.ChangeBroadcaster // an attempt joins or the discipline changes
 }
 
-// slotState is the scheduling state of one attempt.
-type slotState struct {
+// attemptCPUSlotState is the scheduling state of one attempt.
+type attemptCPUSlotState struct {
 	firstSlot chan struct{} // closed when the attempt first gets a slot
 	done      chan struct{} // closed when the attempt has ended
 
@@ -43,19 +43,19 @@ type slotState struct {
 	gaveUp  bool // the attempt has stopped waiting for its first turn
 }
 
-func newSlotScheduler() *slotScheduler {
+func newSlotScheduler() *cpuSlotScheduler {
 	q, err := runqueue.New(runqueue.Options{})
 	if err != nil {
 		panic(err) // the zero value is valid
 	}
-	return &slotScheduler{queue: q, byJobID: map[string]*slotState{}}
+	return &cpuSlotScheduler{queue: q, byJobID: map[string]*attemptCPUSlotState{}}
 }
 
 // setDiscipline changes the discipline.
-func (ss *slotScheduler) setDiscipline(s plane.Schedule) error {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	if ss.schedule.Discipline == s.Discipline && ss.schedule.Quantum == s.Quantum && ss.schedule.Aging == s.Aging {
+func (c *cpuSlotScheduler) setDiscipline(s plane.Schedule) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.schedule.Discipline == s.Discipline && c.schedule.Quantum == s.Quantum && c.schedule.Aging == s.Aging {
 		return nil
 	}
 
@@ -65,47 +65,47 @@ func (ss *slotScheduler) setDiscipline(s plane.Schedule) error {
 		opts.Quantum = max(1, s.Quantum/ms)
 		opts.Boost = boostQuanta * s.Quantum / ms
 	}
-	if err := ss.queue.Switch(opts); err != nil {
+	if err := c.queue.Switch(opts); err != nil {
 		return err
 	}
 
-	ss.schedule = s
-	ss.notifyLocked()
+	c.schedule = s
+	c.notifyLocked()
 	return nil
 }
 
 const boostQuanta = 100 // mlfq: quanta between moves of all tasks to the top
 
-func (ss *slotScheduler) notifyLocked() {
-	ss.changed.Send()
+func (c *cpuSlotScheduler) notifyLocked() {
+	c.changed.Send()
 }
 
 // awaitSlot queues an attempt for a slot. It returns when the attempt may start, or when ctx has ended.
 //
 // This peer may have taken the task in advance, and the task before it may turn out to be long. Without time slices,
 // the new attempt would wait for that task's end, although another peer may be idle. So in that case awaitSlot waits at
-// most giveBackAfter. Then it sets slotState.gaveUp, and the caller gives the task back to the cluster.
-func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, task plane.Task) (*slotState, error) {
-	state := &slotState{firstSlot: make(chan struct{}), done: make(chan struct{})}
-	ss.mu.Lock()
-	state.halted = ss.halted
+// most giveBackAfter. Then it sets attemptCPUSlotState.gaveUp, and the caller gives the task back to the cluster.
+func (c *cpuSlotScheduler) awaitSlot(ctx context.Context, id string, task plane.Task) (*attemptCPUSlotState, error) {
+	state := &attemptCPUSlotState{firstSlot: make(chan struct{}), done: make(chan struct{})}
+	c.mu.Lock()
+	state.halted = c.halted
 
 	if task.HasTerminal() { // a task with a terminal needs no slot, and runs at once
-		ss.byJobID[id] = state
-		ss.mu.Unlock()
+		c.byJobID[id] = state
+		c.mu.Unlock()
 		state.resume()
 		return state, nil
 	}
 
-	if err := ss.queue.Push(runqueue.Task{ID: id, Priority: int(task.Priority),
+	if err := c.queue.Push(runqueue.Task{ID: id, Priority: int(task.Priority),
 		Estimate: time.Duration(cmp.Or(task.Estimate, task.Expected))}); err != nil {
-		ss.mu.Unlock()
+		c.mu.Unlock()
 		return nil, err
 	}
-	ss.byJobID[id] = state
-	timeSliced := ss.schedule.TimeSliced()
-	ss.notifyLocked()
-	ss.mu.Unlock()
+	c.byJobID[id] = state
+	timeSliced := c.schedule.TimeSliced()
+	c.notifyLocked()
+	c.mu.Unlock()
 
 	giveUpTimer := time.NewTimer(giveBackAfter)
 	defer giveUpTimer.Stop()
@@ -129,7 +129,7 @@ func (ss *slotScheduler) awaitSlot(ctx context.Context, id string, task plane.Ta
 }
 
 // giveUp stops waiting for the first turn. It returns false if that turn has already begun.
-func (s *slotState) giveUp() bool {
+func (s *attemptCPUSlotState) giveUp() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
@@ -141,29 +141,29 @@ func (s *slotState) giveUp() bool {
 }
 
 // leave removes an attempt that has ended.
-func (ss *slotScheduler) leave(id string) {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	ss.queue.Done(id)
-	close(ss.byJobID[id].done)
-	delete(ss.byJobID, id)
+func (c *cpuSlotScheduler) leave(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.queue.Done(id)
+	close(c.byJobID[id].done)
+	delete(c.byJobID, id)
 }
 
 // setStopped freezes an attempt even during its turns, or lets it continue.
-func (ss *slotScheduler) setStopped(id string, frozen bool) {
-	ss.mu.Lock()
-	state := ss.byJobID[id]
-	ss.mu.Unlock()
+func (c *cpuSlotScheduler) setStopped(id string, frozen bool) {
+	c.mu.Lock()
+	state := c.byJobID[id]
+	c.mu.Unlock()
 	if state != nil {
 		state.setFrozenBy(&state.stopped, frozen)
 	}
 }
 
 // letFinish lets an attempt that got TERM run until it ends, even without a slot. Only halt can still freeze it.
-func (ss *slotScheduler) letFinish(id string) {
-	ss.mu.Lock()
-	state := ss.byJobID[id]
-	ss.mu.Unlock()
+func (c *cpuSlotScheduler) letFinish(id string) {
+	c.mu.Lock()
+	state := c.byJobID[id]
+	c.mu.Unlock()
 	if state == nil {
 		return
 	}
@@ -178,29 +178,29 @@ func (ss *slotScheduler) letFinish(id string) {
 }
 
 // halt freezes all attempts and waits until they are frozen. New attempts are frozen too, until resumeAll or resetHalt.
-func (ss *slotScheduler) halt() { ss.setHalted(true) }
+func (c *cpuSlotScheduler) halt() { c.setHalted(true) }
 
 // resumeAll undoes halt.
-func (ss *slotScheduler) resumeAll() { ss.setHalted(false) }
+func (c *cpuSlotScheduler) resumeAll() { c.setHalted(false) }
 
 // resetHalt is called when the session is lost. New attempts may run again. The attempts that halt has frozen stay
 // frozen, because they are being killed.
-func (ss *slotScheduler) resetHalt() {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	ss.halted = false
+func (c *cpuSlotScheduler) resetHalt() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.halted = false
 }
 
-func (ss *slotScheduler) setHalted(halted bool) {
-	ss.mu.Lock()
-	if ss.halted == halted {
-		ss.mu.Unlock()
+func (c *cpuSlotScheduler) setHalted(halted bool) {
+	c.mu.Lock()
+	if c.halted == halted {
+		c.mu.Unlock()
 		return
 	}
 
-	ss.halted = halted
-	states := slices.Collect(maps.Values(ss.byJobID))
-	ss.mu.Unlock()
+	c.halted = halted
+	states := slices.Collect(maps.Values(c.byJobID))
+	c.mu.Unlock()
 
 	var wg sync.WaitGroup
 	for _, state := range states {
@@ -211,13 +211,13 @@ func (ss *slotScheduler) setHalted(halted bool) {
 }
 
 // runSlot gives one slot to attempts, one after the other, until ctx ends.
-func (ss *slotScheduler) runSlot(ctx context.Context) {
+func (c *cpuSlotScheduler) runSlot(ctx context.Context) {
 	for ctx.Err() == nil {
-		ss.mu.Lock()
-		changed := ss.changed.C()
-		id, slice, ok := ss.queue.Pop()
-		state := ss.byJobID[id]
-		ss.mu.Unlock()
+		c.mu.Lock()
+		changed := c.changed.C()
+		id, slice, ok := c.queue.Pop()
+		state := c.byJobID[id]
+		c.mu.Unlock()
 		if !ok {
 			select {
 			case <-changed:
@@ -230,15 +230,17 @@ func (ss *slotScheduler) runSlot(ctx context.Context) {
 			continue // the attempt has just ended
 		}
 		state.resume()
-		if ss.awaitTurnEnd(ctx, id, state, slice) {
-			ss.queue.Charge(id, state.suspend())
-			ss.queue.Return(id)
+		if c.awaitTurnEnd(ctx, id, state, slice) {
+			c.queue.Charge(id, state.suspend())
+			c.queue.Return(id)
 		}
 	}
 }
 
 // awaitTurnEnd waits for the end of a turn. It returns true if the attempt has not ended, and needs another turn.
-func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, state *slotState, slice time.Duration) bool {
+func (c *cpuSlotScheduler) awaitTurnEnd(
+	ctx context.Context, id string, state *attemptCPUSlotState, slice time.Duration,
+) bool {
 	var end <-chan time.Time
 	if slice > 0 {
 		timer := time.NewTimer(slice)
@@ -248,10 +250,10 @@ func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, state *slo
 
 	for {
 		// The channel is taken before the check, so that an arrival between the two is not missed.
-		ss.mu.Lock()
-		changed := ss.changed.C()
-		ss.mu.Unlock()
-		if ss.queue.Preempts(id) {
+		c.mu.Lock()
+		changed := c.changed.C()
+		c.mu.Unlock()
+		if c.queue.Preempts(id) {
 			return true
 		}
 		select {
@@ -261,7 +263,7 @@ func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, state *slo
 			return false
 		case <-changed:
 		case <-end:
-			if ss.queue.Len() > 0 {
+			if c.queue.Len() > 0 {
 				return true
 			}
 			end = time.After(slice) // no other attempt waits for the slot
@@ -270,7 +272,7 @@ func (ss *slotScheduler) awaitTurnEnd(ctx context.Context, id string, state *slo
 }
 
 // setFrozenBy sets or clears reason, which points to s.stopped or s.halted. The attempt is frozen while either is set.
-func (s *slotState) setFrozenBy(reason *bool, set bool) {
+func (s *attemptCPUSlotState) setFrozenBy(reason *bool, set bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if *reason == set {
@@ -287,7 +289,7 @@ func (s *slotState) setFrozenBy(reason *bool, set bool) {
 }
 
 // setProcess sets the process of an attempt.
-func (s *slotState) setProcess(p Process) {
+func (s *attemptCPUSlotState) setProcess(p Process) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.proc = p
@@ -296,7 +298,7 @@ func (s *slotState) setProcess(p Process) {
 	}
 }
 
-func (s *slotState) resume() {
+func (s *attemptCPUSlotState) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.gaveUp {
@@ -315,7 +317,7 @@ func (s *slotState) resume() {
 
 // suspend freezes the attempt and returns the CPU time that it has used in this turn. An attempt whose program is still
 // starting is not frozen; its CPU time is charged to its next turn.
-func (s *slotState) suspend() time.Duration {
+func (s *attemptCPUSlotState) suspend() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.proc == nil {

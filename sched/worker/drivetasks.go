@@ -10,17 +10,17 @@ import (
 
 const driveTasksMax = 10_000
 
-// driveTaskSet is the set of ready tasks that are known to need the drive. Only a peer without a mount uses the set: it
-// must leave these tasks to other peers. The list of ready tasks (plane.Ready) does not say whether a task needs the
-// drive. So such a peer looks up each task before taking it, and remembers the answer here.
-type driveTaskSet map[uint64]bool
+// tasksNeedingMount is the set of ready tasks that are known to need the drive. Only a peer without a mount uses the
+// set: it must leave these tasks to other peers. The list of ready tasks (plane.Ready) does not say whether a task
+// needs the drive. So such a peer looks up each task before taking it, and remembers the answer here.
+type tasksNeedingMount map[uint64]bool
 
 // filterOut returns the tasks of work that are not in s.
-func (s driveTaskSet) filterOut(work []plane.Ready) []plane.Ready {
-	if len(s) == 0 {
+func (m tasksNeedingMount) filterOut(work []plane.Ready) []plane.Ready {
+	if len(m) == 0 {
 		return work
 	}
-	return slices.DeleteFunc(slices.Clone(work), func(t plane.Ready) bool { return s[t.ID] })
+	return slices.DeleteFunc(slices.Clone(work), func(t plane.Ready) bool { return m[t.ID] })
 }
 
 // dropDriveTasks removes from assigned the tasks that need the drive, if this peer has no mount. After a removal it

@@ -150,7 +150,7 @@ func (p *sleeper) Stop(grace time.Duration) {
 	time.AfterFunc(grace, p.stop)
 }
 
-// LackedRuntime implements RuntimeReporter.
+// LackedRuntime implements MissingRuntimeReporter.
 func (p *sleeper) LackedRuntime() bool {
 	<-p.done
 	return p.j.Task.Name == "picky" && p.m.peer != "host-b"

@@ -250,7 +250,7 @@ func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.
 
 	peers := assign.Candidates(reply)
 	assignments := assign.Plan(reply.Work, peers, reply.Bank.Free(), reply.Tasks...)
-	selfIndex := slices.IndexFunc(peers, func(p assign.Candidate) bool { return p.Peer == self })
+	selfIndex := slices.IndexFunc(peers, func(p assign.CandidatePeer) bool { return p.Peer == self })
 	if selfIndex < 0 {
 		return nil, false // this peer is not a member yet
 	}

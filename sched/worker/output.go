@@ -145,14 +145,14 @@ type Output struct {
 }
 
 // Writer returns the writer of a stream.
-func (o *Output) Writer(stream byte) io.Writer { return &streamWriter{o, stream} }
+func (o *Output) Writer(stream byte) io.Writer { return &taskOutputWriter{o, stream} }
 
-type streamWriter struct {
+type taskOutputWriter struct {
 	output *Output
 	stream byte
 }
 
-func (w *streamWriter) Write(b []byte) (int, error) {
+func (w *taskOutputWriter) Write(b []byte) (int, error) {
 	for piece := range slices.Chunk(b, pieceMax) {
 		if err := w.output.write(w.stream, piece); err != nil {
 			return 0, err

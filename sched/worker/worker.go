@@ -93,9 +93,9 @@ type Process interface {
 // Signaler is a Process whose program receives signals, such as INT.
 type Signaler interface{ Signal(name string) error }
 
-// RuntimeReporter is a Process that may find out only after its start that this machine cannot run the program. That
-// happens only to scripts that were submitted below level.NoSurprises, and turn out to need python3.
-type RuntimeReporter interface {
+// MissingRuntimeReporter is a Process that may find out only after its start that this machine cannot run the program.
+// That happens only to scripts that were submitted below level.NoSurprises, and turn out to need python3.
+type MissingRuntimeReporter interface {
 	// LackedRuntime reports whether the program failed because this machine lacks a runtime, before the program had any
 	// effect. It is then safe to run the task on another machine. Call LackedRuntime after Wait.
 	LackedRuntime() bool
@@ -150,7 +150,7 @@ type Worker struct {
 	sessionOpened  chan struct{} // capacity 1: a session was opened
 	meter          link.Meter
 	outputs        outputStore
-	slots          *slotScheduler
+	slots          *cpuSlotScheduler
 	attemptsWG     sync.WaitGroup // counts the goroutines that run attempts
 	secretsMu      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
 
@@ -171,7 +171,7 @@ type Worker struct {
 	lastFullRead   time.Duration            // when step last read the whole list of ready tasks
 	plannedSince   map[uint64]time.Duration // by task id: since when this peer has waited for another to take it
 	missingRuntime missingRuntimeTasks
-	driveTasks     driveTaskSet
+	driveTasks     tasksNeedingMount
 }
 
 // New returns a Worker, which does nothing until Run is called.
@@ -201,7 +201,7 @@ func New(opts Options) *Worker {
 		slots:         newSlotScheduler(),
 		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
 			empty: emptyOutputList{limit: emptyOutputsMax}},
-		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: driveTaskSet{}}
+		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: tasksNeedingMount{}}
 }
 
 // Run takes and runs tasks until ctx ends. Then it sends SIGTERM to the running programs, and kills those that are left

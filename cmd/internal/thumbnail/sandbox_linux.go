@@ -62,8 +62,10 @@ func startSandbox(argv []string, input, output *os.File) (*jail.Sandbox, error) 
 		return nil, err
 	}
 	defer null.Close()
-	spec := jail.Spec{Argv: argv, ProgramView: jail.ProgramView{Env: []string{"PATH=" + jail.Path}, Dir: "/"},
-		Memory: sandboxMemory, Scratch: 1 << 20, Processes: 512} // some codecs start threads for each processor
+	spec := jail.Spec{Argv: argv,
+		ProgramEnvironment: jail.ProgramEnvironment{Env: []string{"PATH=" + jail.Path}, Dir: "/"},
+		// Some codecs start threads for each processor.
+		Memory: sandboxMemory, Scratch: 1 << 20, Processes: 512}
 	if os.Getuid() == 0 {
 		spec.As = &jail.Identity{UID: nobody, GID: nobody}
 	}

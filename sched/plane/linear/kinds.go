@@ -185,8 +185,8 @@ var Queues = Workload{
 	},
 }
 
-// unknownReceive is a receive with an unknown outcome.
-type unknownReceive struct {
+// indeterminateDequeue is a receive with an unknown outcome.
+type indeterminateDequeue struct {
 	client int
 	call   time.Time
 }
@@ -210,7 +210,7 @@ func (r *historyRun) useQueue(c *testClient) {
 	switch {
 	case isUnknown(err):
 		r.mu.Lock()
-		r.unknown[session.ID] = unknownReceive{c.id, call}
+		r.unknown[session.ID] = indeterminateDequeue{c.id, call}
 		r.mu.Unlock()
 		c.id = r.newClientID()
 		return

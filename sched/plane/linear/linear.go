@@ -51,7 +51,7 @@ type historyRun struct {
 	clientCount int // the last id given out
 	token       uint64
 	textCount   int
-	unknown     map[uint64]unknownReceive // by session
+	unknown     map[uint64]indeterminateDequeue // by session
 }
 
 type testClient struct {
@@ -64,7 +64,8 @@ type testClient struct {
 // Run lets clients work until ctx ends, and returns the history. The caller must have repaired all faults by then, so
 // that unknown outcomes can be found out.
 func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed uint64) []porcupine.Operation {
-	r := &historyRun{t: t, name: fmt.Sprintf("%s-%x", w.Name, seed), peers: peers, unknown: map[uint64]unknownReceive{}}
+	r := &historyRun{t: t, name: fmt.Sprintf("%s-%x", w.Name, seed), peers: peers,
+		unknown: map[uint64]indeterminateDequeue{}}
 	if w.setup != nil {
 		if _, err := r.proposeUntilKnown(w.setup(r.name)); err != nil {
 			t.Error(err)

@@ -20,16 +20,16 @@ const combinedBytesMax = 256 << 10
 // and are then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under
 // way is proposed at once.
 func CombineOps(daemon Daemon) Daemon {
-	return &combiningDaemon{Daemon: daemon, ends: opCombiner{daemon: daemon, join: joinEnds},
-		submits: opCombiner{daemon: daemon, join: joinSubmits}}
+	return &proposalBatchingClient{Daemon: daemon, ends: proposalBatcher{daemon: daemon, join: joinEnds},
+		submits: proposalBatcher{daemon: daemon, join: joinSubmits}}
 }
 
-type combiningDaemon struct {
+type proposalBatchingClient struct {
 	Daemon
-	ends, submits opCombiner
+	ends, submits proposalBatcher
 }
 
-func (t *combiningDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (t *proposalBatchingClient) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	switch op := op.(type) {
 	case *plane.Finish:
 		return t.ends.propose(ctx, op)
@@ -41,8 +41,8 @@ func (t *combiningDaemon) Propose(ctx context.Context, op plane.Op) (plane.Resul
 	return t.Daemon.Propose(ctx, op)
 }
 
-// waitingOp is an op whose proposer waits for the answer.
-type waitingOp struct {
+// queuedProposal is an op whose proposer waits for the answer.
+type queuedProposal struct {
 	op        plane.Op
 	size      int
 	done      chan opAnswer // one slot
@@ -54,37 +54,37 @@ type opAnswer struct {
 	err error
 }
 
-// opCombiner combines the ops of one kind. It has at most one proposal under way.
-type opCombiner struct {
+// proposalBatcher combines the ops of one kind. It has at most one proposal under way.
+type proposalBatcher struct {
 	daemon Daemon
-	join   func([]*waitingOp) (op plane.Op, split func(plane.Result) []opAnswer)
+	join   func([]*queuedProposal) (op plane.Op, split func(plane.Result) []opAnswer)
 
 	mu              sync.Mutex
 	proposing       bool
-	waiting         []*waitingOp
+	waiting         []*queuedProposal
 	uncombinedUntil time.Time // until this time, ops are not combined
 }
 
-func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	// An invalid op would make the log refuse all ops that are combined with it.
 	if err := plane.Check(op); err != nil {
 		return plane.Result{}, err
 	}
 
-	waiter := &waitingOp{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1),
+	waiter := &queuedProposal{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1),
 		abandoned: make(chan struct{})}
-	c.mu.Lock()
-	if time.Now().Before(c.uncombinedUntil) {
-		c.mu.Unlock()
-		return c.daemon.Propose(ctx, op)
+	b.mu.Lock()
+	if time.Now().Before(b.uncombinedUntil) {
+		b.mu.Unlock()
+		return b.daemon.Propose(ctx, op)
 	}
 
-	c.waiting = append(c.waiting, waiter)
-	if !c.proposing {
-		c.proposing = true
-		go c.proposeWaiting() // ends when no op is waiting
+	b.waiting = append(b.waiting, waiter)
+	if !b.proposing {
+		b.proposing = true
+		go b.proposeWaiting() // ends when no op is waiting
 	}
-	c.mu.Unlock()
+	b.mu.Unlock()
 
 	select {
 	case answer := <-waiter.done:
@@ -99,29 +99,29 @@ func (c *opCombiner) propose(ctx context.Context, op plane.Op) (plane.Result, er
 }
 
 // proposeWaiting proposes the waiting ops until none is left.
-func (c *opCombiner) proposeWaiting() {
+func (b *proposalBatcher) proposeWaiting() {
 	for {
-		c.mu.Lock()
-		batch := c.nextLocked()
-		c.proposing = len(batch) > 0
-		c.mu.Unlock()
+		b.mu.Lock()
+		batch := b.nextLocked()
+		b.proposing = len(batch) > 0
+		b.mu.Unlock()
 		if len(batch) == 0 {
 			return
 		}
-		c.proposeCombined(batch)
+		b.proposeCombined(batch)
 	}
 }
 
 // nextLocked removes and returns the next ops to combine. It drops ops whose proposer has stopped waiting.
-func (c *opCombiner) nextLocked() (batch []*waitingOp) {
+func (b *proposalBatcher) nextLocked() (batch []*queuedProposal) {
 	size := 0
-	for len(c.waiting) > 0 && len(batch) < plane.TogetherMax {
-		waiter := c.waiting[0]
+	for len(b.waiting) > 0 && len(batch) < plane.TogetherMax {
+		waiter := b.waiting[0]
 		size += waiter.size
 		if size > combinedBytesMax && len(batch) > 0 {
 			break
 		}
-		c.waiting = c.waiting[1:]
+		b.waiting = b.waiting[1:]
 		select {
 		case <-waiter.abandoned:
 			size -= waiter.size
@@ -133,7 +133,7 @@ func (c *opCombiner) nextLocked() (batch []*waitingOp) {
 }
 
 // proposeCombined proposes the ops as one op. It returns when every proposer has its answer or has stopped waiting.
-func (c *opCombiner) proposeCombined(batch []*waitingOp) {
+func (b *proposalBatcher) proposeCombined(batch []*queuedProposal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	watcherDone := make(chan struct{})
 	defer func() { cancel(); <-watcherDone }()
@@ -152,8 +152,8 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 	}()
 
 	if len(batch) > 1 {
-		op, split := c.join(batch)
-		res, err := c.daemon.Propose(ctx, op)
+		op, split := b.join(batch)
+		res, err := b.daemon.Propose(ctx, op)
 		switch fault.KindOf(err) {
 		case fault.Timeout, fault.Unreachable, fault.Canceled: // nobody knows whether it happened
 			for _, waiter := range batch {
@@ -161,9 +161,9 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 			}
 			return
 		case fault.Unsupported:
-			c.mu.Lock()
-			c.uncombinedUntil = time.Now().Add(combineBackoff)
-			c.mu.Unlock()
+			b.mu.Lock()
+			b.uncombinedUntil = time.Now().Add(combineBackoff)
+			b.mu.Unlock()
 		default:
 			if err == nil {
 				for i, answer := range split(res) {
@@ -178,14 +178,14 @@ func (c *opCombiner) proposeCombined(batch []*waitingOp) {
 	var wg sync.WaitGroup // propose the ops one by one, so that a refused op does not block the others
 	for _, waiter := range batch {
 		wg.Go(func() {
-			res, err := c.daemon.Propose(ctx, waiter.op)
+			res, err := b.daemon.Propose(ctx, waiter.op)
 			waiter.done <- opAnswer{res, err}
 		})
 	}
 	wg.Wait()
 }
 
-func joinEnds(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
+func joinEnds(batch []*queuedProposal) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.FinishAll{}
 	for _, waiter := range batch {
 		op.Ends = append(op.Ends, *waiter.op.(*plane.Finish))
@@ -207,7 +207,7 @@ func joinEnds(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
 	}
 }
 
-func joinSubmits(batch []*waitingOp) (plane.Op, func(plane.Result) []opAnswer) {
+func joinSubmits(batch []*queuedProposal) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.SubmitAll{}
 	for _, waiter := range batch {
 		op.All = append(op.All, *waiter.op.(*plane.Submit))

@@ -14,11 +14,11 @@ const topicsMax = 1_000 // if more topics are pending for a follower, it gets ni
 // follower is slow, its pending changes are merged. The zero value works. Safe for concurrent use.
 type Hub struct {
 	mu        sync.Mutex
-	followers map[*hubFollower]struct{}
+	followers map[*topicChangeSubscriber]struct{}
 }
 
-// hubFollower has the topics that a follower has not received yet.
-type hubFollower struct {
+// topicChangeSubscriber has the topics that a follower has not received yet.
+type topicChangeSubscriber struct {
 	topics     []string
 	allChanged bool
 	ready      chan struct{} // one slot
@@ -44,12 +44,12 @@ func (h *Hub) Publish(topics []string) {
 
 // Follow implements the method of Daemon.
 func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
-	f := &hubFollower{allChanged: true, ready: make(chan struct{}, 1)}
+	f := &topicChangeSubscriber{allChanged: true, ready: make(chan struct{}, 1)}
 	f.ready <- struct{}{}
 
 	h.mu.Lock()
 	if h.followers == nil {
-		h.followers = map[*hubFollower]struct{}{}
+		h.followers = map[*topicChangeSubscriber]struct{}{}
 	}
 	h.followers[f] = struct{}{}
 	h.mu.Unlock()

@@ -24,8 +24,8 @@ type Holder interface {
 // EncryptedFile is an empty file in DATA/tasks. The sidecar creates it once nothing in that directory is plain.
 const EncryptedFile = "encrypted"
 
-// localKeyAnswer is the answer to a request for the key.
-type localKeyAnswer struct {
+// localEncryptionKeyReply is the answer to a request for the key.
+type localEncryptionKeyReply struct {
 	Key      []byte `json:"key"`
 	Encrypts bool   `json:"encrypts"`
 }
@@ -40,7 +40,7 @@ const (
 func serveKey(mux *http.ServeMux, h Holder) {
 	mux.HandleFunc("GET "+keyPath, func(w http.ResponseWriter, _ *http.Request) {
 		key, encrypts := h.LocalKey()
-		json.NewEncoder(w).Encode(localKeyAnswer{key[:], encrypts})
+		json.NewEncoder(w).Encode(localEncryptionKeyReply{key[:], encrypts})
 	})
 }
 
@@ -98,7 +98,7 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 }
 
 // fetchLocalKey asks for the key. A daemon of an earlier version has none.
-func (r *Remote) fetchLocalKey(ctx context.Context) (answer localKeyAnswer, err error) {
+func (r *Remote) fetchLocalKey(ctx context.Context) (answer localEncryptionKeyReply, err error) {
 	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, keyPath, nil)
 	if err != nil {
 		return answer, err
@@ -110,7 +110,8 @@ func (r *Remote) fetchLocalKey(ctx context.Context) (answer localKeyAnswer, err 
 	case http.StatusOK:
 		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<10)).Decode(&answer)
 		if err != nil || len(answer.Key) != len(crypt.Key{}) {
-			return localKeyAnswer{}, fault.New("local key", fault.Invalid, "the daemon's answer cannot be read")
+			return localEncryptionKeyReply{},
+				fault.New("local key", fault.Invalid, "the daemon's answer cannot be read")
 		}
 		return answer, nil
 	}

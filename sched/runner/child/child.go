@@ -34,7 +34,7 @@ func Main() int {
 
 		done := protocol.DoneReport{End: protocol.Refused, ExitCode: 1}
 		if err == nil {
-			done = run(msg.Run, tree, runnerHost{conn})
+			done = run(msg.Run, tree, hostCallForwarder{conn})
 			tree.Close()
 		} else {
 			done.Err = err.Error()
@@ -49,26 +49,27 @@ func Main() int {
 
 var wasmMachine wasm.ModuleRunner
 
-func run(req *protocol.RunRequest, tree *files.BindTree, host runnerHost) protocol.DoneReport {
+func run(req *protocol.RunRequest, tree *files.BindTree, host hostCallForwarder) protocol.DoneReport {
 	if req.Runtime == "wasm" {
-		return wasmMachine.Run(req, tree, wasm.Stdio{In: &stdinReader{runnerHost: host}, Out: outputWriter{host, false},
+		return wasmMachine.Run(req, tree, wasm.Stdio{In: &stdinReader{hostCallForwarder: host},
+			Out: outputWriter{host, false},
 			Err: outputWriter{host, true}})
 	}
 	return script.Run(req, tree, host)
 }
 
-// runnerHost sends the calls of a program to the runner.
-type runnerHost struct{ conn *protocol.Conn }
+// hostCallForwarder sends the calls of a program to the runner.
+type hostCallForwarder struct{ conn *protocol.Conn }
 
-func (h runnerHost) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
+func (h hostCallForwarder) Ask(name string, args json.RawMessage) (json.RawMessage, error) {
 	return h.conn.Ask(name, args)
 }
 
-func (h runnerHost) Print(text string) { outputWriter{h, false}.Write([]byte(text)) }
+func (h hostCallForwarder) Print(text string) { outputWriter{h, false}.Write([]byte(text)) }
 
 // outputWriter is the standard output or error of a module.
 type outputWriter struct {
-	runnerHost
+	hostCallForwarder
 	isStderr bool
 }
 
@@ -78,7 +79,7 @@ func (o outputWriter) Write(b []byte) (int, error) {
 
 // stdinReader is the standard input of a module.
 type stdinReader struct {
-	runnerHost
+	hostCallForwarder
 	unread []byte
 }
 

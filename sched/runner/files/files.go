@@ -47,10 +47,10 @@ func (b *Bind) UnmarshalJSON(text []byte) error {
 // BindTree has the directories of a program. Not safe for concurrent use with Close.
 type BindTree struct {
 	dir    string
-	mounts []openBind
+	mounts []openedBindMount
 }
 
-type openBind struct {
+type openedBindMount struct {
 	Bind
 	root *os.Root
 }
@@ -65,7 +65,7 @@ func Open(dir string, binds []Bind) (*BindTree, error) {
 			return nil, fault.WrapKind("files", fault.NotExist, err)
 		}
 		b.Inside = path.Clean("/" + b.Inside)
-		t.mounts = append(t.mounts, openBind{b, root})
+		t.mounts = append(t.mounts, openedBindMount{b, root})
 	}
 	return t, nil
 }

@@ -88,7 +88,8 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	}
 	defer null.Close()
 	b, err := Start("/proc/self/exe", Spec{Argv: []string{"sleep", "1000"},
-		ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20,
+		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20,
+		Scratch:   1 << 20,
 		Processes: 8,
 		Weaker:    true}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
@@ -112,7 +113,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 	}
 	defer null.Close()
 	b := &Sandbox{group: &controlGroup{pids: filepath.Join(t.TempDir(), "gone")}, ended: make(chan struct{})}
-	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramView: ProgramView{Dir: "/tmp"}},
+	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"}},
 		Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
@@ -123,7 +124,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 func TestARemovedGroupIsMadeAgain(t *testing.T) {
 	h := ownHierarchy()
 	if !h.canLimit() {
-		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(localMachine{}))
+		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(hostFeatureReader{}))
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -146,7 +147,8 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 			}
 		}()
 		b, err := Start("/proc/self/exe", Spec{Argv: []string{"true"},
-			ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20, Scratch: 1 << 20,
+			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/tmp"}, Memory: 64 << 20,
+			Scratch:   1 << 20,
 			Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 		close(started)
 		<-over
@@ -200,7 +202,8 @@ func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 	for share, refused := range map[int]bool{8: true, 128: false} {
 		processShare = func() int { return share }
 		b, err := Start(self, Spec{Argv: []string{"sh", "-c", "for i in $(seq 64); do sleep 600 & done"},
-			ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 256 << 20, Scratch: 1 << 20,
+			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 256 << 20,
+			Scratch:   1 << 20,
 			Processes: 4096},
 			Pipes{Stdin: null, Stdout: null, Stderr: null})
 		if err != nil {

@@ -42,8 +42,8 @@ type seccompResponse struct {
 
 const connectsMax = 8 // at once; each needs a thread, and the others wait
 
-// connectProxy carries out the connects of a sandbox.
-type connectProxy struct {
+// connectSyscallProxy carries out the connects of a sandbox.
+type connectSyscallProxy struct {
 	scratchDev uint64 // device of the scratch file system: every socket there was made inside
 }
 
@@ -58,7 +58,7 @@ func serveConnects() int {
 		return 1
 	}
 
-	proxy := &connectProxy{scratchDev: info.Dev}
+	proxy := &connectSyscallProxy{scratchDev: info.Dev}
 	free := make(chan *seccompNotif, connectsMax)
 	for i := range calls {
 		free <- &calls[i]
@@ -94,7 +94,7 @@ func serveConnects() int {
 const addressMax = 128 // bytes of the longest address
 
 // connect does what the caller asked for.
-func (c *connectProxy) connect(notif *seccompNotif) error {
+func (c *connectSyscallProxy) connect(notif *seccompNotif) error {
 	size := notif.arguments[2]
 	if size > addressMax {
 		return unix.EINVAL
@@ -136,7 +136,7 @@ func (c *connectProxy) connect(notif *seccompNotif) error {
 }
 
 // openOwnSocket opens the socket that a process calls name. The error is unix.EACCES if it was made outside.
-func (c *connectProxy) openOwnSocket(pid uint32, name string) (int, error) {
+func (c *connectSyscallProxy) openOwnSocket(pid uint32, name string) (int, error) {
 	if !path.IsAbs(name) {
 		name = fmt.Sprintf("/proc/%d/cwd/%s", pid, name)
 	}

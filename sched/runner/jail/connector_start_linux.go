@@ -14,20 +14,20 @@ const (
 	callsFD        = 4          // its memory for the calls that it has taken: see takenCalls
 )
 
-// connectorLauncher says how process 1 starts the connector.
+// connectProxyLauncher says how process 1 starts the connector.
 //
 // Most short programs never connect, so the connector is usually started by the first call. That is only safe for a
 // static binary. A dynamic linker would read the sandbox's files, which a task can replace by the place of its binds.
 // So a dynamic binary is started early, before the root changes.
-type connectorLauncher struct {
+type connectProxyLauncher struct {
 	early        bool
 	ours, theirs int // process 1's descriptors of a pair of sockets, if early is set
-	binary       resultCell
-	calls        resultCell // becomes callsFD
+	binary       syscallResultSlot
+	calls        syscallResultSlot // becomes callsFD
 }
 
 // prepare adds the steps before the root changes.
-func (c *connectorLauncher) prepare(s *syscallScript) {
+func (c *connectProxyLauncher) prepare(s *syscallScript) {
 	s.describe("start the connector")
 	c.binary = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
 	c.calls = s.call(unix.SYS_MEMFD_CREATE, "calls", unix.MFD_CLOEXEC).tolerate().result()
@@ -40,7 +40,7 @@ func (c *connectorLauncher) prepare(s *syscallScript) {
 }
 
 // finish adds the steps after the start of the program.
-func (c *connectorLauncher) finish(s *syscallScript) {
+func (c *connectProxyLauncher) finish(s *syscallScript) {
 	if c.early {
 		c.sendListener(s)
 	} else {
@@ -58,7 +58,7 @@ func (c *connectorLauncher) finish(s *syscallScript) {
 	}
 }
 
-func (c *connectorLauncher) sendListener(s *syscallScript) {
+func (c *connectProxyLauncher) sendListener(s *syscallScript) {
 	fds := unix.UnixRights(listenerFD)
 	iov := s.putBytes(bytesOf[uint64](0, 1))
 	s.setPointer(iov, s.putString(""))
@@ -69,7 +69,7 @@ func (c *connectorLauncher) sendListener(s *syscallScript) {
 }
 
 // start adds steps that start the connector with the descriptor fd. No failure of them is reported.
-func (c *connectorLauncher) start(s *syscallScript, fd int) {
+func (c *connectProxyLauncher) start(s *syscallScript, fd int) {
 	fork := s.call(unix.SYS_CLONE, int(unix.SIGCHLD)).tolerate()
 	fork.into(s.connector)
 	s.call(unix.SYS_CLOSE_RANGE, 0, talkOutFD).tolerate()

@@ -191,7 +191,9 @@ func (s *syscallScript) filterSyscalls(network bool) {
 
 	s.describe("filter system calls")
 	fprog := s.putFilter(filter)
-	install := func(flags int) stepRef { return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog) }
+	install := func(flags int) syscallStepHandle {
+		return s.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, fprog)
+	}
 	if network {
 		install(0)
 		return
@@ -203,7 +205,7 @@ func (s *syscallScript) filterSyscalls(network bool) {
 }
 
 // putFilter adds a filter to the data.
-func (s *syscallScript) putFilter(filter []unix.SockFilter) dataOffset {
+func (s *syscallScript) putFilter(filter []unix.SockFilter) syscallDataOffset {
 	fprog := s.putBytes(bytesOf(uint64(len(filter)), 0)) // struct sock_fprog, on little-endian machines
 	s.setPointer(fprog+8, uintptr(s.putBytes(bytesOf(filter...))))
 	return fprog

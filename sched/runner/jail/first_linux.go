@@ -14,14 +14,14 @@ import (
 // Descriptors of process 1, after the three standard ones. Further descriptors from the runner follow.
 const (
 	talkInFD, talkOutFD = 3, 4 // the program gets them
-	// socket: helloMessage and exitReport go out; the script and then the numbers of signals come in
+	// socket: spawnResultMessage and exitReport go out; the script and then the numbers of signals come in
 	runnerFD   = 5
 	listenerFD = 6 // gets the program's connect calls
 )
 
-// helloMessage answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the
+// spawnResultMessage answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the
 // spawner.
-type helloMessage struct {
+type spawnResultMessage struct {
 	errno    int32 // why there is no process 1, or why it ends
 	started  bool
 	inCgroup bool // it began in the control group of version 2
@@ -38,23 +38,23 @@ type exitReport struct {
 	leftFiles, scratchFull bool // see ExitInfo
 }
 
-// rightsMessage is a control message with descriptors.
-type rightsMessage struct {
+// fdPassingMessage is a control message with descriptors.
+type fdPassingMessage struct {
 	unix.Cmsghdr
 	fds [253]int32 // the kernel's limit
 }
 
 // pid1 has the variables of process 1, for which its stack is too small.
 var pid1 struct {
-	scriptHeader
+	syscallScriptHeader
 	list, data uintptr // addresses of the script's parts
 
-	hello       helloMessage
+	hello       spawnResultMessage
 	report      exitReport
 	clone       [11]uint64 // struct clone_args
 	message     struct{ name, nameLen, iov, iovLen, control, controlLen, flags uintptr }
 	iov         [2]uintptr
-	rights      rightsMessage
+	rights      fdPassingMessage
 	mask        uint64
 	action      [4]uint64 // struct sigaction with SIG_DFL
 	polled      [3]unix.PollFd
@@ -84,7 +84,7 @@ func pointerAt(address uintptr) unsafe.Pointer { return unsafe.Add(nil, address)
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func cellValue(c resultCell) *int32 { return (*int32)(pointerAt(pid1.data + uintptr(c))) }
+func cellValue(c syscallResultSlot) *int32 { return (*int32)(pointerAt(pid1.data + uintptr(c))) }
 
 //go:nosplit
 //go:norace
@@ -224,9 +224,10 @@ func closeOthers() unix.Errno {
 //go:norace
 //go:nocheckptr
 func loadScript() {
-	message := prepareRecvmsg(uintptr(unsafe.Pointer(&pid1.scriptHeader)), unsafe.Sizeof(pid1.scriptHeader))
+	message := prepareRecvmsg(uintptr(unsafe.Pointer(&pid1.syscallScriptHeader)),
+		unsafe.Sizeof(pid1.syscallScriptHeader))
 	n, errno := rawSyscall(unix.SYS_RECVMSG, runnerFD, message, unix.MSG_CMSG_CLOEXEC, 0)
-	if errno != 0 || n != unsafe.Sizeof(pid1.scriptHeader) || pid1.message.flags&unix.MSG_CTRUNC != 0 {
+	if errno != 0 || n != unsafe.Sizeof(pid1.syscallScriptHeader) || pid1.message.flags&unix.MSG_CTRUNC != 0 {
 		exit(1)
 	}
 
@@ -246,7 +247,7 @@ func loadScript() {
 
 	pid1.data = pid1.list + data
 	for ; pointers < data; pointers += 4 {
-		*(*uintptr)(pointerAt(pid1.data + uintptr(*(*dataOffset)(pointerAt(pid1.list + pointers))))) += pid1.data
+		*(*uintptr)(pointerAt(pid1.data + uintptr(*(*syscallDataOffset)(pointerAt(pid1.list + pointers))))) += pid1.data
 	}
 }
 
@@ -267,7 +268,7 @@ func runSteps(i uint32) {
 			if step.addresses>>n&1 != 0 {
 				args[n] += pid1.data
 			} else if step.cells>>n&1 != 0 {
-				args[n] = uintptr(*cellValue(resultCell(args[n])))
+				args[n] = uintptr(*cellValue(syscallResultSlot(args[n])))
 			}
 		}
 

@@ -12,7 +12,7 @@ import (
 // extraMount is an entry of Spec.Further that is open, and is mounted nowhere yet.
 type extraMount struct {
 	inside string
-	fd     resultCell // -1 if it could not be opened
+	fd     syscallResultSlot // -1 if it could not be opened
 	isDir  bool
 }
 
@@ -57,9 +57,9 @@ func (s *Spec) hidesMountPoint(inside string) bool {
 // that link leads to the real place, which has an entry of its own.
 func (s *syscallScript) showFurther(mount extraMount) {
 	s.describe("show", mount.inside)
-	steps := []stepRef{s.call(unix.SYS_FCNTL, mount.fd, unix.F_GETFD)}
+	steps := []syscallStepHandle{s.call(unix.SYS_FCNTL, mount.fd, unix.F_GETFD)}
 	dir := any(cwd)
-	held := []resultCell{mount.fd}
+	held := []syscallResultSlot{mount.fd}
 
 	names := strings.Split(path.Clean(mount.inside)[1:], "/")
 	for i, name := range names {

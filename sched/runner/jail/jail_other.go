@@ -17,8 +17,8 @@ const unsupportedText = "programs run on peers with Linux or Windows"
 func WorkerMissing() string { return unsupportedText }
 
 // SandboxMissing says which layer this machine lacks.
-func SandboxMissing(string, bool) prereq.MissingPart {
-	return prereq.MissingPart{Problem: unsupportedText}
+func SandboxMissing(string, bool) prereq.MissingSandboxFeature {
+	return prereq.MissingSandboxFeature{Problem: unsupportedText}
 }
 
 // Worker does not exist on this system.

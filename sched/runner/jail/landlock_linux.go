@@ -31,7 +31,7 @@ func rulesetAttrFor(abi int) (r rulesetAttr) {
 // landlockRuleset is the program's rules of Landlock, in a script. Without Landlock its methods add no steps.
 type landlockRuleset struct {
 	script *syscallScript
-	fd     resultCell
+	fd     syscallResultSlot
 	rights uint64 // that the kernel knows
 }
 
@@ -48,20 +48,22 @@ func (s *syscallScript) newRuleset(abi int) landlockRuleset {
 
 // allow grants rights below a path.
 func (r landlockRuleset) allow(name string, rights uint64) {
-	r.add(rights, func() stepRef { return r.script.call(unix.SYS_OPENAT, cwd, name, unix.O_PATH|unix.O_CLOEXEC) })
+	r.add(rights, func() syscallStepHandle {
+		return r.script.call(unix.SYS_OPENAT, cwd, name, unix.O_PATH|unix.O_CLOEXEC)
+	})
 }
 
 // allowOpen grants rights below an open directory.
-func (r landlockRuleset) allowOpen(dir resultCell, rights uint64) {
-	r.add(rights, func() stepRef { return r.script.call(unix.SYS_FCNTL, dir, unix.F_DUPFD_CLOEXEC, 0) })
+func (r landlockRuleset) allowOpen(dir syscallResultSlot, rights uint64) {
+	r.add(rights, func() syscallStepHandle { return r.script.call(unix.SYS_FCNTL, dir, unix.F_DUPFD_CLOEXEC, 0) })
 }
 
-func (r landlockRuleset) add(rights uint64, open func() stepRef) {
+func (r landlockRuleset) add(rights uint64, open func() syscallStepHandle) {
 	if r.script == nil {
 		return
 	}
 	rule := r.script.putBytes(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.rights}))
-	fd := open().into(resultCell(rule + 8)) // Parent_fd
+	fd := open().into(syscallResultSlot(rule + 8)) // Parent_fd
 	r.script.call(unix.SYS_LANDLOCK_ADD_RULE, r.fd, unix.LANDLOCK_RULE_PATH_BENEATH, rule, 0)
 	r.script.call(unix.SYS_CLOSE, fd)
 }

@@ -11,16 +11,16 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-// localMachine is this machine.
-type localMachine struct{}
+// hostFeatureReader is this machine.
+type hostFeatureReader struct{}
 
-var _ prereq.Machine = localMachine{}
+var _ prereq.HostFeatureReader = hostFeatureReader{}
 
-func (localMachine) ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
-func (localMachine) Root() bool                           { return os.Geteuid() == 0 }
+func (hostFeatureReader) ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
+func (hostFeatureReader) Root() bool                           { return os.Geteuid() == 0 }
 
-// Landlock implements prereq.Machine. The errors are those that the kernel documents.
-func (localMachine) Landlock() prereq.LandlockState {
+// Landlock implements prereq.HostFeatureReader. The errors are those that the kernel documents.
+func (hostFeatureReader) Landlock() prereq.LandlockState {
 	switch _, err := llsyscall.LandlockGetABIVersion(); err {
 	case unix.ENOSYS:
 		return prereq.LandlockNone
@@ -32,19 +32,20 @@ func (localMachine) Landlock() prereq.LandlockState {
 
 // SandboxMissing tries a sandbox. It says which layer this machine lacks and how to get it; "" if none. With weaker the
 // machine may lack control groups and Landlock.
-func SandboxMissing(binary string, weaker bool) prereq.MissingPart {
+func SandboxMissing(binary string, weaker bool) prereq.MissingSandboxFeature {
 	// The essential layers come first, because no remedy for the others helps without them.
 	switch refused := probeWeakSandbox(binary); {
 	case refused != "":
-		return cmp.Or(prereq.Essentials(localMachine{}),
-			prereq.MissingPart{Problem: "this machine refuses the sandbox (" + refused + ")"})
+		return cmp.Or(prereq.Essentials(hostFeatureReader{}),
+			prereq.MissingSandboxFeature{Problem: "this machine refuses the sandbox (" + refused + ")"})
 	case weaker:
 	case !ownHierarchy().canLimit():
-		return prereq.Groups(localMachine{})
+		return prereq.Groups(hostFeatureReader{})
 	case landlockABI() == 0:
-		return cmp.Or(prereq.Find(localMachine{}), prereq.MissingPart{Problem: "there is no Landlock in this kernel"})
+		return cmp.Or(prereq.Find(hostFeatureReader{}),
+			prereq.MissingSandboxFeature{Problem: "there is no Landlock in this kernel"})
 	}
-	return prereq.MissingPart{}
+	return prereq.MissingSandboxFeature{}
 }
 
 // probeWeakSandbox returns why a sandbox fails although it may lack control groups and Landlock, or "".
@@ -56,7 +57,8 @@ func probeWeakSandbox(binary string) (refused string) {
 	defer null.Close()
 
 	spec := Spec{Argv: []string{"true"},
-		ProgramView: ProgramView{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20, Scratch: 1 << 20,
+		ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 64 << 20,
+		Scratch:   1 << 20,
 		Processes: 8,
 		Weaker:    true}
 	defer spawnerOf(binary).stop() // no task may ever come

@@ -15,7 +15,7 @@ import (
 
 // buildScript returns all steps of process 1: it sets up the isolation and starts the program. trees are its
 // descriptors of Binds and Drive, if it does not open them itself. abi is the version of Landlock.
-func (s *Spec) buildScript(trees []int, connector connectorLauncher, abi int) *syscallScript {
+func (s *Spec) buildScript(trees []int, connector connectProxyLauncher, abi int) *syscallScript {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
@@ -78,28 +78,28 @@ func (s *Spec) buildScript(trees []int, connector connectorLauncher, abi int) *s
 }
 
 // watchChildren returns a descriptor that reports SIGCHLD.
-func (s *syscallScript) watchChildren() resultCell {
+func (s *syscallScript) watchChildren() syscallResultSlot {
 	return s.call(unix.SYS_SIGNALFD4, -1, s.putBytes(bytesOf(uint64(1)<<(unix.SIGCHLD-1))), 8,
 		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
 }
 
 // measureScratch returns a cell for the size of the working directory, if that is the private /tmp. In a tmpfs this
 // size grows with each name.
-func (s *syscallScript) measureScratch(spec *Spec) resultCell {
+func (s *syscallScript) measureScratch(spec *Spec) syscallResultSlot {
 	var info unix.Stat_t
 	offset := s.putBytes(bytesOf(info))
 	if spec.Dir == "/tmp" {
 		s.call(unix.SYS_NEWFSTATAT, cwd, ".", offset, 0).tolerate()
 	}
-	return resultCell(offset) + resultCell(unsafe.Offsetof(info.Size))
+	return syscallResultSlot(offset) + syscallResultSlot(unsafe.Offsetof(info.Size))
 }
 
 // measureRoom returns a cell for the number of free blocks in /tmp.
-func (s *syscallScript) measureRoom() resultCell {
+func (s *syscallScript) measureRoom() syscallResultSlot {
 	info := unix.Statfs_t{Bfree: 1}
 	offset := s.putBytes(bytesOf(info))
 	s.call(unix.SYS_STATFS, "/", offset).tolerate() // the same file system, and no bind can cover it
-	return resultCell(offset) + resultCell(unsafe.Offsetof(info.Bfree))
+	return syscallResultSlot(offset) + syscallResultSlot(unsafe.Offsetof(info.Bfree))
 }
 
 // prepareProgram gives the program its limits, its descriptors and its session.

@@ -98,7 +98,7 @@ func (s *syscallScript) buildRoot(spec *Spec, trees []int, rules landlockRuleset
 	s.call(unix.SYS_CHDIR, "/")
 }
 
-func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.MountAttr) stepRef {
+func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.MountAttr) syscallStepHandle {
 	return s.call(unix.SYS_MOUNT_SETATTR, dir, name, flags, s.putBytes(bytesOf(a)), unix.MOUNT_ATTR_SIZE_VER0)
 }
 
@@ -226,10 +226,10 @@ func (s *syscallScript) storeFile(name string, content []byte, mode int) {
 	s.call(unix.SYS_CLOSE, file)
 }
 
-// openBind is a bind whose directory is open, and is mounted nowhere yet.
-type openBind struct {
+// pendingBindMount is a bind whose directory is open, and is mounted nowhere yet.
+type pendingBindMount struct {
 	Bind
-	fd       resultCell // -1 if an optional one could not be opened
+	fd       syscallResultSlot // -1 if an optional one could not be opened
 	optional bool
 }
 
@@ -246,9 +246,9 @@ var unavailableErrors = []unix.Errno{unix.EACCES, unix.ENOENT, unix.ENOTCONN}
 
 // openBinds opens the directories of the binds, unless the runner has passed their descriptors. It returns them in the
 // order in which they are mounted.
-func (s *syscallScript) openBinds(spec *Spec, passed []int) (binds []openBind) {
+func (s *syscallScript) openBinds(spec *Spec, passed []int) (binds []pendingBindMount) {
 	for i, b := range spec.binds() {
-		opened := openBind{Bind: b, optional: i == len(spec.Binds)}
+		opened := pendingBindMount{Bind: b, optional: i == len(spec.Binds)}
 		if passed != nil {
 			opened.fd = s.newCell(int32(passed[i]))
 		} else {
@@ -264,11 +264,13 @@ func (s *syscallScript) openBinds(spec *Spec, passed []int) (binds []openBind) {
 		binds = append(binds, opened)
 	}
 	// outer directories first
-	slices.SortStableFunc(binds[:len(spec.Binds)], func(a, b openBind) int { return len(a.Inside) - len(b.Inside) })
+	slices.SortStableFunc(binds[:len(spec.Binds)], func(a, b pendingBindMount) int {
+		return len(a.Inside) - len(b.Inside)
+	})
 	return binds
 }
 
-func (s *syscallScript) openDir(dir any, name string) stepRef {
+func (s *syscallScript) openDir(dir any, name string) syscallStepHandle {
 	return s.call(unix.SYS_OPENAT2, dir, name, s.putBytes(bytesOf(noLinks)), unix.SizeofOpenHow)
 }
 
@@ -284,7 +286,7 @@ func (s *syscallScript) describeBind(b Bind, purpose string) {
 
 // mountBind mounts a directory of the task in the new root. The mount point may lie inside another bind, where a user
 // could have put symbolic links. So mountBind follows none, and holds each directory of the path open until the mount.
-func (s *syscallScript) mountBind(bind openBind, rules landlockRuleset) {
+func (s *syscallScript) mountBind(bind pendingBindMount, rules landlockRuleset) {
 	attributes := uint64(unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV)
 	if !bind.Writable {
 		attributes |= unix.MOUNT_ATTR_RDONLY
@@ -294,9 +296,9 @@ func (s *syscallScript) mountBind(bind openBind, rules landlockRuleset) {
 	unopened := s.setAttributes(bind.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
 	s.describeBind(bind.Bind, "no place for a directory at")
 
-	var opens []stepRef
+	var opens []syscallStepHandle
 	dir := any(cwd)
-	held := []resultCell{bind.fd}
+	held := []syscallResultSlot{bind.fd}
 	for name := range strings.SplitSeq(path.Clean("/" + bind.Inside)[1:], "/") {
 		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); bind.optional {
 			mkdir.tolerate(append(unavailableErrors, unix.EEXIST)...)

@@ -31,8 +31,8 @@ func (i *Identity) String() string {
 	return fmt.Sprint(i.UID, i.GID, i.Groups)
 }
 
-// ProgramView is the part of the machine that a program sees, and the user as whom it runs.
-type ProgramView struct {
+// ProgramEnvironment is the part of the machine that a program sees, and the user as whom it runs.
+type ProgramEnvironment struct {
 	Env   bytetext.BinarySafeStrings // NAME=value
 	Dir   bytetext.Text              // working directory, as the program sees it
 	Binds []Bind                     // the directories that the program sees
@@ -50,7 +50,7 @@ const OpenFiles, OpenFilesMax = 1024, 4096
 // Spec describes a sandbox.
 type Spec struct {
 	Argv bytetext.BinarySafeStrings
-	ProgramView
+	ProgramEnvironment
 	Program   []byte // content of a file Name in a directory of its own, see ProgramPath; may be nil
 	Name      string
 	Network   bool  // the network of the machine

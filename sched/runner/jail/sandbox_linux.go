@@ -57,7 +57,7 @@ const ownThreads = 12 + connectsMax
 func Start(binary string, spec Spec, pipes Pipes) (*Sandbox, error) {
 	hierarchy := ownHierarchy()
 	if !hierarchy.canLimit() && !spec.Weaker {
-		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(localMachine{}))
+		return nil, fault.New("sandbox", fault.Unsupported, "%v", prereq.Groups(hostFeatureReader{}))
 	}
 
 	spec.RlimitOnly = !hierarchy.canLimit()
@@ -129,7 +129,7 @@ func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
 		b.pid1.Kill()
 		b.pid1.Wait()
 	}
-	if lack := prereq.Essentials(localMachine{}); lack.Problem != "" && !isTransient(err) && !b.bare {
+	if lack := prereq.Essentials(hostFeatureReader{}); lack.Problem != "" && !isTransient(err) && !b.bare {
 		err = fmt.Errorf("%w; probably %v", err, lack)
 	}
 	return fault.WrapKind("sandbox", fault.Unsupported, err)
@@ -145,7 +145,7 @@ func closeAll(fds []int) {
 }
 
 // spawn gets process 1 from the spawner, in new namespaces and, if possible, already in its control groups.
-func (b *Sandbox) spawn(binary string, network bool) (hello helloMessage, err error) {
+func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, err error) {
 	req := spawnRequest{unified: b.group.unified != "",
 		namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
 			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
@@ -177,7 +177,7 @@ func (b *Sandbox) spawn(binary string, network bool) (hello helloMessage, err er
 		return hello, err
 	}
 
-	answer := []helloMessage{{}}
+	answer := []spawnResultMessage{{}}
 	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred))
 	n := 0
 	size := 0
@@ -223,14 +223,14 @@ func (b *Sandbox) sendScript(spec *Spec, pipes Pipes, trees []int, early bool) (
 		inside = append(inside, pass(fd))
 	}
 
-	var connector connectorLauncher
+	var connector connectProxyLauncher
 	if early && !spec.Network {
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return nil, err
 		}
 		defer closeAll(pair[:])
-		connector = connectorLauncher{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
+		connector = connectProxyLauncher{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
 	}
 
 	script := spec.buildScript(inside, connector, landlockABI())

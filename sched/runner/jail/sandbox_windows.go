@@ -14,13 +14,13 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-var noIsolation = prereq.MissingPart{Problem: "Windows has no walls around a command's files and network",
+var noIsolation = prereq.MissingSandboxFeature{Problem: "Windows has no walls around a command's files and network",
 	Fix: "run it on a peer with Linux"}
 
 // SandboxMissing says which layers Windows lacks.
-func SandboxMissing(_ string, weaker bool) prereq.MissingPart {
+func SandboxMissing(_ string, weaker bool) prereq.MissingSandboxFeature {
 	if weaker {
-		return prereq.MissingPart{}
+		return prereq.MissingSandboxFeature{}
 	}
 	return noIsolation
 }

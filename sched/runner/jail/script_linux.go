@@ -17,11 +17,11 @@ import (
 type syscallStep struct {
 	args      [6]uintptr
 	nr        uint16
-	addresses uint8      // bit i: args[i] is an offset in the data, and the call gets the address
-	cells     uint8      // bit i: args[i] is the offset of a cell, and the call gets its value
-	tolerated [4]uint8   // errors that lead to the step otherwise; any other error ends the sandbox
-	result    resultCell // gets the result of a successful call; 0: none
-	next      uint32     // step after a successful call
+	addresses uint8             // bit i: args[i] is an offset in the data, and the call gets the address
+	cells     uint8             // bit i: args[i] is the offset of a cell, and the call gets its value
+	tolerated [4]uint8          // errors that lead to the step otherwise; any other error ends the sandbox
+	result    syscallResultSlot // gets the result of a successful call; 0: none
+	next      uint32            // step after a successful call
 	otherwise uint32
 }
 
@@ -33,32 +33,33 @@ const (
 
 const anyError = 255 // in syscallStep.tolerated
 
-// scriptHeader precedes a script. The steps, the offsets of the pointers and the data follow in that order.
-type scriptHeader struct {
-	steps, pointers, bytes uint32     // their numbers
-	program, connector     resultCell // their processes; not positive if there is none
-	signals                resultCell // descriptor that reports SIGCHLD
-	listener               int32      // descriptor that gets the program's connect calls; -1: there is none
-	connect                uint32     // first of the steps that start the connector; 0: it cannot be started late
-	abandon                uint32     // first of the steps that fail the calls of a connector that has ended
-	measure                uint32     // first of the steps that set sizeAfter and room
-	sizeBefore, sizeAfter  resultCell // see measureScratch
-	room                   resultCell // see measureRoom
-	children               resultCell // descriptor that lists them in a bare sandbox; otherwise 0
+// syscallScriptHeader precedes a script. The steps, the offsets of the pointers and the data follow in that order.
+type syscallScriptHeader struct {
+	steps, pointers, bytes uint32            // their numbers
+	program, connector     syscallResultSlot // their processes; not positive if there is none
+	signals                syscallResultSlot // descriptor that reports SIGCHLD
+	listener               int32             // descriptor that gets the program's connect calls; -1: there is none
+	// first of the steps that start the connector; 0: it cannot be started late
+	connect               uint32
+	abandon               uint32            // first of the steps that fail the calls of a connector that has ended
+	measure               uint32            // first of the steps that set sizeAfter and room
+	sizeBefore, sizeAfter syscallResultSlot // see measureScratch
+	room                  syscallResultSlot // see measureRoom
+	children              syscallResultSlot // descriptor that lists them in a bare sandbox; otherwise 0
 }
 
-// dataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.
+// syscallDataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.
 type (
-	dataOffset uint32
-	resultCell uint32
+	syscallDataOffset uint32
+	syscallResultSlot uint32
 )
 
 // syscallScript is a list of system calls with their data.
 type syscallScript struct {
-	scriptHeader
+	syscallScriptHeader
 	calls    []syscallStep
 	data     []byte
-	pointers []dataOffset // words of the data that are offsets; process 1 turns them into addresses
+	pointers []syscallDataOffset // words of the data that are offsets; process 1 turns them into addresses
 
 	explain func(unix.Errno) error   // for the steps that are added next
 	reasons []func(unix.Errno) error // by step
@@ -76,11 +77,11 @@ func (s *syscallScript) describe(purpose ...string) {
 }
 
 // putBytes adds bytes to the data.
-func (s *syscallScript) putBytes(b []byte) dataOffset {
+func (s *syscallScript) putBytes(b []byte) syscallDataOffset {
 	s.data = append(s.data, make([]byte, -len(s.data)&7)...)
 	offset := len(s.data)
 	s.data = append(s.data, b...)
-	return dataOffset(offset)
+	return syscallDataOffset(offset)
 }
 
 // bytesOf returns the memory of values that contain no pointers.
@@ -102,33 +103,33 @@ func (s *syscallScript) putString(text string) uintptr {
 }
 
 // putStrings adds a list of strings, as execve takes it.
-func (s *syscallScript) putStrings(values ...string) dataOffset {
+func (s *syscallScript) putStrings(values ...string) syscallDataOffset {
 	list := s.putBytes(make([]byte, 8*(len(values)+1)))
 	for i, t := range values {
-		s.setPointer(list+dataOffset(8*i), s.putString(t))
+		s.setPointer(list+syscallDataOffset(8*i), s.putString(t))
 	}
 	return list
 }
 
 // setPointer makes the word at an offset a pointer to another offset.
-func (s *syscallScript) setPointer(word dataOffset, to uintptr) {
+func (s *syscallScript) setPointer(word syscallDataOffset, to uintptr) {
 	binary.NativeEndian.PutUint64(s.data[word:], uint64(to))
 	s.pointers = append(s.pointers, word)
 }
 
 // newCell adds a cell with a value.
-func (s *syscallScript) newCell(value int32) resultCell {
-	return resultCell(s.putBytes(bytesOf(value)))
+func (s *syscallScript) newCell(value int32) syscallResultSlot {
+	return syscallResultSlot(s.putBytes(bytesOf(value)))
 }
 
-// stepRef is a step that can still be changed.
-type stepRef struct {
+// syscallStepHandle is a step that can still be changed.
+type syscallStepHandle struct {
 	script *syscallScript
 	index  int
 }
 
 // call adds a system call. Its arguments are ints, strings, addresses and cells.
-func (s *syscallScript) call(nr uint16, args ...any) stepRef {
+func (s *syscallScript) call(nr uint16, args ...any) syscallStepHandle {
 	i := len(s.calls)
 	step := syscallStep{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
 	for n, arg := range args {
@@ -138,10 +139,10 @@ func (s *syscallScript) call(nr uint16, args ...any) stepRef {
 		case string:
 			step.args[n] = s.putString(arg)
 			step.addresses = step.addresses | 1<<n
-		case dataOffset:
+		case syscallDataOffset:
 			step.args[n] = uintptr(arg)
 			step.addresses = step.addresses | 1<<n
-		case resultCell:
+		case syscallResultSlot:
 			step.args[n] = uintptr(arg)
 			step.cells = step.cells | 1<<n
 		default:
@@ -150,46 +151,50 @@ func (s *syscallScript) call(nr uint16, args ...any) stepRef {
 	}
 	s.calls = append(s.calls, step)
 	s.reasons = append(s.reasons, s.explain)
-	return stepRef{s, i}
+	return syscallStepHandle{s, i}
 }
 
 // fail adds a step that always fails.
 func (s *syscallScript) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
 
 // into stores the result of the call in c, which it returns.
-func (r stepRef) into(c resultCell) resultCell {
-	r.script.calls[r.index].result = c
+func (h syscallStepHandle) into(c syscallResultSlot) syscallResultSlot {
+	h.script.calls[h.index].result = c
 	return c
 }
 
 // result returns a new cell for the result of the call. The cell has -1 until the call succeeds.
-func (r stepRef) result() resultCell { return r.into(r.script.newCell(-1)) }
+func (h syscallStepHandle) result() syscallResultSlot { return h.into(h.script.newCell(-1)) }
 
 // tolerate lets the script continue after up to four errors of the call; without arguments, after any error.
-func (r stepRef) tolerate(errors ...unix.Errno) stepRef {
+func (h syscallStepHandle) tolerate(errors ...unix.Errno) syscallStepHandle {
 	if len(errors) == 0 {
 		errors = []unix.Errno{anyError}
 	}
 	for i, e := range errors {
-		r.script.calls[r.index].tolerated[i] = uint8(e)
+		h.script.calls[h.index].tolerated[i] = uint8(e)
 	}
-	return r
+	return h
 }
 
 // onFailureJumpHere makes the script continue with the step that is added next, after a tolerated error of the call.
-func (r stepRef) onFailureJumpHere() { r.script.calls[r.index].otherwise = uint32(len(r.script.calls)) }
+func (h syscallStepHandle) onFailureJumpHere() {
+	h.script.calls[h.index].otherwise = uint32(len(h.script.calls))
+}
 
 // onSuccessJumpHere makes the script continue with the step that is added next, after the call has succeeded. The child
 // of a clone call continues with the step after the call.
-func (r stepRef) onSuccessJumpHere() { r.script.calls[r.index].next = uint32(len(r.script.calls)) }
+func (h syscallStepHandle) onSuccessJumpHere() {
+	h.script.calls[h.index].next = uint32(len(h.script.calls))
+}
 
 // encode returns the script as process 1 reads it.
 func (s *syscallScript) encode() [][]byte {
 	if len(s.pointers)%2 != 0 { // keeps the data aligned
 		s.setPointer(s.putBytes(make([]byte, 8)), 0)
 	}
-	s.scriptHeader.steps = uint32(len(s.calls))
-	s.scriptHeader.pointers = uint32(len(s.pointers))
-	s.scriptHeader.bytes = uint32(len(s.data))
-	return [][]byte{bytesOf(s.scriptHeader), bytesOf(s.calls...), bytesOf(s.pointers...), s.data}
+	s.syscallScriptHeader.steps = uint32(len(s.calls))
+	s.syscallScriptHeader.pointers = uint32(len(s.pointers))
+	s.syscallScriptHeader.bytes = uint32(len(s.data))
+	return [][]byte{bytesOf(s.syscallScriptHeader), bytesOf(s.calls...), bytesOf(s.pointers...), s.data}
 }

@@ -64,9 +64,10 @@ func TestATinyLimitOfMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"}, ProgramView: ProgramView{Dir: "/tmp"},
-		Memory:  512,
-		Scratch: 256, Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
+	b, err := Start("/proc/self/exe", Spec{Argv: []string{"/bin/true"},
+		ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"},
+		Memory:             512,
+		Scratch:            256, Processes: 8}, Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// Machine is what Find reads of a machine.
-type Machine interface {
+// HostFeatureReader is what Find reads of a machine.
+type HostFeatureReader interface {
 	ReadFile(name string) ([]byte, error) // in /proc, /sys, /etc, /run and /boot
 	Landlock() LandlockState
 	Root() bool // this process is root's
@@ -29,48 +29,49 @@ const (
 	LandlockNone               // not built in
 )
 
-// MissingPart is a missing part of the sandbox.
-type MissingPart struct {
+// MissingSandboxFeature is a missing part of the sandbox.
+type MissingSandboxFeature struct {
 	Problem string
 	Fix     string // one next step
 }
 
-func (p MissingPart) String() string {
-	if p.Fix == "" {
-		return p.Problem
+func (f MissingSandboxFeature) String() string {
+	if f.Fix == "" {
+		return f.Problem
 	}
-	return p.Problem + ": " + p.Fix
+	return f.Problem + ": " + f.Fix
 }
 
 const allowWeaker = "dfsd config set weaker-sandbox true"
 
 // Find returns the first known reason why m lacks the whole sandbox. The result is empty if there is none.
-func Find(m Machine) MissingPart {
-	probe := machineProbe{m}
+func Find(m HostFeatureReader) MissingSandboxFeature {
+	probe := sandboxSupportProbe{m}
 	return cmp.Or(checkKernel(probe), checkNamespaces(probe), checkMemoryGroups(probe), checkLandlock(probe))
 }
 
 // Essentials returns the lack of a machine on which even a weaker sandbox has failed, or an empty one if the reason is
 // unknown. Neither control groups nor the setting weaker-sandbox would help there.
-func Essentials(m Machine) MissingPart {
-	probe := machineProbe{m}
+func Essentials(m HostFeatureReader) MissingSandboxFeature {
+	probe := sandboxSupportProbe{m}
 	if probe.isContainer() {
-		return cmp.Or(checkKernel(probe), MissingPart{"this container forbids the namespaces or mounts of the sandbox",
-			"run a peer outside of the container"})
+		return cmp.Or(checkKernel(probe),
+			MissingSandboxFeature{"this container forbids the namespaces or mounts of the sandbox",
+				"run a peer outside of the container"})
 	}
 	return cmp.Or(checkKernel(probe), checkNamespaces(probe))
 }
 
 // Groups returns the lack of a machine that can have a weaker sandbox, but no control groups with limits.
-func Groups(m Machine) MissingPart {
+func Groups(m HostFeatureReader) MissingSandboxFeature {
 	const problem = "no control group limits the memory of programs"
-	probe := machineProbe{m}
+	probe := sandboxSupportProbe{m}
 	if probe.isContainer() {
-		return MissingPart{problem, "run dfsd outside of this container, or " + allowWeaker}
+		return MissingSandboxFeature{problem, "run dfsd outside of this container, or " + allowWeaker}
 	}
 
 	if m.Landlock() == LandlockNone { // control groups alone would not complete the sandbox
-		return MissingPart{problem + ", and this kernel has no Landlock", allowWeaker}
+		return MissingSandboxFeature{problem + ", and this kernel has no Landlock", allowWeaker}
 	}
 	if missing := checkMemoryGroups(probe); missing.Problem != "" {
 		return missing
@@ -80,15 +81,16 @@ func Groups(m Machine) MissingPart {
 	// Only a user's own systemd delegates, and only groups of version 2.
 	if !m.Root() && strings.Contains(own, "/user.slice/") && !strings.Contains(own, "/dfsd.service") &&
 		probe.exists("/sys/fs/cgroup/cgroup.controllers") {
-		return MissingPart{problem, "dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
+		return MissingSandboxFeature{problem,
+			"dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
 	}
-	return MissingPart{problem, allowWeaker}
+	return MissingSandboxFeature{problem, allowWeaker}
 }
 
-type machineProbe struct{ Machine }
+type sandboxSupportProbe struct{ HostFeatureReader }
 
 // readText returns a file without the white space and zero bytes around it, "" if it cannot be read.
-func (p machineProbe) readText(name string) string {
+func (p sandboxSupportProbe) readText(name string) string {
 	b, err := p.ReadFile(name)
 	if err != nil {
 		return ""
@@ -96,13 +98,13 @@ func (p machineProbe) readText(name string) string {
 	return strings.Trim(string(b), " \t\r\n\x00")
 }
 
-func (p machineProbe) exists(name string) bool {
+func (p sandboxSupportProbe) exists(name string) bool {
 	_, err := p.ReadFile(name)
 	return err == nil
 }
 
 // osReleaseField returns a field of os-release, such as ID.
-func (p machineProbe) osReleaseField(field string) string {
+func (p sandboxSupportProbe) osReleaseField(field string) string {
 	for line := range strings.Lines(p.readText("/etc/os-release")) {
 		if name, value, _ := strings.Cut(strings.TrimSpace(line), "="); name == field {
 			return strings.Trim(value, `"'`)
@@ -112,18 +114,18 @@ func (p machineProbe) osReleaseField(field string) string {
 }
 
 // isContainer looks for the marks of Docker, Podman, systemd and Kubernetes.
-func (p machineProbe) isContainer() bool {
+func (p sandboxSupportProbe) isContainer() bool {
 	return p.exists("/.dockerenv") || p.exists("/run/.containerenv") ||
 		cmp.Or(p.readText("/run/systemd/container"), "wsl") != "wsl" ||
 		strings.Contains(p.readText("/proc/self/mountinfo"), "/kubelet/pods/")
 }
 
-func (p machineProbe) isRaspberryPi() bool {
+func (p sandboxSupportProbe) isRaspberryPi() bool {
 	return strings.HasPrefix(p.readText("/proc/device-tree/model"), "Raspberry Pi")
 }
 
 // bootParamAdvice returns the step that adds a parameter of the kernel.
-func (p machineProbe) bootParamAdvice(parameter string) string {
+func (p sandboxSupportProbe) bootParamAdvice(parameter string) string {
 	for _, file := range []string{"/boot/firmware/cmdline.txt", "/boot/cmdline.txt"} {
 		// Raspberry Pi OS 12 left a text in the old place that names the new one.
 		if p.exists(file) {
@@ -141,55 +143,56 @@ func (p machineProbe) bootParamAdvice(parameter string) string {
 }
 
 // checkKernel checks the version: Landlock came with Linux 5.13, mount_setattr with 5.12.
-func checkKernel(probe machineProbe) MissingPart {
+func checkKernel(probe sandboxSupportProbe) MissingSandboxFeature {
 	release := probe.readText("/proc/sys/kernel/osrelease")
 	parts := strings.FieldsFunc(release, func(r rune) bool { return r < '0' || r > '9' })
 	if len(parts) < 2 {
-		return MissingPart{}
+		return MissingSandboxFeature{}
 	}
 
 	major, _ := strconv.Atoi(parts[0])
 	minor, _ := strconv.Atoi(parts[1])
 	if major > 5 || (major == 5 && minor >= 13) {
-		return MissingPart{}
+		return MissingSandboxFeature{}
 	}
 
 	fix := "install a newer kernel"
 	if probe.osReleaseField("ID") == "debian" || probe.osReleaseField("ID") == "raspbian" {
 		fix = "upgrade to Debian 12, which has Linux 6.1"
 	}
-	return MissingPart{fmt.Sprintf("the sandbox of programs needs Linux 5.13, and this is %s", release), fix}
+	return MissingSandboxFeature{fmt.Sprintf("the sandbox of programs needs Linux 5.13, and this is %s", release), fix}
 }
 
 // checkNamespaces checks whether this process may make user namespaces with capabilities in them.
-func checkNamespaces(probe machineProbe) MissingPart {
+func checkNamespaces(probe sandboxSupportProbe) MissingSandboxFeature {
 	sysctl := func(name, value string) string { return fmt.Sprintf("sudo sysctl -w %s=%s", name, value) }
 	if probe.readText("/proc/sys/user/max_user_namespaces") == "0" {
-		return MissingPart{"user namespaces are turned off", sysctl("user.max_user_namespaces", "10000")}
+		return MissingSandboxFeature{"user namespaces are turned off", sysctl("user.max_user_namespaces", "10000")}
 	}
 
 	if probe.Root() {
-		return MissingPart{}
+		return MissingSandboxFeature{}
 	}
 	if probe.readText("/proc/sys/kernel/unprivileged_userns_clone") == "0" {
-		return MissingPart{"user namespaces are for root only", sysctl("kernel.unprivileged_userns_clone", "1")}
+		return MissingSandboxFeature{"user namespaces are for root only",
+			sysctl("kernel.unprivileged_userns_clone", "1")}
 	}
 
 	if probe.readText("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") != "1" {
-		return MissingPart{}
+		return MissingSandboxFeature{}
 	}
 	// A profile that allows user namespaces gives the process another label.
 	label, _, _ := strings.Cut(probe.readText("/proc/self/attr/current"), " ")
 	if label != "" && label != "unconfined" && label != "unprivileged_userns" {
-		return MissingPart{}
+		return MissingSandboxFeature{}
 	}
-	return MissingPart{"AppArmor keeps dfsplane from using user namespaces",
+	return MissingSandboxFeature{"AppArmor keeps dfsplane from using user namespaces",
 		"install dfs with its package or with sudo make install, and start the installed dfsd"}
 }
 
 // checkMemoryGroups checks whether the kernel was booted without control groups for memory, as that of Raspberry Pi OS
 // is.
-func checkMemoryGroups(probe machineProbe) MissingPart {
+func checkMemoryGroups(probe sandboxSupportProbe) MissingSandboxFeature {
 	// Of two parameters the later one counts.
 	disabled := false
 	for word := range strings.FieldsSeq(probe.readText("/proc/cmdline")) {
@@ -205,27 +208,29 @@ func checkMemoryGroups(probe machineProbe) MissingPart {
 	controllers := probe.readText("/sys/fs/cgroup/cgroup.controllers") // version 2 only
 	missing := controllers != "" && !slices.Contains(strings.Fields(controllers), "memory")
 	if !disabled && !(missing && probe.isRaspberryPi()) {
-		return MissingPart{}
+		return MissingSandboxFeature{}
 	}
-	return MissingPart{"control groups for memory were turned off at boot",
+	return MissingSandboxFeature{"control groups for memory were turned off at boot",
 		probe.bootParamAdvice("cgroup_enable=memory")}
 }
 
 // checkLandlock checks the security module.
-func checkLandlock(probe machineProbe) MissingPart {
+func checkLandlock(probe sandboxSupportProbe) MissingSandboxFeature {
 	switch probe.Landlock() {
 	case LandlockOff:
 		if probe.isContainer() {
-			return MissingPart{"the host has turned the security module Landlock off", allowWeaker + " does without it"}
+			return MissingSandboxFeature{"the host has turned the security module Landlock off",
+				allowWeaker + " does without it"}
 		}
 		modules := "landlock"
 		if on := probe.readText("/sys/kernel/security/lsm"); on != "" {
 			modules += "," + on
 		}
-		return MissingPart{"the security module Landlock was left out at boot", probe.bootParamAdvice("lsm=" + modules)}
+		return MissingSandboxFeature{"the security module Landlock was left out at boot",
+			probe.bootParamAdvice("lsm=" + modules)}
 	case LandlockNone:
-		return MissingPart{"this kernel was built without the security module Landlock",
+		return MissingSandboxFeature{"this kernel was built without the security module Landlock",
 			allowWeaker + " does without it"}
 	}
-	return MissingPart{}
+	return MissingSandboxFeature{}
 }

@@ -25,8 +25,9 @@ import (
 	"dfs/sched/runner/protocol"
 )
 
-// runLibrary is the library of one run. Its functions are made once for all runs, and find their run by its thread.
-type runLibrary struct {
+// starlarkBuiltinsState is the library of one run. Its functions are made once for all runs, and find their run by its
+// thread.
+type starlarkBuiltinsState struct {
 	host        Host
 	tree        *files.BindTree
 	hadEffects  bool // the run has had an effect outside
@@ -35,7 +36,7 @@ type runLibrary struct {
 
 const libraryThreadKey = "library"
 
-type builtinFunc = func(l *runLibrary, t *starlark.Thread, name string, args starlark.Tuple,
+type builtinFunc = func(l *starlarkBuiltinsState, t *starlark.Thread, name string, args starlark.Tuple,
 	kwargs []starlark.Tuple) (starlark.Value, error)
 
 // sharedGlobals is the library without `restored`.
@@ -98,7 +99,7 @@ var sharedGlobals = func() starlark.StringDict {
 }()
 
 // globals returns the library of a run.
-func (l *runLibrary) globals(restored json.RawMessage) (starlark.StringDict, error) {
+func (s *starlarkBuiltinsState) globals(restored json.RawMessage) (starlark.StringDict, error) {
 	names := make(starlark.StringDict, len(sharedGlobals)+1)
 	maps.Copy(names, sharedGlobals)
 	state, err := decodeJSON(new(starlark.Thread), restored)
@@ -106,15 +107,15 @@ func (l *runLibrary) globals(restored json.RawMessage) (starlark.StringDict, err
 	return names, err
 }
 
-func (l *runLibrary) print(text string) {
-	l.hadEffects = true
-	l.host.Print(text + "\n")
+func (s *starlarkBuiltinsState) print(text string) {
+	s.hadEffects = true
+	s.host.Print(text + "\n")
 }
 
 func newBuiltin(name string, f builtinFunc) *starlark.Builtin {
 	return starlark.NewBuiltin(name, func(t *starlark.Thread, b *starlark.Builtin, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
-		return f(t.Local(libraryThreadKey).(*runLibrary), t, b.Name(), args, kwargs)
+		return f(t.Local(libraryThreadKey).(*starlarkBuiltinsState), t, b.Name(), args, kwargs)
 	})
 }
 
@@ -124,7 +125,7 @@ type exitError int
 func (e exitError) Error() string { return fmt.Sprintf("exit(%d)", int(e)) }
 
 func builtinExit(
-	_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	_ *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	code := 0
@@ -136,7 +137,7 @@ func builtinExit(
 
 // hostCall returns a function that makes a call to the control plane with the given arguments.
 func hostCall(parameters []string) builtinFunc {
-	return func(l *runLibrary, t *starlark.Thread, name string, args starlark.Tuple,
+	return func(l *starlarkBuiltinsState, t *starlark.Thread, name string, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
 		given := starlark.NewDict(len(parameters))
 		if len(args) > len(parameters) {
@@ -169,7 +170,7 @@ func hostCall(parameters []string) builtinFunc {
 }
 
 func timeNow(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	if err := starlark.UnpackArgs(name, args, kwargs); err != nil {
@@ -180,7 +181,7 @@ func timeNow(
 }
 
 func timeSleep(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	var seconds starlark.Value
@@ -215,7 +216,7 @@ func asBytes(name string, x starlark.Value) ([]byte, error) {
 }
 
 func hashBuiltin(name string, sum func([]byte) string) *starlark.Builtin {
-	return newBuiltin(name, func(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
+	return newBuiltin(name, func(_ *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
 		b, err := bytesArg(name, args, kwargs)
 		if err != nil {
@@ -225,7 +226,7 @@ func hashBuiltin(name string, sum func([]byte) string) *starlark.Builtin {
 	})
 }
 
-func hashCRC32(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple,
+func hashCRC32(_ *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple,
 	kwargs []starlark.Tuple) (starlark.Value, error) {
 	b, err := bytesArg(name, args, kwargs)
 	if err != nil {
@@ -234,7 +235,9 @@ func hashCRC32(_ *runLibrary, _ *starlark.Thread, name string, args starlark.Tup
 	return starlark.MakeUint64(uint64(crc32.ChecksumIEEE(b))), nil
 }
 
-func readableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
+func readableArg(
+	l *starlarkBuiltinsState, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (files.RootedPath, error) {
 	file := "."
 	if err := starlark.UnpackArgs(name, args, kwargs, "name?", &file); err != nil {
 		return files.RootedPath{}, err
@@ -243,7 +246,9 @@ func readableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starl
 	return l.tree.Find(file)
 }
 
-func writableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starlark.Tuple) (files.RootedPath, error) {
+func writableArg(
+	l *starlarkBuiltinsState, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+) (files.RootedPath, error) {
 	var file string
 	if err := starlark.UnpackArgs(name, args, kwargs, "name", &file); err != nil {
 		return files.RootedPath{}, err
@@ -254,7 +259,7 @@ func writableArg(l *runLibrary, name string, args starlark.Tuple, kwargs []starl
 
 // filesRead returns a file as text. Bytes that are not UTF-8 stay as they are.
 func filesRead(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	p, err := readableArg(l, name, args, kwargs)
@@ -266,7 +271,7 @@ func filesRead(
 }
 
 func filesWrite(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	var file string
@@ -298,7 +303,7 @@ func filesWrite(
 }
 
 func filesList(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	p, err := readableArg(l, name, args, kwargs)
@@ -317,7 +322,7 @@ func filesList(
 }
 
 func filesExists(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	p, err := readableArg(l, name, args, kwargs)
@@ -331,7 +336,7 @@ func filesExists(
 }
 
 func filesSize(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	p, err := readableArg(l, name, args, kwargs)
@@ -346,7 +351,7 @@ func filesSize(
 }
 
 func filesMkdir(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	p, err := writableArg(l, name, args, kwargs)
@@ -357,7 +362,7 @@ func filesMkdir(
 }
 
 func filesRemove(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	p, err := writableArg(l, name, args, kwargs)
@@ -368,7 +373,7 @@ func filesRemove(
 }
 
 func filesRename(
-	l *runLibrary, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
+	l *starlarkBuiltinsState, _ *starlark.Thread, name string, args starlark.Tuple, kwargs []starlark.Tuple,
 ) (starlark.Value,
 	error) {
 	var from, to string

@@ -50,7 +50,7 @@ const tracebackMax = 16 << 10
 
 // Run runs req.Program to its end, and then calls req.Function, if there is one, with req.Args. Its files are in tree.
 func Run(req *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneReport {
-	library := &runLibrary{host: host, tree: tree}
+	library := &starlarkBuiltinsState{host: host, tree: tree}
 	names, err := library.globals(req.Restored)
 	if err != nil {
 		return failedReport(err)

@@ -64,8 +64,9 @@ func TestRun(t *testing.T) {
 		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", protocol.Exited, 1, true},
 		{"def main(): files.remove('log')", "null", "", protocol.Exited, 0, false},
 	} {
-		j := &protocol.RunRequest{Code: protocol.Code{Name: "program", Program: []byte(c.program), Function: "main",
-			Args: []byte("[]"), Restored: []byte(`{"n":1}`)}, Steps: 5_000_000}
+		j := &protocol.RunRequest{ProgramWithArgs: protocol.ProgramWithArgs{Name: "program", Program: []byte(c.program),
+			Function: "main",
+			Args:     []byte("[]"), Restored: []byte(`{"n":1}`)}, Steps: 5_000_000}
 		d := Run(j, tree, &host{})
 		if d.End != c.end || string(d.Result) != c.result || !strings.Contains(d.Err, c.err) ||
 			(d.Err == "") != (c.err == "") || d.ExitCode != c.code || d.Pure != c.pure {
@@ -94,7 +95,8 @@ func TestRepeatableResults(t *testing.T) {
 		"files.list()": false, "files.write('a', 'b')": false,
 		"kv.get('a')": false, "checkpoint(1)": false, "spawn(None, 'main', [])": false, "exit(0)": false,
 	} {
-		j := &protocol.RunRequest{Code: protocol.Code{Name: "program", Program: []byte("def main(): return " + body),
+		j := &protocol.RunRequest{ProgramWithArgs: protocol.ProgramWithArgs{Name: "program",
+			Program:  []byte("def main(): return " + body),
 			Function: "main", Args: []byte("[]")}}
 		if d := Run(j, tree, &host{}); d.Same != same || d.ExitCode != 0 {
 			t.Errorf("%s: %+v", body, d)
