@@ -41,7 +41,7 @@ func (x *app) backupListCmd() *cobra.Command {
 			return err
 		}
 		if slices.ContainsFunc(doc.Backups, admin.Backup.InTrouble) {
-			return cli.ExitError(cli.Degraded)
+			return cli.SilentExitCode(cli.Degraded)
 		}
 		return nil
 	})

@@ -75,7 +75,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		} else {
 			fmt.Fprintln(c.ErrOrStderr(), "dfsctl: the daemon does not answer; the archive describes only this machine")
 			readError := func(context.Context) []byte { return appendError(nil, statusErr) }
-			parts = append(parts, bundlePart{"status.txt", readError})
+			parts = append(parts, supportBundleFile{"status.txt", readError})
 		}
 
 		if err := errors.Join(writeBundle(c.Context(), f, parts), f.Close()); err != nil {
@@ -96,15 +96,15 @@ before you send it. If the daemon does not answer, the archive has the versions 
 // part that hangs must not prevent the others.
 const bundlePartTimeout = 15 * time.Second
 
-// bundlePart is a file of the archive. If its content cannot be read, read returns the reason.
-type bundlePart struct {
+// supportBundleFile is a file of the archive. If its content cannot be read, read returns the reason.
+type supportBundleFile struct {
 	name string
 	read func(context.Context) []byte
 }
 
 // machineParts returns the parts that need no daemon.
-func machineParts(data string) []bundlePart {
-	return []bundlePart{
+func machineParts(data string) []supportBundleFile {
+	return []supportBundleFile{
 		{"version.txt", func(context.Context) []byte {
 			kernel, _ := os.ReadFile("/proc/version") // only Linux has it
 			return fmt.Appendf(nil, "dfsctl %s, %s, %s/%s\n%s", cli.Version, runtime.Version(), runtime.GOOS,
@@ -115,8 +115,8 @@ func machineParts(data string) []bundlePart {
 }
 
 // daemonParts returns the parts that the daemon answers.
-func (x *app) daemonParts(client *admin.Client, status admin.Status) []bundlePart {
-	parts := []bundlePart{
+func (x *app) daemonParts(client *admin.Client, status admin.Status) []supportBundleFile {
+	parts := []supportBundleFile{
 		{"goroutines.txt", func(ctx context.Context) []byte { return appendError(client.Goroutines(ctx)) }},
 		{"metrics.txt", func(ctx context.Context) []byte {
 			return withoutQueueNames(appendError(fetchMetrics(ctx, status.Self.HTTP, client.Data())))
@@ -130,7 +130,7 @@ func (x *app) daemonParts(client *admin.Client, status admin.Status) []bundlePar
 
 	run := x.commandRunner(client.Data())
 	for _, args := range commands {
-		parts = append(parts, bundlePart{strings.Join(args, "-") + ".json", func(ctx context.Context) []byte {
+		parts = append(parts, supportBundleFile{strings.Join(args, "-") + ".json", func(ctx context.Context) []byte {
 			var out, errs bytes.Buffer
 			run(ctx, append(slices.Clone(args), "--json"), strings.NewReader(""), &out, &errs)
 			return append(withoutPaths(out.Bytes()), errs.Bytes()...)
@@ -140,7 +140,7 @@ func (x *app) daemonParts(client *admin.Client, status admin.Status) []bundlePar
 }
 
 // writeBundle reads the parts, several at a time, and writes them as a .tar.gz.
-func writeBundle(ctx context.Context, w io.Writer, parts []bundlePart) error {
+func writeBundle(ctx context.Context, w io.Writer, parts []supportBundleFile) error {
 	contents := make([][]byte, len(parts))
 	var readers sync.WaitGroup
 	slots := make(chan struct{}, 16)

@@ -108,11 +108,11 @@ func TestBundleNamesNoFiles(t *testing.T) {
 	paths := []admin.Path{"/diary"}
 	details := map[string]string{"file": "/diary", "files": "/diary", "names": "/diary", "original": "/diary",
 		"extent": "c0ffee"}
-	folder := syncer.Report{Folder: syncer.Folder{Local: "/diary", Drive: "/diary"},
+	folder := syncer.FolderStatus{FolderConfig: syncer.FolderConfig{Local: "/diary", Drive: "/diary"},
 		PairReport: synced.PairReport{State: synced.Waiting, Reason: "diary",
 			Stuck: []synced.StuckPath{{Path: "diary"}}}}
 	for kept, doc := range map[string]any{
-		"waiting": synccmd.FolderOverview{Folders: []syncer.Report{folder}, Problem: "/diary"},
+		"waiting": synccmd.SyncedFoldersStatus{Folders: []syncer.FolderStatus{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},
 			HiddenFiles: []string{string(paths[0])}},
 		`"count":9`: admin.Status{FailedSaves: admin.FailedSaves{Count: 9,

@@ -21,8 +21,8 @@ import (
 	"dfs/net/fault"
 )
 
-// peerCandidates holds the facts from which dfsctl selects a peer when the user has named none.
-type peerCandidates struct {
+// defaultPeerCandidates holds the facts from which dfsctl selects a peer when the user has named none.
+type defaultPeerCandidates struct {
 	dir         string           // the current directory
 	mounts      []mounttab.Mount // the mounts of dfs drives
 	daemons     []string         // data directories of running peers
@@ -34,32 +34,32 @@ type peerCandidates struct {
 // pick returns the data directory of the peer to ask. It prefers the peer whose mount contains the current directory,
 // then the peer in the default data directory, then the only running daemon. If several peers fit, the error lists
 // them.
-func (s peerCandidates) pick() (data string, err error) {
-	if m, _, ok := mounttab.Containing(s.mounts, s.dir); ok {
+func (c defaultPeerCandidates) pick() (data string, err error) {
+	if m, _, ok := mounttab.Containing(c.mounts, c.dir); ok {
 		return m.Data, nil
 	}
-	switch others := len(s.daemons); {
-	case !s.homeHasPeer && others == 0 && s.service != "":
+	switch others := len(c.daemons); {
+	case !c.homeHasPeer && others == 0 && c.service != "":
 		// do not advise "dfsd up", which would create a second cluster
-		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", s.service), "%s",
-			peerconf.StartCommand(s.service))
-	case s.homeHasPeer && (others == 0 || slices.Contains(s.daemons, s.home)), others == 0:
-		return s.home, nil
-	case s.homeHasPeer:
+		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", c.service), "%s",
+			peerconf.StartCommand(c.service))
+	case c.homeHasPeer && (others == 0 || slices.Contains(c.daemons, c.home)), others == 0:
+		return c.home, nil
+	case c.homeHasPeer:
 		return "", fault.New("dfsctl", fault.NotExist, "no daemon runs on %s, but others run here: %s",
-			s.home, s.describePeers())
+			c.home, c.describePeers())
 	case others == 1:
-		return s.daemons[0], nil
+		return c.daemons[0], nil
 	}
-	return "", fault.New("dfsctl", fault.Invalid, "several peers run here: %s", s.describePeers())
+	return "", fault.New("dfsctl", fault.Invalid, "several peers run here: %s", c.describePeers())
 }
 
 // describePeers describes the running peers, for people: by their mounts, or else their data directories.
-func (s peerCandidates) describePeers() string {
+func (c defaultPeerCandidates) describePeers() string {
 	var names []string
-	for _, data := range s.daemons {
+	for _, data := range c.daemons {
 		name := data
-		if m, ok := mounttab.WholeDrive(s.mounts, data); ok {
+		if m, ok := mounttab.WholeDrive(c.mounts, data); ok {
 			name = m.Point
 		}
 		names = append(names, name)
@@ -68,11 +68,11 @@ func (s peerCandidates) describePeers() string {
 }
 
 // ambiguousPeers returns the data directories among which pick could not decide.
-func (s peerCandidates) ambiguousPeers() []string {
-	if s.homeHasPeer {
-		return append([]string{s.home}, s.daemons...)
+func (c defaultPeerCandidates) ambiguousPeers() []string {
+	if c.homeHasPeer {
+		return append([]string{c.home}, c.daemons...)
 	}
-	return s.daemons
+	return c.daemons
 }
 
 // deferPeerChoice arranges for a peer to be selected if the user has named none. That happens only when the command
@@ -88,7 +88,7 @@ func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
 		return "", err
 	}
 
-	candidates := peerCandidates{home: home, homeHasPeer: peerconf.IsKnownPeer(home)}
+	candidates := defaultPeerCandidates{home: home, homeHasPeer: peerconf.IsKnownPeer(home)}
 	candidates.mounts, err = x.mounts()
 	if err != nil {
 		return home, nil

@@ -102,7 +102,7 @@ func addPageFlags(c *cobra.Command) (listen *string, browse *bool) {
 }
 
 // commandRunner returns a function that runs further commands in this process, for the same peer.
-func (x *app) commandRunner(data string) dashboard.CommandFunc {
+func (x *app) commandRunner(data string) dashboard.RunDfsctlFunc {
 	return func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
 		c := newRootCmd(&app{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
 		c.SetIn(in)

@@ -12,7 +12,7 @@ import (
 const failedSavesShownMax = 20
 
 // printFailedSaves prints the command that restores each file, if there are any. p has the mount point.
-func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePath) {
+func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePathArgument) {
 	if saves.Count == 0 {
 		return
 	}

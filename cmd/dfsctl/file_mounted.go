@@ -15,13 +15,13 @@ import (
 	"dfs/net/fault"
 )
 
-// mountedFiles is a mount point.
-type mountedFiles string
+// mountPointFileAccess is a mount point.
+type mountPointFileAccess string
 
-var _ driveFiles = mountedFiles("")
+var _ driveFileAccessor = mountPointFileAccess("")
 
 // withRoot calls fn with the mount and a name below it. No symbolic link can lead fn to the local disk.
-func (m mountedFiles) withRoot(name string, fn func(root *os.Root, below string) error) error {
+func (m mountPointFileAccess) withRoot(name string, fn func(root *os.Root, below string) error) error {
 	root, err := os.OpenRoot(string(m) + "/")
 	if err != nil {
 		return fileError(string(m), err)
@@ -30,12 +30,12 @@ func (m mountedFiles) withRoot(name string, fn func(root *os.Root, below string)
 	return fileError(name, fn(root, path.Join(".", name)))
 }
 
-func (m mountedFiles) isDir(_ context.Context, name string) bool {
+func (m mountPointFileAccess) isDir(_ context.Context, name string) bool {
 	info, err := os.Stat(string(m) + name)
 	return err == nil && info.IsDir()
 }
 
-func (m mountedFiles) PutFile(ctx context.Context, req admin.FileAsk, src io.Reader) error {
+func (m mountPointFileAccess) PutFile(ctx context.Context, req admin.FileAsk, src io.Reader) error {
 	return m.withRoot(string(req.Path), func(root *os.Root, below string) error {
 		err := root.MkdirAll(path.Dir(below), 0o777)
 		if errors.Is(err, fs.ErrExist) {
@@ -50,7 +50,9 @@ func (m mountedFiles) PutFile(ctx context.Context, req admin.FileAsk, src io.Rea
 	})
 }
 
-func (m mountedFiles) GetFile(_ context.Context, name string, use func(admin.FileEntry, io.Reader) error) error {
+func (m mountPointFileAccess) GetFile(
+	_ context.Context, name string, use func(admin.FileEntry, io.Reader) error,
+) error {
 	return m.withRoot(name, func(root *os.Root, below string) error {
 		f, err := root.OpenFile(below, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
 		if err != nil {
@@ -70,7 +72,7 @@ func (m mountedFiles) GetFile(_ context.Context, name string, use func(admin.Fil
 	})
 }
 
-func (m mountedFiles) ListFiles(_ context.Context, name string) (entries []admin.FileEntry, err error) {
+func (m mountPointFileAccess) ListFiles(_ context.Context, name string) (entries []admin.FileEntry, err error) {
 	err = m.withRoot(name, func(root *os.Root, below string) error {
 		info, err := root.Stat(below)
 		if err != nil {
@@ -95,11 +97,11 @@ func (m mountedFiles) ListFiles(_ context.Context, name string) (entries []admin
 	return entries, err
 }
 
-func (m mountedFiles) RemoveFile(_ context.Context, name string) error {
+func (m mountPointFileAccess) RemoveFile(_ context.Context, name string) error {
 	return m.withRoot(name, (*os.Root).Remove)
 }
 
-func (m mountedFiles) MakePrivateDir(_ context.Context, name string) error {
+func (m mountPointFileAccess) MakePrivateDir(_ context.Context, name string) error {
 	return m.withRoot(name, func(root *os.Root, below string) error { return root.Mkdir(below, 0o700) })
 }
 

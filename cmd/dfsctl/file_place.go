@@ -21,8 +21,8 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// driveFiles is a way to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
-type driveFiles interface {
+// driveFileAccessor is a way to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
+type driveFileAccessor interface {
 	dashboard.FileTransfer
 	ListFiles(ctx context.Context, path string) ([]admin.FileEntry, error)
 	isDir(ctx context.Context, path string) bool
@@ -30,7 +30,7 @@ type driveFiles interface {
 
 type daemonFiles struct{ *admin.Client }
 
-var _ driveFiles = daemonFiles{}
+var _ driveFileAccessor = daemonFiles{}
 
 func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 	st, err := d.Stat(ctx, path+"/.") // follows a symbolic link
@@ -39,7 +39,7 @@ func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 
 // fileLocation is the meaning of a PATH of dfsctl file.
 type fileLocation struct {
-	files   driveFiles
+	files   driveFileAccessor
 	peer    *admin.Client
 	path    string // for files
 	inMount bool   // PATH was a local path in a mount
@@ -61,7 +61,7 @@ func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
 		peer := admin.NewClient(m.Data).Through(x.through)
-		return fileLocation{files: mountedFiles(m.Point), peer: peer, path: pathFromDriveRoot(below), top: top,
+		return fileLocation{files: mountPointFileAccess(m.Point), peer: peer, path: pathFromDriveRoot(below), top: top,
 			inMount: true}, err
 	}
 
@@ -74,13 +74,13 @@ func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 }
 
 // openDriveFiles returns the way to the whole drive of a peer.
-func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFiles, error) {
+func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFileAccessor, error) {
 	mounts, err := x.mounts()
 	if err != nil {
 		return nil, err
 	}
 	if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
-		return mountedFiles(m.Point), nil
+		return mountPointFileAccess(m.Point), nil
 	}
 
 	st, err := client.Status(ctx)
@@ -88,7 +88,7 @@ func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFi
 		return nil, hintIfNotRunning(client, err)
 	}
 	if runtime.GOOS == "windows" && st.Self.Mount != "" { // mounts has only those of the usual data directories
-		return mountedFiles(st.Self.Mount), nil
+		return mountPointFileAccess(st.Self.Mount), nil
 	}
 	return daemonFiles{client}, nil
 }

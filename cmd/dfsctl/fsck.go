@@ -55,7 +55,7 @@ file is damaged. The progress and the time left go to standard error.`,
 		if len(doc.Damaged) > 0 {
 			fmt.Fprintln(c.ErrOrStderr(), "if you replace or remove these files, the drive stays degraded as long as "+
 				"the trash or snapshots hold them: dfsctl trash empty FILE; dfsctl snapshot list")
-			return cli.ExitError(cli.Degraded)
+			return cli.SilentExitCode(cli.Degraded)
 		}
 		return nil
 	}

@@ -1,8 +1,8 @@
 // Command dfsctl shows and changes a cluster through a running peer. Its commands consist of a noun and a verb.
 //
-// A path inside a mount selects the peer of that mount. Without such a path, peerCandidates.pick selects the peer.
-// Requests go to a unix socket of the peer's daemon or sidecar. With --json the commands print documents with a stable
-// format for scripts.
+// A path inside a mount selects the peer of that mount. Without such a path, defaultPeerCandidates.pick selects the
+// peer. Requests go to a unix socket of the peer's daemon or sidecar. With --json the commands print documents with a
+// stable format for scripts.
 //
 // This package has the commands for the drive and its cluster. Those for the control plane are in planecmd, those
 // for synced folders in synccmd, and the simulators in simcmd.
@@ -91,7 +91,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 		x.bundleCmd(),
 		cli.VersionCommand())
 
-	plane := planecmd.Commands{Mounts: x.mounts, PeerNames: x.completePeerNames,
+	plane := planecmd.SubcommandFactory{Mounts: x.mounts, PeerNames: x.completePeerNames,
 		Progress: func(w io.Writer) (func(string), func()) {
 			line := newProgressLine(w)
 			return line.show, line.clear

@@ -268,21 +268,21 @@ func TestWhichPeerIsAsked(t *testing.T) {
 	mounts := []mounttab.Mount{{Point: "/m/1", Data: "/d/1"}, {Point: "/m/2", Data: "/d/2"}}
 	for _, c := range []struct {
 		what    string
-		s       peerCandidates
+		s       defaultPeerCandidates
 		want    string
 		problem string
 	}{
-		{"nobody runs", peerCandidates{home: "/h"}, "/h", ""},
-		{"nobody runs, the user has a peer", peerCandidates{home: "/h", homeHasPeer: true}, "/h", ""},
-		{"the user's runs beside others", peerCandidates{home: "/h", homeHasPeer: true,
+		{"nobody runs", defaultPeerCandidates{home: "/h"}, "/h", ""},
+		{"nobody runs, the user has a peer", defaultPeerCandidates{home: "/h", homeHasPeer: true}, "/h", ""},
+		{"the user's runs beside others", defaultPeerCandidates{home: "/h", homeHasPeer: true,
 			daemons: []string{"/d/1", "/h"}},
 			"/h", ""},
-		{"the user's is off", peerCandidates{home: "/h", homeHasPeer: true, daemons: []string{"/d/1"}}, "",
+		{"the user's is off", defaultPeerCandidates{home: "/h", homeHasPeer: true, daemons: []string{"/d/1"}}, "",
 			"no daemon runs on /h"},
-		{"the service is off", peerCandidates{home: "/h", service: "/s"}, "", "no daemon runs on /s"},
-		{"one without a mount", peerCandidates{home: "/h", daemons: []string{"/d/9"}}, "/d/9", ""},
-		{"two", peerCandidates{home: "/h", mounts: mounts, daemons: []string{"/d/1", "/d/9"}}, "", "/m/1, /d/9"},
-		{"in a mount of two", peerCandidates{dir: "/m/2/x", home: "/h", homeHasPeer: true, mounts: mounts,
+		{"the service is off", defaultPeerCandidates{home: "/h", service: "/s"}, "", "no daemon runs on /s"},
+		{"one without a mount", defaultPeerCandidates{home: "/h", daemons: []string{"/d/9"}}, "/d/9", ""},
+		{"two", defaultPeerCandidates{home: "/h", mounts: mounts, daemons: []string{"/d/1", "/d/9"}}, "", "/m/1, /d/9"},
+		{"in a mount of two", defaultPeerCandidates{dir: "/m/2/x", home: "/h", homeHasPeer: true, mounts: mounts,
 			daemons: []string{"/d/1", "/d/2", "/h"}}, "/d/2", ""},
 	} {
 		data, err := c.s.pick()

@@ -22,7 +22,7 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 	}
 
 	dryRun := c.Flags().Bool("dry-run", false, "only list them")
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
 		doc, err := p.client.AcceptShortened(c.Context(), p.path, !*dryRun)
 		if err != nil {
 			return err
@@ -45,7 +45,7 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 // printShortened prints the lines of the status about shortened files, if there are any.
 func printShortened(w io.Writer, status admin.Status) {
 	s := status.Shortened
-	p := drivePath{mountPoint: status.Self.Mount}
+	p := drivePathArgument{mountPoint: status.Self.Mount}
 	if s.Count == 0 {
 		return
 	}

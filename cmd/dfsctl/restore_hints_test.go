@@ -10,7 +10,7 @@ import (
 func TestAFailedSaveWithHardLinksIsCopiedBack(t *testing.T) {
 	var out strings.Builder
 	saves := admin.FailedSaves{Count: 1, Files: []admin.FailedSave{{Path: "/f", ID: "1.0", HardLinked: true}}}
-	printFailedSaves(&out, saves, drivePath{})
+	printFailedSaves(&out, saves, drivePathArgument{})
 
 	const want = "dfsctl restore /f --id 1.0 --to /f.restored && cp /f.restored /f && rm /f.restored\n"
 	if !strings.HasSuffix(out.String(), want) {
@@ -22,7 +22,7 @@ func TestASkippedCopyDoesNotSuggestACopy(t *testing.T) {
 	doc := admin.VersionsRestored{Skipped: 1, Skips: []admin.SkippedFile{{Path: "/f", Cause: "no-version"}}}
 	for to, want := range map[admin.Path]string{"": "--to NEW", "/g": "dfsctl versions FILE"} {
 		var out strings.Builder
-		drivePath{}.printSkipped(&out, doc, admin.VersionAsk{To: to})
+		drivePathArgument{}.printSkipped(&out, doc, admin.VersionAsk{To: to})
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("with --to %q: got %q, want %q", to, out.String(), want)
 		}

@@ -19,8 +19,8 @@ func (x *app) serveCmd() *cobra.Command {
 		x.serveWebdavCmd(), x.serveUserCmd(), x.serveLinkCmd(), x.serveSambaCmd())
 }
 
-// servedDir is a directory of the drive that other devices get.
-type servedDir struct {
+// networkSharedDir is a directory of the drive that other devices get.
+type networkSharedDir struct {
 	path               string // without symbolic links
 	mountPoint, inside string // the mount point, and the path below it
 	mounts             func() ([]mounttab.Mount, error)
@@ -29,7 +29,7 @@ type servedDir struct {
 
 // locateServed returns the place in the drive that a user means. Links that lead into the drive are followed. Links
 // within it are not, because other users could point them anywhere.
-func (x *app) locateServed(arg string) (*servedDir, error) {
+func (x *app) locateServed(arg string) (*networkSharedDir, error) {
 	abs, err := filepath.Abs(arg)
 	if err != nil {
 		return nil, fault.WrapKind("serve", fault.Invalid, err)
@@ -39,7 +39,7 @@ func (x *app) locateServed(arg string) (*servedDir, error) {
 		return nil, err
 	}
 
-	d := &servedDir{path: abs, mounts: x.mounts}
+	d := &networkSharedDir{path: abs, mounts: x.mounts}
 	for prefix := abs; ; prefix = filepath.Dir(prefix) { // the shortest beginning that lies in a drive counts
 		if real, err := filepath.EvalSymlinks(prefix); err == nil {
 			if _, _, ok := mounttab.Containing(mounts, real); ok {
@@ -66,7 +66,7 @@ func (x *app) locateServed(arg string) (*servedDir, error) {
 }
 
 // findServed is locateServed for a directory that must be usable.
-func (x *app) findServed(arg string) (*servedDir, error) {
+func (x *app) findServed(arg string) (*networkSharedDir, error) {
 	d, err := x.locateServed(arg)
 	if err != nil {
 		return d, err
@@ -95,7 +95,7 @@ func (x *app) findServed(arg string) (*servedDir, error) {
 }
 
 // title returns the directory's own name.
-func (d *servedDir) title() string {
+func (d *networkSharedDir) title() string {
 	if base := strings.Trim(filepath.Base(d.path), `/\`); base != "" {
 		return base
 	}
@@ -103,7 +103,7 @@ func (d *servedDir) title() string {
 }
 
 // open opens the directory. It fails while the drive is not mounted, and never returns the local directory beneath.
-func (d *servedDir) open() (*os.Root, error) {
+func (d *networkSharedDir) open() (*os.Root, error) {
 	if last := d.checked.Load(); last != nil { // reading the table of mounts would take longer than most requests
 		root, info, err := d.openUnchecked()
 		if err == nil && os.SameFile(*last, info) {
@@ -135,7 +135,7 @@ func (d *servedDir) open() (*os.Root, error) {
 var errNotMounted = fault.New("serve", fault.Other, "the drive is not mounted")
 
 // currentMount returns the drive's present mount, or nil.
-func (d *servedDir) currentMount() *mounttab.Mount {
+func (d *networkSharedDir) currentMount() *mounttab.Mount {
 	mounts, _ := d.mounts() // without the table, no mount is known
 	for _, m := range slices.Backward(mounts) {
 		if m.Point == d.mountPoint {
@@ -146,7 +146,7 @@ func (d *servedDir) currentMount() *mounttab.Mount {
 }
 
 // allMounts returns all mounts through which the files of the drive can be reached.
-func (d *servedDir) allMounts() []mounttab.Mount {
+func (d *networkSharedDir) allMounts() []mounttab.Mount {
 	places := []mounttab.Mount{{Point: d.mountPoint}}
 	mounts, _ := d.mounts()
 	own := d.currentMount()
@@ -158,7 +158,7 @@ func (d *servedDir) allMounts() []mounttab.Mount {
 	return places
 }
 
-func (d *servedDir) openUnchecked() (*os.Root, os.FileInfo, error) {
+func (d *networkSharedDir) openUnchecked() (*os.Root, os.FileInfo, error) {
 	dir, _, err := mounttab.OpenInDrive(d.mountPoint, d.inside, false)
 	if err != nil {
 		return nil, nil, err

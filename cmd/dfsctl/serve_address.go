@@ -25,12 +25,12 @@ const (
 )
 
 // urls returns the present addresses of the server, and prints the warnings about its certificate.
-func (r serverRecord) urls(c *cobra.Command) (urls []string) {
+func (d savedWebDAVSettings) urls(c *cobra.Command) (urls []string) {
 	scheme := "https://"
-	if r.NoTLS {
+	if d.NoTLS {
 		scheme = "http://"
 	}
-	addresses, warnings := r.checkCertificate(addr.Own(), time.Now())
+	addresses, warnings := d.checkCertificate(addr.Own(), time.Now())
 	for _, text := range warnings {
 		c.PrintErrln("warning:", text)
 	}
@@ -56,15 +56,15 @@ func namesFirst(urls []string) []string {
 
 // checkCertificate returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the
 // addresses of this machine.
-func (r serverRecord) checkCertificate(own []netip.Addr, now time.Time) (covered, warnings []string) {
-	listening := addr.ForListener(r.Listen, own)
-	leaf := webdav.ReadCertificate(string(r.Certificate))
+func (d savedWebDAVSettings) checkCertificate(own []netip.Addr, now time.Time) (covered, warnings []string) {
+	listening := addr.ForListener(d.Listen, own)
+	leaf := webdav.ReadCertificate(string(d.Certificate))
 	if leaf == nil {
 		return listening, nil
 	}
 
 	var missed []string
-	for _, address := range slices.Concat(listening, r.namedAddresses(leaf)) {
+	for _, address := range slices.Concat(listening, d.namedAddresses(leaf)) {
 		switch host, _, _ := net.SplitHostPort(address); {
 		case slices.Contains(covered, address):
 		case leaf.VerifyHostname(host) == nil:
@@ -75,13 +75,13 @@ func (r serverRecord) checkCertificate(own []netip.Addr, now time.Time) (covered
 	}
 
 	uncovered := "the certificate does not cover " + strings.Join(missed, ", ")
-	if r.OwnCertificate && missed != nil {
+	if d.OwnCertificate && missed != nil {
 		warnings = append(warnings, fmt.Sprintf("%s. For a new one, which each device must trust again, remove %s",
-			uncovered, cli.Printable(string(r.Certificate))))
+			uncovered, cli.Printable(string(d.Certificate))))
 	} else if covered == nil {
 		warnings = append(warnings, uncovered+"; clients must use one of its names instead")
 	}
-	if renewal := webdav.RenewalTime(leaf); r.OwnCertificate && renewal.Sub(now) < renewalWarningLead {
+	if renewal := webdav.RenewalTime(leaf); d.OwnCertificate && renewal.Sub(now) < renewalWarningLead {
 		warnings = append(warnings, fmt.Sprintf("the certificate will be replaced on %s; each device must then trust "+
 			"the new one", renewal.Local().Format(time.DateOnly)))
 	}
@@ -93,13 +93,13 @@ func (r serverRecord) checkCertificate(own []netip.Addr, now time.Time) (covered
 }
 
 // namedAddresses returns HOST:PORT for the names by which other devices may find the server.
-func (r serverRecord) namedAddresses(leaf *x509.Certificate) (addresses []string) {
-	host, port, _ := net.SplitHostPort(r.Listen)
+func (d savedWebDAVSettings) namedAddresses(leaf *x509.Certificate) (addresses []string) {
+	host, port, _ := net.SplitHostPort(d.Listen)
 	names := leaf.DNSNames
-	if r.OwnCertificate {
+	if d.OwnCertificate {
 		names = []string{localName()}
 	}
-	if isLoopback(host) || (r.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified()) {
+	if isLoopback(host) || (d.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified()) {
 		return nil
 	}
 	for _, name := range names {
@@ -113,7 +113,7 @@ func (r serverRecord) namedAddresses(leaf *x509.Certificate) (addresses []string
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // watchCertificate logs the warnings that arise while the server runs, until ctx ends.
-func (s *webdavServer) watchCertificate(ctx context.Context, record serverRecord) {
+func (s *webdavServer) watchCertificate(ctx context.Context, record savedWebDAVSettings) {
 	_, logged := record.checkCertificate(addr.Own(), time.Now())
 	for clock.Sleep(ctx, certCheckInterval) {
 		_, warnings := record.checkCertificate(addr.Own(), time.Now())

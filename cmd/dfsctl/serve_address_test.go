@@ -13,7 +13,7 @@ import (
 
 func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "private.pem")
-	made := &webdav.Certificate{File: file, KeyFile: file, Now: time.Now,
+	made := &webdav.TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now,
 		Hosts: func() []string { return []string{"nas.example", "*.example", localName(), "192.0.2.1"} }}
 	if _, err := made.Load(); err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 		for text := range strings.FieldsSeq(c.own) {
 			own = append(own, netip.MustParseAddr(text))
 		}
-		n := serverRecord{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
+		n := savedWebDAVSettings{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
 		got, warnings := n.checkCertificate(own, time.Now().AddDate(0, 0, c.days))
 		if strings.Join(got, " ") != strings.ReplaceAll(c.want, "LOCAL", localName()) ||
 			(warnings == nil) != (c.warns == "") || !strings.Contains(strings.Join(warnings, " "), c.warns) {

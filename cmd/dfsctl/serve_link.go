@@ -57,7 +57,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	peerconf.PathFlag(f, "password-file", "", "file with a password that visitors must give")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		row := access.Credential{Account: cmp.Or(*account, invokingAccount())}
+		row := access.LoginOrShareLink{Account: cmp.Or(*account, invokingAccount())}
 		now := time.Now()
 		switch {
 		case f.Changed("for") && *until != "":
@@ -97,18 +97,18 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		}
 
 		var secret string
-		row.Name, secret, err = server.table.AddLink(row, access.Credential{}, password, now)
+		row.Name, secret, err = server.table.AddLink(row, access.LoginOrShareLink{}, password, now)
 		if err != nil {
 			return err
 		}
-		return printNewLink(c, server, listedAccessRow{row, server.Path, password != ""}, secret)
+		return printNewLink(c, server, webdavCredentialRow{row, server.Path, password != ""}, secret)
 	}
 	return c
 }
 
 // linkPassword returns the password for a new link, or "" if none is wanted. No flag takes the password itself, because
 // all users can read the arguments of a process.
-func linkPassword(c *cobra.Command, s knownServer, prompt bool) (string, error) {
+func linkPassword(c *cobra.Command, s previouslyRunWebDAVServer, prompt bool) (string, error) {
 	switch file := c.Flag("password-file"); {
 	case !prompt && !file.Changed:
 		return "", nil
@@ -174,7 +174,7 @@ func withDate(text string, now time.Time) string {
 	return text
 }
 
-func printNewLink(c *cobra.Command, s knownServer, row listedAccessRow, secret string) error {
+func printNewLink(c *cobra.Command, s previouslyRunWebDAVServer, row webdavCredentialRow, secret string) error {
 	urls := s.urls(c)
 	for i := range urls {
 		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
@@ -229,13 +229,13 @@ func listLinks(c *cobra.Command, _ []string) error {
 	})
 }
 
-func isLinkTargetGone(link listedAccessRow) bool {
+func isLinkTargetGone(link webdavCredentialRow) bool {
 	top, err := os.OpenRoot(string(link.Server))
 	if err != nil {
 		return false
 	}
 	defer top.Close()
-	return webdav.IsObjectGone(top, string(link.Server), link.Credential)
+	return webdav.IsObjectGone(top, string(link.Server), link.LoginOrShareLink)
 }
 
 func removeLink(c *cobra.Command, args []string) error {
@@ -243,9 +243,9 @@ func removeLink(c *cobra.Command, args []string) error {
 	if u, err := url.Parse(args[0]); err == nil {
 		secret = access.SecretOf(u.Path)
 	}
-	return removeRows(c, func(t *access.GrantTable) (access.Grants, error) {
-		return t.Remove(func(r access.Credential) bool {
-			_, addressed := access.Grants{r}.FindLink(secret)
+	return removeRows(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
+		return t.Remove(func(r access.LoginOrShareLink) bool {
+			_, addressed := access.LoginsAndShareLinks{r}.FindLink(secret)
 			return addressed || (r.Kind.IsLink() && r.Name == args[0])
 		})
 	})

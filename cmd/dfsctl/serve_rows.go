@@ -28,8 +28,9 @@ import (
 
 const serverRecordFile = "server.json"
 
-// serverRecord has the settings of a WebDAV server at its last start, for the commands that add logins and links.
-type serverRecord struct {
+// savedWebDAVSettings has the settings of a WebDAV server at its last start, for the commands that add logins and
+// links.
+type savedWebDAVSettings struct {
 	Path     admin.Path `json:"path"`
 	Listen   string     `json:"listen"`
 	NoTLS    bool       `json:"no_tls"`
@@ -40,9 +41,9 @@ type serverRecord struct {
 	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the record
 }
 
-func (s *webdavServer) record(port string) serverRecord {
+func (s *webdavServer) record(port string) savedWebDAVSettings {
 	host, _, _ := net.SplitHostPort(s.listen)
-	record := serverRecord{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
+	record := savedWebDAVSettings{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
 		ReadOnly: s.readOnly, LinkPasswords: true}
 	if s.certificate != nil {
 		record.Certificate = admin.Path(s.certificate.File)
@@ -59,13 +60,15 @@ func (s *webdavServer) saveRecord(port string) error {
 	return disk.Replace(s.state, serverRecordFile, text)
 }
 
-// knownServer is a WebDAV server that this user has started at least once.
-type knownServer struct {
-	serverRecord
-	table *access.GrantTable
+// previouslyRunWebDAVServer is a WebDAV server that this user has started at least once.
+type previouslyRunWebDAVServer struct {
+	savedWebDAVSettings
+	table *access.CredentialStore
 }
 
-func (s knownServer) isRunning() bool { return pidlock.Holder(filepath.Join(s.table.Dir, "lock")) != 0 }
+func (d previouslyRunWebDAVServer) isRunning() bool {
+	return pidlock.Holder(filepath.Join(d.table.Dir, "lock")) != 0
+}
 
 // withStateFlag gives the commands of a group the flag that knownServers reads.
 func withStateFlag(group *cobra.Command) *cobra.Command {
@@ -76,7 +79,7 @@ func withStateFlag(group *cobra.Command) *cobra.Command {
 }
 
 // knownServers returns the server of --state, or else all with a default state directory.
-func knownServers(c *cobra.Command) ([]knownServer, error) {
+func knownServers(c *cobra.Command) ([]previouslyRunWebDAVServer, error) {
 	if runtime.GOOS != "linux" {
 		return nil, fault.New("serve", fault.Unsupported, "logins and links need a server on Linux")
 	}
@@ -97,9 +100,9 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		}
 	}
 
-	var servers []knownServer
+	var servers []previouslyRunWebDAVServer
 	for _, state := range states {
-		s := knownServer{table: &access.GrantTable{Dir: state}}
+		s := previouslyRunWebDAVServer{table: &access.CredentialStore{Dir: state}}
 		file := filepath.Join(state, serverRecordFile)
 		info, err := os.Stat(file)
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
@@ -111,7 +114,7 @@ func knownServers(c *cobra.Command) ([]knownServer, error) {
 		}
 
 		text, err := os.ReadFile(file)
-		if err = cmp.Or(err, json.Unmarshal(text, &s.serverRecord)); err != nil {
+		if err = cmp.Or(err, json.Unmarshal(text, &s.savedWebDAVSettings)); err != nil {
 			return nil, cli.Hint(fault.WrapKind(cli.Printable(file), fault.Other, err), "restart that server")
 		}
 		servers = append(servers, s)
@@ -132,28 +135,31 @@ func errNoServer(detail string) error {
 }
 
 // serverFor returns the server for a new row: the nearest one above its path, and one that runs if possible.
-func serverFor(c *cobra.Command, row access.Credential) (knownServer, error) {
+func serverFor(c *cobra.Command, row access.LoginOrShareLink) (previouslyRunWebDAVServer, error) {
 	servers, err := knownServers(c)
 	if err != nil {
-		return knownServer{}, err
+		return previouslyRunWebDAVServer{}, err
 	}
-	servers = slices.DeleteFunc(servers, func(s knownServer) bool {
+	servers = slices.DeleteFunc(servers, func(s previouslyRunWebDAVServer) bool {
 		_, ok := row.NameWithin(string(s.Path))
 		return !ok
 	})
 	if len(servers) == 0 {
-		return knownServer{}, errNoServer(" that includes " + cli.Printable(string(row.Path)))
+		return previouslyRunWebDAVServer{}, errNoServer(" that includes " + cli.Printable(string(row.Path)))
 	}
 
 	if row.Kind == access.Writer || row.Kind == access.Upload {
-		if servers = slices.DeleteFunc(servers, func(s knownServer) bool { return s.ReadOnly }); len(servers) == 0 {
-			return knownServer{}, cli.Hint(fault.New("serve", fault.Refused, "the server refuses all changes"),
-				"start it without --read-only")
+		if servers = slices.DeleteFunc(servers, func(s previouslyRunWebDAVServer) bool {
+			return s.ReadOnly
+		}); len(servers) == 0 {
+			return previouslyRunWebDAVServer{},
+				cli.Hint(fault.New("serve", fault.Refused, "the server refuses all changes"),
+					"start it without --read-only")
 		}
 	}
 	// The longest path belongs to the nearest server above the row's path.
-	slices.SortFunc(servers, func(a, b knownServer) int { return len(b.Path) - len(a.Path) })
-	running := slices.IndexFunc(servers, knownServer.isRunning)
+	slices.SortFunc(servers, func(a, b previouslyRunWebDAVServer) int { return len(b.Path) - len(a.Path) })
+	running := slices.IndexFunc(servers, previouslyRunWebDAVServer.isRunning)
 	if running < 0 {
 		c.PrintErrf("note: the server of %s does not run now\n", cli.Printable(string(servers[0].Path)))
 	}
@@ -161,7 +167,7 @@ func serverFor(c *cobra.Command, row access.Credential) (knownServer, error) {
 }
 
 // checkAsAccount opens the path of a new row with the rights of its account, and calls check with these rights.
-func (d *servedDir) checkAsAccount(name string, check func(*os.File) error) error {
+func (d *networkSharedDir) checkAsAccount(name string, check func(*os.File) error) error {
 	shown := cli.Printable(d.path)
 	if filepage.InHistory(path.Clean("./" + d.inside)) {
 		return cli.Hint(fault.New("serve", fault.Refused, "%s lies in a snapshot or among rescued files", shown),
@@ -199,23 +205,25 @@ func (d *servedDir) checkAsAccount(name string, check func(*os.File) error) erro
 	return err
 }
 
-// listedAccessRow is a row in an answer.
-type listedAccessRow struct {
-	access.Credential
+// webdavCredentialRow is a row in an answer.
+type webdavCredentialRow struct {
+	access.LoginOrShareLink
 	Server      admin.Path `json:"server"` // the served directory
 	HasPassword bool       `json:"protected,omitempty"`
 }
 
-func (s knownServer) listedRowOf(r access.Credential) listedAccessRow {
-	l := listedAccessRow{r, s.Path, r.IsProtected()}
+func (d previouslyRunWebDAVServer) listedRowOf(r access.LoginOrShareLink) webdavCredentialRow {
+	l := webdavCredentialRow{r, d.Path, r.IsProtected()}
 	l.Hash = ""
 	return l
 }
 
 // gatherRows returns the rows that get returns for the tables of all servers.
-func gatherRows(c *cobra.Command, get func(*access.GrantTable) (access.Grants, error)) ([]listedAccessRow, error) {
+func gatherRows(
+	c *cobra.Command, get func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
+) ([]webdavCredentialRow, error) {
 	servers, failure := knownServers(c)
-	listed := []listedAccessRow{}
+	listed := []webdavCredentialRow{}
 	for _, s := range servers {
 		rows, err := get(s.table)
 		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
@@ -226,9 +234,9 @@ func gatherRows(c *cobra.Command, get func(*access.GrantTable) (access.Grants, e
 	return listed, failure
 }
 
-func listRows(c *cobra.Command, wanted func(access.GrantKind) bool) ([]listedAccessRow, error) {
-	return gatherRows(c, func(t *access.GrantTable) (access.Grants, error) {
+func listRows(c *cobra.Command, wanted func(access.GrantKind) bool) ([]webdavCredentialRow, error) {
+	return gatherRows(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
 		rows, err := t.Grants()
-		return rows.Where(func(r access.Credential) bool { return wanted(r.Kind) }), err
+		return rows.Where(func(r access.LoginOrShareLink) bool { return wanted(r.Kind) }), err
 	})
 }

@@ -24,7 +24,8 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	}
 	run(cli.NotFound, "no WebDAV server", "link add top")
 	for dir, port := range map[string]string{"top": "1", "top/inner": "2"} {
-		s := &webdavServer{dir: &servedDir{path: filepath.Join(b.mnt, dir)}, listen: "nas:0", readOnly: port == "2"}
+		s := &webdavServer{dir: &networkSharedDir{path: filepath.Join(b.mnt, dir)}, listen: "nas:0",
+			readOnly: port == "2"}
 		config, err := peerconf.ConfigDir()
 		s.state = filepath.Join(config, "webdav", s.id())
 		succeed(t, err, os.MkdirAll(s.state, 0o700), s.saveRecord(port))

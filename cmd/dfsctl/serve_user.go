@@ -54,7 +54,7 @@ server it has the rights of the server's user.`,
 			return err
 		}
 
-		row := access.Credential{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
+		row := access.LoginOrShareLink{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
 			Account: cmp.Or(*account, name)}
 		if os.Geteuid() != 0 {
 			row.Account = cmp.Or(*account, access.CurrentAccount())
@@ -115,13 +115,13 @@ func listLogins(c *cobra.Command, _ []string) error {
 }
 
 func removeLogin(c *cobra.Command, args []string) error {
-	return removeRows(c, func(t *access.GrantTable) (access.Grants, error) {
+	return removeRows(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
 		return t.Remove(access.IsLoginNamed(args[0]))
 	})
 }
 
 // removeRows calls remove for the tables of all servers, and prints the removed rows.
-func removeRows(c *cobra.Command, remove func(*access.GrantTable) (access.Grants, error)) error {
+func removeRows(c *cobra.Command, remove func(*access.CredentialStore) (access.LoginsAndShareLinks, error)) error {
 	rows, err := gatherRows(c, remove)
 	if err != nil {
 		return err

@@ -38,13 +38,13 @@ const webdavPort = "7422" // if --listen names none
 
 // webdavServer has the settings of one server.
 type webdavServer struct {
-	dir                                    *servedDir
+	dir                                    *networkSharedDir
 	listen, state, passwordFile, cert, key string
 	noTLS, readOnly                        bool
 
 	password    string
 	ownPassword bool
-	certificate *webdav.Certificate // nil with noTLS
+	certificate *webdav.TLSCertificateReloader // nil with noTLS
 	fingerprint string
 	log         *slog.Logger
 }
@@ -199,7 +199,7 @@ func (s *webdavServer) loadSecrets() (err error) {
 		return err
 	}
 
-	s.certificate = &webdav.Certificate{File: s.cert, KeyFile: s.key, Now: time.Now, Log: s.log}
+	s.certificate = &webdav.TLSCertificateReloader{File: s.cert, KeyFile: s.key, Now: time.Now, Log: s.log}
 	next := "check the files of --cert and --key"
 	if s.cert == "" {
 		s.certificate.File = filepath.Join(s.state, "private.pem")
@@ -287,7 +287,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
 	if runtime.GOOS == "linux" {
 		opts.Path = s.dir.path
-		opts.Table = &access.GrantTable{Dir: s.state}
+		opts.Table = &access.CredentialStore{Dir: s.state}
 		if err := s.saveRecord(port); err != nil { // a full disk must not stop the server
 			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
 		}

@@ -29,15 +29,15 @@ DIR/.snapshots/NAME, which ls does not list. It takes space only for what change
 		x.snapshotScheduleCmd(), x.snapshotExcludeCmd(), x.snapshotIncludeCmd())
 }
 
-// drivePath is a path argument of a command about snapshots.
-type drivePath struct {
+// drivePathArgument is a path argument of a command about snapshots.
+type drivePathArgument struct {
 	client     *admin.Client
 	path       string // within the drive
 	mountPoint string // where the whole drive is mounted here; "": nowhere
 }
 
 // localPath returns the path that a path of the drive has on this machine, or itself without a mount.
-func (p drivePath) localPath(path admin.Path) string {
+func (p drivePathArgument) localPath(path admin.Path) string {
 	if p.mountPoint == "" {
 		return string(path)
 	}
@@ -45,11 +45,13 @@ func (p drivePath) localPath(path admin.Path) string {
 }
 
 // displayPath returns localPath in printable form.
-func (p drivePath) displayPath(path admin.Path) string { return cli.Printable(p.localPath(path)) }
+func (p drivePathArgument) displayPath(path admin.Path) string {
+	return cli.Printable(p.localPath(path))
+}
 
 // resolveDrivePath is resolvePath for a path of which several elements may be gone. A symbolic link at its end is
 // followed if the argument must be a directory, or ends with a slash. Without arguments it is the whole drive.
-func (x *app) resolveDrivePath(c *cobra.Command, arg string, directory bool) (p drivePath, err error) {
+func (x *app) resolveDrivePath(c *cobra.Command, arg string, directory bool) (p drivePathArgument, err error) {
 	switch {
 	case len(c.Flags().Args()) == 0:
 		p.path = "/"
@@ -93,7 +95,9 @@ func resolveSymlinks(path string, followLast bool) string {
 }
 
 // withDrivePath returns the body of a command whose first argument, if it has one, is a path.
-func (x *app) withDrivePath(directory bool, run func(c *cobra.Command, p drivePath, args []string) error) commandBody {
+func (x *app) withDrivePath(
+	directory bool, run func(c *cobra.Command, p drivePathArgument, args []string) error,
+) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		p, err := x.resolveDrivePath(c, optionalArg(args, 0), directory)
 		if err != nil {
@@ -138,7 +142,7 @@ these.`,
 
 	replace := c.Flags().Bool("replace", false,
 		"replace the snapshot of this name; its paths and inode numbers stay the same")
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
 		doc, err := p.client.CreateSnapshot(c.Context(), p.path, optionalArg(args, 1), *replace)
 		if err != nil {
 			return err
@@ -175,7 +179,7 @@ Snapshots share their data, so several together may free more than the sum of ea
 	}
 
 	dryRun := c.Flags().Bool("dry-run", false, "only say how much space that would free")
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
 		var names []string
 		for _, arg := range args[1:] {
 			names = append(names, snapshotName(arg))
@@ -220,7 +224,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
 		Args:    cobra.ArbitraryArgs,
 	}
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
 		if len(args) < 2 {
 			return x.showSchedules(c, p)
 		}
@@ -242,7 +246,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 	return c
 }
 
-func (x *app) showSchedules(c *cobra.Command, p drivePath) error {
+func (x *app) showSchedules(c *cobra.Command, p drivePathArgument) error {
 	listing, err := p.client.Snapshots(c.Context(), p.path)
 	if err != nil {
 		return err
@@ -263,7 +267,7 @@ func (x *app) showSchedules(c *cobra.Command, p drivePath) error {
 	})
 }
 
-func printSchedule(w io.Writer, p drivePath, s admin.SnapshotSchedule) {
+func printSchedule(w io.Writer, p drivePathArgument, s admin.SnapshotSchedule) {
 	fmt.Fprintf(w, "%s has the schedule %s", p.displayPath(s.Dir), s.Keep)
 	if s.Gone {
 		fmt.Fprint(w, ", which takes nothing: the directory was removed; set it again, or to off")
@@ -298,6 +302,6 @@ func printSnapshotStatus(w io.Writer, status admin.Status) {
 	fmt.Fprintln(w, strings.Join(parts, "; "))
 	if len(s.Excluded) > 0 {
 		fmt.Fprintf(w, "scheduled snapshots leave out %s\n",
-			drivePath{mountPoint: status.Self.Mount}.formatFirstPaths(s.Excluded))
+			drivePathArgument{mountPoint: status.Self.Mount}.formatFirstPaths(s.Excluded))
 	}
 }

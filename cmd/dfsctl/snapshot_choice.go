@@ -44,7 +44,7 @@ func (s snapshotChoice) printChoice(w io.Writer) {
 
 // chooseSnapshot resolves an argument of restore or diff. Commands that destroy snapshots take only names. The daemon
 // cannot do this, because it does not know the user's time zone.
-func (p drivePath) chooseSnapshot(ctx context.Context, arg string) (snapshotChoice, error) {
+func (p drivePathArgument) chooseSnapshot(ctx context.Context, arg string) (snapshotChoice, error) {
 	s := snapshotChoice{typed: snapshotName(arg)}
 	end, isTime := parseEndTime(arg, time.Now())
 	if !isTime {

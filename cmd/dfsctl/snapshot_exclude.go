@@ -37,7 +37,7 @@ func (x *app) snapshotIncludeCmd() *cobra.Command {
 }
 
 func (x *app) changeExclusion(undo bool) commandBody {
-	return x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+	return x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
 		doc, err := p.client.ExcludeFromSchedules(c.Context(), p.path, undo)
 		if err != nil {
 			return err
@@ -46,7 +46,7 @@ func (x *app) changeExclusion(undo bool) commandBody {
 	})
 }
 
-func printExclusion(w io.Writer, p drivePath, doc admin.SnapshotExclusion) {
+func printExclusion(w io.Writer, p drivePathArgument, doc admin.SnapshotExclusion) {
 	switch dir := p.displayPath(doc.Dir); {
 	case doc.Excluded:
 		printExcludedDirs(w, p, doc.Dir)
@@ -66,14 +66,14 @@ func printExclusion(w io.Writer, p drivePath, doc admin.SnapshotExclusion) {
 	}
 }
 
-func printExcludedDirs(w io.Writer, p drivePath, dirs ...admin.Path) {
+func printExcludedDirs(w io.Writer, p drivePathArgument, dirs ...admin.Path) {
 	for _, dir := range dirs {
 		fmt.Fprintf(w, "%s is left out of the schedules above it\n", p.displayPath(dir))
 	}
 }
 
 // printInheritedSchedules names the schedules that apply to a directory whose own one is off.
-func printInheritedSchedules(w io.Writer, p drivePath, off admin.SnapshotSchedule) {
+func printInheritedSchedules(w io.Writer, p drivePathArgument, off admin.SnapshotSchedule) {
 	for _, s := range off.Above {
 		fmt.Fprintf(w, "note: the schedule %s of %s still applies to it\n", s.Keep, p.displayPath(s.Dir))
 	}
@@ -83,7 +83,7 @@ func printInheritedSchedules(w io.Writer, p drivePath, off admin.SnapshotSchedul
 }
 
 // formatFirstPaths returns the first paths of a list, for one line.
-func (p drivePath) formatFirstPaths(paths []admin.Path) string {
+func (p drivePathArgument) formatFirstPaths(paths []admin.Path) string {
 	const limit = 5
 	var shown []string
 	for _, path := range paths[:min(len(paths), limit)] {

@@ -22,7 +22,7 @@ other commands take the ID instead.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
-	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePath, _ []string) error {
+	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePathArgument, _ []string) error {
 		doc, err := p.client.Snapshots(c.Context(), p.path)
 		if err != nil {
 			return err
@@ -41,7 +41,7 @@ other commands take the ID instead.`,
 
 func formatLocalTime(t time.Time) string { return t.Local().Format(time.DateTime) }
 
-func printSnapshotList(w io.Writer, p drivePath, doc admin.Snapshots) {
+func printSnapshotList(w io.Writer, p drivePathArgument, doc admin.Snapshots) {
 	if len(doc.Snapshots) == 0 {
 		fmt.Fprintf(w, "%s has no snapshots\n", p.displayPath(doc.Path))
 	} else {
@@ -60,7 +60,7 @@ func printSnapshotList(w io.Writer, p drivePath, doc admin.Snapshots) {
 			dir += " (removed)"
 		}
 		if len(s.Excluded) > 0 {
-			dir += " without " + drivePath{}.formatFirstPaths(s.Excluded)
+			dir += " without " + drivePathArgument{}.formatFirstPaths(s.Excluded)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(s.Name), s.ID, formatLocalTime(s.Time), kind, dir)
 	}
@@ -70,7 +70,7 @@ func printSnapshotList(w io.Writer, p drivePath, doc admin.Snapshots) {
 	}
 }
 
-func printSnapshotVersions(w io.Writer, p drivePath, doc admin.Snapshots) {
+func printSnapshotVersions(w io.Writer, p drivePathArgument, doc admin.Snapshots) {
 	switch n := len(doc.Snapshots); {
 	case n == 0:
 		fmt.Fprintf(w, "%s is in no snapshot\n", p.displayPath(doc.Path))
@@ -100,7 +100,7 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
   unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimesHelp,
 		Args: cobra.RangeArgs(2, 3),
 	}
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
 		from, err := p.chooseSnapshot(c.Context(), args[1])
 		if err != nil {
 			return err

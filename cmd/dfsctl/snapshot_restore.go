@@ -43,7 +43,7 @@ type snapshotRestoreResult struct {
 	LeftAlone []admin.Path `json:"left_alone,omitempty"` // excluded directories, or new ones above them
 	Narrowed  bool         `json:"narrowed,omitempty"`   // its mode shuts out those who could not read it
 
-	leftovers restore.Leftovers
+	leftovers restore.LeftoverStagingDirs
 }
 
 func (x *app) snapshotRestoreCmd() *cobra.Command {
@@ -65,7 +65,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 	to := peerconf.PathFlag(c.Flags(), "to", "",
 		"restore to this new path, also outside the drive, and leave PATH alone")
 	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and leave it out if that fails")
-	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePath, args []string) error {
+	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePathArgument, args []string) error {
 		if c.Flags().Changed("to") && *to == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")
 		}
@@ -110,14 +110,14 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 		if err != nil || doc.Unreadable == 0 {
 			return err
 		}
-		return cli.ExitError(cli.Refused)
+		return cli.SilentExitCode(cli.Refused)
 	})
 	return c
 }
 
 // restoreVersion copies v to a path, or if that is "" to its own place.
 func restoreVersion(
-	c *cobra.Command, p drivePath, v admin.Version, to string, skipDamaged bool,
+	c *cobra.Command, p drivePathArgument, v admin.Version, to string, skipDamaged bool,
 ) (doc snapshotRestoreResult, err error) {
 	lastReport := time.Now()
 	opts := restore.Options{InPlace: to == "", Depth: strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
@@ -165,7 +165,7 @@ func restoreVersion(
 }
 
 // restoreError gives an error of the system its kind and a next step.
-func restoreError(err error, from string, left restore.Leftovers) error {
+func restoreError(err error, from string, left restore.LeftoverStagingDirs) error {
 	kind := fault.Other
 	next := "dfsctl status, then try again"
 	switch {
@@ -218,7 +218,7 @@ func restoreError(err error, from string, left restore.Leftovers) error {
 }
 
 // describeLeftovers describes the directories of other restores, and the step that frees their room.
-func describeLeftovers(l restore.Leftovers) (found, next string) {
+func describeLeftovers(l restore.LeftoverStagingDirs) (found, next string) {
 	words := func(paths []string) (s string) {
 		for _, path := range paths {
 			s += " " + cli.ShellQuote(path)
@@ -233,7 +233,7 @@ func describeLeftovers(l restore.Leftovers) (found, next string) {
 }
 
 // printMovedSettings names the settings that have moved aside with directories that the snapshot lacks.
-func printMovedSettings(ctx context.Context, w io.Writer, p drivePath, aside string) {
+func printMovedSettings(ctx context.Context, w io.Writer, p drivePathArgument, aside string) {
 	below, err := filepath.Rel(p.mountPoint, aside)
 	if aside == "" || err != nil {
 		return

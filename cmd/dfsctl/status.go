@@ -66,7 +66,7 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 
 	doc := struct {
 		admin.Status
-		synccmd.FolderOverview
+		synccmd.SyncedFoldersStatus
 	}{status, synccmd.ReadOverview(c.Context())}
 	err = x.printResult(c, doc, func(w io.Writer) {
 		printStatus(w, status)
@@ -74,14 +74,14 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 		printProtectionAdvice(w, status)
 		printTrashStatus(w, status.Trash, time.Now())
 		printPrivateKeyStates(w, status)
-		doc.FolderOverview.Print(w, time.Now())
+		doc.SyncedFoldersStatus.Print(w, time.Now())
 	})
 	if err != nil {
 		return err
 	}
 
 	if status.Cluster.Health != admin.Healthy {
-		return cli.ExitError(cli.Degraded)
+		return cli.SilentExitCode(cli.Degraded)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func printStatus(w io.Writer, status admin.Status) {
 
 	printBackupWarnings(w, status)
 	printShortened(w, status)
-	printFailedSaves(w, status.FailedSaves, drivePath{mountPoint: status.Self.Mount})
+	printFailedSaves(w, status.FailedSaves, drivePathArgument{mountPoint: status.Self.Mount})
 	printStuckFiles(w, status)
 	printHiddenFiles(w, status)
 
@@ -223,7 +223,7 @@ func printStuckFiles(w io.Writer, status admin.Status) {
 		fmt.Fprintln(w, "not stored yet; make room on the drive before this peer stops:")
 	}
 	for _, f := range status.StuckFiles {
-		fmt.Fprintf(w, "  %s\n", drivePath{mountPoint: status.Self.Mount}.displayPath(f))
+		fmt.Fprintf(w, "  %s\n", drivePathArgument{mountPoint: status.Self.Mount}.displayPath(f))
 	}
 }
 

@@ -238,7 +238,7 @@ func TestTaskCommands(t *testing.T) {
 	s.want(0, "rr\nquantum  20ms\n", "sched", "discipline", "get")
 	s.want(cli.Usage, "", "sched", "discipline", "set", "fair")
 	s.want(0, "least mean waiting: ", "sched", "compare")
-	var compared simcmd.Comparison
+	var compared simcmd.SchedulerComparison
 	_, out, errs := s.ctl("sched", "compare", "--json", "--cpus", "3")
 	if err := json.Unmarshal([]byte(out), &compared); err != nil || compared.CPUs != 3 ||
 		len(compared.Disciplines[0].Processes) < 20 {

@@ -271,13 +271,13 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 			return err
 		}
 		if restored.Missing > 0 {
-			return cli.ExitError(cli.Degraded)
+			return cli.SilentExitCode(cli.Degraded)
 		} else if restored.Files+restored.Directories > 0 || len(restored.Examples) == 0 {
 			return nil
 		} else if restored.Examples[0].Cause == admin.SkippedDenied {
-			return cli.ExitError(cli.Refused)
+			return cli.SilentExitCode(cli.Refused)
 		}
-		return cli.ExitError(cli.Conflict)
+		return cli.SilentExitCode(cli.Conflict)
 	}
 	return c
 }
@@ -395,14 +395,14 @@ and named, and the exit code is 6.`,
 					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(emptied.FarBytes))
 			}
 			if emptied.Held.Count > 0 {
-				printFailedSaves(w, emptied.Held, drivePath{mountPoint: x.mountPointOf(client)})
+				printFailedSaves(w, emptied.Held, drivePathArgument{mountPoint: x.mountPointOf(client)})
 				fmt.Fprintln(w, "they were not deleted; for that, give each file's own path to dfsctl trash empty")
 			}
 		})
 		if err != nil || emptied.Held.Count == 0 {
 			return err
 		}
-		return cli.ExitError(cli.Degraded)
+		return cli.SilentExitCode(cli.Degraded)
 	}
 	return c
 }

@@ -16,19 +16,19 @@ import (
 )
 
 // findInDesktopTrash returns where a file manager has put the missing path, or nil.
-func (p drivePath) findInDesktopTrash() *desktoptrash.Entry {
+func (p drivePathArgument) findInDesktopTrash() *desktoptrash.Entry {
 	if !p.isMissing() {
 		return nil
 	}
 	return desktoptrash.Find(p.mountPoint, p.localPath(admin.Path(p.path)))
 }
 
-func (p drivePath) isMissing() bool {
+func (p drivePathArgument) isMissing() bool {
 	_, err := os.Lstat(p.localPath(admin.Path(p.path)))
 	return p.mountPoint != "" && errors.Is(err, fs.ErrNotExist)
 }
 
-func (p drivePath) errInDesktopTrash(e *desktoptrash.Entry, code int) error {
+func (p drivePathArgument) errInDesktopTrash(e *desktoptrash.Entry, code int) error {
 	original := p.localPath(admin.Path(p.path))
 	err := fmt.Errorf("%s lies in your desktop's trash, as %s", cli.Printable(original), cli.Printable(e.Path))
 	return cli.Hint(cli.WithExitCode(err, code), "restore it in your file manager, or: mv -n %s %s",
@@ -36,14 +36,14 @@ func (p drivePath) errInDesktopTrash(e *desktoptrash.Entry, code int) error {
 		cli.ShellQuote(original))
 }
 
-func (p drivePath) printDesktopTrashNote(w io.Writer) {
+func (p drivePathArgument) printDesktopTrashNote(w io.Writer) {
 	if e := p.findInDesktopTrash(); e != nil {
 		fmt.Fprintf(w, "note: the file itself lies in your desktop's trash, as %s\n", cli.Printable(e.Path))
 	}
 }
 
 // addDesktopTrashHint corrects an error that says that the drive does not have the path.
-func (p drivePath) addDesktopTrashHint(ctx context.Context, err error) error {
+func (p drivePathArgument) addDesktopTrashHint(ctx context.Context, err error) error {
 	if !errors.Is(err, fault.NotExist) || !p.isMissing() {
 		return err
 	}

@@ -25,7 +25,7 @@ files.`,
 		Args:    cobra.ExactArgs(1),
 	}
 
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
 		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
 		if err != nil {
 			return p.addDesktopTrashHint(c.Context(), err)
@@ -44,7 +44,7 @@ files.`,
 	return c
 }
 
-func printFileVersions(w io.Writer, p drivePath, doc admin.FileVersions) {
+func printFileVersions(w io.Writer, p drivePathArgument, doc admin.FileVersions) {
 	if doc.Total == 0 {
 		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.displayPath(doc.Path))
 		fmt.Fprintln(w, "note: appends, scp and writes in place leave none, nor does a folder whose trash is off")
@@ -59,7 +59,7 @@ func printFileVersions(w io.Writer, p drivePath, doc admin.FileVersions) {
 	printExcludedDirs(w, p, doc.LeftOut...)
 }
 
-func printVersionsTable(w io.Writer, p drivePath, doc admin.FileVersions) {
+func printVersionsTable(w io.Writer, p drivePathArgument, doc admin.FileVersions) {
 	fmt.Fprintf(w, "%s has %s\n", p.displayPath(doc.Path), cli.Count(doc.Total, "earlier version"))
 	fmt.Fprintln(w, "SAVED\tSIZE\tID\tKEPT")
 	if now := doc.Present; now != nil {

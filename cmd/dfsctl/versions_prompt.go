@@ -20,7 +20,7 @@ const offeredVersionsMax = 15
 var versionID = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
 
 // promptForVersion lets the user choose a version of a present file.
-func (r restoreRun) promptForVersion() error {
+func (r versionRestoreCommand) promptForVersion() error {
 	doc, err := r.client.Versions(r.cmd.Context(), r.req)
 	if err != nil {
 		return err
@@ -28,7 +28,7 @@ func (r restoreRun) promptForVersion() error {
 
 	versions := doc.Versions
 	doc.Versions = versions[:min(len(versions), offeredVersionsMax)]
-	if err := r.printChoices(func(w io.Writer) { printFileVersions(w, r.drivePath, doc) }); err != nil {
+	if err := r.printChoices(func(w io.Writer) { printFileVersions(w, r.drivePathArgument, doc) }); err != nil {
 		return err
 	}
 	if len(versions) == 0 {
@@ -54,7 +54,7 @@ func (r restoreRun) promptForVersion() error {
 }
 
 // promptForTime lets the user choose the time for a present folder. The number of a removal sets back no saves.
-func (r restoreRun) promptForTime(sources admin.Sources) error {
+func (r versionRestoreCommand) promptForTime(sources admin.Sources) error {
 	if err := r.printChoices(func(w io.Writer) { r.printChanges(w, sources) }); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (r restoreRun) promptForTime(sources admin.Sources) error {
 	return r.run()
 }
 
-func (r restoreRun) printChanges(w io.Writer, sources admin.Sources) {
+func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) {
 	if len(sources.Changes) == 0 {
 		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.displayPath(r.req.Path))
 	} else {
@@ -132,7 +132,7 @@ func (r restoreRun) printChanges(w io.Writer, sources admin.Sources) {
 func formatExactTime(t time.Time) string { return t.Local().Format(time.RFC3339Nano) }
 
 // printChoices prints the choices, which only people get.
-func (r restoreRun) printChoices(text func(io.Writer)) error {
+func (r versionRestoreCommand) printChoices(text func(io.Writer)) error {
 	if r.app.json {
 		return nil
 	}
@@ -140,17 +140,17 @@ func (r restoreRun) printChoices(text func(io.Writer)) error {
 }
 
 // commandWithFlag returns the user's command with a further flag.
-func (r restoreRun) commandWithFlag(flag string) string {
+func (r versionRestoreCommand) commandWithFlag(flag string) string {
 	return cli.CorrectedCommand(r.cmd, r.cmd.CommandPath(), r.localPath(r.req.Path)) + " " + flag
 }
 
 // trashRestoreCommand returns the command that undoes the last removal in the folder.
-func (r restoreRun) trashRestoreCommand() string {
+func (r versionRestoreCommand) trashRestoreCommand() string {
 	return "dfsctl trash restore " + cli.ShellQuote(r.localPath(r.req.Path))
 }
 
 // prompt returns the user's answer, unless that is no. next is a command for scripts.
-func (r restoreRun) prompt(text, next string) (string, error) {
+func (r versionRestoreCommand) prompt(text, next string) (string, error) {
 	ask := newRestorePrompt(r.cmd)
 	if ask == nil || r.app.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,

@@ -51,14 +51,14 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 	dryRun := c.Flags().Bool("dry-run", false, "only show the plan")
 	yes := c.Flags().Bool("yes", false, "do not ask before restoring a folder")
 
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePath, _ []string) error {
+	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
 		req, err := x.parseRestoreRequest(c, p, *at, *id, *to)
 		if err != nil {
 			return err
 		}
 
 		defer warnOfClockProblem(c, p.client)
-		r := restoreRun{app: x, cmd: c, drivePath: p, req: req, dryRun: *dryRun, yes: *yes}
+		r := versionRestoreCommand{app: x, cmd: c, drivePathArgument: p, req: req, dryRun: *dryRun, yes: *yes}
 		if *at == "" && *id == "" {
 			return r.restoreFromBestSource()
 		}
@@ -67,17 +67,17 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 	return c
 }
 
-// restoreRun is one call of dfsctl restore.
-type restoreRun struct {
+// versionRestoreCommand is one call of dfsctl restore.
+type versionRestoreCommand struct {
 	app *app
 	cmd *cobra.Command
-	drivePath
+	drivePathArgument
 	req         admin.VersionAsk
 	dryRun, yes bool
 }
 
 // run restores a version or a time.
-func (r restoreRun) run() error {
+func (r versionRestoreCommand) run() error {
 	req := r.req
 	info, err := os.Lstat(r.localPath(req.Path))
 	isFile := req.ID != "" || (r.mountPoint != "" && err == nil && info.Mode().IsRegular())
@@ -87,7 +87,7 @@ func (r restoreRun) run() error {
 		return err
 	}
 
-	report := restoreReport{r.drivePath, req, plannedFilesMax}
+	report := versionRestorePrinter{r.drivePathArgument, req, plannedFilesMax}
 	if r.dryRun {
 		report.rowsMax = admin.VersionsMax
 	} else if doc.DryRun && doc.Restored+doc.Directories > 0 {
@@ -109,11 +109,11 @@ func (r restoreRun) run() error {
 }
 
 // finish prints a result, and returns its exit code.
-func (r restoreRun) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
+func (r versionRestoreCommand) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
 	if err := r.app.printResult(r.cmd, doc, text); err != nil || doc.Skipped == 0 {
 		return err
 	}
-	return cli.ExitError(cli.Degraded)
+	return cli.SilentExitCode(cli.Degraded)
 }
 
 func parseRestoreTime(text string) (time.Time, error) {
@@ -125,7 +125,9 @@ func parseRestoreTime(text string) (time.Time, error) {
 }
 
 // parseRestoreRequest reads the flags that say what to restore.
-func (x *app) parseRestoreRequest(c *cobra.Command, p drivePath, at, id, to string) (req admin.VersionAsk, err error) {
+func (x *app) parseRestoreRequest(
+	c *cobra.Command, p drivePathArgument, at, id, to string,
+) (req admin.VersionAsk, err error) {
 	req = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
 	if (c.Flags().Changed("at") || c.Flags().Changed("id")) && (at == "") == (id == "") {
 		return req, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
@@ -156,7 +158,7 @@ func (x *app) parseRestoreRequest(c *cobra.Command, p drivePath, at, id, to stri
 }
 
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
-func (x *app) confirmRestore(c *cobra.Command, r restoreReport, plan admin.VersionsRestored) error {
+func (x *app) confirmRestore(c *cobra.Command, r versionRestorePrinter, plan admin.VersionsRestored) error {
 	files := formatRestoredCount(plan) + formatReplacedCount(plan)
 	unconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")
@@ -199,14 +201,14 @@ func formatReplacedCount(doc admin.VersionsRestored) string {
 // plannedFilesMax is the number of files that a plan names, except in a dry run.
 const plannedFilesMax = 20
 
-// restoreReport describes a plan or its result.
-type restoreReport struct {
-	drivePath
+// versionRestorePrinter describes a plan or its result.
+type versionRestorePrinter struct {
+	drivePathArgument
 	req     admin.VersionAsk
 	rowsMax int // rows in the table of files
 }
 
-func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
+func (r versionRestorePrinter) write(w io.Writer, doc admin.VersionsRestored) {
 	r.printHeadline(w, doc)
 	if doc.Directory {
 		r.printFilesTable(w, doc)
@@ -237,7 +239,7 @@ func (r restoreReport) write(w io.Writer, doc admin.VersionsRestored) {
 }
 
 // printFilesTable begins with the files that replace others, so that a short table does not hide them.
-func (r restoreReport) printFilesTable(w io.Writer, doc admin.VersionsRestored) {
+func (r versionRestorePrinter) printFilesTable(w io.Writer, doc admin.VersionsRestored) {
 	replacing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return f.New })
 	missing := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return !f.New })
 	rows := slices.Concat(replacing, missing)[:min(len(doc.Files), r.rowsMax)]
@@ -259,7 +261,7 @@ func (r restoreReport) printFilesTable(w io.Writer, doc admin.VersionsRestored) 
 	}
 }
 
-func (p drivePath) printSkipped(w io.Writer, doc admin.VersionsRestored, req admin.VersionAsk) {
+func (p drivePathArgument) printSkipped(w io.Writer, doc admin.VersionsRestored, req admin.VersionAsk) {
 	var hints []string
 	for _, s := range doc.Skips {
 		switch {
@@ -298,7 +300,7 @@ func copyHint(cause string, isCopy bool) string {
 	return "for a copy of a skipped file: dfsctl restore FILE --to NEW"
 }
 
-func (p drivePath) describeMove(m admin.Move) string {
+func (p drivePathArgument) describeMove(m admin.Move) string {
 	switch {
 	case m.To == "":
 		return "was moved to a place that you may not see"
@@ -309,7 +311,7 @@ func (p drivePath) describeMove(m admin.Move) string {
 	return fmt.Sprintf("was moved to %s; move it back, or restore it there", p.displayPath(m.To))
 }
 
-func (r restoreReport) printHeadline(w io.Writer, doc admin.VersionsRestored) {
+func (r versionRestorePrinter) printHeadline(w io.Writer, doc admin.VersionsRestored) {
 	verb := "restored"
 	if doc.DryRun {
 		verb = "would restore"

@@ -26,7 +26,7 @@ const (
 )
 
 // restoreFromBestSource is a restore without a time or an ID.
-func (r restoreRun) restoreFromBestSource() error {
+func (r versionRestoreCommand) restoreFromBestSource() error {
 	sources, err := r.client.Sources(r.cmd.Context(), r.req)
 	switch {
 	case err != nil:
@@ -40,7 +40,7 @@ func (r restoreRun) restoreFromBestSource() error {
 }
 
 // restoreMissing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
-func (r restoreRun) restoreMissing(sources admin.Sources) error {
+func (r versionRestoreCommand) restoreMissing(sources admin.Sources) error {
 	if r.req.To == "" || sources.Type == "" {
 		if e := r.findInDesktopTrash(); e != nil &&
 			(sources.Trash == nil || sources.Move != nil || e.Time.After(sources.Trash.Replaced)) {
@@ -71,7 +71,7 @@ func (r restoreRun) restoreMissing(sources admin.Sources) error {
 }
 
 // backupAdvice names the backup of the path, if the user may know of it.
-func (r restoreRun) backupAdvice() string {
+func (r versionRestoreCommand) backupAdvice() string {
 	doc, _ := r.client.Backups(r.cmd.Context()) // ordinary users get no list
 	for _, b := range doc.Backups {
 		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.path+"/", string(b.Path)+"/")) {
@@ -83,7 +83,7 @@ func (r restoreRun) backupAdvice() string {
 }
 
 // newResult returns the result of a restore that has done nothing yet.
-func (r restoreRun) newResult(s admin.Sources) admin.VersionsRestored {
+func (r versionRestoreCommand) newResult(s admin.Sources) admin.VersionsRestored {
 	doc := admin.VersionsRestored{Schema: admin.Schema, Path: r.req.Path, Directory: s.Type == "directory",
 		DryRun: r.dryRun, Began: time.Now().UTC(), Files: []admin.RestoredFile{}, Skips: []admin.SkippedFile{}}
 	r.addMove(&doc, s.Move)
@@ -91,7 +91,7 @@ func (r restoreRun) newResult(s admin.Sources) admin.VersionsRestored {
 }
 
 // addMove names the move of the path itself, unless the daemon has done so.
-func (r restoreRun) addMove(doc *admin.VersionsRestored, m *admin.Move) {
+func (r versionRestoreCommand) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 	named := func(f admin.SkippedFile) bool { return f.Move != nil && f.Path == doc.Path }
 	if m != nil && !slices.ContainsFunc(doc.Skips, named) {
 		doc.Skipped++
@@ -101,7 +101,7 @@ func (r restoreRun) addMove(doc *admin.VersionsRestored, m *admin.Move) {
 }
 
 // copyFromTrash serves --to, where moving the entry could add readers. It also brings the journal of a database.
-func (r restoreRun) copyFromTrash(s admin.Sources) error {
+func (r versionRestoreCommand) copyFromTrash(s admin.Sources) error {
 	if s.Type == "directory" {
 		r.req.At = s.Trash.Replaced.Add(-time.Nanosecond)
 		r.yes = true
@@ -111,7 +111,7 @@ func (r restoreRun) copyFromTrash(s admin.Sources) error {
 	return r.run()
 }
 
-func (r restoreRun) restoreFromTrash(sources admin.Sources) error {
+func (r versionRestoreCommand) restoreFromTrash(sources admin.Sources) error {
 	if r.req.To != "" || sources.Journal {
 		return r.copyFromTrash(sources)
 	}
@@ -168,7 +168,7 @@ func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
 	}
 }
 
-func (r restoreRun) restoreFromSnapshot(sources admin.Sources) error {
+func (r versionRestoreCommand) restoreFromSnapshot(sources admin.Sources) error {
 	r.req.Newest = true
 	r.req.DryRun = r.dryRun
 	doc, err := r.client.RestoreVersions(r.cmd.Context(), r.req)
@@ -177,5 +177,7 @@ func (r restoreRun) restoreFromSnapshot(sources admin.Sources) error {
 	}
 	r.addMove(&doc, sources.Move)
 	r.req.At = sources.Taken
-	return r.finish(doc, func(w io.Writer) { restoreReport{r.drivePath, r.req, plannedFilesMax}.write(w, doc) })
+	return r.finish(doc, func(w io.Writer) {
+		versionRestorePrinter{r.drivePathArgument, r.req, plannedFilesMax}.write(w, doc)
+	})
 }

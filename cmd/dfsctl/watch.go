@@ -19,8 +19,8 @@ import (
 // watchRequestWait is how long one request waits for events.
 const watchRequestWait = 20 * time.Second
 
-// watchRun is one run of dfsctl watch.
-type watchRun struct {
+// watchChangesCommand is one run of dfsctl watch.
+type watchChangesCommand struct {
 	client  *admin.Client
 	req     admin.WatchAsk
 	count   int           // events until the end; 0: no limit
@@ -39,7 +39,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 		Args: cobra.ExactArgs(1),
 	}
 
-	var w watchRun
+	var w watchChangesCommand
 	c.Flags().Uint64Var(&w.req.From, "from", 0, "from this index on (0: from now on)")
 	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
@@ -70,7 +70,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 	return c
 }
 
-func (w *watchRun) run(c *cobra.Command) error {
+func (w *watchChangesCommand) run(c *cobra.Command) error {
 	out := bufio.NewWriter(c.OutOrStdout())
 	for lastEvent := time.Now(); ; {
 		doc, err := w.client.Watch(c.Context(), w.req)

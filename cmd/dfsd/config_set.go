@@ -74,8 +74,8 @@ func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.ReloadTimeout)
 	defer cancel()
-	req := upsocket.ChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: change}
-	var outcome upsocket.ChangeOutcome
+	req := upsocket.SettingsChangeRequest{Reload: upsocket.ReloadRequest{ID: time.Now().UnixNano()}, Change: change}
+	var outcome upsocket.SettingsChangeOutcome
 
 	// A running peer stores the change itself, because only it knows its flags and variables.
 	if isAnswering {
@@ -120,7 +120,7 @@ func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 // changeStoppedPeer changes the settings of a peer that does not run.
 func changeStoppedPeer(
 	ctx context.Context, dataDir string, change peerconf.SettingsChange,
-) (outcome upsocket.ChangeOutcome, err error) {
+) (outcome upsocket.SettingsChangeOutcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	lock, err := pidlock.TakeWithin(ctx, filepath.Join(dataDir, peerconf.UpLock))
@@ -143,7 +143,7 @@ func changeStoppedPeer(
 // storeChange checks a change as far as that is possible without a daemon, and writes it.
 func storeChange(
 	sources *peerconf.SettingSources, change peerconf.SettingsChange,
-) (outcome upsocket.ChangeOutcome, edits peerconf.FileEdits, err error) {
+) (outcome upsocket.SettingsChangeOutcome, edits peerconf.FileEdits, err error) {
 	if edits, err = sources.Apply(change); err != nil {
 		return outcome, nil, err
 	}
@@ -152,7 +152,7 @@ func storeChange(
 		return outcome, nil, err
 	}
 
-	outcome = upsocket.ChangeOutcome{Values: sources.Values(), Warnings: cfg.Warnings(false)}
+	outcome = upsocket.SettingsChangeOutcome{Values: sources.Values(), Warnings: cfg.Warnings(false)}
 	for _, name := range change.Names() {
 		switch name {
 		case "mount", "no-mount":

@@ -160,13 +160,13 @@ func (d *devCluster) noteTrust(ctx context.Context) {
 }
 
 // nativeRuntime returns the status of the runtime that runs commands.
-func nativeRuntime(runtimes []runtimeStatus) runtimeStatus {
+func nativeRuntime(runtimes []taskRuntimeAvailability) taskRuntimeAvailability {
 	for _, status := range runtimes {
 		if status.Runtime == "native" {
 			return status
 		}
 	}
-	return runtimeStatus{}
+	return taskRuntimeAvailability{}
 }
 
 // awaitPlaneAddr returns the address of peer i's sidecar, or "" if there is none when ctx ends.

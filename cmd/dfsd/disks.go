@@ -28,7 +28,7 @@ func printDisksHint(out io.Writer, cfg peerconf.Config) {
 }
 
 // checkDisks returns the doctor's findings about the further disks. It asks the peer if that runs.
-func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (findings []checkResult) {
+func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (findings []doctorCheckResult) {
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		findings = append(findings, failedCheck("disk", fault.NextStep(err), "%v", fault.WithoutAdvice(err)))
 	}

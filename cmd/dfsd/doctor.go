@@ -35,8 +35,8 @@ const (
 	memoryMin = 256 << 20
 )
 
-// checkResult is the result of one check. A Problem comes with a Fix.
-type checkResult struct {
+// doctorCheckResult is the result of one check. A Problem comes with a Fix.
+type doctorCheckResult struct {
 	Name    string `json:"name"`
 	OK      bool   `json:"ok"`
 	Note    string `json:"note,omitempty"`
@@ -44,12 +44,12 @@ type checkResult struct {
 	Fix     string `json:"fix,omitempty"`
 }
 
-func passedCheck(name, format string, args ...any) checkResult {
-	return checkResult{Name: name, OK: true, Note: formatFinding(format, args)}
+func passedCheck(name, format string, args ...any) doctorCheckResult {
+	return doctorCheckResult{Name: name, OK: true, Note: formatFinding(format, args)}
 }
 
-func failedCheck(name, fix, format string, args ...any) checkResult {
-	return checkResult{Name: name, Problem: formatFinding(format, args), Fix: fix}
+func failedCheck(name, fix, format string, args ...any) doctorCheckResult {
+	return doctorCheckResult{Name: name, Problem: formatFinding(format, args), Fix: fix}
 }
 
 // formatFinding formats a text that may end with an error.
@@ -93,7 +93,7 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 		}
 
 		if problems > 0 {
-			return cli.ExitError(cli.Degraded)
+			return cli.SilentExitCode(cli.Degraded)
 		}
 		return nil
 	}
@@ -102,7 +102,7 @@ flags as "dfsd up". The exit code is 6 if it finds a problem.`,
 
 // diagnose runs the checks for the peer that the command line means. Without settings, that may be the machine's
 // service, whose ports an ordinary user must not be told to free.
-func diagnose(c *cobra.Command) ([]checkResult, error) {
+func diagnose(c *cobra.Command) ([]doctorCheckResult, error) {
 	resolve := peerconf.ExistingData
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "json" {
@@ -126,8 +126,9 @@ func diagnose(c *cobra.Command) ([]checkResult, error) {
 }
 
 // examineService runs the checks of the machine's service for which an ordinary user has the rights.
-func examineService(ctx context.Context, data string) []checkResult {
-	results := []checkResult{passedCheck("data", "%s belongs to the machine's service; sudo dfsd doctor checks more",
+func examineService(ctx context.Context, data string) []doctorCheckResult {
+	results := []doctorCheckResult{passedCheck("data",
+		"%s belongs to the machine's service; sudo dfsd doctor checks more",
 		data),
 		checkMemory(), checkClock(), checkMounts(data)}
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
@@ -137,12 +138,12 @@ func examineService(ctx context.Context, data string) []checkResult {
 }
 
 // examineRunning runs the checks that ask the daemon.
-func examineRunning(ctx context.Context, data string) []checkResult {
-	return []checkResult{checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data),
+func examineRunning(ctx context.Context, data string) []doctorCheckResult {
+	return []doctorCheckResult{checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data),
 		checkPeerClocks(ctx, data)}
 }
 
-func printFindings(out io.Writer, results []checkResult, problems int) {
+func printFindings(out io.Writer, results []doctorCheckResult, problems int) {
 	switch problems {
 	case 0:
 		fmt.Fprintln(out, "no problem found")
@@ -163,9 +164,10 @@ func printFindings(out io.Writer, results []checkResult, problems int) {
 }
 
 // examinePeer runs all checks. It leaves nothing changed.
-func examinePeer(ctx context.Context, cfg peerconf.Config) []checkResult {
+func examinePeer(ctx context.Context, cfg peerconf.Config) []doctorCheckResult {
 	running := pidlock.Holder(filepath.Join(cfg.Data, peerdir.ServeLock)) != 0
-	results := []checkResult{checkData(cfg.Data), checkFreeSpace(cfg.Data), checkMemory(), checkOpenFileLimit(cfg),
+	results := []doctorCheckResult{checkData(cfg.Data), checkFreeSpace(cfg.Data), checkMemory(),
+		checkOpenFileLimit(cfg),
 		checkClock()}
 	results = append(results, checkDisks(ctx, cfg, running)...)
 	results = append(results, checkSystem(cfg)...)
@@ -200,7 +202,7 @@ func examinePeer(ctx context.Context, cfg peerconf.Config) []checkResult {
 }
 
 // checkPeer asks the running daemon.
-func checkPeer(ctx context.Context, data string) checkResult {
+func checkPeer(ctx context.Context, data string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	status, err := admin.NewClient(data).Status(ctx)
@@ -238,7 +240,7 @@ func checkPeer(ctx context.Context, data string) checkResult {
 }
 
 // checkPeerClocks asks the running daemon whether the clocks of the peers agree.
-func checkPeerClocks(ctx context.Context, data string) checkResult {
+func checkPeerClocks(ctx context.Context, data string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	st, err := admin.NewClient(data).Status(ctx)
@@ -253,7 +255,7 @@ func checkPeerClocks(ctx context.Context, data string) checkResult {
 }
 
 // checkBeacons asks the daemon that runs here whether its beacons arrive.
-func checkBeacons(ctx context.Context, data string) checkResult {
+func checkBeacons(ctx context.Context, data string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	nearby, err := admin.NewClient(data).Nearby(ctx)
@@ -278,7 +280,7 @@ func checkBeacons(ctx context.Context, data string) checkResult {
 }
 
 // checkData checks the data directory, or the place where it would be made.
-func checkData(data string) checkResult {
+func checkData(data string) doctorCheckResult {
 	err := peerconf.CheckData(data)
 	if err == nil {
 		err = probeFileSystem(peerconf.NearestExisting(data))
@@ -299,7 +301,7 @@ func checkData(data string) checkResult {
 	return passedCheck("data", "%s", data)
 }
 
-func checkFreeSpace(data string) checkResult {
+func checkFreeSpace(data string) doctorCheckResult {
 	dir := peerconf.NearestExisting(data)
 	free, err := datadir.FreeSpace(dir)
 	switch {
@@ -315,7 +317,7 @@ func checkFreeSpace(data string) checkResult {
 }
 
 // checkPort tries to listen as the peer would.
-func checkPort(ctx context.Context, name, addr string, udp bool) checkResult {
+func checkPort(ctx context.Context, name, addr string, udp bool) doctorCheckResult {
 	fix := fmt.Sprintf("end the program that has it, or dfsd up --%s HOST:0", name)
 	if udp {
 		port, err := peer.OpenListeners(peer.SystemNetwork{}, addr)

@@ -54,7 +54,7 @@ func probeFileSystem(dir string) error {
 	return nil
 }
 
-func checkFUSE() checkResult {
+func checkFUSE() doctorCheckResult {
 	if err := mount.CheckReady(); err != nil {
 		return failedCheck("fuse", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
@@ -101,7 +101,7 @@ func kernelRelease() string {
 }
 
 // checkMountPoint checks the mount point, or the place where it would be created.
-func checkMountPoint(point string) checkResult {
+func checkMountPoint(point string) doctorCheckResult {
 	if advice, barred := mount.BlockedByAppArmor(point); barred {
 		return failedCheck("mount", advice, "AppArmor does not let users mount at %s", point)
 	}
@@ -123,7 +123,7 @@ func checkMountPoint(point string) checkResult {
 }
 
 // checkMounts looks for mounts whose peer has ended. In containers it looks only for those of the peer in data.
-func checkMounts(data string) checkResult {
+func checkMounts(data string) doctorCheckResult {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return failedCheck("mounts", "mount proc on /proc", "%v", err)
@@ -161,7 +161,7 @@ func isLeftBehind(m mounttab.Mount) bool {
 	return pidlock.Holder(filepath.Join(m.Data, peerdir.ServeLock)) == 0 && mounttab.IsDead(m.Point)
 }
 
-func checkMemory() checkResult {
+func checkMemory() doctorCheckResult {
 	free, ok := memoryAvailable()
 	if !ok {
 		return passedCheck("memory", "unknown")
@@ -193,7 +193,7 @@ const baseDescriptors = 1024
 
 // checkOpenFileLimit checks the limit of the daemon if that runs, and otherwise the one that it would inherit. Only the
 // hard limit counts, because Go raises the soft one.
-func checkOpenFileLimit(cfg peerconf.Config) checkResult {
+func checkOpenFileLimit(cfg peerconf.Config) doctorCheckResult {
 	var limit unix.Rlimit
 	if unix.Prlimit(pidlock.HolderToSignal(filepath.Join(cfg.Data, peerdir.ServeLock)), unix.RLIMIT_NOFILE, nil,
 		&limit) != nil &&
@@ -203,7 +203,7 @@ func checkOpenFileLimit(cfg peerconf.Config) checkResult {
 	return evaluateFileLimit(cfg, limit.Max)
 }
 
-func evaluateFileLimit(cfg peerconf.Config, limit uint64) checkResult {
+func evaluateFileLimit(cfg peerconf.Config, limit uint64) doctorCheckResult {
 	need := uint64(baseDescriptors)
 	if !cfg.NoStore {
 		free := func(dir string) int64 {
@@ -225,7 +225,7 @@ func evaluateFileLimit(cfg peerconf.Config, limit uint64) checkResult {
 
 // checkClock checks both clocks. Leases need the one that counts from the boot. The wall clock only gives files their
 // times, so a note is enough if it is not synchronized.
-func checkClock() checkResult {
+func checkClock() doctorCheckResult {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
 		return failedCheck("clock", "use a kernel that has CLOCK_BOOTTIME", "leases need it: %v", err)

@@ -15,14 +15,14 @@ func isOpenToOthers(fs.FileInfo) bool { return false }
 
 func probeFileSystem(string) error { return nil }
 
-func checkSystem(cfg peerconf.Config) []checkResult {
+func checkSystem(cfg peerconf.Config) []doctorCheckResult {
 	if rights := cfg.RightsOnWindows(); runtime.GOOS == "windows" && rights != "" {
-		return []checkResult{passedCheck("rights", "%s", rights)}
+		return []doctorCheckResult{passedCheck("rights", "%s", rights)}
 	}
 	return nil
 }
 
-func checkFUSE() checkResult {
+func checkFUSE() doctorCheckResult {
 	if runtime.GOOS != "windows" {
 		return failedCheck("fuse", "dfsd up --no-mount", "mounting needs Linux or Windows")
 	}
@@ -32,15 +32,19 @@ func checkFUSE() checkResult {
 	return passedCheck("winfsp", "installed")
 }
 
-func checkMounts(string) checkResult { return passedCheck("mounts", "they end with their daemon here") }
+func checkMounts(string) doctorCheckResult {
+	return passedCheck("mounts", "they end with their daemon here")
+}
 
-func checkMemory() checkResult { return passedCheck("memory", "not looked at on this system") }
+func checkMemory() doctorCheckResult { return passedCheck("memory", "not looked at on this system") }
 
-func checkOpenFileLimit(peerconf.Config) checkResult { return passedCheck("files", "no limit known") }
+func checkOpenFileLimit(peerconf.Config) doctorCheckResult {
+	return passedCheck("files", "no limit known")
+}
 
-func checkClock() checkResult { return passedCheck("clock", "runs") }
+func checkClock() doctorCheckResult { return passedCheck("clock", "runs") }
 
-func checkMountPoint(point string) checkResult {
+func checkMountPoint(point string) doctorCheckResult {
 	if err := mount.CheckPoint(point); err != nil {
 		return failedCheck("mount", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}

@@ -24,8 +24,9 @@ import (
 
 const runtimeProbeTimeout = 20 * time.Second // a sandbox is tried, on a machine that may be busy
 
-// runtimeStatus is a runtime of the sidecar; see runner.RuntimeAvailability, whose package has all interpreters.
-type runtimeStatus struct {
+// taskRuntimeAvailability is a runtime of the sidecar; see runner.RuntimeAvailability, whose package has all
+// interpreters.
+type taskRuntimeAvailability struct {
 	Runtime string `json:"runtime"`
 	Missing string `json:"missing"`
 	Fix     string `json:"fix"`
@@ -33,7 +34,7 @@ type runtimeStatus struct {
 }
 
 // queryRuntimes asks the sidecar which programs it can run. If none runs, one is started for that.
-func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]runtimeStatus, error) {
+func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]taskRuntimeAvailability, error) {
 	ctx, cancel := context.WithTimeout(ctx, runtimeProbeTimeout)
 	defer cancel()
 	var text []byte
@@ -45,7 +46,7 @@ func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]ru
 	}
 
 	var doc struct {
-		Runtimes []runtimeStatus `json:"runtimes"`
+		Runtimes []taskRuntimeAvailability `json:"runtimes"`
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &doc)
@@ -53,7 +54,7 @@ func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]ru
 	return doc.Runtimes, err
 }
 
-func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) checkResult {
+func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) doctorCheckResult {
 	runtimes, err := queryRuntimes(ctx, cfg, running)
 	if err != nil {
 		return failedCheck("programs", "look into the log of dfsd up",
@@ -66,7 +67,7 @@ func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) check
 }
 
 // evaluateTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
-func evaluateTrusted(runtimes []runtimeStatus) checkResult {
+func evaluateTrusted(runtimes []taskRuntimeAvailability) doctorCheckResult {
 	commands := nativeRuntime(runtimes)
 	note := "until dfsd dev ends, your own commands run " + commands.Trusted + "; those of others are refused"
 	if commands.Fix != "" {
@@ -80,7 +81,7 @@ func evaluateTrusted(runtimes []runtimeStatus) checkResult {
 	return passedCheck("programs", "%s", note)
 }
 
-func evaluateRuntimes(runtimes []runtimeStatus, system string) checkResult {
+func evaluateRuntimes(runtimes []taskRuntimeAvailability, system string) doctorCheckResult {
 	if system != "linux" { // the user cannot change what these systems lack
 		var works []string
 		for _, status := range runtimes {
@@ -133,7 +134,7 @@ func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {
 }
 
 // checkRestic is a problem only for a peer that has a schedule of backups.
-func checkRestic(ctx context.Context, data string) checkResult {
+func checkRestic(ctx context.Context, data string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, id := range backups.ScheduledIDs(data) {

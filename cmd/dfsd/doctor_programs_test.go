@@ -3,17 +3,18 @@ package main
 import "testing"
 
 func TestJudgePrograms(t *testing.T) {
-	works := runtimeStatus{Runtime: "native"}
-	python := runtimeStatus{Runtime: "python3", Missing: "there is no python3"}
+	works := taskRuntimeAvailability{Runtime: "native"}
+	python := taskRuntimeAvailability{Runtime: "python3", Missing: "there is no python3"}
 	for _, c := range []struct {
-		all []runtimeStatus
+		all []taskRuntimeAvailability
 		ok  bool
 		fix string
 	}{
-		{[]runtimeStatus{{Runtime: "starlark"}, works, {Runtime: "python3"}}, true, ""},
-		{[]runtimeStatus{works, python}, true, ""}, // other peers have it
-		{[]runtimeStatus{{Runtime: "native", Missing: "Linux is too old", Fix: "upgrade"}, python}, false, "upgrade"},
-		{[]runtimeStatus{{Runtime: "native", Missing: "nobody knows why"}}, false, "run them on other peers"},
+		{[]taskRuntimeAvailability{{Runtime: "starlark"}, works, {Runtime: "python3"}}, true, ""},
+		{[]taskRuntimeAvailability{works, python}, true, ""}, // other peers have it
+		{[]taskRuntimeAvailability{{Runtime: "native", Missing: "Linux is too old", Fix: "upgrade"}, python}, false,
+			"upgrade"},
+		{[]taskRuntimeAvailability{{Runtime: "native", Missing: "nobody knows why"}}, false, "run them on other peers"},
 	} {
 		if f := evaluateRuntimes(c.all, "linux"); f.OK != c.ok || f.Fix != c.fix {
 			t.Errorf("%+v: %+v", c.all, f)

@@ -19,47 +19,48 @@ import (
 )
 
 // checkSystem checks the other programs of this machine that can harm a peer. Absent ones give no finding.
-func checkSystem(cfg peerconf.Config) []checkResult {
+func checkSystem(cfg peerconf.Config) []doctorCheckResult {
 	root := os.DirFS("/")
 	mounts, _ := mountinfo.Read(mountinfo.Self) // checkMounts reports the error
 	return slices.Concat(checkTimeshift(root, mounts, cfg), checkNetworkManager(root, cfg), checkSamba())
 }
 
 // checkSamba looks for samba.Module, which an upgrade of the system may have moved to another package.
-func checkSamba() []checkResult {
+func checkSamba() []doctorCheckResult {
 	const fix = "install its package (" + samba.Packages + ")"
 	server, module := samba.Installed()
 	switch {
 	case !server:
 		return nil
 	case module:
-		return []checkResult{passedCheck("samba", "the module %s is installed", samba.Module)}
+		return []doctorCheckResult{passedCheck("samba", "the module %s is installed", samba.Module)}
 	case samba.NeedsModule():
-		return []checkResult{failedCheck("samba", fix, "Samba refuses the shares that name the missing module %s",
+		return []doctorCheckResult{failedCheck("samba", fix, "Samba refuses the shares that name the missing module %s",
 			samba.Module)}
 	}
-	return []checkResult{passedCheck("samba", "large shared folders are slow without the module %s; %s", samba.Module,
+	return []doctorCheckResult{passedCheck("samba", "large shared folders are slow without the module %s; %s",
+		samba.Module,
 		fix)}
 }
 
 // checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes
 // later.
-func checkNetworkManager(root fs.FS, cfg peerconf.Config) []checkResult {
+func checkNetworkManager(root fs.FS, cfg peerconf.Config) []doctorCheckResult {
 	has := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
 	const problem = "NetworkManager ends the network before this peer is ready to sleep"
 	switch {
 	case !has("run/NetworkManager"):
 		return nil
 	case has("etc/"+suspend.NetworkScriptPath) || has("usr/lib/"+suspend.NetworkScriptPath):
-		return []checkResult{passedCheck("sleep", "NetworkManager waits until this peer is ready")}
+		return []doctorCheckResult{passedCheck("sleep", "NetworkManager waits until this peer is ready")}
 	case cfg.Vote == cluster.VoteSpare:
-		return []checkResult{failedCheck("sleep", installSleepScript, problem)}
+		return []doctorCheckResult{failedCheck("sleep", installSleepScript, problem)}
 	}
-	return []checkResult{passedCheck("sleep", "%s; to change that: %s", problem, installSleepScript)}
+	return []doctorCheckResult{passedCheck("sleep", "%s; to change that: %s", problem, installSleepScript)}
 }
 
-// timeshiftConfig is the part of Timeshift's settings that says which files a rollback replaces.
-type timeshiftConfig struct {
+// timeshiftRollbackConfig is the part of Timeshift's settings that says which files a rollback replaces.
+type timeshiftRollbackConfig struct {
 	Btrfs     bool     `json:"btrfs_mode,string"`
 	BtrfsHome bool     `json:"include_btrfs_home_for_backup,string"`
 	Filters   []string `json:"exclude"` // patterns of rsync; those that begin with "+ " include
@@ -69,8 +70,8 @@ type timeshiftConfig struct {
 var timeshiftExcludes = []string{"/home/*/**", "/root/**", "/mnt/*", "/media/*", "/data/*", "/tmp/*", "/run/*"}
 
 // checkTimeshift reports the directories of a peer that a rollback of the system would take along.
-func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) []checkResult {
-	var timeshift timeshiftConfig
+func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) []doctorCheckResult {
+	var timeshift timeshiftRollbackConfig
 	if text, err := fs.ReadFile(root, "etc/timeshift/timeshift.json"); err != nil ||
 		json.Unmarshal(text, &timeshift) != nil {
 		return nil
@@ -98,14 +99,15 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 	}
 
 	if len(dirs) == 0 {
-		return []checkResult{passedCheck("rollback", "Timeshift leaves the drive alone")}
+		return []doctorCheckResult{passedCheck("rollback", "Timeshift leaves the drive alone")}
 	}
-	return []checkResult{failedCheck("rollback", fix, "restoring the system with Timeshift would also roll back %s",
+	return []doctorCheckResult{failedCheck("rollback", fix,
+		"restoring the system with Timeshift would also roll back %s",
 		strings.Join(dirs, " and "))}
 }
 
 // snapshotsDir reports whether dir is mounted from a subvolume that Timeshift replaces.
-func (t timeshiftConfig) snapshotsDir(mounts []mountinfo.Mount, dir string) bool {
+func (t timeshiftRollbackConfig) snapshotsDir(mounts []mountinfo.Mount, dir string) bool {
 	var containing mountinfo.Mount
 	for _, m := range mounts {
 		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(containing.Point) {
@@ -117,7 +119,7 @@ func (t timeshiftConfig) snapshotsDir(mounts []mountinfo.Mount, dir string) bool
 }
 
 // copiesDir reports whether rsync takes the files in dir. The first filter that matches decides.
-func (t timeshiftConfig) copiesDir(dir string) bool {
+func (t timeshiftRollbackConfig) copiesDir(dir string) bool {
 	wildcards := strings.NewReplacer(`\*\*\*`, ".*", `\*\*`, ".*", `\*`, "[^/]*")
 	for _, filter := range slices.Concat(t.Filters, timeshiftExcludes) {
 		pattern, includes := strings.CutPrefix(filter, "+ ")

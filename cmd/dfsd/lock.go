@@ -70,8 +70,8 @@ The peer must be stopped when its key is locked for the first time, and for --re
 	return c
 }
 
-// keyLockChange is one change of an identity's lock.
-type keyLockChange struct {
+// identityKeyLockCommand is one change of an identity's lock.
+type identityKeyLockCommand struct {
 	cmd         *cobra.Command
 	dataDir     string
 	identityDir identity.Dir
@@ -82,8 +82,8 @@ type keyLockChange struct {
 	current     unlockSecret // the present passphrase, if a pipe had it together with the new one
 }
 
-func newKeyLockChange(c *cobra.Command, data string) (*keyLockChange, error) {
-	l := &keyLockChange{cmd: c, dataDir: data, identityDir: peerdir.Identity(data), prompter: newPrompter(c)}
+func newKeyLockChange(c *cobra.Command, data string) (*identityKeyLockCommand, error) {
+	l := &identityKeyLockCommand{cmd: c, dataDir: data, identityDir: peerdir.Identity(data), prompter: newPrompter(c)}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
@@ -97,7 +97,7 @@ func newKeyLockChange(c *cobra.Command, data string) (*keyLockChange, error) {
 }
 
 // takeLock takes a lock until the end of the change.
-func (l *keyLockChange) takeLock(path, hint string) error {
+func (l *identityKeyLockCommand) takeLock(path, hint string) error {
 	lock, err := pidlock.Take(path)
 	if err != nil {
 		l.release()
@@ -107,7 +107,7 @@ func (l *keyLockChange) takeLock(path, hint string) error {
 	return nil
 }
 
-func (l *keyLockChange) release() {
+func (l *identityKeyLockCommand) release() {
 	l.prompter.restore()
 	for _, lock := range l.heldLocks {
 		lock.Release()
@@ -116,7 +116,7 @@ func (l *keyLockChange) release() {
 }
 
 // requireStopped makes sure that no process runs the peer while the files change: it would not know their key.
-func (l *keyLockChange) requireStopped() error {
+func (l *identityKeyLockCommand) requireStopped() error {
 	for _, name := range []string{peerconf.UpLock, peerdir.ServeLock} {
 		if err := l.takeLock(filepath.Join(l.dataDir, name),
 			"dfsd stop --data "+l.dataDir+", then try again"); err != nil {
@@ -128,7 +128,7 @@ func (l *keyLockChange) requireStopped() error {
 
 // openKey finds the key of a locked identity: with the present passphrase if a pipe had it, or else with the key file
 // if that is there, or else it asks for the passphrase. It cannot ask a pipe that has ended.
-func (l *keyLockChange) openKey(pipeEnded bool) (slots keylock.Slots, err error) {
+func (l *identityKeyLockCommand) openKey(pipeEnded bool) (slots keylock.Slots, err error) {
 	if slots, err = readKeySlots(l.identityDir); err != nil {
 		return slots, err
 	}
@@ -167,7 +167,7 @@ const presentPassphraseName, newPassphraseName = "the present passphrase", "the 
 
 // readPipedPassphrase reads the new passphrase from a pipe. It is the last line, and a line before it is the present
 // one.
-func (l *keyLockChange) readPipedPassphrase() (unlockSecret, error) {
+func (l *identityKeyLockCommand) readPipedPassphrase() (unlockSecret, error) {
 	wanted := []string{newPassphraseName}
 	if l.locked {
 		wanted = []string{presentPassphraseName, newPassphraseName}
@@ -187,7 +187,7 @@ this peer stays off until somebody types "dfsd up --unlock". A key file avoids t
 `
 
 // setSecret adds or changes a way to open the key, and locks the identity if it is not locked yet.
-func (l *keyLockChange) setSecret(file string, only bool) (err error) {
+func (l *identityKeyLockCommand) setSecret(file string, only bool) (err error) {
 	if file == "" && (!l.locked || only) {
 		fmt.Fprint(l.cmd.ErrOrStderr(), noStartWarning)
 	}
@@ -255,7 +255,7 @@ func (l *keyLockChange) setSecret(file string, only bool) (err error) {
 }
 
 // warnOfOldDrives names the drives that were put aside without a lock. They often have the same files.
-func (l *keyLockChange) warnOfOldDrives() {
+func (l *identityKeyLockCommand) warnOfOldDrives() {
 	for _, old := range datadir.OldDrivesIn(l.dataDir) {
 		if locked, _ := peerdir.Identity(old).Locked(); !locked && peerdir.HasIdentity(old) {
 			fmt.Fprintf(l.cmd.ErrOrStderr(), "warning: a thief could still read the files of an old drive; "+
@@ -264,7 +264,7 @@ func (l *keyLockChange) warnOfOldDrives() {
 	}
 }
 
-func (l *keyLockChange) removeLock() error {
+func (l *identityKeyLockCommand) removeLock() error {
 	if !l.locked {
 		return cli.Hint(fault.New("lock", fault.Invalid, "the private key in %s is not locked", l.identityDir.Path),
 			"dfsd lock --data %s", l.dataDir)
@@ -289,7 +289,7 @@ func (l *keyLockChange) removeLock() error {
 }
 
 // rememberKeyFile makes the next starts use a key file; "" means none.
-func (l *keyLockChange) rememberKeyFile(file string) error {
+func (l *identityKeyLockCommand) rememberKeyFile(file string) error {
 	const name = "unlock-file"
 	flags, err := peerconf.RememberedFlags(l.dataDir)
 	if err != nil {

@@ -25,7 +25,7 @@ func compareLogins(ctx context.Context, data string) (admin.Logins, error) {
 }
 
 // checkLogins asks the running daemon whether numbers mean the same people on all peers.
-func checkLogins(ctx context.Context, data string) checkResult {
+func checkLogins(ctx context.Context, data string) doctorCheckResult {
 	logins, err := compareLogins(ctx, data)
 	switch {
 	case err != nil:

@@ -81,7 +81,7 @@ that list in DIR. The exit code is then 6.`,
 			printSalvageReport(c.OutOrStdout(), report, *to)
 		}
 		if err == nil && !report.Whole() {
-			err = cli.ExitError(cli.Degraded)
+			err = cli.SilentExitCode(cli.Degraded)
 		}
 		return err
 	}

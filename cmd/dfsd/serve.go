@@ -68,7 +68,7 @@ func serveCommand() *cobra.Command {
 			log.Info("the hypervisor reports restored snapshots and migrations of this machine")
 		}
 		if err = serve(ctx, stop, cfg, log); errors.Is(err, recovery.ErrRestart) {
-			return cli.ExitError(child.AgainCode)
+			return cli.SilentExitCode(child.AgainCode)
 		} else if err != nil && cfg.Existing {
 			upsocket.ReportFailure(cfg.Data, err)
 		}

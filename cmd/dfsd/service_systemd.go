@@ -119,7 +119,7 @@ func keepsMount(properties map[string]string, data string) bool {
 
 // startAndWait enables and starts the service, and returns when its peer serves or its process has ended. systemd's
 // start may be complete before that; then it prints to out what the peer waits for.
-func (s peerUnit) startAndWait(ctx context.Context, verb, data string, out io.Writer) (admin.Status, error) {
+func (s peerSystemdUnit) startAndWait(ctx context.Context, verb, data string, out io.Writer) (admin.Status, error) {
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {verb, unitName}} {
 		if _, err := s.Systemctl(ctx, args...); err != nil {
 			return admin.Status{}, err
@@ -163,7 +163,7 @@ func (s peerUnit) startAndWait(ctx context.Context, verb, data string, out io.Wr
 var packagedUnitDirs = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/systemd"}
 
 // installUnits writes the units, unless a package has installed the same ones.
-func (s peerUnit) installUnits(data string) error {
+func (s peerSystemdUnit) installUnits(data string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return fault.WrapKind("service", fault.Other, err)
@@ -180,7 +180,7 @@ func (s peerUnit) installUnits(data string) error {
 	return nil
 }
 
-func (s peerUnit) installUnit(dir, name, text string) error {
+func (s peerSystemdUnit) installUnit(dir, name, text string) error {
 	path := filepath.Join(dir, name)
 	for _, packagedDir := range packagedUnitDirs {
 		if have, err := os.ReadFile(filepath.Join(packagedDir, "system", name)); err == nil && !s.User &&
@@ -213,7 +213,7 @@ func removeOwnUnit(path string) error {
 }
 
 // remove stops the service, and undoes installUnits and "systemctl enable".
-func (s peerUnit) remove(ctx context.Context) error {
+func (s peerSystemdUnit) remove(ctx context.Context) error {
 	if _, err := s.Systemctl(ctx, "disable", "--now", unitName); err != nil {
 		return cli.Hint(err, "%s", s.LogCommand())
 	}
@@ -288,9 +288,9 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	case err != nil:
 		return err
 	case !installed:
-		return cli.ExitError(cli.NotFound)
+		return cli.SilentExitCode(cli.NotFound)
 	case active != "active":
-		return cli.ExitError(cli.Degraded)
+		return cli.SilentExitCode(cli.Degraded)
 	}
 	return nil
 }

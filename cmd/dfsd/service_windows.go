@@ -343,9 +343,9 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 
 		switch {
 		case s == nil:
-			return cli.ExitError(cli.NotFound)
+			return cli.SilentExitCode(cli.NotFound)
 		case state != "active":
-			return cli.ExitError(cli.Degraded)
+			return cli.SilentExitCode(cli.Degraded)
 		}
 		return nil
 	})

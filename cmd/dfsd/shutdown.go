@@ -30,7 +30,7 @@ func awaitOthersCommand() *cobra.Command {
 }
 
 // awaitOthers returns when the manager stops no other programs, or at once if the manager itself goes on.
-func (s peerUnit) awaitOthers(ctx context.Context) {
+func (s peerSystemdUnit) awaitOthers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, awaitOthersTimeout)
 	defer cancel()
 	if !s.isStoppingOthers(ctx) {
@@ -48,7 +48,7 @@ func (s peerUnit) awaitOthers(ctx context.Context) {
 	}
 }
 
-func (s peerUnit) isStoppingOthers(ctx context.Context) bool {
+func (s peerSystemdUnit) isStoppingOthers(ctx context.Context) bool {
 	for range 2 { // one poll may fall between the end of a job and the beginning of the next
 		if jobs, err := s.Systemctl(ctx, "list-jobs", "--no-legend", "--full"); err == nil && othersAreEnding(jobs) {
 			return true

@@ -19,13 +19,13 @@ const (
 	stopReportTimeout  = 3 * time.Second // for the last report; the disk may hang
 )
 
-// startStopReports keeps the daemon's peerdir.StopReport up to date from the end of ctx on. finish writes the final
-// one, and returns its loss.
+// startStopReports keeps the daemon's peerdir.UnsentAtShutdownReport up to date from the end of ctx on. finish writes
+// the final one, and returns its loss.
 func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logger) (finish func() error) {
 	running, ended := context.WithCancel(context.Background())
-	final := make(chan peerdir.StopReport, 1)
+	final := make(chan peerdir.UnsentAtShutdownReport, 1)
 	go func() { // owned by the process
-		_ = peerdir.StopReport{}.Save(data)
+		_ = peerdir.UnsentAtShutdownReport{}.Save(data)
 		select {
 		case <-ctx.Done():
 		case <-running.Done():
@@ -33,10 +33,10 @@ func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logg
 
 		// Interim reports tell how far the stop came if the process is killed before its end.
 		for clock.Sleep(running, stopReportInterval) {
-			_ = peerdir.StopReport(d.Remainder()).Save(data)
+			_ = peerdir.UnsentAtShutdownReport(d.Remainder()).Save(data)
 		}
 
-		report := peerdir.StopReport(d.Remainder())
+		report := peerdir.UnsentAtShutdownReport(d.Remainder())
 		if err := report.Save(data); err != nil {
 			log.Warn("cannot record the outcome of the stop", "err", err)
 		}

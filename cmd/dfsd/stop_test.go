@@ -29,15 +29,15 @@ func TestStopTellsItsOutcome(t *testing.T) {
 		t.Errorf("a released daemon leaves no report: %v", err)
 	}
 	for _, c := range []struct {
-		report         peerdir.StopReport
+		report         peerdir.UnsentAtShutdownReport
 		says           string
 		fails, refuses bool
 	}{
-		{peerdir.StopReport{Sealed: true, Bytes: 123, Changes: 2}, "123 B", false, true},
-		{peerdir.StopReport{Bytes: 123, Changes: 2}, "", true, true},
-		{peerdir.StopReport{Sealed: true, Lost: 1}, "", true, false},
-		{peerdir.StopReport{Sealed: true}, "", false, false},
-		{peerdir.StopReport{}, "", true, false},
+		{peerdir.UnsentAtShutdownReport{Sealed: true, Bytes: 123, Changes: 2}, "123 B", false, true},
+		{peerdir.UnsentAtShutdownReport{Bytes: 123, Changes: 2}, "", true, true},
+		{peerdir.UnsentAtShutdownReport{Sealed: true, Lost: 1}, "", true, false},
+		{peerdir.UnsentAtShutdownReport{Sealed: true}, "", false, false},
+		{peerdir.UnsentAtShutdownReport{}, "", true, false},
 	} {
 		if err := c.report.Save(data); err != nil {
 			t.Fatal(err)

@@ -12,17 +12,17 @@ import (
 	"dfs/net/fault"
 )
 
-// peerUnit is the peer's service, of the machine or of this user.
-type peerUnit struct{ systemd.Service }
+// peerSystemdUnit is the peer's service, of the machine or of this user.
+type peerSystemdUnit struct{ systemd.Service }
 
-func newPeerUnit(user bool) peerUnit {
-	return peerUnit{systemd.Service{Unit: unitName, User: user, Program: "dfsd", Foreground: "dfsd up"}}
+func newPeerUnit(user bool) peerSystemdUnit {
+	return peerSystemdUnit{systemd.Service{Unit: unitName, User: user, Program: "dfsd", Foreground: "dfsd up"}}
 }
 
-func ownUnit() peerUnit { return newPeerUnit(os.Geteuid() != 0) }
+func ownUnit() peerSystemdUnit { return newPeerUnit(os.Geteuid() != 0) }
 
 // unitDataDir returns the data directory of a service. A new peer of the machine has a fixed one.
-func unitDataDir(c *cobra.Command, manager peerUnit) (string, error) {
+func unitDataDir(c *cobra.Command, manager peerSystemdUnit) (string, error) {
 	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil && (manager.User || errors.Is(err, fault.Conflict)) {
 		return "", err

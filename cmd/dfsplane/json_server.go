@@ -19,8 +19,8 @@ const listenRetryDelay = 5 * time.Second
 // addressName is the file in the data directory from which clients of this machine learn the port.
 const addressName = "plane.addr"
 
-// jsonServer serves the JSON protocol on an address.
-type jsonServer struct {
+// jobControlJSONServer serves the JSON protocol on an address.
+type jobControlJSONServer struct {
 	*control.Gate
 	data         string
 	listen       string // HOST:PORT, or "off"
@@ -30,31 +30,31 @@ type jsonServer struct {
 }
 
 // Addr returns the address on which the protocol is served, or "" if it is not served.
-func (s *jsonServer) Addr() string {
-	if a := s.addr.Load(); a != nil {
+func (j *jobControlJSONServer) Addr() string {
+	if a := j.addr.Load(); a != nil {
 		return *a
 	}
 	return ""
 }
 
 // Run serves until ctx ends. A port that is taken is tried again every few seconds; tasks run meanwhile.
-func (s *jsonServer) Run(ctx context.Context) error {
-	for reported := false; s.listen != "off" && ctx.Err() == nil; {
-		l, err := net.Listen("tcp", s.listen)
+func (j *jobControlJSONServer) Run(ctx context.Context) error {
+	for reported := false; j.listen != "off" && ctx.Err() == nil; {
+		l, err := net.Listen("tcp", j.listen)
 		if err == nil {
 			addr := l.Addr().String()
-			s.publishAddress(l.Addr().(*net.TCPAddr))
-			s.addr.Store(&addr)
-			s.onAddrChange()
-			err = s.Serve(ctx, l)
-			withdrawAddress(s.data)
-			s.addr.Store(nil)
-			s.onAddrChange()
+			j.publishAddress(l.Addr().(*net.TCPAddr))
+			j.addr.Store(&addr)
+			j.onAddrChange()
+			err = j.Serve(ctx, l)
+			withdrawAddress(j.data)
+			j.addr.Store(nil)
+			j.onAddrChange()
 			reported = false
 		}
 
 		if err != nil && !reported {
-			s.log.Warn("the JSON protocol is not served", "listen", s.listen, "err", err, "next",
+			j.log.Warn("the JSON protocol is not served", "listen", j.listen, "err", err, "next",
 				"dfsd config set plane HOST:PORT")
 			reported = true
 		}
@@ -64,13 +64,13 @@ func (s *jsonServer) Run(ctx context.Context) error {
 }
 
 // publishAddress writes the file addressName.
-func (s *jsonServer) publishAddress(bound *net.TCPAddr) {
+func (j *jobControlJSONServer) publishAddress(bound *net.TCPAddr) {
 	addr := *bound
 	if addr.IP.IsUnspecified() { // Windows cannot connect to such an address
 		addr.IP = net.IPv4(127, 0, 0, 1)
 	}
-	if err := disk.Replace(s.data, addressName, []byte(addr.String()+"\n")); err != nil {
-		s.log.Warn("clients of the JSON protocol need DFS_PLANE to find its port", "err", err)
+	if err := disk.Replace(j.data, addressName, []byte(addr.String()+"\n")); err != nil {
+		j.log.Warn("clients of the JSON protocol need DFS_PLANE to find its port", "err", err)
 	}
 }
 

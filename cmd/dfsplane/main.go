@@ -170,7 +170,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
 	mount := mountFinder(data)
-	server := &jsonServer{data: data, listen: settings.listen, log: logger}
+	server := &jobControlJSONServer{data: data, listen: settings.listen, log: logger}
 	server.Gate, err = service.NewGate(data, settings.open, mount)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func mountFinder(data string) func() string {
 	if runtime.GOOS == "windows" {
 		return daemonMountFinder(admin.NewClient(data).Status)
 	}
-	return (&mountCache{data: data}).mount
+	return (&mountPointCache{data: data}).mount
 }
 
 // statusTimeout limits the wait for the daemon's answer.
@@ -50,8 +50,8 @@ func daemonMountFinder(status func(context.Context) (admin.Status, error)) func(
 // mountCacheTTL is how long a mount point is remembered: every task needs it, and the table of mounts may be long.
 const mountCacheTTL = time.Second
 
-// mountCache remembers where the drive of a data directory is mounted. Safe for concurrent use.
-type mountCache struct {
+// mountPointCache remembers where the drive of a data directory is mounted. Safe for concurrent use.
+type mountPointCache struct {
 	data string
 
 	mu    sync.Mutex
@@ -60,7 +60,7 @@ type mountCache struct {
 }
 
 // mount returns the mount point, "" if there is none.
-func (p *mountCache) mount() string {
+func (p *mountPointCache) mount() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.point == "" || time.Now().After(p.until) {

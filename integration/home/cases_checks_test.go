@@ -84,7 +84,7 @@ func TestFsckTellsAllOfALoss(t *testing.T) {
 // scanAndWalk returns whether the drive is durable, and fails if the scan and the walk disagree about one view.
 func scanAndWalk(m *Machine) bool {
 	return ask(m, func(ctx context.Context, n *node.Node) (bool, error) {
-		in := n.Inspector
+		in := n.FileAdminService
 		c := check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs}
 		mounts := check.UnflushedChangeProbes{Unflushed: in.FS.Unflushed,
 			Current:     func(i meta.Inode) bool { return i.DelegatedTo == in.Session.ID.Load() },

@@ -304,7 +304,7 @@ func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
 		c.scrubNAS("pause")
 		c.unplug()()
 		unverified := func(_ context.Context, n *node.Node) (bool, error) {
-			return n.Inspector.Upkeep.Unverified(), nil
+			return n.FileAdminService.Upkeep.Unverified(), nil
 		}
 		for end := time.Now().Add(time.Minute); !ask(c.nas, unverified) && time.Now().Before(end); {
 			time.Sleep(time.Millisecond)

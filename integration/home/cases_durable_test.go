@@ -134,7 +134,7 @@ func (c *farCase) wantUnsafeWithoutMount(m *Machine) {
 // inLog returns a file as m's state has it, without a recall.
 func inLog(m *Machine, dir, name string) meta.Inode {
 	return ask(m, func(_ context.Context, n *node.Node) (meta.Inode, error) {
-		v := n.Inspector.Store.FullView(0)
+		v := n.FileAdminService.Store.FullView(0)
 		defer v.Close()
 		d, err := v.Lookup(meta.Root, dir)
 		if err != nil {

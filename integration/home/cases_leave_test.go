@@ -197,8 +197,8 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 			c.Failf("leave: %v", err)
 		}
 		err = a.Ctl(func(ctx context.Context, n *node.Node) error {
-			failed, err := n.Inspector.Flushes.FlushJournals(ctx)
-			return cmp.Or(err, n.Inspector.Flushes.CheckAbsent(failed))
+			failed, err := n.FileAdminService.Flushes.FlushJournals(ctx)
+			return cmp.Or(err, n.FileAdminService.Flushes.CheckAbsent(failed))
 		})
 		if !errors.Is(err, fault.Busy) || !strings.Contains(err.Error(), "before a power cut") {
 			c.Failf("wait durable on the server: %v", err)

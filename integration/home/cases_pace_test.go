@@ -99,7 +99,7 @@ func TestWaitDurableEndsThePauseOfATrickle(t *testing.T) {
 
 func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
 	duringPause(t, func(c *oneVote) {
-		store := c.voter.daemon.Load().node.Inspector.Upkeep.Blocks
+		store := c.voter.daemon.Load().node.FileAdminService.Upkeep.Blocks
 		before := store.Usage().Live
 		c.Must(c.voter.Use(func(d Mount) error { return d.Truncate("/large", 1) })) // 0 would leave a version
 		time.Sleep(time.Second)

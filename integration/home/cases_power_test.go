@@ -127,7 +127,7 @@ func (m Mount) appendUnsynced(path string, n int) error {
 		return err
 	}
 	defer m.d.attrs.drop(st.Ino)
-	peer := m.d.node.Inspector
+	peer := m.d.node.FileAdminService
 	m.d.fs.FlushAll(m.ctx)
 	note := blockstore.ExtentOwner{Ino: uint64(st.Ino), Off: st.Size, Session: peer.Session.ID.Load()}
 	data := make([]byte, extent.Ceil(int64(n)))

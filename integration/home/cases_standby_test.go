@@ -70,7 +70,7 @@ func (c *standbyCase) within(limit time.Duration, what string, done func() bool)
 
 // seen returns what m thinks of another machine. Unlike a command, it disturbs neither.
 func seen(m, other *Machine) cluster.State {
-	p, err := m.daemon.Load().node.Observer.Roster.Find("test", other.Name)
+	p, err := m.daemon.Load().node.ClusterStatusReporter.Roster.Find("test", other.Name)
 	m.home.Must(err)
 	return p.Seen
 }
@@ -113,7 +113,9 @@ func TestStandbyBesideOneServer(t *testing.T) {
 	runFarCase(t, 1, func(f *farCase) {
 		f.Configure = func(c *node.Config) { c.RestAfter = soon }
 		c := &standbyCase{farCase: f, laptop: f.join(Hardware{Link: server.Link})}
-		logged := func(m *Machine) uint64 { return m.daemon.Load().node.Observer.Store.Group.Status().Last }
+		logged := func(m *Machine) uint64 {
+			return m.daemon.Load().node.ClusterStatusReporter.Store.Group.Status().Last
+		}
 		c.put("/file", "old")
 		time.Sleep(time.Minute)
 		for i := range 4 { // at several moments between two reports
@@ -305,7 +307,9 @@ func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
 			c.wantText(f, "old \x00\x00\x00 new")
 
 			writeElsewhere(c.dice.bytes(miB))
-			applied := func(m *Machine) uint64 { return m.daemon.Load().node.Observer.Store.Machine.Applied() }
+			applied := func(m *Machine) uint64 {
+				return m.daemon.Load().node.ClusterStatusReporter.Store.Machine.Applied()
+			}
 			written := applied(c.a)
 			c.Must(f.Sync())
 			if applied(c.laptop) < written {
@@ -344,7 +348,7 @@ func TestRoomDoesNotWaitForStandby(t *testing.T) {
 			}))
 			emptyTrash(c.a, "/")
 			c.within(4*time.Second, "the file is deleted", func() bool {
-				v := c.a.daemon.Load().node.Observer.Store.FullView(0)
+				v := c.a.daemon.Load().node.ClusterStatusReporter.Store.FullView(0)
 				defer v.Close()
 				_, err := v.Stat(st.Ino)
 				return err != nil

@@ -45,7 +45,7 @@ func newDaemon(m *Machine) *daemon {
 func (d *daemon) Mount(fs *vfs.FS) drive.OSMountFrontend {
 	d.kernel = newKernel(fs)
 	d.machine.daemon.Store(d)
-	d.machine.home.daemons.Store(d.node.Inspector.ID.ID(), d)
+	d.machine.home.daemons.Store(d.node.FileAdminService.ID.ID(), d)
 	return d
 }
 

@@ -24,7 +24,7 @@ const (
 	saveBytes = 20_000
 )
 
-func groupOf(m *Machine) *raft.Group { return m.daemon.Load().node.Observer.Store.Group }
+func groupOf(m *Machine) *raft.Group { return m.daemon.Load().node.ClusterStatusReporter.Store.Group }
 
 func (l *lab) leadingServer() *Machine {
 	return l.those(func(m *Machine) bool { return groupOf(m).Status().Leading })[0]
@@ -98,7 +98,9 @@ func TestPowerCutOfABystander(t *testing.T) {
 		}{
 			{"nothing", false, func() error { return nil }},
 			{"a pause", true, func() error { time.Sleep(2 * time.Second); return nil }},
-			{"a flush", true, func() error { return m.daemon.Load().node.Observer.Store.Machine.Flush(ctx) }},
+			{"a flush", true, func() error {
+				return m.daemon.Load().node.ClusterStatusReporter.Store.Machine.Flush(ctx)
+			}},
 			{"a saved commit", true, func() error { return groupOf(m).SaveCommit(ctx) }},
 			{"a stop", true, func() error { m.Stop(); return nil }},
 		} {

@@ -50,7 +50,8 @@ func runLab(t *testing.T, workstations int, play func(*lab)) {
 
 // serversVote returns nil if all servers have a vote.
 func (l *lab) serversVote() error {
-	if s := l.members[0].daemon.Load().node.Observer.Store.Group.Status(); len(s.Voters) != labServers || s.Joint {
+	if s := l.members[0].daemon.Load().node.ClusterStatusReporter.Store.Group.Status(); len(s.Voters) != labServers ||
+		s.Joint {
 		return fmt.Errorf("%d voters", len(s.Voters))
 	}
 	return nil

@@ -150,7 +150,7 @@ func (m *Machine) run(ctx context.Context) (err error) {
 		Listen: m.host.Addr(9001), NoBeacon: true, Token: m.token, Zone: m.Zone, CopyLater: m.CopyLater,
 		Capacity: m.Capacity, NoStore: !m.Stores(), Vote: m.Vote, Trash: trash.DefaultRetention,
 		Log: m.home.logger(m.Name),
-		Machine: &node.Machine{
+		Machine: &node.HostEnvironment{
 			ID: m.Name, Network: m.host, Now: m.Now, Kernel: d, Disks: m.disks, Committing: m.home.checkSynced,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(_ context.Context, s suspend.SleepWakeListener) error { m.sleeper.Store(s); return nil },

@@ -98,7 +98,7 @@ func (h *Home) checkSynced(op meta.Commit) {
 				return true
 			}
 			defer d.requests.Done()
-			store := d.node.Inspector.Upkeep.Blocks
+			store := d.node.FileAdminService.Upkeep.Blocks
 			live, _ := store.Live(context.Background(), id)
 			safe, err := store.Safe(context.Background(), id)
 			return err != nil || len(live) == 0 || len(safe) > 0

@@ -229,7 +229,7 @@ func bankSafeCmd() *cobra.Command {
 		})
 
 		if err == nil && !doc.Safe {
-			return cli.ExitError(cli.Conflict)
+			return cli.SilentExitCode(cli.Conflict)
 		}
 		return err
 	}

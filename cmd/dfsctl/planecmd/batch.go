@@ -21,7 +21,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *Commands) taskBatchCmd() *cobra.Command {
+func (x *SubcommandFactory) taskBatchCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "batch FILE",
 		Short: "submit many tasks at once",
@@ -90,7 +90,7 @@ func setBatchEnv(tasks []control.BatchTask) {
 }
 
 // setScripts tells the tasks where their programs lie. It looks up each file once.
-func (x *Commands) setScripts(c *cobra.Command, tasks []control.BatchTask) {
+func (x *SubcommandFactory) setScripts(c *cobra.Command, tasks []control.BatchTask) {
 	known := map[[2]string]control.TaskAsk{}
 	for i, t := range tasks {
 		key := [2]string{t.File, t.Dir}
@@ -106,7 +106,7 @@ func (x *Commands) setScripts(c *cobra.Command, tasks []control.BatchTask) {
 }
 
 // readBatch reads all tasks. It reads each program file once.
-func (x *Commands) readBatch(c *cobra.Command, in io.Reader) (batch control.Batch, err error) {
+func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch control.Batch, err error) {
 	text, err := io.ReadAll(in)
 	if err != nil {
 		return batch, fault.WrapKind("task batch", fault.Other, err)

@@ -17,8 +17,9 @@ import (
 	"dfs/sched/control"
 )
 
-// batchField is a field of a task in a batch. Its name is that of a field of the request, or of a flag of "dfsctl run".
-type batchField struct {
+// taskFieldParser is a field of a task in a batch. Its name is that of a field of the request, or of a flag of "dfsctl
+// run".
+type taskFieldParser struct {
 	requestField string                         // the field of the request that a flag sets; "": the one of this name
 	parse        func(text string) (any, error) // reads a text as the flag does; nil: texts stay as they are
 	repeated     bool                           // an array of texts is the same as one text with commas
@@ -35,7 +36,7 @@ const (
 	wantSize  = `bytes, such as 1000 or "2G"`
 )
 
-var batchFields = map[string]batchField{
+var batchFields = map[string]taskFieldParser{
 	"program": {parse: parseSource, want: "the text of a program, or base64"},
 	"file":    {want: wantText}, "name": {want: wantText},
 	"function": {want: wantText}, "runtime": {want: wantText}, "dir": {want: wantText}, "mount": {want: wantText},
@@ -101,7 +102,7 @@ func parseGraceTime(text string) (time.Duration, error) {
 var errNoUnit = errors.New("a time needs a unit")
 
 // requestValue returns the value for the request.
-func (f batchField) requestValue(v json.RawMessage) (json.RawMessage, error) {
+func (f taskFieldParser) requestValue(v json.RawMessage) (json.RawMessage, error) {
 	var text bytetext.Text
 	var texts []string
 	switch {

@@ -19,7 +19,7 @@ import (
 
 func readBatch(t *testing.T, text string) ([]control.BatchTask, error) {
 	t.Helper()
-	x := &Commands{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
+	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
 	b, err := x.readBatch(&cobra.Command{}, strings.NewReader(text))
 	return b.Tasks, err
 }
@@ -97,7 +97,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(drive)
-	x := &Commands{Mounts: func() ([]mounttab.Mount, error) {
+	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: drive, Data: data}},
 			nil
 	}}
@@ -113,7 +113,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 
 // A task may take as long as it likes, unless its submitter sets a limit.
 func TestNoTimeLimitUnlessAskedFor(t *testing.T) {
-	x := &Commands{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
+	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
 	for _, c := range []struct {
 		args []string
 		want time.Duration

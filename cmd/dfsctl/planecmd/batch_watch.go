@@ -16,14 +16,14 @@ import (
 	"dfs/sched/control"
 )
 
-// States of a batchResult besides those of ended tasks.
+// States of a batchTaskOutcome besides those of ended tasks.
 const (
 	stateNotSubmitted = "not submitted"
 	stateUnknown      = "unknown" // its end was not seen
 )
 
-// batchResult is the fate of one input.
-type batchResult struct {
+// batchTaskOutcome is the fate of one input.
+type batchTaskOutcome struct {
 	Input    bytetext.Text `json:"input"`
 	ID       string        `json:"id,omitempty"`
 	State    string        `json:"state"`
@@ -38,7 +38,7 @@ type batchWatcher struct {
 	showProgress  func(string)
 	clearProgress func()
 
-	results   []batchResult
+	results   []batchTaskOutcome
 	counts    map[string]int    // of results, by state
 	failure   *control.TaskInfo // the first failed task
 	explained bool              // it has said why nothing runs
@@ -47,11 +47,11 @@ type batchWatcher struct {
 	open map[string]int // places in results, by the ids of the tasks that have not ended
 }
 
-func (x *Commands) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
-	b = &batchWatcher{cmd: c, results: make([]batchResult, len(inputs)), open: map[string]int{},
+func (x *SubcommandFactory) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
+	b = &batchWatcher{cmd: c, results: make([]batchTaskOutcome, len(inputs)), open: map[string]int{},
 		counts: map[string]int{stateNotSubmitted: len(inputs)}}
 	for i, input := range inputs {
-		b.results[i] = batchResult{Input: bytetext.Text(input), State: stateNotSubmitted}
+		b.results[i] = batchTaskOutcome{Input: bytetext.Text(input), State: stateNotSubmitted}
 	}
 	b.showProgress, b.clearProgress = x.Progress(c.ErrOrStderr())
 	b.client, err = newPlaneClient(c)
@@ -72,7 +72,7 @@ func (b *batchWatcher) add(submit func() (ids []string, err error)) error {
 	return err
 }
 
-func (b *batchWatcher) setState(r *batchResult, state string) {
+func (b *batchWatcher) setState(r *batchTaskOutcome, state string) {
 	b.counts[r.State]--
 	b.counts[state]++
 	r.State = state
@@ -85,7 +85,7 @@ func (b *batchWatcher) openIDs() []string {
 	return slices.Sorted(maps.Keys(b.open))
 }
 
-func (b *batchWatcher) markEnded(id string) *batchResult {
+func (b *batchWatcher) markEnded(id string) *batchTaskOutcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	defer delete(b.open, id)

@@ -49,9 +49,9 @@ func runCommand(c *cobra.Command, command []string, stdin io.Reader, env ...stri
 	switch {
 	case errors.As(err, &exit):
 		if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-			return cli.ExitError(128 + int(status.Signal()))
+			return cli.SilentExitCode(128 + int(status.Signal()))
 		}
-		return cli.ExitError(exit.ExitCode())
+		return cli.SilentExitCode(exit.ExitCode())
 	case errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist):
 		return fault.New("run", fault.NotExist, "%s", command[0])
 	}

@@ -36,7 +36,7 @@ func deadlockCmd() *cobra.Command {
 		})
 
 		if err == nil && len(doc.Deadlocked) > 0 {
-			return cli.ExitError(cli.Conflict)
+			return cli.SilentExitCode(cli.Conflict)
 		}
 		return err
 	}

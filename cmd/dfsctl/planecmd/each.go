@@ -27,16 +27,16 @@ const (
 	outputWaitSeconds = 60 // seconds for which a batch waits for the output on one peer, in all
 )
 
-// eachFlags are the flags that need --each.
-type eachFlags struct {
+// taskPerInputFlags are the flags that need --each.
+type taskPerInputFlags struct {
 	jobs    uint16 // tasks at once; 0 leaves that to the cluster
 	numbers string
 	dryRun  bool
 }
 
-// eachRun is one "dfsctl run --each".
-type eachRun struct {
-	*Commands
+// taskPerInputRunner is one "dfsctl run --each".
+type taskPerInputRunner struct {
+	*SubcommandFactory
 	cmd      *cobra.Command
 	typed    []string        // the program or command, as it was typed
 	req      control.TaskAsk // with placeholders
@@ -52,8 +52,10 @@ type eachRun struct {
 }
 
 // runEach runs a task for each input.
-func (x *Commands) runEach(c *cobra.Command, flags *taskFlags, args []string, each eachFlags, detach bool) error {
-	e := &eachRun{Commands: x, cmd: c, signalCtx: c.Context(), waited: map[string]int{}}
+func (x *SubcommandFactory) runEach(
+	c *cobra.Command, flags *taskFlags, args []string, each taskPerInputFlags, detach bool,
+) error {
+	e := &taskPerInputRunner{SubcommandFactory: x, cmd: c, signalCtx: c.Context(), waited: map[string]int{}}
 	if err := e.prepare(flags, args, each.numbers); err != nil {
 		return runError(err)
 	}
@@ -96,72 +98,72 @@ func (x *Commands) runEach(c *cobra.Command, flags *taskFlags, args []string, ea
 }
 
 // awaitOutput reports whether to ask again for the missing output of a task, whose peer may be restarting.
-func (e *eachRun) awaitOutput(doc control.Output) bool {
+func (tpir *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 	if doc.Task.State != "done" {
 		return false
 	}
-	e.waited[doc.Peer]++
-	if e.waited[doc.Peer] <= outputWaitSeconds && clock.Sleep(e.signalCtx, time.Second) {
+	tpir.waited[doc.Peer]++
+	if tpir.waited[doc.Peer] <= outputWaitSeconds && clock.Sleep(tpir.signalCtx, time.Second) {
 		return true
 	}
-	e.lostOutput = true
+	tpir.lostOutput = true
 	return false
 }
 
-func (e *eachRun) prepare(flags *taskFlags, args []string, numbers string) (err error) {
-	e.typed, e.inputs, err = splitInputs(args, e.cmd.InOrStdin())
+func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, numbers string) (err error) {
+	tpir.typed, tpir.inputs, err = splitInputs(args, tpir.cmd.InOrStdin())
 	if err != nil {
 		return err
 	}
 
-	e.numbers, err = parseNumbers(numbers, len(e.inputs))
+	tpir.numbers, err = parseNumbers(numbers, len(tpir.inputs))
 	if err != nil {
 		return err
 	}
 
 	paths := append([]string{flags.out}, flags.inputs...)
 	if input, number := hasPlaceholders(paths...); input || number {
-		e.paths = taskFlags{out: flags.out, inputs: flags.inputs}
-		defer func() { flags.out, flags.inputs = e.paths.out, e.paths.inputs }()
+		tpir.paths = taskFlags{out: flags.out, inputs: flags.inputs}
+		defer func() { flags.out, flags.inputs = tpir.paths.out, tpir.paths.inputs }()
 		flags.out = ""
 		flags.inputs = nil
 	}
 
-	e.req, err = flags.buildRequest(e.Commands, e.cmd, e.typed, e.cmd.ArgsLenAtDash() == 0)
+	tpir.req, err = flags.buildRequest(tpir.SubcommandFactory, tpir.cmd, tpir.typed, tpir.cmd.ArgsLenAtDash() == 0)
 	if err != nil {
 		return err
 	}
-	if text := e.confidentialNote(e.typed[0], &e.req); text != "" {
-		fmt.Fprintln(e.cmd.ErrOrStderr(), text)
+	if text := tpir.confidentialNote(tpir.typed[0], &tpir.req); text != "" {
+		fmt.Fprintln(tpir.cmd.ErrOrStderr(), text)
 	}
 
-	words := slices.Concat(e.req.Command, paths)
-	_, e.numbered = hasPlaceholders(words...)
+	words := slices.Concat(tpir.req.Command, paths)
+	_, tpir.numbered = hasPlaceholders(words...)
 	for _, text := range unsupportedFormWarnings(words) {
-		fmt.Fprintln(e.cmd.ErrOrStderr(), "warning:", text)
+		fmt.Fprintln(tpir.cmd.ErrOrStderr(), "warning:", text)
 	}
-	if input, number := hasPlaceholders(e.req.Command...); !input && !number {
-		e.req.Command = append(slices.Clip(e.req.Command), "{}")
+	if input, number := hasPlaceholders(tpir.req.Command...); !input && !number {
+		tpir.req.Command = append(slices.Clip(tpir.req.Command), "{}")
 	}
 
-	e.req.Env = append(e.req.Env, newBatchEnv(len(e.inputs))...)
-	return checkScript(e.req.Command)
+	tpir.req.Env = append(tpir.req.Env, newBatchEnv(len(tpir.inputs))...)
+	return checkScript(tpir.req.Command)
 }
 
 // buildBatch returns the tasks for a range of the inputs.
-func (e *eachRun) buildBatch(from, to int) (control.Batch, error) {
-	b := control.Batch{Programs: map[string][]byte{"program": e.req.Program}}
+func (tpir *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) {
+	b := control.Batch{Programs: map[string][]byte{"program": tpir.req.Program}}
 	for i := from; i < to; i++ {
-		input := e.inputs[i]
-		number := e.numbers[i]
-		t := control.BatchTask{TaskAsk: e.req, File: "program"}
+		input := tpir.inputs[i]
+		number := tpir.numbers[i]
+		t := control.BatchTask{TaskAsk: tpir.req, File: "program"}
 		t.Program = nil
 		t.Command = expandPlaceholders(t.Command, input, number)
 		t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
-		if e.paths.out != "" || len(e.paths.inputs) > 0 {
-			paths := taskFlags{out: expandPlaceholders([]string{e.paths.out}, input, number)[0],
-				inputs: expandPlaceholders(e.paths.inputs, input, number)}
-			if err := paths.setPaths(e.Commands, e.cmd, &t.TaskAsk); err != nil {
+		if tpir.paths.out != "" || len(tpir.paths.inputs) > 0 {
+			paths := taskFlags{out: expandPlaceholders([]string{tpir.paths.out}, input, number)[0],
+				inputs: expandPlaceholders(tpir.paths.inputs, input, number)}
+			if err := paths.setPaths(tpir.SubcommandFactory, tpir.cmd, &t.TaskAsk); err != nil {
 				return b, err
 			}
 		}
@@ -170,26 +172,28 @@ func (e *eachRun) buildBatch(from, to int) (control.Batch, error) {
 	return b, nil
 }
 
-func (e *eachRun) detach() error {
-	if len(e.inputs) > plane.TasksRemembered {
+func (tpir *taskPerInputRunner) detach() error {
+	if len(tpir.inputs) > plane.TasksRemembered {
 		return cli.Hint(fault.New("run", fault.TooBig, "%d inputs: the cluster remembers the results of %d tasks",
-			len(e.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
+			len(tpir.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
 	}
-	req, err := e.buildBatch(0, len(e.inputs))
+	req, err := tpir.buildBatch(0, len(tpir.inputs))
 	if err != nil {
 		return err
 	}
-	return submitBatch(e.cmd, req, func(w io.Writer, d control.Submitted) {
+	return submitBatch(tpir.cmd, req, func(w io.Writer, d control.Submitted) {
 		if len(d.IDs) > 0 {
 			fmt.Fprintln(w, strings.Join(d.IDs, "\n"))
-			printNote(e.cmd, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
+			printNote(tpir.cmd, "dfsctl task wait --batch "+d.IDs[0]+" waits for all of them")
 		}
 	})
 }
 
 // submitAll submits tasks as others end, and returns when all have ended. After a refusal or a cancellation it submits
 // no more.
-func (e *eachRun) submitAll(watcher *batchWatcher, interrupts *interruptHandler, jobs int) (refusal error) {
+func (tpir *taskPerInputRunner) submitAll(
+	watcher *batchWatcher, interrupts *interruptHandler, jobs int,
+) (refusal error) {
 	window := min(cmp.Or(jobs, eachPendingMax), eachPendingMax)
 	detach := func() {}
 	defer func() { detach() }()
@@ -199,46 +203,51 @@ func (e *eachRun) submitAll(watcher *batchWatcher, interrupts *interruptHandler,
 
 		// Without --jobs, the window is refilled only when it is half empty, so that tasks go in few large batches.
 		shouldSubmit := (room > 0 && jobs > 0) || room > window/2
-		if shouldSubmit && next < len(e.inputs) && refusal == nil && !e.closed && watcher.counts["cancelled"] == 0 {
+		if shouldSubmit && next < len(tpir.inputs) && refusal == nil && !tpir.closed &&
+			watcher.counts["cancelled"] == 0 {
 			from := next
-			next = min(next+room, len(e.inputs))
-			refusal = watcher.add(func() ([]string, error) { return e.submit(watcher.client, interrupts, from, next) })
+			next = min(next+room, len(tpir.inputs))
+			refusal = watcher.add(func() ([]string, error) {
+				return tpir.submit(watcher.client, interrupts, from, next)
+			})
 
 			// The new request is in place before the earlier one ends, so the tasks are watched at every moment.
 			earlier := detach
-			detach = attachTasks(e.cmd, watcher.openIDs())
+			detach = attachTasks(tpir.cmd, watcher.openIDs())
 			earlier()
 		}
 
 		if len(watcher.openIDs()) == 0 {
 			return refusal
 		}
-		if err := watcher.collect(e.cmd.Context()); err != nil {
+		if err := watcher.collect(tpir.cmd.Context()); err != nil {
 			return err
 		}
 	}
 }
 
-func (e *eachRun) submit(client *control.Client, interrupts *interruptHandler, from, to int) ([]string, error) {
-	req, err := e.buildBatch(from, to)
+func (tpir *taskPerInputRunner) submit(
+	client *control.Client, interrupts *interruptHandler, from, to int,
+) ([]string, error) {
+	req, err := tpir.buildBatch(from, to)
 	if err != nil || interrupts.signalled() {
 		return nil, err
 	}
 
 	var doc control.Submitted
-	err = client.Ask(e.cmd.Context(), "task/batch", req, &doc)
-	e.closed = fault.KindOf(err) == fault.Stale
-	if e.closed {
+	err = client.Ask(tpir.cmd.Context(), "task/batch", req, &doc)
+	tpir.closed = fault.KindOf(err) == fault.Stale
+	if tpir.closed {
 		return nil, nil
 	}
 	if from == 0 { // all parts have the same program
-		printLanguageNotes(e.cmd, doc)
+		printLanguageNotes(tpir.cmd, doc)
 	}
 	return doc.IDs, addPlaneHint(err)
 }
 
-// plannedTask is a task of --dry-run.
-type plannedTask struct {
+// dryRunTaskPreview is a task of --dry-run.
+type dryRunTaskPreview struct {
 	Input   bytetext.Text              `json:"input"`
 	Number  int                        `json:"number"`
 	Command bytetext.BinarySafeStrings `json:"command"`
@@ -246,21 +255,21 @@ type plannedTask struct {
 }
 
 // dryRun prints the command of each task, quoted for a shell.
-func (e *eachRun) dryRun() error {
-	planned := make([]plannedTask, len(e.inputs))
-	for i, input := range e.inputs {
-		req, err := e.buildBatch(i, i+1)
+func (tpir *taskPerInputRunner) dryRun() error {
+	planned := make([]dryRunTaskPreview, len(tpir.inputs))
+	for i, input := range tpir.inputs {
+		req, err := tpir.buildBatch(i, i+1)
 		if err != nil {
 			return err
 		}
 		t := req.Tasks[0]
-		if e.req.Program != nil {
-			t.Command = slices.Insert(t.Command, 0, e.typed[0])
+		if tpir.req.Program != nil {
+			t.Command = slices.Insert(t.Command, 0, tpir.typed[0])
 		}
-		planned[i] = plannedTask{bytetext.Text(input), e.numbers[i], t.Command, bytetext.Text(t.Out)}
+		planned[i] = dryRunTaskPreview{bytetext.Text(input), tpir.numbers[i], t.Command, bytetext.Text(t.Out)}
 	}
 
-	return cli.PrintResult(e.cmd, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
+	return cli.PrintResult(tpir.cmd, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
 		for _, t := range planned {
 			var line []string
 			for _, word := range t.Command {

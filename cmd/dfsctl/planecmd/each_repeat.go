@@ -16,13 +16,13 @@ const retypedMax = 10 // inputs, or ranges of numbers, in the command that repea
 
 // printRepeatCommand prints the command that runs only the unsuccessful inputs. They keep their numbers: otherwise they
 // would overwrite the files that others have made with {#}.
-func (e *eachRun) printRepeatCommand(results []batchResult) {
+func (tpir *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
 	var inputs []string
 	var numbers []int
 	for i, r := range results {
 		if r.State != "done" {
-			inputs = append(inputs, e.inputs[i])
-			numbers = append(numbers, e.numbers[i])
+			inputs = append(inputs, tpir.inputs[i])
+			numbers = append(numbers, tpir.numbers[i])
 		}
 	}
 	if len(inputs) == 0 {
@@ -37,23 +37,23 @@ func (e *eachRun) printRepeatCommand(results []batchResult) {
 		}
 	}
 
-	if e.numbered || e.cmd.Flags().Changed("numbers") {
+	if tpir.numbered || tpir.cmd.Flags().Changed("numbers") {
 		text := formatNumbers(numbers)
 		if strings.Count(text, ",") >= retypedMax {
 			if file, err := writeTempFile("dfs-numbers-", text); err == nil {
 				text = "@" + file
 			}
 		}
-		_ = e.cmd.Flags().Set("numbers", text) // it takes any text
+		_ = tpir.cmd.Flags().Set("numbers", text) // it takes any text
 	}
 
 	dash := 1
-	if e.req.Program == nil {
+	if tpir.req.Program == nil {
 		dash = 0
 	}
-	args := slices.Concat(e.typed[:dash], []string{"--"}, e.typed[dash:], tail)
-	fmt.Fprintln(e.cmd.ErrOrStderr(), "to repeat only the rest:",
-		cli.CorrectedCommand(e.cmd, e.cmd.CommandPath(), args...))
+	args := slices.Concat(tpir.typed[:dash], []string{"--"}, tpir.typed[dash:], tail)
+	fmt.Fprintln(tpir.cmd.ErrOrStderr(), "to repeat only the rest:",
+		cli.CorrectedCommand(tpir.cmd, tpir.cmd.CommandPath(), args...))
 }
 
 func writeTempFile(prefix, text string) (string, error) {

@@ -17,7 +17,7 @@ import (
 
 const watchRequestWait = 30 * time.Second // for a single request of a watch
 
-func (x *Commands) kvCmd() *cobra.Command {
+func (x *SubcommandFactory) kvCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "kv",
 		Short: "the cluster's shared memory of keys and values",
@@ -34,7 +34,7 @@ it is lost when the daemon of that peer ends.`,
 }
 
 // addPeerFlag adds --peer.
-func (x *Commands) addPeerFlag(c *cobra.Command) func() *string {
+func (x *SubcommandFactory) addPeerFlag(c *cobra.Command) func() *string {
 	peer := c.Flags().String("peer", "", "use the memory of this peer, instead of the cluster's")
 	c.RegisterFlagCompletionFunc("peer", func(c *cobra.Command, _ []string, prefix string) ([]string,
 		cobra.ShellCompDirective) {
@@ -48,7 +48,7 @@ func (x *Commands) addPeerFlag(c *cobra.Command) func() *string {
 	}
 }
 
-func (x *Commands) kvGetCmd() *cobra.Command {
+func (x *SubcommandFactory) kvGetCmd() *cobra.Command {
 	c := &cobra.Command{Use: "get KEY", Short: "print a value; exit code 3 if the key does not exist",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeKeys}
 	stale := c.Flags().Bool("stale", false,
@@ -91,15 +91,15 @@ func completeKeys(c *cobra.Command, args []string, prefix string) ([]string, cob
 	return keys, cobra.ShellCompDirectiveNoFileComp
 }
 
-// keyLifetimeFlags are the flags of commands that set a key.
-type keyLifetimeFlags struct {
+// kvExpiryFlags are the flags of commands that set a key.
+type kvExpiryFlags struct {
 	ttl   *string
 	lease *uint64
 	fence *string
 }
 
-func addKeyLifetimeFlags(c *cobra.Command) keyLifetimeFlags {
-	return keyLifetimeFlags{
+func addKeyLifetimeFlags(c *cobra.Command) kvExpiryFlags {
+	return kvExpiryFlags{
 		human.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
 		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
 		c.Flags().String("fence", "", "SEMAPHORE:TOKEN: change the key only while that grant lasts"),
@@ -107,7 +107,7 @@ func addKeyLifetimeFlags(c *cobra.Command) keyLifetimeFlags {
 }
 
 // newTxn starts a transaction with these flags.
-func (k keyLifetimeFlags) newTxn(peer *string) (t control.KVTxn, err error) {
+func (k kvExpiryFlags) newTxn(peer *string) (t control.KVTxn, err error) {
 	t.Owner = currentUserName()
 	t.Peer = peer
 	t.Lease = *k.lease
@@ -131,7 +131,7 @@ func (k keyLifetimeFlags) newTxn(peer *string) (t control.KVTxn, err error) {
 	return t, nil
 }
 
-func (x *Commands) kvSetCmd() *cobra.Command {
+func (x *SubcommandFactory) kvSetCmd() *cobra.Command {
 	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeKeys}
 	lifetime := addKeyLifetimeFlags(c)
@@ -185,7 +185,7 @@ func commitTxn(c *cobra.Command, t control.KVTxn, text func(io.Writer, control.C
 	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
-func (x *Commands) kvCasCmd() *cobra.Command {
+func (x *SubcommandFactory) kvCasCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cas KEY OLD NEW | KEY NEW --absent | KEY NEW --revision N",
 		Short: "compare and set; exit code 7 if the value is not the expected one",
@@ -223,7 +223,7 @@ func (x *Commands) kvCasCmd() *cobra.Command {
 	return c
 }
 
-func (x *Commands) kvDeleteCmd() *cobra.Command {
+func (x *SubcommandFactory) kvDeleteCmd() *cobra.Command {
 	c := &cobra.Command{Use: "remove KEY", Short: "remove a key; exit code 3 if it does not exist",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeKeys}
 	peer := x.addPeerFlag(c)
@@ -241,7 +241,7 @@ func (x *Commands) kvDeleteCmd() *cobra.Command {
 	return c
 }
 
-func (x *Commands) kvListCmd() *cobra.Command {
+func (x *SubcommandFactory) kvListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list [PREFIX]", Short: "keys and values, in order", Args: cobra.MaximumNArgs(1)}
 	after := c.Flags().String("after", "", "only keys after this one, for the next page")
 	limit := c.Flags().Uint64("limit", 0, "at most this many (default: all)")

@@ -13,7 +13,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *Commands) kvTxnCmd() *cobra.Command {
+func (x *SubcommandFactory) kvTxnCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "txn [--if COND]... --then STEP... [--else STEP]...",
 		Short: "several steps as one transaction; exit code 7 if the conditions do not hold",

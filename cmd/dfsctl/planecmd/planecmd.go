@@ -12,22 +12,22 @@ import (
 	"dfs/cmd/internal/mounttab"
 )
 
-// Commands makes the commands. Its fields are what they need to know of the drive.
-type Commands struct {
+// SubcommandFactory makes the commands. Its fields are what they need to know of the drive.
+type SubcommandFactory struct {
 	Mounts    func() ([]mounttab.Mount, error)
 	PeerNames cobra.CompletionFunc
 	Progress  func(io.Writer) (show func(string), clear func()) // makes a line of progress
 }
 
 // Programs returns the commands that run tasks and control their scheduling.
-func (x *Commands) Programs() []*cobra.Command {
+func (x *SubcommandFactory) Programs() []*cobra.Command {
 	return []*cobra.Command{x.runCmd(), x.taskCmd(), schedCmd(), planeCmd()}
 }
 
 // Objects returns the commands for shared objects.
-func (x *Commands) Objects() []*cobra.Command {
+func (x *SubcommandFactory) Objects() []*cobra.Command {
 	return []*cobra.Command{x.kvCmd(), queueCmd(), semCmd(), bankCmd(), deadlockCmd()}
 }
 
 // Models returns the commands for the cluster's table of processes and for its memories.
-func (x *Commands) Models() []*cobra.Command { return []*cobra.Command{procCmd(), memCmd()} }
+func (x *SubcommandFactory) Models() []*cobra.Command { return []*cobra.Command{procCmd(), memCmd()} }

@@ -29,7 +29,7 @@ const (
 // (taskFlags.buildRequest). Then it sends the request to the sidecar (submitTask). Last it prints the task's output
 // until the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates several
 // tasks.
-func (x *Commands) runCmd() *cobra.Command {
+func (x *SubcommandFactory) runCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
 		Short: "run a program on the least loaded peer, and show its output",
@@ -101,7 +101,7 @@ with --dry-run it has input, number, command and out.`,
 	c.MarkFlagsMutuallyExclusive("detach", "terminal")
 
 	each := c.Flags().Bool("each", false, "run a task for each file or line; {} stands for it")
-	var eachOpts eachFlags
+	var eachOpts taskPerInputFlags
 	c.Flags().Uint16VarP(&eachOpts.jobs, "jobs", "j", 0,
 		"with --each: at most so many tasks at once (default: one for each CPU)")
 	c.Flags().BoolVar(&eachOpts.dryRun, "dry-run", false, "with --each: print the commands, and run nothing")
@@ -115,7 +115,7 @@ with --dry-run it has input, number, command and out.`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *each {
 			return x.runEach(c, flags, args, eachOpts, *detach)
-		} else if eachOpts != (eachFlags{}) {
+		} else if eachOpts != (taskPerInputFlags{}) {
 			return runError(fault.New("run", fault.Invalid, "--jobs, --numbers and --dry-run need --each"))
 		}
 
@@ -176,7 +176,7 @@ const submitGrace = 3 * time.Second
 
 // showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
 // descriptor of the user's terminal, or -1 if the task has no terminal.
-func (x *Commands) showWithInput(c *cobra.Command, ids []string, req *control.TaskAsk, termFD int) error {
+func (x *SubcommandFactory) showWithInput(c *cobra.Command, ids []string, req *control.TaskAsk, termFD int) error {
 	ctx, interrupt := context.WithCancel(c.Context())
 	defer interrupt()
 	c.SetContext(ctx)

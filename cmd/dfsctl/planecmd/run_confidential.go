@@ -11,7 +11,7 @@ import (
 
 // confidentialNote returns a warning if a confidential task uses files on the drive, because other peers have copies of
 // such files. Otherwise it returns "". program is the path of the task's program.
-func (x *Commands) confidentialNote(program string, req *control.TaskAsk) string {
+func (x *SubcommandFactory) confidentialNote(program string, req *control.TaskAsk) string {
 	if !req.Confidential {
 		return ""
 	}

@@ -18,7 +18,7 @@ import (
 
 // setWorkDir makes the current directory the task's working directory, if the directory is on the drive. With --cached
 // the task gets no working directory, because a reusable result must not depend on the files there.
-func (x *Commands) setWorkDir(c *cobra.Command, req *control.TaskAsk) error {
+func (x *SubcommandFactory) setWorkDir(c *cobra.Command, req *control.TaskAsk) error {
 	cwd, err := os.Getwd()
 	if err != nil {
 		return nil // the current directory was removed, so the task gets no working directory
@@ -70,7 +70,7 @@ func isTaskCluster(c *cobra.Command, m mounttab.Mount) (bool, error) {
 
 // choosePeerByFile lets a file that lies in a mount select the peer. The file is read here, or may be a program of
 // every peer, so it comes after the paths that the task must find on its drive.
-func (x *Commands) choosePeerByFile(c *cobra.Command, name string) {
+func (x *SubcommandFactory) choosePeerByFile(c *cobra.Command, name string) {
 	mounts, err := x.Mounts()
 	abs, absErr := filepath.Abs(name)
 	if err != nil || absErr != nil {
@@ -82,7 +82,7 @@ func (x *Commands) choosePeerByFile(c *cobra.Command, name string) {
 }
 
 // setScript tells a task where its program lies, if that is on its drive. It comes after all that selects the peer.
-func (x *Commands) setScript(c *cobra.Command, req *control.TaskAsk, file string) {
+func (x *SubcommandFactory) setScript(c *cobra.Command, req *control.TaskAsk, file string) {
 	target, err := filepath.EvalSymlinks(file)
 	if err != nil || !x.isOnDrive(target) {
 		return
@@ -107,7 +107,7 @@ func (x *Commands) setScript(c *cobra.Command, req *control.TaskAsk, file string
 
 // pathOnDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point
 // in req, so that the task finds the drive at the same path.
-func (x *Commands) pathOnDrive(c *cobra.Command, req *control.TaskAsk, name string) (string, error) {
+func (x *SubcommandFactory) pathOnDrive(c *cobra.Command, req *control.TaskAsk, name string) (string, error) {
 	abs, err := filepath.Abs(name)
 	if err != nil {
 		return "", fault.WrapKind("run", fault.Invalid, err)

@@ -22,7 +22,7 @@ type failedTask struct {
 }
 
 // explainFailure prints the likely reasons why a task has failed although its command works in the caller's shell.
-func (x *Commands) explainFailure(c *cobra.Command, req *control.TaskAsk, t *failedTask) {
+func (x *SubcommandFactory) explainFailure(c *cobra.Command, req *control.TaskAsk, t *failedTask) {
 	messages := t.lastOutput + "\n" + t.Error
 	printNote(c, cmp.Or(x.hiddenFileNote(req, t.Peer, messages), refusedSocketNote(req, messages)))
 	if !startsPython(req) && missingModule.MatchString(messages) { // otherwise the note came before the start
@@ -77,7 +77,7 @@ func missingFileNames(messages string) (names []string) {
 }
 
 // hiddenFileNote returns a note if a task has missed a file that the caller has, and that the sandbox hides.
-func (x *Commands) hiddenFileNote(req *control.TaskAsk, peer, messages string) string {
+func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages string) string {
 	for _, name := range missingFileNames(messages) {
 		file, err := filepath.EvalSymlinks(name)
 		if err != nil || name == "" || name == "." || systemPath.MatchString(file) {

@@ -129,7 +129,7 @@ func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 
 // buildRequest builds the request that submits the task. If isCommand is true, args is a command line. Otherwise
 // args[0] is a program file, followed by its arguments.
-func (f *taskFlags) buildRequest(x *Commands, c *cobra.Command, args []string,
+func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []string,
 	isCommand bool) (req control.TaskAsk, err error) {
 	file := args[0]
 	if !isCommand {
@@ -193,7 +193,7 @@ func liftDefaultLimits(req *control.TaskAsk) {
 }
 
 // setPaths sets the task's working directory, inputs and output directory.
-func (f *taskFlags) setPaths(x *Commands, c *cobra.Command, req *control.TaskAsk) error {
+func (f *taskFlags) setPaths(x *SubcommandFactory, c *cobra.Command, req *control.TaskAsk) error {
 	if err := x.setWorkDir(c, req); err != nil {
 		return err
 	}

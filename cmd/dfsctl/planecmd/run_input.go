@@ -21,15 +21,15 @@ const (
 	feedChunkSize     = 32 << 10        // bytes of one request
 	feedChunksMax     = 256             // pieces of input that may wait to be sent
 	feedInterval      = 5 * time.Second // longest pause between requests; without requests the task is ended
-	unresponsiveAfter = 3 * time.Second // see inputSender
+	unresponsiveAfter = 3 * time.Second // see taskStdinForwarder
 	ctrlC             = 3
 )
 
-// inputSender sends standard input to a running task. With -t the user's terminal is in raw mode until the task ends.
-// Every key, even Ctrl-C, is then sent at once, and the task's own terminal interprets the key. If the task's peer
-// stopped answering, the user would have no way to quit. So once a request has been unanswered for unresponsiveAfter,
-// Ctrl-C also interrupts dfsctl itself.
-type inputSender struct {
+// taskStdinForwarder sends standard input to a running task. With -t the user's terminal is in raw mode until the task
+// ends. Every key, even Ctrl-C, is then sent at once, and the task's own terminal interprets the key. If the task's
+// peer stopped answering, the user would have no way to quit. So once a request has been unanswered for
+// unresponsiveAfter, Ctrl-C also interrupts dfsctl itself.
+type taskStdinForwarder struct {
 	client    *control.Client
 	in        io.Reader
 	termFD    int // descriptor of the terminal, or -1
@@ -58,13 +58,13 @@ func stdinTerminal(c *cobra.Command) (fd int, columns, rows uint16, err error) {
 }
 
 // sendInput starts to send the standard input of c to a task. The caller must call stop.
-func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*inputSender, error) {
+func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*taskStdinForwarder, error) {
 	client, err := newPlaneClient(c)
 	if err != nil {
 		return nil, err
 	}
 
-	sender := &inputSender{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
+	sender := &taskStdinForwarder{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
 		chunks: make(chan []byte, feedChunksMax), ended: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
 	sender.cancel = cancel
@@ -74,7 +74,7 @@ func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*inpu
 }
 
 // stop stops sending and restores the terminal.
-func (a *inputSender) stop() {
+func (a *taskStdinForwarder) stop() {
 	a.cancel()
 	<-a.ended
 	if a.savedState != nil {
@@ -82,7 +82,7 @@ func (a *inputSender) stop() {
 	}
 }
 
-func (a *inputSender) read(ctx context.Context) {
+func (a *taskStdinForwarder) read(ctx context.Context) {
 	defer close(a.chunks)
 	b := make([]byte, feedChunkSize)
 	for {
@@ -104,7 +104,7 @@ func (a *inputSender) read(ctx context.Context) {
 
 // send sends input until the task has ended. It reports no errors: outputViewer.stream talks to the same sidecar about
 // the same task, and reports them.
-func (a *inputSender) send(ctx context.Context, id string) {
+func (a *taskStdinForwarder) send(ctx context.Context, id string) {
 	defer close(a.ended)
 	resized, stopResize := notifyResize()
 	defer stopResize()
@@ -146,7 +146,7 @@ func (a *inputSender) send(ctx context.Context, id string) {
 
 // feed sends req.Data, and then removes from req.Data the bytes that the task has accepted. It returns false if the
 // task or ctx has ended.
-func (a *inputSender) feed(ctx context.Context, req *control.FeedAsk) bool {
+func (a *taskStdinForwarder) feed(ctx context.Context, req *control.FeedAsk) bool {
 	for ctx.Err() == nil {
 		a.pendingSince.CompareAndSwap(0, time.Now().UnixNano())
 		var doc control.Fed

@@ -118,7 +118,7 @@ func takenFlagNote(c *cobra.Command, words []string, script string, req *control
 }
 
 // printTaskNotes prints the notes on the tasks that v has shown.
-func (x *Commands) printTaskNotes(c *cobra.Command, req *control.TaskAsk, v *outputViewer) {
+func (x *SubcommandFactory) printTaskNotes(c *cobra.Command, req *control.TaskAsk, v *outputViewer) {
 	if v.reused && trustsCache(req) {
 		printNote(c, "--cached reused an earlier result; of the files that the program reads, "+
 			"only the --input files were checked")
@@ -144,7 +144,7 @@ func startsPython(req *control.TaskAsk) bool {
 }
 
 // unusedVenvNote returns a note if the caller has activated a venv or a conda environment that the task lacks.
-func (x *Commands) unusedVenvNote(req *control.TaskAsk) string {
+func (x *SubcommandFactory) unusedVenvNote(req *control.TaskAsk) string {
 	venv := os.Getenv("VIRTUAL_ENV")
 	dir := cmp.Or(venv, os.Getenv("CONDA_PREFIX"))
 	passed := slices.ContainsFunc(req.Env, func(v string) bool {
@@ -172,7 +172,7 @@ func (x *Commands) unusedVenvNote(req *control.TaskAsk) string {
 		"or show it with dfsd config set task-paths, and " + use
 }
 
-func (x *Commands) isOnDrive(name string) bool {
+func (x *SubcommandFactory) isOnDrive(name string) bool {
 	mounts, _ := x.Mounts() // after an error, nothing is on the drive
 	abs, _ := filepath.Abs(name)
 	_, _, ok := mounttab.Containing(mounts, peerconf.ResolveParent(abs))

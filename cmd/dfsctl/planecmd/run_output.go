@@ -25,7 +25,7 @@ import (
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
 // ended tasks.
-func (x *Commands) showTasks(c *cobra.Command, ids []string, req *control.TaskAsk, v *outputViewer,
+func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, req *control.TaskAsk, v *outputViewer,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
 	printResults := req.Function != ""
@@ -48,12 +48,12 @@ func (x *Commands) showTasks(c *cobra.Command, ids []string, req *control.TaskAs
 func exitWith(code int, err error) error {
 	switch {
 	case oserr.Is(err, syscall.EPIPE): // the reader of the output has exited, as in "dfsctl run ... | head"
-		return cli.ExitError(exitCancelled)
+		return cli.SilentExitCode(exitCancelled)
 	case err != nil:
 		return runError(err)
 	}
 	if code != 0 {
-		return cli.ExitError(code)
+		return cli.SilentExitCode(code)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func TestEndingWithoutAProgram(t *testing.T) {
 // A confidential task comes with a note about its parts on the drive, which other peers can read.
 func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
 	drive := t.TempDir()
-	x := &Commands{Mounts: func() ([]mounttab.Mount, error) {
+	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: drive, Data: "data"}},
 			nil
 	}}
@@ -68,7 +68,7 @@ func TestDirectoryOfABatch(t *testing.T) {
 	t.Setenv("DFS_DATA", "")
 	drive, data := t.TempDir(), t.TempDir()
 	t.Chdir(drive)
-	x := &Commands{Mounts: func() ([]mounttab.Mount, error) {
+	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: drive, Data: data}},
 			nil
 	}}

@@ -64,14 +64,14 @@ func semCreateCmd() *cobra.Command {
 	return c
 }
 
-// holdFlags are the flags that say how long something is held.
-type holdFlags struct {
+// lockLifetimeFlags are the flags that say how long something is held.
+type lockLifetimeFlags struct {
 	ttl, owner *string
 	pid        *int
 }
 
-func addHoldFlags(c *cobra.Command) holdFlags {
-	return holdFlags{
+func addHoldFlags(c *cobra.Command) lockLifetimeFlags {
+	return lockLifetimeFlags{
 		human.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, whichever processes end"),
 		c.Flags().String("as", "",
 			"the process's name in \"dfsctl deadlock\" (default: this machine's name and the pid)"),
@@ -89,9 +89,9 @@ func processName(as string) string { return cmp.Or(as, os.Getenv(processVariable
 
 // parse returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
 // dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.
-func (h holdFlags) parse(hasCommand bool) (hold control.Hold, err error) {
-	hold = control.Hold{Owner: processName(*h.owner), PID: *h.pid}
-	hold.TTL, err = parseOptionalDuration(*h.ttl)
+func (f lockLifetimeFlags) parse(hasCommand bool) (hold control.Hold, err error) {
+	hold = control.Hold{Owner: processName(*f.owner), PID: *f.pid}
+	hold.TTL, err = parseOptionalDuration(*f.ttl)
 	if err != nil {
 		return hold, err
 	}

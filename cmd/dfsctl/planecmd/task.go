@@ -14,7 +14,7 @@ import (
 	"dfs/sched/control"
 )
 
-func (x *Commands) taskCmd() *cobra.Command {
+func (x *SubcommandFactory) taskCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "task",
 		Short: "the tasks of the cluster: programs that wait, run or have ended",
@@ -206,7 +206,7 @@ func taskWaitCmd() *cobra.Command {
 			return err
 		}
 		if code := exitCode(t); code != 0 {
-			return cli.ExitError(code)
+			return cli.SilentExitCode(code)
 		}
 		return nil
 	}

@@ -49,7 +49,9 @@ func idsAndInputs(batch control.Siblings) (ids, inputs []string) {
 }
 
 // awaitBatch waits until all tasks have ended, and prints how.
-func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, batch control.Siblings) (*batchWatcher, error) {
+func (x *SubcommandFactory) awaitBatch(
+	ctx context.Context, c *cobra.Command, batch control.Siblings,
+) (*batchWatcher, error) {
 	ids, inputs := idsAndInputs(batch)
 	watcher, err := x.newBatchWatcher(c, inputs)
 	if err == nil {
@@ -69,7 +71,7 @@ func (x *Commands) awaitBatch(ctx context.Context, c *cobra.Command, batch contr
 	return watcher, watcher.summarize(c.OutOrStdout(), missingTaskCount(batch))
 }
 
-func (x *Commands) waitBatch(c *cobra.Command, batch control.Siblings) error {
+func (x *SubcommandFactory) waitBatch(c *cobra.Command, batch control.Siblings) error {
 	waitLimit, err := parseOptionalDuration(c.Flag("timeout").Value.String())
 	if err != nil {
 		return err
@@ -91,7 +93,7 @@ func (x *Commands) waitBatch(c *cobra.Command, batch control.Siblings) error {
 	return exitWith(watcher.exitCode(), nil)
 }
 
-func (x *Commands) cancelBatch(c *cobra.Command, batch control.Siblings) (err error) {
+func (x *SubcommandFactory) cancelBatch(c *cobra.Command, batch control.Siblings) (err error) {
 	if missingTaskCount(batch) > 0 && len(batch.Tasks) > 0 { // "run --each" may be about to submit them
 		one := control.TaskName{ID: batch.Tasks[len(batch.Tasks)-1].ID}
 		if _, err := callPlane[control.Done](c, "task/close-batch", one); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // openDir is an open directory.
 type openDir struct {
-	*handle
+	*dirDescriptor
 	path string // for people
 }
 

@@ -21,9 +21,9 @@ const layoutXattr = meta.ReservedXattrs + "layout"
 // safeReadFlags opens a file that another user may have replaced by a link or a pipe.
 const safeReadFlags = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
 
-type handle struct{ fd int }
+type dirDescriptor struct{ fd int }
 
-func (h *handle) Close() { unix.Close(h.fd) }
+func (d *dirDescriptor) Close() { unix.Close(d.fd) }
 
 // sysPath returns a path of e for system calls. It is short, and stays right whatever happens to the directories above.
 func (e dirEntry) sysPath() string {
@@ -36,7 +36,7 @@ func openPath(path string) (*openDir, error) {
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
-	return &openDir{&handle{fd}, path}, nil
+	return &openDir{&dirDescriptor{fd}, path}, nil
 }
 
 // open opens a directory that this user may list, and follows no symbolic link.
@@ -45,7 +45,7 @@ func (e dirEntry) open() (*openDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &openDir{&handle{fd}, e.path()}, nil
+	return &openDir{&dirDescriptor{fd}, e.path()}, nil
 }
 
 // makePrivate makes a directory that no other user can enter, and that passes on no ACL.

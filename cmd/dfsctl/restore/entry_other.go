@@ -14,9 +14,9 @@ import (
 
 const safeReadFlags = os.O_RDONLY
 
-type handle struct{}
+type dirDescriptor struct{}
 
-func (*handle) Close() {}
+func (*dirDescriptor) Close() {}
 
 func (e dirEntry) sysPath() string { return e.path() }
 

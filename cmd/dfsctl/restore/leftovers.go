@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Leftovers are the private directories of other restores. They are reported and never removed, because such a restore
-// may still run, also on another machine.
-type Leftovers struct {
+// LeftoverStagingDirs are the private directories of other restores. They are reported and never removed, because such
+// a restore may still run, also on another machine.
+type LeftoverStagingDirs struct {
 	Stages []string // they have only copies from a snapshot
 	Asides []string // beside those, with entries that were present
 }
@@ -18,7 +18,7 @@ func isStage(name string) bool { return strings.HasPrefix(name, stagePrefix) }
 func isAside(name string) bool { return strings.HasPrefix(name, asidePrefix) }
 
 // collect adds the leftovers among the names of a directory, and returns their names.
-func (l *Leftovers) collect(path string, names []string) (found []string) {
+func (l *LeftoverStagingDirs) collect(path string, names []string) (found []string) {
 	if !slices.ContainsFunc(names, isStage) {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (l *Leftovers) collect(path string, names []string) (found []string) {
 }
 
 // collectIn adds the leftovers in a directory, if this user may list it.
-func (l *Leftovers) collectIn(path string) {
+func (l *LeftoverStagingDirs) collectIn(path string) {
 	if d, err := openPath(path); err == nil {
 		defer d.Close()
 		names, _ := d.names()

@@ -48,7 +48,7 @@ func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) err
 
 // narrowSite is narrowToSourceReaders for an empty directory that takes the entries of from. A model in a stage shows
 // which attributes it may get in the end. Until then it is closed.
-func (c *copier) narrowSite(s *refillSite, from dirEntry) error {
+func (c *copier) narrowSite(s *inPlaceRestoreDir, from dirEntry) error {
 	trial := &copier{Options: c.Options, Result: Result{Unset: map[string]int{}}}
 	err := trial.withStage(s.openDir, func() error {
 		model := dirEntry{trial.stage, "model"}

@@ -15,9 +15,9 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// refillSite is a present directory that stays in its place and gets the earlier entries. Each site has its own private
-// directories, because a directory cannot be moved across the border of a quota.
-type refillSite struct {
+// inPlaceRestoreDir is a present directory that stays in its place and gets the earlier entries. Each site has its own
+// private directories, because a directory cannot be moved across the border of a quota.
+type inPlaceRestoreDir struct {
 	*openDir
 	location                   dirEntry
 	relPath                    string // its path from the target, with slashes
@@ -25,7 +25,7 @@ type refillSite struct {
 	layout                     []byte   // of the earlier version
 	presentNames               []string // its names at the beginning
 	keepNames                  map[string]bool
-	inner                      []*refillSite
+	inner                      []*inPlaceRestoreDir
 	isInner                    bool
 	linked                     bool // copier.links has one of its files
 
@@ -37,7 +37,7 @@ type refillSite struct {
 // refill gives the directory to the entries and attributes of from. The directory itself stays, because snapshots,
 // quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
 func (c *copier) refill(from, to dirEntry) error {
-	top := &refillSite{location: to}
+	top := &inPlaceRestoreDir{location: to}
 	defer top.closeAll()
 	err := c.prepare(top, from)
 	if err == nil && !c.InPlace {
@@ -56,18 +56,18 @@ func (c *copier) refill(from, to dirEntry) error {
 }
 
 // forEach calls fn for the sites inside s, and then for s. It goes on after an error.
-func (s *refillSite) forEach(fn func(*refillSite) error) (err error) {
-	for _, in := range s.inner {
+func (iprd *inPlaceRestoreDir) forEach(fn func(*inPlaceRestoreDir) error) (err error) {
+	for _, in := range iprd.inner {
 		err = errors.Join(err, in.forEach(fn))
 	}
-	return errors.Join(err, fn(s))
+	return errors.Join(err, fn(iprd))
 }
 
-func (s *refillSite) closeAll() {
-	for _, in := range s.inner {
+func (iprd *inPlaceRestoreDir) closeAll() {
+	for _, in := range iprd.inner {
 		in.closeAll()
 	}
-	for _, d := range []*openDir{s.openDir, s.stage, s.aside} {
+	for _, d := range []*openDir{iprd.openDir, iprd.stage, iprd.aside} {
 		if d != nil {
 			d.Close()
 		}
@@ -75,38 +75,40 @@ func (s *refillSite) closeAll() {
 }
 
 // entryOf returns the name of a private directory of s.
-func (s *refillSite) entryOf(d *openDir) dirEntry { return dirEntry{s.openDir, filepath.Base(d.path)} }
+func (iprd *inPlaceRestoreDir) entryOf(d *openDir) dirEntry {
+	return dirEntry{iprd.openDir, filepath.Base(d.path)}
+}
 
-func (s *refillSite) makePrivate(name string) (*openDir, error) {
-	d, err := dirEntry{s.openDir, name}.makePrivate()
-	writable := s.presentAttrs
+func (iprd *inPlaceRestoreDir) makePrivate(name string) (*openDir, error) {
+	d, err := dirEntry{iprd.openDir, name}.makePrivate()
+	writable := iprd.presentAttrs
 	writable.mode |= 0o200
-	if s.isInner && errors.Is(err, fs.ErrPermission) && chmod(s.self(), writable) == nil {
-		if d, err = (dirEntry{s.openDir, name}).makePrivate(); err != nil {
-			err = errors.Join(err, chmod(s.self(), s.presentAttrs))
+	if iprd.isInner && errors.Is(err, fs.ErrPermission) && chmod(iprd.self(), writable) == nil {
+		if d, err = (dirEntry{iprd.openDir, name}).makePrivate(); err != nil {
+			err = errors.Join(err, chmod(iprd.self(), iprd.presentAttrs))
 		}
 	}
 	if err != nil {
-		return nil, &fs.PathError{Op: "write to", Path: s.path, Err: withoutPath(err)}
+		return nil, &fs.PathError{Op: "write to", Path: iprd.path, Err: withoutPath(err)}
 	}
-	s.keepNames[name] = true
+	iprd.keepNames[name] = true
 	return d, nil
 }
 
-func (s *refillSite) open() (err error) {
-	s.openDir, err = s.location.open()
+func (iprd *inPlaceRestoreDir) open() (err error) {
+	iprd.openDir, err = iprd.location.open()
 	if err == nil {
-		s.presentAttrs, err = attributesOf(s.self())
+		iprd.presentAttrs, err = attributesOf(iprd.self())
 	}
-	s.keepNames = map[string]bool{}
+	iprd.keepNames = map[string]bool{}
 	if err == nil {
-		s.presentNames, err = s.names()
+		iprd.presentNames, err = iprd.names()
 	}
-	return s.location.wrapError(err)
+	return iprd.location.wrapError(err)
 }
 
 // prepare does all work for a site that needs room.
-func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
+func (c *copier) prepare(s *inPlaceRestoreDir, from dirEntry) (err error) {
 	s.earlierAttrs, err = attributesOf(from)
 	if err != nil {
 		return c.readError(from, err)
@@ -143,13 +145,13 @@ func (c *copier) prepare(s *refillSite, from dirEntry) (err error) {
 	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.presentNames, func(name string) bool {
 		return !s.keepNames[name]
 	}) ||
-		slices.ContainsFunc(s.inner, func(in *refillSite) bool { return in.aside != nil }) {
+		slices.ContainsFunc(s.inner, func(in *inPlaceRestoreDir) bool { return in.aside != nil }) {
 		s.aside, err = s.makePrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
 	}
 	return err
 }
 
-func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
+func (c *copier) prepareEntry(s *inPlaceRestoreDir, from dirEntry) (err error) {
 	if s.keepNames[from.name] { // the snapshot has caught the stage of another restore
 		return nil
 	}
@@ -161,7 +163,7 @@ func (c *copier) prepareEntry(s *refillSite, from dirEntry) (err error) {
 	// A directory becomes a site of its own if it must stay: for its settings, for an excluded one below it, or to save
 	// room.
 	if c.isAboveExcluded(below) || (ok && earlier.IsDir() && present.IsDir() && (c.Sparing || c.isAnchored(present))) {
-		inner := &refillSite{location: to, relPath: below, isInner: true}
+		inner := &inPlaceRestoreDir{location: to, relPath: below, isInner: true}
 		s.keepNames[to.name] = true
 		err := c.prepare(inner, from)
 		if err == nil {
@@ -197,40 +199,41 @@ func (c *copier) isAnchored(a fileAttrs) bool {
 }
 
 // isUntouched reports whether the restore has no further use for s.
-func (s *refillSite) isUntouched() bool {
-	return s.stage == nil && s.aside == nil && s.inner == nil && !s.linked && s.earlierAttrs.equal(s.presentAttrs) &&
-		slices.Equal(s.layout, layoutOf(s.self()))
+func (iprd *inPlaceRestoreDir) isUntouched() bool {
+	return iprd.stage == nil && iprd.aside == nil && iprd.inner == nil && !iprd.linked &&
+		iprd.earlierAttrs.equal(iprd.presentAttrs) &&
+		slices.Equal(iprd.layout, layoutOf(iprd.self()))
 }
 
 // setAside moves the present entries of all sites away.
-func (s *refillSite) setAside() error {
-	for _, in := range s.inner {
+func (iprd *inPlaceRestoreDir) setAside() error {
+	for _, in := range iprd.inner {
 		if err := in.setAside(); err != nil {
 			return err
 		}
 	}
-	if s.aside == nil {
+	if iprd.aside == nil {
 		return nil
 	}
 
-	names, err := s.names()
+	names, err := iprd.names()
 	for _, name := range names {
-		if s.keepNames[name] {
+		if iprd.keepNames[name] {
 			continue
 		}
-		switch err := move(dirEntry{s.openDir, name}, dirEntry{s.aside, name}); {
+		switch err := move(dirEntry{iprd.openDir, name}, dirEntry{iprd.aside, name}); {
 		case err == nil:
-			s.moved = append(s.moved, name)
+			iprd.moved = append(iprd.moved, name)
 		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
-			return dirEntry{s.openDir, name}.wrapError(err)
+			return dirEntry{iprd.openDir, name}.wrapError(err)
 		}
 	}
-	return s.location.wrapError(err)
+	return iprd.location.wrapError(err)
 }
 
 // undo takes back prepare and setAside.
-func (s *refillSite) undo() error {
-	return s.forEach(func(s *refillSite) (err error) {
+func (iprd *inPlaceRestoreDir) undo() error {
+	return iprd.forEach(func(s *inPlaceRestoreDir) (err error) {
 		if s.aside == nil && s.stage == nil {
 			return nil
 		}
@@ -257,7 +260,7 @@ func (s *refillSite) undo() error {
 }
 
 // moveIn moves the entries of the stage into s. It goes on after an error, because s has lost its own entries.
-func (c *copier) moveIn(s *refillSite) (firstErr error) {
+func (c *copier) moveIn(s *inPlaceRestoreDir) (firstErr error) {
 	if s.stage == nil {
 		return nil
 	}
@@ -282,7 +285,7 @@ func (c *copier) moveIn(s *refillSite) (firstErr error) {
 
 // finish joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
 // lies beside the top if possible, and otherwise in it.
-func (c *copier) finish(s, outer *refillSite) (err error) {
+func (c *copier) finish(s, outer *inPlaceRestoreDir) (err error) {
 	for _, in := range s.inner {
 		err = errors.Join(err, c.finish(in, s))
 	}
@@ -310,7 +313,7 @@ func (c *copier) finish(s, outer *refillSite) (err error) {
 }
 
 // gatherAside moves the present entries of an inner site to those of the site around it, if they can get there.
-func (c *copier) gatherAside(s *refillSite, to dirEntry) error {
+func (c *copier) gatherAside(s *inPlaceRestoreDir, to dirEntry) error {
 	from := s.entryOf(s.aside)
 	err := move(from, to)
 	if oserr.Is(err, syscall.EXDEV) && c.canLeaveQuota(s.aside) {

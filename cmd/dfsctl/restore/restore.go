@@ -58,19 +58,21 @@ type Options struct {
 
 // Result describes a copy.
 type Result struct {
-	Files      int            // of all types, directories too
-	Bytes      int64          // without holes
-	Aside      string         // the path of the version that was present; "": there was none
-	AsideToo   []string       // parts of it that could not leave their quotas
-	Sparing    bool           // there was no room for both versions, so Aside lacks the unchanged files
-	Narrowed   bool           // the copy has a narrower mode, because its place is more open than that of the source
-	Unchanged  int            // those of Files that have stayed in place
-	LeftAlone  []string       // Options.Excluded, or the directories above them that the snapshot lacks
-	Displaced  []string       // the new paths of entries that programs created during the restore
-	Unreadable int            // files and directories that were left out, because they could not be read
-	Skipped    []string       // the first of them
-	Unset      map[string]int // by kind: attributes that could not be set, and special files that could not be made
-	Left       Leftovers      // it is also set after an error
+	Files    int      // of all types, directories too
+	Bytes    int64    // without holes
+	Aside    string   // the path of the version that was present; "": there was none
+	AsideToo []string // parts of it that could not leave their quotas
+	Sparing  bool     // there was no room for both versions, so Aside lacks the unchanged files
+	// the copy has a narrower mode, because its place is more open than that of the source
+	Narrowed   bool
+	Unchanged  int      // those of Files that have stayed in place
+	LeftAlone  []string // Options.Excluded, or the directories above them that the snapshot lacks
+	Displaced  []string // the new paths of entries that programs created during the restore
+	Unreadable int      // files and directories that were left out, because they could not be read
+	Skipped    []string // the first of them
+	// by kind: attributes that could not be set, and special files that could not be made
+	Unset map[string]int
+	Left  LeftoverStagingDirs // it is also set after an error
 }
 
 // Run copies from to the path to. Both are absolute. The error is fs.ErrExist if the target is in the way.

@@ -62,7 +62,7 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 			write(t, c.stage.path+name, "then")
 		}
 		write(t, top+"/b", "meanwhile")
-		return c.moveIn(&refillSite{openDir: d, stage: c.stage})
+		return c.moveIn(&inPlaceRestoreDir{openDir: d, stage: c.stage})
 	}))
 	for _, name := range []string{"/a", "/b", "/c"} {
 		want(t, top+name, "then")

@@ -78,7 +78,7 @@ func nonNil(v []string) []string {
 	return v
 }
 
-func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
+func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 	problem, err := banker.ReadTrace(strings.NewReader(text))
 	if err != nil {
 		if facts, _ := banker.TableFacts(text); facts != nil {
@@ -115,14 +115,14 @@ func solveBanker(_ *pflag.FlagSet, text string) (*solution, error) {
 		doc.Waiting = append(doc.Waiting, r.ID)
 	}
 
-	s := &solution{
+	s := &simulationOutput{
 		notes:   lookalikeNotes("processes", problem.Ops, func(op banker.Op) string { return op.ID }),
 		doc:     doc,
 		text:    func(w io.Writer) { writeBankerResult(w, doc) },
 		chart:   func(w io.Writer) { writeBankerTable(w, bank) },
 		picture: func() *draw.Picture { return bankerPicture(bank, doc) },
-		sheet:   func() *problemSheet { return bankerSheet(problem) },
-		scenes:  func(anim *animation) { bankerScenes(anim, problem) },
+		sheet:   func() *problemInputTable { return bankerSheet(problem) },
+		scenes:  func(anim *solutionAnimation) { bankerScenes(anim, problem) },
 		steps:   len(problem.Ops),
 		step: func(w io.Writer, i int) {
 			b, err := banker.New(problem.Total)

@@ -9,9 +9,9 @@ import (
 	"dfs/osmodel/banker"
 )
 
-func bankerSheet(p banker.Problem) *problemSheet {
-	s := &problemSheet{
-		Columns: []sheetColumn{
+func bankerSheet(p banker.Problem) *problemInputTable {
+	s := &problemInputTable{
+		Columns: []problemInputColumn{
 			{Name: "op", Choices: []string{"total", "process", "request", "release", "exit"}},
 			{Name: "process", For: []string{"process", "request", "release", "exit"}, Unique: true},
 			{Name: "allocation", For: []string{"process"}}, {Name: "max", For: []string{"process"}},
@@ -28,7 +28,7 @@ func bankerSheet(p banker.Problem) *problemSheet {
 
 // bankerScenes draws the first state and each operation. The first state, and the state that a request would make, go
 // through the safety algorithm one process at a time.
-func bankerScenes(anim *animation, p banker.Problem) {
+func bankerScenes(anim *solutionAnimation, p banker.Problem) {
 	bank, err := banker.New(p.Total)
 	if err != nil || anim.tooMany(len(p.Total), "types of resources") {
 		return
@@ -69,17 +69,17 @@ func bankerScenes(anim *animation, p banker.Problem) {
 	}
 }
 
-// finishTurn is a process that can finish, and the free units after it.
-type finishTurn struct {
+// safeSequenceStep is a process that can finish, and the free units after it.
+type safeSequenceStep struct {
 	id   string
 	work []int64
 }
 
 // safetyScenes adds a scene with text, and one for each process that can finish. It returns the scene of the verdict.
 // row is that of the request which is checked, or 0.
-func safetyScenes(anim *animation, b *banker.Bank, text string, row int) labScene {
-	turns := []finishTurn{}
-	currentScene := func(text string) labScene {
+func safetyScenes(anim *solutionAnimation, b *banker.Bank, text string, row int) animationScene {
+	turns := []safeSequenceStep{}
+	currentScene := func(text string) animationScene {
 		s := bankScene(anim, b, turns)
 		s.Text = text
 		s.Row = row
@@ -96,7 +96,7 @@ func safetyScenes(anim *animation, b *banker.Bank, text string, row int) labScen
 	var order []string
 	safe := b.Check(func(id string, after []int64) {
 		p := processes[slices.IndexFunc(processes, func(p banker.Process) bool { return p.ID == id })]
-		turns = append(turns, finishTurn{id, slices.Clone(after)})
+		turns = append(turns, safeSequenceStep{id, slices.Clone(after)})
 		order = append(order, id)
 		add(fmt.Sprintf("%s can finish: its need %s fits into work %s, and it gives back %s", id,
 			formatVector(p.Need()),
@@ -120,8 +120,8 @@ func safetyScenes(anim *animation, b *banker.Bank, text string, row int) labScen
 }
 
 // bankScene draws the matrices, and who has the units of each type. turns is nil outside of the safety algorithm.
-func bankScene(anim *animation, b *banker.Bank, turns []finishTurn) labScene {
-	s := labScene{Grid: &sceneGrid{Heads: []string{"process", "allocation", "max", "need", "work after it"},
+func bankScene(anim *solutionAnimation, b *banker.Bank, turns []safeSequenceStep) animationScene {
+	s := animationScene{Grid: &sceneGrid{Heads: []string{"process", "allocation", "max", "need", "work after it"},
 		Rows: [][]sceneLabel{}}}
 	var ids []string
 	var held [][]int64
@@ -150,8 +150,8 @@ func bankScene(anim *animation, b *banker.Bank, turns []finishTurn) labScene {
 }
 
 // turnMark returns the work after the turn of a process, if it has had one.
-func turnMark(turns []finishTurn, id string) sceneLabel {
-	i := slices.IndexFunc(turns, func(t finishTurn) bool { return t.id == id })
+func turnMark(turns []safeSequenceStep, id string) sceneLabel {
+	i := slices.IndexFunc(turns, func(t safeSequenceStep) bool { return t.id == id })
 	switch {
 	case i < 0:
 		return sceneLabel{}
@@ -162,7 +162,7 @@ func turnMark(turns []finishTurn, id string) sceneLabel {
 }
 
 // workQueues shows what is available, and the processes that have had their turn.
-func workQueues(anim *animation, available []int64, turns []finishTurn) []sceneQueue {
+func workQueues(anim *solutionAnimation, available []int64, turns []safeSequenceStep) []sceneQueue {
 	work := anim.newQueue("work")
 	finished := anim.newQueue("can finish")
 	if turns != nil {
@@ -177,24 +177,25 @@ func workQueues(anim *animation, available []int64, turns []finishTurn) []sceneQ
 
 // unitLanes draws the units of each type of resource. Those of a process that has had its turn are faint.
 func unitLanes(
-	anim *animation, types []string, total []int64, ids []string, held [][]int64, turns []finishTurn,
+	anim *solutionAnimation, types []string, total []int64, ids []string, held [][]int64, turns []safeSequenceStep,
 ) (lanes []sceneLane) {
 	for k, name := range types {
-		l := sceneLane{Name: name, Pieces: []lanePiece{}}
+		l := sceneLane{Name: name, Pieces: []chartLaneSegment{}}
 		var offset int64
 		for i, id := range ids {
 			if n := held[i][k]; n > 0 {
 				m := anim.colouredLabel(id)
 				m.Note = fmt.Sprint(n)
 				m.Tone = toneIf(turnMark(turns, id).Text != "", toneFaint)
-				l.Pieces = append(l.Pieces, lanePiece{m, offset, offset + n})
+				l.Pieces = append(l.Pieces, chartLaneSegment{m, offset, offset + n})
 				offset += n
 			}
 		}
 		if offset < total[k] {
-			l.Pieces = append(l.Pieces, lanePiece{sceneLabel{"free", fmt.Sprint(total[k] - offset), toneFaint, 0},
-				offset,
-				total[k]})
+			l.Pieces = append(l.Pieces,
+				chartLaneSegment{sceneLabel{"free", fmt.Sprint(total[k] - offset), toneFaint, 0},
+					offset,
+					total[k]})
 		}
 		lanes = append(lanes, l)
 	}

@@ -11,14 +11,14 @@ import (
 
 // invalidStateSolution returns the solution of a problem whose first state cannot exist, or nil if it can. Any verdict,
 // also on a request, would be that of another problem. b is an empty bank, and is changed.
-func invalidStateSolution(p banker.Problem, b *banker.Bank) *solution {
+func invalidStateSolution(p banker.Problem, b *banker.Bank) *simulationOutput {
 	doc := bankerResult{Schema: 1, Sequence: []string{}, Waiting: []string{}}
-	var first labScene
+	var first animationScene
 	for i := 0; i < len(p.Ops) && p.Ops[i].Verb == "process"; i++ {
 		if s := b.Do(p.Ops[i]); s.Err != nil {
 			doc.Steps = append(doc.Steps, newBankerStep(s))
 			if first.Row == 0 {
-				first = labScene{Row: i + 2, Tone: toneBad,
+				first = animationScene{Row: i + 2, Tone: toneBad,
 					Text: fmt.Sprintf("no verdict: correct the row of %s: %s", s.Op.ID, doc.Steps[0].Reason)}
 			}
 		}
@@ -37,7 +37,7 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *solution {
 		fmt.Fprintf(w, "total %s\n", formatVector(p.Total))
 	}
 
-	return &solution{
+	return &simulationOutput{
 		doc:   doc,
 		text:  text,
 		chart: func(io.Writer) {},
@@ -45,8 +45,8 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *solution {
 			picture, _ := tablePicture(first.Text, nil, nil, nil)
 			return picture
 		},
-		sheet:    func() *problemSheet { return bankerSheet(p) },
-		scenes:   func(anim *animation) { anim.add(first) },
+		sheet:    func() *problemInputTable { return bankerSheet(p) },
+		scenes:   func(anim *solutionAnimation) { anim.add(first) },
 		steps:    1,
 		step:     func(w io.Writer, _ int) { text(w) },
 		question: "Is the state safe, unsafe, or an error?",

@@ -15,15 +15,15 @@ import (
 	"dfs/osmodel/ipc"
 )
 
-// classicProblem is a classic problem of synchronization.
-type classicProblem struct {
+// classicSyncProblem is a classic problem of synchronization.
+type classicSyncProblem struct {
 	name, actors string
 	actorCount   int // number of actors without --actors
 	right, wrong string
 	newStage     func(n int, wrong bool) *ipc.Stage
 }
 
-var classicProblems = []classicProblem{
+var classicProblems = []classicSyncProblem{
 	{"philosophers", "philosophers", 5, "the last one takes the right fork first", "all take the left fork first",
 		func(n int, wrong bool) *ipc.Stage { return ipc.Philosophers(n, 1, !wrong) }},
 	{"buffer", "makers for one consumer and two places", 2, "makers wait for a place, then for the lock",
@@ -96,15 +96,15 @@ selects the scripts that can deadlock; they do so in some orders only.`,
 	return c
 }
 
-type classicResult struct {
-	Schema     int           `json:"schema"`
-	Name       string        `json:"name"`
-	Wrong      bool          `json:"wrong"`
-	Moves      []classicMove `json:"moves"`
-	Deadlocked []string      `json:"deadlocked"` // actors that wait for ever
+type syncProblemResult struct {
+	Schema     int                    `json:"schema"`
+	Name       string                 `json:"name"`
+	Wrong      bool                   `json:"wrong"`
+	Moves      []syncProblemActorStep `json:"moves"`
+	Deadlocked []string               `json:"deadlocked"` // actors that wait for ever
 }
 
-type classicMove struct {
+type syncProblemActorStep struct {
 	Who     string   `json:"who"`
 	What    string   `json:"what"`
 	Blocked bool     `json:"blocked"`
@@ -112,16 +112,16 @@ type classicMove struct {
 }
 
 // play plays the problem to its end. If random is nil, the actors take turns.
-func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
+func (p classicSyncProblem) play(wrong bool, random *rand.Rand) *simulationOutput {
 	stage := p.newStage(p.actorCount, wrong)
 	outcome := stage.Play(random, movesMax)
-	doc := classicResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []classicMove{},
+	doc := syncProblemResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []syncProblemActorStep{},
 		Deadlocked: nonNil(outcome.Blocked)}
 	for _, m := range stage.Moves {
-		doc.Moves = append(doc.Moves, classicMove(m))
+		doc.Moves = append(doc.Moves, syncProblemActorStep(m))
 	}
 
-	return &solution{
+	return &simulationOutput{
 		doc: doc,
 		text: func(w io.Writer) {
 			fmt.Fprintln(w, classicOutcome(doc))
@@ -132,7 +132,7 @@ func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 				writeClassicMove(w, i, m)
 			}
 		},
-		scenes: func(anim *animation) { classicScenes(anim, p.describe(wrong), doc) },
+		scenes: func(anim *solutionAnimation) { classicScenes(anim, p.describe(wrong), doc) },
 		steps:  len(doc.Moves),
 		step: func(w io.Writer, i int) {
 			writeClassicMove(w, i, doc.Moves[i])
@@ -155,34 +155,34 @@ func (p classicProblem) play(wrong bool, random *rand.Rand) *solution {
 }
 
 // describe describes the actors and their script.
-func (p classicProblem) describe(wrong bool) string {
+func (p classicSyncProblem) describe(wrong bool) string {
 	return fmt.Sprintf("%d %s: %s", p.actorCount, p.actors, map[bool]string{false: p.right, true: p.wrong}[wrong])
 }
 
-func classicOutcome(d classicResult) string {
+func classicOutcome(d syncProblemResult) string {
 	if len(d.Deadlocked) == 0 {
 		return fmt.Sprintf("all are done after %s", cli.Count(len(d.Moves), "step"))
 	}
 	return fmt.Sprintf("deadlock: %s wait for ever", strings.Join(d.Deadlocked, ", "))
 }
 
-func writeClassicMove(w io.Writer, i int, m classicMove) {
+func writeClassicMove(w io.Writer, i int, m syncProblemActorStep) {
 	fmt.Fprintf(w, "%d\t%s\t%s%s\n", i+1, m.Who, m.What, m.effect())
 }
 
 // effect says whether the move made its actor wait, and whom it woke.
-func (m classicMove) effect() (text string) {
-	if m.Blocked {
+func (s syncProblemActorStep) effect() (text string) {
+	if s.Blocked {
 		text = " and waits"
 	}
-	if len(m.Woke) > 0 {
-		text += ", which wakes " + strings.Join(m.Woke, ", ")
+	if len(s.Woke) > 0 {
+		text += ", which wakes " + strings.Join(s.Woke, ", ")
 	}
 	return text
 }
 
 // classicWaiting returns the actors that wait after moves.
-func classicWaiting(moves []classicMove) (waiting []string) {
+func classicWaiting(moves []syncProblemActorStep) (waiting []string) {
 	for _, m := range moves {
 		waiting = slices.DeleteFunc(waiting, func(who string) bool { return slices.Contains(m.Woke, who) })
 		if m.Blocked {

@@ -6,7 +6,7 @@ import (
 )
 
 // classicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
-func classicScenes(anim *animation, problem string, d classicResult) {
+func classicScenes(anim *solutionAnimation, problem string, d syncProblemResult) {
 	var actors, wanted []string
 	for _, m := range d.Moves[:min(len(d.Moves), scenesMax)] {
 		actors = appendUnique(actors, m.Who)
@@ -24,8 +24,9 @@ func classicScenes(anim *animation, problem string, d classicResult) {
 	for i, m := range d.Moves {
 		last[m.Who] = m.What
 		waiting := classicWaiting(d.Moves[:i+1])
-		s := labScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, toneWarn), Figures: problem,
-			Grid: &sceneGrid{Heads: []string{"actor", "last move"}}}
+		s := animationScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, toneWarn),
+			Figures: problem,
+			Grid:    &sceneGrid{Heads: []string{"actor", "last move"}}}
 
 		for _, who := range actors {
 			move := sceneLabel{Text: last[who], Tone: toneIf(who == m.Who, toneChanged)}

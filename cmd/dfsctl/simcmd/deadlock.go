@@ -46,38 +46,38 @@ does with each request; a process is older than those that the trace names later
 }
 
 type deadlockResult struct {
-	Schema        int               `json:"schema"`
-	Deadlocked    []string          `json:"deadlocked"`
-	BlockedBehind []string          `json:"blocked_behind"`
-	Cycles        [][]string        `json:"cycles"`
-	Waits         []waitEdge        `json:"waits"`
-	Victims       []string          `json:"victims"` // processes to end
-	Chase         *chaseResult      `json:"chase,omitempty"`
-	Prevention    *preventionResult `json:"prevention,omitempty"`
+	Schema        int                        `json:"schema"`
+	Deadlocked    []string                   `json:"deadlocked"`
+	BlockedBehind []string                   `json:"blocked_behind"`
+	Cycles        [][]string                 `json:"cycles"`
+	Waits         []waitEdge                 `json:"waits"`
+	Victims       []string                   `json:"victims"` // processes to end
+	Chase         *edgeChasingDeadlockResult `json:"chase,omitempty"`
+	Prevention    *deadlockPreventionResult  `json:"prevention,omitempty"`
 }
 
-// preventionResult is the result of --prevent.
-type preventionResult struct {
-	Rule       string               `json:"rule"`
-	Meetings   []preventionDecision `json:"meetings"`
-	RolledBack []string             `json:"rolled_back"`
+// deadlockPreventionResult is the result of --prevent.
+type deadlockPreventionResult struct {
+	Rule       string                 `json:"rule"`
+	Meetings   []waitDieWoundDecision `json:"meetings"`
+	RolledBack []string               `json:"rolled_back"`
 }
 
-type preventionDecision struct {
+type waitDieWoundDecision struct {
 	Process  string  `json:"process"`
 	Resource string  `json:"resource"`
 	Holder   *string `json:"holder"`  // null if the resource was free
 	Outcome  string  `json:"outcome"` // takes, wait, die, wound
 }
 
-// chaseResult is the result of --chase.
-type chaseResult struct {
-	Initiator string       `json:"initiator"`
-	Probes    []chaseProbe `json:"probes"` // in the order of delivery
-	Declared  bool         `json:"declared"`
+// edgeChasingDeadlockResult is the result of --chase.
+type edgeChasingDeadlockResult struct {
+	Initiator string             `json:"initiator"`
+	Probes    []edgeChasingProbe `json:"probes"` // in the order of delivery
+	Declared  bool               `json:"declared"`
 }
 
-type chaseProbe struct {
+type edgeChasingProbe struct {
 	Initiator string `json:"initiator"`
 	From      string `json:"from"`
 	To        string `json:"to"`
@@ -103,7 +103,7 @@ func newDeadlockResult(g *waitfor.Graph) deadlockResult {
 	return d
 }
 
-func solveDeadlock(flags *pflag.FlagSet, text string) (*solution, error) {
+func solveDeadlock(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	facts, err := banker.TableFacts(text)
 	if err != nil {
 		return nil, err
@@ -156,15 +156,15 @@ func solveDeadlock(flags *pflag.FlagSet, text string) (*solution, error) {
 		show = func(w io.Writer, _ deadlockResult) { _ = g.WriteDOT(w) }
 	}
 
-	return &solution{
+	return &simulationOutput{
 		notes:   factNotes(lines),
 		doc:     doc,
 		text:    func(w io.Writer) { show(w, doc) },
 		bare:    dot,
 		chart:   func(w io.Writer) { writeWaitEdges(w, doc) },
 		picture: func() *draw.Picture { return g.SVG("wait-for graph") },
-		sheet:   func() *problemSheet { return deadlockSheet(lines) },
-		scenes:  func(anim *animation) { deadlockScenes(anim, lines, g, doc) },
+		sheet:   func() *problemInputTable { return deadlockSheet(lines) },
+		scenes:  func(anim *solutionAnimation) { deadlockScenes(anim, lines, g, doc) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			var part strings.Builder
@@ -198,7 +198,7 @@ func expectNames(want []string) func(string) bool {
 }
 
 // runChase lets a process send probes along the waits of g until all are delivered.
-func runChase(g *waitfor.Graph, initiator string) (*chaseResult, error) {
+func runChase(g *waitfor.Graph, initiator string) (*edgeChasingDeadlockResult, error) {
 	if !slices.Contains(g.Processes(), initiator) {
 		return nil, fmt.Errorf("--chase %s: no such process in the trace", initiator)
 	}
@@ -209,9 +209,9 @@ func runChase(g *waitfor.Graph, initiator string) (*chaseResult, error) {
 	}
 	sites.Chase(initiator)
 
-	d := &chaseResult{Initiator: initiator, Probes: []chaseProbe{}}
+	d := &edgeChasingDeadlockResult{Initiator: initiator, Probes: []edgeChasingProbe{}}
 	for _, p := range sites.Run() {
-		d.Probes = append(d.Probes, chaseProbe{p.Initiator, p.From, p.To})
+		d.Probes = append(d.Probes, edgeChasingProbe{p.Initiator, p.From, p.To})
 	}
 	d.Declared = slices.Contains(sites.Declared(), initiator)
 	return d, nil
@@ -222,15 +222,15 @@ var preventionRules = map[string]func(a, b waitfor.Stamp) waitfor.Verdict{"wait-
 	"wound-wait": waitfor.WoundWait}
 
 // runPrevention carries out the requests of g under a rule.
-func runPrevention(g *waitfor.Graph, rule string) (*preventionResult, error) {
+func runPrevention(g *waitfor.Graph, rule string) (*deadlockPreventionResult, error) {
 	if preventionRules[rule] == nil {
 		return nil, fmt.Errorf("--prevent %s: wait-die or wound-wait", rule)
 	}
 
 	p := g.Prevent(preventionRules[rule])
-	d := &preventionResult{Rule: rule, Meetings: []preventionDecision{}, RolledBack: nonNil(p.RolledBack)}
+	d := &deadlockPreventionResult{Rule: rule, Meetings: []waitDieWoundDecision{}, RolledBack: nonNil(p.RolledBack)}
 	for _, m := range p.Meetings {
-		meeting := preventionDecision{Process: m.Process, Resource: m.Resource,
+		meeting := waitDieWoundDecision{Process: m.Process, Resource: m.Resource,
 			Outcome: cmp.Or(string(m.Verdict), "takes")}
 		if m.Holder != "" {
 			meeting.Holder = &m.Holder
@@ -269,7 +269,7 @@ func writeDeadlockResult(w io.Writer, d deadlockResult) {
 	fmt.Fprintf(w, "to break it, end %s\n", strings.Join(d.Victims, ", "))
 }
 
-func writeChaseResult(w io.Writer, d *chaseResult) {
+func writeChaseResult(w io.Writer, d *edgeChasingDeadlockResult) {
 	if d == nil {
 		return
 	}
@@ -283,7 +283,7 @@ func writeChaseResult(w io.Writer, d *chaseResult) {
 	}
 }
 
-func writePreventionResult(w io.Writer, d *preventionResult) {
+func writePreventionResult(w io.Writer, d *deadlockPreventionResult) {
 	if d == nil {
 		return
 	}
@@ -296,7 +296,7 @@ func writePreventionResult(w io.Writer, d *preventionResult) {
 	}
 }
 
-func (d preventionDecision) String() string {
+func (d waitDieWoundDecision) String() string {
 	switch waitfor.Verdict(d.Outcome) {
 	case waitfor.Wait:
 		return fmt.Sprintf("%s waits for %s, which %s holds", d.Process, d.Resource, *d.Holder)

@@ -11,9 +11,9 @@ import (
 	"dfs/osmodel/waitfor"
 )
 
-func deadlockSheet(lines []trace.Line) *problemSheet {
+func deadlockSheet(lines []trace.Line) *problemInputTable {
 	facts := []string{"holds", "wants"}
-	s := &problemSheet{Columns: []sheetColumn{{Name: "process", For: facts},
+	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process", For: facts},
 		{Name: "relation", Choices: []string{"holds", "wants", "has"}}, {Name: "resource"}, {Name: "instances"}}}
 	for _, l := range lines {
 		row := []string{l.Word(0), l.Word(1), l.Word(2), l.Word(3)}
@@ -25,26 +25,26 @@ func deadlockSheet(lines []trace.Line) *problemSheet {
 	return s
 }
 
-// graphVertex is a process or a resource. The two may have the same name.
-type graphVertex struct {
+// allocationGraphVertex is a process or a resource. The two may have the same name.
+type allocationGraphVertex struct {
 	name     string
 	resource bool
 }
 
-// graphLayout has the places of the vertices, which stay the same in all scenes.
-type graphLayout []graphVertex
+// allocationGraphLayout has the places of the vertices, which stay the same in all scenes.
+type allocationGraphLayout []allocationGraphVertex
 
 // newGraphLayout follows the edges of the last graph depth first, so that the members of a cycle are neighbours. It
 // stops when there are too many vertices to draw.
-func newGraphLayout(lines []trace.Line) (order graphLayout) {
-	next := map[graphVertex][]graphVertex{}
-	var vertices []graphVertex
+func newGraphLayout(lines []trace.Line) (order allocationGraphLayout) {
+	next := map[allocationGraphVertex][]allocationGraphVertex{}
+	var vertices []allocationGraphVertex
 	for _, l := range lines {
-		from := graphVertex{l.Words[0], false}
-		to := graphVertex{l.Words[2], true}
+		from := allocationGraphVertex{l.Words[0], false}
+		to := allocationGraphVertex{l.Words[2], true}
 		switch l.Words[1] {
 		case "has":
-			vertices = append(vertices, graphVertex{l.Words[0], true})
+			vertices = append(vertices, allocationGraphVertex{l.Words[0], true})
 			continue
 		case "holds":
 			from, to = to, from
@@ -53,8 +53,8 @@ func newGraphLayout(lines []trace.Line) (order graphLayout) {
 		vertices = append(vertices, from, to)
 	}
 
-	var visit func(v graphVertex)
-	visit = func(v graphVertex) {
+	var visit func(v allocationGraphVertex)
+	visit = func(v allocationGraphVertex) {
 		if len(order) > drawnItemsMax || slices.Contains(order, v) {
 			return
 		}
@@ -70,12 +70,12 @@ func newGraphLayout(lines []trace.Line) (order graphLayout) {
 	return order
 }
 
-func (l graphLayout) processes() graphLayout {
-	return slices.DeleteFunc(slices.Clone(l), func(v graphVertex) bool { return v.resource })
+func (l allocationGraphLayout) processes() allocationGraphLayout {
+	return slices.DeleteFunc(slices.Clone(l), func(v allocationGraphVertex) bool { return v.resource })
 }
 
 // graph returns the vertices without edges. Those that are not known yet are faint.
-func (l graphLayout) graph(name string, known func(graphVertex) bool, d deadlockResult) sceneGraph {
+func (l allocationGraphLayout) graph(name string, known func(allocationGraphVertex) bool, d deadlockResult) sceneGraph {
 	g := sceneGraph{Name: name, Edges: []graphEdge{}}
 	for _, v := range l {
 		n := graphNode{sceneLabel{Text: v.name, Tone: toneIf(!known(v), toneFaint)}, v.resource}
@@ -89,9 +89,9 @@ func (l graphLayout) graph(name string, known func(graphVertex) bool, d deadlock
 }
 
 // factEdge returns the edge of the allocation graph for "process verb resource".
-func (l graphLayout) factEdge(process, verb, resource string, m sceneLabel) graphEdge {
-	p := slices.Index(l, graphVertex{process, false})
-	r := slices.Index(l, graphVertex{resource, true})
+func (l allocationGraphLayout) factEdge(process, verb, resource string, m sceneLabel) graphEdge {
+	p := slices.Index(l, allocationGraphVertex{process, false})
+	r := slices.Index(l, allocationGraphVertex{resource, true})
 	if verb == "holds" {
 		return graphEdge{m, r, p, false}
 	}
@@ -100,7 +100,7 @@ func (l graphLayout) factEdge(process, verb, resource string, m sceneLabel) grap
 
 // deadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws the
 // requests under that rule instead.
-func deadlockScenes(anim *animation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
+func deadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
 	places := newGraphLayout(lines)
 	if anim.tooMany(len(places), "processes and resources") {
 		return
@@ -132,9 +132,9 @@ func deadlockScenes(anim *animation, lines []trace.Line, last *waitfor.Graph, d 
 
 // graphScene draws the resource allocation graph and the wait-for graph. The edges between process and resource are
 // changed, and those on a cycle are bad.
-func graphScene(places graphLayout, g *waitfor.Graph, process, resource string) labScene {
+func graphScene(places allocationGraphLayout, g *waitfor.Graph, process, resource string) animationScene {
 	d := newDeadlockResult(g)
-	known := map[graphVertex]bool{}
+	known := map[allocationGraphVertex]bool{}
 	waits := map[[2]string]colourTone{} // by either process and the resource
 	circle := places.processes()
 	var edges, facts []graphEdge
@@ -146,22 +146,22 @@ func graphScene(places graphLayout, g *waitfor.Graph, process, resource string) 
 			waits[[2]string{e.From, e.Over}], waits[[2]string{e.To, e.Over}] = toneBad, toneBad
 		}
 		edges = append(edges, graphEdge{sceneLabel{Text: e.Over, Tone: t},
-			slices.Index(circle, graphVertex{e.From, false}),
-			slices.Index(circle, graphVertex{e.To, false}), false})
+			slices.Index(circle, allocationGraphVertex{e.From, false}),
+			slices.Index(circle, allocationGraphVertex{e.To, false}), false})
 	}
 
 	for _, p := range g.Processes() {
-		known[graphVertex{p, false}] = true
+		known[allocationGraphVertex{p, false}] = true
 		for k, resources := range [][]string{g.Held(p), g.Wanted(p)} {
 			for _, r := range resources {
-				known[graphVertex{r, true}] = true
+				known[allocationGraphVertex{r, true}] = true
 				t := cmp.Or(waits[[2]string{p, r}], toneIf(p == process && r == resource, toneChanged))
 				facts = append(facts, places.factEdge(p, []string{"holds", "wants"}[k], r, sceneLabel{Tone: t}))
 			}
 		}
 	}
-	isKnown := func(v graphVertex) bool { return known[v] }
-	s := labScene{Tone: toneIf(len(d.Deadlocked) > 0, toneBad), Figures: asOneLine(func(w io.Writer) {
+	isKnown := func(v allocationGraphVertex) bool { return known[v] }
+	s := animationScene{Tone: toneIf(len(d.Deadlocked) > 0, toneBad), Figures: asOneLine(func(w io.Writer) {
 		writeDeadlockResult(w, d)
 	}),
 		Graphs: []sceneGraph{places.graph("resource allocation graph", isKnown, d),
@@ -184,7 +184,9 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 	return slices.Contains(seen, to)
 }
 
-func chaseScenes(anim *animation, places graphLayout, g *waitfor.Graph, c *chaseResult) {
+func chaseScenes(
+	anim *solutionAnimation, places allocationGraphLayout, g *waitfor.Graph, c *edgeChasingDeadlockResult,
+) {
 	circle := places.processes()
 	sent := anim.newQueue("probes")
 	for _, p := range c.Probes {
@@ -205,7 +207,7 @@ func chaseScenes(anim *animation, places graphLayout, g *waitfor.Graph, c *chase
 
 	s := graphScene(places, g, "", "")
 	s.Text = asOneLine(func(w io.Writer) {
-		writeChaseResult(w, &chaseResult{Initiator: c.Initiator, Declared: c.Declared})
+		writeChaseResult(w, &edgeChasingDeadlockResult{Initiator: c.Initiator, Declared: c.Declared})
 	})
 	s.Tone = toneIf(c.Declared, toneBad)
 	s.Queues = []sceneQueue{sent}
@@ -213,7 +215,8 @@ func chaseScenes(anim *animation, places graphLayout, g *waitfor.Graph, c *chase
 }
 
 func preventionScenes(
-	anim *animation, places graphLayout, lines []trace.Line, last *waitfor.Graph, d *preventionResult,
+	anim *solutionAnimation, places allocationGraphLayout, lines []trace.Line, last *waitfor.Graph,
+	d *deadlockPreventionResult,
 ) {
 	start := waitfor.NewGraph()
 	for _, p := range last.Processes() {

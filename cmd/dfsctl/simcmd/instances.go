@@ -16,7 +16,7 @@ import (
 )
 
 // solveInstances detects deadlocks among resources with several instances.
-func solveInstances(flags *pflag.FlagSet, text string) (*solution, error) {
+func solveInstances(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	snapshot, err := banker.ReadSnapshot(strings.NewReader(text))
 	if err != nil {
 		return nil, err
@@ -35,14 +35,14 @@ func solveInstances(flags *pflag.FlagSet, text string) (*solution, error) {
 	}
 
 	doc, finish := newInstancesResult(snapshot)
-	return &solution{
+	return &simulationOutput{
 		notes:   factNotes(lines),
 		doc:     doc,
 		text:    func(w io.Writer) { writeInstancesResult(w, doc, finish) },
 		chart:   func(w io.Writer) { writeInstancesTable(w, snapshot) },
 		picture: func() *draw.Picture { return instancesPicture(snapshot, doc, finish) },
-		sheet:   func() *problemSheet { return deadlockSheet(lines) },
-		scenes:  func(anim *animation) { instancesScenes(anim, lines, snapshot) },
+		sheet:   func() *problemInputTable { return deadlockSheet(lines) },
+		scenes:  func(anim *solutionAnimation) { instancesScenes(anim, lines, snapshot) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			fmt.Fprintln(w, lines[i])

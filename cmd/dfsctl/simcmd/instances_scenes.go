@@ -12,7 +12,7 @@ import (
 
 // instancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
 // process finish at a time.
-func instancesScenes(anim *animation, lines []trace.Line, last banker.Snapshot) {
+func instancesScenes(anim *solutionAnimation, lines []trace.Line, last banker.Snapshot) {
 	places := newGraphLayout(lines)
 	if anim.tooMany(len(places), "processes and resources") {
 		return
@@ -32,7 +32,7 @@ func instancesScenes(anim *animation, lines []trace.Line, last banker.Snapshot) 
 	}
 
 	d, finish := newInstancesResult(last)
-	turns := []finishTurn{}
+	turns := []safeSequenceStep{}
 	work := last.Available
 	for _, id := range finish {
 		h := last.Holders[slices.IndexFunc(last.Holders, func(h banker.Holder) bool { return h.ID == id })]
@@ -40,7 +40,7 @@ func instancesScenes(anim *animation, lines []trace.Line, last banker.Snapshot) 
 		for k, n := range h.Allocated {
 			after[k] += n
 		}
-		turns = append(turns, finishTurn{id, after})
+		turns = append(turns, safeSequenceStep{id, after})
 		s := snapshotScene(anim, places, last, deadlockResult{}, turns, trace.Line{})
 		s.Text = fmt.Sprintf("%s can finish: its request %s fits into work %s, and it gives back %s", id,
 			formatVector(h.Request), formatVector(work), formatVector(h.Allocated))
@@ -59,17 +59,18 @@ func instancesScenes(anim *animation, lines []trace.Line, last banker.Snapshot) 
 
 // snapshotScene draws a state. A process that has had its turn loses its edges, as in the reduction of a graph.
 func snapshotScene(
-	anim *animation, places graphLayout, snapshot banker.Snapshot, d deadlockResult, turns []finishTurn,
+	anim *solutionAnimation, places allocationGraphLayout, snapshot banker.Snapshot, d deadlockResult,
+	turns []safeSequenceStep,
 	line trace.Line,
-) labScene {
-	g := places.graph("resource allocation graph", func(v graphVertex) bool {
+) animationScene {
+	g := places.graph("resource allocation graph", func(v allocationGraphVertex) bool {
 		if v.resource {
 			return slices.Contains(snapshot.Resources, v.name)
 		}
 		return slices.ContainsFunc(snapshot.Holders, func(h banker.Holder) bool { return h.ID == v.name })
 	}, d)
 	for k, r := range snapshot.Resources {
-		g.Nodes[slices.Index(places, graphVertex{r, true})].Note = fmt.Sprint(snapshot.Total[k])
+		g.Nodes[slices.Index(places, allocationGraphVertex{r, true})].Note = fmt.Sprint(snapshot.Total[k])
 	}
 
 	types := " (" + strings.Join(snapshot.Resources, " ") + ")"
@@ -80,7 +81,7 @@ func snapshotScene(
 			turnMark(turns, h.ID)}
 		matrices.Rows = append(matrices.Rows, row)
 		if row[3].Text != "" {
-			g.Nodes[slices.Index(places, graphVertex{h.ID, false})].Tone = toneGood
+			g.Nodes[slices.Index(places, allocationGraphVertex{h.ID, false})].Tone = toneGood
 			continue
 		}
 
@@ -98,5 +99,5 @@ func snapshotScene(
 			}
 		}
 	}
-	return labScene{Graphs: []sceneGraph{g}, Grid: matrices, Queues: workQueues(anim, snapshot.Available, turns)}
+	return animationScene{Graphs: []sceneGraph{g}, Grid: matrices, Queues: workQueues(anim, snapshot.Available, turns)}
 }

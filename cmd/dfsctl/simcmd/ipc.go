@@ -210,7 +210,7 @@ func parseIPCOptions(flags *pflag.FlagSet) (opts ipc.Options, signal string, err
 	return opts, signal, err
 }
 
-func solveIPC(flags *pflag.FlagSet, text string) (*solution, error) {
+func solveIPC(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	opts, signal, err := parseIPCOptions(flags)
 	if err != nil {
 		return nil, err
@@ -260,7 +260,7 @@ func solveIPC(flags *pflag.FlagSet, text string) (*solution, error) {
 		outcomes = append(outcomes, s.Outcome)
 	}
 
-	return &solution{
+	return &simulationOutput{
 		notes: callNotes(opts.Object, calls),
 		doc:   doc,
 		text:  func(w io.Writer) { writeIPCResult(w, title, doc) },
@@ -268,8 +268,8 @@ func solveIPC(flags *pflag.FlagSet, text string) (*solution, error) {
 			writeColumns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...))
 		},
 		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
-		sheet:   func() *problemSheet { return ipcSheet(opts.Object, calls) },
-		scenes:  func(anim *animation) { ipcScenes(anim, opts, calls, title) },
+		sheet:   func() *problemInputTable { return ipcSheet(opts.Object, calls) },
+		scenes:  func(anim *solutionAnimation) { ipcScenes(anim, opts, calls, title) },
 		steps:   len(calls),
 		step: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above

@@ -7,25 +7,25 @@ import (
 	"dfs/osmodel/ipc"
 )
 
-func ipcSheet(object string, calls []ipc.Call) *problemSheet {
+func ipcSheet(object string, calls []ipc.Call) *problemInputTable {
 	sends := []string{"send", "try-send"}
 	receives := []string{"receive", "try-receive"}
 	both := slices.Concat(sends, receives)
-	s := &problemSheet{Columns: []sheetColumn{{Name: "process"}}}
+	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process"}}}
 	switch object {
 	case ipc.MonitorObject:
 		conditions := []string{"wait", "signal", "broadcast"}
 		s.Columns = append(s.Columns,
-			sheetColumn{Name: "call", Choices: append([]string{"enter", "leave"}, conditions...)},
-			sheetColumn{Name: "condition", For: conditions})
+			problemInputColumn{Name: "call", Choices: append([]string{"enter", "leave"}, conditions...)},
+			problemInputColumn{Name: "condition", For: conditions})
 	case ipc.POSIXObject:
-		s.Columns = append(s.Columns, sheetColumn{Name: "call", Choices: append(both, "notify", "expire")},
-			sheetColumn{Name: "text", For: sends}, sheetColumn{Name: "priority", For: sends},
-			sheetColumn{Name: "buffer", For: receives})
+		s.Columns = append(s.Columns, problemInputColumn{Name: "call", Choices: append(both, "notify", "expire")},
+			problemInputColumn{Name: "text", For: sends}, problemInputColumn{Name: "priority", For: sends},
+			problemInputColumn{Name: "buffer", For: receives})
 	default:
-		s.Columns = append(s.Columns, sheetColumn{Name: "call", Choices: append(both, "remove")},
-			sheetColumn{Name: "text", For: sends}, sheetColumn{Name: "type", For: both},
-			sheetColumn{Name: "buffer", For: receives}, sheetColumn{Name: "truncate", For: receives})
+		s.Columns = append(s.Columns, problemInputColumn{Name: "call", Choices: append(both, "remove")},
+			problemInputColumn{Name: "text", For: sends}, problemInputColumn{Name: "type", For: both},
+			problemInputColumn{Name: "buffer", For: receives}, problemInputColumn{Name: "truncate", For: receives})
 	}
 
 	for _, c := range calls {
@@ -48,7 +48,7 @@ func ipcSheet(object string, calls []ipc.Call) *problemSheet {
 }
 
 // ipcScenes draws the queues of the object before the first call and after each one.
-func ipcScenes(anim *animation, opts ipc.Options, calls []ipc.Call, title string) {
+func ipcScenes(anim *solutionAnimation, opts ipc.Options, calls []ipc.Call, title string) {
 	object, err := ipc.NewObject(opts)
 	if err != nil {
 		return
@@ -98,14 +98,14 @@ func ipcScenes(anim *animation, opts ipc.Options, calls []ipc.Call, title string
 		}
 	}
 
-	anim.add(labScene{Text: title + ": before the first call", Queues: queues()})
+	anim.add(animationScene{Text: title + ": before the first call", Queues: queues()})
 	for i, c := range calls {
 		step := newIPCStep(opts.Object, object.Do(c))
 		receive(step.Who, step.Message)
 		for _, w := range step.Woken {
 			receive(w.Who, w.Message)
 		}
-		if !anim.add(labScene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
+		if !anim.add(animationScene{Text: step.call + ": " + step.result(), Row: i + 1, Queues: queues(),
 			Tone: map[string]colourTone{"waits": toneWarn, "error": toneBad}[step.Outcome]}) {
 			return
 		}

@@ -51,13 +51,13 @@ text then has that unit, and no room between holes. A plain list of sizes alloca
 	}
 }
 
-type memResult struct {
-	Schema        int              `json:"schema"`
-	Fit           string           `json:"fit"`
-	Steps         []memStep        `json:"steps"`
-	Fragmentation memFragmentation `json:"fragmentation"`
-	Failed        int              `json:"failed"`
-	Slabs         *slabCounts      `json:"slabs,omitempty"` // only for slab
+type allocatorSimResult struct {
+	Schema        int                `json:"schema"`
+	Fit           string             `json:"fit"`
+	Steps         []allocatorSimStep `json:"steps"`
+	Fragmentation memFragmentation   `json:"fragmentation"`
+	Failed        int                `json:"failed"`
+	Slabs         *slabCounts        `json:"slabs,omitempty"` // only for slab
 }
 
 type slabCounts struct {
@@ -66,7 +66,7 @@ type slabCounts struct {
 	Empty   int `json:"empty"`
 }
 
-type memStep struct {
+type allocatorSimStep struct {
 	Op      string  `json:"op"`
 	Name    string  `json:"name"`
 	Size    *int64  `json:"size"`
@@ -169,7 +169,7 @@ func parseRegions(flags *pflag.FlagSet, size int64) (regions []int64, opts alloc
 	return regions, opts, nil
 }
 
-func solveMem(flags *pflag.FlagSet, text string) (*solution, error) {
+func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	newAllocator, title, err := allocatorFactory(flags)
 	if err != nil {
 		return nil, err
@@ -190,7 +190,7 @@ func solveMem(flags *pflag.FlagSet, text string) (*solution, error) {
 	memory := newAllocator()
 	r := replay(memory)
 	name, _ := flags.GetString("fit")
-	doc := memResult{Schema: 1, Fit: name}
+	doc := allocatorSimResult{Schema: 1, Fit: name}
 	var addresses, inUnits []string
 	for _, op := range ops {
 		s := r.Do(op)
@@ -213,14 +213,14 @@ func solveMem(flags *pflag.FlagSet, text string) (*solution, error) {
 	var fragmented int
 	doc.Failed, fragmented = r.Failed()
 	notes := lookalikeNotes("blocks", ops, func(op alloc.Op) string { return op.Name })
-	return &solution{
+	return &simulationOutput{
 		notes:   append(notes, unitNotes(holes, text)...),
 		doc:     doc,
 		text:    func(w io.Writer) { writeMemResult(w, r, title, doc, fragmented) },
 		chart:   func(w io.Writer) { writeMemChart(w, replay(newAllocator()), ops) },
 		picture: func() *draw.Picture { return alloc.SVG(replay(newAllocator()), ops, title) },
-		sheet:   func() *problemSheet { return memSheet(ops, unit) },
-		scenes: func(anim *animation) {
+		sheet:   func() *problemInputTable { return memSheet(ops, unit) },
+		scenes: func(anim *solutionAnimation) {
 			anim.LargestHole = unit.Text(stats.LargestHole)
 			memScenes(anim, replay(newAllocator()), ops, title)
 		},
@@ -256,8 +256,8 @@ func writeMemChart(w io.Writer, r *alloc.Replay, ops []alloc.Op) {
 	}
 }
 
-func newMemStep(s alloc.Step) memStep {
-	m := memStep{Op: s.Verb, Name: s.Name}
+func newMemStep(s alloc.Step) allocatorSimStep {
+	m := allocatorSimStep{Op: s.Verb, Name: s.Name}
 	if s.Verb == "allocate" || s.Size > 0 {
 		m.Size = &s.Size
 	}
@@ -283,7 +283,7 @@ func formatFreeMemory(r *alloc.Replay) string {
 		r.Unit.Text(stats.LargestHole))
 }
 
-func writeMemStep(w io.Writer, r *alloc.Replay, s memStep) {
+func writeMemStep(w io.Writer, r *alloc.Replay, s allocatorSimStep) {
 	fmt.Fprint(w, strings.TrimSpace(s.Op+" "+s.Name))
 	if s.Size != nil {
 		fmt.Fprintf(w, " %s", r.Unit.Text(*s.Size))
@@ -304,7 +304,7 @@ func writeMemStep(w io.Writer, r *alloc.Replay, s memStep) {
 	}
 }
 
-func writeMemResult(w io.Writer, r *alloc.Replay, title string, d memResult, fragmented int) {
+func writeMemResult(w io.Writer, r *alloc.Replay, title string, d allocatorSimResult, fragmented int) {
 	fr := d.Fragmentation
 	fmt.Fprintf(w, "%s: %d of %d steps fail\n", title, countFailures(d), len(d.Steps))
 	for _, s := range d.Steps {
@@ -320,7 +320,7 @@ func writeMemResult(w io.Writer, r *alloc.Replay, title string, d memResult, fra
 	}
 }
 
-func countFailures(d memResult) (n int) {
+func countFailures(d allocatorSimResult) (n int) {
 	for _, s := range d.Steps {
 		if s.Error != nil {
 			n++

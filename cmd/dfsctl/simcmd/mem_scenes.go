@@ -7,8 +7,9 @@ import (
 	"dfs/osmodel/alloc"
 )
 
-func memSheet(ops []alloc.Op, unit alloc.Unit) *problemSheet {
-	s := &problemSheet{Columns: []sheetColumn{{Name: "request", Choices: []string{"allocate", "free", "compact"}},
+func memSheet(ops []alloc.Op, unit alloc.Unit) *problemInputTable {
+	s := &problemInputTable{Columns: []problemInputColumn{{Name: "request",
+		Choices: []string{"allocate", "free", "compact"}},
 		{Name: "name", For: []string{"allocate", "free"}, Unique: true}, {Name: "size", For: []string{"allocate"}}}}
 	for _, op := range ops {
 		size := ""
@@ -21,9 +22,9 @@ func memSheet(ops []alloc.Op, unit alloc.Unit) *problemSheet {
 }
 
 // memScenes draws the empty memory, and the memory after each request.
-func memScenes(anim *animation, r *alloc.Replay, ops []alloc.Op, title string) {
+func memScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, title string) {
 	size := r.Unit.Text
-	add := func(s labScene, name, touched string) bool {
+	add := func(s animationScene, name, touched string) bool {
 		blocks := r.Blocks()
 		if anim.tooMany(len(blocks)/2, "blocks and as many holes") {
 			return false
@@ -43,7 +44,7 @@ func memScenes(anim *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 			} else {
 				holes.Items = append(holes.Items, sceneLabel{Text: m.Text, Note: "at " + r.AddressText(b.Start)})
 			}
-			s.Memory.Pieces = append(s.Memory.Pieces, lanePiece{m, b.Start, b.End()})
+			s.Memory.Pieces = append(s.Memory.Pieces, chartLaneSegment{m, b.Start, b.End()})
 		}
 
 		anim.labelEnds(*s.Memory, r.AddressText)
@@ -54,12 +55,12 @@ func memScenes(anim *animation, r *alloc.Replay, ops []alloc.Op, title string) {
 		return anim.add(s)
 	}
 
-	if !add(labScene{Text: title + ": nothing is allocated yet"}, "start", "") {
+	if !add(animationScene{Text: title + ": nothing is allocated yet"}, "start", "") {
 		return
 	}
 	for i, op := range ops {
 		step := r.Do(op)
-		s := labScene{Text: asOneLine(func(w io.Writer) { writeMemStep(w, r, newMemStep(step)) }), Row: i + 1}
+		s := animationScene{Text: asOneLine(func(w io.Writer) { writeMemStep(w, r, newMemStep(step)) }), Row: i + 1}
 		if len(step.Grant.Splits) > 0 {
 			s.Text += "; split into halves of " + joinWithCommas(formatEach(step.Grant.Splits, size))
 		}

@@ -79,7 +79,7 @@ type pagingStep struct {
 	TLBHit    *bool  `json:"tlb_hit,omitempty"`
 }
 
-func solvePaging(flags *pflag.FlagSet, text string) (_ *solution, err error) {
+func solvePaging(flags *pflag.FlagSet, text string) (_ *simulationOutput, err error) {
 	var p paging.Problem
 	if flags.Changed("page-bytes") {
 		p.Refs, p.Notes, err = paging.ReadTraceNotes(strings.NewReader(text))
@@ -94,11 +94,11 @@ func solvePaging(flags *pflag.FlagSet, text string) (_ *solution, err error) {
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikeNotes("pages", p.Labels, func(name string) string { return name })...)
-	s.sheet = func() *problemSheet { return pagingSheet(flags, p) }
+	s.sheet = func() *problemInputTable { return pagingSheet(flags, p) }
 	return s, nil
 }
 
-func replacePages(flags *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels) (*solution, error) {
+func replacePages(flags *pflag.FlagSet, addresses []paging.Ref, labels paging.Labels) (*simulationOutput, error) {
 	policy, _ := flags.GetString("policy")
 	frames, _ := flags.GetInt("frames")
 	refs, err := pagesOf(flags, addresses)
@@ -163,12 +163,12 @@ func replacePages(flags *pflag.FlagSet, addresses []paging.Ref, labels paging.La
 		chart = func(w io.Writer) { writeTranslations(w, translations); table(w) }
 	}
 
-	return &solution{
+	return &simulationOutput{
 		doc:     doc,
 		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
 		chart:   chart,
 		picture: func() *draw.Picture { return r.SVG(title) },
-		scenes:  func(anim *animation) { pagingScenes(anim, refs, doc, tlbs, title) },
+		scenes:  func(anim *solutionAnimation) { pagingScenes(anim, refs, doc, tlbs, title) },
 		steps:   len(r.Steps),
 		step: func(w io.Writer, i int) {
 			part := r
@@ -327,7 +327,7 @@ func writePagingResult(w io.Writer, title string, d pagingResult) {
 	}
 }
 
-func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) (*solution, error) {
+func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) (*simulationOutput, error) {
 	window, _ := flags.GetInt("window")
 	for _, foreign := range []string{"frames", "curve", "levels", "tlb"} {
 		if flags.Changed(foreign) {
@@ -361,12 +361,12 @@ func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labe
 	}
 
 	title := fmt.Sprintf("working-set, window %d, up to %d frames", window, doc.Frames)
-	return &solution{
+	return &simulationOutput{
 		doc:     doc,
 		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
 		chart:   func(w io.Writer) { writeWorkingSetTable(w, refs, labels, window, len(refs)) },
 		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
-		scenes:  func(anim *animation) { workingSetScenes(anim, steps, doc, window) },
+		scenes:  func(anim *solutionAnimation) { workingSetScenes(anim, steps, doc, window) },
 		steps:   len(steps),
 		step: func(w io.Writer, i int) {
 			writePagingStep(w, doc.Steps[i], labels)

@@ -18,8 +18,8 @@ func formatReference(page string, write bool) string {
 	return page
 }
 
-func pagingSheet(flags *pflag.FlagSet, p paging.Problem) *problemSheet {
-	s := &problemSheet{Columns: []sheetColumn{{Name: "pages"}}}
+func pagingSheet(flags *pflag.FlagSet, p paging.Problem) *problemInputTable {
+	s := &problemInputTable{Columns: []problemInputColumn{{Name: "pages"}}}
 	if flags.Changed("page-bytes") {
 		s.Columns[0].Name = "addresses"
 	}
@@ -31,9 +31,11 @@ func pagingSheet(flags *pflag.FlagSet, p paging.Problem) *problemSheet {
 
 // referenceScene returns the scene of reference i, with cells between the page and the mark of a fault. It counts the
 // faults.
-func referenceScene(d pagingResult, i int, cells []sceneLabel, faults *int) labScene {
+func referenceScene(d pagingResult, i int, cells []sceneLabel, faults *int) animationScene {
 	step := d.Steps[i]
-	s := labScene{Text: asOneLine(func(w io.Writer) { writePagingStep(w, step, d.Labels) }), Tone: toneGood, Row: i + 1}
+	s := animationScene{Text: asOneLine(func(w io.Writer) {
+		writePagingStep(w, step, d.Labels)
+	}), Tone: toneGood, Row: i + 1}
 	foot := sceneLabel{}
 	if step.Fault {
 		*faults++
@@ -54,7 +56,7 @@ var pagingLegends = map[paging.Name]string{
 }
 
 // pagingScenes draws the frames after each reference. tlbs has the TLB after each one, if there is a TLB.
-func pagingScenes(anim *animation, refs []paging.Ref, d pagingResult, tlbs [][]paging.Mapping, title string) {
+func pagingScenes(anim *solutionAnimation, refs []paging.Ref, d pagingResult, tlbs [][]paging.Mapping, title string) {
 	if anim.tooMany(d.Frames, "frames") {
 		return
 	}
@@ -143,7 +145,7 @@ func tlbQueue(entries []paging.Mapping, page int64) sceneQueue {
 }
 
 // workingSetScenes draws the set after each reference, in the order in which its pages came.
-func workingSetScenes(anim *animation, steps []paging.WorkingSetStep, d pagingResult, window int) {
+func workingSetScenes(anim *solutionAnimation, steps []paging.WorkingSetStep, d pagingResult, window int) {
 	if anim.tooMany(d.Frames, "frames") {
 		return
 	}

@@ -21,7 +21,7 @@ type quizResult struct {
 	Expected *string `json:"expected"`
 }
 
-func showQuiz(c *cobra.Command, text string, s *solution) error {
+func showQuiz(c *cobra.Command, text string, s *simulationOutput) error {
 	if !cli.WantsJSON(c) || c.Flags().Changed("scenes") {
 		s.expected = cmp.Or(s.inUnits, s.expected)
 	}
@@ -37,7 +37,7 @@ func showQuiz(c *cobra.Command, text string, s *solution) error {
 
 	if cli.WantsJSON(c) {
 		more := map[string]any{}
-		addLab(more, c.Flags(), text, &solution{sheet: s.sheet}) // the steps would show the answer
+		addLab(more, c.Flags(), text, &simulationOutput{sheet: s.sheet}) // the steps would show the answer
 		return writeJSONWith(c.OutOrStdout(), doc, more)
 	}
 

@@ -71,7 +71,7 @@ failures.`,
 	return c
 }
 
-type redundancyResult struct {
+type dataLossSimResult struct {
 	Schema  int        `json:"schema"`
 	Layout  string     `json:"layout"`
 	Years   float64    `json:"years"`
@@ -110,7 +110,7 @@ type redundancyEvent struct {
 	Text    string  `json:"text"`
 }
 
-func simulateRedundancy(c *cobra.Command, flags *pflag.FlagSet) (doc redundancyResult, err error) {
+func simulateRedundancy(c *cobra.Command, flags *pflag.FlagSet) (doc dataLossSimResult, err error) {
 	config, err := redundancyConfig(c, flags)
 	if err != nil {
 		return doc, err
@@ -126,7 +126,7 @@ func simulateRedundancy(c *cobra.Command, flags *pflag.FlagSet) (doc redundancyR
 		return doc, err
 	}
 
-	doc = redundancyResult{Schema: 1, Layout: config.Layout.String(), Years: config.Years, Seed: config.Seed,
+	doc = dataLossSimResult{Schema: 1, Layout: config.Layout.String(), Years: config.Years, Seed: config.Seed,
 		Peers:  result.Peers,
 		Deaths: result.Deaths, Lost: result.Lost,
 		Fill:   minMeanMax{100 * result.Least, 100 * result.Mean, 100 * result.Most},
@@ -240,7 +240,7 @@ func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.Scena
 // eventsShownMax is how many events are printed; --json has more.
 const eventsShownMax = 30
 
-func writeRedundancyResult(w io.Writer, d redundancyResult) {
+func writeRedundancyResult(w io.Writer, d dataLossSimResult) {
 	if d.Lost > 0 {
 		fmt.Fprintf(w, "%s of data are lost\n", cluster.FormatBytes(d.Lost))
 	} else {

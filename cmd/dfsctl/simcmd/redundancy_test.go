@@ -9,7 +9,7 @@ import (
 )
 
 func TestSimRedundancy(t *testing.T) {
-	play := func(trace string, args ...string) (doc redundancyResult) {
+	play := func(trace string, args ...string) (doc dataLossSimResult) {
 		t.Helper()
 		code, out, errs := sim(t, trace, append([]string{"redundancy", "--json"}, args...)...)
 		if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil {

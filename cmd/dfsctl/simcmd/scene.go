@@ -24,8 +24,8 @@ const (
 	drawnItemsMax     = 64
 )
 
-// animation is the steps of a solution, as the lab draws them.
-type animation struct {
+// solutionAnimation is the steps of a solution, as the lab draws them.
+type solutionAnimation struct {
 	Scenes []json.RawMessage `json:"scenes"`
 	Cut    string            `json:"cut,omitempty"`   // says what is not drawn
 	Chart  []sceneLane       `json:"chart,omitempty"` // a scene shows it up to its Time
@@ -39,8 +39,8 @@ type animation struct {
 	hues  map[string]int
 }
 
-// labScene is the state after one step.
-type labScene struct {
+// animationScene is the state after one step.
+type animationScene struct {
 	Text string     `json:"text"` // what has happened
 	Tone colourTone `json:"tone,omitempty"`
 	Row  int        `json:"row,omitempty"` // of the sheet, from 1: the row that the step is about
@@ -76,11 +76,11 @@ type sceneLabel struct {
 
 // sceneLane is a row of pieces along an axis of time, addresses or units.
 type sceneLane struct {
-	Name   string      `json:"name"`
-	Pieces []lanePiece `json:"pieces"`
+	Name   string             `json:"name"`
+	Pieces []chartLaneSegment `json:"pieces"`
 }
 
-type lanePiece struct {
+type chartLaneSegment struct {
 	sceneLabel
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
@@ -116,7 +116,7 @@ type graphEdge struct {
 }
 
 // add appends a scene. It returns false if the animation is full.
-func (a *animation) add(s labScene) bool {
+func (a *solutionAnimation) add(s animationScene) bool {
 	b, _ := json.Marshal(s) // it has only strings and whole numbers
 	a.bytes += len(b)
 	if len(a.Scenes) == scenesMax || a.bytes > animationBytesMax {
@@ -129,7 +129,7 @@ func (a *animation) add(s labScene) bool {
 }
 
 // labelEnds names the ends of the pieces of l.
-func (a *animation) labelEnds(l sceneLane, text func(int64) string) {
+func (a *solutionAnimation) labelEnds(l sceneLane, text func(int64) string) {
 	for _, p := range l.Pieces {
 		a.Places[p.Start] = text(p.Start)
 		a.Places[p.End] = text(p.End)
@@ -137,7 +137,7 @@ func (a *animation) labelEnds(l sceneLane, text func(int64) string) {
 }
 
 // tooMany reports whether a scene would have too many things of a kind, and says so in the animation.
-func (a *animation) tooMany(n int, what string) bool {
+func (a *solutionAnimation) tooMany(n int, what string) bool {
 	if n > drawnItemsMax {
 		a.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", drawnItemsMax, what)
 	}
@@ -145,7 +145,7 @@ func (a *animation) tooMany(n int, what string) bool {
 }
 
 // colouredLabel returns a label in the colour of a name. Each name keeps its colour.
-func (a *animation) colouredLabel(name string) sceneLabel {
+func (a *solutionAnimation) colouredLabel(name string) sceneLabel {
 	if a.hues[name] == 0 {
 		a.hues[name] = len(a.hues) + 1
 	}
@@ -153,7 +153,7 @@ func (a *animation) colouredLabel(name string) sceneLabel {
 }
 
 // newQueue returns a queue of processes.
-func (a *animation) newQueue(name string, who ...string) sceneQueue {
+func (a *solutionAnimation) newQueue(name string, who ...string) sceneQueue {
 	q := sceneQueue{name, []sceneLabel{}}
 	for _, w := range who {
 		if w != "" {
@@ -163,13 +163,13 @@ func (a *animation) newQueue(name string, who ...string) sceneQueue {
 	return q
 }
 
-// problemSheet is a problem as a table. With its column names as a header, it is a trace again.
-type problemSheet struct {
-	Columns []sheetColumn `json:"columns"`
-	Rows    [][]string    `json:"rows"`
+// problemInputTable is a problem as a table. With its column names as a header, it is a trace again.
+type problemInputTable struct {
+	Columns []problemInputColumn `json:"columns"`
+	Rows    [][]string           `json:"rows"`
 }
 
-type sheetColumn struct {
+type problemInputColumn struct {
 	Name    string   `json:"name"`
 	Choices []string `json:"choices,omitempty"` // of the column with the verb
 	For     []string `json:"for,omitempty"`     // the verbs whose rows have this cell; none: all
@@ -180,17 +180,18 @@ type sheetColumn struct {
 const sheetRowsMax = 200
 
 // addLab adds the field "lab" to a document, if --scenes asks for it.
-func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution) {
+func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *simulationOutput) {
 	if on, _ := flags.GetBool("scenes"); !on {
 		return
 	}
 
 	lab := struct {
-		*animation
-		Sheet    *problemSheet     `json:"sheet,omitempty"`
-		Text     string            `json:"text,omitempty"` // of a problem that the page has not sent
-		Settings map[string]string `json:"settings"`       // with those of an exercise
-	}{animation: &animation{Scenes: []json.RawMessage{}, hues: map[string]int{}}, Settings: map[string]string{}}
+		*solutionAnimation
+		Sheet    *problemInputTable `json:"sheet,omitempty"`
+		Text     string             `json:"text,omitempty"` // of a problem that the page has not sent
+		Settings map[string]string  `json:"settings"`       // with those of an exercise
+	}{solutionAnimation: &solutionAnimation{Scenes: []json.RawMessage{}, hues: map[string]int{}},
+		Settings: map[string]string{}}
 	lab.Places = map[int64]string{}
 	flags.Visit(func(flag *pflag.Flag) { lab.Settings[flag.Name] = flag.Value.String() })
 	if !flags.Changed("trace") {
@@ -204,7 +205,7 @@ func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *solution)
 		}
 	}
 	if s.scenes != nil {
-		s.scenes(lab.animation)
+		s.scenes(lab.solutionAnimation)
 	}
 	more["lab"] = lab
 }

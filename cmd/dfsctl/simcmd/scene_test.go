@@ -13,10 +13,10 @@ import (
 
 // labDoc is the field "lab" of a document.
 type labDoc struct {
-	Scenes   []labScene
+	Scenes   []animationScene
 	Cut      string
 	Chart    []sceneLane
-	Sheet    *problemSheet
+	Sheet    *problemInputTable
 	Settings map[string]string
 }
 
@@ -39,7 +39,7 @@ func marksText(marks []sceneLabel) string {
 }
 
 // facts returns what a scene shows, a line for each part.
-func facts(s labScene) []string {
+func facts(s animationScene) []string {
 	lines := []string{s.Text, "column " + marksText(s.Column)}
 	for _, q := range s.Queues {
 		lines = append(lines, strings.TrimSpace(q.Name+": "+marksText(q.Items)))

@@ -163,7 +163,7 @@ func parseSchedOptions(flags *pflag.FlagSet, d cpu.Decimals) (opts cpu.Options, 
 	return opts, err
 }
 
-func solveSched(flags *pflag.FlagSet, text string) (*solution, error) {
+func solveSched(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	minDecimals, err := flagDecimals(flags)
 	if err != nil {
 		return nil, err
@@ -187,12 +187,12 @@ func solveSched(flags *pflag.FlagSet, text string) (*solution, error) {
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikeNotes("processes", p.Processes, func(p cpu.Process) string { return p.ID })...)
-	s.sheet = func() *problemSheet { return schedSheet(p) }
+	s.sheet = func() *problemInputTable { return schedSheet(p) }
 	return s, nil
 }
 
 // solveOneDiscipline runs one discipline.
-func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*solution, error) {
+func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*simulationOutput, error) {
 	r, err := cpu.Simulate(processes, opts)
 	if err != nil {
 		return nil, err
@@ -204,14 +204,14 @@ func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*solution, e
 		waits = append(waits, opts.Decimals.Text(p.Waiting))
 	}
 
-	return &solution{
+	return &simulationOutput{
 		doc:     newSchedResult(opts.Name, r),
 		text:    func(w io.Writer) { writeSchedResult(w, title, r) },
 		chart:   func(w io.Writer) { _ = r.WriteGantt(w, chartWidth) },
 		picture: func() *draw.Picture { return r.SVG(title) },
 		steps:   len(r.Steps),
 		step:    func(w io.Writer, i int) { writeSchedStep(w, r, i) },
-		scenes:  func(anim *animation) { schedScenes(anim, processes, opts, r) },
+		scenes:  func(anim *solutionAnimation) { schedScenes(anim, processes, opts, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),
@@ -305,16 +305,16 @@ func writeSchedStep(w io.Writer, r cpu.Result, i int) {
 	}
 }
 
-// Comparison is the JSON document of a comparison of disciplines.
-type Comparison struct {
+// SchedulerComparison is the JSON document of a comparison of disciplines.
+type SchedulerComparison struct {
 	Schema      int           `json:"schema"`
 	CPUs        int           `json:"cpus"`
 	Disciplines []schedResult `json:"disciplines"`
 }
 
 // NewComparison returns the document of c. It fails if no discipline could run the processes.
-func NewComparison(c cpu.Comparison, opts cpu.Options) (Comparison, error) {
-	doc := Comparison{Schema: 1, CPUs: max(opts.CPUs, 1)}
+func NewComparison(c cpu.Comparison, opts cpu.Options) (SchedulerComparison, error) {
+	doc := SchedulerComparison{Schema: 1, CPUs: max(opts.CPUs, 1)}
 	if len(c.Entries) == 0 {
 		return doc, fmt.Errorf("no discipline can run this: %w", errors.Join(c.Skipped...))
 	}
@@ -331,7 +331,7 @@ func DrawComparison(c cpu.Comparison, opts cpu.Options) *draw.Picture {
 }
 
 // compareSched runs every discipline for which the priorities of the trace are valid.
-func compareSched(processes []cpu.Process, opts cpu.Options) (*solution, error) {
+func compareSched(processes []cpu.Process, opts cpu.Options) (*simulationOutput, error) {
 	opts.Quantum = cmp.Or(opts.Quantum, int64(opts.Decimals.Unit()))
 	c := cpu.Compare(processes, opts)
 	doc, err := NewComparison(c, opts)
@@ -349,7 +349,7 @@ func compareSched(processes []cpu.Process, opts cpu.Options) (*solution, error) 
 		workload = fmt.Sprintf("%d processes on %d CPUs, ", len(processes), opts.CPUs)
 	}
 
-	return &solution{
+	return &simulationOutput{
 		doc: doc,
 		text: func(w io.Writer) {
 			fmt.Fprintf(w, "least mean waiting: %.4g, by %s\n", waiting, strings.Join(best, ", "))

@@ -11,8 +11,9 @@ import (
 	"dfs/osmodel/cpu/discipline"
 )
 
-func schedSheet(problem cpu.Problem) *problemSheet {
-	s := &problemSheet{Columns: []sheetColumn{{Name: "process", Unique: true}, {Name: "arrival"}, {Name: "burst"},
+func schedSheet(problem cpu.Problem) *problemInputTable {
+	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process", Unique: true}, {Name: "arrival"},
+		{Name: "burst"},
 		{Name: "priority"}}}
 	cell := func(times ...int64) string {
 		var words []string
@@ -32,7 +33,7 @@ func schedSheet(problem cpu.Problem) *problemSheet {
 }
 
 // schedScenes draws each decision of the scheduler. r is the result of the same processes and options.
-func schedScenes(anim *animation, processes []cpu.Process, opts cpu.Options, r cpu.Result) {
+func schedScenes(anim *solutionAnimation, processes []cpu.Process, opts cpu.Options, r cpu.Result) {
 	if anim.tooMany(len(processes), "processes") {
 		return
 	}
@@ -45,7 +46,7 @@ func schedScenes(anim *animation, processes []cpu.Process, opts cpu.Options, r c
 	var last int64
 	_, _ = cpu.Watch(processes, opts, func(m cpu.Moment) bool { // it had no error for r
 		anim.Places[m.Time] = opts.Decimals.Text(m.Time)
-		s := labScene{Text: fmt.Sprintf("t = %s: %s", anim.Places[m.Time], m.Event), Time: &m.Time,
+		s := animationScene{Text: fmt.Sprintf("t = %s: %s", anim.Places[m.Time], m.Event), Time: &m.Time,
 			Queues: schedQueues(anim, processes, index, opts, m), Grid: schedGrid(anim, r, m)}
 		subject := strings.TrimPrefix(m.Event, "the slice of ")
 		for i, p := range processes { // the longest name wins: "A 2" before "A"
@@ -77,7 +78,7 @@ func formatStanding(s discipline.Standing, d cpu.Decimals) string {
 
 // schedQueues returns the CPU, the ready queue or one for each level, and the processes that wait for I/O.
 func schedQueues(
-	anim *animation, processes []cpu.Process, index map[string]int, opts cpu.Options, m cpu.Moment,
+	anim *solutionAnimation, processes []cpu.Process, index map[string]int, opts cpu.Options, m cpu.Moment,
 ) []sceneQueue {
 	item := func(id string) sceneLabel {
 		label := anim.colouredLabel(id)
@@ -127,7 +128,7 @@ func schedQueues(
 }
 
 // schedGrid lists the processes. The times of a process appear when it is done.
-func schedGrid(anim *animation, r cpu.Result, m cpu.Moment) *sceneGrid {
+func schedGrid(anim *solutionAnimation, r cpu.Result, m cpu.Moment) *sceneGrid {
 	g := &sceneGrid{Heads: []string{"process", "state", "left", "completion", "turnaround", "waiting", "response"}}
 	for i, p := range m.Processes {
 		t := r.Processes[i]
@@ -153,8 +154,8 @@ var pauseLabels = map[cpu.Kind]sceneLabel{cpu.Idle: {Text: "idle", Tone: toneFai
 	cpu.Switch: {Text: "switch", Tone: toneWarn}}
 
 // schedChart returns the Gantt chart until the time end, and a lane for the I/O of each process that has any.
-func schedChart(anim *animation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {
-	pieces := func(spans []cpu.Span, only string) (list []lanePiece) {
+func schedChart(anim *solutionAnimation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {
+	pieces := func(spans []cpu.Span, only string) (list []chartLaneSegment) {
 		for _, s := range spans {
 			if s.Start >= end || (only != "" && s.ID != only) {
 				continue
@@ -163,12 +164,12 @@ func schedChart(anim *animation, processes []cpu.Process, r cpu.Result, end int6
 			if s.ID != "" {
 				m = anim.colouredLabel(s.ID)
 			}
-			list = append(list, lanePiece{m, s.Start, min(s.End, end)})
+			list = append(list, chartLaneSegment{m, s.Start, min(s.End, end)})
 		}
 		return list
 	}
 
-	chart := []sceneLane{{"CPU", append([]lanePiece{}, pieces(r.Gantt, "")...)}}
+	chart := []sceneLane{{"CPU", append([]chartLaneSegment{}, pieces(r.Gantt, "")...)}}
 	for _, p := range processes {
 		if away := pieces(r.Away, p.ID); away != nil {
 			chart = append(chart, sceneLane{"I/O of " + p.ID, away})

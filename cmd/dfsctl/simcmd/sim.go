@@ -29,11 +29,11 @@ import (
 type simulator struct {
 	kind, short, long string
 	flags             func(f *pflag.FlagSet)
-	solve             func(f *pflag.FlagSet, text string) (*solution, error)
+	solve             func(f *pflag.FlagSet, text string) (*simulationOutput, error)
 }
 
-// solution is a simulated problem, with everything that the flags can ask for.
-type solution struct {
+// simulationOutput is a simulated problem, with everything that the flags can ask for.
+type simulationOutput struct {
 	doc      any                  // the JSON document
 	text     func(w io.Writer)    // tables, with tabs
 	bare     bool                 // text is for another program: nothing else is printed
@@ -47,8 +47,8 @@ type solution struct {
 	check    func(answer string) bool
 	notes    []string // guesses about the trace
 
-	sheet  func() *problemSheet // --scenes: the problem as a table; nil: it has none
-	scenes func(*animation)     // --scenes: draws the steps; nil: there are none
+	sheet  func() *problemInputTable // --scenes: the problem as a table; nil: it has none
+	scenes func(*solutionAnimation)  // --scenes: draws the steps; nil: there are none
 }
 
 // simChoices has the values of flags with a fixed list, for completion in the shell.
@@ -246,7 +246,7 @@ func applyExerciseFlags(flags *pflag.FlagSet, words []string) error {
 }
 
 // showSolution prints a solution in the form that the flags ask for.
-func showSolution(c *cobra.Command, text string, s *solution) error {
+func showSolution(c *cobra.Command, text string, s *simulationOutput) error {
 	f := c.Flags()
 	out := c.OutOrStdout()
 	svg, _ := f.GetString("svg")

@@ -10,7 +10,7 @@ import (
 
 // stepThrough shows a solution step by step. Each line of input moves: nothing or n forward, b or p back, a number to
 // that step. q or the end of the input ends it.
-func stepThrough(in io.Reader, out io.Writer, s *solution) error {
+func stepThrough(in io.Reader, out io.Writer, s *simulationOutput) error {
 	keys := bufio.NewScanner(in)
 	for i := 0; s.steps > 0; {
 		fmt.Fprintf(out, "--- step %d of %d ---\n", i+1, s.steps)
@@ -58,7 +58,7 @@ func stepThrough(in io.Reader, out io.Writer, s *solution) error {
 const stepTextsMax = 1000
 
 // stepTexts returns the text of each step, of the first steps if there are very many.
-func stepTexts(s *solution) []string {
+func stepTexts(s *simulationOutput) []string {
 	texts := []string{}
 	for i := range min(s.steps, stepTextsMax) {
 		var b strings.Builder

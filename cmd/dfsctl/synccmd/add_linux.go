@@ -20,24 +20,24 @@ import (
 	"dfs/net/cluster"
 )
 
-// addRun is one run of dfsctl sync add.
-type addRun struct {
-	invocation
+// addSyncedFolderCommand is one run of dfsctl sync add.
+type addSyncedFolderCommand struct {
+	syncCommandContext
 	ignore                    []string
 	dryRun, noService, noWait bool
 	yes, private              bool
 
 	doc struct {
-		Schema  int                 `json:"schema"`
-		Plan    *synced.SyncPreview `json:"plan,omitempty"` // absent if the folder keeps its settings
-		Readers *accessPlan         `json:"readers,omitempty"`
-		Folder  syncer.Report       `json:"folder,omitzero"`
-		Service string              `json:"service,omitempty"`
-		Note    string              `json:"note,omitempty"` // for people: what keeps the folder equal
+		Schema  int                   `json:"schema"`
+		Plan    *synced.SyncPreview   `json:"plan,omitempty"` // absent if the folder keeps its settings
+		Readers *folderReadAccessPlan `json:"readers,omitempty"`
+		Folder  syncer.FolderStatus   `json:"folder,omitzero"`
+		Service string                `json:"service,omitempty"`
+		Note    string                `json:"note,omitempty"` // for people: what keeps the folder equal
 	}
 }
 
-func addCmd(progress ProgressFunc) *cobra.Command {
+func addCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add LOCAL DRIVE",
 		Short: "keep a folder of this machine equal to a folder in the mounted drive",
@@ -54,7 +54,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 		Args:    cobra.ExactArgs(2),
 	}
 
-	var a addRun
+	var a addSyncedFolderCommand
 	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
 		"leave a name like '*.o', or a path like photos/raw or 'src/**/tmp', alone on both sides; may be repeated")
 	c.Flags().BoolVar(&a.yes, "yes", false, "do not ask before ignored files begin to travel")
@@ -64,15 +64,15 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
 
-	c.RunE = withInvocation(progress, func(c invocation, args []string) error {
-		a.invocation = c
+	c.RunE = withInvocation(progress, func(c syncCommandContext, args []string) error {
+		a.syncCommandContext = c
 		a.doc.Schema = admin.Schema
 		return a.run(args[0], args[1])
 	})
 	return c
 }
 
-func (a *addRun) run(local, drive string) error {
+func (a *addSyncedFolderCommand) run(local, drive string) error {
 	f, err := a.register(local, drive)
 	if err != nil {
 		return err
@@ -100,13 +100,13 @@ func (a *addRun) run(local, drive string) error {
 		fmt.Fprintln(w, a.doc.Note)
 	})
 	if err == nil && !a.noWait && isUnequal(a.doc.Folder) {
-		return cli.ExitError(cli.Degraded)
+		return cli.SilentExitCode(cli.Degraded)
 	}
 	return err
 }
 
 // register checks the folders, shows the plan, and stores the settings.
-func (a *addRun) register(local, drive string) (f syncer.Folder, err error) {
+func (a *addSyncedFolderCommand) register(local, drive string) (f syncer.FolderConfig, err error) {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return f, err
@@ -152,7 +152,7 @@ func (a *addRun) register(local, drive string) (f syncer.Folder, err error) {
 	return f, a.addNewFolder(f)
 }
 
-func (a *addRun) addNewFolder(f syncer.Folder) error {
+func (a *addSyncedFolderCommand) addNewFolder(f syncer.FolderConfig) error {
 	if err := f.CheckDaemon(a.Context()); err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (a *addRun) addNewFolder(f syncer.Folder) error {
 }
 
 // preview lets an empty directory stand in for a missing folder.
-func (a *addRun) preview(f syncer.Folder, missing string) (*synced.SyncPreview, error) {
+func (a *addSyncedFolderCommand) preview(f syncer.FolderConfig, missing string) (*synced.SyncPreview, error) {
 	empty, err := os.MkdirTemp(a.store.Dir(), "empty")
 	if err != nil {
 		return nil, err
@@ -210,7 +210,7 @@ func (a *addRun) preview(f syncer.Folder, missing string) (*synced.SyncPreview, 
 	return a.comparePair(opts, (*synced.FolderPair).Preview)
 }
 
-func (a *addRun) comparePair(opts synced.Options,
+func (a *addSyncedFolderCommand) comparePair(opts synced.Options,
 	preview func(*synced.FolderPair, context.Context) (synced.SyncPreview, error)) (*synced.SyncPreview, error) {
 	pair, err := synced.New(opts)
 	if err != nil {
@@ -224,7 +224,7 @@ func (a *addRun) comparePair(opts synced.Options,
 	return &plan, cmp.Or(err, a.Context().Err())
 }
 
-func printPlan(w io.Writer, f syncer.Folder, missing string, plan *synced.SyncPreview) {
+func printPlan(w io.Writer, f syncer.FolderConfig, missing string, plan *synced.SyncPreview) {
 	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
 	if missing != "" {
 		fmt.Fprintf(w, "  create:\t%s\n", displayPath(missing))

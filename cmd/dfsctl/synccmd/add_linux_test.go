@@ -14,9 +14,9 @@ import (
 )
 
 // newHome returns a private home, with the open directories docs and dfs/docs, and a link to each.
-func newHome(t *testing.T) (home string, f syncer.Folder) {
+func newHome(t *testing.T) (home string, f syncer.FolderConfig) {
 	home = resolveSymlinks(t.TempDir())
-	f = syncer.Folder{Local: home + "/docs", Drive: home + "/dfs/docs"}
+	f = syncer.FolderConfig{Local: home + "/docs", Drive: home + "/dfs/docs"}
 	makeDirs(t, 0o700, home)
 	makeDirs(t, 0o755, f.Local, home+"/dfs", f.Drive)
 	if err := errors.Join(os.Symlink(f.Local, home+"/to-local"), os.Symlink(f.Drive, home+"/to-drive")); err != nil {
@@ -64,10 +64,11 @@ func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
 }
 
 func TestNoFileBelongsToTwoFolders(t *testing.T) {
-	first := syncer.Folder{Local: "/home/a", Drive: "/dfs/a"}
+	first := syncer.FolderConfig{Local: "/home/a", Drive: "/dfs/a"}
 	for path, want := range map[string]error{"/ab": nil, "": fault.Conflict, "/a": fault.Conflict,
 		"/a/b": fault.Conflict} {
-		for _, f := range []syncer.Folder{{Local: "/home" + path, Drive: "/b"}, {Local: "/b", Drive: "/dfs" + path}} {
+		for _, f := range []syncer.FolderConfig{{Local: "/home" + path, Drive: "/b"},
+			{Local: "/b", Drive: "/dfs" + path}} {
 			if err := checkOverlap(f, first); !errors.Is(err, want) {
 				t.Errorf("%s with %s: %v, want %v", f.Local, f.Drive, err, want)
 			}
@@ -96,7 +97,7 @@ func TestFoldersThatArePrivateOnlyHereAreReported(t *testing.T) {
 	makeDirs(t, 0o700, f.Drive+"/closed")
 	for open, want := range map[bool][]string{false: {".", "open"}, true: {"open"}} {
 		f.Open = open
-		p := privacyCheck{f, filepath.Dir(f.Drive), []string{"family"}}
+		p := folderExposureCheck{f, filepath.Dir(f.Drive), []string{"family"}}
 		var got []string
 		for _, e := range p.exposedDirs([]string{"open", "family", "closed", "unsent"}) {
 			got = append(got, e.Path)
@@ -109,7 +110,7 @@ func TestFoldersThatArePrivateOnlyHereAreReported(t *testing.T) {
 
 func TestClosingLocksNobodyOutOfASharedFolder(t *testing.T) {
 	_, f := newHome(t)
-	p := privacyCheck{f, filepath.Dir(f.Drive), []string{"a/family"}}
+	p := folderExposureCheck{f, filepath.Dir(f.Drive), []string{"a/family"}}
 	for dir, want := range map[string]bool{"a/own": true, ".": false, "a": false, "a/family": false,
 		"a/family/photos": false} {
 		makeDirs(t, 0o755, filepath.Join(f.Drive, dir))

@@ -30,8 +30,10 @@ func resolveSymlinks(path string) string {
 }
 
 // resolveFolder returns the folder for the user's two paths, if each is in a place where it may be.
-func resolveFolder(local, drive string, mounts []mounttab.Mount, store syncer.FolderStore) (syncer.Folder, error) {
-	f := syncer.Folder{Local: local, Drive: drive}
+func resolveFolder(
+	local, drive string, mounts []mounttab.Mount, store syncer.FolderStore,
+) (syncer.FolderConfig, error) {
+	f := syncer.FolderConfig{Local: local, Drive: drive}
 	for _, path := range []*string{&f.Local, &f.Drive} {
 		abs, err := filepath.Abs(*path)
 		if abs = resolveSymlinks(abs); err != nil || *path == "" || !utf8.ValidString(abs) {
@@ -71,7 +73,7 @@ func resolveFolder(local, drive string, mounts []mounttab.Mount, store syncer.Fo
 
 func pathsOverlap(a, b string) bool { return syncer.Within(a, b) || syncer.Within(b, a) }
 
-func checkOverlap(f, other syncer.Folder) error {
+func checkOverlap(f, other syncer.FolderConfig) error {
 	if !pathsOverlap(f.Local, other.Local) && !pathsOverlap(f.Drive, other.Drive) {
 		return nil
 	}
@@ -81,7 +83,7 @@ func checkOverlap(f, other syncer.Folder) error {
 }
 
 // checkFolders fails unless the user can work in both folders. One may be missing; the mode is the other's.
-func checkFolders(f syncer.Folder) (missing string, mode fs.FileMode, err error) {
+func checkFolders(f syncer.FolderConfig) (missing string, mode fs.FileMode, err error) {
 	for _, dir := range []string{f.Local, f.Drive} {
 		info, err := os.Stat(dir + "/")
 		switch {

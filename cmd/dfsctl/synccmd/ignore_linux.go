@@ -17,7 +17,7 @@ import (
 )
 
 // patternsFor returns the list to store. A path that leads into the folder through ~ or a link gets its plain form too.
-func patternsFor(f syncer.Folder, given []string) (list []string) {
+func patternsFor(f syncer.FolderConfig, given []string) (list []string) {
 	for _, pattern := range given {
 		if pattern == "" {
 			continue
@@ -38,12 +38,12 @@ func patternsFor(f syncer.Folder, given []string) (list []string) {
 	return list
 }
 
-func isInsideFolder(f syncer.Folder, path string) bool {
+func isInsideFolder(f syncer.FolderConfig, path string) bool {
 	return syncer.Within(path, f.Local) || syncer.Within(path, f.Drive)
 }
 
 // checkRunner fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
-func (a *addRun) checkRunner(f syncer.Folder, dropped []string) error {
+func (a *addSyncedFolderCommand) checkRunner(f syncer.FolderConfig, dropped []string) error {
 	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || isInsideFolder(f, pattern) }
 	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm)) || !a.store.RunnerIsOld() {
 		return nil
@@ -53,7 +53,7 @@ func (a *addRun) checkRunner(f syncer.Folder, dropped []string) error {
 }
 
 // changePatterns replaces the patterns of a folder. It needs the drive only for the plan.
-func (a *addRun) changePatterns(old syncer.Folder, ignore []string) (syncer.Folder, error) {
+func (a *addSyncedFolderCommand) changePatterns(old syncer.FolderConfig, ignore []string) (syncer.FolderConfig, error) {
 	if !a.Flags().Changed("ignore") || (slices.Equal(old.Ignore, ignore) && !a.dryRun) {
 		return old, nil
 	}
@@ -95,7 +95,7 @@ func (a *addRun) changePatterns(old syncer.Folder, ignore []string) (syncer.Fold
 	return f, a.store.Change(a.Context(), f)
 }
 
-func printChange(w io.Writer, f syncer.Folder, dropped []string, plan *synced.SyncPreview, previewErr error) {
+func printChange(w io.Writer, f syncer.FolderConfig, dropped []string, plan *synced.SyncPreview, previewErr error) {
 	fmt.Fprintf(w, "plan for %s <-> %s; the new list deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
 	for _, pattern := range dropped {
 		fmt.Fprintf(w, "  no longer ignored:\t%s\n", cli.Printable(pattern))
@@ -109,13 +109,13 @@ func printChange(w io.Writer, f syncer.Folder, dropped []string, plan *synced.Sy
 	printNames(w, "differs", plan.Conflicts)
 }
 
-func (a *addRun) canPrompt() bool {
+func (a *addSyncedFolderCommand) canPrompt() bool {
 	in, ok := a.InOrStdin().(*os.File)
 	return !a.yes && !cli.WantsJSON(a.Command) && ok && cli.IsTerminal(in)
 }
 
 // confirm asks a person at a terminal. Scripts are not asked.
-func (a *addRun) confirm(question string) bool {
+func (a *addSyncedFolderCommand) confirm(question string) bool {
 	if !a.canPrompt() {
 		return true
 	}

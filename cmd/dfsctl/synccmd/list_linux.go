@@ -21,10 +21,10 @@ import (
 const namesShownMax = 20
 
 // printReports prints a report of each folder.
-func (c invocation) printReports(
-	folders []syncer.Folder, mustBeEqual bool, report func(syncer.Folder) (syncer.Report, error),
+func (c syncCommandContext) printReports(
+	folders []syncer.FolderConfig, mustBeEqual bool, report func(syncer.FolderConfig) (syncer.FolderStatus, error),
 ) error {
-	reports := []syncer.Report{}
+	reports := []syncer.FolderStatus{}
 	for _, f := range folders {
 		r, err := report(f)
 		if err != nil {
@@ -42,19 +42,23 @@ func (c invocation) printReports(
 		}
 	})
 	if err == nil && mustBeEqual && slices.ContainsFunc(reports, isUnequal) {
-		return cli.ExitError(cli.Degraded)
+		return cli.SilentExitCode(cli.Degraded)
 	}
 	return err
 }
 
-func isUnequal(r syncer.Report) bool { return r.State != synced.Equal }
+func isUnequal(r syncer.FolderStatus) bool { return r.State != synced.Equal }
 
-func (c invocation) settleAll(decision syncer.PauseDecision, folders ...syncer.Folder) error {
-	return c.printReports(folders, true, func(f syncer.Folder) (syncer.Report, error) { return c.settle(f, decision) })
+func (c syncCommandContext) settleAll(decision syncer.PausedSyncUserChoice, folders ...syncer.FolderConfig) error {
+	return c.printReports(folders, true, func(f syncer.FolderConfig) (syncer.FolderStatus, error) {
+		return c.settle(f, decision)
+	})
 }
 
 // settle is FolderStore.Settle with a line of progress.
-func (c invocation) settle(f syncer.Folder, decision syncer.PauseDecision) (syncer.Report, error) {
+func (c syncCommandContext) settle(
+	f syncer.FolderConfig, decision syncer.PausedSyncUserChoice,
+) (syncer.FolderStatus, error) {
 	ctx, stop := context.WithCancel(c.Context())
 	var showing sync.WaitGroup
 	defer showing.Wait()
@@ -73,7 +77,7 @@ func (c invocation) settle(f syncer.Folder, decision syncer.PauseDecision) (sync
 		next)
 }
 
-func (c invocation) showProgress(ctx context.Context, f syncer.Folder) {
+func (c syncCommandContext) showProgress(ctx context.Context, f syncer.FolderConfig) {
 	show, remove := c.progress(c.ErrOrStderr())
 	defer remove()
 
@@ -93,7 +97,7 @@ func (c invocation) showProgress(ctx context.Context, f syncer.Folder) {
 	}
 }
 
-func formatProgress(r syncer.Report) string {
+func formatProgress(r syncer.FolderStatus) string {
 	if r.Total.Files == 0 {
 		return "looking for changes"
 	}
@@ -101,7 +105,7 @@ func formatProgress(r syncer.Report) string {
 		cluster.FormatBytes(r.Done.Bytes), cluster.FormatBytes(r.Total.Bytes))
 }
 
-func printReport(w io.Writer, r syncer.Report) {
+func printReport(w io.Writer, r syncer.FolderStatus) {
 	detail := r.Reason
 	switch r.State {
 	case synced.Equal:
@@ -120,7 +124,7 @@ func printReport(w io.Writer, r syncer.Report) {
 		fmt.Fprintf(w, "  note: %s\n", r.Note)
 	}
 
-	printExposed(w, r.Folder, r.Exposed)
+	printExposed(w, r.FolderConfig, r.Exposed)
 	printOldVersions(w, r.Old)
 	printNames(w, "ignored", r.Ignore)
 	printStuck(w, r.Stuck)

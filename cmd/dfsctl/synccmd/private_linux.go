@@ -24,72 +24,72 @@ import (
 // exposureCheckTimeout limits the wait of a list for the drive.
 const exposureCheckTimeout = 10 * time.Second
 
-// privacyCheck compares who can enter the two sides of a folder. Its paths are relative to the folder.
-type privacyCheck struct {
-	syncer.Folder
+// folderExposureCheck compares who can enter the two sides of a folder. Its paths are relative to the folder.
+type folderExposureCheck struct {
+	syncer.FolderConfig
 	mount  string // the directories above it guard nothing, because other machines mount the drive elsewhere
 	shared []string
 }
 
-func newPrivacyCheck(ctx context.Context, f syncer.Folder) (privacyCheck, error) {
+func newPrivacyCheck(ctx context.Context, f syncer.FolderConfig) (folderExposureCheck, error) {
 	mounts, mountsErr := mounttab.Mounts()
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	shared, err := f.SharedFolders(ctx)
-	return privacyCheck{f, m.Point, shared}, cmp.Or(mountsErr, err)
+	return folderExposureCheck{f, m.Point, shared}, cmp.Or(mountsErr, err)
 }
 
-func (p privacyCheck) localReaders(dir string) syncer.AllowedReaders {
-	return syncer.ReadersOf(filepath.Join(p.Local, dir), "/")
+func (c folderExposureCheck) localReaders(dir string) syncer.AllowedReaders {
+	return syncer.ReadersOf(filepath.Join(c.Local, dir), "/")
 }
 
-func (p privacyCheck) driveReaders(dir string) syncer.AllowedReaders {
-	return syncer.ReadersOf(filepath.Join(p.Drive, dir), p.mount)
+func (c folderExposureCheck) driveReaders(dir string) syncer.AllowedReaders {
+	return syncer.ReadersOf(filepath.Join(c.Drive, dir), c.mount)
 }
 
-func (p privacyCheck) isShared(dir string) bool {
-	return slices.ContainsFunc(p.shared, func(shared string) bool { return syncer.Within(dir, shared) })
+func (c folderExposureCheck) isShared(dir string) bool {
+	return slices.ContainsFunc(c.shared, func(shared string) bool { return syncer.Within(dir, shared) })
 }
 
 // canMakePrivate reports whether a directory of the drive is the user's own, and has nothing to do with a shared
 // folder.
-func (p privacyCheck) canMakePrivate(dir string) bool {
+func (c folderExposureCheck) canMakePrivate(dir string) bool {
 	var st unix.Stat_t
-	return unix.Lstat(filepath.Join(p.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !p.isShared(dir) &&
-		!slices.ContainsFunc(p.shared, func(shared string) bool { return syncer.Within(shared, dir) })
+	return unix.Lstat(filepath.Join(c.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !c.isShared(dir) &&
+		!slices.ContainsFunc(c.shared, func(shared string) bool { return syncer.Within(shared, dir) })
 }
 
 // exposedDirs returns those of the top folder and the inner ones that are private here, but not on the drive.
-func (p privacyCheck) exposedDirs(inner []string) (list []syncer.Exposure) {
-	addCommand := "dfsctl sync add " + cli.ShellQuote(p.Local) + " " + cli.ShellQuote(p.Drive)
+func (c folderExposureCheck) exposedDirs(inner []string) (list []syncer.ExposedPrivatePath) {
+	addCommand := "dfsctl sync add " + cli.ShellQuote(c.Local) + " " + cli.ShellQuote(c.Drive)
 	for _, dir := range append([]string{"."}, inner...) {
-		if (p.Open && dir == ".") || p.isShared(dir) || !p.localReaders(dir).Nobody {
+		if (c.Open && dir == ".") || c.isShared(dir) || !c.localReaders(dir).Nobody {
 			continue
 		}
-		onDrive := p.driveReaders(dir)
-		if _, err := os.Lstat(filepath.Join(p.Drive, dir)); err != nil || onDrive.Nobody {
+		onDrive := c.driveReaders(dir)
+		if _, err := os.Lstat(filepath.Join(c.Drive, dir)); err != nil || onDrive.Nobody {
 			continue
 		}
 
 		cure := addCommand + " --private closes it to all others; --private=false leaves it open"
-		if !p.canMakePrivate(dir) {
+		if !c.canMakePrivate(dir) {
 			cure = "sync with a folder that is yours alone; or to leave it open: " + addCommand + " --private=false"
 		} else if dir != "." {
 			cure = "chmod go= on the drive closes such a folder; chmod go+rx on this machine leaves it open"
 		}
-		list = append(list, syncer.Exposure{Path: dir, Readers: onDrive.String(), Cure: cure})
+		list = append(list, syncer.ExposedPrivatePath{Path: dir, Readers: onDrive.String(), Cure: cure})
 	}
 	return list
 }
 
 // withExposed completes a report, unless the drive is out of reach.
-func (c invocation) withExposed(f syncer.Folder, r syncer.Report) syncer.Report {
+func (c syncCommandContext) withExposed(f syncer.FolderConfig, r syncer.FolderStatus) syncer.FolderStatus {
 	if r.State == synced.Offline {
 		return r
 	}
 
 	ctx, cancel := context.WithTimeout(c.Context(), exposureCheckTimeout)
 	defer cancel()
-	found := make(chan []syncer.Exposure, 1)
+	found := make(chan []syncer.ExposedPrivatePath, 1)
 	go func(inner, files []string) { // ends with the mount's answer, or with the process
 		defer close(found)
 		if p, err := newPrivacyCheck(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
@@ -108,7 +108,7 @@ func (c invocation) withExposed(f syncer.Folder, r syncer.Report) syncer.Report 
 	return r
 }
 
-func printExposed(w io.Writer, f syncer.Folder, list []syncer.Exposure) {
+func printExposed(w io.Writer, f syncer.FolderConfig, list []syncer.ExposedPrivatePath) {
 	more := len(list) - namesShownMax
 	list = list[:min(len(list), namesShownMax)]
 	for i, e := range list {
@@ -128,19 +128,21 @@ func printExposed(w io.Writer, f syncer.Folder, list []syncer.Exposure) {
 	}
 }
 
-// accessPlan is the part of a plan that says who will be able to read.
-type accessPlan struct {
-	Local   string            `json:"local"` // for people, like Drive
-	Drive   string            `json:"drive"`
-	Close   []string          `json:"close,omitempty"` // the drive's directories that become private
-	Exposed []syncer.Exposure `json:"exposed,omitempty"`
+// folderReadAccessPlan is the part of a plan that says who will be able to read.
+type folderReadAccessPlan struct {
+	Local   string                      `json:"local"` // for people, like Drive
+	Drive   string                      `json:"drive"`
+	Close   []string                    `json:"close,omitempty"` // the drive's directories that become private
+	Exposed []syncer.ExposedPrivatePath `json:"exposed,omitempty"`
 
-	privacy privacyCheck
+	privacy folderExposureCheck
 	mode    fs.FileMode // of the missing folder
 }
 
 // planAccess gets the missing folder with the other one's mode, and the inner directories that are private only here.
-func (a *addRun) planAccess(f syncer.Folder, missing string, mode fs.FileMode, inner []string) (*accessPlan, error) {
+func (a *addSyncedFolderCommand) planAccess(
+	f syncer.FolderConfig, missing string, mode fs.FileMode, inner []string,
+) (*folderReadAccessPlan, error) {
 	privacy, err := newPrivacyCheck(a.Context(), f)
 	if err != nil {
 		return nil, err
@@ -150,7 +152,7 @@ func (a *addRun) planAccess(f syncer.Folder, missing string, mode fs.FileMode, i
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}
 
-	plan := &accessPlan{privacy: privacy}
+	plan := &folderReadAccessPlan{privacy: privacy}
 	local := privacy.localReaders(".")
 	drive := privacy.driveReaders(".")
 	switch gid := inheritedGroup(filepath.Dir(missing), missing == f.Drive && privacy.isShared(".")); {
@@ -190,8 +192,8 @@ func inheritedGroup(dir string, shared bool) uint32 {
 	return uint32(os.Getegid())
 }
 
-func (plan *accessPlan) print(w io.Writer) {
-	f := plan.privacy.Folder
+func (plan *folderReadAccessPlan) print(w io.Writer) {
+	f := plan.privacy.FolderConfig
 	for _, dir := range plan.Close {
 		fmt.Fprintf(w, "  close to others:\t%s\n", displayPath(filepath.Join(f.Drive, dir)))
 	}
@@ -200,7 +202,7 @@ func (plan *accessPlan) print(w io.Writer) {
 }
 
 // closeFolders closes the directories of the plan, and the exposed ones to which a person at a terminal consents.
-func (a *addRun) closeFolders(plan *accessPlan) error {
+func (a *addSyncedFolderCommand) closeFolders(plan *folderReadAccessPlan) error {
 	privacy := plan.privacy
 	for _, e := range plan.Exposed {
 		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return syncer.Within(e.Path, dir) })
@@ -217,8 +219,8 @@ func (a *addRun) closeFolders(plan *accessPlan) error {
 	return a.Context().Err()
 }
 
-func (p privacyCheck) makePrivate(ctx context.Context, dir string) error {
-	tree, err := p.Options().Drive(ctx)
+func (c folderExposureCheck) makePrivate(ctx context.Context, dir string) error {
+	tree, err := c.Options().Drive(ctx)
 	if err != nil {
 		return err
 	}
@@ -231,7 +233,7 @@ func (p privacyCheck) makePrivate(ctx context.Context, dir string) error {
 }
 
 // changeAccess applies --private to a folder that is synced already.
-func (a *addRun) changeAccess(f syncer.Folder, open bool) (_ syncer.Folder, err error) {
+func (a *addSyncedFolderCommand) changeAccess(f syncer.FolderConfig, open bool) (_ syncer.FolderConfig, err error) {
 	if !a.Flags().Changed("private") {
 		return f, nil
 	}

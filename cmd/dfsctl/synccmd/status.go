@@ -14,14 +14,14 @@ import (
 // unsentAfter is the time after which status mentions a file. Most files wait only until their program closes them.
 const unsentAfter = time.Hour
 
-// FolderOverview has the synced folders of the user who runs dfsctl status.
-type FolderOverview struct {
-	Folders []syncer.Report `json:"synced_folders,omitempty"`
-	Problem string          `json:"synced_folders_problem,omitempty"` // for people: why some are not listed
+// SyncedFoldersStatus has the synced folders of the user who runs dfsctl status.
+type SyncedFoldersStatus struct {
+	Folders []syncer.FolderStatus `json:"synced_folders,omitempty"`
+	Problem string                `json:"synced_folders_problem,omitempty"` // for people: why some are not listed
 }
 
 // Print writes a line for each matter that needs the user.
-func (s FolderOverview) Print(w io.Writer, now time.Time) {
+func (s SyncedFoldersStatus) Print(w io.Writer, now time.Time) {
 	if s.Problem != "" {
 		fmt.Fprintf(w, "synced folders: %s (dfsctl sync list)\n", s.Problem)
 	}

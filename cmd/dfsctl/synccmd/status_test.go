@@ -18,7 +18,7 @@ func TestStatusNamesFilesThatStayUnsent(t *testing.T) {
 	}{{synced.Waiting, time.Minute, false}, {synced.Waiting, time.Hour, true}, {synced.Offline, time.Hour, false}} {
 		var out strings.Builder
 		r := synced.PairReport{State: c.state, StuckCount: 1, Stuck: []synced.StuckPath{{Path: "a\nb", Since: since}}}
-		FolderOverview{Folders: []syncer.Report{{PairReport: r}}}.Print(&out, since.Add(c.after))
+		SyncedFoldersStatus{Folders: []syncer.FolderStatus{{PairReport: r}}}.Print(&out, since.Add(c.after))
 		if strings.Contains(out.String(), `1 unsent file; "a\nb"`) != c.named {
 			t.Errorf("%+v: %q", c, &out)
 		}

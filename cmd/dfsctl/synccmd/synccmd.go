@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// ProgressFunc returns the functions that show and remove a line of progress.
-type ProgressFunc func(io.Writer) (show func(text string), remove func())
+// ProgressLineFactory returns the functions that show and remove a line of progress.
+type ProgressLineFactory func(io.Writer) (show func(text string), remove func())
 
 // Command returns dfsctl sync.
-func Command(progress ProgressFunc) *cobra.Command {
+func Command(progress ProgressLineFactory) *cobra.Command {
 	return withSubcommands(&cobra.Command{Use: "sync",
 		Short: "keep a local folder equal to one on the drive, to work without a network"}, progress)
 }

@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-func withSubcommands(c *cobra.Command, _ ProgressFunc) *cobra.Command {
+func withSubcommands(c *cobra.Command, _ ProgressLineFactory) *cobra.Command {
 	c.Args = cobra.ArbitraryArgs
 	c.DisableFlagParsing = true
 	c.RunE = func(*cobra.Command, []string) error {
@@ -22,7 +22,7 @@ func withSubcommands(c *cobra.Command, _ ProgressFunc) *cobra.Command {
 }
 
 // ReadOverview returns no folders.
-func ReadOverview(context.Context) FolderOverview { return FolderOverview{} }
+func ReadOverview(context.Context) SyncedFoldersStatus { return SyncedFoldersStatus{} }
 
 // DrivePathOf returns "".
 func DrivePathOf(string) string { return "" }

@@ -22,26 +22,26 @@ import (
 	"dfs/net/fault"
 )
 
-func withSubcommands(c *cobra.Command, progress ProgressFunc) *cobra.Command {
+func withSubcommands(c *cobra.Command, progress ProgressLineFactory) *cobra.Command {
 	return cli.Group(c, addCmd(progress), listCmd(progress), runCmd(progress), resumeCmd(progress), removeCmd(progress))
 }
 
-// invocation is one run of a command.
-type invocation struct {
+// syncCommandContext is one run of a command.
+type syncCommandContext struct {
 	*cobra.Command
 	store    syncer.FolderStore
-	progress ProgressFunc
+	progress ProgressLineFactory
 }
 
 func withInvocation(
-	progress ProgressFunc, run func(c invocation, args []string) error,
+	progress ProgressLineFactory, run func(c syncCommandContext, args []string) error,
 ) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		store, err := syncer.UserStore()
 		if err != nil {
 			return err
 		}
-		return run(invocation{c, store, progress}, args)
+		return run(syncCommandContext{c, store, progress}, args)
 	}
 }
 
@@ -61,7 +61,7 @@ func DrivePathOf(local string) string {
 }
 
 // ReadOverview returns the state of this user's folders.
-func ReadOverview(ctx context.Context) (overview FolderOverview) {
+func ReadOverview(ctx context.Context) (overview SyncedFoldersStatus) {
 	store, err := syncer.UserStore()
 	if err != nil { // without a home there are none
 		return overview
@@ -77,7 +77,7 @@ func ReadOverview(ctx context.Context) (overview FolderOverview) {
 }
 
 // findFolder returns the folder that has dir as one of its sides.
-func (c invocation) findFolder(dir string) (syncer.Folder, error) {
+func (c syncCommandContext) findFolder(dir string) (syncer.FolderConfig, error) {
 	folders, readErr := c.store.Folders()
 	abs, err := filepath.Abs(dir)
 	// The second may wait for the drive.
@@ -88,11 +88,11 @@ func (c invocation) findFolder(dir string) (syncer.Folder, error) {
 			}
 		}
 	}
-	return syncer.Folder{}, cmp.Or(err, readErr,
+	return syncer.FolderConfig{}, cmp.Or(err, readErr,
 		cli.Hint(fault.New("sync", fault.NotExist, "%q is not a synced folder of this user", dir), "dfsctl sync list"))
 }
 
-func listCmd(progress ProgressFunc) *cobra.Command {
+func listCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "your synced folders, with their unsent files and conflicts",
@@ -109,7 +109,7 @@ func listCmd(progress ProgressFunc) *cobra.Command {
 
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
-	c.RunE = withInvocation(progress, func(c invocation, args []string) error {
+	c.RunE = withInvocation(progress, func(c syncCommandContext, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -126,11 +126,11 @@ func listCmd(progress ProgressFunc) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			folders = []syncer.Folder{f}
+			folders = []syncer.FolderConfig{f}
 			readErr = nil
 		}
 
-		return cmp.Or(readErr, c.printReports(folders, *wait, func(f syncer.Folder) (syncer.Report, error) {
+		return cmp.Or(readErr, c.printReports(folders, *wait, func(f syncer.FolderConfig) (syncer.FolderStatus, error) {
 			if *wait && c.store.IsKept(f) {
 				return c.settle(f, syncer.NoDecision)
 			}
@@ -140,14 +140,14 @@ func listCmd(progress ProgressFunc) *cobra.Command {
 	return c
 }
 
-func runCmd(progress ProgressFunc) *cobra.Command {
+func runCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "keep your synced folders equal without systemd; Ctrl-C ends it",
 		Args:  cobra.NoArgs,
 	}
 	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
-	c.RunE = withInvocation(progress, func(c invocation, _ []string) error {
+	c.RunE = withInvocation(progress, func(c syncCommandContext, _ []string) error {
 		if *once {
 			folders, readErr := c.store.Folders()
 			return cmp.Or(readErr, c.settleAll(syncer.NoDecision, folders...))
@@ -161,7 +161,7 @@ func runCmd(progress ProgressFunc) *cobra.Command {
 	return c
 }
 
-func resumeCmd(progress ProgressFunc) *cobra.Command {
+func resumeCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resume DIR",
 		Short: "let a paused folder go on, with --keep or --delete",
@@ -173,7 +173,7 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 
 	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
 	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
-	c.RunE = withInvocation(progress, func(c invocation, args []string) error {
+	c.RunE = withInvocation(progress, func(c syncCommandContext, args []string) error {
 		if *keep == *remove {
 			return cli.Hint(fault.New("sync resume", fault.Invalid, "give either --keep or --delete"),
 				"dfsctl sync resume %s --keep, which removes nothing", cli.ShellQuote(args[0]))
@@ -191,16 +191,16 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 	return c
 }
 
-func removeCmd(progress ProgressFunc) *cobra.Command {
+func removeCmd(progress ProgressLineFactory) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove DIR",
 		Short: "stop syncing a folder; your files stay on both sides",
 		Args:  cobra.ExactArgs(1),
-		RunE:  withInvocation(progress, invocation.remove),
+		RunE:  withInvocation(progress, syncCommandContext.remove),
 	}
 }
 
-func (c invocation) remove(args []string) error {
+func (c syncCommandContext) remove(args []string) error {
 	f, err := c.findFolder(args[0])
 	if err != nil {
 		return err

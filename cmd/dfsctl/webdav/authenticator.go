@@ -18,26 +18,26 @@ import (
 // An address may try five wrong passwords, and then one a minute. All addresses that have never given the right one
 // may together try a hundred, and then six a minute.
 var (
-	perAddressLimit = guessLimit{burst: 5, interval: time.Minute}
-	strangersLimit  = guessLimit{burst: 100, interval: 10 * time.Second}
+	perAddressLimit = passwordGuessLimit{burst: 5, interval: time.Minute}
+	strangersLimit  = passwordGuessLimit{burst: 100, interval: 10 * time.Second}
 )
 
 const sourcesMax = 4096
 
-// guessLimit limits wrong passwords. Its state is the time at which all earlier ones are forgiven.
-type guessLimit struct {
+// passwordGuessLimit limits wrong passwords. Its state is the time at which all earlier ones are forgiven.
+type passwordGuessLimit struct {
 	burst    int
 	interval time.Duration
 }
 
-func (l guessLimit) waitTime(forgiven, now time.Time) time.Duration {
+func (l passwordGuessLimit) waitTime(forgiven, now time.Time) time.Duration {
 	if !forgiven.After(now) {
 		return 0
 	}
 	return max(0, forgiven.Sub(now)-time.Duration(l.burst-1)*l.interval)
 }
 
-func (l guessLimit) charge(forgiven, now time.Time) time.Time {
+func (l passwordGuessLimit) charge(forgiven, now time.Time) time.Time {
 	if forgiven.Before(now) {
 		forgiven = now
 	}
@@ -48,11 +48,11 @@ func (l guessLimit) charge(forgiven, now time.Time) time.Time {
 type authenticator struct {
 	mu                sync.Mutex
 	sum               [sha256.Size]byte // zero while the password is not known
-	sources           map[netip.Addr]clientRecord
+	sources           map[netip.Addr]clientLoginAttempts
 	strangersForgiven time.Time
 }
 
-type clientRecord struct {
+type clientLoginAttempts struct {
 	forgiven  time.Time
 	lastWrong [4][sha256.Size]byte // of the last wrong passwords
 	known     bool                 // has given the right password
@@ -66,7 +66,7 @@ func newAuthenticator(password string) *authenticator {
 
 // newLockedAuthenticator returns an authenticator that refuses all passwords until it learns the right one.
 func newLockedAuthenticator() *authenticator {
-	return &authenticator{sources: map[netip.Addr]clientRecord{}}
+	return &authenticator{sources: map[netip.Addr]clientLoginAttempts{}}
 }
 
 func (a *authenticator) setPassword(password string) {
@@ -85,7 +85,7 @@ func (a *authenticator) needsPassword(from netip.Addr, password string, now time
 }
 
 // waitTime returns the time until a source may try again. The caller holds mu.
-func (a *authenticator) waitTime(client clientRecord, now time.Time) time.Duration {
+func (a *authenticator) waitTime(client clientLoginAttempts, now time.Time) time.Duration {
 	if client.known {
 		return perAddressLimit.waitTime(client.forgiven, now)
 	}
@@ -128,7 +128,7 @@ func (a *authenticator) check(
 	}
 
 	if !seen && len(a.sources) >= sourcesMax {
-		maps.DeleteFunc(a.sources, func(_ netip.Addr, s clientRecord) bool {
+		maps.DeleteFunc(a.sources, func(_ netip.Addr, s clientLoginAttempts) bool {
 			return !s.known && s.forgiven.Before(now)
 		})
 		if len(a.sources) >= sourcesMax { // nearly all are known, because strangersLimit limits the others

@@ -71,19 +71,21 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 
 func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	f := newFixture(t)
-	load := func(c *Certificate) *Certificate {
+	load := func(c *TLSCertificateReloader) *TLSCertificateReloader {
 		c.Now = f.opts.Now
 		c.Log = f.opts.Log
 		_, err := c.Load()
 		f.must(err)
 		return c
 	}
-	own := func(dir string) *Certificate {
+	own := func(dir string) *TLSCertificateReloader {
 		file := filepath.Join(dir, "private.pem")
-		return load(&Certificate{File: file, KeyFile: file, Hosts: func() []string { return []string{"nas"} }})
+		return load(&TLSCertificateReloader{File: file, KeyFile: file, Hosts: func() []string {
+			return []string{"nas"}
+		}})
 	}
 
-	shown := func(c *Certificate) string {
+	shown := func(c *TLSCertificateReloader) string {
 		pair, err := c.Config().GetCertificate(&tls.ClientHelloInfo{})
 		f.must(err)
 		return certificate.Fingerprint(pair)
@@ -98,7 +100,7 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	first := shown(c)
 	install(PublicFile, "given.crt")
 	install("private.pem", "given.key")
-	given := load(&Certificate{File: f.path("given.crt"), KeyFile: f.path("given.key")})
+	given := load(&TLSCertificateReloader{File: f.path("given.crt"), KeyFile: f.path("given.key")})
 
 	f.now = f.now.Add(ownCertLifetime - renewBefore)
 	if shown(own(f.dir)) != first {

@@ -16,11 +16,12 @@ func (l batchListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &batchConn{Conn: &redirectConn{Conn: c}}, nil
+	return &writeBatchingConn{Conn: &httpsRedirectConn{Conn: c}}, nil
 }
 
-// batchConn lies beneath TLS, and sends many records with one system call. TLS alone makes a call for each 16 KiB.
-type batchConn struct {
+// writeBatchingConn lies beneath TLS, and sends many records with one system call. TLS alone makes a call for each 16
+// KiB.
+type writeBatchingConn struct {
 	net.Conn
 	mu    sync.Mutex    // orders the writes, as the mutex of tls.Conn does
 	batch *bufio.Writer // nil outside beginBatch
@@ -28,7 +29,7 @@ type batchConn struct {
 
 var batchPool = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, chunkSize+chunkSize/16) }}
 
-func (c *batchConn) Write(p []byte) (int, error) {
+func (c *writeBatchingConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.batch != nil {
@@ -38,7 +39,7 @@ func (c *batchConn) Write(p []byte) (int, error) {
 }
 
 // beginBatch collects the writes until send is called.
-func (c *batchConn) beginBatch() (send func() error) {
+func (c *writeBatchingConn) beginBatch() (send func() error) {
 	batch := batchPool.Get().(*bufio.Writer)
 	batch.Reset(c.Conn)
 	c.mu.Lock()
@@ -53,12 +54,12 @@ func (c *batchConn) beginBatch() (send func() error) {
 	}
 }
 
-type batchConnKey struct{}
+type batchingConnContextKey struct{}
 
-// withBatchConn lets requests find their batchConn.
+// withBatchConn lets requests find their writeBatchingConn.
 func withBatchConn(ctx context.Context, c net.Conn) context.Context {
 	if secure, ok := c.(*tls.Conn); ok {
-		return context.WithValue(ctx, batchConnKey{}, secure.NetConn())
+		return context.WithValue(ctx, batchingConnContextKey{}, secure.NetConn())
 	}
 	return ctx
 }

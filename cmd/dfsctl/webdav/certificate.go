@@ -26,8 +26,8 @@ const (
 	renewBefore     = 14 * 24 * time.Hour
 )
 
-// Certificate is the server's certificate, which follows its files.
-type Certificate struct {
+// TLSCertificateReloader is the server's certificate, which follows its files.
+type TLSCertificateReloader struct {
 	File, KeyFile string
 	// Hosts is set for the server's own certificate, which is made if it is missing or about to end.
 	Hosts func() []string
@@ -41,18 +41,18 @@ type Certificate struct {
 }
 
 // Load reads the files, and returns the certificate's fingerprint. It must have succeeded before Config is used.
-func (c *Certificate) Load() (fingerprint string, err error) {
-	err = c.read()
-	ending := err == nil && c.Now().After(RenewalTime(c.current.Load().Leaf))
-	if c.Hosts != nil && (ending || errors.Is(err, fs.ErrNotExist)) {
-		if err = c.create(); err == nil {
-			err = c.read()
+func (r *TLSCertificateReloader) Load() (fingerprint string, err error) {
+	err = r.read()
+	ending := err == nil && r.Now().After(RenewalTime(r.current.Load().Leaf))
+	if r.Hosts != nil && (ending || errors.Is(err, fs.ErrNotExist)) {
+		if err = r.create(); err == nil {
+			err = r.read()
 		}
 	}
 	if err != nil {
 		return "", fault.WrapKind("certificate", fault.Invalid, err)
 	}
-	return certificate.Fingerprint(c.current.Load()), nil
+	return certificate.Fingerprint(r.current.Load()), nil
 }
 
 // RenewalTime returns the time at which the server replaces its own certificate and authority.
@@ -70,22 +70,22 @@ func ReadCertificate(file string) *x509.Certificate {
 }
 
 // SHA1 returns the older kind of fingerprint, which is the only one that davfs2 shows.
-func (c *Certificate) SHA1() string {
-	return strings.ReplaceAll(fmt.Sprintf("% X", sha1.Sum(c.current.Load().Certificate[0])), " ", ":")
+func (r *TLSCertificateReloader) SHA1() string {
+	return strings.ReplaceAll(fmt.Sprintf("% X", sha1.Sum(r.current.Load().Certificate[0])), " ", ":")
 }
 
-func (c *Certificate) read() error {
-	chain, err := os.ReadFile(c.File)
+func (r *TLSCertificateReloader) read() error {
+	chain, err := os.ReadFile(r.File)
 	if err != nil {
 		return err
 	}
-	key, err := os.ReadFile(c.KeyFile)
+	key, err := os.ReadFile(r.KeyFile)
 	if err != nil {
 		return err
 	}
 
 	text := append(chain[:len(chain):len(chain)], key...)
-	if c.text != nil && bytes.Equal(text, c.text) {
+	if r.text != nil && bytes.Equal(text, r.text) {
 		return nil
 	}
 
@@ -94,17 +94,17 @@ func (c *Certificate) read() error {
 		return err
 	}
 
-	c.text = text
-	if c.current.Swap(&pair) != nil {
-		c.Log.Info("new certificate", "sha256", certificate.Fingerprint(&pair))
+	r.text = text
+	if r.current.Swap(&pair) != nil {
+		r.Log.Info("new certificate", "sha256", certificate.Fingerprint(&pair))
 	}
 	return nil
 }
 
 // create writes the key and the certificate into File, so that they change in one step, and the public parts into
 // files beside it, for clients.
-func (c *Certificate) create() error {
-	cert, err := certificate.New(c.Hosts(), c.Now(), c.Now().Add(ownCertLifetime))
+func (r *TLSCertificateReloader) create() error {
+	cert, err := certificate.New(r.Hosts(), r.Now(), r.Now().Add(ownCertLifetime))
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (c *Certificate) create() error {
 
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[1]})
 	public := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}), authority...)
-	dir, name := filepath.Split(c.File)
+	dir, name := filepath.Split(r.File)
 	if err := disk.Replace(dir, PublicFile, public); err != nil {
 		return err
 	}
@@ -135,18 +135,18 @@ const authorityFile = "authority.crt"
 
 // Config returns the settings of TLS. Each new connection gets the newest valid pair of files. So a renewal that has
 // written only one of them does no harm.
-func (c *Certificate) Config() *tls.Config {
+func (r *TLSCertificateReloader) Config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			if c.loading.CompareAndSwap(false, true) {
-				defer c.loading.Store(false)
-				if _, err := c.Load(); err == nil {
-					c.lastFailure = ""
-				} else if c.lastFailure != err.Error() {
-					c.lastFailure = err.Error()
-					c.Log.Warn("the earlier certificate stays in use", "error", err)
+			if r.loading.CompareAndSwap(false, true) {
+				defer r.loading.Store(false)
+				if _, err := r.Load(); err == nil {
+					r.lastFailure = ""
+				} else if r.lastFailure != err.Error() {
+					r.lastFailure = err.Error()
+					r.Log.Warn("the earlier certificate stays in use", "error", err)
 				}
 			}
-			return c.current.Load(), nil
+			return r.current.Load(), nil
 		}}
 }

@@ -11,7 +11,9 @@ import (
 func TestAnAuthorityVouchesForTheServer(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "private.pem")
-	c := &Certificate{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string { return []string{"nas"} }}
+	c := &TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string {
+		return []string{"nas"}
+	}}
 	if _, err := c.Load(); err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,7 @@ func TestXMLInUTF16(t *testing.T) {
 func TestTheTagChangesAlthoughSizeAndTimeStay(t *testing.T) {
 	f := newFixture(t)
 	tag := f.ask(201, "PUT /a", "one", "X-OC-Mtime: 5").Header().Get("ETag")
-	current := func() fileVersion {
+	current := func() inodeCtimeCacheKey {
 		info, err := os.Stat(f.path("a"))
 		f.must(err)
 		return versionOf(info)
@@ -87,7 +87,9 @@ func TestFirstRequestsOnThePortForTLS(t *testing.T) {
 		f := newFixture(t)
 		l := make(pipeListener)
 		file := filepath.Join(t.TempDir(), "private.pem")
-		own := &Certificate{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string { return []string{"nas"} }}
+		own := &TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now, Hosts: func() []string {
+			return []string{"nas"}
+		}}
 		_, err := own.Load()
 		f.must(err)
 		f.opts.TLS = own.Config()

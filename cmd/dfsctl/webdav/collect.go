@@ -28,45 +28,45 @@ const (
 var errLimit = statusError{http.StatusRequestEntityTooLarge,
 	"the file exceeds the size limit of this link; ask its sender for a new one"}
 
-// uploadBudgets counts the bytes of each upload link, including those of unfinished uploads. Only this server changes
-// the count in the table, so that is read once.
-type uploadBudgets struct{ byHash sync.Map }
+// uploadLinkQuotas counts the bytes of each upload link, including those of unfinished uploads. Only this server
+// changes the count in the table, so that is read once.
+type uploadLinkQuotas struct{ byHash sync.Map }
 
-func (b *uploadBudgets) usedBytes(link access.Credential) *atomic.Int64 {
+func (q *uploadLinkQuotas) usedBytes(link access.LoginOrShareLink) *atomic.Int64 {
 	fresh := new(atomic.Int64)
 	fresh.Store(link.Used)
-	used, _ := b.byHash.LoadOrStore(link.Hash, fresh)
+	used, _ := q.byHash.LoadOrStore(link.Hash, fresh)
 	return used.(*atomic.Int64)
 }
 
-// meteredBody is the body of one upload. It takes the bytes from the budget before they reach the drive.
-type meteredBody struct {
+// quotaChargingBody is the body of one upload. It takes the bytes from the budget before they reach the drive.
+type quotaChargingBody struct {
 	body               io.Reader
 	used               *atomic.Int64
 	limit, taken, read int64
 }
 
 // reserve raises the bytes that this upload has taken to size.
-func (m *meteredBody) reserve(size int64) error {
-	for size > m.taken {
-		used := m.used.Load()
-		if size-m.taken > m.limit-used {
+func (b *quotaChargingBody) reserve(size int64) error {
+	for size > b.taken {
+		used := b.used.Load()
+		if size-b.taken > b.limit-used {
 			return errLimit
 		}
-		if m.used.CompareAndSwap(used, used+size-m.taken) {
-			m.taken = size
+		if b.used.CompareAndSwap(used, used+size-b.taken) {
+			b.taken = size
 		}
 	}
 	return nil
 }
 
 // release gives back the bytes that were taken but not kept.
-func (m *meteredBody) release() { m.used.Add(-m.taken) }
+func (b *quotaChargingBody) release() { b.used.Add(-b.taken) }
 
-func (m *meteredBody) Read(p []byte) (int, error) {
-	n, err := m.body.Read(p)
-	m.read += int64(n)
-	if err := m.reserve(m.read); err != nil {
+func (b *quotaChargingBody) Read(p []byte) (int, error) {
+	n, err := b.body.Read(p)
+	b.read += int64(n)
+	if err := b.reserve(b.read); err != nil {
 		return 0, err
 	}
 	return n, err
@@ -81,14 +81,14 @@ func (q *request) getUploadLink() error {
 }
 
 // admitUpload checks the name of an upload at a link, and takes its size from the budget.
-func (q *request) admitUpload(size int64) (*meteredBody, error) {
+func (q *request) admitUpload(size int64) (*quotaChargingBody, error) {
 	// Programs obey hidden files such as .profile, and a file named .snapshots would hide the snapshots.
 	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > collectedNameMax ||
 		!utf8.ValidString(q.name) || strings.ContainsFunc(q.name, unicode.IsControl) {
 		return nil, statusError{http.StatusForbidden,
 			"this link takes no folders, hidden files, or odd or very long names"}
 	}
-	meter := &meteredBody{used: q.budgets.usedBytes(q.row), limit: q.row.Limit}
+	meter := &quotaChargingBody{used: q.budgets.usedBytes(q.row), limit: q.row.Limit}
 	return meter, meter.reserve(max(size, access.FileCostMin))
 }
 
@@ -125,7 +125,7 @@ func (q *request) putAtUploadLink() error {
 }
 
 // commitUpload charges a complete upload to its link, and gives it a free name.
-func (q *request) commitUpload(draft *draftFile, meter *meteredBody) (err error) {
+func (q *request) commitUpload(draft *uploadTempFile, meter *quotaChargingBody) (err error) {
 	if err := draft.Sync(); err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (q *request) charge(bytes int64) error {
 }
 
 // publishUnderFreeName gives a draft the name of the request, or else one like "photo (2).jpg".
-func (q *request) publishUnderFreeName(d *draftFile) error {
+func (q *request) publishUnderFreeName(d *uploadTempFile) error {
 	name := q.name
 	extension := path.Ext(q.name)
 	for n := 2; ; n++ {
@@ -165,7 +165,7 @@ func (q *request) publishUnderFreeName(d *draftFile) error {
 	}
 }
 
-func (q *request) publishNew(d *draftFile, name string) error {
+func (q *request) publishNew(d *uploadTempFile, name string) error {
 	release, err := q.lockNames(name)
 	if err != nil {
 		return err

@@ -19,22 +19,22 @@ func etag(info fs.FileInfo) string {
 	return fmt.Sprintf(`"%x-%x-%x-%x"`, v.inode, info.Size(), uint64(info.ModTime().UnixNano()), uint64(v.changed))
 }
 
-// ifList is one list of the header If. It holds if all its conditions hold.
-type ifList struct {
+// ifHeaderConditionList is one list of the header If. It holds if all its conditions hold.
+type ifHeaderConditionList struct {
 	resource   string // a URL; "": that of the request
-	conditions []ifCondition
+	conditions []ifHeaderCondition
 }
 
-// ifCondition has either a lock token or an entity tag.
-type ifCondition struct {
+// ifHeaderCondition has either a lock token or an entity tag.
+type ifHeaderCondition struct {
 	not         bool
 	token, etag string
 }
 
 // parseIf parses the header If (RFC 4918, 10.4).
-func parseIf(text string) (lists []ifList, err error) {
+func parseIf(text string) (lists []ifHeaderConditionList, err error) {
 	bad := badRequest("the header If is malformed")
-	var list ifList
+	var list ifHeaderConditionList
 	inList := false
 	not := false
 	cutEnclosed := func(end string) (inner string, ok bool) {
@@ -44,7 +44,7 @@ func parseIf(text string) (lists []ifList, err error) {
 
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		ok := true
-		switch c := (ifCondition{not: not}); {
+		switch c := (ifHeaderCondition{not: not}); {
 		case !inList && text[0] == '<':
 			list.resource, ok = cutEnclosed(">")
 			ok = ok && strings.HasPrefix(strings.TrimSpace(text), "(")
@@ -151,7 +151,7 @@ func matchesETag(values []string, info fs.FileInfo, weak bool) bool {
 }
 
 // evalIfList evaluates one list. info is the file of the request, or nil.
-func (q *request) evalIfList(list ifList, info fs.FileInfo) (bool, error) {
+func (q *request) evalIfList(list ifHeaderConditionList, info fs.FileInfo) (bool, error) {
 	names := []string{q.name}
 	if list.resource != "" {
 		name, err := q.nameOfURL(list.resource)

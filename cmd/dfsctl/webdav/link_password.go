@@ -36,7 +36,7 @@ type linkAuthenticator struct {
 }
 
 // forLink returns the authenticator of a link, which is among rows.
-func (l *linkAuthenticators) forLink(link access.Credential, rows access.Grants) *linkAuthenticator {
+func (l *linkAuthenticators) forLink(link access.LoginOrShareLink, rows access.LoginsAndShareLinks) *linkAuthenticator {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byHash == nil {
@@ -44,7 +44,7 @@ func (l *linkAuthenticators) forLink(link access.Credential, rows access.Grants)
 	}
 	if l.byHash[link.Hash] == nil {
 		maps.DeleteFunc(l.byHash, func(hash string, _ *linkAuthenticator) bool {
-			return !slices.ContainsFunc(rows, func(r access.Credential) bool { return r.Hash == hash })
+			return !slices.ContainsFunc(rows, func(r access.LoginOrShareLink) bool { return r.Hash == hash })
 		})
 		l.byHash[link.Hash] = &linkAuthenticator{newLockedAuthenticator(), make(chan struct{}, 1)}
 	}
@@ -53,7 +53,7 @@ func (l *linkAuthenticators) forLink(link access.Credential, rows access.Grants)
 
 // requirePassword returns nil only if the visitor of a protected link has given its password. Programs send it with
 // each request. Browsers send it once from a form, and get a cookie.
-func (q *request) requirePassword(auth *linkAuthenticator, link access.Credential, secret string) error {
+func (q *request) requirePassword(auth *linkAuthenticator, link access.LoginOrShareLink, secret string) error {
 	try := func(password string) error { return q.tryPassword(auth, link, secret, strings.TrimSpace(password)) }
 	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
 		crossOriginGuard.Check(q.r) == nil {
@@ -86,7 +86,7 @@ func (q *request) requirePassword(auth *linkAuthenticator, link access.Credentia
 	return q.challenge("dfs link " + link.Name)
 }
 
-func (q *request) tryPassword(auth *linkAuthenticator, link access.Credential, secret, password string) error {
+func (q *request) tryPassword(auth *linkAuthenticator, link access.LoginOrShareLink, secret, password string) error {
 	if password == "" {
 		return errWrongPassword
 	}

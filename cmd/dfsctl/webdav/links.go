@@ -28,17 +28,17 @@ func (q *request) getFileLink() error {
 	return q.get()
 }
 
-// visitorLinks are the links of a visitor, behind the page's share button.
-type visitorLinks struct{ q *request }
+// userShareLinkStore are the links of a visitor, behind the page's share button.
+type userShareLinkStore struct{ q *request }
 
-var _ filepage.LinkStore = visitorLinks{}
+var _ filepage.LinkStore = userShareLinkStore{}
 
-func (l visitorLinks) owns(r access.Credential) bool {
+func (l userShareLinkStore) owns(r access.LoginOrShareLink) bool {
 	return r.Kind.IsLink() && r.Maker == l.q.row.Name
 }
 
 // withTable calls fn with the server's rights.
-func (l visitorLinks) withTable(fn func(*access.GrantTable) error) error {
+func (l userShareLinkStore) withTable(fn func(*access.CredentialStore) error) error {
 	err := access.AsProcess(func() error { return fn(l.q.opts.Table) })
 	if err != nil && !errors.Is(err, fault.Invalid) && !errors.Is(err, fault.Refused) {
 		return l.q.unavailable(err)
@@ -47,7 +47,7 @@ func (l visitorLinks) withTable(fn func(*access.GrantTable) error) error {
 }
 
 // LinkTo sets the kind and the object of a link to an open file or folder. It checks the calling goroutine's rights.
-func LinkTo(link *access.Credential, f *os.File, upload bool) (err error) {
+func LinkTo(link *access.LoginOrShareLink, f *os.File, upload bool) (err error) {
 	link.Kind, err = linkKind(f, upload)
 	if err == nil {
 		link.Object, err = identityOf(f)
@@ -72,7 +72,9 @@ func linkKind(f *os.File, upload bool) (access.GrantKind, error) {
 	return access.File, nil
 }
 
-func (l visitorLinks) Add(name string, until time.Time, upload bool, password string) (filepage.ShareLink, error) {
+func (l userShareLinkStore) Add(
+	name string, until time.Time, upload bool, password string,
+) (filepage.ShareLink, error) {
 	q := l.q
 	link := filepage.ShareLink{Name: name, Until: until, Upload: upload, Protected: password != ""}
 	if err := access.CheckPassword(password); link.Protected && err != nil {
@@ -80,7 +82,7 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 			access.PasswordMax))
 	}
 
-	row := access.Credential{Path: admin.Path(path.Join(q.opts.Path, q.fromTop(name))), Account: q.row.Account,
+	row := access.LoginOrShareLink{Path: admin.Path(path.Join(q.opts.Path, q.fromTop(name))), Account: q.row.Account,
 		Until: until.UTC()}
 	if q.isOwner() {
 		row.Account = access.CurrentAccount()
@@ -98,7 +100,7 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 		return link, err
 	}
 
-	err = l.withTable(func(t *access.GrantTable) error {
+	err = l.withTable(func(t *access.CredentialStore) error {
 		id, secret, err := t.AddLink(row, q.row, password, q.opts.Now())
 		link.ID = id
 		link.URL = access.LinkPath(secret)
@@ -108,14 +110,14 @@ func (l visitorLinks) Add(name string, until time.Time, upload bool, password st
 }
 
 // isUsable reports whether a link may still open something. That of a folder does if the folder moves back.
-func (l visitorLinks) isUsable(r access.Credential) bool {
+func (l userShareLinkStore) isUsable(r access.LoginOrShareLink) bool {
 	q := l.q
 	return !r.HasEnded(q.opts.Now()) &&
 		(r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.opts.Path, q.dir), r))
 }
 
-func (l visitorLinks) List() (links []filepage.ShareLink, err error) {
-	err = l.withTable(func(t *access.GrantTable) error {
+func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
+	err = l.withTable(func(t *access.CredentialStore) error {
 		rows, err := t.Grants()
 		for _, r := range rows.Where(l.owns) {
 			if name, ok := r.NameWithin(path.Join(l.q.opts.Path, l.q.dir)); ok && l.isUsable(r) {
@@ -128,10 +130,10 @@ func (l visitorLinks) List() (links []filepage.ShareLink, err error) {
 	return links, err
 }
 
-func (l visitorLinks) Remove(id string) error {
-	var removed access.Grants
-	err := l.withTable(func(t *access.GrantTable) (err error) {
-		removed, err = t.Remove(func(r access.Credential) bool { return l.owns(r) && r.Name == id })
+func (l userShareLinkStore) Remove(id string) error {
+	var removed access.LoginsAndShareLinks
+	err := l.withTable(func(t *access.CredentialStore) (err error) {
+		removed, err = t.Remove(func(r access.LoginOrShareLink) bool { return l.owns(r) && r.Name == id })
 		return err
 	})
 	if err == nil && len(removed) == 0 {

@@ -25,16 +25,16 @@ const (
 )
 
 // table returns the server's table as another process has it.
-func (f *fixture) table() *access.GrantTable {
+func (f *fixture) table() *access.CredentialStore {
 	if f.opts.Table == nil {
-		f.opts.Path, f.opts.Table = f.dir, &access.GrantTable{Dir: f.TempDir()}
+		f.opts.Path, f.opts.Table = f.dir, &access.CredentialStore{Dir: f.TempDir()}
 	}
-	return &access.GrantTable{Dir: f.opts.Table.Dir}
+	return &access.CredentialStore{Dir: f.opts.Table.Dir}
 }
 
 // login adds a login, and returns its header.
 func (f *fixture) login(kind access.GrantKind, name, dir, account string) string {
-	password, err := f.table().AddLogin(access.Credential{Kind: kind, Name: name, Path: admin.Path(f.path(dir)),
+	password, err := f.table().AddLogin(access.LoginOrShareLink{Kind: kind, Name: name, Path: admin.Path(f.path(dir)),
 		Account: cmp.Or(account, access.CurrentAccount())})
 	f.must(err)
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(strings.ToUpper(name)+":"+password))
@@ -42,9 +42,9 @@ func (f *fixture) login(kind access.GrantKind, name, dir, account string) string
 
 // link adds a link for an hour, and returns its path.
 func (f *fixture) link(kind access.GrantKind, name string, limit int64) string {
-	_, secret, err := f.table().AddLink(access.Credential{Kind: kind, Path: admin.Path(f.path(name)),
+	_, secret, err := f.table().AddLink(access.LoginOrShareLink{Kind: kind, Path: admin.Path(f.path(name)),
 		Account: access.CurrentAccount(),
-		Until:   f.now.Add(time.Hour), Limit: limit}, access.Credential{}, "", f.now)
+		Until:   f.now.Add(time.Hour), Limit: limit}, access.LoginOrShareLink{}, "", f.now)
 	f.must(err)
 	return access.LinkPath(secret)
 }
@@ -98,7 +98,7 @@ func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
 	f.ask(413, put+"d", "")
 
 	f.send(404, "PUT "+f.link(access.Upload, ".", 1<<20)+"late", during("x", func() {
-		_, err := f.table().Remove(func(access.Credential) bool { return true })
+		_, err := f.table().Remove(func(access.LoginOrShareLink) bool { return true })
 		f.must(err)
 	}))
 	f.tree("a (2).txt", "a (3).txt", "a.txt", "c")
@@ -154,7 +154,7 @@ func TestRowsOpenNothingElse(t *testing.T) {
 	f.must(os.WriteFile(filepath.Join(f.opts.Table.Dir, "access.json"), []byte("{"), 0o600))
 	f.ask(503, "GET /", "", ann)
 	f.ask(200, "GET /", "")
-	if _, err := f.table().AddLogin(access.Credential{}); err == nil {
+	if _, err := f.table().AddLogin(access.LoginOrShareLink{}); err == nil {
 		t.Error("a damaged table was overwritten")
 	}
 }
@@ -201,7 +201,8 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
 	f := forAccounts(t)
 	q := &request{Server: f.Server,
-		visitor: visitor{row: access.Credential{Kind: access.Writer, Account: "1:1"}, dir: "."}}
+		authenticatedClient: authenticatedClient{row: access.LoginOrShareLink{Kind: access.Writer, Account: "1:1"},
+			dir: "."}}
 	staged, _, err := q.stage("a")
 	f.must(err)
 	f.write(staged+"/roots", "kept")

@@ -65,14 +65,14 @@ func isWithin(dir, name string) bool {
 	return dir == "." || (ok && (rest == "" || rest[0] == '/'))
 }
 
-// nameLocks makes changes wait for each other if their names are the same, or lie below each other.
-type nameLocks struct {
+// pathSubtreeLocks makes changes wait for each other if their names are the same, or lie below each other.
+type pathSubtreeLocks struct {
 	mu    sync.Mutex
 	held  []string // at most two for each connection
 	freed clock.ChangeBroadcaster
 }
 
-// lockNames is nameLocks.acquire for names in the visitor's root.
+// lockNames is pathSubtreeLocks.acquire for names in the visitor's root.
 func (q *request) lockNames(names ...string) (release func(), err error) {
 	var full []string
 	for _, name := range names {
@@ -82,7 +82,7 @@ func (q *request) lockNames(names ...string) (release func(), err error) {
 }
 
 // acquire waits until the names are free, and holds them until release is called.
-func (l *nameLocks) acquire(ctx context.Context, names ...string) (release func(), err error) {
+func (l *pathSubtreeLocks) acquire(ctx context.Context, names ...string) (release func(), err error) {
 	related := func(held string) bool {
 		return slices.ContainsFunc(names, func(name string) bool {
 			return isWithin(held, name) || isWithin(name, held)

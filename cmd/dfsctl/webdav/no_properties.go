@@ -10,26 +10,26 @@ import (
 
 const noPropertyCacheMax = 1 << 16
 
-// fileVersion names a file with its attributes at one time.
-type fileVersion struct {
+// inodeCtimeCacheKey names a file with its attributes at one time.
+type inodeCtimeCacheKey struct {
 	device, inode uint64
 	changed       int64 // the ctime
 }
 
 // isSettled reports whether every further change makes a new version. The ctime never goes back, so it stays the same
 // after a change by a machine whose clock is behind it.
-func (v fileVersion) isSettled(now time.Time) bool {
-	return now.Sub(time.Unix(0, v.changed)) > clock.SkewMax
+func (k inodeCtimeCacheKey) isSettled(now time.Time) bool {
+	return now.Sub(time.Unix(0, k.changed)) > clock.SkewMax
 }
 
-// noPropertyCache remembers the versions of files that have no stored properties, as nearly all. Asking the daemon for
-// each file would take most of the time of a listing.
-type noPropertyCache struct {
+// propertyNegativeCache remembers the versions of files that have no stored properties, as nearly all. Asking the
+// daemon for each file would take most of the time of a listing.
+type propertyNegativeCache struct {
 	mu      sync.Mutex
-	settled map[fileVersion]bool // when it was asked; the others are asked again once they have settled
+	settled map[inodeCtimeCacheKey]bool // when it was asked; the others are asked again once they have settled
 }
 
-func (c *noPropertyCache) has(info fs.FileInfo, now time.Time) bool {
+func (c *propertyNegativeCache) has(info fs.FileInfo, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := versionOf(info)
@@ -37,17 +37,17 @@ func (c *noPropertyCache) has(info fs.FileInfo, now time.Time) bool {
 	return settled || (known && !v.isSettled(now))
 }
 
-func (c *noPropertyCache) add(info fs.FileInfo, asked time.Time) {
+func (c *propertyNegativeCache) add(info fs.FileInfo, asked time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.settled == nil || len(c.settled) >= noPropertyCacheMax {
-		c.settled = map[fileVersion]bool{}
+		c.settled = map[inodeCtimeCacheKey]bool{}
 	}
 	v := versionOf(info)
 	c.settled[v] = v.isSettled(asked)
 }
 
-func (c *noPropertyCache) remove(info fs.FileInfo) {
+func (c *propertyNegativeCache) remove(info fs.FileInfo) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.settled, versionOf(info))

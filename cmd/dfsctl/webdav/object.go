@@ -46,7 +46,7 @@ func (q *request) checkObject() error {
 }
 
 // IsObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
-func IsObjectGone(root *os.Root, dir string, link access.Credential) bool {
+func IsObjectGone(root *os.Root, dir string, link access.LoginOrShareLink) bool {
 	name, inside := link.NameWithin(dir)
 	if !inside || link.Object == "" || !hasIdentities(root) {
 		return false
@@ -64,7 +64,7 @@ func hasIdentities(root *os.Root) bool {
 // bindLinks gives the links from before an update their present objects. After a failure the next call tries again.
 func (s *Server) bindLinks() {
 	rows, _ := s.opts.Table.Grants()
-	rows = rows.Where(func(r access.Credential) bool {
+	rows = rows.Where(func(r access.LoginOrShareLink) bool {
 		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.opts.Now())
 	})
 	if len(rows) == 0 {

@@ -13,12 +13,12 @@ import (
 	"dfs/net/cluster"
 )
 
-// stagedRecords records the staged names in the drive, as one local file for each. If the server or the daemon dies,
-// sweepStaged removes exactly these names, and never one that another program still writes.
+// tempFileCleanupJournal records the staged names in the drive, as one local file for each. If the server or the daemon
+// dies, sweepStaged removes exactly these names, and never one that another program still writes.
 //
 // The record of a login or a link begins with its account and its root, each followed by a zero byte. The sweep acts as
 // that account, which could have given the staged name to a folder with other people's files.
-type stagedRecords struct {
+type tempFileCleanupJournal struct {
 	dir    string
 	active sync.Map // the last elements of the names that requests still use
 }
@@ -50,9 +50,9 @@ func (q *request) stage(name string) (staged string, cleanup func(), err error) 
 }
 
 // clean removes a staged name, and then its record. After an error the record stays for the next sweep.
-func (r *stagedRecords) clean(root *os.Root, staged string) {
+func (j *tempFileCleanupJournal) clean(root *os.Root, staged string) {
 	if err := root.RemoveAll(staged); err == nil || isMissing(err) {
-		_ = access.AsProcess(func() error { return os.Remove(filepath.Join(r.dir, path.Base(staged))) })
+		_ = access.AsProcess(func() error { return os.Remove(filepath.Join(j.dir, path.Base(staged))) })
 	}
 }
 
@@ -80,12 +80,12 @@ func (s *Server) sweepStaged() {
 	}
 }
 
-func (r *stagedRecords) cleanRecorded(top *os.Root, fields []string) {
+func (j *tempFileCleanupJournal) cleanRecorded(top *os.Root, fields []string) {
 	if len(fields) == 1 {
-		r.clean(top, fields[0])
+		j.clean(top, fields[0])
 	} else if account, err := access.Lookup(fields[0]); err == nil && len(fields) == 3 {
 		_ = withRootAs(top, fields[1], account, func(root *os.Root) error { // the next sweep tries again
-			r.clean(root, fields[2])
+			j.clean(root, fields[2])
 			return nil
 		})
 	}

@@ -13,22 +13,22 @@ import (
 	"dfs/net/drafts"
 )
 
-// draftFile is a file that is being written. If possible it has no name, so that it vanishes with this process.
-type draftFile struct {
+// uploadTempFile is a file that is being written. If possible it has no name, so that it vanishes with this process.
+type uploadTempFile struct {
 	*os.File
 	staged  string // its name, or ""
 	cleanup func() // removes that name
 }
 
 // newDraft creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
-func (q *request) newDraft(name string, perm fs.FileMode) (*draftFile, error) {
+func (q *request) newDraft(name string, perm fs.FileMode) (*uploadTempFile, error) {
 	dir, err := q.openDir(path.Dir(name))
 	if err != nil {
 		return nil, asMissingParent(err)
 	}
 	defer dir.Close()
 
-	draft := &draftFile{}
+	draft := &uploadTempFile{}
 	draft.File, err = drafts.CreateUnnamed(dir, perm)
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return draft, err
@@ -46,16 +46,16 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*draftFile, error) {
 }
 
 // discard closes the draft. It is gone unless it was published.
-func (d *draftFile) discard() {
-	d.Close() // Sync has reported the errors of a published draft
-	if d.cleanup != nil {
-		d.cleanup()
+func (f *uploadTempFile) discard() {
+	f.Close() // Sync has reported the errors of a published draft
+	if f.cleanup != nil {
+		f.cleanup()
 	}
 }
 
 // publish gives a synced draft its name, and syncs that. Without replace, it fails with fs.ErrExist if the name is
 // taken.
-func (q *request) publish(draft *draftFile, name string, replace bool) error {
+func (q *request) publish(draft *uploadTempFile, name string, replace bool) error {
 	if draft.staged != "" {
 		if err := draft.Close(); err != nil { // Windows renames no open files
 			return err
@@ -119,7 +119,7 @@ func (q *request) announcedSize() (size int64, ok bool) {
 }
 
 // receive writes an upload into a draft. dated reports whether the client has set the file's time.
-func (q *request) receive(d *draftFile, body io.Reader) (dated bool, err error) {
+func (q *request) receive(d *uploadTempFile, body io.Reader) (dated bool, err error) {
 	want, announced := q.announcedSize()
 	if err := drafts.CheckRoom(d.File, max(want, q.r.ContentLength)); err != nil {
 		return false, err
@@ -135,7 +135,7 @@ func (q *request) receive(d *draftFile, body io.Reader) (dated bool, err error) 
 }
 
 // applyClientTime gives a complete draft the client's time, if the request has one.
-func (q *request) applyClientTime(d *draftFile) (dated bool, err error) {
+func (q *request) applyClientTime(d *uploadTempFile) (dated bool, err error) {
 	modified, dated := parseTime(q.r.Header.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
 	if dated {
 		err = q.setTime(d, modified)
@@ -174,7 +174,7 @@ func (q *request) put() error {
 	return nil
 }
 
-func (q *request) setTime(d *draftFile, t time.Time) error {
+func (q *request) setTime(d *uploadTempFile, t time.Time) error {
 	if d.staged != "" {
 		return q.root.Chtimes(d.staged, time.Time{}, t)
 	}
@@ -182,7 +182,7 @@ func (q *request) setTime(d *draftFile, t time.Time) error {
 }
 
 // commitWithRetry is commit, with a second attempt if another program has just created the name.
-func (q *request) commitWithRetry(d *draftFile) (info fs.FileInfo, replaced bool, err error) {
+func (q *request) commitWithRetry(d *uploadTempFile) (info fs.FileInfo, replaced bool, err error) {
 	if info, replaced, err = q.commit(d); errors.Is(err, fs.ErrExist) {
 		return q.commit(d)
 	}
@@ -190,7 +190,7 @@ func (q *request) commitWithRetry(d *draftFile) (info fs.FileInfo, replaced bool
 }
 
 // commit checks the conditions again, and lets a complete upload take the place of the old file.
-func (q *request) commit(draft *draftFile) (info fs.FileInfo, replaced bool, err error) {
+func (q *request) commit(draft *uploadTempFile) (info fs.FileInfo, replaced bool, err error) {
 	release, err := q.lockNames(q.name)
 	if err != nil {
 		return nil, false, err

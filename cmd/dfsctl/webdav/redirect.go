@@ -15,13 +15,13 @@ import (
 
 const plainRequestMax = 64 << 10 // bytes that are read of a request without TLS
 
-// redirectConn lies beneath TLS, and sends a client that speaks plain HTTP to the same address with https.
-type redirectConn struct {
+// httpsRedirectConn lies beneath TLS, and sends a client that speaks plain HTTP to the same address with https.
+type httpsRedirectConn struct {
 	net.Conn
 	begun bool
 }
 
-func (c *redirectConn) Read(p []byte) (int, error) {
+func (c *httpsRedirectConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.begun || n == 0 {
 		return n, err

@@ -27,8 +27,8 @@ var (
 // the first answer.
 type resumableUpload struct {
 	mu          clock.Mutex // not held while waiting for a client, whose connection may have died unnoticed
-	draft       *draftFile
-	meter       *meteredBody // of an upload link
+	draft       *uploadTempFile
+	meter       *quotaChargingBody // of an upload link
 	received    int64
 	sum         uint32 // CRC-32 of the received bytes
 	newestSince int64  // the greatest ?since

@@ -6,15 +6,15 @@ import (
 )
 
 // pageScope tells the page what the visitor may do.
-func (q *request) pageScope() filepage.Scope {
-	s := filepage.Scope{Root: q.root, Prefix: q.prefix + "/", Title: q.title(), ReadOnly: !q.canWrite(),
+func (q *request) pageScope() filepage.RequestAccessScope {
+	s := filepage.RequestAccessScope{Root: q.root, Prefix: q.prefix + "/", Title: q.title(), ReadOnly: !q.canWrite(),
 		History: q.canSeeHistory(), File: q.file, Shared: q.shared, Until: q.row.Until, Account: q.account}
 	s.UploadOnly = q.row.Kind == access.Upload
 	if s.UploadOnly {
 		s.Room = q.row.Limit - q.budgets.usedBytes(q.row).Load()
 	}
 	if q.canWrite() && q.opts.Table != nil {
-		s.Links = visitorLinks{q}
+		s.Links = userShareLinkStore{q}
 	}
 	return s
 }

@@ -15,9 +15,9 @@ import (
 
 const renamesOpenFiles = true
 
-func versionOf(info fs.FileInfo) fileVersion {
+func versionOf(info fs.FileInfo) inodeCtimeCacheKey {
 	st := info.Sys().(*syscall.Stat_t)
-	return fileVersion{uint64(st.Dev), st.Ino, st.Ctim.Nano()}
+	return inodeCtimeCacheKey{uint64(st.Dev), st.Ino, st.Ctim.Nano()}
 }
 
 // pathOf returns a path that leads to an open file, even if that has no name.

@@ -10,7 +10,7 @@ import (
 
 const renamesOpenFiles = false
 
-func versionOf(fs.FileInfo) fileVersion { return fileVersion{} }
+func versionOf(fs.FileInfo) inodeCtimeCacheKey { return inodeCtimeCacheKey{} }
 
 func pathOf(f *os.File) string { return f.Name() }
 

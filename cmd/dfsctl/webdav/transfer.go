@@ -74,7 +74,7 @@ func (b *deadlineBody) Read(p []byte) (int, error) {
 // deadlineWriter is an answer with a time limit for each write.
 type deadlineWriter struct {
 	http.ResponseWriter
-	conn    *batchConn // nil without TLS
+	conn    *writeBatchingConn // nil without TLS
 	begun   bool
 	broken  bool  // the client has gone
 	failure error // of ReadFrom, which http.ServeContent does not return

@@ -124,14 +124,14 @@ func (q *request) delete() error {
 	return nil
 }
 
-// copyOrMove is a checked COPY or MOVE.
-type copyOrMove struct {
+// copyOrMoveRequest is a checked COPY or MOVE.
+type copyOrMoveRequest struct {
 	to             string
 	source, target fs.FileInfo // target is nil if the name is free
 }
 
 // removesTarget reports whether the target must go first. Only a file can replace another one in one step.
-func (m copyOrMove) removesTarget() bool {
+func (m copyOrMoveRequest) removesTarget() bool {
 	return m.target != nil && (m.source.IsDir() || m.target.IsDir())
 }
 
@@ -148,7 +148,7 @@ func (q *request) destination() (string, error) {
 }
 
 // checkTransfer checks all conditions of a COPY or MOVE, except the locks of the source.
-func (q *request) checkTransfer(to string) (transfer copyOrMove, err error) {
+func (q *request) checkTransfer(to string) (transfer copyOrMoveRequest, err error) {
 	transfer.to = to
 	transfer.source, err = q.statExisting()
 	if err != nil {
@@ -200,7 +200,7 @@ func (q *request) liesBelow(name string, dir fs.FileInfo) (bool, error) {
 }
 
 // finishTransfer puts the source in its place by calling commit.
-func (q *request) finishTransfer(t copyOrMove, commit func(replace bool) error) error {
+func (q *request) finishTransfer(t copyOrMoveRequest, commit func(replace bool) error) error {
 	replace := t.target != nil
 	if t.removesTarget() {
 		if err := q.root.RemoveAll(t.to); err != nil {
@@ -250,7 +250,7 @@ func (q *request) move() error {
 }
 
 // moveByCopy crosses the border of a quota or of a shared folder.
-func (q *request) moveByCopy(t copyOrMove) error {
+func (q *request) moveByCopy(t copyOrMoveRequest) error {
 	staged, cleanup, err := q.stage(t.to)
 	if err != nil {
 		return err
@@ -263,14 +263,14 @@ func (q *request) moveByCopy(t copyOrMove) error {
 		}
 		return q.finishTransfer(t, func(replace bool) error { return q.rename(staged, t.to, replace) })
 	})
-	if why, ok := errors.AsType[carry.RefusalError](err); ok {
+	if why, ok := errors.AsType[carry.MoveRefusedError](err); ok {
 		q.opts.Log.Warn("move failed", "name", q.name, "error", err) // many clients do not show the text of an answer
 		return statusError{http.StatusConflict, string(why)}
 	}
 	return err
 }
 
-func (q *request) moveByRename(t copyOrMove) error {
+func (q *request) moveByRename(t copyOrMoveRequest) error {
 	from := q.name
 	to := t.to
 	if t.removesTarget() { // only a rename tells whether the source can move, and a refusal must not cost the target

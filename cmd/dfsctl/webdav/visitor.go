@@ -13,20 +13,20 @@ import (
 	"dfs/fs/meta"
 )
 
-// visitor is the sender of a request. The zero value has given the server's own password.
-type visitor struct {
-	row     access.Credential
-	account *access.Account
+// authenticatedClient is the sender of a request. The zero value has given the server's own password.
+type authenticatedClient struct {
+	row     access.LoginOrShareLink
+	account *access.UnixAccount
 	prefix  string      // of a link's URLs, without the last slash
 	dir     string      // the visitor's root, below the served directory
 	file    string      // for a link to a file: the only name in that root
 	shared  fs.FileInfo // the object of a link, if it is bound to one
 }
 
-func (v *visitor) isOwner() bool { return v.row.Kind == "" }
+func (c *authenticatedClient) isOwner() bool { return c.row.Kind == "" }
 
 // fromTop returns the name by which all visitors know a name in this visitor's root.
-func (v *visitor) fromTop(name string) string { return path.Join(v.dir, name) }
+func (c *authenticatedClient) fromTop(name string) string { return path.Join(c.dir, name) }
 
 var (
 	errNoLink = statusError{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
@@ -69,7 +69,7 @@ func (q *request) identify() error {
 }
 
 // admit makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at once.
-func (q *request) admit(row access.Credential) (err error) {
+func (q *request) admit(row access.LoginOrShareLink) (err error) {
 	dir, inside := row.NameWithin(q.opts.Path)
 	if !inside {
 		return statusError{http.StatusForbidden, "the server now serves another directory"}
@@ -124,7 +124,7 @@ func errRootUnavailable(err error) error {
 
 // withRootAs opens a folder below top as an account, and calls use as that account. It follows no symbolic link,
 // because the owner of a folder on the way could point it anywhere.
-func withRootAs(top *os.Root, name string, account *access.Account, use func(*os.Root) error) error {
+func withRootAs(top *os.Root, name string, account *access.UnixAccount, use func(*os.Root) error) error {
 	start, err := top.Open(".")
 	if err != nil {
 		return errRootUnavailable(err)

@@ -42,10 +42,10 @@ type Options struct {
 	Open     func() (*os.Root, error) // opens the served directory; fails while the drive is not mounted
 	Title    string                   // the directory's name on the page
 	Path     string                   // its absolute path, for the rows of Table
-	Table    *access.GrantTable       // nil: no logins and links
+	Table    *access.CredentialStore  // nil: no logins and links
 	Password string
 	ReadOnly bool
-	Pending  string       // a local directory for this server alone, see stagedRecords
+	Pending  string       // a local directory for this server alone, see tempFileCleanupJournal
 	TLS      *tls.Config  // nil: plain HTTP
 	Log      *slog.Logger // gets no passwords
 	Now      func() time.Time
@@ -57,10 +57,10 @@ type Server struct {
 	auth         *authenticator
 	linkAuth     linkAuthenticators
 	locks        lockTable
-	nameLocks    nameLocks
-	pending      stagedRecords
-	noProperties noPropertyCache
-	budgets      uploadBudgets
+	nameLocks    pathSubtreeLocks
+	pending      tempFileCleanupJournal
+	noProperties propertyNegativeCache
+	budgets      uploadLinkQuotas
 	uploads      uploadTable
 	files        *filepage.Handler
 }
@@ -69,8 +69,9 @@ var _ http.Handler = (*Server)(nil)
 
 // New returns a server.
 func New(opts Options) *Server {
-	return &Server{opts: opts, auth: newAuthenticator(opts.Password), pending: stagedRecords{dir: opts.Pending},
-		files: filepage.New()}
+	return &Server{opts: opts, auth: newAuthenticator(opts.Password),
+		pending: tempFileCleanupJournal{dir: opts.Pending},
+		files:   filepage.New()}
 }
 
 // Serve answers on l until ctx ends.
@@ -114,13 +115,13 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 // request is one request of a client.
 type request struct {
 	*Server
-	visitor
+	authenticatedClient
 	w          *deadlineWriter
 	r          *http.Request
 	root       *os.Root
-	name       string   // relative to root; "." is root itself
-	clientName string   // name as the client has spelled it
-	ifLists    []ifList // of the header If
+	name       string                  // relative to root; "." is root itself
+	clientName string                  // name as the client has spelled it
+	ifLists    []ifHeaderConditionList // of the header If
 }
 
 // isFromMac reports whether the client is the file system behind Finder.
@@ -169,7 +170,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cache-Control", "private, no-cache")
 
 	q := &request{Server: s, w: &deadlineWriter{ResponseWriter: w}, r: limitBody(w, r)}
-	q.w.conn, _ = r.Context().Value(batchConnKey{}).(*batchConn)
+	q.w.conn, _ = r.Context().Value(batchingConnContextKey{}).(*writeBatchingConn)
 	defer q.w.extendDeadline() // for the bytes that net/http still buffers
 	if err := q.serve(); err != nil && err != errAnswered {
 		q.fail(err)

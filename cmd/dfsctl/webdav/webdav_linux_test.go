@@ -323,7 +323,7 @@ func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var bare noPropertyCache
+	var bare propertyNegativeCache
 	changed := time.Unix(0, versionOf(info).changed)
 	later := changed.Add(time.Hour)
 	bare.add(info, changed)
@@ -436,7 +436,7 @@ func TestCutConnections(t *testing.T) {
 }
 
 func TestTurns(t *testing.T) {
-	var all nameLocks
+	var all pathSubtreeLocks
 	release, _ := all.acquire(t.Context(), "a/b")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -48,21 +48,21 @@ func probeDisk(data string) string {
 }
 
 // NotifyEnded tells the hook that the peer has ended by itself.
-func (h *Hook) NotifyEnded(ctx context.Context, code int, served bool) {
-	if h.target != "" {
-		h.notifyEnd(ctx, probeDisk(h.dataDir), fmt.Sprintf("it has ended with exit code %d", code), served)
+func (n *AlertNotifier) NotifyEnded(ctx context.Context, code int, served bool) {
+	if n.target != "" {
+		n.notifyEnd(ctx, probeDisk(n.dataDir), fmt.Sprintf("it has ended with exit code %d", code), served)
 	}
 }
 
 // notifyEnd calls the hook. A service manager repeats a failed start every few seconds, so a peer that has not served
 // is reported only once in crashResetAfter. A failed call does not count, because the network may be down during a
 // boot.
-func (h *Hook) notifyEnd(ctx context.Context, trouble, text string, served bool) {
-	marker := h.endMarkerPath(trouble)
+func (n *AlertNotifier) notifyEnd(ctx context.Context, trouble, text string, served bool) {
+	marker := n.endMarkerPath(trouble)
 	if info, err := os.Stat(marker); !served && err == nil && time.Since(info.ModTime()).Abs() < crashResetAfter {
 		return
 	}
-	if h.notifyFailure(ctx, trouble+text) && marker != "" && makeMarkerDir(filepath.Dir(marker)) == nil {
+	if n.notifyFailure(ctx, trouble+text) && marker != "" && makeMarkerDir(filepath.Dir(marker)) == nil {
 		os.WriteFile(marker, nil, 0o600) // otherwise the next start is reported too
 	}
 }
@@ -78,8 +78,8 @@ func makeMarkerDir(dir string) error {
 
 // endMarkerPath returns the file whose mtime says when the hook last heard of such an end, or "". It lies outside the
 // data directory, whose disk may be dead or full.
-func (h *Hook) endMarkerPath(trouble string) string {
-	sum := sha256.Sum256([]byte(trouble + h.dataDir))
+func (n *AlertNotifier) endMarkerPath(trouble string) string {
+	sum := sha256.Sum256([]byte(trouble + n.dataDir))
 	name := fmt.Sprintf("%x.failed", sum[:8])
 	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
 		return filepath.Join(dir, "dfs", name)

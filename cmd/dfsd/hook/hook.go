@@ -44,9 +44,9 @@ var transientKinds = []string{"peer silent", "peer stopped", "peer back", "cut o
 // majorityAway is the kind of an event that gets no number while it holds, because the log has stopped.
 const majorityAway = "majority away"
 
-// Hook passes the cluster's events to a program or a web address. It runs beside the daemon, which starts no programs,
-// and remembers across restarts which events it has passed on.
-type Hook struct {
+// AlertNotifier passes the cluster's events to a program or a web address. It runs beside the daemon, which starts no
+// programs, and remembers across restarts which events it has passed on.
+type AlertNotifier struct {
 	target          string // a command or an http address; "": there is no hook
 	name            string // of this peer; "": that of the machine
 	dataDir         string
@@ -58,10 +58,11 @@ type Hook struct {
 	settleTime      time.Duration // see predates
 	began           time.Time     // before the daemon's start
 
-	outage       majorityOutage
-	retries      alertQueue
-	state        atomic.Pointer[hookState] // holds even if hookFile cannot be written; nil before the first poll
-	crashLoopDue atomic.Bool               // a crash loop is still to be reported
+	outage  majorityOutage
+	retries alertQueue
+	// holds even if hookFile cannot be written; nil before the first poll
+	state        atomic.Pointer[savedAlertDeliveryState]
+	crashLoopDue atomic.Bool // a crash loop is still to be reported
 
 	mu        sync.Mutex
 	claimed   []admin.Event // see claim
@@ -70,9 +71,9 @@ type Hook struct {
 }
 
 // New returns the hook of a peer. Without the setting on-event it does nothing.
-func New(cfg peerconf.Config, log *slog.Logger) *Hook {
+func New(cfg peerconf.Config, log *slog.Logger) *AlertNotifier {
 	client := admin.NewClient(cfg.Data)
-	return &Hook{target: cfg.OnEvent, name: cfg.Name, dataDir: cfg.Data, log: log, began: time.Now(),
+	return &AlertNotifier{target: cfg.OnEvent, name: cfg.Name, dataDir: cfg.Data, log: log, began: time.Now(),
 		fetchEvents: client.Events, fetchSentAlerts: client.SentAlerts, grace: cfg.RepairAfter,
 		retryDelay: callRetryDelay, settleTime: settleTime}
 }
@@ -84,8 +85,8 @@ type majorityOutage struct {
 	reported  bool
 }
 
-// hookState is the content of hookFile.
-type hookState struct {
+// savedAlertDeliveryState is the content of hookFile.
+type savedAlertDeliveryState struct {
 	Schema int       `json:"schema"`
 	Told   uint64    `json:"told"`         // number of the last event
 	Set    time.Time `json:"set,omitzero"` // when the hook first ran
@@ -95,21 +96,21 @@ type hookState struct {
 }
 
 // Run passes on events until ctx ends.
-func (h *Hook) Run(ctx context.Context) {
-	if h.target == "" {
+func (n *AlertNotifier) Run(ctx context.Context) {
+	if n.target == "" {
 		return
 	}
 	var watching sync.WaitGroup
-	defer h.saveAlerts() // after an error, an event is repeated or skipped
+	defer n.saveAlerts() // after an error, an event is repeated or skipped
 	defer watching.Wait()
-	watching.Go(func() { h.retryLoop(ctx) })
-	watching.Go(func() { h.watchDaemon(ctx) })
+	watching.Go(func() { n.retryLoop(ctx) })
+	watching.Go(func() { n.watchDaemon(ctx) })
 
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		if err := errors.Join(h.deliverNewEvents(ctx), h.saveAlerts()); err != nil && ctx.Err() == nil {
-			h.log.Debug("cannot read the events for the hook", "err", err)
+		if err := errors.Join(n.deliverNewEvents(ctx), n.saveAlerts()); err != nil && ctx.Err() == nil {
+			n.log.Debug("cannot read the events for the hook", "err", err)
 		}
 		if !clock.Await(ctx, tick.C) {
 			return
@@ -118,53 +119,53 @@ func (h *Hook) Run(ctx context.Context) {
 }
 
 // deliverNewEvents passes on the events since the last check, except those from before the hook was set.
-func (h *Hook) deliverNewEvents(ctx context.Context) error {
-	state, known := h.loadState()
-	doc, err := h.fetchEvents(ctx, 0)
+func (n *AlertNotifier) deliverNewEvents(ctx context.Context) error {
+	state, known := n.loadState()
+	doc, err := n.fetchEvents(ctx, 0)
 	if err != nil {
 		return err
 	}
 
-	h.checkOutage(ctx, doc.Events, time.Now())
+	n.checkOutage(ctx, doc.Events, time.Now())
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
 
 	next := state
-	otherReceipts := sync.OnceValue(func() []string { return h.awaitTurn(ctx) })
+	otherReceipts := sync.OnceValue(func() []string { return n.awaitTurn(ctx) })
 	for _, e := range doc.Events {
 		if e.Number <= next.Told {
 			continue
 		}
 
 		// Without a saved state, the hook was only just set, so all listed events are old.
-		if known && !h.predates(e, state) && !slices.Contains(transientKinds, e.Kind) && h.claim(e) {
-			h.notifyOnce(ctx, e, &next, otherReceipts)
+		if known && !n.predates(e, state) && !slices.Contains(transientKinds, e.Kind) && n.claim(e) {
+			n.notifyOnce(ctx, e, &next, otherReceipts)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
 			}
 		}
 		next.Told = e.Number
 		if known {
-			err = h.saveState(next)
+			err = n.saveState(next)
 		}
 	}
 
 	if !known {
-		next.Set = h.began
-		return h.saveState(next)
+		next.Set = n.began
+		return n.saveState(next)
 	}
 	return err
 }
 
 // predates reports whether e happened before the hook was set. A peer that starts or joins learns the drive's earlier
 // events only after the first poll. Times count only for a short while, so that a wrong clock cannot silence the hook.
-func (h *Hook) predates(e admin.Event, state hookState) bool {
-	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < h.settleTime
+func (n *AlertNotifier) predates(e admin.Event, state savedAlertDeliveryState) bool {
+	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < n.settleTime
 }
 
 // checkOutage passes on this peer's event that most voters are away, once they have been for the grace time. Without
 // them no peer can be declared dead, so no other event would tell of it.
-func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.Time) {
+func (n *AlertNotifier) checkOutage(ctx context.Context, events []admin.Event, now time.Time) {
 	for _, e := range slices.Backward(events) {
 		if e.Number != 0 {
 			return // the log has worked since the earlier events
@@ -172,12 +173,12 @@ func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.T
 		if e.Kind != majorityAway {
 			continue
 		}
-		if !e.Time.Equal(h.outage.eventTime) {
-			h.outage = majorityOutage{eventTime: e.Time, firstSeen: now}
+		if !e.Time.Equal(n.outage.eventTime) {
+			n.outage = majorityOutage{eventTime: e.Time, firstSeen: now}
 		}
-		if !h.outage.reported && now.Sub(h.outage.firstSeen) >= h.grace {
-			h.outage.reported = true
-			h.notify(ctx, e)
+		if !n.outage.reported && now.Sub(n.outage.firstSeen) >= n.grace {
+			n.outage.reported = true
+			n.notify(ctx, e)
 		}
 		return
 	}
@@ -185,55 +186,55 @@ func (h *Hook) checkOutage(ctx context.Context, events []admin.Event, now time.T
 
 // loadState returns the state, and takes up the waiting events of the last run. An unreadable file counts as none,
 // because it must not silence the hook.
-func (h *Hook) loadState() (state hookState, known bool) {
-	if cached := h.state.Load(); cached != nil {
+func (n *AlertNotifier) loadState() (state savedAlertDeliveryState, known bool) {
+	if cached := n.state.Load(); cached != nil {
 		return *cached, true
 	}
-	if state, known = readStateFile(h.dataDir); !known {
+	if state, known = readStateFile(n.dataDir); !known {
 		return state, false
 	}
-	h.state.Store(&hookState{Told: state.Told, Set: state.Set, Receipts: state.Receipts})
+	n.state.Store(&savedAlertDeliveryState{Told: state.Told, Set: state.Set, Receipts: state.Receipts})
 	for _, a := range state.Waiting {
-		h.retries.add(a)
+		n.retries.add(a)
 	}
 	return state, true
 }
 
-func readStateFile(data string) (state hookState, known bool) {
+func readStateFile(data string) (state savedAlertDeliveryState, known bool) {
 	text, err := os.ReadFile(filepath.Join(data, hookFile))
 	if err != nil || json.Unmarshal(text, &state) != nil {
-		return hookState{}, false
+		return savedAlertDeliveryState{}, false
 	}
 	return state, true
 }
 
-func (h *Hook) saveState(state hookState) error {
+func (n *AlertNotifier) saveState(state savedAlertDeliveryState) error {
 	state.Schema = 1
-	state.Waiting = h.retries.takeSnapshot()
-	h.state.Store(&state)
+	state.Waiting = n.retries.takeSnapshot()
+	n.state.Store(&state)
 	text, err := json.Marshal(state)
 	if err != nil {
 		return err
 	}
-	return disk.Replace(h.dataDir, hookFile, append(text, '\n'))
+	return disk.Replace(n.dataDir, hookFile, append(text, '\n'))
 }
 
 // notify calls the hook, and repeats the call if it fails. It reports whether a call has succeeded. Otherwise a
 // warning or an error is left to retry.
-func (h *Hook) notify(ctx context.Context, e admin.Event) bool {
-	err := h.call(ctx, e, nil)
-	for try := 1; err != nil && try < callTries && clock.Sleep(ctx, h.retryDelay); try++ {
-		err = h.call(ctx, e, nil)
+func (n *AlertNotifier) notify(ctx context.Context, e admin.Event) bool {
+	err := n.call(ctx, e, nil)
+	for try := 1; err != nil && try < callTries && clock.Sleep(ctx, n.retryDelay); try++ {
+		err = n.call(ctx, e, nil)
 	}
 
 	if err != nil {
-		h.log.Warn("an event did not reach the hook", "kind", e.Kind, "text", e.Text, "err", err,
+		n.log.Warn("an event did not reach the hook", "kind", e.Kind, "text", e.Text, "err", err,
 			"next", "dfsctl events test")
 	}
 
 	redelivered := ctx.Err() != nil && e.Number != 0 // deliverNewEvents passes it on after the next start
 	if err != nil && e.Severity != admin.SeverityInfo && !redelivered {
-		h.retries.add(pendingAlert{Event: e})
+		n.retries.add(pendingAlert{Event: e})
 	}
 	return err == nil
 }
@@ -247,8 +248,8 @@ func eventText(e admin.Event) string {
 }
 
 // call calls the hook once. The output of a command goes to out, which may be nil.
-func (h *Hook) call(ctx context.Context, event admin.Event, out io.Writer) error {
-	event.Peer = cmp.Or(event.Peer, h.peerName()) // only the log adds the name
+func (n *AlertNotifier) call(ctx context.Context, event admin.Event, out io.Writer) error {
+	event.Peer = cmp.Or(event.Peer, n.peerName()) // only the log adds the name
 	event.Text = eventText(event)
 	text, err := json.Marshal(event)
 	if err != nil {
@@ -258,10 +259,10 @@ func (h *Hook) call(ctx context.Context, event admin.Event, out io.Writer) error
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
-	if !strings.HasPrefix(h.target, "http://") && !strings.HasPrefix(h.target, "https://") {
-		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", h.target)
+	if !strings.HasPrefix(n.target, "http://") && !strings.HasPrefix(n.target, "https://") {
+		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", n.target)
 		if runtime.GOOS == "windows" {
-			cmd = exec.CommandContext(ctx, "cmd", "/C", h.target)
+			cmd = exec.CommandContext(ctx, "cmd", "/C", n.target)
 		}
 		cmd.Stdin = bytes.NewReader(text)
 		cmd.Stdout = out
@@ -278,7 +279,7 @@ func (h *Hook) call(ctx context.Context, event admin.Event, out io.Writer) error
 		return nil
 	}
 
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.target, bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.target, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}

@@ -33,8 +33,8 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 	}))
 	defer server.Close()
 	var all []admin.Event
-	h := func() *Hook { // as after a restart
-		return &Hook{target: server.URL, log: slog.New(slog.DiscardHandler),
+	h := func() *AlertNotifier { // as after a restart
+		return &AlertNotifier{target: server.URL, log: slog.New(slog.DiscardHandler),
 			fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil }}
 	}
 	data := t.TempDir()
@@ -57,7 +57,7 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 }
 
 // listening returns a hook that notes the kinds of its events.
-func listening(t *testing.T, events *[]admin.Event) (h *Hook, kinds func() []string) {
+func listening(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds func() []string) {
 	var mu sync.Mutex
 	var got []string
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -70,7 +70,8 @@ func listening(t *testing.T, events *[]admin.Event) (h *Hook, kinds func() []str
 		got = append(got, e.Kind)
 	}))
 	t.Cleanup(server.Close)
-	h = &Hook{target: server.URL, dataDir: t.TempDir(), log: slog.New(slog.DiscardHandler), grace: 10 * time.Minute,
+	h = &AlertNotifier{target: server.URL, dataDir: t.TempDir(), log: slog.New(slog.DiscardHandler),
+		grace:       10 * time.Minute,
 		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
 	return h, func() []string {
 		mu.Lock()
@@ -140,7 +141,7 @@ func TestTheHookIsACommand(t *testing.T) {
 		t.Skip("the command is one of a Unix shell")
 	}
 	out := filepath.Join(t.TempDir(), "out")
-	h := &Hook{target: `printf "%s: %s " "$DFS_EVENT_PEER" "$DFS_EVENT_KIND" > ` + out + `; cat >> ` + out}
+	h := &AlertNotifier{target: `printf "%s: %s " "$DFS_EVENT_PEER" "$DFS_EVENT_KIND" > ` + out + `; cat >> ` + out}
 	e := admin.Event{Kind: "disk", Peer: "host-a", Text: "$(full)"}
 	text, err := json.Marshal(e)
 	if err == nil {

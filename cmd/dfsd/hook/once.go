@@ -39,9 +39,9 @@ func PostCommand(address string) string {
 }
 
 // hasSharedReceiver reports whether the hook is known to reach the same receiver from each machine.
-func (h *Hook) hasSharedReceiver() bool {
-	return strings.HasPrefix(h.target, postCommandPrefix) && strings.HasSuffix(h.target, postCommandSuffix) &&
-		!loopback.MatchString(h.target)
+func (n *AlertNotifier) hasSharedReceiver() bool {
+	return strings.HasPrefix(n.target, postCommandPrefix) && strings.HasSuffix(n.target, postCommandSuffix) &&
+		!loopback.MatchString(n.target)
 }
 
 // Receipts returns the receipts of the last events that have reached the address of a peer's hook.
@@ -51,18 +51,18 @@ func Receipts(data string) []string {
 }
 
 // receipt identifies a message and its address, and shows neither.
-func (h *Hook) receipt(e admin.Event) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", h.target, e.Time.UnixNano(), e.Kind, eventText(e)))
+func (n *AlertNotifier) receipt(e admin.Event) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", n.target, e.Time.UnixNano(), e.Kind, eventText(e)))
 	return fmt.Sprintf("%x", sum[:8])
 }
 
 // awaitTurn gives the peers ahead of this one time to send their events, and returns the receipts of all others.
-func (h *Hook) awaitTurn(ctx context.Context) []string {
-	sent, _ := h.fetchSentAlerts(ctx) // after an error, an event may arrive twice
+func (n *AlertNotifier) awaitTurn(ctx context.Context) []string {
+	sent, _ := n.fetchSentAlerts(ctx) // after an error, an event may arrive twice
 	receipts := sent.Receipts
 	end := time.Now().Add(time.Duration(min(sent.Ahead, turnsMax)) * turnDelay)
 	for time.Now().Before(end) && clock.Sleep(ctx, pollInterval) { // a peer may send, and go off before the end
-		sent, _ = h.fetchSentAlerts(ctx)
+		sent, _ = n.fetchSentAlerts(ctx)
 		receipts = append(receipts, sent.Receipts...)
 	}
 	return receipts
@@ -70,13 +70,15 @@ func (h *Hook) awaitTurn(ctx context.Context) []string {
 
 // notifyOnce is notify, unless another peer has a receipt for e. It adds the receipt to state if e has arrived either
 // way.
-func (h *Hook) notifyOnce(ctx context.Context, e admin.Event, state *hookState, others func() []string) {
-	if !h.hasSharedReceiver() {
-		h.notify(ctx, e)
+func (n *AlertNotifier) notifyOnce(
+	ctx context.Context, e admin.Event, state *savedAlertDeliveryState, others func() []string,
+) {
+	if !n.hasSharedReceiver() {
+		n.notify(ctx, e)
 		return
 	}
-	receipt := h.receipt(e)
-	if slices.Contains(others(), receipt) || (ctx.Err() == nil && h.notify(ctx, e)) {
+	receipt := n.receipt(e)
+	if slices.Contains(others(), receipt) || (ctx.Err() == nil && n.notify(ctx, e)) {
 		all := append(state.Receipts, receipt)
 		state.Receipts = all[max(0, len(all)-receiptsMax):]
 	}

@@ -49,12 +49,12 @@ func TestOneAddressGetsEachEventOnce(t *testing.T) {
 
 // passOneEvent shows an event to the hooks of several peers at the same moment. The first one soon goes off.
 func passOneEvent(t *testing.T, targets []string) {
-	var hooks []*Hook
+	var hooks []*AlertNotifier
 	began := time.Now()
 	for ahead, target := range targets {
 		h := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
 		h.retryDelay = 0
-		h.state.Store(&hookState{})
+		h.state.Store(&savedAlertDeliveryState{})
 		h.fetchEvents = func(context.Context, uint64) (admin.Events, error) {
 			return admin.Events{Events: []admin.Event{{Number: 1, Kind: "peer away"}}}, nil
 		}

@@ -90,15 +90,15 @@ func (q *alertQueue) takeSnapshot() (alerts []pendingAlert) {
 }
 
 // retryLoop repeats failed calls until ctx ends. It delays no new event, and never waits for the data directory.
-func (h *Hook) retryLoop(ctx context.Context) {
+func (n *AlertNotifier) retryLoop(ctx context.Context) {
 	for clock.Sleep(ctx, pollInterval) {
-		for _, a := range h.retries.dueAlerts() {
-			err := h.call(ctx, a.Event, nil)
+		for _, a := range n.retries.dueAlerts() {
+			err := n.call(ctx, a.Event, nil)
 			if err != nil && ctx.Err() != nil {
 				return
 			}
-			if h.retries.recordAttempt(a, err == nil) && err != nil {
-				h.log.Warn("an event has not reached the hook for a day, and is given up", "kind", a.Event.Kind,
+			if n.retries.recordAttempt(a, err == nil) && err != nil {
+				n.log.Warn("an event has not reached the hook for a day, and is given up", "kind", a.Event.Kind,
 					"text", a.Event.Text, "err", err)
 			}
 		}
@@ -106,9 +106,9 @@ func (h *Hook) retryLoop(ctx context.Context) {
 }
 
 // saveAlerts writes hookFile if the waiting events have changed.
-func (h *Hook) saveAlerts() error {
-	if state := h.state.Load(); state != nil && h.retries.hasUnsaved() {
-		return h.saveState(*state)
+func (n *AlertNotifier) saveAlerts() error {
+	if state := n.state.Load(); state != nil && n.retries.hasUnsaved() {
+		return n.saveState(*state)
 	}
 	return nil
 }

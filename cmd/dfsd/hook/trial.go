@@ -11,19 +11,19 @@ import (
 
 // SendTest answers `dfsctl events test`. dfsctl does not call the hook itself, because a service has other variables
 // and rights than a shell.
-func (h *Hook) SendTest(ctx context.Context, severity string) (admin.Event, error) {
-	if h.target == "" {
+func (n *AlertNotifier) SendTest(ctx context.Context, severity string) (admin.Event, error) {
+	if n.target == "" {
 		return admin.Event{}, fault.New("hook", fault.NotExist, "this peer has none")
 	}
-	e := admin.Event{Time: time.Now().UTC(), Kind: "test", Severity: severity, Peer: h.peerName(),
+	e := admin.Event{Time: time.Now().UTC(), Kind: "test", Severity: severity, Peer: n.peerName(),
 		Text: "this is a test of the alert"}
-	return e, h.callWithOutput(ctx, e)
+	return e, n.callWithOutput(ctx, e)
 }
 
 // callWithOutput calls the hook once. Its error includes the last output of a command.
-func (h *Hook) callWithOutput(ctx context.Context, e admin.Event) error {
+func (n *AlertNotifier) callWithOutput(ctx context.Context, e admin.Event) error {
 	var out outputTail
-	err := h.call(ctx, e, &out)
+	err := n.call(ctx, e, &out)
 	if err == nil {
 		return nil
 	}

@@ -27,37 +27,37 @@ const (
 )
 
 // notifyFailure tells the hook of a failure of this peer, and reports whether that has succeeded.
-func (h *Hook) notifyFailure(ctx context.Context, text string) bool {
-	return h.target != "" && h.notify(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
-		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + h.dataDir})
+func (n *AlertNotifier) notifyFailure(ctx context.Context, text string) bool {
+	return n.target != "" && n.notify(ctx, admin.Event{Time: time.Now().UTC(), Kind: peerFailed,
+		Severity: admin.SeverityError, Text: text + "; next: read its log, and run dfsd doctor --data " + n.dataDir})
 }
 
-func (h *Hook) peerName() string {
+func (n *AlertNotifier) peerName() string {
 	host, _ := os.Hostname()
-	return cmp.Or(h.name, host)
+	return cmp.Or(n.name, host)
 }
 
 // RecordCrash notes that the daemon has ended and will be restarted.
-func (h *Hook) RecordCrash() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if time.Since(h.lastCrash) > crashResetAfter {
-		h.crashes = 0
+func (n *AlertNotifier) RecordCrash() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if time.Since(n.lastCrash) > crashResetAfter {
+		n.crashes = 0
 	}
-	h.crashes++
-	h.lastCrash = time.Now()
-	if h.crashes == loopCrashes {
-		h.crashLoopDue.Store(true)
+	n.crashes++
+	n.lastCrash = time.Now()
+	if n.crashes == loopCrashes {
+		n.crashLoopDue.Store(true)
 	}
 }
 
 // watchDaemon reports crash loops, a silent daemon and stuck events about disks, until ctx ends. It counts ticks
 // instead of reading the clock, so that a machine's sleep is no silence.
-func (h *Hook) watchDaemon(ctx context.Context) {
+func (n *AlertNotifier) watchDaemon(ctx context.Context) {
 	var poller sync.WaitGroup
 	defer poller.Wait()
 	answers := make(chan []admin.Event)
-	poller.Go(func() { h.pollEvents(ctx, answers) }) // even the look-up of the socket can hang
+	poller.Go(func() { n.pollEvents(ctx, answers) }) // even the look-up of the socket can hang
 
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -70,24 +70,24 @@ func (h *Hook) watchDaemon(ctx context.Context) {
 		case events := <-answers:
 			silent = 0
 			limit = silentAfter
-			waiting = h.notifyStuckEvents(ctx, events, waiting)
+			waiting = n.notifyStuckEvents(ctx, events, waiting)
 		case <-tick.C:
-			if h.crashLoopDue.Swap(false) {
-				h.notifyFailure(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again",
+			if n.crashLoopDue.Swap(false) {
+				n.notifyFailure(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again",
 					loopCrashes))
 			}
 			silent += pollInterval
 			if silent == limit {
-				h.notifyFailure(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
+				n.notifyFailure(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
 			}
 		}
 	}
 }
 
 // pollEvents sends the daemon's events whenever it answers.
-func (h *Hook) pollEvents(ctx context.Context, answers chan<- []admin.Event) {
+func (n *AlertNotifier) pollEvents(ctx context.Context, answers chan<- []admin.Event) {
 	for clock.Sleep(ctx, pollInterval) {
-		if doc, err := h.fetchEvents(ctx, 0); err == nil {
+		if doc, err := n.fetchEvents(ctx, 0); err == nil {
 			select {
 			case answers <- doc.Events:
 			case <-ctx.Done():
@@ -98,19 +98,19 @@ func (h *Hook) pollEvents(ctx context.Context, answers chan<- []admin.Event) {
 
 // notifyStuckEvents passes on the events about disks that deliverNewEvents has not reached in time. It takes and
 // returns how long each has waited, by its time.
-func (h *Hook) notifyStuckEvents(
+func (n *AlertNotifier) notifyStuckEvents(
 	ctx context.Context, events []admin.Event, before map[int64]time.Duration,
 ) map[int64]time.Duration {
 	waiting := map[int64]time.Duration{}
-	state := h.state.Load()
+	state := n.state.Load()
 	for _, e := range events {
 		if e.Kind != "disk" || (e.Number != 0 && (state == nil || e.Number <= state.Told)) {
 			continue
 		}
 		eventTime := e.Time.UnixNano()
 		waiting[eventTime] = before[eventTime] + pollInterval
-		if waiting[eventTime] == stuckAfter && h.claim(e) {
-			h.notify(ctx, e)
+		if waiting[eventTime] == stuckAfter && n.claim(e) {
+			n.notify(ctx, e)
 		}
 	}
 	return waiting
@@ -118,18 +118,18 @@ func (h *Hook) notifyStuckEvents(
 
 // claim reports whether the caller is the first to pass on e. Both deliverNewEvents and watchDaemon pass on events
 // about disks.
-func (h *Hook) claim(e admin.Event) bool {
+func (n *AlertNotifier) claim(e admin.Event) bool {
 	const remembered = 1024 // as many as the daemon lists
 	if e.Kind != "disk" {
 		return true
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if slices.ContainsFunc(h.claimed, func(c admin.Event) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if slices.ContainsFunc(n.claimed, func(c admin.Event) bool {
 		return c.Time.Equal(e.Time) && (c.Number == 0 || e.Number == 0 || c.Number == e.Number)
 	}) {
 		return false
 	}
-	h.claimed = append(h.claimed[max(0, len(h.claimed)-remembered):], e)
+	n.claimed = append(n.claimed[max(0, len(n.claimed)-remembered):], e)
 	return true
 }

@@ -16,33 +16,33 @@ const (
 )
 
 // Activity implements admin.ManagedPeer.
-func (o *Observer) Activity(_ context.Context, day bool) (admin.Activity, error) {
-	return o.activity.report(time.Now(), day), nil
+func (csr *ClusterStatusReporter) Activity(_ context.Context, day bool) (admin.Activity, error) {
+	return csr.activity.report(time.Now(), day), nil
 }
 
 // RecordActivity samples this peer's counters until ctx ends.
-func (o *Observer) RecordActivity(ctx context.Context) error {
+func (csr *ClusterStatusReporter) RecordActivity(ctx context.Context) error {
 	for range clock.Ticks(ctx, sampleInterval) {
-		if !o.Started.Load() {
+		if !csr.Started.Load() {
 			continue
 		}
-		if space := o.spaceStatus(); space != nil {
-			o.activity.add(time.Now(), o.readCounters(), *space)
+		if space := csr.spaceStatus(); space != nil {
+			csr.activity.add(time.Now(), csr.readCounters(), *space)
 		}
 	}
 	return nil
 }
 
-// activityCounters count bytes and requests.
-type activityCounters struct{ read, written, sent, received, operations uint64 }
+// ioTrafficCounters count bytes and requests.
+type ioTrafficCounters struct{ read, written, sent, received, operations uint64 }
 
-func (o *Observer) readCounters() activityCounters {
-	stats := o.Mounted.Figures()
-	counters := activityCounters{read: stats.Read, written: stats.Wrote}
+func (csr *ClusterStatusReporter) readCounters() ioTrafficCounters {
+	stats := csr.Mounted.Figures()
+	counters := ioTrafficCounters{read: stats.Read, written: stats.Wrote}
 	for _, k := range stats.Kinds {
 		counters.operations += k.Count()
 	}
-	for _, link := range o.Net.TrafficStats() {
+	for _, link := range csr.Net.TrafficStats() {
 		counters.sent += link.Sent
 		counters.received += link.Received
 	}
@@ -50,7 +50,7 @@ func (o *Observer) readCounters() activityCounters {
 }
 
 // addDelta adds the growth from prev to now. A counter that has fallen adds nothing.
-func (c *activityCounters) addDelta(prev, now activityCounters) {
+func (c *ioTrafficCounters) addDelta(prev, now ioTrafficCounters) {
 	c.read += now.read - min(prev.read, now.read)
 	c.written += now.written - min(prev.written, now.written)
 	c.sent += now.sent - min(prev.sent, now.sent)
@@ -58,50 +58,50 @@ func (c *activityCounters) addDelta(prev, now activityCounters) {
 	c.operations += now.operations - min(prev.operations, now.operations)
 }
 
-// activityHistory remembers the last hour and the last day in two rings of fixed size. The zero value is empty.
-type activityHistory struct {
+// ioTrafficHistory remembers the last hour and the last day in two rings of fixed size. The zero value is empty.
+type ioTrafficHistory struct {
 	mu         sync.Mutex
 	lastSample time.Time
-	last       activityCounters
-	hour       [time.Hour / hourStep]activityBucket
-	day        [24 * time.Hour / dayStep]activityBucket
+	last       ioTrafficCounters
+	hour       [time.Hour / hourStep]ioTrafficTimeBucket
+	day        [24 * time.Hour / dayStep]ioTrafficTimeBucket
 }
 
-// activityBucket has the sums of the samples that began in one step of a ring.
-type activityBucket struct {
+// ioTrafficTimeBucket has the sums of the samples that began in one step of a ring.
+type ioTrafficTimeBucket struct {
 	start   time.Time
 	covered time.Duration
-	sums    activityCounters
+	sums    ioTrafficCounters
 	space   admin.SpaceStatus
 }
 
 // bucketAt returns the place in a ring for the step that begins at start. An older step may still be there.
-func bucketAt(ring []activityBucket, length time.Duration, start time.Time) *activityBucket {
+func bucketAt(ring []ioTrafficTimeBucket, length time.Duration, start time.Time) *ioTrafficTimeBucket {
 	return &ring[uint64(start.Unix()/int64(length/time.Second))%uint64(len(ring))]
 }
 
 // add takes a sample. A long time since the last one stays a gap: the machine slept, or its clock was set.
-func (a *activityHistory) add(now time.Time, c activityCounters, space admin.SpaceStatus) {
+func (h *ioTrafficHistory) add(now time.Time, c ioTrafficCounters, space admin.SpaceStatus) {
 	now = now.Round(0) // the monotonic clock stands still while a machine sleeps
 
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	began := a.lastSample
-	prev := a.last
-	a.lastSample = now
-	a.last = c
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	began := h.lastSample
+	prev := h.last
+	h.lastSample = now
+	h.last = c
 	passed := now.Sub(began)
 	if passed <= 0 || passed > hourStep {
 		return
 	}
 
-	for length, ring := range map[time.Duration][]activityBucket{hourStep: a.hour[:], dayStep: a.day[:]} {
+	for length, ring := range map[time.Duration][]ioTrafficTimeBucket{hourStep: h.hour[:], dayStep: h.day[:]} {
 		start := began.Truncate(length)
 		bucket := bucketAt(ring, length, start)
 
 		// The bucket may still hold a step from the ring's previous round.
 		if !bucket.start.Equal(start) {
-			*bucket = activityBucket{start: start}
+			*bucket = ioTrafficTimeBucket{start: start}
 		}
 		bucket.covered += passed
 		bucket.space = space
@@ -110,20 +110,20 @@ func (a *activityHistory) add(now time.Time, c activityCounters, space admin.Spa
 }
 
 // report returns the hour or the day that ends with the step of now.
-func (a *activityHistory) report(now time.Time, day bool) admin.Activity {
+func (h *ioTrafficHistory) report(now time.Time, day bool) admin.Activity {
 	length := hourStep
-	ring := a.hour[:]
+	ring := h.hour[:]
 	if day {
 		length = dayStep
-		ring = a.day[:]
+		ring = h.day[:]
 	}
 
 	to := now.Truncate(length).Add(length).UTC()
 	doc := admin.Activity{From: to.Add(-length * time.Duration(len(ring))), To: to,
 		StepSeconds: int(length / time.Second), Steps: []admin.ActivityStep{}}
 
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for start := doc.From; start.Before(to); start = start.Add(length) {
 		bucket := bucketAt(ring, length, start)
 		if !bucket.start.Equal(start) {

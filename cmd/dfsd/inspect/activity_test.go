@@ -8,8 +8,8 @@ import (
 )
 
 func TestActivity(t *testing.T) {
-	var a activityHistory
-	var c activityCounters
+	var a ioTrafficHistory
+	var c ioTrafficCounters
 	now := time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
 	work := func(d time.Duration, perSecond uint64) {
 		for end := now.Add(d); now.Before(end); {

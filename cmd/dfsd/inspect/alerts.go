@@ -20,16 +20,16 @@ const (
 	receiptsMax     = 64 << 10            // bytes of a message
 )
 
-// receiptsMessage is the empty question, and the answer.
-type receiptsMessage struct{ Words []byte }
+// sentAlertsMessage is the empty question, and the answer.
+type sentAlertsMessage struct{ Words []byte }
 
-func (*receiptsMessage) Kind() wire.Kind             { return KindReceipts }
-func (m *receiptsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *receiptsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *receiptsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Words, receiptsMax) }
+func (*sentAlertsMessage) Kind() wire.Kind             { return KindReceipts }
+func (m *sentAlertsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *sentAlertsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *sentAlertsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Words, receiptsMax) }
 
-// AlertReceipts carries receipts between the hooks of the admins' peers.
-type AlertReceipts struct {
+// SentAlertExchange carries receipts between the hooks of the admins' peers.
+type SentAlertExchange struct {
 	Roster   *roster.Roster
 	Net      *peer.Net
 	Levels   level.FormatLevelSource
@@ -38,17 +38,17 @@ type AlertReceipts struct {
 }
 
 // ServeReceipts answers KindReceipts.
-func (a *AlertReceipts) ServeReceipts(
+func (a *SentAlertExchange) ServeReceipts(
 	context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage,
 ) (wire.Message, error) {
 	if a.Receipts == nil {
-		return &receiptsMessage{}, nil
+		return &sentAlertsMessage{}, nil
 	}
-	return &receiptsMessage{[]byte(strings.Join(a.Receipts(a.Data), " "))}, nil
+	return &sentAlertsMessage{[]byte(strings.Join(a.Receipts(a.Data), " "))}, nil
 }
 
 // SentAlerts implements admin.ManagedPeer. A peer that does not answer has sent nothing.
-func (a *AlertReceipts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
+func (a *SentAlertExchange) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
 	if a.Levels.Level() < level.NoSurprises {
 		return sent, nil
 	}
@@ -57,15 +57,15 @@ func (a *AlertReceipts) SentAlerts(ctx context.Context) (sent admin.SentAlerts, 
 	defer cancel()
 
 	peers := peersByRank(a.Roster.View())
-	replies := make([]*receiptsMessage, len(peers))
+	replies := make([]*sentAlertsMessage, len(peers))
 	var calls sync.WaitGroup
 	for i, p := range peers {
 		if p.ID == a.Roster.Self || p.Role != cluster.Admin || p.Seen == cluster.Dead {
 			continue
 		}
 		calls.Go(func() {
-			var reply receiptsMessage
-			if a.Net.Call(ctx, p.ID, &receiptsMessage{}, &reply) == nil {
+			var reply sentAlertsMessage
+			if a.Net.Call(ctx, p.ID, &sentAlertsMessage{}, &reply) == nil {
 				replies[i] = &reply
 			}
 		})

@@ -29,8 +29,8 @@ const (
 	auditTries      = 60
 )
 
-// Auditor records administrative acts: at once in the daemon's log, and then in that of the cluster.
-type Auditor struct {
+// AdminAuditLogger records administrative acts: at once in the daemon's log, and then in that of the cluster.
+type AdminAuditLogger struct {
 	log    *slog.Logger
 	store  *drive.MetaStore
 	roster *roster.Roster
@@ -39,13 +39,13 @@ type Auditor struct {
 }
 
 // NewAuditor returns the auditor of the peer that has this roster.
-func NewAuditor(store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger) *Auditor {
-	return &Auditor{log: log, store: store, roster: members, users: users,
+func NewAuditor(store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger) *AdminAuditLogger {
+	return &AdminAuditLogger{log: log, store: store, roster: members, users: users,
 		queue: make(chan state.ClusterEventNotice, auditQueueMax)}
 }
 
 // Record implements admin.ManagedPeer.
-func (a *Auditor) Record(act admin.Act) {
+func (a *AdminAuditLogger) Record(act admin.Act) {
 	act.Peer = a.roster.NameOf(a.roster.Self)
 	object, result := redactAct(act)
 	a.log.Info("audit", "who", act.Who, "what", act.What, "on", object, "result", result)
@@ -69,7 +69,7 @@ func redactAct(act admin.Act) (object, result string) {
 }
 
 // Run logs the recorded acts until ctx ends.
-func (a *Auditor) Run(ctx context.Context) error {
+func (a *AdminAuditLogger) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -82,7 +82,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 	}
 }
 
-func (a *Auditor) proposeNotice(ctx context.Context, notice state.ClusterEventNotice) bool {
+func (a *AdminAuditLogger) proposeNotice(ctx context.Context, notice state.ClusterEventNotice) bool {
 	if a.store.Machine.Level() < level.Roles {
 		return false
 	}
@@ -93,7 +93,7 @@ func (a *Auditor) proposeNotice(ctx context.Context, notice state.ClusterEventNo
 }
 
 // Audit implements admin.ManagedPeer.
-func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
+func (a *AdminAuditLogger) Audit(context.Context) (doc admin.Audit, err error) {
 	var notices []state.ClusterEventNotice
 	err = a.store.ReadFacts(func(v state.View) (err error) {
 		notices, err = v.Audit()
@@ -113,14 +113,14 @@ func (a *Auditor) Audit(context.Context) (doc admin.Audit, err error) {
 }
 
 // RecordJoin records that a machine used a token, or was refused.
-func (a *Auditor) RecordJoin(from string, req identity.JoinRequest, err error) {
+func (a *AdminAuditLogger) RecordJoin(from string, req identity.JoinRequest, err error) {
 	a.Record(admin.Act{Who: admin.Printable(req.Name + " at " + from), What: "join", On: req.TokenID.String(),
 		Result: admin.ResultOf(err)})
 }
 
 // RecordLayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does
 // for them. Other users can only set that of their own directories. They must not fill the audit.
-func (a *Auditor) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
+func (a *AdminAuditLogger) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
 	who := admin.CallerCredentials{UID: a.users.Here(c.UID)}
 	if who.IsOrdinary() {
 		return

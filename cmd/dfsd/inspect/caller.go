@@ -17,21 +17,21 @@ const mayList = acl.MayRead | acl.MaySearch
 // nobody is the user and the group that root is on a machine without the role admin.
 const nobody = 65534
 
-// driveUser is the user who has sent a request, with the rights that this user has in the mount. The zero value is
+// requestingUser is the user who has sent a request, with the rights that this user has in the mount. The zero value is
 // root.
-type driveUser struct{ acl.Subject }
+type requestingUser struct{ acl.Subject }
 
 // callerOf returns the user who has sent a request.
-func (in *Inspector) callerOf(ctx context.Context) driveUser {
-	return newDriveUser(toDriveIDs(in.IDs, admin.CallerOf(ctx)), in.Roster.Role())
+func (fas *FileAdminService) callerOf(ctx context.Context) requestingUser {
+	return newDriveUser(toDriveIDs(fas.IDs, admin.CallerOf(ctx)), fas.Roster.Role())
 }
 
 // actorOf returns the user whose rights limit an administrative request. The daemon's own user counts as root.
-func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) driveUser {
+func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) requestingUser {
 	if c := admin.CallerOf(ctx); c.IsOrdinary() {
 		return newDriveUser(toDriveIDs(ids, c), role)
 	}
-	return driveUser{}
+	return requestingUser{}
 }
 
 // toDriveIDs returns a user of this machine with the numbers of the drive.
@@ -44,7 +44,7 @@ func toDriveIDs(ids people.IDs, c admin.CallerCredentials) admin.CallerCredentia
 }
 
 // newDriveUser returns c as a user of a machine with this role.
-func newDriveUser(c admin.CallerCredentials, role cluster.Role) driveUser {
+func newDriveUser(c admin.CallerCredentials, role cluster.Role) requestingUser {
 	groups := slices.Clone(c.Groups)
 	if role != cluster.Admin {
 		if c.UID == 0 {
@@ -53,16 +53,16 @@ func newDriveUser(c admin.CallerCredentials, role cluster.Role) driveUser {
 		}
 		groups = slices.DeleteFunc(groups, func(g uint32) bool { return g == 0 })
 	}
-	return driveUser{acl.Subject{UID: c.UID, In: func(g uint32) bool { return slices.Contains(groups, g) }}}
+	return requestingUser{acl.Subject{UID: c.UID, In: func(g uint32) bool { return slices.Contains(groups, g) }}}
 }
 
 // hasRights reports whether u has all rights of want.
-func (u driveUser) hasRights(perms acl.FilePerms, want uint32) bool {
+func (u requestingUser) hasRights(perms acl.FilePerms, want uint32) bool {
 	return u.UID == 0 || perms.May(u.Subject, want)
 }
 
 // canAccess is hasRights for an inode of v.
-func (u driveUser) canAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32) (bool, error) {
+func (u requestingUser) canAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32) (bool, error) {
 	if u.UID == 0 {
 		return true, nil
 	}
@@ -71,7 +71,7 @@ func (u driveUser) canAccess(v *meta.MaintenanceQueryView, inode meta.Inode, wan
 }
 
 // checkAccess returns fault.Permission unless u has all rights of want to inode, the inode of path.
-func (u driveUser) checkAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32, path string) error {
+func (u requestingUser) checkAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32, path string) error {
 	ok, err := u.canAccess(v, inode, want)
 	if err == nil && !ok {
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
@@ -80,7 +80,7 @@ func (u driveUser) checkAccess(v *meta.MaintenanceQueryView, inode meta.Inode, w
 }
 
 // list is v.List, or returns fault.Permission unless u may read and search the directory.
-func (u driveUser) list(
+func (u requestingUser) list(
 	v *meta.MaintenanceQueryView, dir meta.Ino, after meta.DirCursor, limit int,
 ) ([]meta.Dentry, error) {
 	d, err := v.Stat(dir)
@@ -94,26 +94,26 @@ func (u driveUser) list(
 }
 
 // checkOwner returns fault.Permission unless u is root or the owner of the thing with this name.
-func (u driveUser) checkOwner(op, name string, owner uint32) error {
+func (u requestingUser) checkOwner(op, name string, owner uint32) error {
 	if u.UID == 0 || u.UID == owner {
 		return nil
 	}
 	return fault.Advise(fault.New(op, fault.Permission, "%q is not yours", name), "the same command with sudo")
 }
 
-// searchCheckedView is a view in which a user looks up names only in the directories that this user may search.
-type searchCheckedView struct {
+// permissionCheckedView is a view in which a user looks up names only in the directories that this user may search.
+type permissionCheckedView struct {
 	*meta.MaintenanceQueryView
-	user driveUser
+	user requestingUser
 }
 
-func (s searchCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
-	d, err := s.Stat(dir)
+func (v permissionCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
+	d, err := v.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
-		err = s.user.checkAccess(s.MaintenanceQueryView, d, acl.MaySearch, name)
+		err = v.user.checkAccess(v.MaintenanceQueryView, d, acl.MaySearch, name)
 	}
 	if err != nil {
 		return meta.Inode{}, err
 	}
-	return s.MaintenanceQueryView.Lookup(dir, name)
+	return v.MaintenanceQueryView.Lookup(dir, name)
 }

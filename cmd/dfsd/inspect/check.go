@@ -11,13 +11,13 @@ import (
 	"dfs/fs/meta"
 )
 
-func (in *Inspector) checker() check.Checker {
-	return check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs, CatchUp: in.catchUp}
+func (fas *FileAdminService) checker() check.Checker {
+	return check.Checker{Store: fas.Store, Roster: fas.Roster, Upkeep: fas.Upkeep, Logs: fas.Logs, CatchUp: fas.catchUp}
 }
 
 // Fsck implements admin.ManagedPeer.
-func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
-	err = in.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
+func (fas *FileAdminService) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
+	err = fas.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
 		doc.Add(p, admin.DamagedMax)
 		return nil
 	})
@@ -25,9 +25,11 @@ func (in *Inspector) Fsck(ctx context.Context, path string, quick bool) (doc adm
 }
 
 // FsckParts implements admin.ManagedPeer.
-func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
+func (fas *FileAdminService) FsckParts(
+	ctx context.Context, path string, quick bool, send func(admin.FsckPart) error,
+) error {
 	var top meta.Inode
-	err := in.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err := fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		top = i
 		return nil
 	})
@@ -35,7 +37,7 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 		return err
 	}
 
-	return in.checker().Fsck(ctx, path, top, quick, func(report check.FsckReport) error {
+	return fas.checker().Fsck(ctx, path, top, quick, func(report check.FsckReport) error {
 		doc := admin.Fsck{Path: path, Files: report.Files, Extents: report.Extents, Bytes: report.Bytes,
 			Bad:          report.Bad,
 			DamagedFiles: report.DamagedFiles}
@@ -52,13 +54,13 @@ func (in *Inspector) FsckParts(ctx context.Context, path string, quick bool, sen
 }
 
 // markSafeExtents says which extents of where are safe. extents has the same extents.
-func (in *Inspector) markSafeExtents(
+func (fas *FileAdminService) markSafeExtents(
 	ctx context.Context, v *meta.MaintenanceQueryView, where *admin.Where, layout placement.Layout, extents extent.Map,
 ) {
-	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(whereLogsTimeout))
+	ctx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(whereLogsTimeout))
 	defer cancel()
 	state := func(n, k int) *string { return &where.Extents[n].Replicas[k].State }
-	for n, why := range in.checker().UnsafeReasons(ctx, v, layout, extents, state) {
+	for n, why := range fas.checker().UnsafeReasons(ctx, v, layout, extents, state) {
 		where.Extents[n].Safe = why == ""
 		if why != "" && where.Unsafe == "" {
 			where.Unsafe = fmt.Sprintf("the extent at %d %s", extents[n].Off, why)
@@ -67,9 +69,9 @@ func (in *Inspector) markSafeExtents(
 }
 
 // Durable implements admin.ManagedPeer.
-func (in *Inspector) Durable(ctx context.Context, path string) (bool, error) {
-	if err := in.checkStuck(ctx, path); err != nil {
+func (fas *FileAdminService) Durable(ctx context.Context, path string) (bool, error) {
+	if err := fas.checkStuck(ctx, path); err != nil {
 		return false, err
 	}
-	return in.checker().DurableAt(ctx, in.Flushes, path, in.WithInode)
+	return fas.checker().DurableAt(ctx, fas.Flushes, path, fas.WithInode)
 }

@@ -31,13 +31,13 @@ const (
 	clocksNamedMax = 3 // peers in a note
 )
 
-// clockMessage is the empty question, and the answer.
-type clockMessage struct{ Now int64 }
+// wallClockQueryMessage is the empty question, and the answer.
+type wallClockQueryMessage struct{ Now int64 }
 
-func (*clockMessage) Kind() wire.Kind             { return KindClock }
-func (m *clockMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *clockMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *clockMessage) fields(f *wire.FieldCodec) { wire.Ints(f, &m.Now) }
+func (*wallClockQueryMessage) Kind() wire.Kind             { return KindClock }
+func (m *wallClockQueryMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *wallClockQueryMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *wallClockQueryMessage) fields(f *wire.FieldCodec) { wire.Ints(f, &m.Now) }
 
 // clockReading is the time that another peer's clock has shown. It stays true when this machine's clock is set.
 type clockReading struct {
@@ -57,10 +57,10 @@ type peerClock struct {
 	lastQueried time.Duration // clock.Boot
 }
 
-// ClockMonitor compares the wall clocks of the peers, because each change gets its time from the peer that makes it. It
-// asks the peers only for a status. For peers that are away or too old to answer, it uses the stamps of their
+// ClockSkewMonitor compares the wall clocks of the peers, because each change gets its time from the peer that makes
+// it. It asks the peers only for a status. For peers that are away or too old to answer, it uses the stamps of their
 // proposals.
-type ClockMonitor struct {
+type ClockSkewMonitor struct {
 	Net *peer.Net
 	Now func() time.Time
 
@@ -68,17 +68,17 @@ type ClockMonitor struct {
 	peers map[cluster.PeerID]*peerClock
 }
 
-var _ state.Subscriber = (*ClockMonitor)(nil)
+var _ state.Subscriber = (*ClockSkewMonitor)(nil)
 
 // ServeClock answers KindClock.
-func (c *ClockMonitor) ServeClock(
+func (c *ClockSkewMonitor) ServeClock(
 	context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage,
 ) (wire.Message, error) {
-	return &clockMessage{c.Now().UnixNano()}, nil
+	return &wallClockQueryMessage{c.Now().UnixNano()}, nil
 }
 
 // Applied implements state.Subscriber.
-func (c *ClockMonitor) Applied(entry state.AppliedEntry) {
+func (c *ClockSkewMonitor) Applied(entry state.AppliedEntry) {
 	if entry.Stamp.Peer.IsZero() {
 		return
 	}
@@ -99,10 +99,10 @@ func (c *ClockMonitor) Applied(entry state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (*ClockMonitor) Reset(uint64) {}
+func (*ClockSkewMonitor) Reset(uint64) {}
 
 // peerLocked returns the knowledge of a peer's clock. The caller holds mu.
-func (c *ClockMonitor) peerLocked(id cluster.PeerID) *peerClock {
+func (c *ClockSkewMonitor) peerLocked(id cluster.PeerID) *peerClock {
 	if c.peers == nil {
 		c.peers = map[cluster.PeerID]*peerClock{}
 	}
@@ -113,7 +113,7 @@ func (c *ClockMonitor) peerLocked(id cluster.PeerID) *peerClock {
 }
 
 // queryPeers reads the clocks of the peers that can answer, unless it has just done so.
-func (c *ClockMonitor) queryPeers(ctx context.Context, v cluster.View) {
+func (c *ClockSkewMonitor) queryPeers(ctx context.Context, v cluster.View) {
 	var calls sync.WaitGroup
 	for _, p := range v.Peers {
 		answers := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.IsSilent(p.ID)
@@ -125,7 +125,7 @@ func (c *ClockMonitor) queryPeers(ctx context.Context, v cluster.View) {
 }
 
 // beginQuery reports whether it is time to ask a peer again.
-func (c *ClockMonitor) beginQuery(id cluster.PeerID) bool {
+func (c *ClockSkewMonitor) beginQuery(id cluster.PeerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.peerLocked(id)
@@ -136,13 +136,13 @@ func (c *ClockMonitor) beginQuery(id cluster.PeerID) bool {
 	return true
 }
 
-func (c *ClockMonitor) queryPeer(ctx context.Context, id cluster.PeerID) {
+func (c *ClockSkewMonitor) queryPeer(ctx context.Context, id cluster.PeerID) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 
-	var reply clockMessage
+	var reply wallClockQueryMessage
 	began := clock.Boot()
-	err := c.Net.Call(ctx, id, &clockMessage{}, &reply)
+	err := c.Net.Call(ctx, id, &wallClockQueryMessage{}, &reply)
 	took := clock.Boot() - began
 	if err != nil || took > clockTimeout { // the timer does not count a suspend
 		return
@@ -154,7 +154,7 @@ func (c *ClockMonitor) queryPeer(ctx context.Context, id cluster.PeerID) {
 }
 
 // offsets returns how far the known clocks of other members are ahead of this peer's.
-func (c *ClockMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Duration {
+func (c *ClockSkewMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Duration {
 	own := clockReading{shown: c.Now(), taken: clock.Boot()}
 	offsets := map[cluster.PeerID]time.Duration{}
 
@@ -172,7 +172,7 @@ func (c *ClockMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Duration 
 }
 
 // describeSkew names the clocks that differ by more than clock.SkewMax, or returns "".
-func (c *ClockMonitor) describeSkew(ctx context.Context, v cluster.View) string {
+func (c *ClockSkewMonitor) describeSkew(ctx context.Context, v cluster.View) string {
 	c.queryPeers(ctx, v)
 	return describeClocks(v, c.offsets(v))
 }

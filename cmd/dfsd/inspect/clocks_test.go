@@ -49,7 +49,7 @@ func TestStampsShowTheClockOfAPeerThatCannotBeAsked(t *testing.T) {
 		const slow = "the clock of b is 2h0m0s behind that of a"
 		v := viewOfClocks(2)
 		var ownOffset time.Duration
-		clocks := &ClockMonitor{Now: func() time.Time { return time.Now().Add(ownOffset) }}
+		clocks := &ClockSkewMonitor{Now: func() time.Time { return time.Now().Add(ownOffset) }}
 		apply := func(pause, offset time.Duration) {
 			time.Sleep(pause)
 			stamp := state.ProposerAndTime{Peer: v.Peers[1].ID, Time: time.Now().Add(offset).UnixNano()}

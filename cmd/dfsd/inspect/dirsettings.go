@@ -13,12 +13,14 @@ import (
 )
 
 // TreeSettings implements admin.ManagedPeer. Layouts have no index, so it reads all names and each directory.
-func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool) (doc admin.TreeSettings, err error) {
-	if err := in.Rewrites.SpreadLayouts(ctx); err != nil {
+func (fas *FileAdminService) TreeSettings(
+	ctx context.Context, path string, onlyTop bool,
+) (doc admin.TreeSettings, err error) {
+	if err := fas.Rewrites.SpreadLayouts(ctx); err != nil {
 		return doc, err
 	}
 
-	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, top meta.Inode) error {
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, top meta.Inode) error {
 		if top.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}
@@ -47,7 +49,7 @@ func (in *Inspector) TreeSettings(ctx context.Context, path string, onlyTop bool
 				settings.Layout = dir.Layout.String()
 			}
 			if dir.Shared == dir.Ino {
-				settings.SharedBy = new(in.IDs.Groups.Here(dir.GID))
+				settings.SharedBy = new(fas.IDs.Groups.Here(dir.GID))
 			}
 
 			if settings != (admin.DirSettings{}) {

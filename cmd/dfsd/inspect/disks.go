@@ -23,23 +23,23 @@ const (
 	disksMax     = 1 << 20             // maximal size of an answer
 )
 
-// disksMessage is the question, which is empty, and the answer: a list of admin.Disk in JSON.
-type disksMessage struct{ Doc []byte }
+// diskListQueryMessage is the question, which is empty, and the answer: a list of admin.Disk in JSON.
+type diskListQueryMessage struct{ Doc []byte }
 
-func (*disksMessage) Kind() wire.Kind             { return KindDisks }
-func (m *disksMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *disksMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *disksMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, disksMax) }
+func (*diskListQueryMessage) Kind() wire.Kind             { return KindDisks }
+func (m *diskListQueryMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *diskListQueryMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *diskListQueryMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, disksMax) }
 
 // ServeDisks answers KindDisks.
-func (o *Observer) ServeDisks(
+func (csr *ClusterStatusReporter) ServeDisks(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
-	if err := body.DecodeInto(&disksMessage{}); err != nil {
+	if err := body.DecodeInto(&diskListQueryMessage{}); err != nil {
 		return nil, err
 	}
-	doc, err := json.Marshal(o.localDisks())
-	return &disksMessage{doc}, err
+	doc, err := json.Marshal(csr.localDisks())
+	return &diskListQueryMessage{doc}, err
 }
 
 // DescribeDisk returns a disk in the form of package admin.
@@ -50,59 +50,59 @@ func DescribeDisk(info disks.DiskInfo) admin.Disk {
 		Copied: info.Copied}
 }
 
-func (o *Observer) localDisks() (list []admin.Disk) {
-	for _, i := range o.Upkeep.Blocks.Disks() {
+func (csr *ClusterStatusReporter) localDisks() (list []admin.Disk) {
+	for _, i := range csr.Upkeep.Blocks.Disks() {
 		d := DescribeDisk(i)
-		d.Verification = o.Upkeep.Verification(i.ID)
+		d.Verification = csr.Upkeep.Verification(i.ID)
 		list = append(list, d)
 	}
 	return list
 }
 
 // diskTrouble names a disk that a member goes on without, or returns "".
-func (o *Observer) diskTrouble(p cluster.Peer) string {
+func (csr *ClusterStatusReporter) diskTrouble(p cluster.Peer) string {
 	switch {
-	case p.ID == o.ID.ID():
-		return o.Upkeep.DiskTrouble()
+	case p.ID == csr.ID.ID():
+		return csr.Upkeep.DiskTrouble()
 	case p.Seen == cluster.Dead:
 		return ""
 	}
-	return admin.Printable(o.Roster.AllHints()[p.ID].DiskTrouble)
+	return admin.Printable(csr.Roster.AllHints()[p.ID].DiskTrouble)
 }
 
 // Disks implements admin.ManagedPeer.
-func (o *Observer) Disks(ctx context.Context, localOnly bool) (admin.Disks, error) {
-	peers := slices.DeleteFunc(o.Roster.View().Peers, func(p cluster.Peer) bool {
-		return localOnly || p.ID == o.ID.ID()
+func (csr *ClusterStatusReporter) Disks(ctx context.Context, localOnly bool) (admin.Disks, error) {
+	peers := slices.DeleteFunc(csr.Roster.View().Peers, func(p cluster.Peer) bool {
+		return localOnly || p.ID == csr.ID.ID()
 	})
 	perPeer := make([]admin.PeerDisks, len(peers))
 	var wg sync.WaitGroup
 	for i, p := range peers {
-		wg.Go(func() { perPeer[i] = o.queryPeerDisks(ctx, p) })
+		wg.Go(func() { perPeer[i] = csr.queryPeerDisks(ctx, p) })
 	}
 	wg.Wait()
 
-	self, _ := o.Roster.Member(o.ID.ID())
-	perPeer = append(perPeer, admin.PeerDisks{Peer: o.ID.ID().String(), Name: cmp.Or(self.Name, o.Name),
-		Disks: o.localDisks()})
+	self, _ := csr.Roster.Member(csr.ID.ID())
+	perPeer = append(perPeer, admin.PeerDisks{Peer: csr.ID.ID().String(), Name: cmp.Or(self.Name, csr.Name),
+		Disks: csr.localDisks()})
 	slices.SortFunc(perPeer, func(a, b admin.PeerDisks) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Peer, b.Peer))
 	})
 	return admin.Disks{Peers: perPeer}, nil
 }
 
-func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.PeerDisks {
+func (csr *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.PeerDisks {
 	doc := admin.PeerDisks{Peer: p.ID.String(), Name: p.Name, Disks: []admin.Disk{}}
-	if o.Store.Machine.Level() < level.Safety {
+	if csr.Store.Machine.Level() < level.Safety {
 		doc.Unknown = "not all peers are updated"
 		return doc
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, o.Net.ScaleTimeout(disksTimeout))
+	ctx, cancel := context.WithTimeout(ctx, csr.Net.ScaleTimeout(disksTimeout))
 	defer cancel()
-	var reply disksMessage
+	var reply diskListQueryMessage
 	var list []admin.Disk
-	if p.Seen == cluster.Dead || o.Net.Call(ctx, p.ID, &disksMessage{}, &reply) != nil ||
+	if p.Seen == cluster.Dead || csr.Net.Call(ctx, p.ID, &diskListQueryMessage{}, &reply) != nil ||
 		json.Unmarshal(reply.Doc, &list) != nil {
 		doc.Unknown = "it does not answer"
 		return doc
@@ -122,48 +122,49 @@ func (o *Observer) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.Pee
 }
 
 // AddDisk implements admin.ManagedPeer.
-func (o *Observer) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
-	if o.Store.Machine.Level() < level.Safety {
+func (csr *ClusterStatusReporter) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
+	if csr.Store.Machine.Level() < level.Safety {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "all peers must be updated first: %s",
-			cmp.Or(o.Levels.HeldBack(), "the leader has not noticed that yet")), "install the newest dfs on every peer")
+			cmp.Or(csr.Levels.HeldBack(), "the leader has not noticed that yet")),
+			"install the newest dfs on every peer")
 	}
-	if self, _ := o.Roster.Member(o.ID.ID()); self.NoStore {
+	if self, _ := csr.Roster.Member(csr.ID.ID()); self.NoStore {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),
 			"dfsd config set no-store false")
 	}
 
-	id, err := o.Upkeep.Blocks.Add(disks.DiskSpec{Path: req.Path, Limit: req.Bytes})
+	id, err := csr.Upkeep.Blocks.Add(disks.DiskSpec{Path: req.Path, Limit: req.Bytes})
 	if err != nil {
 		return admin.Disk{}, err
 	}
-	i, err := o.Upkeep.Blocks.Find(id)
+	i, err := csr.Upkeep.Blocks.Find(id)
 	return DescribeDisk(i), err
 }
 
 // RaiseCapacity implements admin.ManagedPeer.
-func (o *Observer) RaiseCapacity(_ context.Context, bytes int64) error {
-	return o.Upkeep.Blocks.RaiseCapacity(bytes)
+func (csr *ClusterStatusReporter) RaiseCapacity(_ context.Context, bytes int64) error {
+	return csr.Upkeep.Blocks.RaiseCapacity(bytes)
 }
 
 // RemoveDisk implements admin.ManagedPeer.
-func (o *Observer) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
-	info, err := o.Upkeep.Blocks.Find(req.Path)
+func (csr *ClusterStatusReporter) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
+	info, err := csr.Upkeep.Blocks.Find(req.Path)
 	if err == nil {
-		err = o.Upkeep.RemoveDisk(ctx, info, req.ForceLost)
+		err = csr.Upkeep.RemoveDisk(ctx, info, req.ForceLost)
 	}
 	if err != nil {
 		return admin.Disk{}, err
 	}
-	if now, err := o.Upkeep.Blocks.Find(info.ID); err == nil {
+	if now, err := csr.Upkeep.Blocks.Find(info.ID); err == nil {
 		return DescribeDisk(now), nil
 	}
 	return admin.Disk{ID: info.ID, Path: info.Path, State: admin.DiskRemoved, Problem: info.Problem}, nil
 }
 
 // diskMetrics returns the metrics of this peer's disks.
-func (o *Observer) diskMetrics() (metrics []admin.Metric) {
+func (csr *ClusterStatusReporter) diskMetrics() (metrics []admin.Metric) {
 	seen := map[string]bool{}
-	for _, d := range o.localDisks() {
+	for _, d := range csr.localDisks() {
 		if seen[d.Path] { // a series must be unique
 			continue
 		}

@@ -24,8 +24,8 @@ const (
 	plainRemovalDelay = 24 * time.Hour   // within which a peer that runs has removed it
 )
 
-// Encrypter answers requests about the encryption of the cluster.
-type Encrypter struct {
+// EncryptionAdminService answers requests about the encryption of the cluster.
+type EncryptionAdminService struct {
 	ID     *identity.Identity
 	Store  *drive.MetaStore
 	Levels *roster.FormatLevelNegotiator
@@ -35,7 +35,7 @@ type Encrypter struct {
 }
 
 // Encrypt implements admin.ManagedPeer.
-func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
+func (e *EncryptionAdminService) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
 	if e.Levels.Now.Level() < level.Encryption {
 		why := cmp.Or(strings.TrimSpace(e.Levels.HeldBack()), "that changes in a moment")
@@ -64,7 +64,7 @@ func (e *Encrypter) Encrypt(ctx context.Context, rotate bool) (admin.Encryption,
 }
 
 // Progress returns the progress according to the log.
-func (e *Encrypter) Progress() admin.Encryption {
+func (e *EncryptionAdminService) Progress() admin.Encryption {
 	status := admin.Encryption{Remains: []string{}}
 	run, keys, err := e.Jobs.Encryption()
 	if err != nil {

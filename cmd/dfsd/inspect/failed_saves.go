@@ -10,15 +10,16 @@ import (
 )
 
 // failedSavesStatus returns the files whose old texts the trash holds. It is zero while the state cannot be read.
-func (o *Observer) failedSavesStatus(ctx context.Context) admin.FailedSaves {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.FailedSaves {
+	v := csr.Store.FullView(0)
 	defer v.Close()
 	saves, _ := v.FailedSaves()
-	return describeFailedSaves(ctx, v, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), saves, o.Store.Cramped.Load())
+	return describeFailedSaves(ctx, v, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), saves,
+		csr.Store.Cramped.Load())
 }
 
 // describeHeld returns the files whose texts stay when the caller empties a directory.
-func (in *Inspector) describeHeld(
+func (fas *FileAdminService) describeHeld(
 	ctx context.Context, v *meta.MaintenanceQueryView, held []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
@@ -27,12 +28,13 @@ func (in *Inspector) describeHeld(
 	}
 	saves, err := v.FailedSaves()
 	saves = slices.DeleteFunc(saves, func(s meta.IncompletelySavedFile) bool { return !files[s.File.Ino] })
-	return describeFailedSaves(ctx, v, in.callerOf(ctx), saves, in.Store.Cramped.Load()), err
+	return describeFailedSaves(ctx, v, fas.callerOf(ctx), saves, fas.Store.Cramped.Load()), err
 }
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.MaintenanceQueryView, who driveUser, saves []meta.IncompletelySavedFile, cramped bool,
+	ctx context.Context, v *meta.MaintenanceQueryView, who requestingUser, saves []meta.IncompletelySavedFile,
+	cramped bool,
 ) admin.FailedSaves {
 	doc := admin.FailedSaves{Count: len(saves), NamesRefused: cramped && len(saves) > 0}
 	for _, s := range saves {

@@ -13,11 +13,11 @@ import (
 )
 
 // farStatus returns how far a peer is behind, or nil if it is not far.
-func (o *Observer) farStatus(p cluster.Peer) *admin.FarStatus {
-	if p.CopyLater == 0 || !slices.Contains(placement.JudgeOf(o.Roster.View()).FarMembers(), p.ID) {
+func (csr *ClusterStatusReporter) farStatus(p cluster.Peer) *admin.FarStatus {
+	if p.CopyLater == 0 || !slices.Contains(placement.JudgeOf(csr.Roster.View()).FarMembers(), p.ID) {
 		return nil
 	}
-	safety := o.Store.Safety()
+	safety := csr.Store.Safety()
 	status := &admin.FarStatus{BytesPerSecond: p.CopyLater, BehindBytes: safety.Late[p.ID].Bytes(),
 		ExcludedBytes: safety.KeptNear.Bytes()}
 	status.Full = status.BehindBytes > 0 && placement.LacksRoom(&p,
@@ -25,17 +25,17 @@ func (o *Observer) farStatus(p cluster.Peer) *admin.FarStatus {
 	if status.BehindBytes > 0 && p.BehindSince != 0 {
 		status.BehindSince = new(time.Unix(0, p.BehindSince).UTC())
 	}
-	o.describeFarState(status, p)
+	csr.describeFarState(status, p)
 	return status
 }
 
 // describeFarState sets the time of the whole state that a far peer has, or the reason why it has none.
-func (o *Observer) describeFarState(status *admin.FarStatus, p cluster.Peer) {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p cluster.Peer) {
+	v := csr.Store.FullView(0)
 	defer v.Close()
 
 	states, err := v.FarStates()
-	hints := o.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
+	hints := csr.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
 	switch held := states.NewestOn(p.ID); {
 	case err != nil:
 		status.NoState = "the metadata cannot be read here"
@@ -46,13 +46,13 @@ func (o *Observer) describeFarState(status *admin.FarStatus, p cluster.Peer) {
 		status.StateCurrent = states.Current && held == states.Newest()
 	case held != nil:
 		status.NoState = "its last one may have gaps, after lost copies or a change of a layout"
-	case o.Store.Machine.Level() < level.Programs:
+	case csr.Store.Machine.Level() < level.Programs:
 		status.NoState = "all peers must be updated first"
 	case status.Full:
 		status.NoState = "it is too full for the first one"
 	case !p.Available():
 		status.NoState = "it is away, and has not got the first one"
-	case hasLostFarData(v, o.Roster.View()):
+	case hasLostFarData(v, csr.Roster.View()):
 		status.NoState = "lost bytes hold it up; dfsctl fsck names the files"
 	case len(states.List) == 0 && states.Last != 0:
 		status.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
@@ -91,8 +91,8 @@ func farTrouble(peers []admin.PeerStatus) string {
 }
 
 // staysNear reports whether there are far peers, and data with the layout layout will not be on them in the end.
-func (in *Inspector) staysNear(judge *placement.RedundancyChecker, layout placement.Layout) bool {
+func (fas *FileAdminService) staysNear(judge *placement.RedundancyChecker, layout placement.Layout) bool {
 	becomesStripes := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= judge.MemberCount()
-	stripesStay := in.Machine.Level() < level.Programs
+	stripesStay := fas.Machine.Level() < level.Programs
 	return len(judge.FarMembers()) > 0 && ((becomesStripes && stripesStay) || len(judge.FarFor(layout.Goal())) == 0)
 }

@@ -16,7 +16,9 @@ import (
 const opDropState = "peer drop-state"
 
 // DropFarState implements admin.ManagedPeer.
-func (s *Snapshotter) DropFarState(ctx context.Context, req admin.DropStateAsk) (doc admin.StateDropped, err error) {
+func (s *SnapshotAdminService) DropFarState(
+	ctx context.Context, req admin.DropStateAsk,
+) (doc admin.StateDropped, err error) {
 	p, err := s.Roster.Find(opDropState, req.Peer)
 	if err != nil {
 		return doc, err
@@ -83,7 +85,7 @@ func planDrop(
 
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
 // that have answered, and that vouch for all their copies.
-func (s *Snapshotter) farStatesAndRisk(
+func (s *SnapshotAdminService) farStatesAndRisk(
 	ctx context.Context, silent []string,
 ) (states meta.FarSiteSnapshotStatus, _ string, _ error) {
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey

@@ -14,8 +14,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// dataRisk says which data cannot be read now, and which would follow with the next failure.
-type dataRisk struct {
+// dataLossRiskSummary says which data cannot be read now, and which would follow with the next failure.
+type dataLossRiskSummary struct {
 	unreadable  int64                              // bytes on dead peers only, and bytes in bad replicas only
 	damaged     bool                               // some of them are of the second kind
 	counting    bool                               // a peer that has found damage has more copies to check
@@ -31,7 +31,7 @@ type dataRisk struct {
 // assessDataRisk reads the histogram and the reports of the members in v.
 func assessDataRisk(
 	store *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus,
-) (risk dataRisk, err error) {
+) (risk dataLossRiskSummary, err error) {
 	var serving, notDead []cluster.PeerID
 	var lacking string // a peer that lacks a disk
 	var missed int64   // unreadable bytes that such peers have noticed
@@ -140,7 +140,7 @@ func SurveyingPeers(members cluster.View, hints map[cluster.PeerID]roster.Gossip
 }
 
 // headline describes the data that cannot be read now, or returns "".
-func (r dataRisk) headline() string {
+func (r dataLossRiskSummary) headline() string {
 	if r.unreadable == 0 {
 		return ""
 	}
@@ -155,7 +155,7 @@ func (r dataRisk) headline() string {
 	return text
 }
 
-func (r dataRisk) amountText(bytes int64) string {
+func (r dataLossRiskSummary) amountText(bytes int64) string {
 	if r.upperBounds {
 		return "up to " + cluster.FormatBytes(bytes)
 	}
@@ -163,7 +163,7 @@ func (r dataRisk) amountText(bytes int64) string {
 }
 
 // caveat says why a failure may cost more data than lost, as a clause of a sentence, or returns "".
-func (r dataRisk) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
+func (r dataLossRiskSummary) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
 	largest := lost.Bytes()
 	for _, p := range v.Peers {
 		if only := r.soleCopies[p.ID].Bytes(); only > largest {
@@ -182,7 +182,7 @@ func (r dataRisk) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
 
 // describeNextFailure describes in one sentence what the failure of another peer would cost. It names the peer whose
 // failure costs most.
-func (r dataRisk) describeNextFailure(v cluster.View) string {
+func (r dataLossRiskSummary) describeNextFailure(v cluster.View) string {
 	voters := 0
 	present := 0
 	too := ""

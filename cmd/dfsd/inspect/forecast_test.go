@@ -44,7 +44,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 		{"all are there", []cluster.Peer{peer("a", here, true), peer("b", here, true), peer("c", here, true)}, nil,
 			"if one peer fails, the drive goes on and all data can be read"},
 	} {
-		e := dataRisk{soleCopies: c.sole}
+		e := dataLossRiskSummary{soleCopies: c.sole}
 		if got := e.describeNextFailure(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("%s: %q", c.name, got)
 		}
@@ -53,7 +53,7 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 
 func TestAnUnfinishedCountOfALossSaysSo(t *testing.T) {
 	const want = "2.0 MB cannot be read now (dfsctl fsck lists the files); the count is not finished"
-	if got := (dataRisk{unreadable: 2e6, damaged: true, counting: true}).headline(); got != want {
+	if got := (dataLossRiskSummary{unreadable: 2e6, damaged: true, counting: true}).headline(); got != want {
 		t.Errorf("%q", got)
 	}
 }

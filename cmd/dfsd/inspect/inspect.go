@@ -1,13 +1,13 @@
 // Package inspect answers the requests of the control socket that concern the drive and its data.
 //
 //	Observer   status, the cost of the next failure, and metrics
-//	Inspector  paths, layouts, replicas, fsck, scrubs, locks and sessions
+//	FileAdminService  paths, layouts, replicas, fsck, scrubs, locks and sessions
 //	Balancer   plans, starts and stops balancing
 //	Encrypter  begins the encryption, and reports its progress
 //	Snapshotter  takes, lists, compares and deletes snapshots
 //	Pinner     adds, lists and removes pins
 //	Logins     compares the users and groups of the peers
-//	Auditor    records administrative acts
+//	AdminAuditLogger    records administrative acts
 //
 // It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.
 package inspect
@@ -32,8 +32,8 @@ import (
 	"dfs/net/peer"
 )
 
-// Inspector answers requests about paths, layouts, replicas, locks and sessions from the control socket.
-type Inspector struct {
+// FileAdminService answers requests about paths, layouts, replicas, locks and sessions from the control socket.
+type FileAdminService struct {
 	ID       *identity.Identity
 	Store    *drive.MetaStore
 	Machine  *state.Machine

@@ -22,8 +22,8 @@ import (
 const layoutChangesMax = 64 // maximum of files whose layout changes at once
 
 // ConvertLayout implements admin.ManagedPeer.
-func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
-	top, err := in.lookupDir(ctx, path)
+func (fas *FileAdminService) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
+	top, err := fas.lookupDir(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err
 	}
@@ -31,7 +31,7 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 	files := []meta.Ino{} // nil would convert the whole drive
 	var changes errgroup.Group
 	changes.SetLimit(layoutChangesMax)
-	_, err = in.walkBelow(ctx, top, func(i meta.Inode, elsewhere bool) {
+	_, err = fas.walkBelow(ctx, top, func(i meta.Inode, elsewhere bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -41,25 +41,25 @@ func (in *Inspector) ConvertLayout(ctx context.Context, path string) (admin.Conv
 			want = i.Layout.MovedTo(top.Layout, true)
 		}
 		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
-			changes.Go(func() error { return ignoreNotExist(in.changeLayout(ctx, i.Ino, want)) })
+			changes.Go(func() error { return ignoreNotExist(fas.changeLayout(ctx, i.Ino, want)) })
 		}
 	})
 	if err = errors.Join(err, changes.Wait()); err != nil {
 		return admin.Conversion{}, err
 	}
 
-	if role := in.Roster.Role(); role != cluster.Admin {
+	if role := fas.Roster.Role(); role != cluster.Admin {
 		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
 		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
 			"the files have the layout now, but a peer with the role %s cannot convert them", role),
 			"wait until the leader does it, an hour after their last write; or use an admin's machine")
 	}
-	return conversionOf(in.Rewrites.RequestConversion(path, files))
+	return conversionOf(fas.Rewrites.RequestConversion(path, files))
 }
 
 // Conversion implements admin.ManagedPeer.
-func (in *Inspector) Conversion(_ context.Context, path string) (admin.Conversion, error) {
-	return conversionOf(in.Rewrites.ConversionStatus(path))
+func (fas *FileAdminService) Conversion(_ context.Context, path string) (admin.Conversion, error) {
+	return conversionOf(fas.Rewrites.ConversionStatus(path))
 }
 
 func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) {
@@ -68,8 +68,8 @@ func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) 
 }
 
 // PlanLayout implements admin.ManagedPeer.
-func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
-	top, err := in.lookupDir(ctx, path)
+func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
+	top, err := fas.lookupDir(ctx, path)
 	if err != nil {
 		return admin.LayoutPlan{}, err
 	}
@@ -83,17 +83,17 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 		return admin.LayoutPlan{}, err
 	}
 
-	judge := placement.JudgeOf(in.Roster.View())
+	judge := placement.JudgeOf(fas.Roster.View())
 	plan := layoutCost(layout, judge.MemberCount())
-	if far := len(judge.FarMembers()); !in.staysNear(judge, layout) {
+	if far := len(judge.FarMembers()); !fas.staysNear(judge, layout) {
 		plan.Space += float64(far)
 		plan.Failures += far
 	}
 	plan.Path = path
-	plan.Layout = in.describeLayout(layout)
+	plan.Layout = fas.describeLayout(layout)
 
 	var files []meta.Ino
-	unlisted, err := in.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
+	unlisted, err := fas.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -106,7 +106,7 @@ func (in *Inspector) PlanLayout(ctx context.Context, path, text string) (admin.L
 			"contents are left out", plan.Layout.Note, unlisted), "; ")
 	}
 
-	v, err := in.Store.NewestFullView()
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return plan, err
 	}
@@ -161,8 +161,8 @@ func layoutCost(layout placement.Layout, members int) admin.LayoutPlan {
 }
 
 // lookupDir returns the inode that a path names, which must be a directory.
-func (in *Inspector) lookupDir(ctx context.Context, path string) (top meta.Inode, err error) {
-	err = in.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+func (fas *FileAdminService) lookupDir(ctx context.Context, path string) (top meta.Inode, err error) {
+	err = fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		top = i
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "a layout is a directory's")
@@ -174,10 +174,10 @@ func (in *Inspector) lookupDir(ctx context.Context, path string) (top meta.Inode
 
 // walkBelow calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file
 // also has a name outside. It leaves out the contents of the directories that the user may not list, and counts these.
-func (in *Inspector) walkBelow(
+func (fas *FileAdminService) walkBelow(
 	ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool),
 ) (int, error) {
-	who := actorOf(ctx, in.IDs, in.Roster.Role())
+	who := actorOf(ctx, fas.IDs, fas.Roster.Role())
 	unlisted := 0
 	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
@@ -186,7 +186,7 @@ func (in *Inspector) walkBelow(
 				return unlisted, fault.WrapKind("layout", fault.Canceled, err)
 			}
 
-			v, err := in.Store.NewestFullView()
+			v, err := fas.Store.NewestFullView()
 			if err != nil {
 				return unlisted, err
 			}
@@ -231,18 +231,18 @@ func (in *Inspector) walkBelow(
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.
-func (in *Inspector) changeLayout(ctx context.Context, ino meta.Ino, layout placement.Layout) error {
+func (fas *FileAdminService) changeLayout(ctx context.Context, ino meta.Ino, layout placement.Layout) error {
 	set := meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: layout}
-	_, err := in.setAttr(ctx, set)
+	_, err := fas.setAttr(ctx, set)
 	return err
 }
 
-func (in *Inspector) setAttr(ctx context.Context, set meta.SetAttr) (meta.Result, error) {
-	if in.Delegations == nil {
-		return in.Store.Apply(ctx, set)
+func (fas *FileAdminService) setAttr(ctx context.Context, set meta.SetAttr) (meta.Result, error) {
+	if fas.Delegations == nil {
+		return fas.Store.Apply(ctx, set)
 	}
-	if err := in.Delegations.GiveUp(ctx, set.Ino); err != nil { // with commit=close it is never delegated
+	if err := fas.Delegations.GiveUp(ctx, set.Ino); err != nil { // with commit=close it is never delegated
 		return meta.Result{}, err
 	}
-	return in.Delegations.Apply(ctx, set)
+	return fas.Delegations.Apply(ctx, set)
 }

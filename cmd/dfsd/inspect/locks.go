@@ -19,20 +19,20 @@ const (
 	reservationTimeout = time.Second // time limit of its answer
 )
 
-// silentSessions have not answered during one listing, and are not asked again.
-type silentSessions map[uint64]bool
+// unresponsiveSessionSet have not answered during one listing, and are not asked again.
+type unresponsiveSessionSet map[uint64]bool
 
 // Locks implements admin.ManagedPeer.
-func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
+func (fas *FileAdminService) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
 	doc.Files = []admin.LockedFile{}
 	if path == "" {
-		return in.allLocks(ctx, doc)
+		return fas.allLocks(ctx, doc)
 	}
-	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
 		}
-		f, err := in.locksOf(ctx, v, i.Ino, silentSessions{})
+		f, err := fas.locksOf(ctx, v, i.Ino, unresponsiveSessionSet{})
 		f.Path = path
 		doc.Files = append(doc.Files, f)
 		return err
@@ -40,8 +40,8 @@ func (in *Inspector) Locks(ctx context.Context, path string) (doc admin.Locks, e
 	return doc, err
 }
 
-func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
-	v, err := in.Store.NewestFullView()
+func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return doc, err
 	}
@@ -56,9 +56,9 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 		inos = inos[:admin.LockedMax]
 	}
 
-	silent := silentSessions{}
+	silent := unresponsiveSessionSet{}
 	for _, ino := range inos {
-		f, err := in.locksOf(ctx, v, ino, silent)
+		f, err := fas.locksOf(ctx, v, ino, silent)
 		if err != nil {
 			return doc, err
 		}
@@ -69,19 +69,19 @@ func (in *Inspector) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks
 	return doc, nil
 }
 
-func (in *Inspector) locksOf(
-	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silent silentSessions,
+func (fas *FileAdminService) locksOf(
+	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silent unresponsiveSessionSet,
 ) (file admin.LockedFile, err error) {
 	file = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	table, err := v.Locks(ino)
-	if err == nil && in.FS != nil {
-		table, err = in.resolveReservations(ctx, ino, table, silent)
+	if err == nil && fas.FS != nil {
+		table, err = fas.resolveReservations(ctx, ino, table, silent)
 	}
 	if err != nil {
 		return file, err
 	}
 
-	err = in.Store.ReadFacts(func(facts state.View) error {
+	err = fas.Store.ReadFacts(func(facts state.View) error {
 		for _, l := range table.Held {
 			x, err := describeLock(facts, l)
 			if err != nil {
@@ -103,21 +103,21 @@ func (in *Inspector) locksOf(
 
 // resolveReservations returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
 // reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into the log.
-func (in *Inspector) resolveReservations(
-	ctx context.Context, ino meta.Ino, table lock.Table, silent silentSessions,
+func (fas *FileAdminService) resolveReservations(
+	ctx context.Context, ino meta.Ino, table lock.Table, silent unresponsiveSessionSet,
 ) (lock.Table, error) {
 	for range reservationTries {
 		i := slices.IndexFunc(table.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
 		if i < 0 {
 			return table, nil
 		}
-		if session := table.Held[i].Owner.Session; session != in.Session.ID.Load() && !silent[session] {
-			recallCtx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(reservationTimeout))
-			silent[session] = in.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
+		if session := table.Held[i].Owner.Session; session != fas.Session.ID.Load() && !silent[session] {
+			recallCtx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(reservationTimeout))
+			silent[session] = fas.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()
 		}
 		var err error
-		if table, err = in.FS.Locks().Table(ino); err != nil {
+		if table, err = fas.FS.Locks().Table(ino); err != nil {
 			return table, err
 		}
 	}

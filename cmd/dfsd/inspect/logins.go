@@ -34,8 +34,8 @@ const (
 	loginsMax      = 512 << 10           // bytes of a message
 )
 
-// loginsDoc is all that a peer knows of its people. Versions up to 0.5.0 ignore the register.
-type loginsDoc struct {
+// peerUserAccounts is all that a peer knows of its people. Versions up to 0.5.0 ignore the register.
+type peerUserAccounts struct {
 	people.Logins
 	Register people.UnixIDRegistry `json:"register,omitempty"`
 
@@ -43,49 +43,50 @@ type loginsDoc struct {
 	Person *mount.WindowsUserIdentity `json:"person,omitempty"` // nil: the answering machine has no such account
 }
 
-func (d loginsDoc) equal(o loginsDoc) bool {
-	return d.Logins.Equal(o.Logins) && slices.Equal(d.Register, o.Register)
+func (a peerUserAccounts) equal(o peerUserAccounts) bool {
+	return a.Logins.Equal(o.Logins) && slices.Equal(a.Register, o.Register)
 }
 
-func (d loginsDoc) message() *loginsMessage {
-	doc, _ := json.Marshal(d) // texts and numbers cannot fail
-	return &loginsMessage{doc}
+func (a peerUserAccounts) message() *userAccountsMessage {
+	doc, _ := json.Marshal(a) // texts and numbers cannot fail
+	return &userAccountsMessage{doc}
 }
 
-// loginsMessage is the question and the answer: the sender's loginsDoc in JSON.
-type loginsMessage struct{ Doc []byte }
+// userAccountsMessage is the question and the answer: the sender's peerUserAccounts in JSON.
+type userAccountsMessage struct{ Doc []byte }
 
-func (*loginsMessage) Kind() wire.Kind             { return KindLogins }
-func (m *loginsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *loginsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *loginsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, loginsMax) }
+func (*userAccountsMessage) Kind() wire.Kind             { return KindLogins }
+func (m *userAccountsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *userAccountsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *userAccountsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, loginsMax) }
 
-// LoginExchange compares the users and groups of all peers. A peer exchanges its own with each other one after its
-// start, and again when they change. They are kept in memory only. The register travels with them, and is kept on disk.
-type LoginExchange struct {
+// UserAccountExchange compares the users and groups of all peers. A peer exchanges its own with each other one after
+// its start, and again when they change. They are kept in memory only. The register travels with them, and is kept on
+// disk.
+type UserAccountExchange struct {
 	Store     *drive.MetaStore
 	Roster    *roster.Roster
 	Net       *peer.Net
 	Events    *events.RecentRing
-	Register  *RegisterFile
+	Register  *UIDRegisterFile
 	IDs       people.IDs
 	Everybody bool // other users than the daemon's can use this peer
 
 	known sync.Map // the people.Logins of each cluster.PeerID, also of this peer
-	sent  sync.Map // the loginsDoc of this peer that each cluster.PeerID has
+	sent  sync.Map // the peerUserAccounts of this peer that each cluster.PeerID has
 
 	waited atomic.Bool // the peers that run have had time to answer
 }
 
 // Run keeps the other peers informed until ctx ends.
-func (l *LoginExchange) Run(ctx context.Context) error {
-	var conflicts conflictAlarm
+func (e *UserAccountExchange) Run(ctx context.Context) error {
+	var conflicts uidConflictAlarm
 	for pause := time.Second; ; pause = min(2*pause, loginsInterval) {
-		l.waited.Store(pause == loginsInterval)
-		l.exchange(ctx, false)
-		self, _ := l.Roster.Member(l.Roster.Self)
-		if text := conflicts.dueEvent(l.compare(l.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
-			l.Events.Add(numberTakenEvent, text)
+		e.waited.Store(pause == loginsInterval)
+		e.exchange(ctx, false)
+		self, _ := e.Roster.Member(e.Roster.Self)
+		if text := conflicts.dueEvent(e.compare(e.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
+			e.Events.Add(numberTakenEvent, text)
 		}
 		if !clock.Sleep(ctx, pause) {
 			return nil
@@ -94,65 +95,67 @@ func (l *LoginExchange) Run(ctx context.Context) error {
 }
 
 // readOwn reads this machine's logins anew.
-func (l *LoginExchange) readOwn() loginsDoc {
-	own := l.IDs.Local(l.Everybody)
-	l.known.Store(l.Roster.Self, own)
-	l.updateRegister(nil)
-	return loginsDoc{Logins: own, Register: l.Register.Get()}
+func (e *UserAccountExchange) readOwn() peerUserAccounts {
+	own := e.IDs.Local(e.Everybody)
+	e.known.Store(e.Roster.Self, own)
+	e.updateRegister(nil)
+	return peerUserAccounts{Logins: own, Register: e.Register.Get()}
 }
 
 // mergeReceived takes the logins of any peer, and the register of an admin.
-func (l *LoginExchange) mergeReceived(from cluster.PeerID, m loginsMessage) (theirs loginsDoc, err error) {
+func (e *UserAccountExchange) mergeReceived(
+	from cluster.PeerID, m userAccountsMessage,
+) (theirs peerUserAccounts, err error) {
 	if err := json.Unmarshal(m.Doc, &theirs); err != nil {
 		return theirs, fault.WrapKind("logins", fault.Invalid, err)
 	}
-	if sender, ok := l.Roster.Member(from); !ok || sender.Role != cluster.Admin {
+	if sender, ok := e.Roster.Member(from); !ok || sender.Role != cluster.Admin {
 		theirs.Register = nil
 	}
-	l.updateRegister(theirs.Register) // former people come before the accounts that have their numbers now
-	l.known.Store(from, theirs.Checked())
-	l.updateRegister(nil)
+	e.updateRegister(theirs.Register) // former people come before the accounts that have their numbers now
+	e.known.Store(from, theirs.Checked())
+	e.updateRegister(nil)
 	return theirs, nil
 }
 
 // ServeLogins answers KindLogins.
-func (l *LoginExchange) ServeLogins(
+func (e *UserAccountExchange) ServeLogins(
 	_ context.Context, from cluster.PeerID, _ wire.Kind, b wire.UndecodedMessage,
 ) (wire.Message, error) {
-	var m loginsMessage
+	var m userAccountsMessage
 	if err := b.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	own := l.readOwn()
-	theirs, err := l.mergeReceived(from, m)
-	own.Register = l.Register.Get()
-	own.Person = l.localPerson(theirs.Who, own.Logins)
+	own := e.readOwn()
+	theirs, err := e.mergeReceived(from, m)
+	own.Register = e.Register.Get()
+	own.Person = e.localPerson(theirs.Who, own.Logins)
 	return own.message(), err
 }
 
 // exchange calls all peers, or only the living ones that lack this machine's present logins or register.
-func (l *LoginExchange) exchange(ctx context.Context, toAll bool) {
-	own := l.readOwn()
-	if l.Store.Machine.Level() < level.Homes {
+func (e *UserAccountExchange) exchange(ctx context.Context, toAll bool) {
+	own := e.readOwn()
+	if e.Store.Machine.Level() < level.Homes {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsTimeout))
+	ctx, cancel := context.WithTimeout(ctx, e.Net.ScaleTimeout(loginsTimeout))
 	defer cancel()
 
 	var calls sync.WaitGroup
-	for _, p := range l.Roster.View().Peers {
-		sent, ok := l.sent.Load(p.ID)
-		if p.ID == l.Roster.Self || (!toAll && (p.Seen == cluster.Dead || (ok && own.equal(sent.(loginsDoc))))) {
+	for _, p := range e.Roster.View().Peers {
+		sent, ok := e.sent.Load(p.ID)
+		if p.ID == e.Roster.Self || (!toAll && (p.Seen == cluster.Dead || (ok && own.equal(sent.(peerUserAccounts))))) {
 			continue
 		}
 		calls.Go(func() {
-			var reply loginsMessage
-			if l.Net.Call(ctx, p.ID, own.message(), &reply) != nil {
+			var reply userAccountsMessage
+			if e.Net.Call(ctx, p.ID, own.message(), &reply) != nil {
 				return
 			}
-			if theirs, err := l.mergeReceived(p.ID, reply); err == nil {
-				l.sent.Store(p.ID, loginsDoc{Logins: own.Logins, Register: own.Register.Merge(theirs.Register)})
+			if theirs, err := e.mergeReceived(p.ID, reply); err == nil {
+				e.sent.Store(p.ID, peerUserAccounts{Logins: own.Logins, Register: own.Register.Merge(theirs.Register)})
 			}
 		})
 	}
@@ -168,9 +171,9 @@ func peersByRank(v cluster.View) []cluster.Peer {
 }
 
 // knownMachines returns the peers whose logins are known, by rank, and the names of the others.
-func (l *LoginExchange) knownMachines(v cluster.View) (machines []people.MachineLogins, unknown []string) {
+func (e *UserAccountExchange) knownMachines(v cluster.View) (machines []people.MachineLogins, unknown []string) {
 	for _, p := range peersByRank(v) {
-		if known, ok := l.known.Load(p.ID); ok {
+		if known, ok := e.known.Load(p.ID); ok {
 			machines = append(machines, people.MachineLogins{Name: p.Name, Logins: known.(people.Logins)})
 		} else {
 			unknown = append(unknown, p.Name)
@@ -180,10 +183,10 @@ func (l *LoginExchange) knownMachines(v cluster.View) (machines []people.Machine
 }
 
 // compare uses the logins that are known.
-func (l *LoginExchange) compare(v cluster.View) admin.Logins {
-	machines, unknown := l.knownMachines(v)
+func (e *UserAccountExchange) compare(v cluster.View) admin.Logins {
+	machines, unknown := e.knownMachines(v)
 	doc := admin.Logins{Unknown: unknown}
-	doc.Conflicts, doc.Fixes = l.Register.Get().Compare(machines)
+	doc.Conflicts, doc.Fixes = e.Register.Get().Compare(machines)
 	doc.Groups = map[uint32]string{}
 	for _, m := range machines {
 		for _, g := range m.Groups {
@@ -194,20 +197,20 @@ func (l *LoginExchange) compare(v cluster.View) admin.Logins {
 }
 
 // CompareLogins implements admin.ManagedPeer.
-func (l *LoginExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
-	l.exchange(ctx, true)
-	doc := l.compare(l.Roster.View())
-	doc.LockedOut = l.lockedOutNote()
+func (e *UserAccountExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
+	e.exchange(ctx, true)
+	doc := e.compare(e.Roster.View())
+	doc.LockedOut = e.lockedOutNote()
 	return doc, nil
 }
 
 // lockedOutNote finds the person who has both another name and another number here than on the first machine.
-func (l *LoginExchange) lockedOutNote() string {
-	if os.Getuid() <= 0 || l.IDs.Users != nil {
+func (e *UserAccountExchange) lockedOutNote() string {
+	if os.Getuid() <= 0 || e.IDs.Users != nil {
 		return ""
 	}
 
-	v, err := l.Store.NewestFullView()
+	v, err := e.Store.NewestFullView()
 	if err != nil {
 		return ""
 	}
@@ -223,23 +226,23 @@ func (l *LoginExchange) lockedOutNote() string {
 	if err != nil || root.UID == 0 || root.UID == me.UID {
 		return ""
 	}
-	if may, err := newDriveUser(toDriveIDs(l.IDs, me), l.Roster.Role()).canAccess(v, root, acl.MayWrite); may ||
+	if may, err := newDriveUser(toDriveIDs(e.IDs, me), e.Roster.Role()).canAccess(v, root, acl.MayWrite); may ||
 		err != nil {
 		return ""
 	}
 
-	pairs := fmt.Sprintf("map-user %d=%s", me.UID, l.numberWithName(people.User, root.UID))
+	pairs := fmt.Sprintf("map-user %d=%s", me.UID, e.numberWithName(people.User, root.UID))
 	if root.GID != 0 && root.GID != me.Groups[0] {
-		pairs += fmt.Sprintf(" map-group %d=%s", me.Groups[0], l.numberWithName(people.Group, root.GID))
+		pairs += fmt.Sprintf(" map-group %d=%s", me.Groups[0], e.numberWithName(people.Group, root.GID))
 	}
 	return fmt.Sprintf("%s cannot create files at the top of the drive, which belongs to user %d; if that is the same "+
 		"person: dfsd config set %s", admin.UserName(int(me.UID)), root.UID, pairs)
 }
 
 // numberWithName returns a number of the drive as the right side of a pair, with its name if a peer has one.
-func (l *LoginExchange) numberWithName(k people.Kind, number uint32) string {
-	for _, id := range l.Roster.IDs() {
-		known, _ := l.known.Load(id)
+func (e *UserAccountExchange) numberWithName(k people.Kind, number uint32) string {
+	for _, id := range e.Roster.IDs() {
+		known, _ := e.known.Load(id)
 		logins, _ := known.(people.Logins)
 		for _, one := range logins.Of(k) {
 			if one.Drive == number && one.Name != "" {
@@ -251,8 +254,8 @@ func (l *LoginExchange) numberWithName(k people.Kind, number uint32) string {
 }
 
 // statusNote returns the part of the status about a number that means two accounts, or "".
-func (l *LoginExchange) statusNote(v cluster.View) string {
-	if conflicts := l.compare(v).Conflicts; len(conflicts) > 0 && conflicts[0].Shared {
+func (e *UserAccountExchange) statusNote(v cluster.View) string {
+	if conflicts := e.compare(v).Conflicts; len(conflicts) > 0 && conflicts[0].Shared {
 		return sharedNumberText(conflicts[0])
 	}
 	return ""

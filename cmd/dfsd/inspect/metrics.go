@@ -13,10 +13,10 @@ import (
 )
 
 // Metrics implements admin.ManagedPeer.
-func (o *Observer) Metrics() []admin.Metric {
-	logStatus := o.Store.Group.Status()
-	usage := o.Store.Usage()
-	storeUsage := o.Upkeep.Blocks.Usage()
+func (csr *ClusterStatusReporter) Metrics() []admin.Metric {
+	logStatus := csr.Store.Group.Status()
+	usage := csr.Store.Usage()
+	storeUsage := csr.Upkeep.Blocks.Usage()
 	out := []admin.Metric{
 		{Name: "dfs_raft_term", Help: "Term of the log.", Value: float64(logStatus.Term)},
 		{Name: "dfs_raft_applied_index", Help: "Newest log index applied here.", Value: float64(logStatus.Applied)},
@@ -30,46 +30,46 @@ func (o *Observer) Metrics() []admin.Metric {
 			Value: float64(usage.Blocks) * blockstore.Size},
 		{Name: "dfs_extents", Help: "Extents of the drive.", Value: float64(usage.Extents)},
 		{Name: "dfs_below_target_bytes", Help: "Another name for dfs_bytes_below_target; prefer that one.",
-			Value: float64(o.Store.UnderReplicatedBytes())},
+			Value: float64(csr.Store.UnderReplicatedBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
-			Counter: true, Value: float64(o.Rewrites.Defragmented())},
+			Counter: true, Value: float64(csr.Rewrites.Defragmented())},
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.",
 			Value: float64(storeUsage.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(storeUsage.Disk)},
 	}
 
-	out = append(out, scrubService{o.Upkeep}.replicaMetrics()...)
-	out = append(out, o.diskMetrics()...)
-	out = append(out, o.trashMetrics()...)
-	out = append(out, o.Pinner.metrics()...)
-	out = append(out, o.Plane.Metrics()...)
-	out = append(out, snapshotMetrics(o.Snapshotter.SnapshotStatus())...)
-	out = append(out, mountMetrics(o.Mounted.Figures())...)
+	out = append(out, scrubService{csr.Upkeep}.replicaMetrics()...)
+	out = append(out, csr.diskMetrics()...)
+	out = append(out, csr.trashMetrics()...)
+	out = append(out, csr.Pinner.metrics()...)
+	out = append(out, csr.Plane.Metrics()...)
+	out = append(out, snapshotMetrics(csr.Snapshotter.SnapshotStatus())...)
+	out = append(out, mountMetrics(csr.Mounted.Figures())...)
 
-	if o.Mounted.FS != nil {
-		delegations := o.Mounted.Delegations.Status()
+	if csr.Mounted.FS != nil {
+		delegations := csr.Mounted.Delegations.Status()
 		out = append(out,
 			admin.Metric{Name: "dfs_dirty_bytes", Help: "Bytes written here and not yet placed.",
-				Value: float64(o.Mounted.FS.DirtyBytes())},
+				Value: float64(csr.Mounted.FS.DirtyBytes())},
 			admin.Metric{Name: "dfs_delegated_inodes", Help: "Inodes this mount has to itself.",
 				Value: float64(delegations.Held)},
 			admin.Metric{Name: "dfs_delegated_queue", Help: "Changes made in them that are not in the log yet.",
 				Value: float64(delegations.Queue)},
 			admin.Metric{Name: "dfs_journal_bytes", Help: "Size of the journal of those.",
-				Value: float64(o.Mounted.Journal.Size())})
+				Value: float64(csr.Mounted.Journal.Size())})
 	}
 
-	for _, p := range o.Roster.View().Peers {
-		s := o.Pool.Stats(p.ID)
+	for _, p := range csr.Roster.View().Peers {
+		s := csr.Pool.Stats(p.ID)
 		label := peerLabels(p.ID, p.Name)
 		out = append(out,
 			admin.Metric{Name: "dfs_peer_put_seconds", Help: "EWMA of an acknowledged block write, disk included.",
 				Labels: label, Value: s.Put.Seconds()},
 			admin.Metric{Name: "dfs_peer_rtt_seconds", Help: "Smoothed round-trip time.", Labels: label,
-				Value: o.Net.RTT(p.ID).Seconds()})
+				Value: csr.Net.RTT(p.ID).Seconds()})
 	}
 
-	return slices.Concat(out, linkMetrics(o.Net, o.Roster), relayMetrics(o.Net, o.Roster))
+	return slices.Concat(out, linkMetrics(csr.Net, csr.Roster), relayMetrics(csr.Net, csr.Roster))
 }
 
 // peerLabels returns the labels of a series that has the name of a peer in "peer".

@@ -90,30 +90,30 @@ func pathError(path, name string, err error) error {
 
 // WithInode runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to
 // another mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
-func (in *Inspector) WithInode(
+func (fas *FileAdminService) WithInode(
 	ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
 ) error {
-	return in.withInodeAs(ctx, actorOf(ctx, in.IDs, in.Roster.Role()), path, fn)
+	return fas.withInodeAs(ctx, actorOf(ctx, fas.IDs, fas.Roster.Role()), path, fn)
 }
 
 // withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
-func (in *Inspector) withInodeAs(
-	ctx context.Context, who driveUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
+func (fas *FileAdminService) withInodeAs(
+	ctx context.Context, who requestingUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
-		if in.Delegations != nil {
-			if err := in.Delegations.WaitLogged(ctx); err != nil {
+		if fas.Delegations != nil {
+			if err := fas.Delegations.WaitLogged(ctx); err != nil {
 				return err
 			}
 		}
 
-		v, err := in.Store.NewestFullView()
+		v, err := fas.Store.NewestFullView()
 		if err != nil {
 			return err
 		}
 
-		inode, err := resolvePath(searchCheckedView{v, who}, path, in.isOwnDelegation)
-		if err == nil && (inode.DelegatedTo == 0 || in.isOwnDelegation(inode)) {
+		inode, err := resolvePath(permissionCheckedView{v, who}, path, fas.isOwnDelegation)
+		if err == nil && (inode.DelegatedTo == 0 || fas.isOwnDelegation(inode)) {
 			err = fn(v, inode)
 			v.Close()
 			return err
@@ -122,13 +122,13 @@ func (in *Inspector) withInodeAs(
 
 		// Another machine may just have created the name, so the lookup is repeated once after catching up.
 		if errors.Is(err, fault.NotExist) && !caughtUp {
-			in.catchUp(ctx)
+			fas.catchUp(ctx)
 			caughtUp = true
 			continue
 		}
 
 		if err == nil {
-			err = in.recallDelegation(ctx, inode)
+			err = fas.recallDelegation(ctx, inode)
 		}
 		if err != nil {
 			return err
@@ -138,36 +138,36 @@ func (in *Inspector) withInodeAs(
 
 // catchUp waits for changes that have returned on other machines. They wait only until this mount has dropped its
 // caches, and not until the state has them. A peer that is cut off goes on with the state that it has.
-func (in *Inspector) catchUp(ctx context.Context) {
-	if in.Store.Group.Status().Leader.IsZero() {
+func (fas *FileAdminService) catchUp(ctx context.Context) {
+	if fas.Store.Group.Status().Leader.IsZero() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, in.Net.ScaleTimeout(catchUpTimeout))
+	ctx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(catchUpTimeout))
 	defer cancel()
-	_ = in.Store.Barrier(ctx)
+	_ = fas.Store.Barrier(ctx)
 }
 
 // catchUpUnmounted is catchUp on a peer without a mount, for which no change waits at all.
-func (in *Inspector) catchUpUnmounted(ctx context.Context) {
-	if in.FS == nil {
-		in.catchUp(ctx)
+func (fas *FileAdminService) catchUpUnmounted(ctx context.Context) {
+	if fas.FS == nil {
+		fas.catchUp(ctx)
 	}
 }
 
 // isOwnDelegation reports whether an inode is delegated to this daemon's own mount. If so, the state has all its
 // flushed changes after a call of WaitLogged.
-func (in *Inspector) isOwnDelegation(i meta.Inode) bool {
-	return in.FS != nil && i.DelegatedTo == in.Session.ID.Load()
+func (fas *FileAdminService) isOwnDelegation(i meta.Inode) bool {
+	return fas.FS != nil && i.DelegatedTo == fas.Session.ID.Load()
 }
 
 // recallDelegation makes a mount end its delegation of an inode. After nil, the caller should check the state again.
-func (in *Inspector) recallDelegation(ctx context.Context, i meta.Inode) error {
-	if err := in.requireQuorum("ask another machine for its changes"); err != nil {
+func (fas *FileAdminService) recallDelegation(ctx context.Context, i meta.Inode) error {
+	if err := fas.requireQuorum("ask another machine for its changes"); err != nil {
 		return err
 	}
-	recallCtx, cancel := progress.WithIdleTimeout(ctx, in.Net.ScaleTimeout(catchUpTimeout))
+	recallCtx, cancel := progress.WithIdleTimeout(ctx, fas.Net.ScaleTimeout(catchUpTimeout))
 	defer cancel()
-	_ = in.Recall(recallCtx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
+	_ = fas.Recall(recallCtx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
 	if !clock.Sleep(ctx, recallRetryDelay) {
 		return fault.WrapKind("look at inode", fault.Timeout, ctx.Err())
 	}
@@ -175,13 +175,13 @@ func (in *Inspector) recallDelegation(ctx context.Context, i meta.Inode) error {
 }
 
 // requireQuorum returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
-func (in *Inspector) requireQuorum(op string) error {
-	s := in.Store.Group.Status()
-	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !in.isSilent(p) })
+func (fas *FileAdminService) requireQuorum(op string) error {
+	s := fas.Store.Group.Status()
+	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !fas.isSilent(p) })
 	if !s.Leader.IsZero() || 2*len(absent) < len(s.Voters) {
 		return nil
 	}
-	err := in.Store.CutOff.Err() // it names the voters, and its kind follows --when-cut-off
+	err := fas.Store.CutOff.Err() // it names the voters, and its kind follows --when-cut-off
 	if err == nil {
 		err = fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
 	}
@@ -189,9 +189,9 @@ func (in *Inspector) requireQuorum(op string) error {
 }
 
 // Stat implements admin.ManagedPeer.
-func (in *Inspector) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
-	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+func (fas *FileAdminService) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
+	fas.catchUpUnmounted(ctx)
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
 		extents, err := v.ExtentCount(inode.Ino)
 		if err != nil {
 			return err
@@ -203,10 +203,11 @@ func (in *Inspector) Stat(ctx context.Context, path string) (stat admin.FileStat
 		stat = admin.FileStat{
 			Extents: extents,
 			Path:    path, Ino: uint64(inode.Ino), Type: typeText[inode.Type], Mode: fmt.Sprintf("%04o", inode.Mode),
-			UID: in.IDs.Users.Here(inode.UID), GID: in.IDs.Groups.Here(inode.GID), Nlink: inode.Nlink, Size: inode.Size,
+			UID: fas.IDs.Users.Here(inode.UID), GID: fas.IDs.Groups.Here(inode.GID), Nlink: inode.Nlink,
+			Size:   inode.Size,
 			Blocks: blocks,
 			Mtime:  time.Unix(0, int64(inode.Mtime)).UTC(), Ctime: time.Unix(0, int64(inode.Ctime)).UTC(),
-			Changed: inode.Changed, Written: inode.DataGen, Layout: in.describeLayout(inode.Layout),
+			Changed: inode.Changed, Written: inode.DataGen, Layout: fas.describeLayout(inode.Layout),
 		}
 		return nil
 	})
@@ -219,10 +220,10 @@ var typeText = map[meta.InodeType]string{
 }
 
 // describeLayout describes a requested layout, and what it means with the present number of members that store.
-func (in *Inspector) describeLayout(layout placement.Layout) admin.Layout {
+func (fas *FileAdminService) describeLayout(layout placement.Layout) admin.Layout {
 	return admin.Layout{
-		Note:       in.unfulfilledNote(layout),
-		Copies:     placement.TargetCopies(layout, len(in.Roster.Storing())),
+		Note:       fas.unfulfilledNote(layout),
+		Copies:     placement.TargetCopies(layout, len(fas.Roster.Storing())),
 		UnitBlocks: int(layout.Unit()),
 		Policy:     string(layout.PolicyName()),
 		Zones:      int(layout.Zones),
@@ -234,12 +235,12 @@ func (in *Inspector) describeLayout(layout placement.Layout) admin.Layout {
 
 // unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
-func (in *Inspector) unfulfilledNote(layout placement.Layout) string {
-	judge := placement.JudgeOf(in.Roster.View())
+func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
+	judge := placement.JudgeOf(fas.Roster.View())
 	near := judge.MemberCount()
 	far := len(judge.FarMembers())
 	var notes []string
-	if in.staysNear(judge, layout) {
+	if fas.staysNear(judge, layout) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
 	if want := int(layout.Copies); want > near+far {
@@ -251,7 +252,7 @@ func (in *Inspector) unfulfilledNote(layout placement.Layout) string {
 			peerCount(near), want))
 	}
 	if want, zones := int(layout.Zones),
-		placement.JudgeOf(placement.TreatFarAsNear(in.Roster.View())).ZoneCount(); want >
+		placement.JudgeOf(placement.TreatFarAsNear(fas.Roster.View())).ZoneCount(); want >
 		zones {
 		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
 			zones, want))
@@ -267,10 +268,10 @@ func peerCount(n int) string {
 }
 
 // Layout implements admin.ManagedPeer.
-func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
-	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
-		l = in.describeLayout(i.Layout)
+func (fas *FileAdminService) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
+	fas.catchUpUnmounted(ctx)
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+		l = fas.describeLayout(i.Layout)
 		return addTrashRule(&l, v, i)
 	})
 	return l, err
@@ -278,15 +279,15 @@ func (in *Inspector) Layout(ctx context.Context, path string) (l admin.Layout, e
 
 // SetLayout implements admin.ManagedPeer. New files and directories in it get the whole layout. Existing ones follow
 // its number of copies or shards: see meta.PropagateLayout.
-func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
-	in.catchUp(ctx) // the path may just have got another directory
+func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
+	fas.catchUp(ctx) // the path may just have got another directory
 
 	var set meta.SetAttr
 	var rule *meta.SetTrashRetention
 	var oldRedundancy placement.Redundancy
 	rest := text
-	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err := in.withInodeAs(ctx, who, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
+	who := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	err := fas.withInodeAs(ctx, who, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
 		if err := who.checkOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
@@ -309,17 +310,17 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	})
 
 	if err == nil && rule != nil {
-		err = in.setTrashRule(ctx, *rule)
+		err = fas.setTrashRule(ctx, *rule)
 	}
 	if err == nil && rest != "" {
-		_, err = in.setAttr(ctx, set)
+		_, err = fas.setAttr(ctx, set)
 	}
 	if err != nil {
 		return admin.Layout{}, err
 	}
 
-	layout := in.describeLayout(set.Layout)
-	v := in.Store.FullView(0)
+	layout := fas.describeLayout(set.Layout)
+	v := fas.Store.FullView(0)
 	defer v.Close()
 	if dir, statErr := v.Stat(set.Ino); statErr == nil {
 		err = addTrashRule(&layout, v, dir)
@@ -327,7 +328,7 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 	if rule != nil && !strings.Contains(layout.Text, "trash=") {
 		layout.Text += ",trash=" + layout.Trash
 	}
-	if oldRedundancy != set.Layout.Redundancy() && in.Machine.Level() < level.Relayouts {
+	if oldRedundancy != set.Layout.Redundancy() && fas.Machine.Level() < level.Relayouts {
 		layout.Note = strings.TrimPrefix(layout.Note+
 			"; some peers run an older dfs: what is there already keeps its layout until "+
 			"dfsctl layout convert", "; ")
@@ -336,8 +337,8 @@ func (in *Inspector) SetLayout(ctx context.Context, path, text string) (admin.La
 }
 
 // Where returns all pages of WhereFrom. It makes every peer read its replicas of every extent.
-func (in *Inspector) Where(ctx context.Context, path string) (admin.Where, error) {
-	return admin.MergeWherePages(func(from int64) (admin.Where, error) { return in.WhereFrom(ctx, path, from) })
+func (fas *FileAdminService) Where(ctx context.Context, path string) (admin.Where, error) {
+	return admin.MergeWherePages(func(from int64) (admin.Where, error) { return fas.WhereFrom(ctx, path, from) })
 }
 
 // Limits of one page of Where.
@@ -349,19 +350,19 @@ const (
 	whereLogsTimeout = 5 * time.Second
 )
 
-// peerQuery has the questions to one peer. The pieces of one extent share a question.
-type peerQuery struct {
+// peerReplicaQueryBatch has the questions to one peer. The pieces of one extent share a question.
+type peerReplicaQueryBatch struct {
 	extents []blockstore.ID // in the order of the file, which suits the disks
-	pieces  map[blockstore.ID][]pieceQuery
+	pieces  map[blockstore.ID][]replicaSpanQuery
 }
 
-// pieceQuery is a piece of a file on one peer.
-type pieceQuery struct {
+// replicaSpanQuery is a piece of a file on one peer.
+type replicaSpanQuery struct {
 	span   blockstore.Span
 	answer *admin.Replica
 }
 
-func (q *peerQuery) add(id blockstore.ID, piece pieceQuery) {
+func (q *peerReplicaQueryBatch) add(id blockstore.ID, piece replicaSpanQuery) {
 	if q.pieces[id] == nil {
 		q.extents = append(q.extents, id)
 	}
@@ -369,14 +370,14 @@ func (q *peerQuery) add(id blockstore.ID, piece pieceQuery) {
 }
 
 // WhereFrom implements admin.ManagedPeer.
-func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
-	in.catchUpUnmounted(ctx)
-	err = in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
+	fas.catchUpUnmounted(ctx)
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
 		if inode.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}
 		where = admin.Where{Path: path, Ino: uint64(inode.Ino), Size: inode.Size,
-			Layout:  in.describeLayout(inode.Layout),
+			Layout:  fas.describeLayout(inode.Layout),
 			Extents: []admin.Extent{}}
 		extents, err := v.ExtentsFrom(inode.Ino, from, wherePage+1)
 		if err != nil {
@@ -387,15 +388,15 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (wh
 			extents = extents[:wherePage]
 		}
 
-		peers := map[cluster.PeerID]*peerQuery{}
-		members := in.Roster.View()
+		peers := map[cluster.PeerID]*peerReplicaQueryBatch{}
+		members := fas.Roster.View()
 		for n, e := range extents {
 			e = check.WithoutReplaced(e, inode.Layout, &members)
 			extents[n] = e
 			described := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
 			if e.Inline != "" {
-				described.Replicas = in.inlineReplicas()
+				described.Replicas = fas.inlineReplicas()
 			}
 			if e.Location.IsStriped() {
 				described.Data = int(e.Location.Data)
@@ -407,9 +408,9 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (wh
 					id = placement.ShardOf(id, k)
 				}
 				if peers[p] == nil {
-					peers[p] = &peerQuery{pieces: map[blockstore.ID][]pieceQuery{}}
+					peers[p] = &peerReplicaQueryBatch{pieces: map[blockstore.ID][]replicaSpanQuery{}}
 				}
-				peers[p].add(id, pieceQuery{e.Span, &described.Replicas[k]})
+				peers[p].add(id, replicaSpanQuery{e.Span, &described.Replicas[k]})
 			}
 			where.Extents = append(where.Extents, described)
 		}
@@ -418,7 +419,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (wh
 		for p, query := range peers {
 			wg.Go(func() {
 				name := p.String()
-				for n, reply := range in.examineExtents(ctx, p, query.extents) {
+				for n, reply := range fas.examineExtents(ctx, p, query.extents) {
 					for _, piece := range query.pieces[query.extents[n]] {
 						*piece.answer = admin.Replica{Peer: name, State: check.StateOf(reply, piece.span)}
 					}
@@ -430,7 +431,7 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (wh
 			return err
 		}
 
-		in.markSafeExtents(ctx, v, &where, inode.Layout, extents)
+		fas.markSafeExtents(ctx, v, &where, inode.Layout, extents)
 		return nil
 	})
 	return where, err
@@ -438,17 +439,19 @@ func (in *Inspector) WhereFrom(ctx context.Context, path string, from int64) (wh
 
 // examineExtents asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
 // answer. The result is nil for each extent about which a member has not answered.
-func (in *Inspector) examineExtents(ctx context.Context, p cluster.PeerID, ids []blockstore.ID) []*upkeep.ExamineReply {
+func (fas *FileAdminService) examineExtents(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) []*upkeep.ExamineReply {
 	results := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
-		replies, err := in.Upkeep.ExamineManyAt(ctx, p, ids[done:])
+		replies, err := fas.Upkeep.ExamineManyAt(ctx, p, ids[done:])
 		if err == nil {
 			done += copy(results[done:], replies)
 			failures = 0
 			continue
 		}
 		failures++
-		if failures == whereTries || !in.mayBeAlive(p) {
+		if failures == whereTries || !fas.mayBeAlive(p) {
 			break
 		}
 		clock.Sleep(ctx, whereRetryDelay)
@@ -458,8 +461,8 @@ func (in *Inspector) examineExtents(ctx context.Context, p cluster.PeerID, ids [
 
 // inlineReplicas returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
 // optional members.
-func (in *Inspector) inlineReplicas() (replicas []admin.Replica) {
-	for _, p := range in.Roster.View().Peers {
+func (fas *FileAdminService) inlineReplicas() (replicas []admin.Replica) {
+	for _, p := range fas.Roster.View().Peers {
 		if p.Optional() {
 			continue
 		}
@@ -473,8 +476,8 @@ func (in *Inspector) inlineReplicas() (replicas []admin.Replica) {
 }
 
 // mayBeAlive reports whether a peer may be alive, as far as this one knows.
-func (in *Inspector) mayBeAlive(id cluster.PeerID) bool {
-	v := in.Roster.View()
+func (fas *FileAdminService) mayBeAlive(id cluster.PeerID) bool {
+	v := fas.Roster.View()
 	p := v.Find(id)
 	return p != nil && (p.Seen == cluster.Alive || p.Seen == cluster.Suspect)
 }

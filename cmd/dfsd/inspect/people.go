@@ -17,32 +17,32 @@ const (
 
 // updateRegister merges records into the register. An admin also adds the new accounts of all machines. But it first
 // waits for the eldest admin, whose numbers count: a newcomer until it has a register, and others for a moment.
-func (l *LoginExchange) updateRegister(received people.UnixIDRegistry) {
-	v := l.Roster.View()
-	machines, _ := l.knownMachines(v)
+func (e *UserAccountExchange) updateRegister(received people.UnixIDRegistry) {
+	v := e.Roster.View()
+	machines, _ := e.knownMachines(v)
 	hasEldest := len(machines) > 0 && machines[0].Name == peersByRank(v)[0].Name
-	learns := l.Roster.Role() == cluster.Admin
-	_ = l.Register.Change(func(reg people.UnixIDRegistry) (people.UnixIDRegistry, error) { // the next call saves again
-		if reg = reg.Merge(received); learns && (hasEldest || (len(reg) > 0 && l.waited.Load())) {
+	learns := e.Roster.Role() == cluster.Admin
+	_ = e.Register.Change(func(reg people.UnixIDRegistry) (people.UnixIDRegistry, error) { // the next call saves again
+		if reg = reg.Merge(received); learns && (hasEldest || (len(reg) > 0 && e.waited.Load())) {
 			reg = reg.Learn(machines, time.Now())
 		}
 		return reg, nil
 	})
 }
 
-// conflictAlarm decides when to tell of accounts that have another person's number.
-type conflictAlarm struct {
+// uidConflictAlarm decides when to tell of accounts that have another person's number.
+type uidConflictAlarm struct {
 	since    time.Time // of the present conflicts
 	reported []string
 }
 
 // dueEvent returns the text of an event about a peer, or "". One event stands for all conflicts that begin together.
-func (a *conflictAlarm) dueEvent(conflicts []people.Conflict, peer string, now time.Time) (text string) {
+func (a *uidConflictAlarm) dueEvent(conflicts []people.Conflict, peer string, now time.Time) (text string) {
 	conflicts = slices.DeleteFunc(slices.Clone(conflicts), func(c people.Conflict) bool {
 		return !c.Shared || c.Peer != peer
 	})
 	if len(conflicts) == 0 {
-		*a = conflictAlarm{}
+		*a = uidConflictAlarm{}
 	} else if a.since.IsZero() {
 		a.since = now
 	}
@@ -63,14 +63,14 @@ func sharedNumberText(c people.Conflict) string {
 }
 
 // People implements admin.ManagedPeer.
-func (l *LoginExchange) People(context.Context) (admin.People, error) {
-	own := l.readOwn()
-	machines, _ := l.knownMachines(l.Roster.View())
+func (e *UserAccountExchange) People(context.Context) (admin.People, error) {
+	own := e.readOwn()
+	machines, _ := e.knownMachines(e.Roster.View())
 	doc := admin.People{People: []admin.Person{}}
 	for _, r := range own.Register {
 		if r.Name != "" {
 			doc.People = append(doc.People, admin.Person{Kind: r.Kind, Name: r.Name, Former: r.IsFormer(machines),
-				Number:  l.IDs.Of(r.Kind).Here(r.Number),
+				Number:  e.IDs.Of(r.Kind).Here(r.Number),
 				Account: r.AccountOn(people.MachineLogins{Logins: own.Logins})})
 		}
 	}
@@ -78,12 +78,12 @@ func (l *LoginExchange) People(context.Context) (admin.People, error) {
 }
 
 // RememberPeople implements admin.ManagedPeer.
-func (l *LoginExchange) RememberPeople(ctx context.Context, persons []admin.Person) error {
-	l.readOwn()
-	defer l.exchange(ctx, false)
-	return l.Register.Change(func(reg people.UnixIDRegistry) (_ people.UnixIDRegistry, err error) {
+func (e *UserAccountExchange) RememberPeople(ctx context.Context, persons []admin.Person) error {
+	e.readOwn()
+	defer e.exchange(ctx, false)
+	return e.Register.Change(func(reg people.UnixIDRegistry) (_ people.UnixIDRegistry, err error) {
 		for _, p := range persons {
-			if reg, err = reg.Add(p.Kind, p.Name, l.IDs.Of(p.Kind).Drive(p.Number), time.Now()); err != nil {
+			if reg, err = reg.Add(p.Kind, p.Name, e.IDs.Of(p.Kind).Drive(p.Number), time.Now()); err != nil {
 				break
 			}
 		}
@@ -92,11 +92,11 @@ func (l *LoginExchange) RememberPeople(ctx context.Context, persons []admin.Pers
 }
 
 // ForgetPerson implements admin.ManagedPeer.
-func (l *LoginExchange) ForgetPerson(ctx context.Context, name string) error {
-	l.exchange(ctx, true)
-	defer l.exchange(ctx, false)
-	machines, _ := l.knownMachines(l.Roster.View())
-	return l.Register.Change(func(reg people.UnixIDRegistry) (people.UnixIDRegistry, error) {
+func (e *UserAccountExchange) ForgetPerson(ctx context.Context, name string) error {
+	e.exchange(ctx, true)
+	defer e.exchange(ctx, false)
+	machines, _ := e.knownMachines(e.Roster.View())
+	return e.Register.Change(func(reg people.UnixIDRegistry) (people.UnixIDRegistry, error) {
 		return reg.Forget(name, machines)
 	})
 }

@@ -19,8 +19,8 @@ import (
 
 const peopleFile = "people"
 
-// RegisterFile is this peer's copy of the people.UnixIDRegistry.
-type RegisterFile struct {
+// UIDRegisterFile is this peer's copy of the people.UnixIDRegistry.
+type UIDRegisterFile struct {
 	Dir    string
 	Cipher *crypt.LocalCipher
 	Log    *slog.Logger
@@ -33,13 +33,13 @@ type RegisterFile struct {
 }
 
 // Get returns the result of the last Change.
-func (f *RegisterFile) Get() people.UnixIDRegistry {
+func (f *UIDRegisterFile) Get() people.UnixIDRegistry {
 	reg, _ := f.newest.Load().(people.UnixIDRegistry)
 	return reg
 }
 
 // Change replaces the register, unless fn fails. If the disk fails, the change holds, and the next one saves it.
-func (f *RegisterFile) Change(fn func(people.UnixIDRegistry) (people.UnixIDRegistry, error)) error {
+func (f *UIDRegisterFile) Change(fn func(people.UnixIDRegistry) (people.UnixIDRegistry, error)) error {
 	f.changeMu.Lock()
 	defer f.changeMu.Unlock()
 	err := f.load()
@@ -63,7 +63,7 @@ func (f *RegisterFile) Change(fn func(people.UnixIDRegistry) (people.UnixIDRegis
 	return fault.Wrap("list of people", err)
 }
 
-func (f *RegisterFile) load() error {
+func (f *UIDRegisterFile) load() error {
 	if f.loaded {
 		return nil
 	}

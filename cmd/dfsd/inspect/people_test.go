@@ -15,7 +15,7 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 	type conflicts = []people.Conflict
 	joined := people.Conflict{Text: "joined", Shared: true, Peer: "a"}
 	reused := people.Conflict{Text: "reused", Shared: true, Peer: "a", Former: "carl"}
-	var a conflictAlarm
+	var a uidConflictAlarm
 	now := time.Unix(1, 0)
 	for i, c := range []struct {
 		after time.Duration
@@ -38,7 +38,8 @@ func TestTakenNumbersRingOnce(t *testing.T) {
 }
 
 func TestDamagedRegisterMovesAside(t *testing.T) {
-	f := RegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocalCipher(crypt.Key{}), Log: slog.New(slog.DiscardHandler)}
+	f := UIDRegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocalCipher(crypt.Key{}),
+		Log: slog.New(slog.DiscardHandler)}
 	path := filepath.Join(f.Dir, peopleFile)
 	if err := os.WriteFile(path, []byte("rotten"), 0o600); err != nil {
 		t.Fatal(err)

@@ -22,11 +22,11 @@ const personFile = "person" // the last result of FindPerson
 
 // FindPerson returns the user with a name in the register, and the groups that the user has on the admins' machines.
 // If an admin is away and no other has the account, the groups of the last call count.
-func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.WindowsUserIdentity, error) {
-	answers := l.queryAdmins(ctx, name)
-	record, err := l.userNamed(name)
+func (e *UserAccountExchange) FindPerson(ctx context.Context, name string) (*mount.WindowsUserIdentity, error) {
+	answers := e.queryAdmins(ctx, name)
+	record, err := e.userNamed(name)
 	person := mount.WindowsUserIdentity{UID: record.Number}
-	register := l.Register
+	register := e.Register
 	for _, a := range answers {
 		if err == nil && a != nil && a.Person != nil && a.Person.UID == person.UID {
 			person.Groups = append(person.Groups, a.Person.Groups...)
@@ -58,24 +58,24 @@ func (l *LoginExchange) FindPerson(ctx context.Context, name string) (*mount.Win
 }
 
 // queryAdmins returns the answers of the other admins by rank, with nil for a missing one.
-func (l *LoginExchange) queryAdmins(ctx context.Context, name string) []*loginsDoc {
-	ctx, cancel := context.WithTimeout(ctx, l.Net.ScaleTimeout(loginsTimeout))
+func (e *UserAccountExchange) queryAdmins(ctx context.Context, name string) []*peerUserAccounts {
+	ctx, cancel := context.WithTimeout(ctx, e.Net.ScaleTimeout(loginsTimeout))
 	defer cancel()
-	admins := slices.DeleteFunc(peersByRank(l.Roster.View()), func(p cluster.Peer) bool {
-		return p.Role != cluster.Admin || p.ID == l.Roster.Self
+	admins := slices.DeleteFunc(peersByRank(e.Roster.View()), func(p cluster.Peer) bool {
+		return p.Role != cluster.Admin || p.ID == e.Roster.Self
 	})
 
-	question := l.readOwn()
-	answers := make([]*loginsDoc, len(admins))
+	question := e.readOwn()
+	answers := make([]*peerUserAccounts, len(admins))
 	question.Who = name
 	var calls sync.WaitGroup
 	for i, p := range admins {
 		calls.Go(func() {
-			var reply loginsMessage
-			if l.Net.Call(ctx, p.ID, question.message(), &reply) != nil {
+			var reply userAccountsMessage
+			if e.Net.Call(ctx, p.ID, question.message(), &reply) != nil {
 				return
 			}
-			if theirs, err := l.mergeReceived(p.ID, reply); err == nil {
+			if theirs, err := e.mergeReceived(p.ID, reply); err == nil {
 				answers[i] = &theirs
 			}
 		})
@@ -84,8 +84,8 @@ func (l *LoginExchange) queryAdmins(ctx context.Context, name string) []*loginsD
 	return answers
 }
 
-func (l *LoginExchange) userNamed(name string) (people.UnixIDOwnerRecord, error) {
-	found := slices.DeleteFunc(slices.Clone(l.Register.Get()), func(r people.UnixIDOwnerRecord) bool {
+func (e *UserAccountExchange) userNamed(name string) (people.UnixIDOwnerRecord, error) {
+	found := slices.DeleteFunc(slices.Clone(e.Register.Get()), func(r people.UnixIDOwnerRecord) bool {
 		return r.Kind != people.User || r.Name != name || name == ""
 	})
 	switch len(found) {
@@ -100,8 +100,8 @@ func (l *LoginExchange) userNamed(name string) (people.UnixIDOwnerRecord, error)
 }
 
 // localPerson returns a user of the register with the groups of this machine, except root's. nil: there is no account.
-func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.WindowsUserIdentity {
-	record, err := l.userNamed(name)
+func (e *UserAccountExchange) localPerson(name string, own people.Logins) *mount.WindowsUserIdentity {
+	record, err := e.userNamed(name)
 	if err != nil {
 		return nil
 	}
@@ -114,7 +114,7 @@ func (l *LoginExchange) localPerson(name string, own people.Logins) *mount.Windo
 	extraGroups, _ := nss.GroupIDs(account) // the first group is enough for a mount
 	for _, text := range append([]string{account.Gid}, extraGroups...) {
 		if n, err := strconv.ParseUint(text, 10, 32); err == nil && n != 0 {
-			person.Groups = append(person.Groups, l.IDs.Groups.Drive(uint32(n)))
+			person.Groups = append(person.Groups, e.IDs.Groups.Drive(uint32(n)))
 		}
 	}
 	return person

@@ -17,24 +17,24 @@ import (
 	"dfs/net/fault"
 )
 
-// Pinner answers the requests about the cache and its pins.
-type Pinner struct {
-	Files   *Inspector
+// CachePinService answers the requests about the cache and its pins.
+type CachePinService struct {
+	Files   *FileAdminService
 	Mounted *drive.Mount
 	Cache   *cache.Cache
 	Pins    *pin.Set
 }
 
 // PinRights returns the rights of a pin's user.
-func (in *Inspector) PinRights(owner pin.Pin) pin.ReadAccessChecker {
-	return pinRights{func() driveUser {
-		return newDriveUser(toDriveIDs(in.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
-			in.Roster.Role())
+func (fas *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
+	return pinRights{func() requestingUser {
+		return newDriveUser(toDriveIDs(fas.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
+			fas.Roster.Role())
 	}}
 }
 
 // pinRights asks for the user each time, because the role of this peer may change.
-type pinRights struct{ who func() driveUser }
+type pinRights struct{ who func() requestingUser }
 
 func (r pinRights) Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error) {
 	return resolveFollowing(v, r.who(), path)
@@ -48,7 +48,7 @@ func (r pinRights) MayRead(v *meta.MaintenanceQueryView, n meta.Inode) (bool, er
 }
 
 // Pin implements admin.ManagedPeer.
-func (p *Pinner) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) {
+func (p *CachePinService) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) {
 	who := admin.CallerOf(ctx)
 	pinPath := path.Join("/", string(req.Path))
 	isPrivileged := !who.IsOrdinary()
@@ -80,7 +80,7 @@ func (p *Pinner) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) 
 	return p.describe(ctx, match)
 }
 
-func (p *Pinner) add(ctx context.Context, newPin pin.Pin) error {
+func (p *CachePinService) add(ctx context.Context, newPin pin.Pin) error {
 	switch {
 	case p.Mounted.FS == nil:
 		return fault.Advise(fault.New("pin", fault.Refused, "this peer has no mount that could read the files"),
@@ -107,7 +107,7 @@ func (p *Pinner) add(ctx context.Context, newPin pin.Pin) error {
 const pinCatchUpTimeout = 10 * time.Second
 
 // catchUp waits until this peer has the changes that any mount has made so far. It returns a note if it may lack some.
-func (p *Pinner) catchUp(ctx context.Context) (note string) {
+func (p *CachePinService) catchUp(ctx context.Context) (note string) {
 	ctx, cancel := context.WithTimeout(ctx, pinCatchUpTimeout)
 	defer cancel()
 	if p.Mounted.Driver.Serves() {
@@ -119,7 +119,7 @@ func (p *Pinner) catchUp(ctx context.Context) (note string) {
 }
 
 // describe lists pins. Before it calls one whole, it asks for the newest changes, and looks at the files of the cache.
-func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.Pins, error) {
+func (p *CachePinService) describe(ctx context.Context, match func(pin.Pin) bool) (admin.Pins, error) {
 	doc := admin.Pins{Pins: []admin.Pin{}, WhenCutOff: cmp.Or(p.Mounted.Config.WhenCutOff, "fail")}
 	list, err := p.Pins.List(ctx, match)
 	if err == nil && slices.ContainsFunc(list, func(s pin.Status) bool { return s.IsCached() }) {
@@ -143,7 +143,7 @@ func (p *Pinner) describe(ctx context.Context, match func(pin.Pin) bool) (admin.
 	return doc, err
 }
 
-func (p *Pinner) isCutOff() bool {
+func (p *CachePinService) isCutOff() bool {
 	_, cut := p.Mounted.Driver.CutOff()
 	return cut
 }
@@ -171,7 +171,7 @@ func pinProblem(s pin.Status, size int64) (text, next string) {
 }
 
 // metrics returns none for a peer without a cache and without pins.
-func (p *Pinner) metrics() []admin.Metric {
+func (p *CachePinService) metrics() []admin.Metric {
 	usage := p.Cache.Usage()
 	pins, pending := p.Pins.Counts()
 	if usage.Size == 0 && pins == 0 {

@@ -14,20 +14,20 @@ import (
 	"dfs/net/fault"
 )
 
-// Balancer answers requests about balancing.
-type Balancer struct {
+// RebalanceAdminService answers requests about balancing.
+type RebalanceAdminService struct {
 	Store *drive.MetaStore
 	Jobs  *rewrite.Jobs
 }
 
 // Rebalance implements admin.ManagedPeer.
-func (b *Balancer) Rebalance(ctx context.Context, verb string) (doc admin.Rebalance, err error) {
+func (s *RebalanceAdminService) Rebalance(ctx context.Context, verb string) (doc admin.Rebalance, err error) {
 	switch verb {
 	case admin.RebalanceStatus, admin.RebalancePlan:
 	case admin.RebalanceStart:
-		err = b.Jobs.StartBalancing(ctx)
+		err = s.Jobs.StartBalancing(ctx)
 	case admin.RebalanceStop:
-		err = b.Jobs.StopBalancing(ctx)
+		err = s.Jobs.StopBalancing(ctx)
 	default:
 		err = fault.New("rebalance", fault.Invalid, "%q: plan, start, status or stop", verb)
 	}
@@ -35,24 +35,24 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (doc admin.Rebala
 		return doc, err
 	}
 
-	plan, err := b.Jobs.BalancePlan()
+	plan, err := s.Jobs.BalancePlan()
 	if err != nil {
 		return doc, err
 	}
-	doc.Balancing = b.Progress()
+	doc.Balancing = s.Progress()
 	doc.ApartPercent = 100 * plan.Spread()
-	members := b.Jobs.Peers()
+	members := s.Jobs.Peers()
 
 	if verb == admin.RebalancePlan {
 		doc.LeftBytes = 0
-		doc.Moves, err = b.preview(ctx, plan, members)
+		doc.Moves, err = s.preview(ctx, plan, members)
 		if err != nil {
 			return doc, err
 		}
 		for _, m := range doc.Moves {
 			doc.LeftBytes += m.Bytes
 		}
-		doc.SecondsLeft = b.Jobs.SecondsToMove(doc.LeftBytes)
+		doc.SecondsLeft = s.Jobs.SecondsToMove(doc.LeftBytes)
 	}
 
 	for _, p := range members.Peers {
@@ -72,7 +72,7 @@ func (b *Balancer) Rebalance(ctx context.Context, verb string) (doc admin.Rebala
 func percent(part, whole int64) float64 { return 100 * float64(part) / float64(max(1, whole)) }
 
 // preview returns the moves that a walk would make, with the sums for each peer.
-func (b *Balancer) preview(
+func (s *RebalanceAdminService) preview(
 	ctx context.Context, plan *balance.Plan, members cluster.View,
 ) ([]admin.RebalanceMove, error) {
 	name := func(id cluster.PeerID) string {
@@ -83,7 +83,7 @@ func (b *Balancer) preview(
 	}
 
 	sums := map[[2]cluster.PeerID]*admin.RebalanceMove{}
-	err := b.Jobs.Preview(ctx, plan, func(from, to cluster.PeerID, bytes int64) {
+	err := s.Jobs.Preview(ctx, plan, func(from, to cluster.PeerID, bytes int64) {
 		m := sums[[2]cluster.PeerID{from, to}]
 		if m == nil {
 			m = &admin.RebalanceMove{From: name(from), To: name(to)}
@@ -104,8 +104,8 @@ func (b *Balancer) preview(
 }
 
 // Progress returns the progress of balancing according to the log.
-func (b *Balancer) Progress() (status admin.Balancing) {
-	run, err := b.Jobs.Balancing()
+func (s *RebalanceAdminService) Progress() (status admin.Balancing) {
+	run, err := s.Jobs.Balancing()
 	status.State = admin.BalancingIdle
 	if err != nil {
 		return status
@@ -120,13 +120,13 @@ func (b *Balancer) Progress() (status admin.Balancing) {
 	case run.Held:
 		status.State = admin.BalancingStopped
 		status.LeftBytes = 0
-	case run.IsRunning() && b.Store.Safety().Repairable.Extents > 0:
+	case run.IsRunning() && s.Store.Safety().Repairable.Extents > 0:
 		status.State = admin.BalancingWaits
 	case run.IsRunning() || run.Wanted:
 		status.State = admin.BalancingRuns
 	}
 	if run.IsRunning() && !run.Held {
-		status.SecondsLeft = b.Jobs.SecondsToMove(run.Left)
+		status.SecondsLeft = s.Jobs.SecondsToMove(run.Left)
 	}
 	return status
 }

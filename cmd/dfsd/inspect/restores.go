@@ -10,10 +10,10 @@ import (
 )
 
 // unfinishedRestores returns the restores of this peer whose marks still exist.
-func (o *Observer) unfinishedRestores(ctx context.Context) (restores []admin.UnfinishedRestore) {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) unfinishedRestores(ctx context.Context) (restores []admin.UnfinishedRestore) {
+	v := csr.Store.FullView(0)
 	defer v.Close()
-	for _, note := range backups.Restores(o.Data.Path) {
+	for _, note := range backups.Restores(csr.Data.Path) {
 		if _, err := resolvePath(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
 			continue
 		}

@@ -56,8 +56,8 @@ func (s scrubService) serve(
 }
 
 // Scrub implements admin.ManagedPeer.
-func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	local, err := scrubService{in.Upkeep}.scrubLocal(verb)
+func (fas *FileAdminService) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
+	local, err := scrubService{fas.Upkeep}.scrubLocal(verb)
 	if err != nil {
 		return admin.Scrub{}, err
 	}
@@ -65,12 +65,12 @@ func (in *Inspector) Scrub(ctx context.Context, verb string) (admin.Scrub, error
 	out := admin.Scrub{Peers: []admin.ScrubPeer{local}}
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
-	for _, p := range in.Roster.View().Peers {
-		if p.ID == in.ID.ID() || (p.NoStore && p.Seen != cluster.Alive) {
+	for _, p := range fas.Roster.View().Peers {
+		if p.ID == fas.ID.ID() || (p.NoStore && p.Seen != cluster.Alive) {
 			continue
 		}
 		wg.Go(func() {
-			remote := scrubService{in.Upkeep}.scrubRemote(ctx, p, verb)
+			remote := scrubService{fas.Upkeep}.scrubRemote(ctx, p, verb)
 			mu.Lock()
 			defer mu.Unlock()
 			out.Peers = append(out.Peers, remote)
@@ -171,9 +171,9 @@ func (s scrubService) replicaMetrics() []admin.Metric {
 }
 
 // ServeScrub answers another peer's request about the scrub of this peer's store.
-func (in *Inspector) ServeScrub(
+func (fas *FileAdminService) ServeScrub(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
-	return scrubService{in.Upkeep}.serve(ctx, from, kind, body)
+	return scrubService{fas.Upkeep}.serve(ctx, from, kind, body)
 }

@@ -1,7 +1,7 @@
 package inspect
 
 // ReadyAt implements admin.ManagedPeer.
-func (o *Observer) ReadyAt() (mount string, ready bool) {
-	ready, _ = o.Ready()
-	return o.Mounted.Config.Mount, ready
+func (csr *ClusterStatusReporter) ReadyAt() (mount string, ready bool) {
+	ready, _ = csr.Ready()
+	return csr.Mounted.Config.Mount, ready
 }

@@ -23,11 +23,11 @@ var stageText = map[meta.FolderSharingProgress]string{
 }
 
 // SharedFolders implements admin.ManagedPeer.
-func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
-	in.catchUp(ctx)
-	who := actorOf(ctx, in.IDs, in.Roster.Role())
-	err = in.WithInode(ctx, "/", func(v *meta.MaintenanceQueryView, _ meta.Inode) error {
-		all, err := in.sharedFolders(v)
+func (fas *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
+	fas.catchUp(ctx)
+	who := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	err = fas.WithInode(ctx, "/", func(v *meta.MaintenanceQueryView, _ meta.Inode) error {
+		all, err := fas.sharedFolders(v)
 		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, who, f.Path) })
 		return err
 	})
@@ -35,18 +35,18 @@ func (in *Inspector) SharedFolders(ctx context.Context) (l admin.SharedFolders, 
 }
 
 // canReach reports whether a user may enter all directories above a path.
-func canReach(v *meta.MaintenanceQueryView, who driveUser, path admin.Path) bool {
-	_, err := resolvePath(searchCheckedView{v, who}, string(path), func(meta.Inode) bool { return true })
+func canReach(v *meta.MaintenanceQueryView, who requestingUser, path admin.Path) bool {
+	_, err := resolvePath(permissionCheckedView{v, who}, string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
 // sharedFolders returns the folders that are in the tree, sorted by their paths.
-func (in *Inspector) sharedFolders(v *meta.MaintenanceQueryView) ([]admin.SharedFolder, error) {
+func (fas *FileAdminService) sharedFolders(v *meta.MaintenanceQueryView) ([]admin.SharedFolder, error) {
 	all, err := v.SharedFolders()
 	list := []admin.SharedFolder{}
 	for i := 0; i < len(all) && err == nil; i++ {
 		var f admin.SharedFolder
-		if f, err = in.describeFolder(v, all[i]); f.Path != "" {
+		if f, err = fas.describeFolder(v, all[i]); f.Path != "" {
 			list = append(list, f)
 		}
 	}
@@ -54,14 +54,14 @@ func (in *Inspector) sharedFolders(v *meta.MaintenanceQueryView) ([]admin.Shared
 	return list, err
 }
 
-func (in *Inspector) describeFolder(
+func (fas *FileAdminService) describeFolder(
 	v *meta.MaintenanceQueryView, f meta.GroupSharedFolder,
 ) (admin.SharedFolder, error) {
 	paths, err := v.Paths(f.Dir)
 	if err != nil {
 		return admin.SharedFolder{}, err
 	}
-	gid := in.IDs.Groups.Here(f.GID)
+	gid := fas.IDs.Groups.Here(f.GID)
 	d := admin.SharedFolder{Path: admin.Path(paths[0]), Ino: uint64(f.Dir), GID: gid, Group: fmt.Sprint(gid),
 		State: stageText[f.Stage]}
 	if g, err := user.LookupGroupId(d.Group); err == nil {
@@ -70,30 +70,30 @@ func (in *Inspector) describeFolder(
 	return d, nil
 }
 
-// shareOperation is one call of Share.
-type shareOperation struct {
-	inspector *Inspector
+// sharedFolderSetupRun is one call of Share.
+type sharedFolderSetupRun struct {
+	inspector *FileAdminService
 	doc       admin.Sharing
 	sharing.FolderPermsConversion
 }
 
 // Share implements admin.ManagedPeer.
-func (in *Inspector) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
-	if in.Machine.Level() < level.Programs {
+func (fas *FileAdminService) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
+	if fas.Machine.Level() < level.Programs {
 		return admin.Sharing{}, fault.Advise(fault.New("shared", fault.Unsupported,
 			"some peers run an older dfs, and all peers must be updated for shared folders"),
 			"dfsctl status names them")
 	}
 
-	op := shareOperation{inspector: in,
-		FolderPermsConversion: sharing.FolderPermsConversion{Newest: in.Store.NewestFullView,
-			Apply: in.applyUndelegated}}
-	if _, err := in.Flushes.FlushAll(ctx); err != nil {
+	op := sharedFolderSetupRun{inspector: fas,
+		FolderPermsConversion: sharing.FolderPermsConversion{Newest: fas.Store.NewestFullView,
+			Apply: fas.applyUndelegated}}
+	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
 		return op.doc, err
 	}
 
-	in.catchUp(ctx)
-	err := in.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, dir meta.Inode) error {
+	fas.catchUp(ctx)
+	err := fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, dir meta.Inode) error {
 		if err := op.prepare(v, dir, path, req); err != nil {
 			return err
 		}
@@ -127,7 +127,9 @@ func pathsOf(s sharing.PathSample) []admin.Path {
 }
 
 // prepare checks that the request is possible for dir, and notes its aim.
-func (s *shareOperation) prepare(v *meta.MaintenanceQueryView, dir meta.Inode, path string, req admin.ShareAsk) error {
+func (s *sharedFolderSetupRun) prepare(
+	v *meta.MaintenanceQueryView, dir meta.Inode, path string, req admin.ShareAsk,
+) error {
 	switch {
 	case dir.Type != meta.Dir:
 		return fault.New(path, fault.NotDir, "only a directory can be shared")
@@ -167,18 +169,18 @@ func (s *shareOperation) prepare(v *meta.MaintenanceQueryView, dir meta.Inode, p
 			"dfsctl shared list")
 	}
 
-	s.doc.Unreachable = !canReach(v, driveUser{s.Member()}, s.doc.Path)
+	s.doc.Unreachable = !canReach(v, requestingUser{s.Member()}, s.doc.Path)
 	s.doc.OpenToOthers = dir.Mode&acl.MaySearch != 0
 	return nil
 }
 
 // applyUndelegated proposes op once its inodes are delegated to no mount.
-func (in *Inspector) applyUndelegated(ctx context.Context, op meta.Op) error {
+func (fas *FileAdminService) applyUndelegated(ctx context.Context, op meta.Op) error {
 	for {
-		if err := in.undelegate(ctx, meta.Touches(op).Inos...); err != nil {
+		if err := fas.undelegate(ctx, meta.Touches(op).Inos...); err != nil {
 			return err
 		}
-		if _, err := in.Store.Apply(ctx, op); !errors.Is(err, fault.Delegated) {
+		if _, err := fas.Store.Apply(ctx, op); !errors.Is(err, fault.Delegated) {
 			return err
 		}
 	}

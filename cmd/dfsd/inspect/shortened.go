@@ -15,15 +15,15 @@ import (
 const shortenedNamedMax = 100 // files in a status
 
 // shortenedStatus returns the files that have lost their ends. It is zero while the state cannot be read.
-func (o *Observer) shortenedStatus(ctx context.Context) admin.Shortened {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Shortened {
+	v := csr.Store.FullView(0)
 	defer v.Close()
-	files, _ := o.Upkeep.CutFiles(v)
-	return describeShortened(v, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), files)
+	files, _ := csr.Upkeep.CutFiles(v)
+	return describeShortened(v, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), files)
 }
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
-func describeShortened(v *meta.MaintenanceQueryView, who driveUser, files []meta.Inode) (s admin.Shortened) {
+func describeShortened(v *meta.MaintenanceQueryView, who requestingUser, files []meta.Inode) (s admin.Shortened) {
 	s.Count = len(files)
 	if s.Count > 0 {
 		s.Files = []admin.Path{}
@@ -45,18 +45,20 @@ func pathOrNumber(v *meta.MaintenanceQueryView, ino meta.Ino) string {
 }
 
 // AcceptShortened implements admin.ManagedPeer.
-func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (doc admin.Shortened, err error) {
+func (csr *ClusterStatusReporter) AcceptShortened(
+	ctx context.Context, top string, yes bool,
+) (doc admin.Shortened, err error) {
 	const op = "repair accept"
-	if err := o.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {
+	if err := csr.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {
 		return doc, err
 	}
 
 	var inos []meta.Ino
 	var seenIndex uint64
 	doc.Files = []admin.Path{}
-	_, err = o.Snapshotter.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
+	_, err = csr.Snapshotter.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
 		named, err := resolvePath(c.view, top, func(meta.Inode) bool { return true })
-		files, listErr := o.Upkeep.CutFiles(c.view)
+		files, listErr := csr.Upkeep.CutFiles(c.view)
 		for _, n := range files {
 			filePath := pathOrNumber(c.view, n.Ino)
 			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == named.Ino {
@@ -71,7 +73,7 @@ func (o *Observer) AcceptShortened(ctx context.Context, top string, yes bool) (d
 
 	for part := range slices.Chunk(inos, meta.ReportMax) {
 		if err == nil && yes {
-			_, err = o.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part, Accept: seenIndex})
+			_, err = csr.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part, Accept: seenIndex})
 		}
 	}
 	return doc, err

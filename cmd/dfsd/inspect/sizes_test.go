@@ -86,10 +86,10 @@ func TestSizes(t *testing.T) {
 	d.do(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
-	if got, err := sizesOf(t.Context(), v, driveUser{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
+	if got, err := sizesOf(t.Context(), v, requestingUser{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
 		t.Errorf("the snapshots: %+v, %v", got, err)
 	}
-	if _, err := watchedPath(v, driveUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
+	if _, err := watchedPath(v, requestingUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
 
@@ -101,7 +101,7 @@ func TestSizes(t *testing.T) {
 	}
 
 	for i, c := range []struct {
-		who   driveUser
+		who   requestingUser
 		path  string
 		want  admin.Size
 		first []string
@@ -135,7 +135,7 @@ func TestSizes(t *testing.T) {
 
 	for path, want := range map[string]string{"/link": "/top/many", "/to file": "/top/many/3", "/": "/",
 		"/top/acl/again": "/top/acl/again"} {
-		if got, err := watchedPath(v, driveUser{}, path); err != nil || got != want {
+		if got, err := watchedPath(v, requestingUser{}, path); err != nil || got != want {
 			t.Errorf("%s is watched as %s (%v), want %s", path, got, err, want)
 		}
 	}
@@ -172,7 +172,7 @@ func BenchmarkSizes(b *testing.B) {
 	}
 	for b.Loop() {
 		v := meta.NewView(d.Machine().At(0))
-		got, err := sizesOf(b.Context(), v, driveUser{}, "/", 10)
+		got, err := sizesOf(b.Context(), v, requestingUser{}, "/", 10)
 		v.Close()
 		if err != nil || got.Files != files {
 			b.Fatal(got.Files, err)

@@ -21,8 +21,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Snapshotter answers requests about snapshots. This file has those that change something.
-type Snapshotter struct {
+// SnapshotAdminService answers requests about snapshots. This file has those that change something.
+type SnapshotAdminService struct {
 	Store   *drive.MetaStore
 	Roster  *roster.Roster
 	Levels  *roster.FormatLevelNegotiator
@@ -34,12 +34,12 @@ type Snapshotter struct {
 }
 
 // checkSupported returns an error unless all members know snapshots.
-func (s *Snapshotter) checkSupported(op string) error {
+func (s *SnapshotAdminService) checkSupported(op string) error {
 	return s.requireLevel(op, level.Safety, "there are snapshots")
 }
 
 // requireLevel returns an error unless the cluster has a format level.
-func (s *Snapshotter) requireLevel(op string, minLevel uint32, feature string) error {
+func (s *SnapshotAdminService) requireLevel(op string, minLevel uint32, feature string) error {
 	if s.Levels.Now.Level() >= minLevel {
 		return nil
 	}
@@ -49,9 +49,9 @@ func (s *Snapshotter) requireLevel(op string, minLevel uint32, feature string) e
 }
 
 // withCatalog calls fn with a state that has the changes of all mounts, apart from those of the peers in the result.
-// Unlike Inspector.WithInode, it recalls no delegation.
-func (s *Snapshotter) withCatalog(
-	ctx context.Context, op string, who driveUser, fn func(*snapshotCatalog) error,
+// Unlike FileAdminService.WithInode, it recalls no delegation.
+func (s *SnapshotAdminService) withCatalog(
+	ctx context.Context, op string, who requestingUser, fn func(*snapshotCatalog) error,
 ) ([]string, error) {
 	if err := s.checkSupported(op); err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func checkSnapshotName(op, name string) error {
 }
 
 // checkForUser returns an error if an ordinary user cannot take a snapshot of this name.
-func (s *Snapshotter) checkForUser(op string, who driveUser, name string) error {
+func (s *SnapshotAdminService) checkForUser(op string, who requestingUser, name string) error {
 	switch _, parseErr := time.Parse(snapshot.NameFormat, name); {
 	case who.UID == 0:
 	case s.Levels.Now.Level() < level.Homes:
@@ -106,7 +106,7 @@ func (s *Snapshotter) checkForUser(op string, who driveUser, name string) error 
 }
 
 // CreateSnapshot implements admin.ManagedPeer.
-func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
+func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
 	doc admin.SnapshotTaken, err error,
 ) {
 	const op = "snapshot create"
@@ -136,8 +136,10 @@ func (s *Snapshotter) CreateSnapshot(ctx context.Context, dir, name string, repl
 }
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
-func liveDirectory(op string, v *meta.MaintenanceQueryView, who driveUser, dir string) (meta.Inode, string, error) {
-	n, err := resolvePath(searchCheckedView{v, who}, dir, func(meta.Inode) bool { return true })
+func liveDirectory(
+	op string, v *meta.MaintenanceQueryView, who requestingUser, dir string,
+) (meta.Inode, string, error) {
+	n, err := resolvePath(permissionCheckedView{v, who}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
 		return n, "", err
@@ -152,7 +154,7 @@ func liveDirectory(op string, v *meta.MaintenanceQueryView, who driveUser, dir s
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
-func snapshotTop(op string, v *meta.MaintenanceQueryView, who driveUser, dir string) (meta.Ino, string, error) {
+func snapshotTop(op string, v *meta.MaintenanceQueryView, who requestingUser, dir string) (meta.Ino, string, error) {
 	n, dirPath, err := liveDirectory(op, v, who, dir)
 	if err != nil {
 		return 0, "", err
@@ -173,7 +175,7 @@ func errInSnapshot(op, path string) error {
 }
 
 // DeleteSnapshots implements admin.ManagedPeer.
-func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
+func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
 	doc admin.SnapshotsDeleted, err error,
 ) {
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
@@ -183,7 +185,7 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 		func(c *snapshotCatalog) error {
 			own, err := c.snapshotsOfDir(dir)
 			for _, name := range names {
-				var entry catalogEntry
+				var entry snapshotCatalogEntry
 				if err == nil {
 					entry, err = c.pickByName(own, dir, name)
 				}
@@ -214,7 +216,9 @@ func (s *Snapshotter) DeleteSnapshots(ctx context.Context, dir string, names []s
 }
 
 // ScheduleSnapshots implements admin.ManagedPeer.
-func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (doc admin.SnapshotSchedule, err error) {
+func (s *SnapshotAdminService) ScheduleSnapshots(
+	ctx context.Context, dir, text string,
+) (doc admin.SnapshotSchedule, err error) {
 	const op = "snapshot schedule"
 	schedule, err := meta.ParseSchedule(text)
 	if err != nil {
@@ -225,7 +229,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 	}
 
 	var ops []meta.SnapshotSchedule
-	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
+	_, err = s.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
 		top, dirPath, topErr := snapshotTop(op, c.view, c.user, dir)
 		if topErr == nil {
 			schedule.Dir = top
@@ -268,7 +272,7 @@ func (s *Snapshotter) ScheduleSnapshots(ctx context.Context, dir, text string) (
 }
 
 // SnapshotStatus returns the part of the status that concerns snapshots. It is zero while the state cannot be read.
-func (s *Snapshotter) SnapshotStatus() admin.SnapshotStatus {
+func (s *SnapshotAdminService) SnapshotStatus() admin.SnapshotStatus {
 	t, _ := s.Counter.Totals(time.Now())
 	return admin.SnapshotStatus{Count: t.Count, HeldBytes: t.Held, Schedules: t.Schedules, Resting: t.Resting,
 		Overdue: t.Overdue}

@@ -25,14 +25,14 @@ import (
 type snapshotCatalog struct {
 	op          string
 	view        *meta.MaintenanceQueryView
-	user        driveUser
-	visible     []catalogEntry // the oldest first
-	unreachable []catalogEntry // those that the user took, and cannot reach any more
-	locations   map[meta.Ino]dirLocation
+	user        requestingUser
+	visible     []snapshotCatalogEntry // the oldest first
+	unreachable []snapshotCatalogEntry // those that the user took, and cannot reach any more
+	locations   map[meta.Ino]snapshottedDirPath
 }
 
-// catalogEntry is a snapshot, and perhaps an inode in it.
-type catalogEntry struct {
+// snapshotCatalogEntry is a snapshot, and perhaps an inode in it.
+type snapshotCatalogEntry struct {
 	meta.Snapshot
 	doc admin.Snapshot
 
@@ -40,15 +40,17 @@ type catalogEntry struct {
 	inode   meta.Inode
 }
 
-// dirLocation is where a directory with snapshots or a schedule is.
-type dirLocation struct {
+// snapshottedDirPath is where a directory with snapshots or a schedule is.
+type snapshottedDirPath struct {
 	path    string // the recorded one if it is gone
 	gone    bool
 	visible bool // by the user
 }
 
-func newCatalog(op string, v *meta.MaintenanceQueryView, who driveUser, users *people.Map) (*snapshotCatalog, error) {
-	c := &snapshotCatalog{op: op, view: v, user: who, locations: map[meta.Ino]dirLocation{}}
+func newCatalog(
+	op string, v *meta.MaintenanceQueryView, who requestingUser, users *people.Map,
+) (*snapshotCatalog, error) {
+	c := &snapshotCatalog{op: op, view: v, user: who, locations: map[meta.Ino]snapshottedDirPath{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
 		location, err := c.locationOf(s.Dir, s.Path)
@@ -59,7 +61,7 @@ func newCatalog(op string, v *meta.MaintenanceQueryView, who driveUser, users *p
 		if !location.visible && s.Owner == who.UID {
 			location.path = s.Path
 		}
-		if entry := (catalogEntry{Snapshot: s,
+		if entry := (snapshotCatalogEntry{Snapshot: s,
 			doc: describeSnapshot(s, location.path, location.gone, users)}); location.visible {
 			entry.doc.Excluded, err = c.excludedPaths(s)
 			if err != nil {
@@ -85,7 +87,7 @@ func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map)
 }
 
 // locationOf returns where a directory is that once had the recorded path.
-func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (location dirLocation, err error) {
+func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (location snapshottedDirPath, err error) {
 	location, known := c.locations[dir]
 	if !known {
 		if location, err = c.locate(dir); err != nil {
@@ -97,7 +99,7 @@ func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (location di
 	return location, nil
 }
 
-func (c *snapshotCatalog) locate(dir meta.Ino) (location dirLocation, err error) {
+func (c *snapshotCatalog) locate(dir meta.Ino) (location snapshottedDirPath, err error) {
 	location.gone, err = snapshot.IsRemoved(c.view, dir)
 	if err != nil {
 		return location, err
@@ -128,7 +130,7 @@ func (c *snapshotCatalog) descend(top meta.Ino, below string) (meta.Inode, error
 	n, err := c.view.Stat(top)
 	for name := range strings.FieldsFuncSeq(below, func(r rune) bool { return r == '/' }) {
 		if err == nil {
-			n, err = searchCheckedView{c.view, c.user}.Lookup(n.Ino, name)
+			n, err = permissionCheckedView{c.view, c.user}.Lookup(n.Ino, name)
 		}
 	}
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.Permission) {
@@ -153,7 +155,7 @@ func relativePath(dir, at string) (string, bool) {
 }
 
 // snapshotsWithPath returns the snapshots that have a clean path, with its inodes.
-func (c *snapshotCatalog) snapshotsWithPath(at string) (list []catalogEntry, err error) {
+func (c *snapshotCatalog) snapshotsWithPath(at string) (list []snapshotCatalogEntry, err error) {
 	for _, entry := range c.visible {
 		for _, dir := range []string{string(entry.doc.Dir), entry.Path} {
 			var covers bool
@@ -175,22 +177,22 @@ func (c *snapshotCatalog) snapshotsWithPath(at string) (list []catalogEntry, err
 }
 
 // snapshotsOfDir returns the snapshots of the directory at a path, and of removed directories that had this path.
-func (c *snapshotCatalog) snapshotsOfDir(dir string) ([]catalogEntry, error) {
+func (c *snapshotCatalog) snapshotsOfDir(dir string) ([]snapshotCatalogEntry, error) {
 	dir = path.Clean(dir)
 	_, err := c.liveInode(dir)
-	return slices.DeleteFunc(slices.Concat(c.visible, c.unreachable), func(f catalogEntry) bool {
+	return slices.DeleteFunc(slices.Concat(c.visible, c.unreachable), func(f snapshotCatalogEntry) bool {
 		return string(f.doc.Dir) != dir
 	}), err
 }
 
-func (f catalogEntry) matches(name string) bool { return f.Name == name || f.doc.ID == name }
+func (f snapshotCatalogEntry) matches(name string) bool { return f.Name == name || f.doc.ID == name }
 
 // pickByName returns the one snapshot of a list that has a name or ID. The list was made for the given path.
-func (c *snapshotCatalog) pickByName(list []catalogEntry, at, name string) (catalogEntry, error) {
-	list = slices.DeleteFunc(slices.Clone(list), func(f catalogEntry) bool { return !f.matches(name) })
+func (c *snapshotCatalog) pickByName(list []snapshotCatalogEntry, at, name string) (snapshotCatalogEntry, error) {
+	list = slices.DeleteFunc(slices.Clone(list), func(f snapshotCatalogEntry) bool { return !f.matches(name) })
 	switch len(list) {
 	case 0:
-		return catalogEntry{}, fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", at, name),
+		return snapshotCatalogEntry{}, fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", at, name),
 			"dfsctl snapshot list")
 	case 1:
 		return list[0], nil
@@ -199,24 +201,25 @@ func (c *snapshotCatalog) pickByName(list []catalogEntry, at, name string) (cata
 	for _, f := range list[:min(len(list), 5)] {
 		choices = append(choices, fmt.Sprintf("%s (%q at %s)", f.doc.ID, f.doc.Dir, f.doc.Time.Format(time.RFC3339)))
 	}
-	return catalogEntry{},
+	return snapshotCatalogEntry{},
 		fault.Advise(fault.New(c.op, fault.Conflict, "%q has %d snapshots with the name %q", at, len(list),
 			name), "the same command with %s in place of the name", strings.Join(choices, " or "))
 }
 
 // find returns a path in the snapshot with a name or ID.
-func (c *snapshotCatalog) find(at, name string) (catalogEntry, error) {
+func (c *snapshotCatalog) find(at, name string) (snapshotCatalogEntry, error) {
 	if _, err := c.liveInode(at); err != nil {
-		return catalogEntry{}, err
+		return snapshotCatalogEntry{}, err
 	}
 	list, err := c.snapshotsWithPath(at)
 	if err != nil {
-		return catalogEntry{}, err
+		return snapshotCatalogEntry{}, err
 	}
-	if !slices.ContainsFunc(list, func(f catalogEntry) bool { return f.matches(name) }) {
+	if !slices.ContainsFunc(list, func(f snapshotCatalogEntry) bool { return f.matches(name) }) {
 		for _, f := range c.visible {
 			if isAtOrBelow(string(f.doc.Dir), at) && f.matches(name) {
-				return catalogEntry{}, fault.Advise(c.missingPathError(f, at, name), "dfsctl snapshot list PATH")
+				return snapshotCatalogEntry{},
+					fault.Advise(c.missingPathError(f, at, name), "dfsctl snapshot list PATH")
 			}
 		}
 	}
@@ -224,7 +227,7 @@ func (c *snapshotCatalog) find(at, name string) (catalogEntry, error) {
 }
 
 // missingPathError says why entry, which the user knows under this name, lacks a path.
-func (c *snapshotCatalog) missingPathError(entry catalogEntry, at, name string) error {
+func (c *snapshotCatalog) missingPathError(entry snapshotCatalogEntry, at, name string) error {
 	for _, below := range entry.doc.Excluded {
 		if dir := path.Join(string(entry.doc.Dir), string(below)); isAtOrBelow(dir, at) {
 			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
@@ -233,7 +236,7 @@ func (c *snapshotCatalog) missingPathError(entry catalogEntry, at, name string) 
 	return fault.New(c.op, fault.NotExist, "%q is not in the snapshot %q, or you may not see it there", at, name)
 }
 
-func (f catalogEntry) version() admin.Version {
+func (f snapshotCatalogEntry) version() admin.Version {
 	return admin.Version{Snapshot: f.doc, At: admin.Path(path.Join(string(f.doc.At), f.relPath)),
 		Ino: f.inode.ShownIno(), Type: typeText[f.inode.Type], Size: f.inode.Size,
 		Mtime: time.Unix(0, int64(f.inode.Mtime)).UTC()}

@@ -14,7 +14,7 @@ import (
 )
 
 // ExcludeFromSchedules implements admin.ManagedPeer.
-func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (
+func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (
 	doc admin.SnapshotExclusion, err error,
 ) {
 	op := "snapshot exclude"
@@ -28,7 +28,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 
 	var inode meta.Inode
 	var dirPath string
-	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) (err error) {
+	_, err = s.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) (err error) {
 		inode, dirPath, err = liveDirectory(op, c.view, c.user, dir)
 		return err
 	})
@@ -46,7 +46,7 @@ func (s *Snapshotter) ExcludeFromSchedules(ctx context.Context, dir string, undo
 	}
 
 	doc = admin.SnapshotExclusion{Dir: admin.Path(dirPath), Excluded: !undo}
-	_, err = s.withCatalog(ctx, op, driveUser{}, func(c *snapshotCatalog) error {
+	_, err = s.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
 		having, err := c.snapshotsWithPath(dirPath)
 		if err != nil {
 			return err
@@ -117,7 +117,7 @@ func (c *snapshotCatalog) maskPath(top meta.Ino, below string) string {
 	}
 	seen := ""
 	for name := range strings.SplitSeq(below, "/") {
-		n, err := searchCheckedView{c.view, c.user}.Lookup(top, name)
+		n, err := permissionCheckedView{c.view, c.user}.Lookup(top, name)
 		if err != nil && !errors.Is(err, fault.NotExist) { // a snapshot lacks the last name
 			return path.Join(seen, "...")
 		}
@@ -139,7 +139,7 @@ func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err
 
 // keptOnRestore returns admin.Version.Excluded for entry, which was found under the path at. These are the directories
 // that entry leaves out, wherever they are now, and those that have taken their places.
-func (c *snapshotCatalog) keptOnRestore(entry catalogEntry, at string) (list []admin.Path, err error) {
+func (c *snapshotCatalog) keptOnRestore(entry snapshotCatalogEntry, at string) (list []admin.Path, err error) {
 	paths, err := c.presentPaths(entry.Excluded())
 	if err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func (c *snapshotCatalog) keptOnRestore(entry catalogEntry, at string) (list []a
 }
 
 // excludedStatus returns the excluded directories for the status, or none while the state cannot be read.
-func (s *Snapshotter) excludedStatus(ctx context.Context) []admin.Path {
+func (s *SnapshotAdminService) excludedStatus(ctx context.Context) []admin.Path {
 	v, err := s.Counter.View()
 	if err != nil {
 		return nil

@@ -14,12 +14,14 @@ import (
 // diffPage limits the bytes of one page of differences. Each counts as its path and diffEntry.
 const diffPage, diffEntry = 4 << 20, 64
 
-func (s *Snapshotter) readAsCaller(ctx context.Context, op string, fn func(*snapshotCatalog) error) ([]string, error) {
+func (s *SnapshotAdminService) readAsCaller(
+	ctx context.Context, op string, fn func(*snapshotCatalog) error,
+) ([]string, error) {
 	return s.withCatalog(ctx, op, newDriveUser(toDriveIDs(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
 // Snapshots implements admin.ManagedPeer.
-func (s *Snapshotter) Snapshots(ctx context.Context, at string) (doc admin.Snapshots, err error) {
+func (s *SnapshotAdminService) Snapshots(ctx context.Context, at string) (doc admin.Snapshots, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot list", func(c *snapshotCatalog) (err error) {
 		doc, err = c.list(path.Clean("/" + at))
 		return err
@@ -101,7 +103,7 @@ func (c *snapshotCatalog) schedules(at string) ([]admin.SnapshotSchedule, error)
 }
 
 // FindInSnapshot implements admin.ManagedPeer.
-func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
+func (s *SnapshotAdminService) FindInSnapshot(ctx context.Context, at, name string) (doc admin.Version, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *snapshotCatalog) error {
 		f, err := c.find(path.Clean("/"+at), name)
 		if err != nil {
@@ -126,7 +128,7 @@ func (s *Snapshotter) FindInSnapshot(ctx context.Context, at, name string) (doc 
 }
 
 // DiffSnapshots implements admin.ManagedPeer.
-func (s *Snapshotter) DiffSnapshots(ctx context.Context, at, fromName, toName string, after *admin.Path) (
+func (s *SnapshotAdminService) DiffSnapshots(ctx context.Context, at, fromName, toName string, after *admin.Path) (
 	doc admin.SnapshotDiff, err error,
 ) {
 	missed, err := s.readAsCaller(ctx, "snapshot diff", func(c *snapshotCatalog) (err error) {
@@ -149,7 +151,7 @@ func (c *snapshotCatalog) diff(
 	}
 
 	doc = admin.SnapshotDiff{Path: admin.Path(at), From: from.doc, Changes: []admin.Difference{}}
-	var to catalogEntry
+	var to snapshotCatalogEntry
 	if toName == "" {
 		to.inode, err = c.liveInode(at)
 	} else if to, err = c.find(at, toName); err == nil {

@@ -9,8 +9,8 @@ import (
 )
 
 // spaceStatus returns the space of the drive in bytes of files, or nil while the state cannot be read.
-func (o *Observer) spaceStatus() *admin.SpaceStatus {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) spaceStatus() *admin.SpaceStatus {
+	v := csr.Store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	u, usageErr := v.Usage()
@@ -20,30 +20,30 @@ func (o *Observer) spaceStatus() *admin.SpaceStatus {
 	}
 	return &admin.SpaceStatus{
 		UsedBytes: int64(u.Blocks-min(u.Blocks, t.Blocks)) * blockstore.Size,
-		FreeBytes: o.Store.SpaceWithoutTrash(o.Pool.View(), root.Layout).Writable,
+		FreeBytes: csr.Store.SpaceWithoutTrash(csr.Pool.View(), root.Layout).Writable,
 	}
 }
 
 // roomNote says how to make room if the drive is nearly full.
-func (o *Observer) roomNote(members cluster.View) string {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) roomNote(members cluster.View) string {
+	v := csr.Store.FullView(0)
 	defer v.Close()
-	return o.Store.TrashSize.ShortageNote(v, members, o.Store.Cramped.Load())
+	return csr.Store.TrashSize.ShortageNote(v, members, csr.Store.Cramped.Load())
 }
 
-func (o *Observer) isFull(members cluster.View) bool {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) isFull(members cluster.View) bool {
+	v := csr.Store.FullView(0)
 	defer v.Close()
-	return o.Store.TrashSize.IsFull(v, members, o.Store.Cramped.Load())
+	return csr.Store.TrashSize.IsFull(v, members, csr.Store.Cramped.Load())
 }
 
 // storedOn returns the bytes on a member. One that has been away since this daemon started has reported nothing, so the
 // maps of the files answer for it.
-func (o *Observer) storedOn(p cluster.Peer) int64 {
+func (csr *ClusterStatusReporter) storedOn(p cluster.Peer) int64 {
 	if p.Stored > 0 || p.Seen == cluster.Alive {
 		return p.Stored
 	}
-	v := o.Store.FullView(0)
+	v := csr.Store.FullView(0)
 	defer v.Close()
 	e, err := v.EffectOfRemoving([]cluster.PeerID{p.ID}, nil)
 	if err != nil {

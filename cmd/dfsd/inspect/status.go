@@ -31,8 +31,9 @@ import (
 	"dfs/net/peer"
 )
 
-// Observer describes this peer and the cluster for people and for monitoring. Only AcceptShortened changes anything.
-type Observer struct {
+// ClusterStatusReporter describes this peer and the cluster for people and for monitoring. Only AcceptShortened changes
+// anything.
+type ClusterStatusReporter struct {
 	RefreshHints func(context.Context) // member.StatusGossiper.Refresh
 
 	Name      string // of this peer, until the state names it
@@ -49,34 +50,35 @@ type Observer struct {
 	Pool      *pool.Pool
 	Upkeep    *upkeep.StoreMaintainer
 	Mounted   *drive.Mount
-	Plane     *planehost.Host
+	Plane     *planehost.SidecarBackend
 	Rewrites  *rewrite.Jobs
-	Balancer  *Balancer
+	Balancer  *RebalanceAdminService
 	Registry  *backups.PlanAndRunRegistry
 	Holdings  member.DataLocator
 	Absences  *member.AbsenceTracker
 	Repairs   *repair.Jobs
-	Encrypter *Encrypter
+	Encrypter *EncryptionAdminService
 	Epochs    *recovery.EpochManager
 	Started   *atomic.Bool // set when this peer serves
 
-	Snapshotter *Snapshotter
-	Pinner      *Pinner
-	Logins      *LoginExchange
-	Clocks      *ClockMonitor
+	Snapshotter *SnapshotAdminService
+	Pinner      *CachePinService
+	Logins      *UserAccountExchange
+	Clocks      *ClockSkewMonitor
 
-	activity activityHistory
+	activity ioTrafficHistory
 }
 
 // Status implements admin.ManagedPeer.
-func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
-	o.RefreshHints(ctx)
-	clocks := o.Clocks.describeSkew(ctx, o.Roster.View()) // it may wait, so it comes before all that must be current
-	view := o.Roster.View()
-	logStatus := o.Store.Group.Status()
+func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error) {
+	csr.RefreshHints(ctx)
+	// It may wait, so it comes before all that must be current.
+	clocks := csr.Clocks.describeSkew(ctx, csr.Roster.View())
+	view := csr.Roster.View()
+	logStatus := csr.Store.Group.Status()
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
-	hints := forgetEmptySurveys(o.Store, o.Roster.AllHints())
-	safety := o.Store.Safety()
+	hints := forgetEmptySurveys(csr.Store, csr.Roster.AllHints())
+	safety := csr.Store.Safety()
 
 	members := len(view.Peers)
 	votersTarget, _ := voters.Target(view.Peers)
@@ -88,58 +90,58 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 
 	status := admin.Status{
 		Cluster: admin.ClusterStatus{
-			ID:           o.ID.Cluster.String(),
-			Name:         o.ID.Name,
-			Epoch:        o.ID.Epoch.String(),
+			ID:           csr.ID.Cluster.String(),
+			Name:         csr.ID.Name,
+			Epoch:        csr.ID.Epoch.String(),
 			Term:         logStatus.Term,
-			Copies:       o.Store.RootCopies(members),
+			Copies:       csr.Store.RootCopies(members),
 			Voters:       len(logStatus.Voters),
-			VoteAdvice:   o.voteAdvice(view),
+			VoteAdvice:   csr.voteAdvice(view),
 			VotersTarget: votersTarget,
 			Index:        logStatus.Applied,
-			FormatLevel:  o.Store.Machine.Level(),
-			FormatReason: o.Levels.HeldBack(),
-			Full:         o.isFull(view),
+			FormatLevel:  csr.Store.Machine.Level(),
+			FormatReason: csr.Levels.HeldBack(),
+			Full:         csr.isFull(view),
 			ClockProblem: clocks,
-			Note: joinNotes(o.roomNote(view), o.Logins.statusNote(view), describeSharedMachines(view),
+			Note: joinNotes(csr.roomNote(view), csr.Logins.statusNote(view), describeSharedMachines(view),
 				similarZones(view),
-				o.desktopsNote(view)),
+				csr.desktopsNote(view)),
 		},
 		Self: admin.SelfStatus{
-			ID:     o.ID.ID().String(),
-			Name:   o.Name,
-			Data:   o.Data.Path,
-			Mount:  o.Mounted.Config.Mount,
-			Listen: o.Net.Addr(),
-			Plane:  o.Plane.Worker.Address(),
+			ID:     csr.ID.ID().String(),
+			Name:   csr.Name,
+			Data:   csr.Data.Path,
+			Mount:  csr.Mounted.Config.Mount,
+			Listen: csr.Net.Addr(),
+			Plane:  csr.Plane.Worker.Address(),
 
-			Disks:          o.localDisks(),
+			Disks:          csr.localDisks(),
 			CatchUpPercent: member.CatchUpPercent(logStatus.CatchUp),
 		},
 		Repair: admin.RepairStatus{
 			ExtentsBelowTarget: safety.Below.Extents,
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
-			Running:            o.Repairs.Copying(),
-			Here:               scrubService{o.Upkeep}.healthOfReplicas(),
+			Running:            csr.Repairs.Copying(),
+			Here:               scrubService{csr.Upkeep}.healthOfReplicas(),
 		},
 	}
 
-	status.Cluster.Note = joinNotes(status.Cluster.Note, asideNote(o.Data.Path))
-	if number, _, err := o.Keys.Current(); err == nil {
+	status.Cluster.Note = joinNotes(status.Cluster.Note, asideNote(csr.Data.Path))
+	if number, _, err := csr.Keys.Current(); err == nil {
 		status.Cluster.DataKey = number.Generation()
 	}
-	bad, damaged := o.Roster.BadReplicas()
+	bad, damaged := csr.Roster.BadReplicas()
 	status.Repair.BadReplicas = int(bad)
 	status.Repair.DamagedReplicas = int(damaged)
 
-	if o.Mounted.FS != nil {
-		f := o.Mounted.Figures()
+	if csr.Mounted.FS != nil {
+		f := csr.Mounted.Figures()
 		status.Self.ReadBytes = f.Read
 		status.Self.WrittenBytes = f.Wrote
-		status.PendingBytes = o.Mounted.FS.DirtyBytes()
+		status.PendingBytes = csr.Mounted.FS.DirtyBytes()
 	}
-	if m := o.Mounted; m.Echoes() {
+	if m := csr.Mounted; m.Echoes() {
 		status.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
 			Gaps: m.Echoed.Gaps.Load(), LastGap: m.Echoed.LastGap.Load()}
 	}
@@ -150,52 +152,52 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 
 	divided := placement.WithSharedRoomDivided(view)
 	for i, p := range view.Peers {
-		if p.ID == o.ID.ID() {
+		if p.ID == csr.ID.ID() {
 			status.Self.Name = p.Name
 		}
-		peerStatus := o.peerStatus(p)
+		peerStatus := csr.peerStatus(p)
 		peerStatus.OverlapBytes = divided.Peers[i].Reserve - p.Reserve
 		peerStatus.RepairDone = p.State == cluster.Dead && !p.NoStore && peerStatus.Far == nil &&
 			safety.Below.Extents == 0
 		status.Peers = append(status.Peers, peerStatus)
 	}
-	o.Absences.Describe(status.Peers)
+	csr.Absences.Describe(status.Peers)
 
-	status.Repair.DoneBytes, status.Repair.SecondsLeft = o.Repairs.Progress.Estimate()
-	status.Space = o.spaceStatus()
-	status.Trash = o.trashStatus(view)
-	status.Rebalance = o.Balancer.Progress()
-	status.Backups = o.Registry.BackupStatus()
-	status.Restores = o.unfinishedRestores(ctx)
-	status.Encryption = o.Encrypter.Progress()
-	status.Snapshots = o.Snapshotter.SnapshotStatus()
-	status.Snapshots.Excluded = o.Snapshotter.excludedStatus(ctx)
-	status.Shortened = o.shortenedStatus(ctx)
-	status.FailedSaves = o.failedSavesStatus(ctx)
+	status.Repair.DoneBytes, status.Repair.SecondsLeft = csr.Repairs.Progress.Estimate()
+	status.Space = csr.spaceStatus()
+	status.Trash = csr.trashStatus(view)
+	status.Rebalance = csr.Balancer.Progress()
+	status.Backups = csr.Registry.BackupStatus()
+	status.Restores = csr.unfinishedRestores(ctx)
+	status.Encryption = csr.Encrypter.Progress()
+	status.Snapshots = csr.Snapshotter.SnapshotStatus()
+	status.Snapshots.Excluded = csr.Snapshotter.excludedStatus(ctx)
+	status.Shortened = csr.shortenedStatus(ctx)
+	status.FailedSaves = csr.failedSavesStatus(ctx)
 
-	stuck := localStuckFiles(o.Store, o.Mounted.FS, actorOf(ctx, o.Snapshotter.IDs, o.Roster.Role()), "/")
+	stuck := localStuckFiles(csr.Store, csr.Mounted.FS, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), "/")
 	for _, at := range stuck.paths {
 		status.StuckFiles = append(status.StuckFiles, admin.Path(at))
 	}
-	status.FullQuotas = countFullQuotas(o.Store)
+	status.FullQuotas = countFullQuotas(csr.Store)
 
-	status.Self.Ready, status.Self.Reason = o.Ready()
+	status.Self.Ready, status.Self.Reason = csr.Ready()
 	var err error
-	status.Cluster.Losses, err = o.Store.Losses()
+	status.Cluster.Losses, err = csr.Store.Losses()
 	if err != nil && status.Self.Ready {
 		return status, err
 	}
-	status.Self.Unmounted = o.Mounted.Unmounted.Load()
-	status.Self.Resting = o.Mounted.Driver.IsIdle()
+	status.Self.Unmounted = csr.Mounted.Unmounted.Load()
+	status.Self.Resting = csr.Mounted.Driver.IsIdle()
 	if !status.Self.Ready {
-		status.Self.Reason = cmp.Or(o.Epochs.RemovalText(), o.Epochs.RecoveredWithout(), status.Self.Reason)
-		status.Self.Next = o.Epochs.Advice()
-		status.Self.Advice = o.Members.AddressAdvice()
-		status.Self.Meanwhile = o.meanwhileAdvice(view)
-		status.Self.Removed = o.Epochs.CannotRejoin()
-		if o.Mounted.ReadsLastState() && o.Epochs.HeldBack() == "" {
+		status.Self.Reason = cmp.Or(csr.Epochs.RemovalText(), csr.Epochs.RecoveredWithout(), status.Self.Reason)
+		status.Self.Next = csr.Epochs.Advice()
+		status.Self.Advice = csr.Members.AddressAdvice()
+		status.Self.Meanwhile = csr.meanwhileAdvice(view)
+		status.Self.Removed = csr.Epochs.CannotRejoin()
+		if csr.Mounted.ReadsLastState() && csr.Epochs.HeldBack() == "" {
 			status.Self.ReadsLastState = true
-			status.Self.LastChange = o.Store.Group.Tail().Written
+			status.Self.LastChange = csr.Store.Group.Tail().Written
 		}
 	}
 	if status.Self.Removed { // the return of other machines would not help
@@ -203,16 +205,17 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		status.Self.Meanwhile = ""
 	}
 
-	status.Cluster.Health, status.Cluster.Reason = overallHealth(view, status, o.Epochs.OtherEpochProblems())
-	uncopied := o.Upkeep.Checkpoints.CopyProblem()
-	switch names, unready := SurveyingPeers(view, hints), o.Absences.UnreadyHeir(); {
+	status.Cluster.Health, status.Cluster.Reason = overallHealth(view, status, csr.Epochs.OtherEpochProblems())
+	uncopied := csr.Upkeep.Checkpoints.CopyProblem()
+	switch names, unready := SurveyingPeers(view, hints), csr.Absences.UnreadyHeir(); {
 	case status.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = names[0] + " is checking its copies after a start"
-	case o.Upkeep.Checkpoints.Problem() != nil && members == 1:
+	case csr.Upkeep.Checkpoints.Problem() != nil && members == 1:
 		status.Cluster.Health = admin.Degraded
-		status.Cluster.Reason = "the metadata has no second copy: " + datadir.RootCause(o.Upkeep.Checkpoints.Problem())
+		status.Cluster.Reason = "the metadata has no second copy: " +
+			datadir.RootCause(csr.Upkeep.Checkpoints.Problem())
 	case uncopied != nil && members == 1:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = uncopied.Error()
@@ -224,7 +227,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 		status.Cluster.Reason = "moved files are getting the layouts of their directories"
 	}
 
-	if why := o.Members.ExplainRefusal(); why != "" {
+	if why := csr.Members.ExplainRefusal(); why != "" {
 		status.Cluster.Reason = why
 	}
 	if status.Cluster.Health == admin.Unavailable {
@@ -240,7 +243,7 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if status.Cluster.Unverified != "" {
 		degrade(status.Cluster.Unverified)
 	}
-	if problem, names := o.Mounted.HiddenFiles(); problem != "" {
+	if problem, names := csr.Mounted.HiddenFiles(); problem != "" {
 		degrade(problem)
 		if !admin.CallerOf(ctx).IsOrdinary() {
 			status.HiddenFiles = names
@@ -249,36 +252,36 @@ func (o *Observer) Status(ctx context.Context) (admin.Status, error) {
 	if problem := cmp.Or(stuck.describe(nil), remoteStuckNote(view)); problem != "" {
 		degrade(problem)
 	}
-	if problem := o.Mounted.JournalProblem("this machine"); problem != "" {
+	if problem := csr.Mounted.JournalProblem("this machine"); problem != "" {
 		degrade(problem)
 	}
-	if rolledBack := o.Upkeep.Checkpoints.RollbackDir(); rolledBack != "" {
-		degrade(o.Data.RollbackAdvice(rolledBack))
+	if rolledBack := csr.Upkeep.Checkpoints.RollbackDir(); rolledBack != "" {
+		degrade(csr.Data.RollbackAdvice(rolledBack))
 	}
 
-	return status, o.addForecast(&status, view, hints)
+	return status, csr.addForecast(&status, view, hints)
 }
 
 // meanwhileAdvice says how to get at the files if this peer does not serve because most voters are silent.
-func (o *Observer) meanwhileAdvice(v cluster.View) string {
+func (csr *ClusterStatusReporter) meanwhileAdvice(v cluster.View) string {
 	voterCount := 0
 	silent := 0
 	for _, p := range v.Peers {
 		if p.Voter {
 			voterCount++
-			if p.ID != v.Self && (p.Seen != cluster.Alive || o.Net.IsSilent(p.ID)) {
+			if p.ID != v.Self && (p.Seen != cluster.Alive || csr.Net.IsSilent(p.ID)) {
 				silent++
 			}
 		}
 	}
 
-	if silent == 0 || voterCount-silent > voterCount/2 || o.Epochs.HeldBack() != "" ||
-		o.Members.ExplainRefusal() != "" {
+	if silent == 0 || voterCount-silent > voterCount/2 || csr.Epochs.HeldBack() != "" ||
+		csr.Members.ExplainRefusal() != "" {
 		return ""
 	}
 
 	var ways []string
-	if c := o.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
+	if c := csr.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
 		ways = append(ways, "to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
 	}
 	if self := v.Find(v.Self); (self != nil && self.CopyLater > 0) || (voterCount < 3 && voters.HasSpare(v.Peers)) {
@@ -288,10 +291,10 @@ func (o *Observer) meanwhileAdvice(v cluster.View) string {
 }
 
 // addForecast adds to s what cannot be read now, and what the next failure would cost.
-func (o *Observer) addForecast(
+func (csr *ClusterStatusReporter) addForecast(
 	s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus,
 ) error {
-	risk, err := assessDataRisk(o.Store, v, hints)
+	risk, err := assessDataRisk(csr.Store, v, hints)
 	if err != nil {
 		return err
 	}
@@ -304,68 +307,68 @@ func (o *Observer) addForecast(
 
 	s.Cluster.NextFailure = risk.describeNextFailure(v)
 	s.Repair.Uncounted = risk.upperBounds
-	s.Self.IfStopped = o.describeStopCost(v, risk)
-	relays := slices.ContainsFunc(o.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
+	s.Self.IfStopped = csr.describeStopCost(v, risk)
+	relays := slices.ContainsFunc(csr.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
 	if relay := soleRelay(*s, relays); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
 	}
 	return nil
 }
 
-func (o *Observer) peerStatus(p cluster.Peer) admin.PeerStatus {
-	link, relay := describeLink(o.Net, o.Roster, p.ID)
+func (csr *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
+	link, relay := describeLink(csr.Net, csr.Roster, p.ID)
 	return admin.PeerStatus{
 		Link:          link,
 		Relay:         relay,
 		ID:            p.ID.String(),
 		Name:          p.Name,
-		Addr:          o.Addresses.Best(p.ID),
+		Addr:          csr.Addresses.Best(p.ID),
 		Zone:          p.Zone,
 		State:         roster.StateOf(p).String(),
 		Voter:         p.Voter,
 		Vote:          p.Vote.String(),
 		Role:          p.Role.String(),
-		Version:       o.Roster.AllHints()[p.ID].Version,
-		StoredBytes:   o.storedOn(p),
+		Version:       csr.Roster.AllHints()[p.ID].Version,
+		StoredBytes:   csr.storedOn(p),
 		CapacityBytes: p.Capacity,
 		NoStore:       p.NoStore,
-		Far:           o.farStatus(p),
-		LatencyNS:     int64(o.Pool.Stats(p.ID).Put),
+		Far:           csr.farStatus(p),
+		LatencyNS:     int64(csr.Pool.Stats(p.ID).Put),
 		Trouble:       p.Trouble,
-		DiskTrouble:   o.diskTrouble(p),
+		DiskTrouble:   csr.diskTrouble(p),
 		FormatLevel:   p.Level,
 		PrivateKey:    privateKeyText(p.Secrecy),
 	}
 }
 
 // PeerInfo implements admin.ManagedPeer.
-func (o *Observer) PeerInfo(ctx context.Context, who string) (info admin.PeerInfo, err error) {
-	o.RefreshHints(ctx)
-	p, err := o.Roster.Find("peer info", who)
+func (csr *ClusterStatusReporter) PeerInfo(ctx context.Context, who string) (info admin.PeerInfo, err error) {
+	csr.RefreshHints(ctx)
+	p, err := csr.Roster.Find("peer info", who)
 	if err != nil {
 		return info, err
 	}
-	effect, _, err := o.Holdings.EffectOfRemoval(p.ID)
+	effect, _, err := csr.Holdings.EffectOfRemoval(p.ID)
 	if err != nil {
 		return info, err
 	}
 
-	logStatus := o.Store.Group.Status()
+	logStatus := csr.Store.Group.Status()
 	info = admin.PeerInfo{
-		PeerStatus:  o.peerStatus(p),
-		Addrs:       o.Addresses.Of(p.ID),
+		PeerStatus:  csr.peerStatus(p),
+		Addrs:       csr.Addresses.Of(p.ID),
 		Host:        p.Host,
 		Joined:      p.Joined,
 		Leader:      p.ID == logStatus.Leader,
 		Lease:       slices.Contains(logStatus.Holders, p.ID),
-		RTTNS:       int64(o.Net.RTT(p.ID)),
+		RTTNS:       int64(csr.Net.RTT(p.ID)),
 		HeldExtents: effect.Held.Extents,
 		HeldBytes:   int64(effect.Held.Blocks) * blockstore.Size,
 		OnlyExtents: effect.Only.Extents,
 		OnlyBytes:   int64(effect.Only.Blocks) * blockstore.Size,
 	}
 
-	info.Relayed, info.RelayedNow = relayedFor(o.Net, p.ID)
+	info.Relayed, info.RelayedNow = relayedFor(csr.Net, p.ID)
 	if m, ok := logStatus.Match[p.ID]; ok {
 		info.Log = m.Match
 		info.Behind = max(logStatus.Last, m.Match) - m.Match
@@ -375,43 +378,44 @@ func (o *Observer) PeerInfo(ctx context.Context, who string) (info admin.PeerInf
 }
 
 // Ready reports whether this peer serves reads and writes now, and otherwise the reason.
-func (o *Observer) Ready() (bool, string) {
-	if why := o.Epochs.RemovalText(); why != "" {
+func (csr *ClusterStatusReporter) Ready() (bool, string) {
+	if why := csr.Epochs.RemovalText(); why != "" {
 		return false, why
 	}
 
-	v := o.Roster.View()
-	logStatus := o.Store.Group.Status()
-	if !o.Started.Load() {
-		if why := o.Epochs.HeldBack(); why != "" {
+	v := csr.Roster.View()
+	logStatus := csr.Store.Group.Status()
+	if !csr.Started.Load() {
+		if why := csr.Epochs.HeldBack(); why != "" {
 			return false, why
 		}
-		if why := o.OwnLog.WaitsFor(logStatus); why != "" {
+		if why := csr.OwnLog.WaitsFor(logStatus); why != "" {
 			return false, why
 		}
 		if text := member.CatchUpText(logStatus.CatchUp); text != "" {
 			return false, text
 		}
-		if logStatus.Leader.IsZero() && (len(logStatus.Voters) > 0 || o.Net.UnreachedFor() > member.FirstCallTimeout) {
-			return false, "starting: " + o.Members.ExplainNoQuorum(v)
+		if logStatus.Leader.IsZero() &&
+			(len(logStatus.Voters) > 0 || csr.Net.UnreachedFor() > member.FirstCallTimeout) {
+			return false, "starting: " + csr.Members.ExplainNoQuorum(v)
 		}
 		return false, "starting"
 	}
 
-	if o.Mounted.Config.Mount == "" {
+	if csr.Mounted.Config.Mount == "" {
 		if p := v.Find(logStatus.Leader); p == nil || p.Seen == cluster.Dead {
-			return false, o.Members.ExplainNoQuorum(v)
+			return false, csr.Members.ExplainNoQuorum(v)
 		}
 		return true, ""
 	}
 
-	if o.Mounted.Unmounted.Load() {
+	if csr.Mounted.Unmounted.Load() {
 		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
 	}
-	if p, ok := o.Mounted.LeaseProblem(); !ok && !p.Busy {
+	if p, ok := csr.Mounted.LeaseProblem(); !ok && !p.Busy {
 		return false, p.Why + "; " + p.State
 	}
-	if o.Mounted.MarkedBriefly() {
+	if csr.Mounted.MarkedBriefly() {
 		return false, "the mount is marked read-only for a moment yet"
 	}
 	return true, ""

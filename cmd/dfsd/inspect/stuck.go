@@ -15,15 +15,15 @@ import (
 
 const stuckNamedMax = 100 // files in a status
 
-// stuckFiles are files whose bytes the drive does not take from this mount.
-type stuckFiles struct {
+// unflushableFiles are files whose bytes the drive does not take from this mount.
+type unflushableFiles struct {
 	count int
 	paths []string // of those that the caller may know
 	cause error    // nil: they only lack room
 }
 
 // localStuckFiles returns those at or below top.
-func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who driveUser, top string) (stuck stuckFiles) {
+func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who requestingUser, top string) (stuck unflushableFiles) {
 	if mount == nil || !mount.AnyStuck() {
 		return stuck
 	}
@@ -46,23 +46,23 @@ func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who driveUser, top s
 }
 
 // describe returns a sentence that names only the given paths, or "" if no file is stuck.
-func (s stuckFiles) describe(paths []string) string {
-	if s.count == 0 {
+func (f unflushableFiles) describe(paths []string) string {
+	if f.count == 0 {
 		return ""
 	}
 	state := "until the peers have room for them"
-	if s.cause != nil {
-		state = "and cannot be stored (" + s.cause.Error() + ")"
+	if f.cause != nil {
+		state = "and cannot be stored (" + f.cause.Error() + ")"
 	}
-	return "the last writes to " + drive.DescribeFiles(paths, s.count) + " are only on this machine, " + state
+	return "the last writes to " + drive.DescribeFiles(paths, f.count) + " are only on this machine, " + state
 }
 
 // mayKnow reports whether a report may name the file n at a path to u.
-func (u driveUser) mayKnow(v *meta.MaintenanceQueryView, n meta.Inode, at string) bool {
+func (u requestingUser) mayKnow(v *meta.MaintenanceQueryView, n meta.Inode, at string) bool {
 	if u.UID == 0 {
 		return true
 	}
-	_, err := resolvePath(searchCheckedView{v, u}, at, func(meta.Inode) bool { return true })
+	_, err := resolvePath(permissionCheckedView{v, u}, at, func(meta.Inode) bool { return true })
 	return err == nil && u.UID == n.UID
 }
 
@@ -78,12 +78,12 @@ func remoteStuckNote(v cluster.View) string {
 
 // checkStuck returns fault.Busy if bytes at or below top are stuck. Those of other mounts count for every path,
 // because their paths are unknown here.
-func (in *Inspector) checkStuck(ctx context.Context, top string) error {
+func (fas *FileAdminService) checkStuck(ctx context.Context, top string) error {
 	top = path.Join("/", top)
-	stuck := localStuckFiles(in.Store, in.FS, actorOf(ctx, in.IDs, in.Roster.Role()), top)
+	stuck := localStuckFiles(fas.Store, fas.FS, actorOf(ctx, fas.IDs, fas.Roster.Role()), top)
 	problem := stuck.describe(stuck.paths)
 	if problem == "" {
-		problem = remoteStuckNote(in.Roster.View())
+		problem = remoteStuckNote(fas.Roster.View())
 	}
 	if problem == "" {
 		return nil

@@ -18,22 +18,24 @@ import (
 )
 
 // withTrash runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
-func (in *Inspector) withTrash(ctx context.Context, fn func(*meta.MaintenanceQueryView, *trash.UserView) error) error {
-	if in.Machine.Level() < level.Safety {
+func (fas *FileAdminService) withTrash(
+	ctx context.Context, fn func(*meta.MaintenanceQueryView, *trash.UserView) error,
+) error {
+	if fas.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
-	if err := in.requireQuorum("trash"); err != nil {
+	if err := fas.requireQuorum("trash"); err != nil {
 		return err
 	}
-	if _, err := in.Flushes.FlushAll(ctx); err != nil {
+	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
-	v, err := in.Store.NewestFullView()
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	userTrash, err := trash.Open(ctx, v, in.callerOf(ctx).Subject)
+	userTrash, err := trash.Open(ctx, v, fas.callerOf(ctx).Subject)
 	if err != nil {
 		return err
 	}
@@ -55,7 +57,7 @@ func trashBytes(inode meta.Inode) int64 {
 }
 
 // ListTrash implements admin.ManagedPeer.
-func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
+func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
 	list = admin.TrashList{Path: cleanPath(req.Path), Entries: []admin.TrashEntry{}}
 	if req.Limit <= 0 || req.Limit > admin.TrashPage {
 		req.Limit = admin.TrashPage
@@ -66,7 +68,7 @@ func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list ad
 		return list, err
 	}
 
-	err = in.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
 		found, err := userTrash.List(ctx, trash.ListQuery{Path: list.Path, Shallow: req.Shallow, Before: before,
 			Limit: req.Limit,
 			Brief: req.Brief})
@@ -77,7 +79,7 @@ func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list ad
 		list.Temporary = found.Temporary
 		list.Older = found.Older
 		list.More = found.More
-		if err := in.describeDirectory(ctx, v, &list); err != nil {
+		if err := fas.describeDirectory(ctx, v, &list); err != nil {
 			return err
 		}
 
@@ -92,7 +94,7 @@ func (in *Inspector) ListTrash(ctx context.Context, req admin.TrashAsk) (list ad
 			}
 
 			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: inode.Size,
-				UID: in.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
+				UID: fas.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
 				Replaced: item.Replaced(), Older: item.Older}
 			list.Entries = append(list.Entries, e)
 
@@ -112,8 +114,12 @@ const listBytesMax = 4 << 20
 
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
-func (in *Inspector) describeDirectory(ctx context.Context, v *meta.MaintenanceQueryView, list *admin.TrashList) error {
-	dir, err := resolvePath(searchCheckedView{v, in.callerOf(ctx)}, list.Path, func(meta.Inode) bool { return true })
+func (fas *FileAdminService) describeDirectory(
+	ctx context.Context, v *meta.MaintenanceQueryView, list *admin.TrashList,
+) error {
+	dir, err := resolvePath(permissionCheckedView{v, fas.callerOf(ctx)}, list.Path, func(meta.Inode) bool {
+		return true
+	})
 	if err != nil && list.Total+list.Temporary == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
 	}
@@ -128,7 +134,7 @@ func (in *Inspector) describeDirectory(ctx context.Context, v *meta.MaintenanceQ
 }
 
 // RestoreTrash implements admin.ManagedPeer.
-func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
+func (fas *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
 	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
 	if req.To != "" {
 		query.To = cleanPath(req.To)
@@ -138,7 +144,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (resu
 	}
 
 	var plan trash.RestorePlan
-	if err := in.withTrash(ctx, func(_ *meta.MaintenanceQueryView, userTrash *trash.UserView) (err error) {
+	if err := fas.withTrash(ctx, func(_ *meta.MaintenanceQueryView, userTrash *trash.UserView) (err error) {
 		plan, err = userTrash.PlanRestore(ctx, query)
 		return err
 	}); err != nil {
@@ -156,14 +162,14 @@ func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (resu
 	}
 
 	if plan.Narrowing != nil {
-		if err := in.narrowMode(ctx, *plan.Narrowing); err != nil {
+		if err := fas.narrowMode(ctx, *plan.Narrowing); err != nil {
 			return result, fault.Advise(err, "the same command again")
 		}
 		result.Narrowed = true
 	}
 
 	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
-		names, size, err := in.restoreSteps(ctx, steps)
+		names, size, err := fas.restoreSteps(ctx, steps)
 		if err != nil {
 			next := "the same command again"
 			if result.Files+result.Directories > 0 {
@@ -178,7 +184,7 @@ func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (resu
 
 		if names == len(steps) {
 			countAllRestored(&result, steps, size)
-		} else if err := in.countRestored(&result, steps); err != nil {
+		} else if err := fas.countRestored(&result, steps); err != nil {
 			return result, err
 		}
 	}
@@ -186,24 +192,26 @@ func (in *Inspector) RestoreTrash(ctx context.Context, req admin.TrashAsk) (resu
 }
 
 // narrowMode changes the mode of an inode in the trash.
-func (in *Inspector) narrowMode(ctx context.Context, op meta.SetAttr) error {
-	if err := in.undelegate(ctx, op.Ino); err != nil {
+func (fas *FileAdminService) narrowMode(ctx context.Context, op meta.SetAttr) error {
+	if err := fas.undelegate(ctx, op.Ino); err != nil {
 		return err
 	}
 	op.Time = metaNow()
-	_, err := in.Store.Apply(ctx, op)
+	_, err := fas.Store.Apply(ctx, op)
 	return err
 }
 
 // restoreSteps carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those
 // of meta.Result.Restored.
-func (in *Inspector) restoreSteps(ctx context.Context, steps []trash.RestoreStep) (names int, size int64, err error) {
+func (fas *FileAdminService) restoreSteps(
+	ctx context.Context, steps []trash.RestoreStep,
+) (names int, size int64, err error) {
 	op := meta.RestoreFromTrash{Time: metaNow()}
 	for _, s := range steps {
 		op.Names = append(op.Names, meta.RestoreTarget{Key: s.Key, To: s.To})
 	}
 	for {
-		r, err := in.Store.Apply(ctx, op)
+		r, err := fas.Store.Apply(ctx, op)
 		if !errors.Is(err, fault.Delegated) {
 			n, bytes := r.RestoreCounts()
 			names += n
@@ -214,7 +222,7 @@ func (in *Inspector) restoreSteps(ctx context.Context, steps []trash.RestoreStep
 			continue
 		}
 		for _, s := range steps {
-			if err := in.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
+			if err := fas.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
 				return names, size, err
 			}
 		}
@@ -222,19 +230,19 @@ func (in *Inspector) restoreSteps(ctx context.Context, steps []trash.RestoreStep
 }
 
 // undelegate returns when none of the inodes is delegated to any mount.
-func (in *Inspector) undelegate(ctx context.Context, inos ...meta.Ino) error {
+func (fas *FileAdminService) undelegate(ctx context.Context, inos ...meta.Ino) error {
 	for len(inos) > 0 {
-		v := in.Store.FullView(0)
+		v := fas.Store.FullView(0)
 		inode, err := v.Stat(inos[0])
 		v.Close()
 		switch {
 		case err != nil || inode.DelegatedTo == 0:
 			inos = inos[1:]
 			err = ignoreNotExist(err)
-		case in.isOwnDelegation(inode):
-			err = in.FS.AnswerRecall(ctx, inode.Ino)
+		case fas.isOwnDelegation(inode):
+			err = fas.FS.AnswerRecall(ctx, inode.Ino)
 		default:
-			err = in.recallDelegation(ctx, inode)
+			err = fas.recallDelegation(ctx, inode)
 		}
 		if err != nil {
 			return err
@@ -256,8 +264,8 @@ func countAllRestored(r *admin.Restored, steps []trash.RestoreStep, size int64) 
 }
 
 // countRestored adds the outcome of steps to r. It looks up each name.
-func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
-	v := in.Store.FullView(0)
+func (fas *FileAdminService) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
+	v := fas.Store.FullView(0)
 	defer v.Close()
 	for _, s := range steps {
 		inode, err := v.Lookup(s.To.Dir, s.To.Name)
@@ -280,17 +288,17 @@ func (in *Inspector) countRestored(r *admin.Restored, steps []trash.RestoreStep)
 }
 
 // EmptyTrash implements admin.ManagedPeer.
-func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
+func (fas *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
 	var drop []meta.TrashEntry
-	err = in.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
 		plan, err := userTrash.PlanEmpty(ctx, result.Path)
 		if err != nil {
 			return err
 		}
 		drop = plan.Drop
 		result.Left = plan.Left
-		result.Held, err = in.describeHeld(ctx, v, plan.Held)
+		result.Held, err = fas.describeHeld(ctx, v, plan.Held)
 
 		counted := map[meta.Ino]bool{}
 		inFarState := v.InFarStates()
@@ -312,7 +320,7 @@ func (in *Inspector) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result
 		return result, err
 	}
 	result.Done = true
-	return result, trash.ProposeFunc(in.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
+	return result, trash.ProposeFunc(fas.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
 }
 
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
@@ -329,19 +337,19 @@ func addTrashRule(l *admin.Layout, v *meta.MaintenanceQueryView, dir meta.Inode)
 }
 
 // setTrashRule proposes a rule for a directory.
-func (in *Inspector) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
-	if in.Machine.Level() < level.Safety {
+func (fas *FileAdminService) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
+	if fas.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
-	if _, err = in.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
-		_, err = in.Store.Apply(ctx, set)
+	if _, err = fas.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
+		_, err = fas.Store.Apply(ctx, set)
 	}
 	return err
 }
 
 // trashStatus describes the trash. It is empty while the state cannot be read.
-func (o *Observer) trashStatus(members cluster.View) (status admin.TrashStatus) {
-	v := o.Store.FullView(0)
+func (csr *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.TrashStatus) {
+	v := csr.Store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	t, terr := v.Trash()
@@ -350,8 +358,8 @@ func (o *Observer) trashStatus(members cluster.View) (status admin.TrashStatus) 
 		return status
 	}
 	status = admin.TrashStatus{Keep: trash.FormatRetention(retention), Entries: t.Entries,
-		Bytes: o.Store.TrashSize.Bytes(t)}
-	status.LimitBytes = o.Store.TrashSize.Limit(members, v, root.Layout)
+		Bytes: csr.Store.TrashSize.Bytes(t)}
+	status.LimitBytes = csr.Store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
 		status.OverLimit = new(timeOf(t.OverLimitAt))
 	}
@@ -361,11 +369,11 @@ func (o *Observer) trashStatus(members cluster.View) (status admin.TrashStatus) 
 	return status
 }
 
-func (o *Observer) trashMetrics() []admin.Metric {
-	t := o.Store.Trash()
+func (csr *ClusterStatusReporter) trashMetrics() []admin.Metric {
+	t := csr.Store.Trash()
 	return []admin.Metric{
 		{Name: "dfs_trash_bytes", Help: "Bytes of removed files in the trash, copies not counted.",
-			Value: float64(o.Store.TrashSize.Bytes(t))},
+			Value: float64(csr.Store.TrashSize.Bytes(t))},
 		{Name: "dfs_trash_entries", Help: "Removed names in the trash.", Value: float64(t.Entries)},
 	}
 }

@@ -27,22 +27,22 @@ const (
 	usersMax     = 10_000 // maximum reported by one peer
 )
 
-// openersRequest asks a peer which programs of its mount have an inode open.
-type openersRequest struct{ Ino meta.Ino }
+// fileOpenersRequest asks a peer which programs of its mount have an inode open.
+type fileOpenersRequest struct{ Ino meta.Ino }
 
-// openersResponse is its answer.
-type openersResponse struct{ Users []admin.User }
+// fileOpenersResponse is its answer.
+type fileOpenersResponse struct{ Users []admin.User }
 
-func (*openersRequest) Kind() wire.Kind             { return KindUsers }
-func (m *openersRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *openersRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
-func (m *openersRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Ino) }
+func (*fileOpenersRequest) Kind() wire.Kind             { return KindUsers }
+func (m *fileOpenersRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *fileOpenersRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *fileOpenersRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &m.Ino) }
 
-func (*openersResponse) Kind() wire.Kind          { return KindUsers }
-func (m *openersResponse) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *openersResponse) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (*fileOpenersResponse) Kind() wire.Kind          { return KindUsers }
+func (m *fileOpenersResponse) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *fileOpenersResponse) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *openersResponse) fields(f *wire.FieldCodec) {
+func (m *fileOpenersResponse) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.Users, usersMax, func(u *admin.User) {
 		wire.Uint32s(f, &u.PID)
 		wire.String(f, &u.Program, 64)
@@ -51,23 +51,23 @@ func (m *openersResponse) fields(f *wire.FieldCodec) {
 }
 
 // ServeUsers tells another peer which programs have an inode open here.
-func (in *Inspector) ServeUsers(
+func (fas *FileAdminService) ServeUsers(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
-	var m openersRequest
+	var m fileOpenersRequest
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	return &openersResponse{in.localOpeners(m.Ino)}, nil
+	return &fileOpenersResponse{fas.localOpeners(m.Ino)}, nil
 }
 
 // localOpeners returns the programs that have an inode open in this peer's mount.
-func (in *Inspector) localOpeners(ino meta.Ino) (openers []admin.User) {
-	if in.FS == nil {
+func (fas *FileAdminService) localOpeners(ino meta.Ino) (openers []admin.User) {
+	if fas.FS == nil {
 		return nil
 	}
-	for _, o := range in.FS.Openers(ino) {
+	for _, o := range fas.FS.Openers(ino) {
 		u := admin.User{PID: o.PID, Mode: "r"}
 		if o.Write {
 			u.Mode = "w"
@@ -86,9 +86,9 @@ func (in *Inspector) localOpeners(ino meta.Ino) (openers []admin.User) {
 }
 
 // Users implements admin.ManagedPeer.
-func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, err error) {
+func (fas *FileAdminService) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
-	err = in.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 		doc.Ino = uint64(i.Ino)
 		return nil
 	})
@@ -100,14 +100,14 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, p := range in.Roster.IDs() {
+	for _, p := range fas.Roster.IDs() {
 		wg.Go(func() {
-			reply := openersResponse{}
+			reply := fileOpenersResponse{}
 			var err error
-			if p == in.ID.ID() {
-				reply.Users = in.localOpeners(meta.Ino(doc.Ino))
+			if p == fas.ID.ID() {
+				reply.Users = fas.localOpeners(meta.Ino(doc.Ino))
 			} else {
-				err = in.Net.Call(ctx, p, &openersRequest{meta.Ino(doc.Ino)}, &reply)
+				err = fas.Net.Call(ctx, p, &fileOpenersRequest{meta.Ino(doc.Ino)}, &reply)
 			}
 
 			mu.Lock()
@@ -132,9 +132,9 @@ func (in *Inspector) Users(ctx context.Context, path string) (doc admin.Users, e
 }
 
 // EvictSession implements admin.ManagedPeer.
-func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
+func (fas *FileAdminService) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
-	matches, err := in.Sessions(ctx)
+	matches, err := fas.Sessions(ctx)
 	if err != nil {
 		return s, err
 	}
@@ -158,15 +158,15 @@ func (in *Inspector) EvictSession(ctx context.Context, id string, yes bool) (s a
 
 	number, err := strconv.ParseUint(s.ID, 16, 64)
 	if err == nil {
-		_, err = in.Store.Propose(ctx, state.EndSession{Session: number})
+		_, err = fas.Store.Propose(ctx, state.EndSession{Session: number})
 	}
 	return s, err
 }
 
 // Sessions implements admin.ManagedPeer.
-func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
+func (fas *FileAdminService) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
-	r, index := in.Machine.At(0) // all from one state
+	r, index := fas.Machine.At(0) // all from one state
 	v := meta.NewView(r, index)
 	defer v.Close()
 	if index == 0 {
@@ -178,7 +178,7 @@ func (in *Inspector) Sessions(context.Context) (doc admin.Sessions, err error) {
 		return doc, err
 	}
 
-	view := in.Roster.View()
+	view := fas.Roster.View()
 	for _, s := range sessions {
 		described := admin.Session{ID: SessionText(s.ID), Peer: s.Peer.String(), Since: time.Unix(0, s.Since).UTC()}
 		for _, p := range view.Peers {

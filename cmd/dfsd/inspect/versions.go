@@ -16,31 +16,31 @@ import (
 	"dfs/net/fault"
 )
 
-type historyFunc func(*versions.FileHistory) error
+type fileHistoryCallback func(*versions.FileHistory) error
 
 // withHistory runs fn on the past of the drive as the caller sees it.
-func (in *Inspector) withHistory(ctx context.Context, req admin.VersionAsk, fn historyFunc) error {
-	if in.Machine.Level() < level.Safety {
+func (fas *FileAdminService) withHistory(ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback) error {
+	if fas.Machine.Level() < level.Safety {
 		return trash.UnsupportedError()
 	}
-	v, err := in.Store.NewestFullView()
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
 
-	who := in.callerOf(ctx)
-	catalog, err := newCatalog("versions", v, who, in.IDs.Users)
+	who := fas.callerOf(ctx)
+	catalog, err := newCatalog("versions", v, who, fas.IDs.Users)
 	if err != nil {
 		return err
 	}
 
-	history := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: in.FS.ReadStored}
+	history := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: fas.FS.ReadStored}
 	history.Within = path.Dir(cleanPath(req.Path))
 	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), history.Within) {
 		history.Within = cleanPath(req.Within)
 	}
-	if groups := toDriveIDs(in.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
+	if groups := toDriveIDs(fas.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
 		history.GID = groups[0]
 	}
 
@@ -53,14 +53,16 @@ func (in *Inspector) withHistory(ctx context.Context, req admin.VersionAsk, fn h
 }
 
 // withFlushedHistory is withHistory in a state with all saves that any mount has answered.
-func (in *Inspector) withFlushedHistory(ctx context.Context, req admin.VersionAsk, fn historyFunc) error {
-	if err := in.requireQuorum("versions"); err != nil {
+func (fas *FileAdminService) withFlushedHistory(
+	ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback,
+) error {
+	if err := fas.requireQuorum("versions"); err != nil {
 		return err
 	}
-	if _, err := in.Flushes.FlushAll(ctx); err != nil {
+	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
 		return err
 	}
-	return in.withHistory(ctx, req, fn)
+	return fas.withHistory(ctx, req, fn)
 }
 
 var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the drive is not mounted here"),
@@ -79,10 +81,10 @@ func describeVersion(v versions.Version) admin.FileVersion {
 }
 
 // Versions implements admin.ManagedPeer.
-func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
+func (fas *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{},
-		OldPeer: in.Machine.Level() < level.NoSurprises}
-	err := in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
+		OldPeer: fas.Machine.Level() < level.NoSurprises}
+	err := fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
 		current, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {
 			return err
@@ -94,7 +96,7 @@ func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.
 		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
 			doc.Versions = append(doc.Versions, describeVersion(v))
 		}
-		c := snapshotCatalog{view: h.View, user: driveUser{h.Who}}
+		c := snapshotCatalog{view: h.View, user: requestingUser{h.Who}}
 		doc.LeftOut, err = c.exclusions(string(doc.Path))
 		return err
 	})
@@ -102,9 +104,9 @@ func (in *Inspector) Versions(ctx context.Context, req admin.VersionAsk) (admin.
 }
 
 // Sources implements admin.ManagedPeer.
-func (in *Inspector) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
+func (fas *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
 	var sources versions.RestoreSources
-	err = in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		sources, err = h.Sources(ctx, cleanPath(req.Path))
 		return err
 	})
@@ -136,19 +138,21 @@ func describeMove(m *versions.MovedError) *admin.Move {
 }
 
 // ReadVersion implements admin.ManagedPeer.
-func (in *Inspector) ReadVersion(ctx context.Context, req admin.VersionAsk) (part admin.VersionPart, err error) {
-	if in.FS == nil {
+func (fas *FileAdminService) ReadVersion(
+	ctx context.Context, req admin.VersionAsk,
+) (part admin.VersionPart, err error) {
+	if fas.FS == nil {
 		return part, errNoMount
 	}
 	if req.Offset < 0 || req.Length < 0 || req.Length > admin.VersionPartMax {
 		return part, fault.New("versions", fault.Invalid, "%d bytes at %d", req.Length, req.Offset)
 	}
-	if err := in.Store.Barrier(ctx); err != nil { // the rights may just have changed
+	if err := fas.Store.Barrier(ctx); err != nil { // the rights may just have changed
 		return part, err
 	}
 
 	var v versions.Version
-	err = in.withHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+	err = fas.withHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		v, err = h.Find(ctx, cleanPath(req.Path), req.ID)
 		return err
 	})
@@ -156,17 +160,19 @@ func (in *Inspector) ReadVersion(ctx context.Context, req admin.VersionAsk) (par
 		return part, err
 	}
 	part.FileVersion = describeVersion(v)
-	part.Bytes, err = in.FS.ReadStored(ctx, v.Inode, req.Offset, int64(req.Length))
+	part.Bytes, err = fas.FS.ReadStored(ctx, v.Inode, req.Offset, int64(req.Length))
 	return part, err
 }
 
 // RestoreVersions implements admin.ManagedPeer.
-func (in *Inspector) RestoreVersions(ctx context.Context, req admin.VersionAsk) (none admin.VersionsRestored, _ error) {
-	plan, err := in.planRestore(ctx, req)
+func (fas *FileAdminService) RestoreVersions(
+	ctx context.Context, req admin.VersionAsk,
+) (none admin.VersionsRestored, _ error) {
+	plan, err := fas.planRestore(ctx, req)
 	if err != nil {
 		return none, err
 	}
-	restorer := in.newRestorer()
+	restorer := fas.newRestorer()
 	if err := restorer.Review(ctx, plan); err != nil {
 		return none, err
 	}
@@ -180,7 +186,7 @@ func (in *Inspector) RestoreVersions(ctx context.Context, req admin.VersionAsk) 
 
 	if !req.DryRun && len(plan.Steps) > 0 {
 		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
-		defer in.Flushes.Mounted.Driver.ForgetAll()
+		defer fas.Flushes.Mounted.Driver.ForgetAll()
 		err = restorer.Run(ctx, plan)
 	}
 
@@ -192,8 +198,10 @@ func (in *Inspector) RestoreVersions(ctx context.Context, req admin.VersionAsk) 
 	return doc, nil
 }
 
-func (in *Inspector) planRestore(ctx context.Context, req admin.VersionAsk) (plan *versions.RestorePlan, err error) {
-	if in.FS == nil {
+func (fas *FileAdminService) planRestore(
+	ctx context.Context, req admin.VersionAsk,
+) (plan *versions.RestorePlan, err error) {
+	if fas.FS == nil {
 		return nil, errNoMount
 	}
 	if !req.Newest && (req.ID == "") == req.At.IsZero() {
@@ -209,36 +217,36 @@ func (in *Inspector) planRestore(ctx context.Context, req admin.VersionAsk) (pla
 	if req.To != "" {
 		query.To = cleanPath(req.To)
 	}
-	err = in.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		plan, err = h.PlanRestore(ctx, query)
 		return err
 	})
 	return plan, err
 }
 
-func (in *Inspector) newRestorer() *versions.Restorer {
+func (fas *FileAdminService) newRestorer() *versions.Restorer {
 	return &versions.Restorer{
-		FS: in.FS, View: in.Store.NewestFullView, Apply: in.Store.Apply, Now: metaNow, Undelegate: in.undelegate,
-		Level: in.Machine,
+		FS: fas.FS, View: fas.Store.NewestFullView, Apply: fas.Store.Apply, Now: metaNow, Undelegate: fas.undelegate,
+		Level: fas.Machine,
 		Space: func(w placement.Layout) placement.DriveSpace {
-			return in.Store.SpaceWithoutTrash(in.Flushes.Mounted.Pool.View(), w)
+			return fas.Store.SpaceWithoutTrash(fas.Flushes.Mounted.Pool.View(), w)
 		},
 		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {
-			if err := in.Store.Barrier(ctx); err != nil {
+			if err := fas.Store.Barrier(ctx); err != nil {
 				return nil, nil, err
 			}
-			open, silent, err := in.writtenAnywhere(ctx, files)
+			open, silent, err := fas.writtenAnywhere(ctx, files)
 			if err != nil {
 				return nil, nil, err
 			}
-			_, unflushed, err := in.writtenLocally(files)
+			_, unflushed, err := fas.writtenLocally(files)
 			for _, ino := range unflushed {
 				open[ino] = true
 			}
-			if err := cmp.Or(err, in.Store.Barrier(ctx)); err != nil || len(silent) == 0 {
+			if err := cmp.Or(err, fas.Store.Barrier(ctx)); err != nil || len(silent) == 0 {
 				return open, nil, err
 			}
-			unsure, err := in.mayBeOpenOn(silent, files)
+			unsure, err := fas.mayBeOpenOn(silent, files)
 			return open, unsure, err
 		},
 	}
@@ -246,9 +254,9 @@ func (in *Inspector) newRestorer() *versions.Restorer {
 
 // mayBeOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer counts
 // only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
-func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
+func (fas *FileAdminService) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
 	var sessions []state.Session
-	err := in.Store.ReadFacts(func(v state.View) (err error) {
+	err := fas.Store.ReadFacts(func(v state.View) (err error) {
 		sessions, err = v.Sessions()
 		return err
 	})
@@ -256,7 +264,7 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 		return nil, err
 	}
 
-	v, err := in.Store.NewestFullView()
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return nil, err
 	}
@@ -264,7 +272,7 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 
 	unsure := map[meta.Ino]string{}
 	for _, s := range sessions {
-		name := in.Roster.NameOf(s.Peer)
+		name := fas.Roster.NameOf(s.Peer)
 		if !slices.Contains(peers, name) {
 			continue
 		}
@@ -272,7 +280,7 @@ func (in *Inspector) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino
 		if err != nil {
 			return nil, err
 		}
-		absent := in.isSilent(s.Peer)
+		absent := fas.isSilent(s.Peer)
 		for _, ino := range files {
 			if !absent || len(locks[ino]) > 0 {
 				unsure[ino] = name

@@ -11,20 +11,20 @@ import (
 )
 
 // voteAdvice names the command that would let the cluster survive more, or returns "".
-func (o *Observer) voteAdvice(v cluster.View) string {
+func (csr *ClusterStatusReporter) voteAdvice(v cluster.View) string {
 	self := v.Find(v.Self)
 	switch {
-	case self == nil || o.Store.Machine.Level() < level.Homes:
+	case self == nil || csr.Store.Machine.Level() < level.Homes:
 		return ""
 	case !self.MayVote() && (self.Vote == cluster.VoteYes || self.Vote == cluster.VoteSpare):
 		return "--vote has no effect here, because only admins vote; run on an admin: dfsctl peer role " + self.Name +
 			" admin"
 	}
-	return cmp.Or(o.Absences.VoteWithheld(), voters.Advice(v.Peers))
+	return cmp.Or(csr.Absences.VoteWithheld(), voters.Advice(v.Peers))
 }
 
 // describeStopCost says what a stop of this peer would cost the others, or returns "".
-func (o *Observer) describeStopCost(v cluster.View, risk dataRisk) string {
+func (csr *ClusterStatusReporter) describeStopCost(v cluster.View, risk dataLossRiskSummary) string {
 	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && isServing(&p) }) {
 		voting := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
 		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(voting) == 1 && voting[0].ID == v.Self {
@@ -45,7 +45,7 @@ func (o *Observer) describeStopCost(v cluster.View, risk dataRisk) string {
 	}
 
 	var costs []string
-	if self := v.Find(v.Self); self != nil && self.Voter && others <= voterCount/2 && !o.Absences.HasHeir() {
+	if self := v.Find(v.Self); self != nil && self.Voter && others <= voterCount/2 && !csr.Absences.HasHeir() {
 		costs = append(costs, "the drive stops on the other machines")
 	}
 	if only := risk.soleCopies[v.Self].Bytes(); only > 0 {

@@ -26,18 +26,18 @@ var eventText = map[meta.FileChangeKind]string{
 }
 
 // Watch implements admin.ManagedPeer. It ends no delegation.
-func (in *Inspector) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
-	who := in.callerOf(ctx)
+func (fas *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
+	who := fas.callerOf(ctx)
 	if !req.Again {
-		if req, err = in.beginWatch(ctx, who, req); err != nil {
+		if req, err = fas.beginWatch(ctx, who, req); err != nil {
 			return doc, err
 		}
 	}
 	if req.Passive {
-		in.watchedAt.Store(new(time.Now()))
+		fas.watchedAt.Store(new(time.Now()))
 	}
 
-	ctx, end, err := in.Store.CutOff.Context(ctx)
+	ctx, end, err := fas.Store.CutOff.Context(ctx)
 	if err != nil {
 		return doc, err
 	}
@@ -46,11 +46,11 @@ func (in *Inspector) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.F
 	defer cancel()
 
 	doc = admin.FileEvents{Path: req.Path, Next: req.From}
-	defer func() { doc.Losses, _ = in.Store.Losses() }() // it is only a reason to ask for the status
+	defer func() { doc.Losses, _ = fas.Store.Losses() }() // it is only a reason to ask for the status
 	for {
 		// The channel is taken before the events are read, so that one which arrives in between ends the wait.
-		added := in.Store.Recent.Added()
-		err := in.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: who.hasRights}, &doc)
+		added := fas.Store.Recent.Added()
+		err := fas.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: who.hasRights}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {
 			return doc, statelog.CutOffCause(ctx, err)
 		}
@@ -62,22 +62,24 @@ func (in *Inspector) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.F
 
 // IsWatched reports whether a passive watcher waits for events. It stays true between two of its questions, because
 // each change costs a message to the leader.
-func (in *Inspector) IsWatched() bool {
-	at := in.watchedAt.Load()
+func (fas *FileAdminService) IsWatched() bool {
+	at := fas.watchedAt.Load()
 	return at != nil && time.Since(*at) < 2*watchWaitMax
 }
 
 // beginWatch returns req with the path that events have, and with its first index.
-func (in *Inspector) beginWatch(ctx context.Context, who driveUser, req admin.WatchAsk) (admin.WatchAsk, error) {
-	if in.Machine.Level() < level.Safety {
+func (fas *FileAdminService) beginWatch(
+	ctx context.Context, who requestingUser, req admin.WatchAsk,
+) (admin.WatchAsk, error) {
+	if fas.Machine.Level() < level.Safety {
 		return req, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
 			"install the newest dfs on every peer; dfsctl status shows their versions")
 	}
-	if _, err := in.collectChanges(ctx); err != nil {
+	if _, err := fas.collectChanges(ctx); err != nil {
 		return req, err
 	}
 
-	v, err := in.Store.NewestFullView()
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return req, err
 	}
@@ -105,7 +107,7 @@ func (in *Inspector) beginWatch(ctx context.Context, who driveUser, req admin.Wa
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.MaintenanceQueryView, who driveUser, requested string) (string, error) {
+func watchedPath(v *meta.MaintenanceQueryView, who requestingUser, requested string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
 	current := requested
 	for range linksMax + 1 {
@@ -143,17 +145,17 @@ func watchedPath(v *meta.MaintenanceQueryView, who driveUser, requested string) 
 }
 
 // nextEvents adds the events from doc.Next on to doc, as soon as they are released.
-func (in *Inspector) nextEvents(ctx context.Context, f watch.Filter, doc *admin.FileEvents) error {
-	v, err := in.Store.NewestFullView()
+func (fas *FileAdminService) nextEvents(ctx context.Context, f watch.Filter, doc *admin.FileEvents) error {
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if err := in.Store.Applied.Wait(ctx, v.Index()); err != nil { // the ring follows the state
+	if err := fas.Store.Applied.Wait(ctx, v.Index()); err != nil { // the ring follows the state
 		return err
 	}
 
-	events, whole := in.Store.Recent.Between(doc.Next, v.Index())
+	events, whole := fas.Store.Recent.Between(doc.Next, v.Index())
 	if !whole {
 		doc.Missed = true
 		doc.Next = v.Index() + 1
@@ -165,7 +167,7 @@ func (in *Inspector) nextEvents(ctx context.Context, f watch.Filter, doc *admin.
 		return err
 	}
 	for _, e := range page {
-		if err := in.Store.Released(ctx, e.Index); err != nil {
+		if err := fas.Store.Released(ctx, e.Index); err != nil {
 			return err
 		}
 		doc.Events = append(doc.Events, admin.FileEvent{Index: e.Index, Time: time.Unix(0, int64(e.Time)).UTC(),

@@ -27,10 +27,10 @@ func TestWatchOfALinkInARenamedSnapshot(t *testing.T) {
 	link(u, "z", "y")
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
-	if at, err := watchedPath(v, driveUser{}, "/u/x"); !errors.Is(err, fault.Invalid) {
+	if at, err := watchedPath(v, requestingUser{}, "/u/x"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("through the snapshot: %q, %v", at, err)
 	}
-	if at, err := watchedPath(v, driveUser{}, "/u/z"); at != "/v/x" || err != nil {
+	if at, err := watchedPath(v, requestingUser{}, "/u/z"); at != "/v/x" || err != nil {
 		t.Errorf("through live links: %q, %v", at, err)
 	}
 }

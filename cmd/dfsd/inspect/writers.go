@@ -26,63 +26,63 @@ const (
 	singleQueriesMax = 32                  // questions to an older peer
 )
 
-// writersMessage has the files in question. In the answer it has those with a writer.
-type writersMessage struct {
+// openForWriteQueryMessage has the files in question. In the answer it has those with a writer.
+type openForWriteQueryMessage struct {
 	Inos   []meta.Ino
 	Redone uint64 // in the answer; see drive.Mount
 }
 
-func (*writersMessage) Kind() wire.Kind          { return KindWriters }
-func (m *writersMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
-func (m *writersMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+func (*openForWriteQueryMessage) Kind() wire.Kind          { return KindWriters }
+func (m *openForWriteQueryMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *openForWriteQueryMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *writersMessage) fields(f *wire.FieldCodec) {
+func (m *openForWriteQueryMessage) fields(f *wire.FieldCodec) {
 	wire.List(f, &m.Inos, writersMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
 	wire.Uints(f, &m.Redone)
 }
 
 // ServeWriters answers KindWriters.
-func (in *Inspector) ServeWriters(
+func (fas *FileAdminService) ServeWriters(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
-	var m writersMessage
+	var m openForWriteQueryMessage
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	open, unflushed, err := in.writtenLocally(m.Inos)
-	return &writersMessage{append(open, unflushed...), in.Flushes.Mounted.Redone.Load()}, err
+	open, unflushed, err := fas.writtenLocally(m.Inos)
+	return &openForWriteQueryMessage{append(open, unflushed...), fas.Flushes.Mounted.Redone.Load()}, err
 }
 
-func (in *Inspector) writtenLocally(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
-	if in.FS == nil {
+func (fas *FileAdminService) writtenLocally(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
+	if fas.FS == nil {
 		return nil, nil, nil
 	}
-	if !in.Flushes.Mounted.Started.Load() { // it may not have the handles of the last daemon yet
+	if !fas.Flushes.Mounted.Started.Load() { // it may not have the handles of the last daemon yet
 		return nil, nil, fault.New("writers", fault.Busy, "this daemon is starting or stopping")
 	}
-	open, unflushed = in.FS.BeingWritten(inos)
+	open, unflushed = fas.FS.BeingWritten(inos)
 	return open, unflushed, nil
 }
 
 // Writers implements admin.ManagedPeer.
-func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
-	ctx, end, err := in.Store.CutOff.Context(ctx)
+func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
+	ctx, end, err := fas.Store.CutOff.Context(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
 	defer func() { err = statelog.CutOffCause(ctx, err) }()
-	if err := in.Store.Barrier(ctx); err != nil { // a name may just have got another file
+	if err := fas.Store.Barrier(ctx); err != nil { // a name may just have got another file
 		return nil, err
 	}
 
-	who := in.callerOf(ctx)
+	who := fas.callerOf(ctx)
 	answers := make([]admin.Writing, len(paths))
 	indexes := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
-		answers[i] = lookupAnswer(in.withInodeAs(ctx, who, path,
+		answers[i] = lookupAnswer(fas.withInodeAs(ctx, who, path,
 			func(v *meta.MaintenanceQueryView, n meta.Inode) error {
 				err := who.checkAccess(v, n, acl.MayRead, path)
 				if err == nil {
@@ -93,18 +93,18 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 			}))
 	}
 
-	written, silent, err := in.writtenAnywhere(ctx, slices.Sorted(maps.Keys(indexes)))
+	written, silent, err := fas.writtenAnywhere(ctx, slices.Sorted(maps.Keys(indexes)))
 	if err != nil {
 		return nil, err
 	}
-	if err := in.Store.CatchUp(ctx); err != nil { // with the commits of writers that have just ended
+	if err := fas.Store.CatchUp(ctx); err != nil { // with the commits of writers that have just ended
 		return nil, err
 	}
-	if err := in.dropOutdated(ctx, versions); err != nil {
+	if err := fas.dropOutdated(ctx, versions); err != nil {
 		return nil, err
 	}
 
-	lost, err := in.checker().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
+	lost, err := fas.checker().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
 	if err != nil {
 		return nil, err
 	}
@@ -126,14 +126,14 @@ func (in *Inspector) Writers(ctx context.Context, paths []string) (_ []admin.Wri
 
 // dropOutdated deletes the DataGen of each file that has newer bytes by now. It looks in the order in which bytes move:
 // at this mount, at its queued ops, and at the state.
-func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uint64) error {
+func (fas *FileAdminService) dropOutdated(ctx context.Context, versions map[meta.Ino]uint64) error {
 	if len(versions) == 0 {
 		return nil
 	}
 
-	open, unflushed, err := in.writtenLocally(slices.Collect(maps.Keys(versions)))
-	if err == nil && in.Delegations != nil {
-		err = in.Delegations.WaitLogged(ctx)
+	open, unflushed, err := fas.writtenLocally(slices.Collect(maps.Keys(versions)))
+	if err == nil && fas.Delegations != nil {
+		err = fas.Delegations.WaitLogged(ctx)
 	}
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (in *Inspector) dropOutdated(ctx context.Context, versions map[meta.Ino]uin
 		delete(versions, ino)
 	}
 
-	v, err := in.Store.NewestFullView()
+	v, err := fas.Store.NewestFullView()
 	if err != nil {
 		return err
 	}
@@ -168,21 +168,21 @@ func lookupAnswer(err error) admin.Writing {
 }
 
 // writtenAnywhere asks the peers that may write, and also names those that do not answer. A Barrier must precede it.
-func (in *Inspector) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
+func (fas *FileAdminService) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
-	peers, err := in.Flushes.PossibleWriters()
+	peers, err := fas.Flushes.PossibleWriters()
 	if err != nil || len(inos) == 0 {
 		return nil, nil, err
 	}
-	return in.writtenOn(ctx, peers, inos)
+	return fas.writtenOn(ctx, peers, inos)
 }
 
 // writtenOn is writtenAnywhere for this peer and the given ones.
-func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
+func (fas *FileAdminService) writtenOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
-	local, _, err := in.writtenLocally(inos) // this mount shows its own unflushed bytes
+	local, _, err := fas.writtenLocally(inos) // this mount shows its own unflushed bytes
 	if err != nil {
 		return nil, nil, err
 	}
@@ -197,20 +197,20 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 		}
 	}
 	found(local...)
-	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == in.ID.ID() })
-	for i, err := range in.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
-		if in.Machine.Level() < level.Programs {
-			return in.queryPerFile(ctx, p, inos, found)
+	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == fas.ID.ID() })
+	for i, err := range fas.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+		if fas.Machine.Level() < level.Programs {
+			return fas.queryPerFile(ctx, p, inos, found)
 		}
-		var reply writersMessage
-		err := in.Net.Call(ctx, p, &writersMessage{Inos: inos}, &reply)
+		var reply openForWriteQueryMessage
+		err := fas.Net.Call(ctx, p, &openForWriteQueryMessage{Inos: inos}, &reply)
 		if err == nil {
 			found(reply.Inos...)
 		}
 		return err
 	}) {
 		if err != nil {
-			silent = append(silent, in.Roster.NameOf(peers[i]))
+			silent = append(silent, fas.Roster.NameOf(peers[i]))
 		}
 	}
 
@@ -220,23 +220,23 @@ func (in *Inspector) writtenOn(ctx context.Context, peers []cluster.PeerID, inos
 
 // queryPerFile asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush
 // follows.
-func (in *Inspector) queryPerFile(
+func (fas *FileAdminService) queryPerFile(
 	ctx context.Context, p cluster.PeerID, inos []meta.Ino, found func(...meta.Ino),
 ) error {
 	calls, untilFailure := errgroup.WithContext(ctx)
 	calls.SetLimit(singleQueriesMax)
 	for _, ino := range inos {
 		calls.Go(func() error {
-			var reply openersResponse
-			err := in.Net.Call(untilFailure, p, &openersRequest{ino}, &reply)
+			var reply fileOpenersResponse
+			err := fas.Net.Call(untilFailure, p, &fileOpenersRequest{ino}, &reply)
 			if err == nil && slices.ContainsFunc(reply.Users, func(u admin.User) bool { return u.Mode != "r" }) {
 				found(ino)
 			}
 			return err
 		})
 	}
-	if err := calls.Wait(); err != nil || in.Machine.Level() < level.Safety {
+	if err := calls.Wait(); err != nil || fas.Machine.Level() < level.Safety {
 		return err
 	}
-	return in.Net.Call(ctx, p, &message.FlushRequest{}, &message.FlushReply{})
+	return fas.Net.Call(ctx, p, &message.FlushRequest{}, &message.FlushReply{})
 }

@@ -10,22 +10,22 @@ import (
 	"dfs/cmd/dfsd/transfer"
 )
 
-// adminNode implements admin.ManagedPeer: each part answers the requests that concern it.
-type adminNode struct {
-	*inspect.Inspector // paths, locks and sessions
-	*inspect.Observer
+// adminAPIFacade implements admin.ManagedPeer: each part answers the requests that concern it.
+type adminAPIFacade struct {
+	*inspect.FileAdminService // paths, locks and sessions
+	*inspect.ClusterStatusReporter
 	*member.Admitter
 	*member.Membership
 	*member.MaintenanceService
-	*inspect.Balancer
+	*inspect.RebalanceAdminService
 	*backups.PlanAndRunRegistry
 	*member.BeaconService
-	*inspect.Auditor
-	*inspect.Encrypter
-	*inspect.Snapshotter
-	*inspect.Pinner
-	*inspect.LoginExchange
-	*inspect.AlertReceipts
+	*inspect.AdminAuditLogger
+	*inspect.EncryptionAdminService
+	*inspect.SnapshotAdminService
+	*inspect.CachePinService
+	*inspect.UserAccountExchange
+	*inspect.SentAlertExchange
 	*transfer.FileService
 }
 

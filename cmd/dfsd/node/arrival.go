@@ -22,8 +22,8 @@ import (
 	"dfs/net/fault"
 )
 
-// announcer announces this daemon to the cluster, and creates the cluster first if this peer is to.
-type announcer struct {
+// peerStartupAnnouncer announces this daemon to the cluster, and creates the cluster first if this peer is to.
+type peerStartupAnnouncer struct {
 	cfg        Config
 	id         *identity.Identity
 	ca         *identity.CA // see Node
@@ -38,14 +38,15 @@ type announcer struct {
 	mounted    *drive.Mount
 }
 
-func (n *Node) newAnnouncer() *announcer {
-	return &announcer{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store, roster: n.roster,
+func (n *Node) newAnnouncer() *peerStartupAnnouncer {
+	return &peerStartupAnnouncer{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store,
+		roster: n.roster,
 		levels: n.levels, location: n.ownAddrs, membership: n.Membership, blocks: n.upkeep.Blocks.Identity(),
 		mounted: n.mounted}
 }
 
 // announce announces this incarnation to the cluster, and creates the cluster first if this peer is to.
-func (a *announcer) announce(ctx context.Context) error {
+func (a *peerStartupAnnouncer) announce(ctx context.Context) error {
 	if a.data.Departure() == datadir.Dismissed { // this start asks the members again
 		a.data.SetDeparture(datadir.Requested)
 	}
@@ -115,7 +116,7 @@ func (a *announcer) announce(ctx context.Context) error {
 
 // announceProcessor records whether this machine lacks instructions for AES, so that writers know it also while the
 // machine is off. During an update it waits for the level.
-func (a *announcer) announceProcessor(ctx context.Context) error {
+func (a *peerStartupAnnouncer) announceProcessor(ctx context.Context) error {
 	const retryDelay = 10 * time.Second
 	set := state.SetMember{ID: a.id.ID(), Mask: state.SetNoAES, NoAES: a.cfg.Machine.NoAES}
 	for {
@@ -134,7 +135,7 @@ func (a *announcer) announceProcessor(ctx context.Context) error {
 }
 
 // proposeUntilLogged proposes a fact until it is in the log or ctx ends.
-func (a *announcer) proposeUntilLogged(ctx context.Context, f state.ClusterFactOp) error {
+func (a *peerStartupAnnouncer) proposeUntilLogged(ctx context.Context, f state.ClusterFactOp) error {
 	return a.retryOnTimeout(ctx, func(ctx context.Context) error {
 		_, err := a.store.Propose(ctx, f)
 		return err
@@ -142,7 +143,7 @@ func (a *announcer) proposeUntilLogged(ctx context.Context, f state.ClusterFactO
 }
 
 // retryOnTimeout repeats a request to the cluster while it times out.
-func (a *announcer) retryOnTimeout(ctx context.Context, request func(context.Context) error) error {
+func (a *peerStartupAnnouncer) retryOnTimeout(ctx context.Context, request func(context.Context) error) error {
 	for {
 		a.membership.DialAll() // a peer without a vote calls nobody by itself
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -175,7 +176,7 @@ func (a *announcer) retryOnTimeout(ctx context.Context, request func(context.Con
 
 // createCluster logs the cluster's first facts. The identity is saved only after that: a peer that dies before has
 // created nothing.
-func (a *announcer) createCluster(ctx context.Context) error {
+func (a *peerStartupAnnouncer) createCluster(ctx context.Context) error {
 	genesis := state.Genesis{
 		ClusterID:  a.id.Cluster,
 		Name:       a.id.Name,
@@ -224,7 +225,7 @@ func (a *announcer) createCluster(ctx context.Context) error {
 }
 
 // setLevelAndKey gives a new cluster the newest format level, and its first data key.
-func (a *announcer) setLevelAndKey(ctx context.Context) error {
+func (a *peerStartupAnnouncer) setLevelAndKey(ctx context.Context) error {
 	if err := a.proposeUntilLogged(ctx, state.RaiseFormatLevel{Level: level.Newest}); err != nil {
 		return err
 	}
@@ -240,7 +241,7 @@ func (a *announcer) setLevelAndKey(ctx context.Context) error {
 
 // openSession opens the first session. It ends the session of the previous daemon, which may have been killed while the
 // clock was ahead.
-func (a *announcer) openSession(ctx context.Context) error {
+func (a *peerStartupAnnouncer) openSession(ctx context.Context) error {
 	session := a.store.Session
 	for {
 		sessions, err := a.store.Sessions()

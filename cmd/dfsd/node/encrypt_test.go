@@ -61,8 +61,9 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 
 		a.stop()
 		a = up(t, data)
-		a.until("the run has ended", func() bool { return !a.Encrypter.Progress().Running })
-		if s := a.Encrypter.Progress(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 || s.Ended == nil {
+		a.until("the run has ended", func() bool { return !a.EncryptionAdminService.Progress().Running })
+		if s := a.EncryptionAdminService.Progress(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 ||
+			s.Ended == nil {
 			t.Errorf("%+v", s)
 		}
 		a.until("its plain bytes are gone", func() bool { return !onDisk() })
@@ -80,7 +81,7 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 
 		began := time.Now()
 		a.rewrites.FoundPlain(t.Context())
-		if e := a.Encrypter.Progress(); e.Began.Before(began.Add(-time.Second)) {
+		if e := a.EncryptionAdminService.Progress(); e.Began.Before(began.Add(-time.Second)) {
 			t.Errorf("later plain data begins no run: %+v", e)
 		}
 	})

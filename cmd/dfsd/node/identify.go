@@ -120,7 +120,7 @@ func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
 		Allowed:  n.roster.IsMember,
 		Members:  n.roster.PeersToDial,
 		Doubted:  n.roster.IsDoubtful,
-		Standby:  lateBinding{n}.linkOnStandby,
+		Standby:  cyclicDependencyProxy{n}.linkOnStandby,
 		Epoch:    n.id.Epoch,
 		Log:      n.log,
 		Record:   n.cfg.Record,

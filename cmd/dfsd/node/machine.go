@@ -17,9 +17,9 @@ import (
 	"dfs/net/peer"
 )
 
-// Machine is the network, the clock, the kernel and the disks of a peer. Besides these, a peer uses only timers and
-// beacons. So with Config.NoBeacon and a Machine in memory, it runs on the fake clock of testing/synctest.
-type Machine struct {
+// HostEnvironment is the network, the clock, the kernel and the disks of a peer. Besides these, a peer uses only timers
+// and beacons. So with Config.NoBeacon and a HostEnvironment in memory, it runs on the fake clock of testing/synctest.
+type HostEnvironment struct {
 	ID      string // replicas prefer different machines
 	Network peer.Network
 	Now     func() time.Time        // the wall clock that stamps files, log entries and scheduled snapshots
@@ -34,8 +34,8 @@ type Machine struct {
 }
 
 // thisMachine returns the machine on which this process runs.
-func thisMachine() *Machine {
-	return &Machine{ID: hostID(), Network: peer.SystemNetwork{}, Now: time.Now, NoAES: !crypt.HasAES(),
+func thisMachine() *HostEnvironment {
+	return &HostEnvironment{ID: hostID(), Network: peer.SystemNetwork{}, Now: time.Now, NoAES: !crypt.HasAES(),
 		FollowAddrs: addr.Follow, WatchSleep: suspend.Watch, ListenLocal: localrpc.Listen}
 }
 

@@ -50,7 +50,7 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 		cfg.NoBeacon = true
 		local := host.FreeAddr()
 		sockets.Store(data, local)
-		cfg.Machine = &Machine{
+		cfg.Machine = &HostEnvironment{
 			ID: "test", Network: host, Now: time.Now,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
 			WatchSleep:  func(context.Context, suspend.SleepWakeListener) error { return nil },

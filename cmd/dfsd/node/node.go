@@ -8,7 +8,7 @@
 //	gossip: hints of liveness and load
 //
 // Node opens, runs and closes the parts. Each part is complete when it is created, and gets only earlier parts. The
-// type lateBinding lists the calls in the other direction.
+// type cyclicDependencyProxy lists the calls in the other direction.
 //
 // Other packages do the work:
 //
@@ -118,7 +118,7 @@ type Config struct {
 	Existing    bool              // a peer has lived in Data before: do not create a new one there
 	BeginOld    bool              // a new cluster begins at the first format level, without encryption (tests)
 	Record      io.Writer         // receives everything that other members send, decrypted (tests)
-	Machine     *Machine          // nil: the one on which this process runs
+	Machine     *HostEnvironment  // nil: the one on which this process runs
 	Version     string
 	Log         *slog.Logger
 	// Opening gets the progress of a long step of Open. It may be nil.
@@ -133,7 +133,7 @@ type Node struct {
 	givenCapacity int64 // cfg.Capacity before its default was filled in
 	log           *slog.Logger
 	data          *datadir.Dir
-	detach        func() // ends the use of Machine.Disks
+	detach        func() // ends the use of HostEnvironment.Disks
 	id            *identity.Identity
 	ca            *identity.CA // authority of a cluster that this peer is about to create; otherwise nil
 	session       statelog.Session
@@ -158,7 +158,7 @@ type Node struct {
 	store       *drive.MetaStore
 	subscriber  *drive.LogSubscriber
 	logs        *drive.LogReplicaWaiter
-	plane       *planehost.Host
+	plane       *planehost.SidecarBackend
 	leader      *leaderDuties
 
 	// Data.
@@ -172,7 +172,7 @@ type Node struct {
 	repairs    *repair.Jobs
 	rewrites   *rewrite.Jobs
 
-	adminNode
+	adminAPIFacade
 
 	events  *events.RecentRing
 	started atomic.Bool // this peer serves

@@ -21,46 +21,51 @@ func (n *Node) openAdmin() (err error) {
 		Holdings: n.Membership.Holdings, Levels: n.store.Machine,
 		Copying: func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }}
 
-	n.Balancer = &inspect.Balancer{Store: n.store, Jobs: n.rewrites}
-	n.Encrypter = &inspect.Encrypter{ID: n.id, Store: n.store, Levels: n.levels, Jobs: n.rewrites, Roster: n.roster,
+	n.RebalanceAdminService = &inspect.RebalanceAdminService{Store: n.store, Jobs: n.rewrites}
+	n.EncryptionAdminService = &inspect.EncryptionAdminService{ID: n.id, Store: n.store, Levels: n.levels,
+		Jobs: n.rewrites, Roster: n.roster,
 		Rate: n.cfg.RepairRate}
-	n.Inspector = &inspect.Inspector{
+	n.FileAdminService = &inspect.FileAdminService{
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
-		Session: &n.session, Flushes: n.Snapshotter.Flushes, Logs: n.logs, Rewrites: n.rewrites, IDs: n.cfg.IDs,
-		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
+		Session: &n.session, Flushes: n.SnapshotAdminService.Flushes, Logs: n.logs, Rewrites: n.rewrites,
+		IDs: n.cfg.IDs,
+		FS:  n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
 	}
 
 	pins := pin.Open(pin.Options{File: n.data.PartPath("pins"), Cipher: n.data.Cipher, Cache: n.cache,
-		Touched: &n.store.Touched, View: n.store.NewestFullView, RightsOf: n.Inspector.PinRights,
+		Touched: &n.store.Touched, View: n.store.NewestFullView, RightsOf: n.FileAdminService.PinRights,
 		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
 	n.mounted.Blocks.Pins = pins
-	n.Pinner = &inspect.Pinner{Files: n.Inspector, Mounted: n.mounted, Cache: n.cache, Pins: pins}
+	n.CachePinService = &inspect.CachePinService{Files: n.FileAdminService, Mounted: n.mounted, Cache: n.cache,
+		Pins: pins}
 
 	n.plane, err = planehost.New(planehost.Deps{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
-		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.Inspector.WithInode,
+		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.FileAdminService.WithInode,
 		Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
 	if err != nil {
 		return err
 	}
 
-	n.LoginExchange = &inspect.LoginExchange{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
+	n.UserAccountExchange = &inspect.UserAccountExchange{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
 		Events:    n.events,
-		Register:  &inspect.RegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
+		Register:  &inspect.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
-	n.AlertReceipts = &inspect.AlertReceipts{Roster: n.roster, Net: n.net, Levels: n.store.Machine, Data: n.data.Path,
+	n.SentAlertExchange = &inspect.SentAlertExchange{Roster: n.roster, Net: n.net, Levels: n.store.Machine,
+		Data:     n.data.Path,
 		Receipts: n.cfg.Receipts}
 	n.FileService = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
 
-	n.Observer = &inspect.Observer{
+	n.ClusterStatusReporter = &inspect.ClusterStatusReporter{
 		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,
 		Members: n.Membership, Net: n.net, Addresses: addresses, Levels: n.levels, Keys: n.keys, Pool: n.pool,
-		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.Snapshotter, Pinner: n.Pinner,
-		Rewrites: n.rewrites, Balancer: n.Balancer, Holdings: n.Membership.Holdings, Absences: n.absences,
-		Repairs: n.repairs, Registry: n.PlanAndRunRegistry, Encrypter: n.Encrypter, Epochs: n.epochs,
+		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.SnapshotAdminService,
+		Pinner:   n.CachePinService,
+		Rewrites: n.rewrites, Balancer: n.RebalanceAdminService, Holdings: n.Membership.Holdings, Absences: n.absences,
+		Repairs: n.repairs, Registry: n.PlanAndRunRegistry, Encrypter: n.EncryptionAdminService, Epochs: n.epochs,
 		Started: &n.started,
-		Clocks:  &inspect.ClockMonitor{Net: n.net, Now: n.cfg.Machine.Now},
-		Logins:  n.LoginExchange, RefreshHints: lateBinding{n}.refreshPresence,
+		Clocks:  &inspect.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
+		Logins:  n.UserAccountExchange, RefreshHints: cyclicDependencyProxy{n}.refreshPresence,
 	}
 	return nil
 }

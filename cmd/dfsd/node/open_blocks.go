@@ -29,7 +29,8 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
 		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
 		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
-		Copying: lateBinding{n}.copying, MoveShard: lateBinding{n}.moveShard, Recall: lateBinding{n}.recall,
+		Copying: cyclicDependencyProxy{n}.copying, MoveShard: cyclicDependencyProxy{n}.moveShard,
+		Recall:    cyclicDependencyProxy{n}.recall,
 		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery, Hours: n.cfg.UpkeepHours, Now: n.cfg.Machine.Now,
 	}, n.diskOptions(ctx))
 	if err != nil {
@@ -78,17 +79,17 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 }
 
 func (n *Node) newPool() *pool.Pool {
-	resolver := &storeResolver{late: lateBinding{n}, net: n.net, roster: n.roster,
+	resolver := &peerBlockStoreResolver{late: cyclicDependencyProxy{n}, net: n.net, roster: n.roster,
 		remotes: map[cluster.PeerID]blockstore.Store{}}
 	return pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,
-		Logged:  lateBinding{n},
+		Logged:  cyclicDependencyProxy{n},
 		View:    n.roster.View,
 		Store:   resolver.storeOf,
-		Named:   lateBinding{n}.namedExtents,
-		Intact:  lateBinding{n}.intactBlocks,
-		Ask:     lateBinding{n}.requestPull,
+		Named:   cyclicDependencyProxy{n}.namedExtents,
+		Intact:  cyclicDependencyProxy{n}.intactBlocks,
+		Ask:     cyclicDependencyProxy{n}.requestPull,
 		Silent:  func(id cluster.PeerID) bool { return n.net.IsSilent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.IsLoaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.IsRelayed,
@@ -96,14 +97,14 @@ func (n *Node) newPool() *pool.Pool {
 		Fetched: n.net.FetchedBytes,
 		Answers: func(id cluster.PeerID) bool { return roster.IsResponsive(n.net, id) },
 		Delay:   n.net.Delay,
-		OnBad:   lateBinding{n}.badReplica,
+		OnBad:   cyclicDependencyProxy{n}.badReplica,
 		Log:     n.log,
 	})
 }
 
-// storeResolver finds the block store of each peer.
-type storeResolver struct {
-	late   lateBinding
+// peerBlockStoreResolver finds the block store of each peer.
+type peerBlockStoreResolver struct {
+	late   cyclicDependencyProxy
 	net    *peer.Net
 	roster *roster.Roster
 
@@ -112,7 +113,7 @@ type storeResolver struct {
 }
 
 // storeOf returns a peer's store, or nil if there is no such peer.
-func (s *storeResolver) storeOf(id cluster.PeerID) blockstore.Store {
+func (s *peerBlockStoreResolver) storeOf(id cluster.PeerID) blockstore.Store {
 	if id == s.roster.Self {
 		return s.late.ownBlocks()
 	}

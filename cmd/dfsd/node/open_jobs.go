@@ -31,7 +31,8 @@ func (n *Node) openJobs() {
 
 	n.leader = n.newLeaderDuties(repairer)
 	hooks := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
-		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.Snapshotter.Flushes.Hold, Logged: n.logs.Await,
+		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.SnapshotAdminService.Flushes.Hold,
+		Logged:   n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.leader.mounts.ReportsOnOpenFiles, Unseen: n.leader.mounts.Unseen,
 		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
 	n.repairs = repair.NewJobs(repairer, hooks)

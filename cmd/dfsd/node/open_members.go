@@ -38,13 +38,14 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		Moving: make(chan struct{}, 1),
 	}
 
-	n.Auditor = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
+	n.AdminAuditLogger = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
-		Holdings: holdings, Removed: lateBinding{n}.removedErr,
+		Holdings: holdings, Removed: cyclicDependencyProxy{n}.removedErr,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.earlyMount.CheckWritable, Redone: n.earlyMount.Replayed,
-		Verifier: lateBinding{n}, HeldBack: lateBinding{n}.heldBack, Flush: lateBinding{n}.flush,
-		GiveUp: lateBinding{n}.giveUp,
+		Verifier: cyclicDependencyProxy{n}, HeldBack: cyclicDependencyProxy{n}.heldBack,
+		Flush:  cyclicDependencyProxy{n}.flush,
+		GiveUp: cyclicDependencyProxy{n}.giveUp,
 	})
 	if err := n.Membership.ReadMembers(); err != nil {
 		return err
@@ -53,7 +54,8 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	n.epochs, err = recovery.OpenEpochs(
 		recovery.Dependencies{EarlyStartupDependencies: n.ownLog.EarlyStartupDependencies, State: facts,
 			Members: n.Membership,
-			OwnLog:  n.ownLog, Unsent: lateBinding{n}.describeUnsent, Name: n.cfg.name(), VoterGrace: n.cfg.VoterGrace})
+			OwnLog:  n.ownLog, Unsent: cyclicDependencyProxy{n}.describeUnsent, Name: n.cfg.name(),
+			VoterGrace: n.cfg.VoterGrace})
 	if err != nil {
 		return err
 	}
@@ -92,7 +94,7 @@ func (n *Node) openGossip() error {
 		Link:     n.net.SendPacket,
 		Slow:     n.net.IsSlow,
 		Links:    n.net,
-		OnChange: lateBinding{n}.gossipChanged,
+		OnChange: cyclicDependencyProxy{n}.gossipChanged,
 		Log:      n.log,
 	})
 	if err != nil {
@@ -111,7 +113,7 @@ func (n *Node) openGossip() error {
 	n.net.OnPacket(g.Receive)
 	n.net.OnJoin(identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: n.Admitter, Epoch: n.id.Epoch, Level: n.levels.Needed, Log: n.log,
-		Told: n.Auditor.RecordJoin,
+		Told: n.AdminAuditLogger.RecordJoin,
 	}).Serve)
 	return nil
 }

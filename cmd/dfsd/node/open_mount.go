@@ -29,11 +29,11 @@ func (n *Node) openMount() (err error) {
 	n.mounted, err = drive.OpenMount(deps, vfs.Options{
 		Now:          n.cfg.Machine.Now,
 		Committing:   n.cfg.Machine.Committing,
-		Fragmented:   lateBinding{n}.fragmented,
+		Fragmented:   cyclicDependencyProxy{n}.fragmented,
 		FragmentsMax: rewrite.FragmentsMax,
 		Inline:       member.InlinePolicy(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logs.SecureNames,
-		LayoutSet:    n.Auditor.RecordLayoutSet,
+		LayoutSet:    n.AdminAuditLogger.RecordLayoutSet,
 	})
 	return err
 }

@@ -86,10 +86,11 @@ func (n *Node) tryOpenState(mayBeEmpty bool) error {
 	}
 
 	n.state.GateOnLog(group)
-	n.store = &drive.MetaStore{Log: n.log, Leaving: lateBinding{n}.leavingErr, Client: &statelog.Client{
+	n.store = &drive.MetaStore{Log: n.log, Leaving: cyclicDependencyProxy{n}.leavingErr, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleasedLogIndexTracker{},
-		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, lateBinding{n}.advice, n.net.ScaleTimeout),
-		CutOff:  statelog.NewCutOffGuard(lateBinding{n}.cutOff),
+		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, cyclicDependencyProxy{n}.advice,
+			n.net.ScaleTimeout),
+		CutOff: statelog.NewCutOffGuard(cyclicDependencyProxy{n}.cutOff),
 	}}
 	return nil
 }
@@ -127,11 +128,11 @@ func (n *Node) logOptions() raft.Options {
 // openGroup opens the log.
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	files := n.logOptions()
-	links := linkDelays{n.net, m}
+	links := raftLatencySource{n.net, m}
 	idlePolicy := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
-		May: lateBinding{n}.mayStandBy}
+		May: cyclicDependencyProxy{n}.mayStandBy}
 
-	group, err := raft.Open(lateBinding{n}.followLog(raft.Options{
+	group, err := raft.Open(cyclicDependencyProxy{n}.followLog(raft.Options{
 		Self:      files.Self,
 		Cluster:   files.Cluster,
 		Dir:       files.Dir,
@@ -181,19 +182,19 @@ const farDistanceMin = time.Millisecond
 // connections while it travels needs hundreds of pings to reach farDistanceMin.
 const movedRTTMin = 10 * time.Millisecond
 
-// linkDelays implements raft.PeerLatencySource.
-type linkDelays struct {
+// raftLatencySource implements raft.PeerLatencySource.
+type raftLatencySource struct {
 	*peer.Net
 	levels level.FormatLevelSource
 }
 
-func (d linkDelays) LongLeases() bool { return d.levels.Level() >= level.Safety }
+func (s raftLatencySource) LongLeases() bool { return s.levels.Level() >= level.Safety }
 
-func (d linkDelays) PassesMatches() bool { return d.levels.Level() >= level.Programs }
+func (s raftLatencySource) PassesMatches() bool { return s.levels.Level() >= level.Programs }
 
 // isFar reports whether the proposals of a peer take shortcuts.
-func (d linkDelays) isFar(id cluster.PeerID) bool {
-	return d.levels.Level() >= level.Shortcuts && (d.Distance(id) >= farDistanceMin || d.RTT(id) >= movedRTTMin)
+func (s raftLatencySource) isFar(id cluster.PeerID) bool {
+	return s.levels.Level() >= level.Shortcuts && (s.Distance(id) >= farDistanceMin || s.RTT(id) >= movedRTTMin)
 }
 
 // stateParts returns the parts of the state that follow the log, besides the facts.

@@ -18,5 +18,5 @@ func (n *Node) findPerson(ctx context.Context, name string) (*mount.WindowsUserI
 			return nil, ctx.Err()
 		}
 	}
-	return n.LoginExchange.FindPerson(ctx, name)
+	return n.UserAccountExchange.FindPerson(ctx, name)
 }

@@ -40,12 +40,12 @@ func (n *Node) newSaver(m *state.Machine) *checkpoint.Saver {
 		Parts:      []string{n.data.PartPath("state"), n.data.PartPath("log")},
 		OnProblem:  func(err error) { n.events.Add("no checkpoint", fault.Text(err)) },
 		OnRollback: func(kept string) { n.events.Add("rolled back", n.data.RollbackAdvice(kept)) },
-		Verify:     lateBinding{n}.verifyState,
-		SyncLog:    lateBinding{n}.syncLog,
-		Disks:      lateBinding{n}.checkpointDisks,
-		Burst:      lateBinding{n}.burst,
-		OnReplace:  lateBinding{n}.beforeSnapshot,
-		OnChunk:    lateBinding{n}.catchingUp,
+		Verify:     cyclicDependencyProxy{n}.verifyState,
+		SyncLog:    cyclicDependencyProxy{n}.syncLog,
+		Disks:      cyclicDependencyProxy{n}.checkpointDisks,
+		Burst:      cyclicDependencyProxy{n}.burst,
+		OnReplace:  cyclicDependencyProxy{n}.beforeSnapshot,
+		OnChunk:    cyclicDependencyProxy{n}.catchingUp,
 	})
 }
 

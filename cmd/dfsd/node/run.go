@@ -104,15 +104,15 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		next := &member.LeaderEligibility{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
 		return n.store.Group.FollowBusiest(ctx, next.MayLead)
 	})
-	chores.Run("audit", n.Auditor.Run)
-	chores.Run("activity", n.Observer.RecordActivity)
+	chores.Run("audit", n.AdminAuditLogger.Run)
+	chores.Run("activity", n.ClusterStatusReporter.RecordActivity)
 	chores.Run("events for all", n.eventSharer.Run)
 	chores.Run("absences", n.absences.Run)
 	chores.Run("suspensions", n.watchSleep)
 	chores.Run("stalled disks", n.data.Stalls.Run)
 	n.upkeep.Start(chores, n.mounted)
 	chores.Run("disk cache", n.cache.Run) // the cache and its pins work before this peer has reached the others
-	chores.Run("pins", n.Pinner.Pins.Run)
+	chores.Run("pins", n.CachePinService.Pins.Run)
 
 	mount, err := n.mounted.BeginEarly(ctx, fail)
 	if err != nil {
@@ -129,7 +129,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
 	chores.Run("processor", n.newAnnouncer().announceProcessor)
-	chores.Run("logins", n.LoginExchange.Run)
+	chores.Run("logins", n.UserAccountExchange.Run)
 	chores.Run("new disks", func(ctx context.Context) error {
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
 		return nil
@@ -164,7 +164,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 		echoes := stage.New(ctx, fail) // needs the mount
 		defer echoes.End()
-		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.Inspector) })
+		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.FileAdminService) })
 	} else {
 		transfers := stage.New(ctx, fail) // needs the log
 		defer transfers.End()

@@ -17,9 +17,10 @@ const (
 	stopBytes = 256 // the file keeps its length, so that a full disk can take the last report
 )
 
-// StopReport is a daemon's report on its end. It is renewed during the stop, because the daemon may be killed at any
-// moment. The zero value says that the daemon has not begun to stop. The fields are those of drive.UnsentAtStop.
-type StopReport struct {
+// UnsentAtShutdownReport is a daemon's report on its end. It is renewed during the stop, because the daemon may be
+// killed at any moment. The zero value says that the daemon has not begun to stop. The fields are those of
+// drive.UnsentAtStop.
+type UnsentAtShutdownReport struct {
 	Bytes   int64
 	Changes int
 	Sealed  bool
@@ -27,7 +28,7 @@ type StopReport struct {
 }
 
 // Save replaces the report in data.
-func (s StopReport) Save(data string) error {
+func (s UnsentAtShutdownReport) Save(data string) error {
 	f, err := os.OpenFile(filepath.Join(data, stopFile), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
@@ -39,7 +40,7 @@ func (s StopReport) Save(data string) error {
 }
 
 // ReadStopReport returns the report of the last daemon. Versions up to 0.5.0 leave none.
-func ReadStopReport(data string) (s StopReport, ok bool) {
+func ReadStopReport(data string) (s UnsentAtShutdownReport, ok bool) {
 	text, err := os.ReadFile(filepath.Join(data, stopFile))
 	ok = err == nil && json.Unmarshal(text, &s) == nil
 	return s, ok
@@ -49,7 +50,7 @@ func ReadStopReport(data string) (s StopReport, ok bool) {
 func RemoveStopReport(data string) { _ = os.Remove(filepath.Join(data, stopFile)) }
 
 // UnsentText describes the contents of the journal, or returns "".
-func (s StopReport) UnsentText() string {
+func (s UnsentAtShutdownReport) UnsentText() string {
 	switch {
 	case s.Bytes > 0:
 		return cluster.FormatBytes(s.Bytes) + " of closed files"
@@ -60,7 +61,7 @@ func (s StopReport) UnsentText() string {
 }
 
 // LossError returns an error if the stop is known to have lost changes, or a restart of the machine would lose some.
-func (s StopReport) LossError(data string) error {
+func (s UnsentAtShutdownReport) LossError(data string) error {
 	switch {
 	case s.Lost > 0:
 		return cli.Hint(fault.New("stop", fault.Other, "the peer has stopped, but could not send the last writes to "+

@@ -14,7 +14,7 @@ import (
 const recordRetryDelay = 2 * time.Second // pause after a SetAbilities that has failed
 
 // noteAbilities wakes the recorder if the sidecar's runtimes have changed.
-func (p *Host) noteAbilities(w plane.Report) {
+func (p *SidecarBackend) noteAbilities(w plane.Report) {
 	runtimes := w.Runtimes &^ plane.Unmounted // the sidecar also sets this bit while the peer starts and stops
 	if !p.Mounts {
 		runtimes |= plane.Unmounted
@@ -23,7 +23,7 @@ func (p *Host) noteAbilities(w plane.Report) {
 	p.wakeRecorder()
 }
 
-func (p *Host) wakeRecorder() {
+func (p *SidecarBackend) wakeRecorder() {
 	if p.reported.Load() != p.recorded.Load() {
 		clock.Wake(p.unrecorded)
 	}
@@ -31,7 +31,7 @@ func (p *Host) wakeRecorder() {
 
 // recordAbilities keeps this member's abilities in the state, until ctx ends. If the level or the member's role does
 // not allow that yet, it checks again after each log entry.
-func (p *Host) recordAbilities(ctx context.Context) {
+func (p *SidecarBackend) recordAbilities(ctx context.Context) {
 	if p.NoSidecar { // no report will replace the abilities of an earlier start
 		p.recorded.Store(math.MaxUint64)
 		p.wakeRecorder()
@@ -51,7 +51,7 @@ func (p *Host) recordAbilities(ctx context.Context) {
 	}
 }
 
-func (p *Host) proposeAbilities(ctx context.Context, runtimes uint64) error {
+func (p *SidecarBackend) proposeAbilities(ctx context.Context, runtimes uint64) error {
 	if err := p.catchUp(ctx); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (p *Host) proposeAbilities(ctx context.Context, runtimes uint64) error {
 }
 
 // abilities answers plane.AskAbilities.
-func (p *Host) abilities(v plane.View) (plane.Reply, error) {
+func (p *SidecarBackend) abilities(v plane.View) (plane.Reply, error) {
 	reply := plane.Reply{Ready: p.State.Machine.Level() >= level.NoSurprises}
 	hints := p.Roster.AllHints()
 	for _, m := range p.Roster.View().Peers {

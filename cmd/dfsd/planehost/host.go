@@ -42,14 +42,15 @@ const (
 	planeTimeout  = 60 * time.Second // the longest wait for an op, or for catching up with the leader
 )
 
-// Host proposes the sidecar's ops, answers the sidecar's questions
+// SidecarBackend proposes the sidecar's ops, answers the sidecar's questions
 // from this peer's copy of the state, and tells the sidecar when the state has changed.
 //
 // It also measures the control plane's time limits, such as the lifetime of a session. The state stores each limit as a
-// plane.Alarm. When an alarm expires, the Host of the leader proposes a plane.Ring op, which acts on the expiry.
+// plane.Alarm. When an alarm expires, the SidecarBackend of the leader proposes a plane.Ring op, which acts on the
+// expiry.
 //
-// Finally, Host holds the keys and values that this peer stores outside the log (plane.Local).
-type Host struct {
+// Finally, SidecarBackend holds the keys and values that this peer stores outside the log (plane.Local).
+type SidecarBackend struct {
 	Deps
 	hub   link.Hub
 	local *plane.Local
@@ -64,7 +65,7 @@ type Host struct {
 	unrecorded         chan struct{} // capacity 1: the two may differ
 
 	mu      sync.Mutex
-	alarms  map[uint64]armedAlarm
+	alarms  map[uint64]controlPlaneTimeout
 	freshAt time.Duration // when the local state was last known to be up to date, by clock.Boot
 }
 
@@ -83,36 +84,36 @@ type Deps struct {
 	At func(ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error) error
 }
 
-// armedAlarm is a time limit of the control plane. The field since says when this peer began to measure it, by
+// controlPlaneTimeout is a time limit of the control plane. The field since says when this peer began to measure it, by
 // clock.Boot.
-type armedAlarm struct {
+type controlPlaneTimeout struct {
 	plane.Alarm
 	since time.Duration
 }
 
 var (
-	_ link.Daemon      = (*Host)(nil)
-	_ link.Holder      = (*Host)(nil)
-	_ link.Rester      = (*Host)(nil)
-	_ state.Subscriber = (*Host)(nil)
+	_ link.Daemon      = (*SidecarBackend)(nil)
+	_ link.Holder      = (*SidecarBackend)(nil)
+	_ link.Rester      = (*SidecarBackend)(nil)
+	_ state.Subscriber = (*SidecarBackend)(nil)
 )
 
 // New reads the current alarms from the state. It must be called before any log entry is applied, so that no
 // change of an alarm is missed.
-func New(parts Deps) (*Host, error) {
-	p := &Host{Deps: parts, local: plane.NewLocal(), sidecar: control.NewClient(parts.Data.Path),
+func New(parts Deps) (*SidecarBackend, error) {
+	p := &SidecarBackend{Deps: parts, local: plane.NewLocal(), sidecar: control.NewClient(parts.Data.Path),
 		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), freshAt: clock.Boot(),
 		slowestDelay: parts.Net.SlowestDelay}
 	return p, p.readAlarms()
 }
 
 // LocalKey implements link.Holder.
-func (p *Host) LocalKey() (key [32]byte, encrypts bool) {
+func (p *SidecarBackend) LocalKey() (key [32]byte, encrypts bool) {
 	return p.ID.LocalKey(), p.Data.Cipher.Enabled()
 }
 
 // Run serves the sidecar and handles expired alarms, until ctx ends. listen works like localrpc.Listen.
-func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Listener, error)) error {
+func (p *SidecarBackend) Run(ctx context.Context, listen func(dir, name string) (net.Listener, error)) error {
 	l, err := listen(p.Data.Path, link.SocketName)
 	if err != nil {
 		return err
@@ -136,7 +137,7 @@ func (p *Host) Run(ctx context.Context, listen func(dir, name string) (net.Liste
 }
 
 // Applied implements state.Subscriber.
-func (p *Host) Applied(a state.AppliedEntry) {
+func (p *SidecarBackend) Applied(a state.AppliedEntry) {
 	p.wakeRecorder()
 	for _, c := range a.Changes {
 		change, ok := c.What.(*plane.Change)
@@ -148,7 +149,7 @@ func (p *Host) Applied(a state.AppliedEntry) {
 			delete(p.alarms, id)
 		}
 		for _, alarm := range change.Armed {
-			p.alarms[alarm.ID] = armedAlarm{alarm, clock.Boot()}
+			p.alarms[alarm.ID] = controlPlaneTimeout{alarm, clock.Boot()}
 			clock.Wake(p.armed)
 		}
 		p.mu.Unlock()
@@ -159,7 +160,7 @@ func (p *Host) Applied(a state.AppliedEntry) {
 }
 
 // Reset implements state.Subscriber.
-func (p *Host) Reset(uint64) {
+func (p *SidecarBackend) Reset(uint64) {
 	p.wakeRecorder()
 	if err := p.readAlarms(); err != nil {
 		p.Log.Error("cannot read the control plane's alarms", "err", err)
@@ -168,29 +169,29 @@ func (p *Host) Reset(uint64) {
 }
 
 // readAlarms reloads the alarms from the state, and restarts their timers.
-func (p *Host) readAlarms() error {
+func (p *SidecarBackend) readAlarms() error {
 	r, _ := p.State.Machine.At(0)
 	defer r.Close()
 	alarms, err := plane.NewView(r).Alarms()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.alarms = map[uint64]armedAlarm{}
+	p.alarms = map[uint64]controlPlaneTimeout{}
 	for _, alarm := range alarms {
-		p.alarms[alarm.ID] = armedAlarm{alarm, clock.Boot()}
+		p.alarms[alarm.ID] = controlPlaneTimeout{alarm, clock.Boot()}
 		clock.Wake(p.armed)
 	}
 	return err
 }
 
 // ringAlarms runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
-func (p *Host) ringAlarms(ctx context.Context) {
+func (p *SidecarBackend) ringAlarms(ctx context.Context) {
 	for clock.Await(ctx, p.armed) {
 		p.ringWhileArmed(ctx)
 	}
 }
 
 // ringWhileArmed returns when no alarm is left.
-func (p *Host) ringWhileArmed(ctx context.Context) {
+func (p *SidecarBackend) ringWhileArmed(ctx context.Context) {
 	lastTick := clock.Boot()
 	leadsSince := lastTick
 	for range clock.Ticks(ctx, ringInterval) {
@@ -226,8 +227,8 @@ func (p *Host) ringWhileArmed(ctx context.Context) {
 }
 
 // expiredAlarms returns the alarms that have expired, at most ringBatchMax of them, in the order of their ids.
-func (p *Host) expiredAlarms(now, leadingFor time.Duration) (rings []plane.Alarm) {
-	var expired []armedAlarm
+func (p *SidecarBackend) expiredAlarms(now, leadingFor time.Duration) (rings []plane.Alarm) {
+	var expired []controlPlaneTimeout
 	p.mu.Lock()
 	for _, id := range slices.Sorted(maps.Keys(p.alarms)) {
 		if a := p.alarms[id]; now-a.since >= time.Duration(a.After) {
@@ -244,7 +245,7 @@ func (p *Host) expiredAlarms(now, leadingFor time.Duration) (rings []plane.Alarm
 }
 
 // Propose implements link.Daemon.
-func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+func (p *SidecarBackend) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if err := plane.Check(op); err != nil {
 		return plane.Result{}, err
 	}
@@ -289,7 +290,7 @@ func (p *Host) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 }
 
 // Ask implements link.Daemon.
-func (p *Host) Ask(ctx context.Context, req plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+func (p *SidecarBackend) Ask(ctx context.Context, req plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
 	var err error
 	if fresh {
 		err = p.catchUp(ctx)
@@ -330,14 +331,14 @@ func (p *Host) Ask(ctx context.Context, req plane.Ask, fresh bool) (plane.Reply,
 }
 
 // stateAge returns the time since this peer's copy of the state was last known to be up to date.
-func (p *Host) stateAge() time.Duration {
+func (p *SidecarBackend) stateAge() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return clock.Boot() - p.freshAt
 }
 
 // catchUp waits until this peer has applied every log entry that was committed before the call.
-func (p *Host) catchUp(ctx context.Context) error {
+func (p *SidecarBackend) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, planeTimeout)
 	defer cancel()
 	began := clock.Boot()
@@ -355,10 +356,12 @@ func (p *Host) catchUp(ctx context.Context) error {
 }
 
 // Follow implements link.Daemon.
-func (p *Host) Follow(ctx context.Context, fn func([]string)) error { return p.hub.Follow(ctx, fn) }
+func (p *SidecarBackend) Follow(ctx context.Context, fn func([]string)) error {
+	return p.hub.Follow(ctx, fn)
+}
 
 // Self implements link.Daemon.
-func (p *Host) Self() string {
+func (p *SidecarBackend) Self() string {
 	if m, ok := p.Roster.Member(p.ID.ID()); ok {
 		return m.Name
 	}
@@ -371,19 +374,20 @@ const (
 	KindLocalAsk = wire.KindPlane + 1
 )
 
-// localMessage carries an op or a question for a peer's plane.Local, or the answer. Package plane encodes the body.
-type localMessage struct {
+// peerLocalKVMessage carries an op or a question for a peer's plane.Local, or the answer. Package plane encodes the
+// body.
+type peerLocalKVMessage struct {
 	kind wire.Kind
 	body []byte
 }
 
-func (m *localMessage) Kind() wire.Kind        { return m.kind }
-func (m *localMessage) Append(b []byte) []byte { return append(b, m.body...) }
-func (m *localMessage) Decode(b []byte) error  { m.body = b; return nil }
+func (k *peerLocalKVMessage) Kind() wire.Kind        { return k.kind }
+func (k *peerLocalKVMessage) Append(b []byte) []byte { return append(b, k.body...) }
+func (k *peerLocalKVMessage) Decode(b []byte) error  { k.body = b; return nil }
 
 // ProposeAt implements link.Daemon.
-func (p *Host) ProposeAt(ctx context.Context, peer string, op *plane.Commit) (plane.Result, error) {
-	b, err := p.callLocal(ctx, peer, &localMessage{KindLocalDo, plane.Encode(op)})
+func (p *SidecarBackend) ProposeAt(ctx context.Context, peer string, op *plane.Commit) (plane.Result, error) {
+	b, err := p.callLocal(ctx, peer, &peerLocalKVMessage{KindLocalDo, plane.Encode(op)})
 	if err != nil {
 		return plane.Result{}, err
 	}
@@ -391,15 +395,15 @@ func (p *Host) ProposeAt(ctx context.Context, peer string, op *plane.Commit) (pl
 }
 
 // AskAt implements link.Daemon.
-func (p *Host) AskAt(ctx context.Context, peer string, req plane.Ask) (plane.Reply, error) {
-	b, err := p.callLocal(ctx, peer, &localMessage{KindLocalAsk, plane.EncodeAsk(req)})
+func (p *SidecarBackend) AskAt(ctx context.Context, peer string, req plane.Ask) (plane.Reply, error) {
+	b, err := p.callLocal(ctx, peer, &peerLocalKVMessage{KindLocalAsk, plane.EncodeAsk(req)})
 	if err != nil {
 		return plane.Reply{}, err
 	}
 	return plane.DecodeReply(b)
 }
 
-func (p *Host) callLocal(ctx context.Context, peer string, m *localMessage) ([]byte, error) {
+func (p *SidecarBackend) callLocal(ctx context.Context, peer string, m *peerLocalKVMessage) ([]byte, error) {
 	to := p.ID.ID()
 	if peer != "" {
 		member, err := p.Roster.Find("kv", peer)
@@ -411,21 +415,21 @@ func (p *Host) callLocal(ctx context.Context, peer string, m *localMessage) ([]b
 	if to == p.ID.ID() {
 		return p.handleLocal(m.kind, m.body)
 	}
-	reply := &localMessage{kind: m.kind}
+	reply := &peerLocalKVMessage{kind: m.kind}
 	err := p.Net.Call(ctx, to, m, reply)
 	return reply.body, err
 }
 
 // ServeLocal answers another peer's request to change or read the keys and values in this peer's plane.Local.
-func (p *Host) ServeLocal(
+func (p *SidecarBackend) ServeLocal(
 	_ context.Context, _ cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
 	b, err := p.handleLocal(kind, body.Fields)
-	return &localMessage{kind, b}, err
+	return &peerLocalKVMessage{kind, b}, err
 }
 
-func (p *Host) handleLocal(kind wire.Kind, body []byte) ([]byte, error) {
+func (p *SidecarBackend) handleLocal(kind wire.Kind, body []byte) ([]byte, error) {
 	if kind == KindLocalAsk {
 		a, err := plane.DecodeAsk(body)
 		if err != nil {

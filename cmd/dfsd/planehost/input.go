@@ -15,9 +15,9 @@ const (
 )
 
 // describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
-func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
+func (p *SidecarBackend) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
 	err = p.At(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
-		s := localityScan{view: v, held: map[cluster.PeerID]uint64{}, namesLeft: inputNamesMax,
+		s := inputDataLocalityScan{view: v, held: map[cluster.PeerID]uint64{}, namesLeft: inputNamesMax,
 			extentsLeft: inputExtentsMax}
 		err := s.scan(i)
 		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
@@ -32,8 +32,8 @@ func (p *Host) describeInput(ctx context.Context, path string) (in plane.Input, 
 	return in, err
 }
 
-// localityScan adds up which peers have the blocks of files.
-type localityScan struct {
+// inputDataLocalityScan adds up which peers have the blocks of files.
+type inputDataLocalityScan struct {
 	view                   *meta.MaintenanceQueryView
 	blocks                 uint64
 	held                   map[cluster.PeerID]uint64
@@ -41,7 +41,7 @@ type localityScan struct {
 }
 
 // scan examines a file, or the contents of a directory, nearest first.
-func (s *localityScan) scan(i meta.Inode) error {
+func (s *inputDataLocalityScan) scan(i meta.Inode) error {
 	for todo := []meta.Inode{i}; len(todo) > 0 && s.extentsLeft > 0; todo = todo[1:] {
 		switch i := todo[0]; i.Type {
 		case meta.File:
@@ -65,7 +65,7 @@ func (s *localityScan) scan(i meta.Inode) error {
 	return nil
 }
 
-func (s *localityScan) scanFile(ino meta.Ino) error {
+func (s *inputDataLocalityScan) scanFile(ino meta.Ino) error {
 	extents, err := s.view.ExtentsFrom(ino, 0, s.extentsLeft)
 	s.extentsLeft -= len(extents)
 	for _, e := range extents {

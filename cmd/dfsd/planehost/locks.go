@@ -18,7 +18,7 @@ const (
 // fileLocks returns the file locks for the wait-for graph, from the same state as its other parts. Each waiting request
 // points to the locks that block it. Processes have the same names as in the other parts, so that mixed cycles are
 // found.
-func (p *Host) fileLocks(r kv.Reader, index uint64) (locks []plane.Lock, err error) {
+func (p *SidecarBackend) fileLocks(r kv.Reader, index uint64) (locks []plane.Lock, err error) {
 	v := meta.NewView(r, index) // closed with r
 	inos, err := v.Locked(0, lockFilesMax)
 	if err != nil || len(inos) == 0 {

@@ -11,7 +11,7 @@ import (
 const queueSeriesMax = 100
 
 // Metrics tells what the control plane has to do. These numbers are the same on all peers.
-func (p *Host) Metrics() []admin.Metric {
+func (p *SidecarBackend) Metrics() []admin.Metric {
 	r, index := p.State.Machine.At(0)
 	defer r.Close()
 	if index == 0 { // there is no state yet

@@ -10,11 +10,11 @@ import (
 
 const excuseTimeout = 2 * time.Second // how long the machine waits before it sleeps
 
-var _ suspend.SleepWakeListener = (*Host)(nil)
+var _ suspend.SleepWakeListener = (*SidecarBackend)(nil)
 
 // Sleep implements suspend.SleepWakeListener. It tells the log that this peer's attempts are not about to be lost by a
 // crash.
-func (p *Host) Sleep(ctx context.Context) {
+func (p *SidecarBackend) Sleep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, excuseTimeout)
 	defer cancel()
 	if err := p.excuseWorker(ctx); err != nil {
@@ -23,9 +23,9 @@ func (p *Host) Sleep(ctx context.Context) {
 }
 
 // Wake implements suspend.SleepWakeListener.
-func (*Host) Wake() {}
+func (*SidecarBackend) Wake() {}
 
-func (p *Host) excuseWorker(ctx context.Context) error {
+func (p *SidecarBackend) excuseWorker(ctx context.Context) error {
 	r, _ := p.State.Machine.At(0)
 	sessions, err := plane.NewView(r).Sessions()
 	r.Close()

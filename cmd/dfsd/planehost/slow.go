@@ -18,12 +18,12 @@ const (
 )
 
 // scaleTimeout lengthens a time of a session. These times are made for twice the usual delay.
-func (p *Host) scaleTimeout(d time.Duration) time.Duration {
+func (p *SidecarBackend) scaleTimeout(d time.Duration) time.Duration {
 	return min(latency.ScaleTimeout(d, p.slowestDelay()/2), plane.TTLMax)
 }
 
 // isMachineSession reports whether id is a session that a machine renews.
-func (p *Host) isMachineSession(id uint64) bool {
+func (p *SidecarBackend) isMachineSession(id uint64) bool {
 	r, _ := p.State.Machine.At(0)
 	defer r.Close()
 	s, err := plane.NewView(r).Session(id)
@@ -31,7 +31,7 @@ func (p *Host) isMachineSession(id uint64) bool {
 }
 
 // adaptToDelay adapts an op that opens or renews a machine's session to the measured delay.
-func (p *Host) adaptToDelay(op plane.Op) plane.Op {
+func (p *SidecarBackend) adaptToDelay(op plane.Op) plane.Op {
 	switch o := op.(type) {
 	case *plane.Open:
 		if o.Home != "" {
@@ -49,7 +49,7 @@ func (p *Host) adaptToDelay(op plane.Op) plane.Op {
 
 // awaitsRenewal reports whether an expired alarm belongs to a machine's session whose renewal may still be on its way.
 // This peer has led without a pause for the time leadingFor. Ending a session later is always safe.
-func (p *Host) awaitsRenewal(a armedAlarm, now, leadingFor time.Duration) bool {
+func (p *SidecarBackend) awaitsRenewal(a controlPlaneTimeout, now, leadingFor time.Duration) bool {
 	overdue := now - a.since - time.Duration(a.After)
 	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || leadingFor < p.scaleTimeout(renewalGrace)) &&
 		p.isMachineSession(a.ID)

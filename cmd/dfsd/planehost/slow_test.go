@@ -16,8 +16,10 @@ import (
 
 const doubling = 4 * latency.Usual // the delay that doubles the times of sessions
 
-// hostWithSession returns a Host whose only session was last renewed at time 0.
-func hostWithSession(t *testing.T, format uint32, delay time.Duration, home string) (p *Host, session uint64) {
+// hostWithSession returns a SidecarBackend whose only session was last renewed at time 0.
+func hostWithSession(
+	t *testing.T, format uint32, delay time.Duration, home string,
+) (p *SidecarBackend, session uint64) {
 	l, err := statetest.New(mem.New(), map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
 	if err != nil {
 		t.Fatal(err)
@@ -28,14 +30,14 @@ func hostWithSession(t *testing.T, format uint32, delay time.Duration, home stri
 			t.Fatal(err)
 		}
 	}
-	p = &Host{Deps: Deps{State: &statelog.Client{Machine: l.Machine()}}}
+	p = &SidecarBackend{Deps: Deps{State: &statelog.Client{Machine: l.Machine()}}}
 	p.slowestDelay = func() time.Duration { return delay }
 	if err := p.readAlarms(); err != nil || len(p.alarms) != 1 {
 		t.Fatalf("%d alarms (%v)", len(p.alarms), err)
 	}
 	for id, a := range p.alarms {
 		session = id
-		p.alarms[id] = armedAlarm{Alarm: a.Alarm}
+		p.alarms[id] = controlPlaneTimeout{Alarm: a.Alarm}
 	}
 	return p, session
 }

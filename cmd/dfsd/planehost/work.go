@@ -33,20 +33,20 @@ func (r *workerReport) Work() gossip.TaskCapacity {
 func (r *workerReport) Address() string { return r.Get().Gate }
 
 // ReportCapacity implements link.Daemon.
-func (p *Host) ReportCapacity(_ context.Context, w plane.Report) error {
+func (p *SidecarBackend) ReportCapacity(_ context.Context, w plane.Report) error {
 	p.noteAbilities(w)
 	p.Worker.Set(w)
 	return nil
 }
 
 // ReportWhileIdle implements link.Rester.
-func (p *Host) ReportWhileIdle(ctx context.Context, w plane.Report) error {
+func (p *SidecarBackend) ReportWhileIdle(ctx context.Context, w plane.Report) error {
 	p.noteAbilities(w)
 	return p.Worker.Rest(ctx, w, &p.hub)
 }
 
 // workerReports returns the last report of every member's sidecar, by name.
-func (p *Host) workerReports() (reports []plane.Report) {
+func (p *SidecarBackend) workerReports() (reports []plane.Report) {
 	hints := p.Roster.AllHints()
 	for _, m := range p.Roster.View().Peers {
 		work := hints[m.ID].Work
@@ -70,7 +70,7 @@ func (p *Host) workerReports() (reports []plane.Report) {
 }
 
 // Relay implements link.Daemon.
-func (p *Host) Relay(ctx context.Context, peer, verb string, req []byte) ([]byte, error) {
+func (p *SidecarBackend) Relay(ctx context.Context, peer, verb string, req []byte) ([]byte, error) {
 	to := p.ID.ID()
 	if peer != "" {
 		member, err := p.Roster.Find("relay", peer)
@@ -82,13 +82,13 @@ func (p *Host) Relay(ctx context.Context, peer, verb string, req []byte) ([]byte
 	if to == p.ID.ID() {
 		return p.callSidecar(ctx, verb, req)
 	}
-	reply := &localMessage{kind: KindRelay}
-	err := p.Net.Call(ctx, to, &localMessage{KindRelay, append(wire.AppendString(nil, verb), req...)}, reply)
+	reply := &peerLocalKVMessage{kind: KindRelay}
+	err := p.Net.Call(ctx, to, &peerLocalKVMessage{KindRelay, append(wire.AppendString(nil, verb), req...)}, reply)
 	return reply.body, err
 }
 
 // ServeRelay passes another peer's request to this machine's sidecar.
-func (p *Host) ServeRelay(
+func (p *SidecarBackend) ServeRelay(
 	ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
@@ -104,13 +104,13 @@ func (p *Host) ServeRelay(
 		}
 	}
 	b, err := p.callSidecar(ctx, verb, r.Rest())
-	return &localMessage{KindRelay, b}, err
+	return &peerLocalKVMessage{KindRelay, b}, err
 }
 
 // relayedVerb matches no path that leads to another verb. The sidecar would serve that as a request of its owner.
 var relayedVerb = regexp.MustCompile("^" + link.SidecarVerb + "[a-z-]+$")
 
-func (p *Host) callSidecar(ctx context.Context, verb string, req []byte) (answer []byte, err error) {
+func (p *SidecarBackend) callSidecar(ctx context.Context, verb string, req []byte) (answer []byte, err error) {
 	if !relayedVerb.MatchString(verb) {
 		return nil, fault.New("relay", fault.Refused, "%s is not for other peers", verb)
 	}

@@ -23,7 +23,7 @@ func TestOtherPeersReachOnlyTheirVerbs(t *testing.T) {
 	sidecar := &http.Server{Handler: mux}
 	defer sidecar.Close()
 	go sidecar.Serve(l)
-	p := &Host{sidecar: control.NewClient(data)}
+	p := &SidecarBackend{sidecar: control.NewClient(data)}
 	for verb, want := range map[string]error{"near/close-batch": nil, "task/submit": fault.Refused,
 		"near/../task/submit": fault.Refused, "near/%2e%2e/task/submit": fault.Refused} {
 		if _, err := p.callSidecar(t.Context(), verb, []byte("{}")); !errors.Is(err, want) {

@@ -98,7 +98,7 @@ func (d *dialogue) printLine(format string, args ...any) {
 	fmt.Fprintln(d.out, cli.PrintableText(fmt.Sprintf(format, args...)))
 }
 
-func (d *dialogue) answer(p prompt) (text string, explicit bool, err error) {
+func (d *dialogue) answer(p questionWithDefault) (text string, explicit bool, err error) {
 	if p.check == nil {
 		p.check = func(string) error { return nil }
 	}
@@ -180,7 +180,7 @@ func (d *dialogue) confirm() error {
 	if d.isInteractive() {
 		discardInput(d.tty) // one Enter too many must not run a plan
 	}
-	text, _, err := d.answer(prompt{&question{parse: parseSwitch}, "Run these commands?", yes, nil})
+	text, _, err := d.answer(questionWithDefault{&question{parse: parseSwitch}, "Run these commands?", yes, nil})
 	if err == nil && text != yes {
 		return stoppedError("the plan was not run", cli.Refused)
 	}

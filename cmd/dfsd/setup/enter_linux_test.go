@@ -65,7 +65,9 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 		for _, joins := range []string{"", yes} {
 			s := settled()
 			s.backups = []admin.Backup{{BackupStatus: admin.BackupStatus{ID: "7", Peer: "server"}, Repository: "/usb"}}
-			s.restoreState = restoreState{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
+			s.backupRestorePreconditions = backupRestorePreconditions{backup.SomeFiles, func(string) (bool, error) {
+				return true, nil
+			}}
 			c.change(&s)
 			p, screen := play(t, s, map[*question]string{joinQuestion: joins, backupKeepQuestion: "30"})
 			if p.err != nil || fmt.Sprint(p.steps) != "["+c.want+"]" {

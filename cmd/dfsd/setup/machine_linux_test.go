@@ -37,7 +37,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		s.running = false
 		s.lingers = true
 		s.data = "/var/lib/dfs"
-		s.dataDirChoices = []dataDirChoice{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
+		s.dataDirChoices = []dataDirCandidate{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
 		s.checkData = func(string, bool) error { return nil }
 	}
 	stopped := func(s *machineState) {

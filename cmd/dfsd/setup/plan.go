@@ -26,8 +26,8 @@ func (s planStep) String() string {
 	return strings.Join(words, " ")
 }
 
-// prompt is a question as it is put in one state.
-type prompt struct {
+// questionWithDefault is a question as it is put in one state.
+type questionWithDefault struct {
 	*question
 	text     string
 	fallback string             // the default; "": an answer is needed
@@ -37,7 +37,7 @@ type prompt struct {
 // answerer is the person or the script that runs setup.
 type answerer interface {
 	// answer returns a parsed and checked answer, and whether it was given explicitly.
-	answer(prompt) (text string, explicit bool, err error)
+	answer(questionWithDefault) (text string, explicit bool, err error)
 	// flagAnswer returns the answer of a flag without asking, or "".
 	flagAnswer(*question) string
 	// isInteractive reports whether a person can be asked.
@@ -92,7 +92,7 @@ func (p *planner) plan(s machineState) ([]planStep, error) {
 	return p.steps, p.err
 }
 
-func (p *planner) ask(q prompt) (text string, explicit bool) {
+func (p *planner) ask(q questionWithDefault) (text string, explicit bool) {
 	if p.err == nil {
 		text, explicit, p.err = p.answer(q)
 	}
@@ -110,7 +110,7 @@ func (p *planner) ask(q prompt) (text string, explicit bool) {
 func (p *planner) adoptsChoices() bool { return p.joinsDrive || len(p.lostPeers) > 0 }
 
 // askUnlessKnown is ask, but takes the default if the drive knows the answer, and no flag gives another.
-func (p *planner) askUnlessKnown(known bool, q prompt) (text string, explicit bool) {
+func (p *planner) askUnlessKnown(known bool, q questionWithDefault) (text string, explicit bool) {
 	if known && p.adoptsChoices() && p.err == nil && p.flagAnswer(q.question) == "" &&
 		(q.check == nil || q.check(q.fallback) == nil) {
 		return q.fallback, false
@@ -119,7 +119,7 @@ func (p *planner) askUnlessKnown(known bool, q prompt) (text string, explicit bo
 }
 
 func (p *planner) askYesNo(q *question, fallback, format string, args ...any) bool {
-	text, _ := p.ask(prompt{q, fmt.Sprintf(format, args...), fallback, nil})
+	text, _ := p.ask(questionWithDefault{q, fmt.Sprintf(format, args...), fallback, nil})
 	return text == yes
 }
 

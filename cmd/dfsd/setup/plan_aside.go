@@ -29,8 +29,8 @@ var asideQuestion = &question{parse: func(text string) (string, error) {
 	return "", invalidError("write aside, or keep")
 }}
 
-// oldDriveState is the state of a member whose drive may be over.
-type oldDriveState struct {
+// formerMemberState is the state of a member whose drive may be over.
+type formerMemberState struct {
 	removed bool               // it has left, or the others have removed it
 	unsent  *admin.UnsentFiles // nil: the peer does not run, or its drive works
 }
@@ -38,7 +38,7 @@ type oldDriveState struct {
 // readOldDrive completes the state of a peer that runs, but does not serve.
 func (s *machineState) readOldDrive(ctx context.Context, client *admin.Client) {
 	unsent := client.UnsentFiles(ctx)
-	s.oldDriveState = oldDriveState{s.status.Self.Removed, &unsent}
+	s.formerMemberState = formerMemberState{s.status.Self.Removed, &unsent}
 }
 
 // planStandstill precedes all topics, because they need a drive that works.
@@ -87,8 +87,9 @@ func (p *planner) offerAside() bool {
 		return false
 	}
 
-	text, _ := p.ask(prompt{asideQuestion, "To put the old drive aside and join another one, type aside.\n" +
-		"What should happen to the old drive?", keep, nil})
+	text, _ := p.ask(questionWithDefault{asideQuestion,
+		"To put the old drive aside and join another one, type aside.\n" +
+			"What should happen to the old drive?", keep, nil})
 	if text != asideAnswer {
 		return false
 	}

@@ -19,8 +19,8 @@ import (
 // dataFolder is the data directory at the top of a further disk.
 const dataFolder = "dfs-data"
 
-// dataDirChoice is a possible data directory.
-type dataDirChoice struct {
+// dataDirCandidate is a possible data directory.
+type dataDirCandidate struct {
 	data string
 	free int64
 }
@@ -71,7 +71,7 @@ func isBelow(path, dir string) bool { return path == dir || mounttab.IsBelow(dir
 
 // readDataDirChoices lists the usual data directory, and one on each further disk that this user can write.
 func (s *machineState) readDataDirChoices() {
-	s.dataDirChoices = []dataDirChoice{{s.data, freeBytes(peerconf.NearestExisting(s.data))}}
+	s.dataDirChoices = []dataDirCandidate{{s.data, freeBytes(peerconf.NearestExisting(s.data))}}
 	s.checkData = checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
 	s.oldDataDirs = findOldDataDirs(mounts, "/srv")
@@ -80,7 +80,7 @@ func (s *machineState) readDataDirChoices() {
 	})
 	for _, point := range furtherDisks(mounts, peerconf.ResolveMountPoint(s.data)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
-			s.dataDirChoices = append(s.dataDirChoices, dataDirChoice{data, freeBytes(point)})
+			s.dataDirChoices = append(s.dataDirChoices, dataDirCandidate{data, freeBytes(point)})
 		}
 	}
 }
@@ -118,15 +118,16 @@ func (p *planner) chooseDisk() {
 		}
 	}
 
-	p.ask(prompt{diskQuestion, text + "Where should this machine store the data?", usual, func(data string) error {
-		p.data = data
-		if slices.ContainsFunc(p.dataDirChoices, func(choice dataDirChoice) bool {
-			return choice.data == filepath.Join(data, dataFolder)
-		}) {
-			p.data = filepath.Join(data, dataFolder)
-		}
-		return p.checkData(p.data, p.data != usual)
-	}})
+	p.ask(questionWithDefault{diskQuestion, text + "Where should this machine store the data?", usual,
+		func(data string) error {
+			p.data = data
+			if slices.ContainsFunc(p.dataDirChoices, func(choice dataDirCandidate) bool {
+				return choice.data == filepath.Join(data, dataFolder)
+			}) {
+				p.data = filepath.Join(data, dataFolder)
+			}
+			return p.checkData(p.data, p.data != usual)
+		}})
 
 	if p.err == nil && p.data != usual {
 		p.dataFlag = []string{"--data", p.data}

@@ -49,7 +49,7 @@ func (s machineState) currentKind() string {
 func (p *planner) chooseKind(usual string) (explicit bool) {
 	p.machineKind = keep
 	if p.flagAnswer(kindQuestion) != "" || p.isInteractive() {
-		p.machineKind, explicit = p.ask(prompt{kindQuestion,
+		p.machineKind, explicit = p.ask(questionWithDefault{kindQuestion,
 			"The machines that are always on keep the drive going for the " +
 				"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
 	}

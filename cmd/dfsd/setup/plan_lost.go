@@ -197,7 +197,7 @@ func (p *planner) askGiveUp(name string) bool {
 	if !p.isInteractive() {
 		return false
 	}
-	text, typed := p.ask(prompt{lostQuestion,
+	text, typed := p.ask(questionWithDefault{lostQuestion,
 		"To give up " + name + ", type its name.\nWhich machine is lost for good?",
 		none, func(text string) error {
 			if text != name && !meansAnswer(text, no) {

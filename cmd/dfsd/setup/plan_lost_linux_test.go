@@ -19,7 +19,7 @@ func (t *typist) flagAnswer(*question) string          { return "" }
 func (t *typist) isInteractive() bool                  { return true }
 func (t *typist) printLine(format string, args ...any) { fmt.Fprintf(&t.screen, format+"\n", args...) }
 
-func (t *typist) answer(p prompt) (string, bool, error) {
+func (t *typist) answer(p questionWithDefault) (string, bool, error) {
 	if len(t.answers) == 0 {
 		return p.fallback, false, nil
 	}

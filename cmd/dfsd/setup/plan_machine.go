@@ -47,7 +47,7 @@ func (p *planner) planService() {
 	if !p.switchesDrive {
 		p.chooseDisk()
 	}
-	p.mount, _ = p.ask(prompt{mountQuestion, "Where should the drive appear?", cmp.Or(p.oldMount, p.mount),
+	p.mount, _ = p.ask(questionWithDefault{mountQuestion, "Where should the drive appear?", cmp.Or(p.oldMount, p.mount),
 		func(point string) error { return p.checkMount(p.data, point) }})
 	flags = append([]string{"--mount", p.mount}, flags...)
 
@@ -64,8 +64,9 @@ func (p *planner) planService() {
 
 func (p *planner) askForToken() {
 	p.answers[joinQuestion] = yes
-	p.token, _ = p.ask(prompt{tokenQuestion, "\"dfsctl token create\" on the other machine prints a new token.\n" +
-		"Which token did setup print there?", "", checkToken})
+	p.token, _ = p.ask(questionWithDefault{tokenQuestion,
+		"\"dfsctl token create\" on the other machine prints a new token.\n" +
+			"Which token did setup print there?", "", checkToken})
 }
 
 func (p *planner) installService(reason, token string, args ...string) {

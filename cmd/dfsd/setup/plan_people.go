@@ -90,7 +90,7 @@ func (p *planner) planPeople() {
 	}
 	list := func(names []string) string { return cmp.Or(strings.Join(names, ","), none) }
 	known := !slices.ContainsFunc(loginNames, func(name string) bool { return !slices.Contains(defaults, name) })
-	_, explicit := p.askUnlessKnown(known, prompt{peopleQuestion,
+	_, explicit := p.askUnlessKnown(known, questionWithDefault{peopleQuestion,
 		"Accounts of this machine: " + list(loginNames) + ".\nWho gets a private folder?", list(defaults),
 		p.choosePeople})
 	p.completesPeople = explicit || p.createsDrive || p.joinsDrive
@@ -140,7 +140,7 @@ func (p *planner) planGroup() {
 		fallback = usualGroup
 	}
 
-	name, explicit := p.askUnlessKnown(p.shared == nil || fallback != none, prompt{groupQuestion,
+	name, explicit := p.askUnlessKnown(p.shared == nil || fallback != none, questionWithDefault{groupQuestion,
 		"Which group of these people shares " + p.drivePath(sharedFolder) + "?", fallback, p.checkGroup})
 	if name == none && explicit && p.shared != nil {
 		p.printLine("The folder stays shared. \"dfsctl shared remove\" ends that.")

@@ -23,7 +23,8 @@ func (p *planner) planSnapshots() {
 		text += ` "yes" takes ` + defaultSnapshots + "."
 	}
 
-	wanted, _ := p.askUnlessKnown(true, prompt{snapshotsQuestion, text + "\nHow many snapshots should be kept?",
+	wanted, _ := p.askUnlessKnown(true, questionWithDefault{snapshotsQuestion,
+		text + "\nHow many snapshots should be kept?",
 		fallback, nil})
 	if wanted == yes {
 		wanted = cmp.Or(p.snapshotSchedule, defaultSnapshots)
@@ -55,10 +56,11 @@ func (p *planner) planAlert() {
 			"topic, such as\n" + p.ntfyAddress + ", and paste its address on each machine. A command works too."
 	}
 
-	wanted, _ := p.ask(prompt{alertQuestion, text + "\nWhere should alerts go?", fallback, func(command string) error {
-		program, _, _ := strings.Cut(command, " ")
-		return p.requireProgram(program)
-	}})
+	wanted, _ := p.ask(questionWithDefault{alertQuestion, text + "\nWhere should alerts go?", fallback,
+		func(command string) error {
+			program, _, _ := strings.Cut(command, " ")
+			return p.requireProgram(program)
+		}})
 
 	switch wanted {
 	case none:
@@ -112,7 +114,7 @@ func (p *planner) planBackup() {
 	}
 
 	repository, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stopped) == 0,
-		prompt{backupQuestion, text + "\nWhere should this machine's backup go?", offered, check})
+		questionWithDefault{backupQuestion, text + "\nWhere should this machine's backup go?", offered, check})
 	if p.err == nil && current != none && repository != current {
 		p.printLine("The backup to %s goes on. \"dfsctl backup remove\" ends it.", current)
 	}
@@ -129,8 +131,8 @@ func (p *planner) planBackup() {
 
 // askRules takes the defaults, and returns the answers.
 func (p *planner) askRules(at, runs string) (string, string) {
-	at, _ = p.ask(prompt{backupTimeQuestion, "At what time of day?", at, nil})
-	runs, _ = p.ask(prompt{backupKeepQuestion, "Removing old backups keeps the disk from filling.\n" +
+	at, _ = p.ask(questionWithDefault{backupTimeQuestion, "At what time of day?", at, nil})
+	runs, _ = p.ask(questionWithDefault{backupKeepQuestion, "Removing old backups keeps the disk from filling.\n" +
 		"How many should stay: a number such as 30, or forever?", runs, nil})
 	return at, runs
 }

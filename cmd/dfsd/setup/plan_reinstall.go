@@ -120,7 +120,7 @@ func (p *planner) planOldDataDir() {
 	if len(p.oldDataDirs) == 1 && len(p.untrustedDirs) == 0 { // of several, one may be an outdated copy
 		fallback = p.oldDataDirs[0]
 	}
-	data, _ := p.ask(prompt{keptDataQuestion,
+	data, _ := p.ask(questionWithDefault{keptDataQuestion,
 		"Answer none to begin anew, or if another machine runs with a copy of it.\n" +
 			"Which data should this machine go on with?", fallback, p.checkOldDataDir})
 	if p.err == nil && data != none {

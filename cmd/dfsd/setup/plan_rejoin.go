@@ -66,7 +66,7 @@ func (p *planner) planRejoin() {
 }
 
 // awaitSurvivors gives the named machines some time to rejoin after a recovery, so that their copies count.
-func (r stateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []string) {
+func (r machineStateReader) awaitSurvivors(ctx context.Context, d *dialogue, names []string) {
 	if len(names) == 0 {
 		return
 	}

@@ -12,9 +12,9 @@ import (
 
 var restoreQuestion = &question{"restore", parseSwitch, "yes or no: restore the drive from the runs in --backup", false}
 
-// restoreState is the part of the state that decides about a restore.
-type restoreState struct {
-	content         backup.TargetContent                  // of the drive
+// backupRestorePreconditions is the part of the state that decides about a restore.
+type backupRestorePreconditions struct {
+	content         backup.RestoreTargetState             // of the drive
 	repositoryInUse func(repository string) (bool, error) // nil: none is
 }
 
@@ -34,7 +34,7 @@ func (p *planner) planUnfinishedRestore() {
 	}
 	from := none
 	if p.flagAnswer(restoreQuestion) != no {
-		from, _ = p.ask(prompt{backupQuestion, "A restore of the drive is incomplete.\n" +
+		from, _ = p.ask(questionWithDefault{backupQuestion, "A restore of the drive is incomplete.\n" +
 			"From which repository should it go on?", none, nil})
 	}
 	if from != none {

@@ -12,7 +12,7 @@ import (
 func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 	const backsUp = "dfsctl backup run"
 	for _, c := range []struct {
-		content      backup.TargetContent
+		content      backup.RestoreTargetState
 		used         bool
 		err          error
 		answer, want string
@@ -30,7 +30,9 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 	} {
 		s := settled()
 		s.backups = nil
-		s.restoreState = restoreState{c.content, func(string) (bool, error) { return c.used, c.err }}
+		s.backupRestorePreconditions = backupRestorePreconditions{c.content, func(string) (bool, error) {
+			return c.used, c.err
+		}}
 		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
 			flags: map[*question]string{backupQuestion: "/old", restoreQuestion: c.answer,
 				peopleQuestion: "bob"}}).plan(s)
@@ -49,7 +51,9 @@ func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 		s := settled()
 		s.status.Cluster.Epoch = "1-abc"
 		s.backups = nil
-		s.restoreState = restoreState{backup.SomeFiles, func(string) (bool, error) { return true, nil }}
+		s.backupRestorePreconditions = backupRestorePreconditions{backup.SomeFiles, func(string) (bool, error) {
+			return true, nil
+		}}
 		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
 			flags: map[*question]string{backupQuestion: "/old", restoreQuestion: answer}}).plan(s)
 		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {

@@ -33,15 +33,15 @@ import (
 
 const readyTimeout = time.Minute
 
-// stateReader is the source of the state.
-type stateReader struct {
+// machineStateReader is the source of the state.
+type machineStateReader struct {
 	service systemd.Service
 	data    string
 	named   bool // the user has chosen data
 }
 
 // readState reads the state. It fails if a part is unknown, because the planner would take that part for absent.
-func (r stateReader) readState(ctx context.Context) (s machineState, err error) {
+func (r machineStateReader) readState(ctx context.Context) (s machineState, err error) {
 	s = machineState{isRoot: !r.service.User, data: r.data, isMember: peerdir.HasIdentity(r.data),
 		ntfyAddress: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
 	s.running = s.isMember && peerdir.IsRunning(r.data)
@@ -87,7 +87,7 @@ func (s *machineState) readEnvironment() {
 }
 
 // readService also refuses a peer that does not run, and that the service cannot start.
-func (r stateReader) readService(ctx context.Context, s *machineState) error {
+func (r machineStateReader) readService(ctx context.Context, s *machineState) error {
 	unit, err := r.service.Properties(ctx)
 	start := peerconf.StartCommand(r.data)
 	enabled := strings.HasPrefix(unit["UnitFileState"], "enabled")
@@ -234,7 +234,7 @@ func (s *machineState) readFolders(ctx context.Context, client *admin.Client, id
 	for _, a := range s.accounts {
 		names = append(append(names, a.folder), a.trashFolders()...)
 	}
-	s.folders = map[string]folderInfo{}
+	s.folders = map[string]folderOwnerAndAccess{}
 	if err := s.statFolders(names); err != nil {
 		return err
 	}

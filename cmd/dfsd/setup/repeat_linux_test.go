@@ -25,7 +25,9 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 	} {
 		s := settled()
 		s.status.Peers[1].Vote = "spare"
-		s.restoreState = restoreState{backup.NoFiles, func(string) (bool, error) { return true, nil }}
+		s.backupRestorePreconditions = backupRestorePreconditions{backup.NoFiles, func(string) (bool, error) {
+			return true, nil
+		}}
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, flags: c.flags,
 			tty: typing(t, nil)}
@@ -53,7 +55,7 @@ func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, tty: typing(t, nil)})
 	p.data = "/var/lib/dfs"
-	p.dataDirChoices = []dataDirChoice{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
+	p.dataDirChoices = []dataDirCandidate{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {
 		if data != "/var/lib/dfs" {
 			return invalidError("%s has a peer already", data)

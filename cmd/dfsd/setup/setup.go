@@ -59,12 +59,13 @@ runs the plan.`,
 		if err != nil {
 			return err
 		}
-		return run(c.Context(), d, stateReader{service, data, c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""})
+		return run(c.Context(), d, machineStateReader{service, data,
+			c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""})
 	}
 	return c
 }
 
-func run(ctx context.Context, d *dialogue, reader stateReader) error {
+func run(ctx context.Context, d *dialogue, reader machineStateReader) error {
 	p := newPlanner(d)
 	changed := false
 	if d.isInteractive() {

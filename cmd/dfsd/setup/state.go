@@ -22,9 +22,9 @@ type machineState struct {
 	dataFlag []string // names it for other commands; nil if they find it by themselves
 	mount    string   // the present mount point; before the first start, a free one
 
-	host           string          // the machine's name
-	dataDirChoices []dataDirChoice // for the data of a new peer, the usual one first; nil: the user has named one
-	oldDataDirs    []string        // with dataDirChoices: the data directories of members that do not run
+	host           string             // the machine's name
+	dataDirChoices []dataDirCandidate // for the data of a new peer, the usual one first; nil: the user has named one
+	oldDataDirs    []string           // with dataDirChoices: the data directories of members that do not run
 
 	untrustedDirs []string // those of oldDataDirs that another user may have planted
 
@@ -42,8 +42,8 @@ type machineState struct {
 	hasPassword       bool     // restic's variables have one
 	ntfyAddress       string   // a new secret address for alerts
 
-	restoreState
-	oldDriveState
+	backupRestorePreconditions
+	formerMemberState
 
 	accounts []localAccount
 	groups   map[string]uint32
@@ -54,14 +54,16 @@ type machineState struct {
 	status           admin.Status
 	settings         map[string]string
 	logins           admin.Logins
-	unguarded        []admin.Person        // no account of this machine has their numbers
-	folders          map[string]folderInfo // those that setup would create
-	shared           *sharedGroup          // nil: sharedFolder is not shared
-	snapshotSchedule string                // the schedule of the whole drive; "": none
-	backups          []admin.Backup        // the schedules of the whole drive, of all peers
-	absent           []admin.Removal       // previews for the machines that should be on, and are away
-	recovery         *admin.Recovery       // not nil: the drive lacks its voters, and only the status is known
-	rejoin           *admin.Rejoin         // with recovery: another machine has recovered it, and a person must decide
+	unguarded        []admin.Person                  // no account of this machine has their numbers
+	folders          map[string]folderOwnerAndAccess // those that setup would create
+	shared           *sharedGroup                    // nil: sharedFolder is not shared
+	snapshotSchedule string                          // the schedule of the whole drive; "": none
+	backups          []admin.Backup                  // the schedules of the whole drive, of all peers
+	absent           []admin.Removal                 // previews for the machines that should be on, and are away
+	// not nil: the drive lacks its voters, and only the status is known
+	recovery *admin.Recovery
+	// with recovery: another machine has recovered it, and a person must decide
+	rejoin *admin.Rejoin
 }
 
 type localAccount struct {
@@ -78,7 +80,7 @@ func (a localAccount) trashFolders() []string {
 	return []string{fmt.Sprint(trashFolder, "/", a.uid), fmt.Sprint(trashFolder, "-", a.uid)}
 }
 
-type folderInfo struct {
+type folderOwnerAndAccess struct {
 	isDir    bool
 	uid, gid uint32
 	open     bool // everybody may enter it

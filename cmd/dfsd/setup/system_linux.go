@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func newFolderInfo(info fs.FileInfo) folderInfo {
+func newFolderInfo(info fs.FileInfo) folderOwnerAndAccess {
 	st := info.Sys().(*syscall.Stat_t)
-	return folderInfo{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
+	return folderOwnerAndAccess{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
 }
 
 // discardInput drops the keys that were typed before a question appeared.

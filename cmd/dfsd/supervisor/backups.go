@@ -55,7 +55,7 @@ func BackupCommand() *cobra.Command {
 		if err == nil || errors.Is(err, fault.Canceled) || errors.Is(err, backup.ErrRunning) {
 			return nil
 		}
-		return cli.ExitError(cli.ExitCode(err)) // the message may name files, and the log names none
+		return cli.SilentExitCode(cli.ExitCode(err)) // the message may name files, and the log names none
 	}
 	return c
 }

@@ -11,9 +11,9 @@ import (
 // sidecarStopTimeout is the time limit for the sidecar's end, before the daemon is told to end.
 const sidecarStopTimeout = 4500 * time.Millisecond
 
-// driveClients are the processes of a supervisor that use the drive: the sidecar and backups. They end before the
-// daemon.
-type driveClients struct {
+// sidecarAndBackupRunner are the processes of a supervisor that use the drive: the sidecar and backups. They end before
+// the daemon.
+type sidecarAndBackupRunner struct {
 	supervisor *Supervisor
 
 	mu       sync.Mutex
@@ -23,19 +23,19 @@ type driveClients struct {
 }
 
 // start starts them, as soon as the earlier ones have ended.
-func (c *driveClients) start() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.finished {
+func (r *sidecarAndBackupRunner) start() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.finished {
 		return
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := c.supervisor
-	earlier := c.ended
+	s := r.supervisor
+	earlier := r.ended
 	ended := make(chan struct{})
-	c.stop = stop
-	c.ended = ended
+	r.stop = stop
+	r.ended = ended
 
 	go func() {
 		defer close(ended)
@@ -52,10 +52,10 @@ func (c *driveClients) start() {
 }
 
 // end tells them to end, for good or until the next start. The channel is closed when they have.
-func (c *driveClients) end(forGood bool) <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.finished = c.finished || forGood
-	c.stop()
-	return c.ended
+func (r *sidecarAndBackupRunner) end(forGood bool) <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.finished = r.finished || forGood
+	r.stop()
+	return r.ended
 }

@@ -28,8 +28,8 @@ const (
 	checkTimeout     = 20 * time.Second
 )
 
-// reloadCheckRequest is the question of `dfsd up` to the installed program, which may be another version.
-type reloadCheckRequest struct {
+// reloadCompatibilityQuery is the question of `dfsd up` to the installed program, which may be another version.
+type reloadCompatibilityQuery struct {
 	Config   peerconf.Config // of the running daemon
 	Ledger   int             // the format of its ledger
 	Protocol string          // its drive.Protocol
@@ -45,7 +45,7 @@ type reloadVerdict struct {
 func (r *reloader) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	question, err := json.Marshal(reloadCheckRequest{r.supervisor.daemonSettings(), r.supervisor.holder.Format(),
+	question, err := json.Marshal(reloadCompatibilityQuery{r.supervisor.daemonSettings(), r.supervisor.holder.Format(),
 		drive.Protocol()})
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func ReloadCheckCommands() []*cobra.Command {
 	c := &cobra.Command{Use: checkCommandName, Short: "the first step of a reload; dfsd up starts it", Hidden: true}
 	peerconf.AddFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var running reloadCheckRequest
+		var running reloadCompatibilityQuery
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
 			return fault.WrapKind(checkCommandName, fault.Invalid, err)
 		}
@@ -88,7 +88,7 @@ func ReloadCheckCommands() []*cobra.Command {
 	return []*cobra.Command{c}
 }
 
-func (r reloadCheckRequest) evaluate(c *cobra.Command) error {
+func (r reloadCompatibilityQuery) evaluate(c *cobra.Command) error {
 	old := r.Config
 	cfg, err := reloadedSettings(c, old)
 	if err != nil {

@@ -61,9 +61,9 @@ type reloader struct {
 	from       reloadHandover // of the reload that has started this program; zero: none has
 
 	next        atomic.Pointer[upsocket.ReloadRequest]
-	edits       peerconf.FileEdits                    // that next puts into effect; written before next
-	failure     atomic.Pointer[upsocket.StartFailure] // of the last daemon that has reported one
-	revertCause atomic.Pointer[error]                 // why the daemon runs with from.Config
+	edits       peerconf.FileEdits                            // that next puts into effect; written before next
+	failure     atomic.Pointer[upsocket.ReloadRollbackReason] // of the last daemon that has reported one
+	revertCause atomic.Pointer[error]                         // why the daemon runs with from.Config
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {
@@ -97,7 +97,7 @@ func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 		return req, err
 	})
 	handle(mux, "reloaded", r.awaitOutcome)
-	handle(mux, "failed", func(_ context.Context, f upsocket.StartFailure) (struct{}, error) {
+	handle(mux, "failed", func(_ context.Context, f upsocket.ReloadRollbackReason) (struct{}, error) {
 		r.failure.Store(&f)
 		return struct{}{}, nil
 	})
@@ -199,7 +199,7 @@ func (h *reloadHandover) setFlags(flags int) (err error) {
 
 // ContinueReload is `dfsd up` in a program that a reload has executed. It must not touch the mount, which nobody
 // serves.
-func ContinueReload(c *cobra.Command, store StoreFunc) (isReload bool, err error) {
+func ContinueReload(c *cobra.Command, store SaveSettingsFunc) (isReload bool, err error) {
 	fd, err := strconv.Atoi(os.Getenv(handoverVariable))
 	if err != nil {
 		return false, nil
@@ -234,7 +234,7 @@ func ContinueReload(c *cobra.Command, store StoreFunc) (isReload bool, err error
 	s.reloaded = true
 	s.reloader.from = handover
 	if handover.Failure != "" {
-		s.reloader.useOldSettings(upsocket.StartFailure{Why: handover.Failure})
+		s.reloader.useOldSettings(upsocket.ReloadRollbackReason{Why: handover.Failure})
 	}
 	s.pin = handover.Pin
 	s.answered.Store(true)
@@ -253,13 +253,13 @@ func (r *reloader) revertSettings() bool {
 	}
 	r.supervisor.log.Error("the daemon has not started after the reload; it gets the old settings")
 	r.useOldSettings(*cmp.Or(r.failure.Load(),
-		&upsocket.StartFailure{Why: "the new daemon has failed, and logged why"}))
+		&upsocket.ReloadRollbackReason{Why: "the new daemon has failed, and logged why"}))
 	r.supervisor.clients.end(false) // the sidecar must have the daemon's maps of users
 	r.supervisor.clients.start()
 	return true
 }
 
-func (r *reloader) useOldSettings(f upsocket.StartFailure) {
+func (r *reloader) useOldSettings(f upsocket.ReloadRollbackReason) {
 	err := r.supervisor.undoEdits(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
 	r.revertCause.Store(&err)
 	r.supervisor.mu.Lock()

@@ -40,10 +40,10 @@ func newSupervisor(t *testing.T) *Supervisor {
 	store :=
 		func(
 			in *peerconf.SettingSources, ch peerconf.SettingsChange,
-		) (upsocket.ChangeOutcome, peerconf.FileEdits, error) {
+		) (upsocket.SettingsChangeOutcome, peerconf.FileEdits, error) {
 			edits, err := in.Apply(ch)
 			must(t, err, edits.Write())
-			var done upsocket.ChangeOutcome
+			var done upsocket.SettingsChangeOutcome
 			done.Values = in.Values()
 			return done, edits, nil
 		}
@@ -72,7 +72,7 @@ func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
 		{fmt.Sprint("--allow-other=", !s.cfg.AllowOther), ledger.Format, protocol, true, true},
 		{"--listen=" + taken.Addr().String(), ledger.Format, protocol, true, false},
 	} {
-		question, err := json.Marshal(reloadCheckRequest{s.cfg, c.ledger, c.protocol})
+		question, err := json.Marshal(reloadCompatibilityQuery{s.cfg, c.ledger, c.protocol})
 		check := ReloadCheckCommands()[0]
 		answer := new(bytes.Buffer)
 		check.SetArgs([]string{c.flag})
@@ -99,7 +99,7 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 		before, err := peerconf.RememberedFlags(s.cfg.Data)
 		must(t, err, os.WriteFile(s.reloader.path, []byte("#!/bin/sh\n"+program), 0o700))
 		change := peerconf.SettingsChange{Set: map[string]string{"zone": "attic"}}
-		done, refusal := s.changeSettings(t.Context(), upsocket.ChangeRequest{Change: change})
+		done, refusal := s.changeSettings(t.Context(), upsocket.SettingsChangeRequest{Change: change})
 		after, err := peerconf.RememberedFlags(s.cfg.Data)
 		must(t, err)
 		if maps.Equal(before, after) == stays || (refusal == nil) != stays || (done.Restart != "") != stays {

@@ -28,7 +28,7 @@ func (*reloader) execute() error                            { return nil }
 func (*reloader) revertSettings() bool                      { return false }
 
 // ContinueReload reports false on this system.
-func ContinueReload(*cobra.Command, StoreFunc) (is bool, err error) { return false, nil }
+func ContinueReload(*cobra.Command, SaveSettingsFunc) (is bool, err error) { return false, nil }
 
 // ReloadCheckCommands returns none on this system.
 func ReloadCheckCommands() []*cobra.Command { return nil }

@@ -14,10 +14,10 @@ import (
 	"dfs/net/fault"
 )
 
-// StoreFunc checks a change of settings, and writes it. The edits can undo it.
-type StoreFunc func(
+// SaveSettingsFunc checks a change of settings, and writes it. The edits can undo it.
+type SaveSettingsFunc func(
 	*peerconf.SettingSources, peerconf.SettingsChange,
-) (upsocket.ChangeOutcome, peerconf.FileEdits, error)
+) (upsocket.SettingsChangeOutcome, peerconf.FileEdits, error)
 
 func (s *Supervisor) sources() (*peerconf.SettingSources, error) {
 	return peerconf.ReadSources(s.cfg.Data, s.flags, os.LookupEnv)
@@ -45,8 +45,8 @@ func (s *Supervisor) showSettings(context.Context, struct{}) (upsocket.Settings,
 // changeSettings stores a change and begins a reload. If that is refused, now or by the next daemon, `dfsd up` restores
 // the files, because the client may be gone by then.
 func (s *Supervisor) changeSettings(
-	ctx context.Context, req upsocket.ChangeRequest,
-) (outcome upsocket.ChangeOutcome, err error) {
+	ctx context.Context, req upsocket.SettingsChangeRequest,
+) (outcome upsocket.SettingsChangeOutcome, err error) {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	if err := s.checkCanReload(ctx); err != nil {

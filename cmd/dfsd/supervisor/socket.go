@@ -12,13 +12,14 @@ import (
 )
 
 // serveSocket serves peerconf.UpSocket until listening ends. ctx is that of the supervisor.
-func (s *Supervisor) serveSocket(ctx, listening context.Context, h *hook.Hook) {
+func (s *Supervisor) serveSocket(ctx, listening context.Context, h *hook.AlertNotifier) {
 	mux := http.NewServeMux()
 	handle(mux, "test", h.SendTest)
 	handle(mux, "config", s.showSettings)
-	handle(mux, "set", func(_ context.Context, req upsocket.ChangeRequest) (upsocket.ChangeOutcome, error) {
-		return s.changeSettings(ctx, req) // it goes on without the client
-	})
+	handle(mux, "set",
+		func(_ context.Context, req upsocket.SettingsChangeRequest) (upsocket.SettingsChangeOutcome, error) {
+			return s.changeSettings(ctx, req) // it goes on without the client
+		})
 	s.reloader.addRoutes(ctx, mux)
 	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
 	localrpc.LimitServer(server)

@@ -57,7 +57,7 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 	}
 
 	err = s.run(ctx)
-	var refused cli.ExitError
+	var refused cli.SilentExitCode
 	switch {
 	case known && errors.As(err, &refused) && !s.ready.Load():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.

@@ -51,7 +51,7 @@ type Supervisor struct {
 	fresh        bool              // no peer has lived here before
 	out          io.Writer
 
-	store       StoreFunc
+	store       SaveSettingsFunc
 	joinWarning func(ctx context.Context, data string) string
 
 	pin      disk.MountPin
@@ -59,7 +59,7 @@ type Supervisor struct {
 	holder   *holder.Holder
 	reloader *reloader
 	reloaded bool // this program continues another one
-	clients  *driveClients
+	clients  *sidecarAndBackupRunner
 	stop     func()     // ends run
 	reloadMu sync.Mutex // held during a request for a reload or a change of settings
 
@@ -78,7 +78,7 @@ type Supervisor struct {
 }
 
 // New returns a supervisor for the command c. It fails if the sidecar is missing.
-func New(c *cobra.Command, cfg peerconf.Config, store StoreFunc, log *slog.Logger) (*Supervisor, error) {
+func New(c *cobra.Command, cfg peerconf.Config, store SaveSettingsFunc, log *slog.Logger) (*Supervisor, error) {
 	s := &Supervisor{cfg: cfg, store: store, log: log, notifier: takeNotifySocket(), served: make(chan struct{}),
 		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, defaultStartTimeout), log)}
 	s.reloader = newReloader(s, c)
@@ -124,7 +124,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	serving, release := context.WithCancel(context.WithoutCancel(ctx))
 	defer release()
 
-	clients := &driveClients{supervisor: s}
+	clients := &sidecarAndBackupRunner{supervisor: s}
 	s.clients = clients
 	s.stop = stop
 	clients.start()
@@ -174,7 +174,7 @@ func (s *Supervisor) run(parent context.Context) error {
 		err = cli.Hint(fault.New("start", fault.Other, "the daemon was killed before it served"),
 			"dfsd doctor; dmesg tells whether memory was short")
 	default:
-		err = cli.ExitError(code) // the daemon has printed the reason
+		err = cli.SilentExitCode(code) // the daemon has printed the reason
 	}
 
 	stop()

@@ -10,7 +10,7 @@ import (
 
 // RemoveFile implements admin.ManagedPeer.
 func (s *FileService) RemoveFile(ctx context.Context, file string) error {
-	return s.changeName(ctx, file, func(ctx context.Context, files requestFS, dir meta.Ino, name string) error {
+	return s.changeName(ctx, file, func(ctx context.Context, files requestScopedVFS, dir meta.Ino, name string) error {
 		e, err := files.Lookup(ctx, dir, name, nil)
 		switch {
 		case err != nil:
@@ -25,7 +25,7 @@ func (s *FileService) RemoveFile(ctx context.Context, file string) error {
 // MakePrivateDir implements admin.ManagedPeer.
 func (s *FileService) MakePrivateDir(ctx context.Context, file string) error {
 	user := s.userOf(ctx)
-	return s.changeName(ctx, file, func(ctx context.Context, files requestFS, dir meta.Ino, name string) error {
+	return s.changeName(ctx, file, func(ctx context.Context, files requestScopedVFS, dir meta.Ino, name string) error {
 		_, err := files.Mkdir(ctx, user, dir, name, 0o700, nil)
 		return err
 	})
@@ -33,13 +33,13 @@ func (s *FileService) MakePrivateDir(ctx context.Context, file string) error {
 
 // changeName calls change with the directory and the last name of a path.
 func (s *FileService) changeName(
-	ctx context.Context, file string, change func(context.Context, requestFS, meta.Ino, string) error,
+	ctx context.Context, file string, change func(context.Context, requestScopedVFS, meta.Ino, string) error,
 ) error {
 	parent, name := path.Split(path.Clean("/" + file))
 	if name == "" {
 		return fault.New("path", fault.Refused, "%q is the whole drive", file)
 	}
-	err := s.withRequestFS(ctx, func(ctx context.Context, files requestFS) error {
+	err := s.withRequestFS(ctx, func(ctx context.Context, files requestScopedVFS) error {
 		dir, err := files.resolvePath(ctx, parent, nil)
 		if err != nil {
 			return err

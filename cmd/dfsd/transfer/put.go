@@ -25,7 +25,7 @@ func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin
 		return fault.New("path", fault.IsDir, "%q", req.Path)
 	}
 
-	err := s.withCheckedFS(ctx, req, func(ctx context.Context, files requestFS) error {
+	err := s.withCheckedFS(ctx, req, func(ctx context.Context, files requestScopedVFS) error {
 		defer context.AfterFunc(ctx, from.Interrupt)()
 		s.sweepDrafts(ctx, files.FS)
 		dir, err := files.resolvePath(ctx, parent, &u.user)
@@ -33,7 +33,7 @@ func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin
 			return err
 		}
 
-		u.requestFS = files
+		u.requestScopedVFS = files
 		u.dir = dir.Ino
 		u.name = name
 		if _, err := u.existingFile(ctx); err != nil { // before the bytes travel
@@ -63,7 +63,7 @@ func (s *FileService) userOf(ctx context.Context) vfs.Caller {
 
 // upload is one call of PutFile.
 type upload struct {
-	requestFS
+	requestScopedVFS
 	req         admin.FileAsk
 	user        vfs.Caller
 	dir         meta.Ino

@@ -15,7 +15,8 @@ import (
 // put stores a text as /f for a user, and returns the file.
 func put(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text string) meta.Inode {
 	t.Helper()
-	u := upload{requestFS: requestFS{FS: files, lifetime: t.Context()}, req: admin.FileAsk{Mode: mode, Replace: true},
+	u := upload{requestScopedVFS: requestScopedVFS{FS: files, lifetime: t.Context()},
+		req:  admin.FileAsk{Mode: mode, Replace: true},
 		user: vfs.Caller{UID: uid, GID: uid}, dir: meta.Root, name: "f", draft: "draft"}
 	if err := u.store(t.Context(), strings.NewReader(text)); err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func (s *FileService) GetFile(
 	ctx context.Context, req admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
 ) error {
 	name := string(req.Path)
-	return s.withCheckedFS(ctx, req, func(ctx context.Context, files requestFS) error {
+	return s.withCheckedFS(ctx, req, func(ctx context.Context, files requestScopedVFS) error {
 		defer context.AfterFunc(ctx, to.Interrupt)()
 		inode, err := files.resolvePath(ctx, name, nil)
 		if err != nil {
@@ -51,14 +51,14 @@ func (s *FileService) GetFile(
 	})
 }
 
-func (f requestFS) openToRead(ctx context.Context, name string, inode meta.Inode) (vfs.OpenResult, error) {
+func (v requestScopedVFS) openToRead(ctx context.Context, name string, inode meta.Inode) (vfs.OpenResult, error) {
 	if err := checkRegularFile(name, inode); err != nil {
 		return vfs.OpenResult{}, err
 	}
-	if err := f.checkRights(ctx, inode.Ino, mayRead); err != nil {
+	if err := v.checkRights(ctx, inode.Ino, mayRead); err != nil {
 		return vfs.OpenResult{}, err
 	}
-	return f.Open(ctx, inode.Ino, vfs.OpenMode{Read: true, NoAtime: true})
+	return v.Open(ctx, inode.Ino, vfs.OpenMode{Read: true, NoAtime: true})
 }
 
 var errChanged = fault.Advise(
@@ -66,11 +66,11 @@ var errChanged = fault.Advise(
 
 // readPiece fills p. The leader deletes a file without a name in steps, and the deleted parts would read as zeros. So
 // the bytes count only if the file still has a name afterwards.
-func (f requestFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int64, p []byte) error {
-	n, err := f.Read(ctx, h, off, p)
+func (v requestScopedVFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int64, p []byte) error {
+	n, err := v.Read(ctx, h, off, p)
 	var now vfs.Attr
 	if err == nil {
-		now, err = f.Getattr(ctx, ino)
+		now, err = v.Getattr(ctx, ino)
 	}
 	if err != nil && !errors.Is(err, fault.Stale) {
 		return err
@@ -83,7 +83,7 @@ func (f requestFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, of
 
 // ListFiles implements admin.ManagedPeer.
 func (s *FileService) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
-	err = s.withRequestFS(ctx, func(ctx context.Context, files requestFS) error {
+	err = s.withRequestFS(ctx, func(ctx context.Context, files requestScopedVFS) error {
 		inode, err := files.resolvePath(ctx, name, nil)
 		if err != nil {
 			return err
@@ -98,22 +98,22 @@ func (s *FileService) ListFiles(ctx context.Context, name string) (entries []adm
 	return entries, err
 }
 
-func (f requestFS) listDir(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry, err error) {
-	h, err := f.Opendir(ctx, dir)
+func (v requestScopedVFS) listDir(ctx context.Context, dir meta.Ino) (entries []admin.FileEntry, err error) {
+	h, err := v.Opendir(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Release(h)
+	defer v.Release(h)
 
 	for after := meta.DirCursor(0); ctx.Err() == nil; {
-		page, err := f.Readdir(ctx, h, after, listPage, true, nil)
+		page, err := v.Readdir(ctx, h, after, listPage, true, nil)
 		if err != nil || len(page) == 0 {
 			return entries, err
 		}
 		for _, listed := range page {
 			after = listed.Cursor
 			if !listed.Full { // another mount has newer attributes
-				listed.Entry, err = f.Lookup(ctx, dir, listed.Name, nil)
+				listed.Entry, err = v.Lookup(ctx, dir, listed.Name, nil)
 				if err != nil {
 					return nil, err
 				}

@@ -25,7 +25,7 @@ var errDenied = fault.Advise(fault.WrapKind("path", fault.Permission, fs.ErrPerm
 
 // withCheckedFS is withRequestFS with the rights that req names.
 func (s *FileService) withCheckedFS(
-	request context.Context, req admin.FileAsk, fn func(context.Context, requestFS) error,
+	request context.Context, req admin.FileAsk, fn func(context.Context, requestScopedVFS) error,
 ) error {
 	if !req.CheckRights {
 		return s.withRequestFS(request, fn)
@@ -34,7 +34,7 @@ func (s *FileService) withCheckedFS(
 		return errNotServing
 	}
 
-	return s.withRequestFS(request, func(ctx context.Context, files requestFS) error {
+	return s.withRequestFS(request, func(ctx context.Context, files requestScopedVFS) error {
 		files.limitedTo = s.subjectOf(request)
 		return fn(ctx, files)
 	})
@@ -55,12 +55,12 @@ func (s *FileService) subjectOf(request context.Context) *acl.Subject {
 }
 
 // checkRights returns an error unless the request has all rights of need to an inode.
-func (f requestFS) checkRights(ctx context.Context, ino meta.Ino, need uint32) error {
-	if f.limitedTo == nil {
+func (v requestScopedVFS) checkRights(ctx context.Context, ino meta.Ino, need uint32) error {
+	if v.limitedTo == nil {
 		return nil
 	}
 
-	inode, list, err := f.Access(ctx, ino)
+	inode, list, err := v.Access(ctx, ino)
 	if err != nil {
 		return err
 	}
@@ -69,28 +69,28 @@ func (f requestFS) checkRights(ctx context.Context, ino meta.Ino, need uint32) e
 	}
 
 	file := acl.FilePerms{UID: inode.UID, GID: inode.GID, Mode: inode.Mode, List: list}
-	if !file.May(*f.limitedTo, need) {
+	if !file.May(*v.limitedTo, need) {
 		return errDenied
 	}
 	return nil
 }
 
 // checkNaming returns an error unless the request may create a name in dir, in place of old if its number is not 0.
-func (f requestFS) checkNaming(ctx context.Context, dir, old meta.Inode) error {
-	user := f.limitedTo
+func (v requestScopedVFS) checkNaming(ctx context.Context, dir, old meta.Inode) error {
+	user := v.limitedTo
 	if user != nil && old.Ino != 0 && dir.Mode&sticky != 0 && user.UID != dir.UID && user.UID != old.UID {
 		return errDenied
 	}
-	return f.checkRights(ctx, dir.Ino, mayWrite|mayEnter)
+	return v.checkRights(ctx, dir.Ino, mayWrite|mayEnter)
 }
 
 // ownerFields returns those of the owner and the group of old that the request may give to a file of its own.
-func (f requestFS) ownerFields(old meta.Inode) meta.SetAttr {
+func (v requestScopedVFS) ownerFields(old meta.Inode) meta.SetAttr {
 	owner := meta.SetAttr{UID: old.UID, GID: old.GID, Time: now()}
-	if f.limitedTo == nil {
+	if v.limitedTo == nil {
 		owner.Mask |= meta.SetUID
 	}
-	if f.limitedTo == nil || f.limitedTo.In(old.GID) {
+	if v.limitedTo == nil || v.limitedTo.In(old.GID) {
 		owner.Mask |= meta.SetGID
 	}
 	return owner

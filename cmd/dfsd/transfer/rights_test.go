@@ -16,7 +16,7 @@ import (
 const ann, bob = 7, 8
 
 // bobsView returns a drive as Bob may use it. Its top and its file /f belong to Ann.
-func bobsView(t *testing.T, dirMode, fileMode uint32) (requestFS, meta.Ino) {
+func bobsView(t *testing.T, dirMode, fileMode uint32) (requestScopedVFS, meta.Ino) {
 	files, _ := newTree(t)
 	file := put(t, files.FS, ann, 0o600, "old")
 	for ino, mode := range map[meta.Ino]uint32{meta.Root: dirMode, file.Ino: fileMode} {
@@ -30,7 +30,7 @@ func bobsView(t *testing.T, dirMode, fileMode uint32) (requestFS, meta.Ino) {
 	return files, file.Ino
 }
 
-func read(files requestFS, path string) error {
+func read(files requestScopedVFS, path string) error {
 	file, err := files.resolvePath(files.lifetime, path, nil)
 	if err != nil {
 		return err

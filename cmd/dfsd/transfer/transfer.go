@@ -81,7 +81,7 @@ func (s *FileService) admit(ctx context.Context) error {
 }
 
 // withRequestFS runs fn for a request. The context of fn ends with the request or its file system.
-func (s *FileService) withRequestFS(request context.Context, fn func(context.Context, requestFS) error) error {
+func (s *FileService) withRequestFS(request context.Context, fn func(context.Context, requestScopedVFS) error) error {
 	if err := s.slots.Acquire(request, 1); err != nil {
 		return fault.WrapKind("file", fault.KindOfContext(request), err)
 	}
@@ -93,6 +93,6 @@ func (s *FileService) withRequestFS(request context.Context, fn func(context.Con
 		ctx, cancel := context.WithCancel(life)
 		defer cancel()
 		defer context.AfterFunc(request, cancel)()
-		return fn(ctx, requestFS{FS: files, lifetime: life})
+		return fn(ctx, requestScopedVFS{FS: files, lifetime: life})
 	})
 }

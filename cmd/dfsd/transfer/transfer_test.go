@@ -32,9 +32,9 @@ func must(t *testing.T, errs ...error) {
 }
 
 // newTree returns the file system of a request, on an empty drive.
-func newTree(t *testing.T) (requestFS, *fstest.Drive) {
+func newTree(t *testing.T) (requestScopedVFS, *fstest.Drive) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	return requestFS{FS: d.Bare(vfs.Options{}), lifetime: t.Context()}, d
+	return requestScopedVFS{FS: d.Bare(vfs.Options{}), lifetime: t.Context()}, d
 }
 
 // newKeeper returns the FileService of a serving peer. It has no cluster to visit.
@@ -48,12 +48,13 @@ func newKeeper(t *testing.T, role cluster.Role) *FileService {
 }
 
 // uploadOf returns an upload of /f.
-func uploadOf(files requestFS, replace bool) *upload {
-	return &upload{requestFS: files, req: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root, name: "f",
+func uploadOf(files requestScopedVFS, replace bool) *upload {
+	return &upload{requestScopedVFS: files, req: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root,
+		name:  "f",
 		draft: "upload"}
 }
 
-func wantText(t *testing.T, files requestFS, path, text string) {
+func wantText(t *testing.T, files requestScopedVFS, path, text string) {
 	t.Helper()
 	file, err := files.resolvePath(t.Context(), path, nil)
 	must(t, err)
@@ -130,7 +131,7 @@ func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
 		}
 	}))))
 	d.Blocks.Cut()
-	wantText(t, requestFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
+	wantText(t, requestScopedVFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
 }
 
 func TestAFileThatAppearsDuringAnUploadIsNotReplaced(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 // linksMax is the maximal number of symbolic links in one path.
 const linksMax = 40
 
-// requestFS is the drive during one request.
-type requestFS struct {
+// requestScopedVFS is the drive during one request.
+type requestScopedVFS struct {
 	*vfs.FS
 	lifetime  context.Context // outlasts a client that has gone
 	limitedTo *acl.Subject    // the user whose rights count; nil: the request may do everything
@@ -23,8 +23,8 @@ type requestFS struct {
 
 // resolvePath returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first
 // send their changes of each inode on the way. Unless creator is nil, it makes the missing directories for that user.
-func (f requestFS) resolvePath(ctx context.Context, path string, creator *vfs.Caller) (meta.Inode, error) {
-	root, err := f.Getattr(ctx, meta.Root)
+func (v requestScopedVFS) resolvePath(ctx context.Context, path string, creator *vfs.Caller) (meta.Inode, error) {
+	root, err := v.Getattr(ctx, meta.Root)
 	if err != nil {
 		return meta.Inode{}, err
 	}
@@ -47,7 +47,7 @@ func (f requestFS) resolvePath(ctx context.Context, path string, creator *vfs.Ca
 			continue
 		}
 
-		next, err := f.resolveName(ctx, dir.Ino, name, creator)
+		next, err := v.resolveName(ctx, dir.Ino, name, creator)
 		switch {
 		case err != nil:
 			return next, err
@@ -70,24 +70,24 @@ func leavesDriveError(path string) error {
 }
 
 // resolveName is one step of resolvePath. The inode of a missing name has the number 0.
-func (f requestFS) resolveName(
+func (v requestScopedVFS) resolveName(
 	ctx context.Context, dir meta.Ino, name string, creator *vfs.Caller,
 ) (meta.Inode, error) {
-	if err := f.checkRights(ctx, dir, mayEnter); err != nil {
+	if err := v.checkRights(ctx, dir, mayEnter); err != nil {
 		return meta.Inode{}, err
 	}
-	e, err := f.Lookup(ctx, dir, name, nil)
+	e, err := v.Lookup(ctx, dir, name, nil)
 	if err != nil || e.Inode.Ino != 0 || creator == nil {
 		return e.Inode, err
 	}
-	if err := f.checkRights(ctx, dir, mayWrite|mayEnter); err != nil {
+	if err := v.checkRights(ctx, dir, mayWrite|mayEnter); err != nil {
 		return meta.Inode{}, err
 	}
-	e, err = f.Mkdir(ctx, *creator, dir, name, 0o777, nil)
+	e, err = v.Mkdir(ctx, *creator, dir, name, 0o777, nil)
 
 	// Another writer may have created the directory since the lookup.
 	if errors.Is(err, fault.Exist) {
-		e, err = f.Lookup(ctx, dir, name, nil)
+		e, err = v.Lookup(ctx, dir, name, nil)
 	}
 	return e.Inode, err
 }

@@ -27,14 +27,14 @@ type ReloadOutcome struct {
 	Serves  bool
 }
 
-// StartFailure says why the peer runs with the settings from before a reload.
-type StartFailure struct{ Why, Next string }
+// ReloadRollbackReason says why the peer runs with the settings from before a reload.
+type ReloadRollbackReason struct{ Why, Next string }
 
 // ReportFailure tells `dfsd up` why its daemon ends.
 func ReportFailure(data string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	failure := StartFailure{fault.Text(err), fault.NextStep(err)}
+	failure := ReloadRollbackReason{fault.Text(err), fault.NextStep(err)}
 	_ = peerconf.UpClient(data).PostJSON(ctx, "failed", failure, nil) // it is logged
 }
 

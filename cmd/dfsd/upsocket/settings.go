@@ -40,14 +40,14 @@ func DescribeSettings(values map[string]peerconf.SettingValue, sources *peerconf
 	return doc
 }
 
-// ChangeRequest asks to store settings, and to reload the peer.
-type ChangeRequest struct {
+// SettingsChangeRequest asks to store settings, and to reload the peer.
+type SettingsChangeRequest struct {
 	Reload ReloadRequest
 	Change peerconf.SettingsChange
 }
 
-// ChangeOutcome is the answer to a ChangeRequest.
-type ChangeOutcome struct {
+// SettingsChangeOutcome is the answer to a SettingsChangeRequest.
+type SettingsChangeOutcome struct {
 	Values   map[string]peerconf.SettingValue // all, as stored now
 	Warnings []string
 	Reloads  bool   // the reload has begun

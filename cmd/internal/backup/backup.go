@@ -134,8 +134,8 @@ type backupRun struct {
 	waitsForRepo bool // the repository may need some time to appear
 	newSchedule  bool // there was no schedule before this run
 	restic       *resticRunner
-	matched      map[string]bool // the readings of patterns that have matched in the survey
-	record       runRecord       // of this run, once it is complete
+	matched      map[string]bool    // the readings of patterns that have matched in the survey
+	record       retentionRunRecord // of this run, once it is complete
 }
 
 // ErrRunning is the error of a run while another one is in progress.
@@ -357,7 +357,8 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 
 	settings.Snapshot = summary.Snapshot
 	settings.Empty = summary.empty
-	r.record = runRecord{Snapshot: summary.Snapshot, Files: summary.Files, Bytes: summary.Bytes, Resumed: r.Resume}
+	r.record = retentionRunRecord{Snapshot: summary.Snapshot, Files: summary.Files, Bytes: summary.Bytes,
+		Resumed: r.Resume}
 	r.record.Settings, err = restic.saveSettings(ctx, settings, r.status.Cluster.Name, r.result.ID, began)
 	if err != nil {
 		return err

@@ -24,7 +24,7 @@ type resticSnapshot struct {
 	Hostname string
 	Paths    []string
 	Tags     []string
-	Size     *runSize `json:"summary"` // since restic 0.17; otherwise nil until it is measured
+	Size     *fileAndByteTotals `json:"summary"` // since restic 0.17; otherwise nil until it is measured
 
 	source string // see readSources
 }
@@ -77,7 +77,7 @@ func (r *resticRunner) readJSON(ctx context.Context, doc any, args ...string) er
 // are nearest in time, or none.
 func (r *resticRunner) settingsOf(
 	ctx context.Context, snapshots []resticSnapshot, files resticSnapshot,
-) (settings savedSettings, sameRun bool, err error) {
+) (settings backedUpDriveSettings, sameRun bool, err error) {
 	snapshots = slices.DeleteFunc(slices.Clone(snapshots), func(s resticSnapshot) bool {
 		return !s.hasTag(settingsTag) || s.backupID() != files.backupID()
 	})
@@ -87,7 +87,7 @@ func (r *resticRunner) settingsOf(
 
 	const triesMax = 3 // the times are rounded, so another run may be nearer
 	for i, near := range snapshots[:min(len(snapshots), triesMax)] {
-		var candidate savedSettings
+		var candidate backedUpDriveSettings
 		if err := r.readJSON(ctx, &candidate, "dump", near.ID, "/"+settingsFile(files.backupID())); err != nil {
 			return settings, false, err
 		}
@@ -110,7 +110,7 @@ func (r *resticRunner) readSources(ctx context.Context, snapshots []resticSnapsh
 	sources := map[string]string{"": "", own: ""}
 	for _, s := range snapshots {
 		if _, known := sources[s.backupID()]; !known && s.hasTag(settingsTag) {
-			var got savedSettings
+			var got backedUpDriveSettings
 			_ = r.readJSON(ctx, &got, "dump", s.ID, "/"+settingsFile(s.backupID()))
 			sources[s.backupID()] = got.Source
 		}
@@ -120,7 +120,7 @@ func (r *resticRunner) readSources(ctx context.Context, snapshots []resticSnapsh
 	}
 }
 
-func (s savedSettings) check() error {
+func (s backedUpDriveSettings) check() error {
 	if s.Schema != settingsSchema || s.Snapshot == "" {
 		return fault.New("settings", fault.Unsupported, "this version of dfs does not know their format")
 	}

@@ -55,7 +55,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 			}}}
 		got, err := r.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
 			measured++
-			s.Size = (&runSize{Files: 20})
+			s.Size = (&fileAndByteTotals{Files: 20})
 			if s.ID < want {
 				s.Size.Files = 10
 			}
@@ -78,7 +78,8 @@ func TestARunFromTheFutureIsInDoubt(t *testing.T) {
 
 func TestSettingsStayWithinTheBackup(t *testing.T) {
 	for path, ok := range map[admin.Path]bool{".": true, "a/..b": true, "..": false, "a/../..": false, "/a": false} {
-		s := savedSettings{Schema: settingsSchema, Snapshot: "a", Directories: []admin.DirSettings{{Path: path}}}
+		s := backedUpDriveSettings{Schema: settingsSchema, Snapshot: "a",
+			Directories: []admin.DirSettings{{Path: path}}}
 		if err := s.check(); (err == nil) != ok {
 			t.Errorf("%q: %v", path, err)
 		}

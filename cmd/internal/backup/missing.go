@@ -13,15 +13,15 @@ import (
 	"dfs/fs/meta"
 )
 
-// missingFiles is the part of a run that a directory lacks, has in another version, or cannot read.
-type missingFiles struct {
-	runSize
+// filesNeedingRestore is the part of a run that a directory lacks, has in another version, or cannot read.
+type filesNeedingRestore struct {
+	fileAndByteTotals
 	paths    []string // as restic lists them; a folder stands for all that it contains
 	examples []string // the first files
 }
 
-// damagedFiles has the unreadable files of a directory, by their paths in it and by their inode numbers.
-type damagedFiles struct {
+// unreadableDriveFiles has the unreadable files of a directory, by their paths in it and by their inode numbers.
+type unreadableDriveFiles struct {
 	paths  map[string]bool
 	inodes map[uint64]bool // a check names only one path of each file
 	live   bool            // some of the files are outside of snapshots
@@ -29,8 +29,8 @@ type damagedFiles struct {
 }
 
 // findDamage asks the peers' indexes, and so reads no file.
-func findDamage(ctx context.Context, c *admin.Client, dir string) (damagedFiles, error) {
-	damage := damagedFiles{paths: map[string]bool{}, inodes: map[uint64]bool{}}
+func findDamage(ctx context.Context, c *admin.Client, dir string) (unreadableDriveFiles, error) {
+	damage := unreadableDriveFiles{paths: map[string]bool{}, inodes: map[uint64]bool{}}
 	err := c.FsckParts(ctx, dir, true, func(part admin.FsckPart) error {
 		for _, f := range part.Damaged {
 			damage.found = true
@@ -48,51 +48,53 @@ func findDamage(ctx context.Context, c *admin.Client, dir string) (damagedFiles,
 	return damage, err
 }
 
-// dirComparison walks a directory along the listing of a run, in which each folder precedes its contents.
-type dirComparison struct {
-	missingFiles
-	damage damagedFiles
-	open   []comparedFolder // from the top to the parent of the last entry
+// backupToDriveDiff walks a directory along the listing of a run, in which each folder precedes its contents.
+type backupToDriveDiff struct {
+	filesNeedingRestore
+	damage unreadableDriveFiles
+	open   []backupDiffFolder // from the top to the parent of the last entry
 }
 
-// comparedFolder is a folder that both the run and the directory have.
-type comparedFolder struct {
+// backupDiffFolder is a folder that both the run and the directory have.
+type backupDiffFolder struct {
 	listed    string            // its path in the run, with a final slash
 	mountPath string            // its path in the mount
 	names     map[string]string // those not yet compared, by their listed form
 }
 
 // findMissing compares a run with the directory at top.
-func (r *resticRunner) findMissing(ctx context.Context, id, top string, damage damagedFiles) (*missingFiles, error) {
-	c := dirComparison{damage: damage}
+func (r *resticRunner) findMissing(
+	ctx context.Context, id, top string, damage unreadableDriveFiles,
+) (*filesNeedingRestore, error) {
+	c := backupToDriveDiff{damage: damage}
 	visitErr := c.enter("/", top)
 	err := r.list(ctx, func(e resticEntry) {
 		if visitErr == nil {
 			visitErr = c.visit(e)
 		}
 	}, id)
-	return &c.missingFiles, errors.Join(visitErr, err)
+	return &c.filesNeedingRestore, errors.Join(visitErr, err)
 }
 
-func (c *dirComparison) enter(listed, at string) error {
+func (d *backupToDriveDiff) enter(listed, at string) error {
 	entries, err := os.ReadDir(at)
 	names := make(map[string]string, len(entries))
 	for _, e := range entries {
 		names[asListed(e.Name())] = e.Name()
 	}
-	c.open = append(c.open, comparedFolder{listed, at, names})
+	d.open = append(d.open, backupDiffFolder{listed, at, names})
 	return ignoreAbsent(err)
 }
 
-func (c *dirComparison) visit(entry resticEntry) error {
-	for len(c.open) > 1 && !strings.HasPrefix(entry.Path, c.open[len(c.open)-1].listed) {
-		c.open = c.open[:len(c.open)-1]
+func (d *backupToDriveDiff) visit(entry resticEntry) error {
+	for len(d.open) > 1 && !strings.HasPrefix(entry.Path, d.open[len(d.open)-1].listed) {
+		d.open = d.open[:len(d.open)-1]
 	}
 
-	folder := c.open[len(c.open)-1]
+	folder := d.open[len(d.open)-1]
 	parent, listed := path.Split(entry.Path)
 	if parent != folder.listed { // a folder above it is missing
-		c.count(entry)
+		d.count(entry)
 		return nil
 	}
 
@@ -103,25 +105,25 @@ func (c *dirComparison) visit(entry resticEntry) error {
 		case ignoreAbsent(err) != nil:
 			return err
 		case err == nil && info.IsDir() && entry.Type == "dir":
-			return c.enter(entry.Path+"/", at)
-		case err == nil && entry.sameAs(info) && !c.damage.paths[entry.Path] && !c.damage.inodes[linkedInode(info)]:
+			return d.enter(entry.Path+"/", at)
+		case err == nil && entry.sameAs(info) && !d.damage.paths[entry.Path] && !d.damage.inodes[linkedInode(info)]:
 			return nil
 		}
 	}
 
-	c.paths = append(c.paths, entry.Path)
-	c.count(entry)
+	d.paths = append(d.paths, entry.Path)
+	d.count(entry)
 	return nil
 }
 
-func (c *dirComparison) count(e resticEntry) {
+func (d *backupToDriveDiff) count(e resticEntry) {
 	if e.Type == "dir" || e.Type == "socket" { // restic restores no socket
 		return
 	}
-	c.Files++
-	c.Bytes += e.Size
-	if len(c.examples) < namesMax {
-		c.examples = append(c.examples, e.Path)
+	d.Files++
+	d.Bytes += e.Size
+	if len(d.examples) < namesMax {
+		d.examples = append(d.examples, e.Path)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 	}
 	shell(`mkdir -p d/$dir; cd d/$dir; touch "${odd[@]}" a1 x dx; setfacl -dm u:1500:rwx .; chmod 550 .
 		getfacl . "${odd[@]}" >../../rights; (cd ..; restic init; restic backup .); chmod 750 .; rm "${odd[@]}"`)
-	m, err := tool.findMissing(t.Context(), "latest", filepath.Join(top, "d"), damagedFiles{})
+	m, err := tool.findMissing(t.Context(), "latest", filepath.Join(top, "d"), unreadableDriveFiles{})
 	if err != nil || m.Files != 6 {
 		t.Fatalf("%+v, %v", m, err)
 	}
@@ -49,7 +49,7 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 // A file with lost bytes still has the size and the times that the backup knows.
 func TestUnreadableFilesCountAsMissing(t *testing.T) {
 	t.Chdir(t.TempDir())
-	c := dirComparison{damage: damagedFiles{paths: map[string]bool{"/lost": true, "/linked": true},
+	c := backupToDriveDiff{damage: unreadableDriveFiles{paths: map[string]bool{"/lost": true, "/linked": true},
 		inodes: map[uint64]bool{}}}
 	err := errors.Join(os.WriteFile("sound", nil, 0o600), os.WriteFile("lost", nil, 0o600),
 		os.WriteFile("linked", nil, 0o600), os.Link("linked", "second"), c.enter("/", "."))

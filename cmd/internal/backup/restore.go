@@ -60,15 +60,15 @@ type RestoreResult struct {
 // restoreRun is the state of one restore.
 type restoreRun struct {
 	RestoreJob
-	savedSettings
+	backedUpDriveSettings
 	self     admin.SelfStatus
 	drive    string // its id
 	sameRun  bool   // the settings and the files are from one run
 	resumed  string // the snapshot of an interrupted restore in the directory, see markedSnapshot
 	failures int    // of settings
 
-	mapping *ownerMapping // nil: the backup has no names
-	missing *missingFiles // nil: all files are restored
+	mapping *ownerMapping        // nil: the backup has no names
+	missing *filesNeedingRestore // nil: all files are restored
 
 	// Only without root:
 	groups     map[string]int // of the backup's paths; restic sets none unless it can set the owner too
@@ -109,11 +109,11 @@ func Restore(ctx context.Context, job RestoreJob) (doc RestoreResult, err error)
 		return doc, err
 	}
 
-	sum := cmp.Or(files.Size, &runSize{})
+	sum := cmp.Or(files.Size, &fileAndByteTotals{})
 	if job.MissingFrom == "" {
 		err = r.restore(ctx, restic, files)
 	} else if err = r.restoreMissing(ctx, restic, files); err == nil {
-		sum = &r.missing.runSize
+		sum = &r.missing.fileAndByteTotals
 	}
 
 	return RestoreResult{Schema: admin.Schema, Path: admin.Path(job.Dir), Snapshot: files.ID, Taken: files.Time,
@@ -213,7 +213,7 @@ func (r *restoreRun) findSnapshot(ctx context.Context) (restic *resticRunner, fi
 		}
 	}
 
-	r.savedSettings, r.sameRun, err = restic.settingsOf(ctx, snapshots, files)
+	r.backedUpDriveSettings, r.sameRun, err = restic.settingsOf(ctx, snapshots, files)
 	switch {
 	case err != nil:
 		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.WithoutAdvice(err)),

@@ -21,22 +21,22 @@ const (
 	typedIDMin = 4               // characters, so that the number of a line is not taken for an id
 )
 
-// runSize is that of the regular files in a run.
-type runSize struct {
+// fileAndByteTotals is that of the regular files in a run.
+type fileAndByteTotals struct {
 	Files int64 `json:"total_files_processed"`
 	Bytes int64 `json:"total_bytes_processed"`
 }
 
-func (s *runSize) String() string {
-	if s == nil {
+func (t *fileAndByteTotals) String() string {
+	if t == nil {
 		return "unknown size"
 	}
-	return cli.Count(int(s.Files), "file") + ", " + cluster.FormatBytes(s.Bytes)
+	return cli.Count(int(t.Files), "file") + ", " + cluster.FormatBytes(t.Bytes)
 }
 
 // isAtMostHalfOf reports whether s is known to have at most half of the files of an earlier run.
-func (s *runSize) isAtMostHalfOf(earlier *runSize) bool {
-	return s != nil && earlier != nil && earlier.Files > 0 && s.Files <= earlier.Files/2
+func (t *fileAndByteTotals) isAtMostHalfOf(earlier *fileAndByteTotals) bool {
+	return t != nil && earlier != nil && earlier.Files > 0 && t.Files <= earlier.Files/2
 }
 
 // resticEntry is a line of `restic ls`.
@@ -67,7 +67,7 @@ func (r *resticRunner) list(ctx context.Context, visit func(resticEntry), id str
 
 // measure sets the size of a run. That of a damaged run stays unknown, because the damage must not stop a restore.
 func (r *resticRunner) measure(ctx context.Context, s *resticSnapshot) {
-	var sum runSize
+	var sum fileAndByteTotals
 	count := func(e resticEntry) {
 		if e.Type == "file" {
 			sum.Files++

@@ -53,7 +53,7 @@ func (r *restoreRun) checkCompared(files resticSnapshot) error {
 // planMissing limits the restore to the files that MissingFrom lacks, and names their size. It reports whether there
 // is work to do.
 func (r *restoreRun) planMissing(
-	ctx context.Context, restic *resticRunner, files resticSnapshot, damage damagedFiles,
+	ctx context.Context, restic *resticRunner, files resticSnapshot, damage unreadableDriveFiles,
 ) (_ bool, err error) {
 	top := filepath.Join(r.self.Mount, r.MissingFrom)
 	r.Note("comparing the backup with " + cli.Printable(top))
@@ -75,7 +75,7 @@ func (r *restoreRun) planMissing(
 	}
 
 	r.Note(fmt.Sprintf("The backup of %s has %s, that the drive lacks, has in another version, or cannot read:",
-		taken, &r.missing.runSize))
+		taken, &r.missing.fileAndByteTotals))
 	for _, name := range r.missing.examples {
 		r.Note("  " + cli.Printable(filepath.Join(top, name)))
 	}

@@ -15,17 +15,17 @@ import (
 // emptyDepth is the number of levels of empty folders that a restore may replace, as in .Trash/1000/files.
 const emptyDepth = 3
 
-// TargetContent says whether a directory can take a restore.
-type TargetContent int
+// RestoreTargetState says whether a directory can take a restore.
+type RestoreTargetState int
 
 const (
-	SomeFiles  TargetContent = iota // also if a part cannot be read
-	NoFiles                         // at most empty folders, such as those of `dfsd setup`
-	Unfinished                      // an interrupted restore, which is still closed to other users
+	SomeFiles  RestoreTargetState = iota // also if a part cannot be read
+	NoFiles                              // at most empty folders, such as those of `dfsd setup`
+	Unfinished                           // an interrupted restore, which is still closed to other users
 )
 
 // ContentOf looks into a directory.
-func ContentOf(dir string) TargetContent {
+func ContentOf(dir string) RestoreTargetState {
 	entries, _ := os.ReadDir(dir) // hasOnlyFolders meets the same error
 	if top, err := os.Stat(dir); err == nil && isClosedToOthers(top) && markedSnapshot(entries) != "" {
 		return Unfinished

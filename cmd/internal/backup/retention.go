@@ -29,8 +29,8 @@ const (
 	causeKept   = "the repository refuses to remove runs"
 )
 
-// runRecord is a complete run of a schedule. Retention removes only snapshots that a record names.
-type runRecord struct {
+// retentionRunRecord is a complete run of a schedule. Retention removes only snapshots that a record names.
+type retentionRunRecord struct {
 	Snapshot string `json:"snapshot"` // old versions of restic give only the beginning of an id
 	Settings string `json:"settings"`
 	Files    int64  `json:"files"`
@@ -39,7 +39,7 @@ type runRecord struct {
 }
 
 // hasHalved reports whether a run has at most half the size of an earlier one, and nobody has accepted that.
-func hasHalved(runs []runRecord) (found bool) {
+func hasHalved(runs []retentionRunRecord) (found bool) {
 	var files, bytes int64
 	for _, r := range runs {
 		if r.Resumed {
@@ -57,8 +57,8 @@ func hasHalved(runs []runRecord) (found bool) {
 // surplusRuns returns the runs beyond the newest ones to keep, and the whole ids of their two snapshots. Only runs that
 // are complete in this repository count, because people remove runs by hand and take turns with several disks.
 func surplusRuns(
-	runs []runRecord, snapshots []resticSnapshot, backup string, keep int,
-) (old []runRecord, ids []string) {
+	runs []retentionRunRecord, snapshots []resticSnapshot, backup string, keep int,
+) (old []retentionRunRecord, ids []string) {
 	snapshots = slices.DeleteFunc(slices.Clone(snapshots), func(s resticSnapshot) bool {
 		return s.backupID() != backup
 	})
@@ -120,7 +120,7 @@ func (r *backupRun) applyRetention(ctx context.Context) error {
 }
 
 // addRecord records this run if it belongs to the schedule, and returns all records.
-func (r *backupRun) addRecord() ([]runRecord, error) {
+func (r *backupRun) addRecord() ([]retentionRunRecord, error) {
 	runs, err := r.loadRecords()
 	if err != nil || (!r.IfDue && !r.newSchedule && !r.Resume) {
 		return runs, err
@@ -130,7 +130,7 @@ func (r *backupRun) addRecord() ([]runRecord, error) {
 }
 
 // removeOldRuns removes the runs beyond the retention.
-func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
+func (r *backupRun) removeOldRuns(ctx context.Context, runs []retentionRunRecord) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var snapshots []resticSnapshot
@@ -163,7 +163,9 @@ func (r *backupRun) removeOldRuns(ctx context.Context, runs []runRecord) error {
 
 // forgetRuns removes the snapshots of old runs, and returns the runs that are gone. The exit code does not tell: if the
 // storage refuses, restic ends with 0, 1 or 3, depending on its version.
-func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []string) (gone []runRecord, err error) {
+func (r *backupRun) forgetRuns(
+	ctx context.Context, old []retentionRunRecord, ids []string,
+) (gone []retentionRunRecord, err error) {
 	var out *resticOutput
 	for batch := range slices.Chunk(ids, 2*forgetBatchMax) {
 		if out, err = r.restic.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, batch...)...); err != nil {
@@ -175,7 +177,7 @@ func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []strin
 	if err := r.restic.readJSON(ctx, &left, "snapshots"); err != nil {
 		return nil, err
 	}
-	gone = slices.DeleteFunc(slices.Clone(old), func(run runRecord) bool {
+	gone = slices.DeleteFunc(slices.Clone(old), func(run retentionRunRecord) bool {
 		return slices.ContainsFunc(left, func(s resticSnapshot) bool { return strings.HasPrefix(s.ID, run.Snapshot) })
 	})
 
@@ -190,7 +192,7 @@ func (r *backupRun) forgetRuns(ctx context.Context, old []runRecord, ids []strin
 }
 
 // withoutRuns drops removed runs. Earlier records stay for another disk, but their sizes no longer matter.
-func withoutRuns(runs, removed []runRecord) (left []runRecord) {
+func withoutRuns(runs, removed []retentionRunRecord) (left []retentionRunRecord) {
 	newest := slices.Index(runs, removed[0])
 	for i, r := range runs {
 		if slices.Contains(removed, r) {
@@ -206,7 +208,7 @@ func withoutRuns(runs, removed []runRecord) (left []runRecord) {
 }
 
 // loadRecords returns the runs of the schedule, the oldest first. The runs of a damaged list stay in the repository.
-func (r *backupRun) loadRecords() (runs []runRecord, err error) {
+func (r *backupRun) loadRecords() (runs []retentionRunRecord, err error) {
 	raw, err := os.ReadFile(filepath.Join(r.stateDir(), r.result.ID+backups.RunsSuffix))
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && json.Unmarshal(raw, &runs) != nil) {
 		return nil, nil
@@ -214,7 +216,7 @@ func (r *backupRun) loadRecords() (runs []runRecord, err error) {
 	return runs, err
 }
 
-func (r *backupRun) saveRecords(runs []runRecord) error {
+func (r *backupRun) saveRecords(runs []retentionRunRecord) error {
 	raw, err := json.Marshal(runs)
 	if err != nil {
 		return err

@@ -12,11 +12,11 @@ import (
 
 func TestRetentionForgetsNothingAfterAFailedCheck(t *testing.T) {
 	var all []resticSnapshot
-	var runs []runRecord
+	var runs []retentionRunRecord
 	for _, id := range []string{"old", "new"} {
 		all = append(all, resticSnapshot{ID: id, Paths: []string{"/.snapshots/backup-ab"}, Tags: []string{"dfs"}},
 			resticSnapshot{ID: "s" + id, Paths: []string{"/" + settingsFile("ab")}, Tags: []string{settingsTag}})
-		runs = append(runs, runRecord{Snapshot: id, Settings: "s" + id})
+		runs = append(runs, retentionRunRecord{Snapshot: id, Settings: "s" + id})
 	}
 	const script = `#!/bin/sh
 case "$*" in

@@ -18,10 +18,10 @@ func TestAHalvedSourceIsRememberedUntilItIsAccepted(t *testing.T) {
 		"accepted":      {[]int64{100, 10, -10, 9}, false},
 		"once more":     {[]int64{100, -10, 5}, true},
 	} {
-		var byFiles, byBytes []runRecord
+		var byFiles, byBytes []retentionRunRecord
 		for _, n := range x.sizes {
-			byFiles = append(byFiles, runRecord{Files: max(n, -n), Bytes: 7, Resumed: n < 0})
-			byBytes = append(byBytes, runRecord{Files: 7, Bytes: max(n, -n), Resumed: n < 0})
+			byFiles = append(byFiles, retentionRunRecord{Files: max(n, -n), Bytes: 7, Resumed: n < 0})
+			byBytes = append(byBytes, retentionRunRecord{Files: 7, Bytes: max(n, -n), Resumed: n < 0})
 		}
 		if hasHalved(byFiles) != x.want || hasHalved(byBytes) != x.want {
 			t.Errorf("%s: want %v", name, x.want)
@@ -42,9 +42,9 @@ func TestOnlyRecordedAndPresentRunsCount(t *testing.T) {
 	}
 	add("foreign", "cd")
 	add("tagged", "ab", "wedding")
-	var runs []runRecord
+	var runs []retentionRunRecord
 	for id := range strings.FieldsSeq("foreign tagged twin old kept elsewhere new") {
-		runs = append(runs, runRecord{Snapshot: id, Settings: "s" + id})
+		runs = append(runs, retentionRunRecord{Snapshot: id, Settings: "s" + id})
 	}
 	old, ids := surplusRuns(runs, all, "ab", 2)
 	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(withoutRuns(runs, old)) != len(runs)-1 {

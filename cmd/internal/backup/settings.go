@@ -23,8 +23,9 @@ const (
 	settingsSchema = 1
 )
 
-// savedSettings are the parts of a backup that restic does not see. Each run stores them as a second restic snapshot.
-type savedSettings struct {
+// backedUpDriveSettings are the parts of a backup that restic does not see. Each run stores them as a second restic
+// snapshot.
+type backedUpDriveSettings struct {
 	Schema       int                 `json:"schema"`
 	Snapshot     string              `json:"restic_snapshot"` // of the files
 	Empty        bool                `json:"empty,omitempty"` // that snapshot has only a stand-in for the directory
@@ -64,8 +65,8 @@ func settingsFile(id string) string { return snapshotName(id) + ".json" }
 // readSettings returns the present settings of the directories in a new snapshot.
 func (r *backupRun) readSettings(
 	ctx context.Context, snap sourceSnapshot, owners map[ownerID]bool,
-) (settings savedSettings, err error) {
-	settings = savedSettings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
+) (settings backedUpDriveSettings, err error) {
+	settings = backedUpDriveSettings{Schema: settingsSchema, EverySeconds: r.result.EverySeconds, Source: r.source(),
 		Taken: snap.Time, Options: Options{r.result.At, r.result.Keep, r.result.Exclude}}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
 	if errors.Is(err, fault.Unsupported) {
@@ -99,7 +100,7 @@ func isNoDirectory(err error) bool {
 // saveSettings stores s with a time before that of the files, so that restic's "latest" always means the files. It
 // returns the id of their snapshot.
 func (r *resticRunner) saveSettings(
-	ctx context.Context, s savedSettings, host, id string, began time.Time,
+	ctx context.Context, s backedUpDriveSettings, host, id string, began time.Time,
 ) (_ string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.stallMax)
 	defer cancel()

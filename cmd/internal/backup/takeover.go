@@ -72,7 +72,7 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 
 	restore := newRestoreRun(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
-	restore.savedSettings, restore.sameRun, err = restic.settingsOf(ctx, snapshots, files)
+	restore.backedUpDriveSettings, restore.sameRun, err = restic.settingsOf(ctx, snapshots, files)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (r *backupRun) offerMissing(ctx context.Context) error {
 
 // mayHaveLostFiles reports whether a run may have files that the drive cannot read. Snapshots and the trash keep such
 // files long after their removal, so for a run of this backup its own snapshot decides.
-func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, damage damagedFiles) bool {
+func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, damage unreadableDriveFiles) bool {
 	if !damage.found {
 		return false
 	}

@@ -27,7 +27,7 @@ func TestOnlyCopiedBytesAreRemoved(t *testing.T) {
 		shell("mv staged b; echo 2 >>a/edited; touch a/new")
 		return nil
 	})
-	if _, is := errors.AsType[RefusalError](err); !is {
+	if _, is := errors.AsType[MoveRefusedError](err); !is {
 		t.Fatal(err)
 	}
 	shell(`test "$(echo a/*)" = "a/edited a/new"; test -L b/link; test $(stat -c %a:%Y:%s b/d/same) = 440:5:2`)

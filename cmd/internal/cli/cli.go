@@ -47,30 +47,30 @@ var exitCodes = map[fault.Kind]int{
 	fault.NameTooLong: Usage,
 }
 
-// ExitError is an error that is only an exit code, because its message was already printed.
-type ExitError int
+// SilentExitCode is an error that is only an exit code, because its message was already printed.
+type SilentExitCode int
 
-func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
+func (e SilentExitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 // WithExitCode gives err its own exit code, whatever its kind. WithExitCode of nil is nil.
 func WithExitCode(err error, code int) error {
 	if err == nil {
 		return nil
 	}
-	return &codedError{err, code}
+	return &errorWithExitCode{err, code}
 }
 
-type codedError struct {
+type errorWithExitCode struct {
 	error
 	code int
 }
 
-func (c *codedError) Unwrap() error { return c.error }
+func (c *errorWithExitCode) Unwrap() error { return c.error }
 
 // ExitCode returns the exit code of err.
 func ExitCode(err error) int {
-	var exit ExitError
-	var coded *codedError
+	var exit SilentExitCode
+	var coded *errorWithExitCode
 	switch {
 	case err == nil:
 		return OK
@@ -88,10 +88,10 @@ func ExitCode(err error) int {
 // Hint adds a next step to an error: a command to try. Hint of nil is nil.
 func Hint(err error, format string, args ...any) error { return fault.Advise(err, format, args...) }
 
-// PrintError prints err for people, first the cause and last one next step. It prints nothing for an ExitError.
+// PrintError prints err for people, first the cause and last one next step. It prints nothing for a SilentExitCode.
 // args are the user's arguments, which err may repeat.
 func PrintError(w io.Writer, program string, err error, args ...string) {
-	var exit ExitError
+	var exit SilentExitCode
 	if err == nil || errors.As(err, &exit) {
 		return
 	}
@@ -154,7 +154,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 	trackStart(root, &started)
 	ran, err := root.ExecuteContextC(ctx)
 	if err != nil && !started && fault.KindOf(err) == fault.Other {
-		var exit ExitError
+		var exit SilentExitCode
 		if !errors.As(err, &exit) {
 			err = Hint(AsUsage(err), "%s --help", ran.CommandPath())
 		}

@@ -26,7 +26,7 @@ func TestExitCodes(t *testing.T) {
 		{fault.New("x", fault.Refused, ""), 4},
 		{fault.New("x", fault.Permission, ""), 4},
 		{fault.New("x", fault.Timeout, ""), 5},
-		{ExitError(Degraded), 6},
+		{SilentExitCode(Degraded), 6},
 		{fault.New("x", fault.Conflict, ""), 7},
 		{fault.New("x", fault.Exist, ""), 7},
 		{fault.New("x", fault.Busy, ""), 7},
@@ -46,7 +46,7 @@ func TestErrorsEndWithOneNextStep(t *testing.T) {
 	}{
 		{Hint(fault.New("where", fault.NotExist, "/x"), "ls %s", "/"), "p: where: /x: does not exist\nnext: ls /\n"},
 		{fault.New("write", fault.Invalid, "y"), "p: write: y: invalid\nnext: p --help\n"},
-		{ExitError(Degraded), ""},
+		{SilentExitCode(Degraded), ""},
 		{nil, ""},
 	} {
 		var b bytes.Buffer

@@ -63,7 +63,7 @@ func (s *Server) handleMove(w http.ResponseWriter, r *http.Request) {
 		err = carry.Move(r.Context(), root, from, staged, func() error {
 			return rename(root, staged, to, q.Has("replace"))
 		})
-		if why, ok := errors.AsType[carry.RefusalError](err); ok {
+		if why, ok := errors.AsType[carry.MoveRefusedError](err); ok {
 			return filepage.BadRequestError(why)
 		}
 		return err

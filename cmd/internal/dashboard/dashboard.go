@@ -28,12 +28,12 @@ import (
 //go:embed page
 var pages embed.FS
 
-// CommandFunc runs "dfsctl ARGS" and returns its exit code.
-type CommandFunc func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int
+// RunDfsctlFunc runs "dfsctl ARGS" and returns its exit code.
+type RunDfsctlFunc func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int
 
 // Options say what a Server shows. Command is required.
 type Options struct {
-	Command  CommandFunc
+	Command  RunDfsctlFunc
 	Mount    func() (string, error) // where the drive is mounted now; nil: the lab alone
 	Host     string                 // the name that was given to listen on
 	Password string                 // needed, beside the link, from other machines
@@ -43,12 +43,12 @@ type Options struct {
 
 	Files    func(context.Context) (FileTransfer, error) // the route of "dfsctl file"; required with Mount
 	Umask    fs.FileMode                                 // for uploads by that route
-	DevPeers map[string]DevPeer                          // the other peers of a "dfsd dev", by name
+	DevPeers map[string]DevPeerStartStopCommands         // the other peers of a "dfsd dev", by name
 	Sample   string                                      // the path of the file that Home shows until another is chosen
 }
 
-// DevPeer has the command lines that stop and start a peer. The page only shows them.
-type DevPeer struct {
+// DevPeerStartStopCommands has the command lines that stop and start a peer. The page only shows them.
+type DevPeerStartStopCommands struct {
 	Stop  string `json:"stop"`
 	Start string `json:"start"`
 }

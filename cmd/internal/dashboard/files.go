@@ -68,7 +68,8 @@ func (s *Server) handleBrowse(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
-	s.files.Serve(w, r, filepage.Scope{Root: root, Prefix: "/", Title: "Drive", History: true, Dashboard: true})
+	s.files.Serve(w, r, filepage.RequestAccessScope{Root: root, Prefix: "/", Title: "Drive", History: true,
+		Dashboard: true})
 }
 
 // handleUpload writes a file. Its name appears once all bytes are there. Without ?replace an existing file stays.

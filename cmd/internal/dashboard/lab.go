@@ -14,8 +14,8 @@ import (
 	"dfs/osmodel/trace"
 )
 
-// labRequest is a question to a simulator.
-type labRequest struct {
+// simulatorLabRequest is a question to a simulator.
+type simulatorLabRequest struct {
 	Kind       string            `json:"kind"`     // sched, mem, paging, banker, deadlock, ipc, classic; or list
 	Exercise   string            `json:"exercise"` // one of these three names the problem
 	Trace      *string           `json:"trace"`
@@ -26,8 +26,8 @@ type labRequest struct {
 	OnlyScenes bool              `json:"only_scenes"` // leaves out the picture and the texts of the steps
 }
 
-// labResponse is the simulator's answer: its document with the problem's table and a scene for each step.
-type labResponse struct {
+// simulatorLabResponse is the simulator's answer: its document with the problem's table and a scene for each step.
+type simulatorLabResponse struct {
 	Code    int             `json:"code"`
 	Err     string          `json:"err"`
 	Result  json.RawMessage `json:"result"`
@@ -50,7 +50,7 @@ var (
 )
 
 // args returns the arguments of the command, or an error text.
-func (r *labRequest) args() (args []string, problem string) {
+func (r *simulatorLabRequest) args() (args []string, problem string) {
 	if r.Kind == "list" {
 		return []string{"sim", "list"}, ""
 	}
@@ -104,7 +104,7 @@ func handleText(w http.ResponseWriter, r *http.Request) {
 
 // handleLab runs a simulator of dfsctl.
 func (s *Server) handleLab(w http.ResponseWriter, r *http.Request) {
-	var req labRequest
+	var req simulatorLabRequest
 	if !readJSON(w, r, &req) {
 		return
 	}
@@ -121,7 +121,7 @@ func (s *Server) handleLab(w http.ResponseWriter, r *http.Request) {
 		problem = *req.Trace
 	}
 
-	response := labResponse{Line: append([]string{"dfsctl"}, args...)}
+	response := simulatorLabResponse{Line: append([]string{"dfsctl"}, args...)}
 	extraArgs := []string{"--json"}
 	if req.Kind != "list" {
 		extraArgs = append(extraArgs, "--scenes")

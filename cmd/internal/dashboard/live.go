@@ -248,7 +248,7 @@ func (s *Server) handleFollow(w http.ResponseWriter, r *http.Request) {
 
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	printed := &streamWriter{out: out, stop: cancel}
+	printed := &commandOutputSSEWriter{out: out, stop: cancel}
 	errs := &limitedBuffer{limit: 64 << 10}
 	stderr := io.Writer(errs)
 	if q.Get("what") == "logs" { // the output of a task includes its standard error
@@ -260,34 +260,34 @@ func (s *Server) handleFollow(w http.ResponseWriter, r *http.Request) {
 	_ = out.send("end", commandResult{Code: code, Err: strings.TrimSpace(errs.String())})
 }
 
-// streamWriter sends each piece that a command prints. The command ends when nobody reads any more.
-type streamWriter struct {
+// commandOutputSSEWriter sends each piece that a command prints. The command ends when nobody reads any more.
+type commandOutputSSEWriter struct {
 	out     *eventStream
 	stop    func()
 	partial []byte // the start of a character whose other bytes are in the next piece
 }
 
-func (w *streamWriter) Write(b []byte) (int, error) {
-	w.partial = append(w.partial, b...)
-	whole := len(w.partial)
+func (s *commandOutputSSEWriter) Write(b []byte) (int, error) {
+	s.partial = append(s.partial, b...)
+	whole := len(s.partial)
 	for i := max(0, whole-utf8.UTFMax+1); i < whole; i++ {
-		if !utf8.FullRune(w.partial[i:]) {
+		if !utf8.FullRune(s.partial[i:]) {
 			whole = i
 		}
 	}
-	if err := w.send(whole); err != nil {
-		w.stop()
+	if err := s.send(whole); err != nil {
+		s.stop()
 		return 0, err
 	}
 	return len(b), nil
 }
 
 // send sends the first n bytes that are held.
-func (w *streamWriter) send(n int) error {
+func (s *commandOutputSSEWriter) send(n int) error {
 	if n == 0 {
 		return nil
 	}
-	text := strings.ToValidUTF8(string(w.partial[:n]), "\uFFFD")
-	w.partial = slices.Delete(w.partial, 0, n)
-	return w.out.send("out", text)
+	text := strings.ToValidUTF8(string(s.partial[:n]), "\uFFFD")
+	s.partial = slices.Delete(s.partial, 0, n)
+	return s.out.send("out", text)
 }

@@ -32,7 +32,7 @@ var textExtensions = []string{"", ".txt", ".md", ".log", ".go", ".toml", ".json"
 const plainText = "text/plain; charset=utf-8"
 
 // inlineType returns the type with which a browser may show a file, or "". Only the dashboard shows the source of HTML.
-func (s Scope) inlineType(name string) string {
+func (s RequestAccessScope) inlineType(name string) string {
 	ext := strings.ToLower(path.Ext(name))
 	kind := mime.TypeByExtension(ext)
 	if slices.Contains(textExtensions, ext) ||
@@ -45,7 +45,7 @@ func (s Scope) inlineType(name string) string {
 var errNoFile = fault.New("download", fault.NotExist, "this is no file")
 
 // openFile opens a regular file. O_NONBLOCK keeps a pipe from blocking the call.
-func (s Scope) openFile(name string) (*os.File, fs.FileInfo, error) {
+func (s RequestAccessScope) openFile(name string) (*os.File, fs.FileInfo, error) {
 	f, err := s.Root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, nil, err

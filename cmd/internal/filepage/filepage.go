@@ -1,8 +1,8 @@
 // Package filepage is the page on which people browse their files. The dashboard and the WebDAV server both show it.
 //
-// The server that embeds it authenticates each request, and passes it on with a Scope. Every route enforces that scope,
-// and acts with the rights of the calling thread, so no other goroutine may open a file. No route runs a command. The
-// page uploads, moves and deletes by the routes of the embedding server.
+// The server that embeds it authenticates each request, and passes it on with a RequestAccessScope. Every route
+// enforces that scope, and acts with the rights of the calling thread, so no other goroutine may open a file. No route
+// runs a command. The page uploads, moves and deletes by the routes of the embedding server.
 package filepage
 
 import (
@@ -20,7 +20,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// Routes is the folder of the page's routes, below Scope.Prefix.
+// Routes is the folder of the page's routes, below RequestAccessScope.Prefix.
 const Routes = ".dfs-page/"
 
 // Policy is the Content-Security-Policy of the page. Users' files cannot pass for its scripts, because they are never
@@ -37,7 +37,7 @@ var Assets embed.FS
 type Handler struct {
 	sortLimit   int // the most names of a directory that are sorted at once
 	searchLimit int // the most names at which a search looks
-	windows     windowCache
+	windows     listingWindowCache
 	thumbnails  *thumbnail.Generator
 	zipSlots    chan struct{} // one token for each archive that is being sent
 }
@@ -51,7 +51,7 @@ func New() *Handler {
 // pageRequest is one request within its scope.
 type pageRequest struct {
 	*Handler
-	Scope
+	RequestAccessScope
 	w    http.ResponseWriter
 	r    *http.Request
 	name string // clean, and relative to Root
@@ -60,25 +60,25 @@ type pageRequest struct {
 // routes has the handlers by method and first element of the path, each with the scopes that may use it.
 var routes = map[string]struct {
 	handle  func(*pageRequest) error
-	allowed func(Scope) bool
+	allowed func(RequestAccessScope) bool
 }{
-	"GET entry":    {(*pageRequest).sendEntry, Scope.canRead},
-	"GET file":     {(*pageRequest).download, Scope.canRead},
-	"GET thumb":    {(*pageRequest).thumbnail, Scope.canRead},
-	"GET list":     {(*pageRequest).list, Scope.canList},
-	"GET search":   {(*pageRequest).search, Scope.canList},
-	"GET zip":      {(*pageRequest).sendZip, Scope.canList},
-	"GET trash":    {(*pageRequest).listTrash, Scope.canRestore},
-	"GET versions": {(*pageRequest).listVersions, Scope.canRestore},
-	"GET earlier":  {(*pageRequest).sendFromSnapshot, Scope.canRestore},
-	"POST trash":   {(*pageRequest).restoreRemoved, Scope.canRestore},
-	"POST earlier": {(*pageRequest).restoreVersion, Scope.canRestore},
-	"GET saves":    {(*pageRequest).listSaves, Scope.canRestore},
-	"GET save":     {(*pageRequest).downloadSave, Scope.canRestore},
-	"POST save":    {(*pageRequest).restoreSave, Scope.canRestore},
-	"GET links":    {(*pageRequest).listLinks, Scope.canShare},
-	"POST links":   {(*pageRequest).addLink, Scope.canShare},
-	"DELETE links": {(*pageRequest).removeLink, Scope.canShare},
+	"GET entry":    {(*pageRequest).sendEntry, RequestAccessScope.canRead},
+	"GET file":     {(*pageRequest).download, RequestAccessScope.canRead},
+	"GET thumb":    {(*pageRequest).thumbnail, RequestAccessScope.canRead},
+	"GET list":     {(*pageRequest).list, RequestAccessScope.canList},
+	"GET search":   {(*pageRequest).search, RequestAccessScope.canList},
+	"GET zip":      {(*pageRequest).sendZip, RequestAccessScope.canList},
+	"GET trash":    {(*pageRequest).listTrash, RequestAccessScope.canRestore},
+	"GET versions": {(*pageRequest).listVersions, RequestAccessScope.canRestore},
+	"GET earlier":  {(*pageRequest).sendFromSnapshot, RequestAccessScope.canRestore},
+	"POST trash":   {(*pageRequest).restoreRemoved, RequestAccessScope.canRestore},
+	"POST earlier": {(*pageRequest).restoreVersion, RequestAccessScope.canRestore},
+	"GET saves":    {(*pageRequest).listSaves, RequestAccessScope.canRestore},
+	"GET save":     {(*pageRequest).downloadSave, RequestAccessScope.canRestore},
+	"POST save":    {(*pageRequest).restoreSave, RequestAccessScope.canRestore},
+	"GET links":    {(*pageRequest).listLinks, RequestAccessScope.canShare},
+	"POST links":   {(*pageRequest).addLink, RequestAccessScope.canShare},
+	"DELETE links": {(*pageRequest).removeLink, RequestAccessScope.canShare},
 }
 
 // Patterns returns the routes as patterns for an http.ServeMux, for a scope with Dashboard.
@@ -95,7 +95,7 @@ func Owns(prefix, urlPath string) bool { return strings.HasPrefix(urlPath, prefi
 var crossOrigin http.CrossOriginProtection
 
 // Serve answers a request of the page.
-func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
+func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s RequestAccessScope) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store") // a browser's cache would keep thumbnails on its disk
 
@@ -105,7 +105,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s Scope) {
 		method = http.MethodGet
 	}
 
-	req := &pageRequest{Handler: h, Scope: s, w: w, r: r, name: CleanRelative(name)}
+	req := &pageRequest{Handler: h, RequestAccessScope: s, w: w, r: r, name: CleanRelative(name)}
 	route, known := routes[method+" "+first]
 	switch {
 	case !below && first != "" && method == http.MethodGet:

@@ -43,7 +43,7 @@ var pageTemplate = template.Must(template.New("").Parse(`<!doctype html>
 //
 // Clients without JavaScript get the names as links. A browser gets these only when it asks again, so that a first
 // screen does not read and send its directory twice.
-func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s Scope, dir string) (err error) {
+func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s RequestAccessScope, dir string) (err error) {
 	title := cli.Printable(s.Title)
 	about := map[string]any{"prefix": s.Prefix, "base": s.routeBase(), "title": title, "dir": escapePath(dir),
 		"writes": s.canList() && !s.ReadOnly, "history": s.canRestore(), "shares": s.canShare(),
@@ -65,7 +65,7 @@ func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s Scope, dir
 	case r.Header.Get("Sec-Fetch-Dest") == "document" && !r.URL.Query().Has("after"):
 		parts["Deferred"] = true
 	default:
-		q := &pageRequest{Handler: h, Scope: s, r: r, name: dir}
+		q := &pageRequest{Handler: h, RequestAccessScope: s, r: r, name: dir}
 		parts["Index"], err = q.readIndex()
 		if err != nil {
 			return err
@@ -113,4 +113,4 @@ func (pr *pageRequest) readIndex() (index dirIndex, err error) {
 var noEntities = strings.NewReplacer("&", "%26", "+", "%2B")
 
 // href returns the address of an escaped path.
-func (s Scope) href(path string) string { return s.Prefix + noEntities.Replace(path) }
+func (s RequestAccessScope) href(path string) string { return s.Prefix + noEntities.Replace(path) }

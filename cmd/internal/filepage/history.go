@@ -276,7 +276,8 @@ func (pr *pageRequest) sendFromSnapshot() error {
 	}
 
 	dir := string(version.At)
-	past := &pageRequest{Handler: pr.Handler, Scope: Scope{History: true}, w: pr.w, r: pr.r, name: "."}
+	past := &pageRequest{Handler: pr.Handler, RequestAccessScope: RequestAccessScope{History: true}, w: pr.w, r: pr.r,
+		name: "."}
 	send := past.list
 	if version.Type != "directory" {
 		past.name = path.Base(dir)

@@ -9,7 +9,7 @@ import (
 // ShareLink shares a file or a folder, or collects uploads.
 type ShareLink struct {
 	ID        string    `json:"id"`
-	Name      string    `json:"name"`          // relative to Scope.Root
+	Name      string    `json:"name"`          // relative to RequestAccessScope.Root
 	URL       string    `json:"url,omitempty"` // known only when the link is made
 	Until     time.Time `json:"until"`
 	Upload    bool      `json:"upload"`

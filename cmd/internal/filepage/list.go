@@ -43,7 +43,7 @@ type dirListing struct {
 }
 
 // describeEntry returns the entry of a name in the directory parent. ok is false if the scope has no such name.
-func (s Scope) describeEntry(parent *os.Root, name string) (entry dirEntry, ok bool) {
+func (s RequestAccessScope) describeEntry(parent *os.Root, name string) (entry dirEntry, ok bool) {
 	base := path.Base(name)
 	entry = dirEntry{Name: cli.Printable(base), Path: escapePath(name), Kind: "other"}
 	info, err := parent.Lstat(base)
@@ -91,7 +91,7 @@ func (s Scope) describeEntry(parent *os.Root, name string) (entry dirEntry, ok b
 func isAppleDouble(base string) bool { return strings.HasPrefix(base, "._") }
 
 // openDir opens a directory. The dot refuses all other files at once: opening a pipe would wait.
-func (s Scope) openDir(name string) (*os.Root, error) {
+func (s RequestAccessScope) openDir(name string) (*os.Root, error) {
 	dir, err := s.Root.OpenRoot(name + "/.")
 	if err != nil || s.History {
 		return dir, err
@@ -131,8 +131,9 @@ func (pr *pageRequest) list() error {
 
 // readPage fills a listing with at most limit names behind ?after.
 func (pr *pageRequest) readPage(dir *os.Root, listing *dirListing, limit int) error {
-	after := sortKey(pr.query("after"))
-	view := listView{pr.query("find"), sortOrder(pr.query("sort")), Scope{History: pr.History, Dashboard: pr.Dashboard}}
+	after := naturalNameSortKey(pr.query("after"))
+	view := listingFilterAndOrder{pr.query("find"), sortOrder(pr.query("sort")),
+		RequestAccessScope{History: pr.History, Dashboard: pr.Dashboard}}
 	sorted, err := pr.windows.windowAfter(pr.r.Context(), dir, view, after, pr.sortLimit)
 	if err != nil {
 		return err

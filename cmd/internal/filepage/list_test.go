@@ -22,7 +22,7 @@ import (
 type page struct {
 	*testing.T
 	s     *Handler
-	scope Scope
+	scope RequestAccessScope
 	drive string
 }
 
@@ -33,7 +33,7 @@ func serve(t *testing.T) page {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { root.Close() })
-	return page{t, New(), Scope{Root: root, Prefix: "/", History: true, Dashboard: true}, drive}
+	return page{t, New(), RequestAccessScope{Root: root, Prefix: "/", History: true, Dashboard: true}, drive}
 }
 
 func (p page) send(method, address string, head http.Header) *httptest.ResponseRecorder {
@@ -88,7 +88,7 @@ func TestOrderOfNames(t *testing.T) {
 		"ä1", "Ä2", "A\u03083", "B", "b",
 		"IMG_02.jpg", "IMG_2.jpg", "img_3.jpg", "IMG_10.jpg", "IMG_10a.jpg", "Łódź", "Maße", "Mast", "v1.9", "v1.10",
 		"ёж", "иск", "йод", "\xfe", "\xff", "._a"}
-	var last sortKey
+	var last naturalNameSortKey
 	for _, text := range want {
 		name, dir := strings.CutSuffix(text, "/")
 		r := nameKey(name, dir)

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// sortKey is a name in a form that sorts as people expect: folders first, a Mac's "._" files last, letters whatever
-// their case and accents, and numbers by their value. The name itself follows the last zero byte, so that different
-// names have different keys.
-type sortKey string
+// naturalNameSortKey is a name in a form that sorts as people expect: folders first, a Mac's "._" files last, letters
+// whatever their case and accents, and numbers by their value. The name itself follows the last zero byte, so that
+// different names have different keys.
+type naturalNameSortKey string
 
-func nameKey(name string, dir bool) sortKey {
+func nameKey(name string, dir bool) naturalNameSortKey {
 	b := append(make([]byte, 0, 2*len(name)+16), 'f')
 	if dir {
 		b[0] = 'd'
@@ -37,10 +37,10 @@ func nameKey(name string, dir bool) sortKey {
 		b = append(binary.BigEndian.AppendUint16(append(b, '0'), uint16(len(number))), number...)
 		rest = rest[n:]
 	}
-	return sortKey(append(append(b, 0), name...))
+	return naturalNameSortKey(append(append(b, 0), name...))
 }
 
-func (k sortKey) name() string { return string(k[strings.LastIndexByte(string(k), 0)+1:]) }
+func (k naturalNameSortKey) name() string { return string(k[strings.LastIndexByte(string(k), 0)+1:]) }
 
 // sortOrder is "newest", "oldest" or "largest". Every other one sorts by name.
 type sortOrder string
@@ -48,7 +48,7 @@ type sortOrder string
 func (o sortOrder) isByName() bool { return o != "newest" && o != "oldest" && o != "largest" }
 
 // key returns the sort key in an order that is not by name. Folders stay first, and names decide between equals.
-func (o sortOrder) key(e dirEntry) sortKey {
+func (o sortOrder) key(e dirEntry) naturalNameSortKey {
 	key := uint64(e.Time.UnixMicro()) + 1<<63
 	switch {
 	case o == "newest":
@@ -59,18 +59,18 @@ func (o sortOrder) key(e dirEntry) sortKey {
 		key = ^uint64(e.Size)
 	}
 	byName := nameKey(e.Name, e.Dir)
-	return byName[:1] + sortKey(binary.BigEndian.AppendUint64(nil, key)) + byName[1:]
+	return byName[:1] + naturalNameSortKey(binary.BigEndian.AppendUint64(nil, key)) + byName[1:]
 }
 
-// listView selects and sorts the names of a directory.
-type listView struct {
+// listingFilterAndOrder selects and sorts the names of a directory.
+type listingFilterAndOrder struct {
 	find  string
 	order sortOrder
-	scope Scope // only the fields that hide names
+	scope RequestAccessScope // only the fields that hide names
 }
 
-func (v listView) key(parent *os.Root, name string, dir bool) sortKey {
-	if v.order.isByName() {
+func (o listingFilterAndOrder) key(parent *os.Root, name string, dir bool) naturalNameSortKey {
+	if o.order.isByName() {
 		return nameKey(name, dir)
 	}
 	e := dirEntry{Name: name, Dir: dir}
@@ -78,27 +78,29 @@ func (v listView) key(parent *os.Root, name string, dir bool) sortKey {
 		e.Size = info.Size()
 		e.Time = info.ModTime()
 	}
-	return v.order.key(e)
+	return o.order.key(e)
 }
 
 // sortedMax is how many names of a directory are sorted at once. Memory does not grow beyond twice as many.
 const sortedMax = 20_000
 
-// sortedWindow is a run of the sorted names in a directory that match a text.
-type sortedWindow struct {
+// sortedListingWindow is a run of the sorted names in a directory that match a text.
+type sortedListingWindow struct {
 	dir     os.FileInfo // before it was read
-	view    listView
-	after   sortKey
-	keys    []sortKey // the first ones behind after
-	more    bool      // others follow
-	total   int       // all names that match
-	large   bool      // the directory has more names than a window
+	view    listingFilterAndOrder
+	after   naturalNameSortKey
+	keys    []naturalNameSortKey // the first ones behind after
+	more    bool                 // others follow
+	total   int                  // all names that match
+	large   bool                 // the directory has more names than a window
 	expires time.Time
 }
 
 // readWindow reads a whole directory, and keeps the first names of a view that sort behind after.
-func readWindow(ctx context.Context, root *os.Root, view listView, after sortKey, limit int) (*sortedWindow, error) {
-	w := &sortedWindow{view: view, after: after}
+func readWindow(
+	ctx context.Context, root *os.Root, view listingFilterAndOrder, after naturalNameSortKey, limit int,
+) (*sortedListingWindow, error) {
+	w := &sortedListingWindow{view: view, after: after}
 	matches := newMatcher(view.find)
 	scanned := 0
 	trim := func() {
@@ -134,7 +136,7 @@ func readWindow(ctx context.Context, root *os.Root, view listView, after sortKey
 }
 
 // page returns the first names behind after, and whether more follow. ok says that the window has them.
-func (w *sortedWindow) page(after sortKey, limit int) (keys []sortKey, more, ok bool) {
+func (w *sortedListingWindow) page(after naturalNameSortKey, limit int) (keys []naturalNameSortKey, more, ok bool) {
 	start, found := slices.BinarySearch(w.keys, after)
 	if found {
 		start++
@@ -148,16 +150,16 @@ const (
 	windowLifetime = time.Minute // at least; a change within the clock tick of the one before it may go unnoticed
 )
 
-// windowCache keeps the newest windows of large directories, so that these are not read anew for each page.
-type windowCache struct {
+// listingWindowCache keeps the newest windows of large directories, so that these are not read anew for each page.
+type listingWindowCache struct {
 	mu     sync.Mutex
-	cached []*sortedWindow
+	cached []*sortedListingWindow
 }
 
 // windowAfter returns a window that has the page behind after.
-func (c *windowCache) windowAfter(
-	ctx context.Context, root *os.Root, view listView, after sortKey, limit int,
-) (*sortedWindow, error) {
+func (c *listingWindowCache) windowAfter(
+	ctx context.Context, root *os.Root, view listingFilterAndOrder, after naturalNameSortKey, limit int,
+) (*sortedListingWindow, error) {
 	dir, err := root.Stat(".")
 	if err != nil {
 		return nil, err
@@ -180,10 +182,12 @@ func (c *windowCache) windowAfter(
 	return w, err
 }
 
-func (c *windowCache) find(dir os.FileInfo, v listView, after sortKey) *sortedWindow {
+func (c *listingWindowCache) find(
+	dir os.FileInfo, v listingFilterAndOrder, after naturalNameSortKey,
+) *sortedListingWindow {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.cached = slices.DeleteFunc(c.cached, func(w *sortedWindow) bool {
+	c.cached = slices.DeleteFunc(c.cached, func(w *sortedListingWindow) bool {
 		return time.Now().After(w.expires) || (os.SameFile(w.dir, dir) && changeStamp(w.dir) != changeStamp(dir))
 	})
 	for _, w := range c.cached {

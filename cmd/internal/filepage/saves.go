@@ -62,11 +62,11 @@ func (pr *pageRequest) downloadSave() error {
 	return nil
 }
 
-// irreplaceableError is the reason why a file must stay as it is. The page then offers another name.
-type irreplaceableError string
+// overwriteRefusedError is the reason why a file must stay as it is. The page then offers another name.
+type overwriteRefusedError string
 
-func (e irreplaceableError) Error() string { return string(e) }
-func (e irreplaceableError) Unwrap() error { return fs.ErrExist }
+func (e overwriteRefusedError) Error() string { return string(e) }
+func (e overwriteRefusedError) Unwrap() error { return fs.ErrExist }
 
 // restoreSave gives a file the contents of its version ?id. With ?as they get that name, in the same directory.
 func (pr *pageRequest) restoreSave() error {
@@ -82,11 +82,11 @@ func (pr *pageRequest) restoreSave() error {
 	restored, err := loc.client.RestoreVersions(pr.r.Context(), req)
 	switch {
 	case errors.Is(err, fault.Refused):
-		return irreplaceableError("Not restored: " + fault.Text(err) + ".")
+		return overwriteRefusedError("Not restored: " + fault.Text(err) + ".")
 	case err != nil:
 		return err
 	case len(restored.Skips) > 0:
-		return irreplaceableError("Not restored: " + restored.Skips[0].Reason + ".")
+		return overwriteRefusedError("Not restored: " + restored.Skips[0].Reason + ".")
 	}
 	base := func(p admin.Path) string { return cli.Printable(path.Base(string(p))) }
 	var outcome restoreOutcome

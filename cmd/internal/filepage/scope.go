@@ -18,8 +18,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Scope is the part of the drive that a request may see, and its rights there.
-type Scope struct {
+// RequestAccessScope is the part of the drive that a request may see, and its rights there.
+type RequestAccessScope struct {
 	Root       *os.Root // the caller opens and closes it
 	Prefix     string   // the path of Root in URLs, with a slash at both ends
 	Title      string   // the name of Root on the page
@@ -38,12 +38,12 @@ type Scope struct {
 	Account admin.Impersonator
 }
 
-func (s Scope) canRead() bool    { return !s.UploadOnly }
-func (s Scope) canList() bool    { return s.canRead() && s.File == "" }
-func (s Scope) canRestore() bool { return s.canList() && s.History && !s.ReadOnly }
-func (s Scope) canShare() bool   { return s.canList() && s.Links != nil }
+func (s RequestAccessScope) canRead() bool    { return !s.UploadOnly }
+func (s RequestAccessScope) canList() bool    { return s.canRead() && s.File == "" }
+func (s RequestAccessScope) canRestore() bool { return s.canList() && s.History && !s.ReadOnly }
+func (s RequestAccessScope) canShare() bool   { return s.canList() && s.Links != nil }
 
-func (s Scope) routeBase() string {
+func (s RequestAccessScope) routeBase() string {
 	if s.Dashboard {
 		return s.Prefix
 	}
@@ -51,12 +51,12 @@ func (s Scope) routeBase() string {
 }
 
 // hides reports whether an element of a path is outside of the scope.
-func (s Scope) hides(base string) bool {
+func (s RequestAccessScope) hides(base string) bool {
 	return (!s.Dashboard && cluster.IsStaged(base)) || (!s.History && isHistory(base))
 }
 
 // admit returns an error unless a clean name is within the scope.
-func (s Scope) admit(name string) error {
+func (s RequestAccessScope) admit(name string) error {
 	if s.Dashboard {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (s Scope) admit(name string) error {
 }
 
 // admitOpened repeats the checks of admit for an open file, because a name may have become a symbolic link since.
-func (s Scope) admitOpened(info fs.FileInfo) error {
+func (s RequestAccessScope) admitOpened(info fs.FileInfo) error {
 	if !s.History && isInSnapshot(info) {
 		return fs.ErrNotExist
 	}

@@ -15,7 +15,7 @@ import (
 // guest serves a read-only link to a folder with symbolic links, a pipe, snapshots and an unfinished upload.
 func guest(t *testing.T) page {
 	p := serve(t)
-	p.scope = Scope{Root: p.scope.Root, Prefix: "/.link/x/", Title: "top", ReadOnly: true}
+	p.scope = RequestAccessScope{Root: p.scope.Root, Prefix: "/.link/x/", Title: "top", ReadOnly: true}
 	p.create("a", "dir/b", `dir/..\c`, "empty/", ".snapshots/old/secret", ".upload-"+strings.Repeat("A", 26),
 		"../secret")
 	for name, target := range map[string]string{"dir/to-a": "../a", "past": ".snapshots/old", "out": "..",
@@ -30,7 +30,7 @@ func guest(t *testing.T) page {
 
 func TestEveryRouteKeepsItsScope(t *testing.T) {
 	p := guest(t)
-	for allowed, s := range map[string]Scope{
+	for allowed, s := range map[string]RequestAccessScope{
 		"":                                 {UploadOnly: true, History: true},
 		"entry file thumb":                 {File: "a", History: true},
 		"entry file thumb list search zip": {},
@@ -53,7 +53,7 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 			}
 		}
 	}
-	p.scope = Scope{Root: p.scope.Root, Prefix: "/", History: true}
+	p.scope = RequestAccessScope{Root: p.scope.Root, Prefix: "/", History: true}
 	if w := p.send("POST", "/trash/a", http.Header{"Sec-Fetch-Site": {"cross-site"}}); w.Code != http.StatusForbidden {
 		t.Errorf("from another site: %d", w.Code)
 	}

@@ -40,8 +40,9 @@ func (pr *pageRequest) search() error {
 	ctx, cancel := context.WithTimeout(pr.r.Context(), searchTimeout)
 	defer cancel()
 	return pr.sendListing(pr.name, func(_ *os.Root, l *dirListing) error {
-		search := nameSearch{Scope: pr.Scope, matches: newMatcher(pr.query("find")), namesLeft: pr.searchLimit,
-			listing: l}
+		search := nameSearch{RequestAccessScope: pr.RequestAccessScope, matches: newMatcher(pr.query("find")),
+			namesLeft: pr.searchLimit,
+			listing:   l}
 		err := search.walk(ctx, pr.name)
 		if o := sortOrder(pr.query("sort")); !o.isByName() {
 			slices.SortFunc(l.Entries, func(a, b dirEntry) int { return cmp.Compare(o.key(a), o.key(b)) })
@@ -52,7 +53,7 @@ func (pr *pageRequest) search() error {
 
 // nameSearch is one search. It looks at the nearest directories first.
 type nameSearch struct {
-	Scope
+	RequestAccessScope
 	matches      func(name string) bool
 	listing      *dirListing
 	namesLeft    int      // names at which it may still look
@@ -90,7 +91,7 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 	}
 	defer root.Close()
 
-	var found []sortKey
+	var found []naturalNameSortKey
 	pendingBefore := len(s.pending)
 	err = readNames(root, func(name string, isDir bool) bool {
 		if s.shouldStop(ctx) {

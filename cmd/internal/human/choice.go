@@ -20,9 +20,9 @@ var (
 
 var betweenWords = regexp.MustCompile(`[\s\p{Zs}\p{Pd}_,]`)
 
-// Choice returns a ValueKind of keywords in which neither the case nor the marks between words count. Each choice is a
-// plain spelling, followed by its other names with "|" between them.
-func Choice(choices ...string) ValueKind {
+// Choice returns a FlagValueSyntax of keywords in which neither the case nor the marks between words count. Each choice
+// is a plain spelling, followed by its other names with "|" between them.
+func Choice(choices ...string) FlagValueSyntax {
 	letters := func(text string) string { return betweenWords.ReplaceAllString(NormalizeWord(text), "") }
 	return KeywordBy(func(text string) string {
 		for _, choice := range choices {

@@ -16,10 +16,10 @@ import (
 	"dfs/net/clock"
 )
 
-// ValueKind is a kind of value. All flags and settings of one ValueKind take the same spellings, and commands and files
-// see only the plain one, which earlier releases read too. The zero ValueKind is text, such as a name, and is never
-// changed.
-type ValueKind struct {
+// FlagValueSyntax is a kind of value. All flags and settings of one FlagValueSyntax take the same spellings, and
+// commands and files see only the plain one, which earlier releases read too. The zero FlagValueSyntax is text, such as
+// a name, and is never changed.
+type FlagValueSyntax struct {
 	name     string
 	synonyms map[string]string   // the plain spellings of keywords
 	plain    func(string) string // that of other texts; it leaves invalid ones to the parser
@@ -29,29 +29,30 @@ type ValueKind struct {
 
 // The kinds of values.
 var (
-	Size      = ValueKind{name: "size", valid: validatorOf(ParseSize), inWords: SizeInWords}
-	Rate      = ValueKind{name: "rate", valid: validatorOf(ParseRate), plain: plainRate, inWords: rateInWords}
-	Duration  = ValueKind{name: "duration", valid: validatorOf(ParseDuration), inWords: clock.InWords}
+	Size      = FlagValueSyntax{name: "size", valid: validatorOf(ParseSize), inWords: SizeInWords}
+	Rate      = FlagValueSyntax{name: "rate", valid: validatorOf(ParseRate), plain: plainRate, inWords: rateInWords}
+	Duration  = FlagValueSyntax{name: "duration", valid: validatorOf(ParseDuration), inWords: clock.InWords}
 	Timeout   = Duration.OrNoLimit("0")
-	TimeOfDay = ValueKind{name: "time of day", valid: validatorOf(ParseTimeOfDay)}
-	Keyword   = ValueKind{name: "keyword", plain: NormalizeWord}
+	TimeOfDay = FlagValueSyntax{name: "time of day", valid: validatorOf(ParseTimeOfDay)}
+	Keyword   = FlagValueSyntax{name: "keyword", plain: NormalizeWord}
 
 	// Retention says how long data is kept. It has no synonyms: see IsOff.
-	Retention = ValueKind{name: "retention", valid: Duration.valid, inWords: Duration.inWords}
+	Retention = FlagValueSyntax{name: "retention", valid: Duration.valid, inWords: Duration.inWords}
 
-	Switch    = ValueKind{name: "switch", plain: plainSwitch}
-	Hours     = ValueKind{name: "hours", valid: validatorOf(clock.ParseHours), plain: plainHours, inWords: hoursInWords}
-	TextOrOff = ValueKind{name: "text"}.OrOff("off")
+	Switch = FlagValueSyntax{name: "switch", plain: plainSwitch}
+	Hours  = FlagValueSyntax{name: "hours", valid: validatorOf(clock.ParseHours), plain: plainHours,
+		inWords: hoursInWords}
+	TextOrOff = FlagValueSyntax{name: "text"}.OrOff("off")
 )
 
-// KeywordBy returns a ValueKind of keywords whose plain spelling a function gives.
-func KeywordBy(plain func(string) string) ValueKind {
-	return ValueKind{name: Keyword.name, plain: plain}
+// KeywordBy returns a FlagValueSyntax of keywords whose plain spelling a function gives.
+func KeywordBy(plain func(string) string) FlagValueSyntax {
+	return FlagValueSyntax{name: Keyword.name, plain: plain}
 }
 
-// CountBy returns a ValueKind of whole numbers with units, which a function multiplies out.
-func CountBy(plain func(string) string) ValueKind {
-	k := ValueKind{name: "count", plain: func(text string) string { return plain(StripSeparators(text)) }}
+// CountBy returns a FlagValueSyntax of whole numbers with units, which a function multiplies out.
+func CountBy(plain func(string) string) FlagValueSyntax {
+	k := FlagValueSyntax{name: "count", plain: func(text string) string { return plain(StripSeparators(text)) }}
 	k.valid = validatorOf(func(text string) (int, error) { return strconv.Atoi(k.plain(text)) })
 	return k
 }
@@ -63,52 +64,53 @@ func validatorOf[T any](parse func(string) (T, error)) func(string) bool {
 	}
 }
 
-func (k ValueKind) String() string { return k.name }
+func (s FlagValueSyntax) String() string { return s.name }
 
-// OrOff returns a ValueKind in which the words of IsOff stand for plain.
-func (k ValueKind) OrOff(plain string) ValueKind {
-	k.name += " or off"
-	return k.WithSynonyms(plain, offWords...)
+// OrOff returns a FlagValueSyntax in which the words of IsOff stand for plain.
+func (s FlagValueSyntax) OrOff(plain string) FlagValueSyntax {
+	s.name += " or off"
+	return s.WithSynonyms(plain, offWords...)
 }
 
-// OrOn returns a ValueKind in which the words of IsOn stand for plain.
-func (k ValueKind) OrOn(plain string) ValueKind { return k.WithSynonyms(plain, onWords...) }
+// OrOn returns a FlagValueSyntax in which the words of IsOn stand for plain.
+func (s FlagValueSyntax) OrOn(plain string) FlagValueSyntax { return s.WithSynonyms(plain, onWords...) }
 
-// OrNoLimit returns a ValueKind in which the words of IsNoLimit stand for plain. A time may also be forever or never.
-func (k ValueKind) OrNoLimit(plain string) ValueKind {
-	if k.name == Duration.name {
-		k = k.WithSynonyms(plain, "forever", "for ever", "never")
+// OrNoLimit returns a FlagValueSyntax in which the words of IsNoLimit stand for plain. A time may also be forever or
+// never.
+func (s FlagValueSyntax) OrNoLimit(plain string) FlagValueSyntax {
+	if s.name == Duration.name {
+		s = s.WithSynonyms(plain, "forever", "for ever", "never")
 	}
-	k.name += " or no limit"
-	return k.WithSynonyms(plain, noLimitWords...)
+	s.name += " or no limit"
+	return s.WithSynonyms(plain, noLimitWords...)
 }
 
-// WithSynonyms returns a ValueKind in which some words stand for plain.
-func (k ValueKind) WithSynonyms(plain string, words ...string) ValueKind {
-	k.synonyms = maps.Collect(maps.All(k.synonyms))
+// WithSynonyms returns a FlagValueSyntax in which some words stand for plain.
+func (s FlagValueSyntax) WithSynonyms(plain string, words ...string) FlagValueSyntax {
+	s.synonyms = maps.Collect(maps.All(s.synonyms))
 	for _, w := range words {
-		k.synonyms[w] = plain
+		s.synonyms[w] = plain
 	}
-	return k
+	return s
 }
 
 // Normalize returns the plain spelling of a text.
-func (k ValueKind) Normalize(text string) string {
-	if plain, ok := k.synonyms[NormalizeWord(text)]; ok {
+func (s FlagValueSyntax) Normalize(text string) string {
+	if plain, ok := s.synonyms[NormalizeWord(text)]; ok {
 		return plain
 	}
-	if k.plain == nil {
+	if s.plain == nil {
 		return text
 	}
-	return cmp.Or(k.plain(text), text)
+	return cmp.Or(s.plain(text), text)
 }
 
 // InWords says how a valid text with a unit is understood. It returns "" for other texts.
-func (k ValueKind) InWords(text string) string {
-	if k.inWords == nil || !k.valid(text) {
+func (s FlagValueSyntax) InWords(text string) string {
+	if s.inWords == nil || !s.valid(text) {
 		return ""
 	}
-	return k.inWords(text)
+	return s.inWords(text)
 }
 
 func plainSwitch(text string) string {
@@ -131,36 +133,36 @@ func hoursInWords(text string) string {
 }
 
 // Flag defines a flag of this kind. The command parses the result, so that it chooses the exit code of a mistake.
-func (k ValueKind) Flag(f *pflag.FlagSet, name, value, usage string) *string {
+func (s FlagValueSyntax) Flag(f *pflag.FlagSet, name, value, usage string) *string {
 	text := f.String(name, value, usage)
-	k.ApplyTo(f, name)
+	s.ApplyTo(f, name)
 	return text
 }
 
 // ApplyTo gives this kind to flags that are defined already.
-func (k ValueKind) ApplyTo(f *pflag.FlagSet, names ...string) {
+func (s FlagValueSyntax) ApplyTo(f *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		flag := f.Lookup(name)
-		flag.Value = &kindFlagValue{flag.Value, k}
+		flag.Value = &normalizingFlagValue{flag.Value, s}
 	}
 }
 
 // KindOf returns the kind of a flag, which may be nil.
-func KindOf(f *pflag.Flag) ValueKind {
+func KindOf(f *pflag.Flag) FlagValueSyntax {
 	if f != nil {
-		if v, ok := f.Value.(*kindFlagValue); ok {
+		if v, ok := f.Value.(*normalizingFlagValue); ok {
 			return v.kind
 		}
 	}
-	return ValueKind{}
+	return FlagValueSyntax{}
 }
 
-type kindFlagValue struct {
+type normalizingFlagValue struct {
 	pflag.Value
-	kind ValueKind
+	kind FlagValueSyntax
 }
 
-func (v *kindFlagValue) Set(text string) error {
+func (v *normalizingFlagValue) Set(text string) error {
 	err := v.Value.Set(v.kind.Normalize(text))
 	if err != nil && v.Type() == "bool" {
 		_, err = ParseSwitch(text) // its message lists the spellings
@@ -180,7 +182,7 @@ func MarkByType(c *cobra.Command) {
 			case t == "bool":
 				Switch.ApplyTo(set, f.Name)
 			case slices.Contains([]string{"int", "int64", "uint", "uint64"}, t) && !slices.Contains(idFlags, f.Name):
-				ValueKind{name: "count", plain: StripSeparators}.ApplyTo(set, f.Name)
+				FlagValueSyntax{name: "count", plain: StripSeparators}.ApplyTo(set, f.Name)
 			}
 		})
 	}
@@ -193,15 +195,15 @@ func MarkByType(c *cobra.Command) {
 var needsUnit = regexp.MustCompile(`^[\d.,:]*[1-9][\d.,:]*$`)
 
 // isUnitOf reports whether two arguments are a number and its unit.
-func (k ValueKind) isUnitOf(unit, number string) bool {
-	return k.valid != nil && needsUnit.MatchString(number) && NormalizeWord(unit) != "" &&
-		!strings.ContainsAny(unit, "0123456789") && k.valid("1 "+unit)
+func (s FlagValueSyntax) isUnitOf(unit, number string) bool {
+	return s.valid != nil && needsUnit.MatchString(number) && NormalizeWord(unit) != "" &&
+		!strings.ContainsAny(unit, "0123456789") && s.valid("1 "+unit)
 }
 
 // CutValue takes one value from the front of args. The shell may have divided it, as in 200 GB or 11 pm to 5 am.
-func (k ValueKind) CutValue(args []string) (value string, rest []string) {
-	for n := len(args); n > 1 && k.valid != nil; n-- {
-		if value = strings.Join(args[:n], " "); k.valid(value) || (n == 2 && k.isUnitOf(args[1], args[0])) {
+func (s FlagValueSyntax) CutValue(args []string) (value string, rest []string) {
+	for n := len(args); n > 1 && s.valid != nil; n-- {
+		if value = strings.Join(args[:n], " "); s.valid(value) || (n == 2 && s.isUnitOf(args[1], args[0])) {
 			return value, args[n:]
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Moment is the kind of a time in the past: see ParsePast.
-var Moment = ValueKind{name: "moment", valid: validatorOf(func(text string) (time.Time, error) {
+var Moment = FlagValueSyntax{name: "moment", valid: validatorOf(func(text string) (time.Time, error) {
 	return ParsePast(text, time.Now())
 })}
 

@@ -12,14 +12,14 @@ import (
 	"dfs/cmd/internal/mounttab"
 )
 
-// peerChoice is the peer that dfsctl has selected for a command, because the user has named none.
-type peerChoice struct {
+// autoSelectedPeer is the peer that dfsctl has selected for a command, because the user has named none.
+type autoSelectedPeer struct {
 	find   func() (string, error)
 	byPath bool
 }
 
-// choiceKey is the context key of the choice.
-type choiceKey struct{}
+// selectedPeerContextKey is the context key of the choice.
+type selectedPeerContextKey struct{}
 
 // IsPeerNamed reports whether the user has named a peer, by flag or variable.
 func IsPeerNamed(c *cobra.Command) bool {
@@ -29,21 +29,23 @@ func IsPeerNamed(c *cobra.Command) bool {
 // ChoosePeer records how to find the data directory of the peer for c. find runs at most once, and only if the command
 // calls ChosenData.
 func ChoosePeer(c *cobra.Command, find func() (string, error)) {
-	c.SetContext(context.WithValue(c.Context(), choiceKey{}, peerChoice{find: sync.OnceValues(find)}))
+	c.SetContext(context.WithValue(c.Context(), selectedPeerContextKey{},
+		autoSelectedPeer{find: sync.OnceValues(find)}))
 }
 
 // ChooseMount selects the peer that serves m, unless the user has named a peer or an earlier mount has selected one.
 func ChooseMount(c *cobra.Command, m mounttab.Mount) {
-	if earlier, _ := c.Context().Value(choiceKey{}).(peerChoice); !earlier.byPath {
+	if earlier, _ := c.Context().Value(selectedPeerContextKey{}).(autoSelectedPeer); !earlier.byPath {
 		find := func() (string, error) { return m.Data, nil }
-		c.SetContext(context.WithValue(c.Context(), choiceKey{}, peerChoice{find: find, byPath: true}))
+		c.SetContext(context.WithValue(c.Context(), selectedPeerContextKey{},
+			autoSelectedPeer{find: find, byPath: true}))
 	}
 }
 
 // ChosenData returns the data directory of the peer that the user or dfsctl has selected.
 func ChosenData(c *cobra.Command) (string, error) {
 	if ctx := c.Context(); ctx != nil && !IsPeerNamed(c) {
-		if chosen, ok := ctx.Value(choiceKey{}).(peerChoice); ok {
+		if chosen, ok := ctx.Value(selectedPeerContextKey{}).(autoSelectedPeer); ok {
 			return chosen.find()
 		}
 	}

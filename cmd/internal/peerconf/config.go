@@ -92,11 +92,11 @@ func (c *Config) capacityError(op string) error {
 
 // settingDef is one line of the table behind flags, variables, files and remembered settings.
 type settingDef struct {
-	name, defaultText, usage string          // as the help shows them
-	isSwitch                 bool            // its flag takes no value
-	isList                   bool            // its flag may be repeated
-	kind                     human.ValueKind // of its value, unless it is a switch
-	zeroMeaning              string          // the meaning of 0, for answers
+	name, defaultText, usage string                // as the help shows them
+	isSwitch                 bool                  // its flag takes no value
+	isList                   bool                  // its flag may be repeated
+	kind                     human.FlagValueSyntax // of its value, unless it is a switch
+	zeroMeaning              string                // the meaning of 0, for answers
 	set                      func(c *Config, text string) error
 }
 
@@ -302,7 +302,7 @@ func AddFlags(flags *pflag.FlagSet) {
 			flags.Bool(s.name, false, s.usage)
 			human.Switch.ApplyTo(flags, s.name)
 		} else if s.isList {
-			flags.Var(new(commaList), s.name, s.usage)
+			flags.Var(new(commaListFlagValue), s.name, s.usage)
 			s.kind.ApplyTo(flags, s.name)
 		} else if s.name == "disk" {
 			flags.StringArray(s.name, nil, s.usage)

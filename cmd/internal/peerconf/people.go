@@ -97,13 +97,13 @@ func (c *Config) taskGroupWarnings() (warnings []string) {
 	return warnings
 }
 
-// commaList is the value of a flag that may be repeated.
-type commaList string
+// commaListFlagValue is the value of a flag that may be repeated.
+type commaListFlagValue string
 
-func (l *commaList) String() string { return string(*l) }
-func (l *commaList) Type() string   { return "strings" }
+func (l *commaListFlagValue) String() string { return string(*l) }
+func (l *commaListFlagValue) Type() string   { return "strings" }
 
-func (l *commaList) Set(s string) error {
-	*l = commaList(strings.TrimPrefix(string(*l)+","+s, ","))
+func (l *commaListFlagValue) Set(s string) error {
+	*l = commaListFlagValue(strings.TrimPrefix(string(*l)+","+s, ","))
 	return nil
 }

@@ -105,20 +105,20 @@ func expandHome(path string) (string, error) {
 
 // PathFlag defines a flag for the path of a file or directory. expandHome applies to it.
 func PathFlag(f *pflag.FlagSet, name, value, usage string) *string {
-	f.Var((*pathValue)(&value), name, usage)
+	f.Var((*pathFlagValue)(&value), name, usage)
 	return &value
 }
 
-type pathValue string
+type pathFlagValue string
 
-var _ pflag.Value = (*pathValue)(nil)
+var _ pflag.Value = (*pathFlagValue)(nil)
 
-func (p *pathValue) String() string { return string(*p) }
-func (p *pathValue) Type() string   { return "string" }
+func (p *pathFlagValue) String() string { return string(*p) }
+func (p *pathFlagValue) Type() string   { return "string" }
 
-func (p *pathValue) Set(s string) error {
+func (p *pathFlagValue) Set(s string) error {
 	to, err := expandHome(s)
-	*p = pathValue(to)
+	*p = pathFlagValue(to)
 	return err
 }
 

@@ -24,7 +24,7 @@ const (
 )
 
 // Report returns the present state of a folder. It touches neither side.
-func (s FolderStore) Report(ctx context.Context, f Folder) Report {
+func (s FolderStore) Report(ctx context.Context, f FolderConfig) FolderStatus {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	r, err := s.callSyncer(ctx, f, "report", NoDecision)
@@ -38,9 +38,9 @@ func (s FolderStore) Report(ctx context.Context, f Folder) Report {
 }
 
 // lastReport describes a folder without a syncer.
-func (s FolderStore) lastReport(f Folder) (r Report) {
+func (s FolderStore) lastReport(f FolderConfig) (r FolderStatus) {
 	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
-	r.Folder = f
+	r.FolderConfig = f
 	r.Note = ""
 	if r.State != synced.Paused {
 		r.State = Stopped
@@ -52,13 +52,13 @@ func (s FolderStore) lastReport(f Folder) (r Report) {
 }
 
 // IsKept reports whether a process keeps a folder, or is about to.
-func (s FolderStore) IsKept(f Folder) bool {
+func (s FolderStore) IsKept(f FolderConfig) bool {
 	return s.RunnerPID() != 0 || pidlock.Holder(s.path(f.ID+lockExt)) != 0
 }
 
 // Settle returns when all earlier changes of both sides have travelled, or the report says why not. The decision
 // applies if the folder is paused. If no process keeps the folder, this one does meanwhile.
-func (s FolderStore) Settle(ctx context.Context, f Folder, decision PauseDecision) (Report, error) {
+func (s FolderStore) Settle(ctx context.Context, f FolderConfig, decision PausedSyncUserChoice) (FolderStatus, error) {
 	var ownSyncer sync.WaitGroup
 	defer ownSyncer.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -91,7 +91,7 @@ func (s FolderStore) Settle(ctx context.Context, f Folder, decision PauseDecisio
 }
 
 // Add begins to keep a folder. The caller has the store's lock, as for Change and Remove.
-func (s FolderStore) Add(ctx context.Context, f Folder) error {
+func (s FolderStore) Add(ctx context.Context, f FolderConfig) error {
 	pair, err := synced.New(f.Options())
 	if err == nil {
 		err = pair.Unite(ctx)
@@ -103,7 +103,7 @@ func (s FolderStore) Add(ctx context.Context, f Folder) error {
 }
 
 // Change replaces the settings of a folder.
-func (s FolderStore) Change(ctx context.Context, f Folder) error {
+func (s FolderStore) Change(ctx context.Context, f FolderConfig) error {
 	lock, err := s.takeOver(ctx, f)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (s FolderStore) Change(ctx context.Context, f Folder) error {
 }
 
 // Remove forgets a folder. It reports whether it could also clear the pair's own files from both sides.
-func (s FolderStore) Remove(ctx context.Context, f Folder) (cleared bool, err error) {
+func (s FolderStore) Remove(ctx context.Context, f FolderConfig) (cleared bool, err error) {
 	lock, err := s.takeOver(ctx, f)
 	if err != nil {
 		return false, err
@@ -145,7 +145,7 @@ func (s FolderStore) Remove(ctx context.Context, f Folder) (cleared bool, err er
 }
 
 // takeOver stops the syncer of a folder, and returns its lock.
-func (s FolderStore) takeOver(ctx context.Context, f Folder) (*pidlock.Lock, error) {
+func (s FolderStore) takeOver(ctx context.Context, f FolderConfig) (*pidlock.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	for {

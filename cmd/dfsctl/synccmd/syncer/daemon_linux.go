@@ -39,13 +39,13 @@ type daemonClient struct {
 var _ folder.DaemonClient = (*daemonClient)(nil)
 
 // Options returns the options for the folder's pair.
-func (f Folder) Options() synced.Options {
+func (f FolderConfig) Options() synced.Options {
 	return synced.Options{ID: f.ID, Ignore: f.Ignore, Local: folder.Local(f.Local),
 		Drive: folder.Drive(f.Drive, &daemonClient{dir: f.Drive}), Paths: []string{f.Local, f.Drive}}
 }
 
 // CheckDaemon fails unless the peer serves, and can answer this user's questions for writers.
-func (f Folder) CheckDaemon(ctx context.Context) error {
+func (f FolderConfig) CheckDaemon(ctx context.Context) error {
 	d := daemonClient{dir: f.Drive}
 	if _, err := d.Era(ctx); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (d *daemonClient) Versions(ctx context.Context, paths []string) (versions [
 }
 
 // SharedFolders is synced.Tree.SharedFolders for the drive's side, which need not exist.
-func (f Folder) SharedFolders(ctx context.Context) ([]string, error) {
+func (f FolderConfig) SharedFolders(ctx context.Context) ([]string, error) {
 	return (&daemonClient{dir: f.Drive}).SharedFolders(ctx)
 }
 
@@ -176,14 +176,14 @@ func writerError(w admin.Writing) error {
 	return errors.New(w.Reason)
 }
 
-// changeListener is told which paths to check. Paths are relative to the folder.
-type changeListener interface {
+// pathChangeListener is told which paths to check. Paths are relative to the folder.
+type pathChangeListener interface {
 	pathChanged(path string)   // with all below it
 	rightsChanged(path string) // of a directory, or its other attributes
 }
 
 // follow passes the drive's events on until ctx ends. It reports the whole folder whenever events begin or end.
-func (d *daemonClient) follow(ctx context.Context, listener changeListener) {
+func (d *daemonClient) follow(ctx context.Context, listener pathChangeListener) {
 	for delay := retryDelayMin; ; delay = min(2*delay, pollInterval) {
 		began := time.Now()
 		d.watch(ctx, listener)
@@ -207,7 +207,7 @@ func (d *daemonClient) awaitDrive(ctx context.Context) (wasOffline bool) {
 }
 
 // watch returns at the first error.
-func (d *daemonClient) watch(ctx context.Context, listener changeListener) {
+func (d *daemonClient) watch(ctx context.Context, listener pathChangeListener) {
 	if _, err := d.Era(ctx); err != nil {
 		return
 	}
@@ -235,7 +235,7 @@ func (d *daemonClient) watch(ctx context.Context, listener changeListener) {
 	}
 }
 
-func forwardEvent(e admin.FileEvent, top string, listener changeListener) {
+func forwardEvent(e admin.FileEvent, top string, listener pathChangeListener) {
 	report := listener.pathChanged
 	if e.Event == "change" && e.Type == "directory" {
 		report = listener.rightsChanged

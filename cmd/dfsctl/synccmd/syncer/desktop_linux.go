@@ -34,7 +34,7 @@ func sessionBus() string {
 
 // notifyDesktop shows each pause, new conflict and exposed file on the desktop, until ctx ends. The service may start
 // before the desktop, so a notice is tried again for as long as it is true.
-func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, notified Report) {
+func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, notified FolderStatus) {
 	notified.Cause = "" // a pause is shown again after each login, like exposed files
 	for delay := retryDelayMin; bus != "" && clock.Await(ctx, s.reported); {
 		current := *s.saved.Load()
@@ -55,7 +55,7 @@ func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, notified R
 }
 
 // composeNotice returns no title if a report has no news.
-func composeNotice(notified, current Report) (title, text string) {
+func composeNotice(notified, current FolderStatus) (title, text string) {
 	known := map[string]bool{}
 	for _, name := range notified.Conflicts {
 		known[name] = true
@@ -88,12 +88,12 @@ func composeNotice(notified, current Report) (title, text string) {
 	return title, text
 }
 
-func newlyExposed(notified, current Report) []Exposure {
+func newlyExposed(notified, current FolderStatus) []ExposedPrivatePath {
 	known := map[string]bool{}
 	for _, e := range notified.Exposed {
 		known[e.Path] = true
 	}
-	return slices.DeleteFunc(slices.Clone(current.Exposed), func(e Exposure) bool { return known[e.Path] })
+	return slices.DeleteFunc(slices.Clone(current.Exposed), func(e ExposedPrivatePath) bool { return known[e.Path] })
 }
 
 func sendNotification(ctx context.Context, bus, title, text string) error {

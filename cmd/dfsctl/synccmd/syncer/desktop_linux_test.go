@@ -35,7 +35,8 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 
 	k := &folderSyncer{store: FolderStore{t.TempDir()}, log: slog.New(slog.DiscardHandler),
 		reported: make(chan struct{}, 1)}
-	r := Report{Folder: Folder{Local: "/docs"}, PairReport: synced.PairReport{Conflicts: []string{"old"}}}
+	r := FolderStatus{FolderConfig: FolderConfig{Local: "/docs"},
+		PairReport: synced.PairReport{Conflicts: []string{"old"}}}
 	k.saved.Store(new(r))
 	go k.notifyDesktop(t.Context(), bus, r)
 	hears := func(want string) {

@@ -19,8 +19,9 @@ const (
 		"chmod g+r on this machine leaves it open"
 )
 
-// ExposedFiles gets names from Report.PrivateFiles, and returns those that other users can reach and read on the drive.
-func (f Folder) ExposedFiles(names []string) (list []Exposure) {
+// ExposedFiles gets names from FolderStatus.PrivateFiles, and returns those that other users can reach and read on the
+// drive.
+func (f FolderConfig) ExposedFiles(names []string) (list []ExposedPrivatePath) {
 	if len(names) == 0 {
 		return nil
 	}
@@ -48,7 +49,7 @@ func (f Folder) ExposedFiles(names []string) (list []Exposure) {
 		if int(st.Uid) != os.Geteuid() {
 			cure = cureForeignFile
 		}
-		list = append(list, Exposure{Path: name, File: true, Readers: readers.String(), Cure: cure})
+		list = append(list, ExposedPrivatePath{Path: name, File: true, Readers: readers.String(), Cure: cure})
 	}
 	return list
 }

@@ -33,7 +33,7 @@ const (
 type treeWatcher struct {
 	root     string
 	ignores  func(dir string) bool
-	listener changeListener
+	listener pathChangeListener
 	fd       int
 	events   *os.File // nil if the kernel has refused it
 	atLimit  atomic.Bool
@@ -46,7 +46,7 @@ type treeWatcher struct {
 }
 
 // newTreeWatcher returns a watch that begins with checkRoot.
-func newTreeWatcher(root string, ignores func(string) bool, listener changeListener) *treeWatcher {
+func newTreeWatcher(root string, ignores func(string) bool, listener pathChangeListener) *treeWatcher {
 	w := &treeWatcher{root: root, ignores: ignores, listener: listener, dirs: map[int]string{},
 		unwatched: map[string]bool{}}
 	var err error

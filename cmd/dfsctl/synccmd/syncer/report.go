@@ -2,8 +2,8 @@ package syncer
 
 import "dfs/fs/synced"
 
-// Folder has the settings of a synced folder. Its paths are absolute, and have no symbolic links.
-type Folder struct {
+// FolderConfig has the settings of a synced folder. Its paths are absolute, and have no symbolic links.
+type FolderConfig struct {
 	ID     string   `json:"id"`
 	Local  string   `json:"local"`
 	Drive  string   `json:"drive"` // in the mount
@@ -14,17 +14,17 @@ type Folder struct {
 // Stopped is the state of a folder that no process keeps.
 const Stopped synced.PairState = "stopped"
 
-// Report describes a synced folder.
-type Report struct {
-	Folder
+// FolderStatus describes a synced folder.
+type FolderStatus struct {
+	FolderConfig
 	synced.PairReport
 	Note string `json:"note,omitempty"` // for people: why changes are noticed late, or Exposed is unknown
 
-	Exposed []Exposure `json:"exposed,omitempty"` // the commands of dfsctl sync fill it in
+	Exposed []ExposedPrivatePath `json:"exposed,omitempty"` // the commands of dfsctl sync fill it in
 }
 
-// Exposure is a directory or file that is private on this machine, but open to others on the drive.
-type Exposure struct {
+// ExposedPrivatePath is a directory or file that is private on this machine, but open to others on the drive.
+type ExposedPrivatePath struct {
 	Path    string `json:"path"`    // within the folder
 	Readers string `json:"readers"` // for people
 	Cure    string `json:"cure"`

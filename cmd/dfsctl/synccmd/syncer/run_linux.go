@@ -80,7 +80,7 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 	return nil
 }
 
-func (s FolderStore) keepUntilRemoved(ctx context.Context, f Folder, log *slog.Logger) {
+func (s FolderStore) keepUntilRemoved(ctx context.Context, f FolderConfig, log *slog.Logger) {
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) && ctx.Err() == nil; {
 		if _, err := s.loadFolder(f.ID); errors.Is(err, fs.ErrNotExist) {
 			return

@@ -9,14 +9,14 @@ import (
 	"dfs/net/localrpc"
 )
 
-// PauseDecision is the user's answer to a pause.
-type PauseDecision string
+// PausedSyncUserChoice is the user's answer to a pause.
+type PausedSyncUserChoice string
 
 // The decisions.
 const (
-	NoDecision PauseDecision = ""
-	Keep       PauseDecision = "keep"   // unite both sides
-	Delete     PauseDecision = "delete" // let the removals happen
+	NoDecision PausedSyncUserChoice = ""
+	Keep       PausedSyncUserChoice = "keep"   // unite both sides
+	Delete     PausedSyncUserChoice = "delete" // let the removals happen
 )
 
 var errStopped = fault.New("sync", fault.Unreachable, "the process that keeps the folder has ended")
@@ -29,14 +29,14 @@ func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
 	}
 
 	mux := http.NewServeMux()
-	for verb, answer := range map[string]func(PauseDecision) (Report, error){
-		"report": func(PauseDecision) (Report, error) { return s.report(), nil },
-		"settle": func(d PauseDecision) (Report, error) { return s.settle(ctx, d) },
-		"stop":   func(PauseDecision) (Report, error) { defer stop(); return s.report(), nil },
+	for verb, answer := range map[string]func(PausedSyncUserChoice) (FolderStatus, error){
+		"report": func(PausedSyncUserChoice) (FolderStatus, error) { return s.report(), nil },
+		"settle": func(d PausedSyncUserChoice) (FolderStatus, error) { return s.settle(ctx, d) },
+		"stop":   func(PausedSyncUserChoice) (FolderStatus, error) { defer stop(); return s.report(), nil },
 	} {
 		mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
-			var d PauseDecision
-			var doc Report
+			var d PausedSyncUserChoice
+			var doc FolderStatus
 			_, err := localrpc.ReadRequest(w, r, "sync", 1<<10, &d)
 			if err == nil {
 				doc, err = answer(d)
@@ -51,7 +51,9 @@ func (s *folderSyncer) serve(ctx context.Context, stop func()) error {
 }
 
 // callSyncer sends one question to the syncer of a folder.
-func (s FolderStore) callSyncer(ctx context.Context, f Folder, verb string, d PauseDecision) (r Report, err error) {
+func (s FolderStore) callSyncer(
+	ctx context.Context, f FolderConfig, verb string, d PausedSyncUserChoice,
+) (r FolderStatus, err error) {
 	client := localrpc.NewClient(localrpc.Options{Host: "sync", Server: "sync service", AnswerMax: 64 << 20,
 		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, s.Dir(), f.ID+socketExt) }})
 	err = client.WithHeader("Connection", "close").PostJSON(ctx, verb, d, &r)

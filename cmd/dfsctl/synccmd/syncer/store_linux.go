@@ -54,7 +54,7 @@ func (s FolderStore) create() error {
 }
 
 // Folders returns the folders by their local paths. With an error it still returns those that it can read.
-func (s FolderStore) Folders() (folders []Folder, err error) {
+func (s FolderStore) Folders() (folders []FolderConfig, err error) {
 	entries, err := os.ReadDir(s.Dir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -70,11 +70,11 @@ func (s FolderStore) Folders() (folders []Folder, err error) {
 			err = loadErr
 		}
 	}
-	slices.SortFunc(folders, func(a, b Folder) int { return cmp.Compare(a.Local, b.Local) })
+	slices.SortFunc(folders, func(a, b FolderConfig) int { return cmp.Compare(a.Local, b.Local) })
 	return folders, err
 }
 
-func (s FolderStore) loadFolder(id string) (f Folder, err error) {
+func (s FolderStore) loadFolder(id string) (f FolderConfig, err error) {
 	err = s.read(id+settingsExt, &f)
 	if err == nil && (f.ID != id || !filepath.IsAbs(f.Local) || !filepath.IsAbs(f.Drive)) {
 		err = errors.New("these are not the settings of a synced folder")

@@ -26,20 +26,20 @@ const (
 
 // folderSyncer runs the rounds of one folder.
 type folderSyncer struct {
-	Folder
+	FolderConfig
 	store  FolderStore
 	log    *slog.Logger
 	pair   *synced.FolderPair
 	local  *treeWatcher
 	hinted chan struct{}
-	turn   chan struct{}          // full while the loop or a command uses the pair
-	saved  atomic.Pointer[Report] // as in the store
-	loaded atomic.Bool            // a round has succeeded, so the pair knows its conflicts
+	turn   chan struct{}                // full while the loop or a command uses the pair
+	saved  atomic.Pointer[FolderStatus] // as in the store
+	loaded atomic.Bool                  // a round has succeeded, so the pair knows its conflicts
 
 	reported chan struct{} // wakes notifyDesktop
 }
 
-var _ changeListener = (*folderSyncer)(nil)
+var _ pathChangeListener = (*folderSyncer)(nil)
 
 // syncFolder works until ctx ends or a command stops it. The caller has the folder's lock. Notices go to bus, if any.
 func (s FolderStore) syncFolder(ctx context.Context, id, bus string, log *slog.Logger) error {
@@ -48,7 +48,7 @@ func (s FolderStore) syncFolder(ctx context.Context, id, bus string, log *slog.L
 		return err
 	}
 
-	syncer := &folderSyncer{Folder: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
+	syncer := &folderSyncer{FolderConfig: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
 		turn: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
 	syncer.pair, err = synced.New(f.Options())
 	if err != nil {
@@ -130,7 +130,7 @@ func (s *folderSyncer) takeTurn(ctx context.Context) bool {
 }
 
 // runRound returns the report after one round, which includes its error.
-func (s *folderSyncer) runRound(ctx context.Context) Report {
+func (s *folderSyncer) runRound(ctx context.Context) FolderStatus {
 	began := time.Now()
 	s.local.checkRoot()
 	if s.pair.Round(ctx) == nil {
@@ -148,7 +148,7 @@ func (s *folderSyncer) runRound(ctx context.Context) Report {
 }
 
 // settle carries out a decision, scans everything, and returns when no work is left that could be done soon.
-func (s *folderSyncer) settle(ctx context.Context, decision PauseDecision) (r Report, err error) {
+func (s *folderSyncer) settle(ctx context.Context, decision PausedSyncUserChoice) (r FolderStatus, err error) {
 	if !s.takeTurn(ctx) {
 		return r, errStopped
 	}
@@ -176,7 +176,7 @@ func (s *folderSyncer) settle(ctx context.Context, decision PauseDecision) (r Re
 }
 
 // applyDecision ends a pause. A round must first show that there is one.
-func (s *folderSyncer) applyDecision(ctx context.Context, decision PauseDecision) error {
+func (s *folderSyncer) applyDecision(ctx context.Context, decision PausedSyncUserChoice) error {
 	if decision == NoDecision {
 		return nil
 	}
@@ -193,8 +193,8 @@ func (s *folderSyncer) applyDecision(ctx context.Context, decision PauseDecision
 	}
 }
 
-func (s *folderSyncer) report() Report {
-	r := Report{Folder: s.Folder, PairReport: s.pair.Report(), Note: s.local.limitNote()}
+func (s *folderSyncer) report() FolderStatus {
+	r := FolderStatus{FolderConfig: s.FolderConfig, PairReport: s.pair.Report(), Note: s.local.limitNote()}
 	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.ShellQuote(s.Local))
 	for i := range r.Stuck {
 		r.Stuck[i].Path = forJSON(r.Stuck[i].Path)
@@ -222,7 +222,7 @@ func forJSON(name string) string {
 }
 
 // saveReport logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
-func (s *folderSyncer) saveReport(r Report) {
+func (s *folderSyncer) saveReport(r FolderStatus) {
 	defer clock.Wake(s.reported)
 
 	// Progress is left out, so that ordinary rounds give equal reports.

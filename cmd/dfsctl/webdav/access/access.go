@@ -41,8 +41,8 @@ const (
 	FileCostMin  = 4 << 10 // so that the limit also bounds the number of files
 )
 
-// Credential is a login or a link.
-type Credential struct {
+// LoginOrShareLink is a login or a link.
+type LoginOrShareLink struct {
 	Kind    GrantKind  `json:"kind"`
 	Name    string     `json:"name"`             // of a link: its id
 	Hash    string     `json:"hash,omitempty"`   // fast, because secrets are random and long; but see password.go
@@ -55,38 +55,40 @@ type Credential struct {
 	Used    int64      `json:"used_bytes,omitempty"`
 }
 
-// HasEnded reports whether c is a link whose time is over.
-func (c Credential) HasEnded(now time.Time) bool { return c.Kind.IsLink() && !now.Before(c.Until) }
+// HasEnded reports whether l is a link whose time is over.
+func (l LoginOrShareLink) HasEnded(now time.Time) bool {
+	return l.Kind.IsLink() && !now.Before(l.Until)
+}
 
-// NameWithin returns the name of c's path within a directory, if it lies there.
-func (c Credential) NameWithin(dir string) (name string, ok bool) {
-	name, err := filepath.Rel(dir, string(c.Path))
+// NameWithin returns the name of l's path within a directory, if it lies there.
+func (l LoginOrShareLink) NameWithin(dir string) (name string, ok bool) {
+	name, err := filepath.Rel(dir, string(l.Path))
 	return name, err == nil && filepath.IsLocal(name)
 }
 
-// Grants are the logins and links of a server.
-type Grants []Credential
+// LoginsAndShareLinks are the logins and links of a server.
+type LoginsAndShareLinks []LoginOrShareLink
 
 // FindLogin returns the login with this name and password. Phones capitalise names, so the case of the name is ignored.
-func (grants Grants) FindLogin(name, password string) (Credential, bool) {
-	login, ok := grants.findBySecret(password)
+func (l LoginsAndShareLinks) FindLogin(name, password string) (LoginOrShareLink, bool) {
+	login, ok := l.findBySecret(password)
 	return login, ok && login.Kind.IsLogin() && strings.EqualFold(login.Name, name)
 }
 
 // FindLink returns the link with this secret, even if it has ended or is IsProtected.
-func (grants Grants) FindLink(secret string) (Credential, bool) {
-	link, ok := grants.findBySecret(secret)
+func (l LoginsAndShareLinks) FindLink(secret string) (LoginOrShareLink, bool) {
+	link, ok := l.findBySecret(secret)
 	return link, ok && link.Kind.IsLink()
 }
 
-func (grants Grants) findBySecret(secret string) (Credential, bool) {
+func (l LoginsAndShareLinks) findBySecret(secret string) (LoginOrShareLink, bool) {
 	sum := []byte(hashSecret(secret))
-	for _, grant := range grants {
+	for _, grant := range l {
 		if secretHash, _, _ := strings.Cut(grant.Hash, ":"); subtle.ConstantTimeCompare(sum, []byte(secretHash)) == 1 {
 			return grant, true
 		}
 	}
-	return Credential{}, false
+	return LoginOrShareLink{}, false
 }
 
 func hashSecret(secret string) string {

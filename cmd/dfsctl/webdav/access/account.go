@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Account is a user of this machine. nil stands for the user of this process.
-type Account struct {
+// UnixAccount is a user of this machine. nil stands for the user of this process.
+type UnixAccount struct {
 	uid    int
 	groups []int // the first one is the primary group
 }
@@ -35,7 +35,7 @@ func inPasswd(u *user.User) bool {
 }
 
 // Lookup finds an account by its name, or takes it as UID:GID[,GID...]. Only root can use the accounts of others.
-func Lookup(text string) (*Account, error) {
+func Lookup(text string) (*UnixAccount, error) {
 	uid, gids, numeric := strings.Cut(text, ":")
 	words := append([]string{uid}, strings.Split(gids, ",")...)
 	if !numeric {
@@ -63,12 +63,12 @@ func Lookup(text string) (*Account, error) {
 	case ids[0]:
 		return nil, nil
 	case 0:
-		return &Account{ids[0], ids[1:]}, nil
+		return &UnixAccount{ids[0], ids[1:]}, nil
 	}
 	return nil, fault.New("account", fault.Permission, "only a server of root can act as %s", cli.Printable(text))
 }
 
-// AsProcess calls fn with the rights of the process, also within Account.Do.
+// AsProcess calls fn with the rights of the process, also within UnixAccount.Do.
 func AsProcess(fn func() error) error {
 	done := make(chan error)
 	go func() { done <- fn() }()

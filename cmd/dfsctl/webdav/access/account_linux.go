@@ -17,7 +17,7 @@ import (
 // new connections. Goroutines that fn starts have the rights of the process. Calls cannot be nested.
 //
 // The real user stays root, so the account can neither trace nor signal the thread.
-func (a *Account) Do(fn func() error) error {
+func (a *UnixAccount) Do(fn func() error) error {
 	if a == nil {
 		return fn()
 	}

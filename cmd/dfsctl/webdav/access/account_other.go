@@ -9,7 +9,7 @@ import (
 )
 
 // Do calls fn if a is the account of this process.
-func (a *Account) Do(fn func() error) error {
+func (a *UnixAccount) Do(fn func() error) error {
 	if a != nil {
 		return errors.ErrUnsupported
 	}

@@ -58,14 +58,14 @@ func linkHash(secret, password string) (string, error) {
 	return hashWithPassword(secret, randomText(26), normalizePassword(password))
 }
 
-// IsProtected reports whether c is a link with a password.
-func (c Credential) IsProtected() bool { return strings.Contains(c.Hash, ":") }
+// IsProtected reports whether l is a link with a password.
+func (l LoginOrShareLink) IsProtected() bool { return strings.Contains(l.Hash, ":") }
 
 // MatchesPassword checks the password of a protected link. It is slow.
-func (c Credential) MatchesPassword(secret, password string) bool {
+func (l LoginOrShareLink) MatchesPassword(secret, password string) bool {
 	matches := func(spelling string) bool {
-		sum, err := hashWithPassword(secret, strings.Split(c.Hash, ":")[1], spelling)
-		return err == nil && hmac.Equal([]byte(sum), []byte(c.Hash))
+		sum, err := hashWithPassword(secret, strings.Split(l.Hash, ":")[1], spelling)
+		return err == nil && hmac.Equal([]byte(sum), []byte(l.Hash))
 	}
 	password = normalizePassword(password)
 	earlier := norm.NFC.String(password) // releases up to 0.7.0 used the compiler's table
@@ -74,8 +74,8 @@ func (c Credential) MatchesPassword(secret, password string) bool {
 
 // Ticket returns the proof that a visitor has given the password of a protected link. Visitors do not know the salt, so
 // they cannot test passwords by making tickets.
-func (c Credential) Ticket(secret string) string {
-	mac := hmac.New(sha256.New, []byte(c.Hash))
+func (l LoginOrShareLink) Ticket(secret string) string {
+	mac := hmac.New(sha256.New, []byte(l.Hash))
 	mac.Write([]byte(secret))
 	return hex.EncodeToString(mac.Sum(nil))
 }

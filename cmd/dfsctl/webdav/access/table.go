@@ -26,37 +26,37 @@ const (
 	lockTimeout    = time.Minute
 )
 
-// GrantTable is the file of grants in a state directory.
-type GrantTable struct {
+// CredentialStore is the file of grants in a state directory.
+type CredentialStore struct {
 	Dir  string
-	last atomic.Pointer[cachedTable]
+	last atomic.Pointer[cachedCredentialFile]
 }
 
-type tableFile struct {
-	Schema int    `json:"schema"`
-	Rows   Grants `json:"rows"`
+type credentialFileJSON struct {
+	Schema int                 `json:"schema"`
+	Rows   LoginsAndShareLinks `json:"rows"`
 }
 
-// cachedTable is one version of the file.
-type cachedTable struct {
-	grants Grants
+// cachedCredentialFile is one version of the file.
+type cachedCredentialFile struct {
+	grants LoginsAndShareLinks
 	info   fs.FileInfo
 	file   *os.File // stays open, so that no later version gets its inode number
 }
 
-// Grants returns the present grants, which the caller must not change. A nil GrantTable has none.
-func (t *GrantTable) Grants() (Grants, error) {
-	if t == nil {
+// Grants returns the present grants, which the caller must not change. A nil CredentialStore has none.
+func (s *CredentialStore) Grants() (LoginsAndShareLinks, error) {
+	if s == nil {
 		return nil, nil
 	}
-	name := filepath.Join(t.Dir, fileName)
-	last := t.last.Load()
+	name := filepath.Join(s.Dir, fileName)
+	last := s.last.Load()
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
 	case err == nil && last != nil && os.SameFile(info, last.info) && info.Size() == last.info.Size() &&
-		info.ModTime().Equal(last.info.ModTime()) && t.last.Load() == last:
+		info.ModTime().Equal(last.info.ModTime()) && s.last.Load() == last:
 		return last.grants, nil
 	}
 
@@ -64,18 +64,18 @@ func (t *GrantTable) Grants() (Grants, error) {
 	if err != nil {
 		return nil, cli.Hint(fault.WrapKind("logins and links", fault.Other, err), "check %s", cli.Printable(name))
 	}
-	if old := t.last.Swap(next); old != nil {
+	if old := s.last.Swap(next); old != nil {
 		old.file.Close()
 	}
 	return next.grants, nil
 }
 
-func readTable(name string) (*cachedTable, error) {
+func readTable(name string) (*cachedCredentialFile, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	var doc tableFile
+	var doc credentialFileJSON
 	info, err := f.Stat()
 	if err == nil {
 		err = json.NewDecoder(f).Decode(&doc)
@@ -87,20 +87,20 @@ func readTable(name string) (*cachedTable, error) {
 		f.Close()
 		return nil, err
 	}
-	return &cachedTable{doc.Rows, info, f}, nil
+	return &cachedCredentialFile{doc.Rows, info, f}, nil
 }
 
 // update changes the grants durably.
-func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
+func (s *CredentialStore) update(change func(LoginsAndShareLinks) (LoginsAndShareLinks, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lockTimeout)
 	defer cancel()
-	lock, err := pidlock.TakeWithin(ctx, filepath.Join(t.Dir, "access.lock"))
+	lock, err := pidlock.TakeWithin(ctx, filepath.Join(s.Dir, "access.lock"))
 	if err != nil {
 		return err
 	}
 	defer lock.Release()
 
-	grants, err := t.Grants()
+	grants, err := s.Grants()
 	if err == nil {
 		grants, err = change(slices.Clone(grants))
 	}
@@ -108,18 +108,18 @@ func (t *GrantTable) update(change func(Grants) (Grants, error)) error {
 		return err
 	}
 
-	text, err := json.MarshalIndent(tableFile{schema, grants}, "", "  ")
+	text, err := json.MarshalIndent(credentialFileJSON{schema, grants}, "", "  ")
 	if err != nil {
 		return fault.WrapKind("logins and links", fault.Invalid, err)
 	}
-	return disk.Replace(t.Dir, fileName, append(text, '\n'))
+	return disk.Replace(s.Dir, fileName, append(text, '\n'))
 }
 
 // AddLogin stores a login, and returns its new password.
-func (t *GrantTable) AddLogin(login Credential) (password string, err error) {
+func (s *CredentialStore) AddLogin(login LoginOrShareLink) (password string, err error) {
 	password = NewPassword()
 	login.Hash = hashSecret(password)
-	return password, t.update(func(grants Grants) (Grants, error) {
+	return password, s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
 		if slices.ContainsFunc(grants, IsLoginNamed(login.Name)) {
 			return nil, fault.New("login", fault.Exist, "%s", login.Name)
 		}
@@ -128,13 +128,15 @@ func (t *GrantTable) AddLogin(login Credential) (password string, err error) {
 }
 
 // IsLoginNamed returns a test for the login with a name.
-func IsLoginNamed(name string) func(Credential) bool {
-	return func(r Credential) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
+func IsLoginNamed(name string) func(LoginOrShareLink) bool {
+	return func(r LoginOrShareLink) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
 }
 
 // AddLink stores a link, and returns its new id and secret. maker is the login that asks for it, or the zero
-// Credential. The password may be "".
-func (t *GrantTable) AddLink(link, maker Credential, password string, now time.Time) (id, secret string, err error) {
+// LoginOrShareLink. The password may be "".
+func (s *CredentialStore) AddLink(
+	link, maker LoginOrShareLink, password string, now time.Time,
+) (id, secret string, err error) {
 	if link.HasEnded(now) {
 		return "", "", fault.New("link", fault.Invalid, "its end must be in the future")
 	}
@@ -147,17 +149,21 @@ func (t *GrantTable) AddLink(link, maker Credential, password string, now time.T
 
 	link.Name = randomText(8)
 	link.Maker = maker.Name
-	return link.Name, secret, t.update(func(grants Grants) (Grants, error) {
+	return link.Name, secret, s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
 		// The login may have been removed since it was authenticated, and its links must not outlive it.
-		if link.Maker != "" && !slices.ContainsFunc(grants, func(o Credential) bool { return o.Hash == maker.Hash }) {
+		if link.Maker != "" && !slices.ContainsFunc(grants, func(o LoginOrShareLink) bool {
+			return o.Hash == maker.Hash
+		}) {
 			return nil, fault.New("link", fault.Refused, "the login has been removed")
 		}
-		grants = slices.DeleteFunc(grants, func(o Credential) bool { return o.HasEnded(now.Add(-endedRetention)) })
-		sibling := func(o Credential) bool { return o.Kind.IsLink() && o.Maker == link.Maker }
+		grants = slices.DeleteFunc(grants, func(o LoginOrShareLink) bool {
+			return o.HasEnded(now.Add(-endedRetention))
+		})
+		sibling := func(o LoginOrShareLink) bool { return o.Kind.IsLink() && o.Maker == link.Maker }
 
 		// At the limit, the maker's ended links make room before their retention is over.
 		if len(grants.Where(sibling)) >= linksMax {
-			grants = slices.DeleteFunc(grants, func(o Credential) bool { return sibling(o) && o.HasEnded(now) })
+			grants = slices.DeleteFunc(grants, func(o LoginOrShareLink) bool { return sibling(o) && o.HasEnded(now) })
 		}
 		if len(grants.Where(sibling)) >= linksMax {
 			return nil, fault.New("link", fault.Refused, "there are %d already; remove some", linksMax)
@@ -167,15 +173,17 @@ func (t *GrantTable) AddLink(link, maker Credential, password string, now time.T
 }
 
 // Where returns the grants that match.
-func (grants Grants) Where(match func(Credential) bool) Grants {
-	return slices.DeleteFunc(slices.Clone(grants), func(r Credential) bool { return !match(r) })
+func (l LoginsAndShareLinks) Where(match func(LoginOrShareLink) bool) LoginsAndShareLinks {
+	return slices.DeleteFunc(slices.Clone(l), func(r LoginOrShareLink) bool { return !match(r) })
 }
 
 // Remove removes the grants that match, and the links that such logins have made. It returns both.
-func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err error) {
-	err = t.update(func(grants Grants) (Grants, error) {
+func (s *CredentialStore) Remove(match func(LoginOrShareLink) bool) (removed LoginsAndShareLinks, err error) {
+	err = s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
 		matched := grants.Where(match)
-		isRemoved := func(r Credential) bool { return match(r) || slices.ContainsFunc(matched, IsLoginNamed(r.Maker)) }
+		isRemoved := func(r LoginOrShareLink) bool {
+			return match(r) || slices.ContainsFunc(matched, IsLoginNamed(r.Maker))
+		}
 		removed = grants.Where(isRemoved)
 		return slices.DeleteFunc(grants, isRemoved), nil
 	})
@@ -184,9 +192,9 @@ func (t *GrantTable) Remove(match func(Credential) bool) (removed Grants, err er
 
 // Charge adds bytes, which may be negative, to the count of an upload link. It fails with fault.NotExist if the link
 // has been removed.
-func (t *GrantTable) Charge(link Credential, bytes int64) error {
-	return t.update(func(grants Grants) (Grants, error) {
-		i := slices.IndexFunc(grants, func(r Credential) bool { return r.Hash == link.Hash })
+func (s *CredentialStore) Charge(link LoginOrShareLink, bytes int64) error {
+	return s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
+		i := slices.IndexFunc(grants, func(r LoginOrShareLink) bool { return r.Hash == link.Hash })
 		if i < 0 {
 			return nil, fault.New("link", fault.NotExist, "%s", link.Name)
 		}
@@ -196,8 +204,8 @@ func (t *GrantTable) Charge(link Credential, bytes int64) error {
 }
 
 // BindObjects gives links their objects, by their hashes. A link whose object is "" ends now.
-func (t *GrantTable) BindObjects(objects map[string]string, now time.Time) error {
-	return t.update(func(grants Grants) (Grants, error) {
+func (s *CredentialStore) BindObjects(objects map[string]string, now time.Time) error {
+	return s.update(func(grants LoginsAndShareLinks) (LoginsAndShareLinks, error) {
 		for i, r := range grants {
 			if object, found := objects[r.Hash]; object != "" {
 				grants[i].Object = object
