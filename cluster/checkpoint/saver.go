@@ -159,7 +159,7 @@ func (sv *Saver) Run(ctx context.Context) error {
 	defer copier.Wait()
 	copier.Go(func() { sv.runCopies(ctx) })
 
-	tick := clock.NewTicker(ctx, pollInterval)
+	tick := clock.NewAlignedTicker(ctx, pollInterval)
 	defer tick.Stop()
 	for polls, pause, requested := 0, 0, false; ; {
 		select {

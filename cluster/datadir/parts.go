@@ -248,7 +248,7 @@ const guardInterval = 500 * time.Millisecond
 // GuardParts checks that the data directory stays in place. A deleted file can be used while it is open, and disappears
 // when the process ends. So the peer must then stop promising durability.
 func (d *Dir) GuardParts(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, guardInterval)
+	tick := clock.NewAlignedTicker(ctx, guardInterval)
 	defer tick.Stop()
 	for {
 		if err := d.CheckInPlace(); err != nil {

@@ -77,7 +77,7 @@ func (b *outbox) offer(e admin.Event) {
 
 // Run logs this peer's events and reads those of the others, until ctx ends.
 func (b *ClusterBroadcaster) Run(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, stage.CheckInterval)
+	tick := clock.NewAlignedTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 
 	if err := b.Paths.load(); err != nil {

@@ -256,7 +256,7 @@ func (g *Gossip) Join(peers ...cluster.PeerID) int {
 
 // announceLoop sends the report whenever it has changed.
 func (g *Gossip) announceLoop(ctx context.Context, list *memberlist.Memberlist) {
-	tick := clock.NewTicker(ctx, g.opts.Refresh)
+	tick := clock.NewAlignedTicker(ctx, g.opts.Refresh)
 	defer tick.Stop()
 	for {
 		g.mu.Lock()
@@ -315,7 +315,7 @@ func (g *Gossip) lostMembers() []cluster.PeerID {
 func (g *Gossip) notifyLoop(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	tick := clock.NewTicker(ctx, g.opts.Probe)
+	tick := clock.NewAlignedTicker(ctx, g.opts.Probe)
 	defer tick.Stop()
 	for {
 		select {
@@ -336,7 +336,7 @@ func (g *Gossip) signalChange() { clock.Wake(g.hintsChanged) }
 
 // runEvery calls fn at once and then every d, until ctx ends.
 func runEvery(ctx context.Context, d time.Duration, fn func()) {
-	tick := clock.NewTicker(ctx, d)
+	tick := clock.NewAlignedTicker(ctx, d)
 	defer tick.Stop()
 	for {
 		fn()

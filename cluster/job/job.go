@@ -119,7 +119,7 @@ func (r *Runner) runJob(ctx context.Context, j *Job) {
 	}
 	wait := func(ctx context.Context) bool { return ctx.Err() == nil }
 	if j.Every > 0 {
-		tick := clock.NewTicker(ctx, j.Every)
+		tick := clock.NewAlignedTicker(ctx, j.Every)
 		defer tick.Stop()
 		wait = func(ctx context.Context) bool {
 			select {

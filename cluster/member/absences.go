@@ -67,7 +67,7 @@ func (a *AbsenceTracker) Wake() {
 func (a *AbsenceTracker) Run(ctx context.Context) error {
 	var tracker absence.Tracker
 	var changes joinLeaveDetector
-	tick := clock.NewTicker(ctx, stage.CheckInterval)
+	tick := clock.NewAlignedTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 
 	for lastCheck := time.Now(); ; lastCheck = time.Now() {

@@ -43,7 +43,7 @@ func (e *NewcomerExchange) Serve(
 
 // Run regularly asks who has joined, until ctx ends.
 func (e *NewcomerExchange) Run(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, newcomersInterval)
+	tick := clock.NewAlignedTicker(ctx, newcomersInterval)
 	defer tick.Stop()
 	for {
 		if from, ok := e.peerToAsk(); ok && !clock.OnStandby(ctx) { // a standby ends when the leader is lost

@@ -55,7 +55,7 @@ type StatusGossiper struct {
 // Run reports this peer's condition regularly to the others. It must never wait for the block store,
 // and not for long for the log, because everything that waits for these depends on presence.
 func (g *StatusGossiper) Run(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, stage.CheckInterval)
+	tick := clock.NewAlignedTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -106,7 +106,7 @@ func (g *Group) loadState(ctx context.Context) error {
 
 // loop drives the ticks until the replica ends.
 func (g *Group) loop(ctx, workCtx context.Context) error {
-	tick := clock.NewTicker(ctx, Tick)
+	tick := clock.NewAlignedTicker(ctx, Tick)
 	interval := Tick
 	defer tick.Stop()
 	ticks, last, steady := 0, time.Now(), false // used only in turns

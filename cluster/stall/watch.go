@@ -88,7 +88,7 @@ func (m *DiskMonitor) Run(ctx context.Context) error {
 		wg.Go(func() { p.run(ctx) })
 	}
 
-	tick := clock.NewTicker(ctx, pollInterval)
+	tick := clock.NewAlignedTicker(ctx, pollInterval)
 	defer tick.Stop()
 	var judge stallJudge
 	var answers chan peerDiskPollCounts // of the round in progress; nil: there is none

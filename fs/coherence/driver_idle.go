@@ -236,7 +236,7 @@ func (t *pausableTicker) setPaused(ctx context.Context, on bool) {
 	if on {
 		t.Stop()
 	} else if t.stopped {
-		t.AlignedTicker = clock.NewTicker(ctx, pollInterval)
+		t.AlignedTicker = clock.NewAlignedTicker(ctx, pollInterval)
 	}
 	t.stopped = on
 }

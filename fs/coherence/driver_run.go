@@ -35,7 +35,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	defer senders.Wait()
 	slots := make(chan struct{}, notifyMax)
 	quickSlots := make(chan struct{}, notifyMax)
-	tick := &pausableTicker{AlignedTicker: clock.NewTicker(ctx, pollInterval)}
+	tick := &pausableTicker{AlignedTicker: clock.NewAlignedTicker(ctx, pollInterval)}
 	defer tick.setPaused(ctx, true)
 
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.

@@ -160,7 +160,7 @@ func (d *Mount) awaitInherited(ctx context.Context) (bool, error) {
 		d.Early.server.(handoverCapableMount).KeepWaiting()
 	}
 
-	tick := clock.NewTicker(ctx, sleepPoll)
+	tick := clock.NewAlignedTicker(ctx, sleepPoll)
 	defer tick.Stop()
 	for !d.showsLastState() {
 		select {

@@ -81,7 +81,7 @@ func (d *Mount) reportEarlierRefusals(files []uint64) {
 
 // RunMarks keeps the files with stuck bytes marked, until ctx ends. They may wait for days, and meet a power cut.
 func (d *Mount) RunMarks(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, markInterval)
+	tick := clock.NewAlignedTicker(ctx, markInterval)
 	defer tick.Stop()
 	for clock.Await(ctx, tick.C) {
 		var files []meta.Ino

@@ -22,9 +22,9 @@ func (f *FS) Run(ctx context.Context) error {
 	f.tasks.begin()
 	f.checkSpace()
 
-	endsTicker := clock.NewTicker(ctx, delegationEndsInterval)
+	endsTicker := clock.NewAlignedTicker(ctx, delegationEndsInterval)
 	defer endsTicker.Stop()
-	idleTicker := clock.NewTicker(ctx, f.opts.Idle/4)
+	idleTicker := clock.NewAlignedTicker(ctx, f.opts.Idle/4)
 	defer idleTicker.Stop()
 
 	for {

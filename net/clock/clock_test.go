@@ -56,10 +56,10 @@ func TestBootGoesOn(t *testing.T) {
 func TestTickersTickTogether(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
-		a := NewTicker(t.Context(), every)
+		a := NewAlignedTicker(t.Context(), every)
 		defer a.Stop()
 		time.Sleep(every / 3)
-		b := NewTicker(t.Context(), 2*every)
+		b := NewAlignedTicker(t.Context(), 2*every)
 		for range 10 {
 			<-a.C
 			x, y := <-a.C, <-b.C
@@ -81,7 +81,7 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const every = 50 * time.Millisecond
 		start := time.Now()
-		tick := NewTicker(t.Context(), every)
+		tick := NewAlignedTicker(t.Context(), every)
 		defer tick.Stop()
 		for _, step := range []struct {
 			after time.Duration // since the last tick
@@ -101,7 +101,7 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 func TestStandbySlowsTickers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var s StandbyTickerSlower
-		tick := NewTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
+		tick := NewAlignedTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
 		defer tick.Stop()
 		s.Set(true)
 		if first := <-tick.C; (<-tick.C).Sub(first) != StandbyTick {

@@ -23,9 +23,9 @@ type AlignedTicker struct {
 	slowed bool // see Slowed
 }
 
-// NewTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys the
-// SuspendSimulator and the StandbyTickerSlower of ctx.
-func NewTicker(ctx context.Context, period time.Duration) *AlignedTicker {
+// NewAlignedTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys
+// the SuspendSimulator and the StandbyTickerSlower of ctx.
+func NewAlignedTicker(ctx context.Context, period time.Duration) *AlignedTicker {
 	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, freezer: freezerOf(ctx), last: time.Now()}
 	t.C = t.ticks
 	t.standby = standbyOf(ctx)
@@ -41,7 +41,7 @@ func NewTicker(ctx context.Context, period time.Duration) *AlignedTicker {
 // Ticks is a loop that runs at each tick of an AlignedTicker, until ctx ends.
 func Ticks(ctx context.Context, period time.Duration) func(yield func() bool) {
 	return func(yield func() bool) {
-		t := NewTicker(ctx, period)
+		t := NewAlignedTicker(ctx, period)
 		defer t.Stop()
 		for Await(ctx, t.C) {
 			if !yield() {

@@ -128,7 +128,7 @@ func (s *Service) Run(ctx context.Context) error {
 // repeat calls fn now and then every Options.Every, until ctx ends. On standby it does so just often enough for the
 // others to remember this peer.
 func (s *Service) repeat(ctx context.Context, fn func()) {
-	tick := clock.NewTicker(ctx, s.opts.Every)
+	tick := clock.NewAlignedTicker(ctx, s.opts.Every)
 	defer tick.Stop()
 	for last := (time.Time{}); ; {
 		if !clock.OnStandby(ctx) || time.Since(last) > forgetAfter/2 {

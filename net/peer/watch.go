@@ -17,7 +17,7 @@ import (
 
 // watchConns checks every connection at each tick. It pings, and closes connections that are dead, stuck or idle.
 func (n *Net) watchConns(ctx context.Context) {
-	tick := clock.NewTicker(ctx, n.opts.Ping)
+	tick := clock.NewAlignedTicker(ctx, n.opts.Ping)
 	defer tick.Stop()
 	var conns []*conn
 	last := n.clock()

@@ -165,7 +165,7 @@ func (s *sessionRenewer) run(ctx context.Context) {
 }
 
 func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
-	poll := clock.NewTicker(ctx, processPollInterval)
+	poll := clock.NewAlignedTicker(ctx, processPollInterval)
 	renew := time.NewTicker(renewInterval)
 	defer poll.Stop()
 	defer renew.Stop()

@@ -65,7 +65,7 @@ func (w *Worker) workLoop(ctx context.Context) {
 // workUntilIdle calls w.step whenever the list of tasks changes, or requestStep asks for it. While there are tasks,
 // it also calls w.step every second, because a change in the peers' loads can change which peer should take a task.
 func (w *Worker) workUntilIdle(ctx context.Context) {
-	tick := clock.NewTicker(ctx, reportInterval)
+	tick := clock.NewAlignedTicker(ctx, reportInterval)
 	defer tick.Stop()
 	for quietTicks, began := 0, w.clock(); ; {
 		select {

@@ -49,7 +49,7 @@ func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
 
 // run does the leader's short tasks while this peer leads, until ctx ends.
 func (l *leaderDuties) run(ctx context.Context) error {
-	tick := clock.NewTicker(ctx, stage.CheckInterval)
+	tick := clock.NewAlignedTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 	lastTick := time.Now()
 

@@ -85,7 +85,7 @@ func (m *Manager) awaitConfirmed(ctx context.Context) error {
 		return nil
 	}
 
-	tick := clock.NewTicker(ctx, statePollInterval)
+	tick := clock.NewAlignedTicker(ctx, statePollInterval)
 	defer tick.Stop()
 	for {
 		if err := m.mount.CutOff(); err != nil {

@@ -127,7 +127,7 @@ func streamChanges(w http.ResponseWriter, r *http.Request, daemon Daemon) {
 
 	var heartbeats <-chan time.Time
 	if !r.URL.Query().Has("quiet") {
-		tick := clock.NewTicker(r.Context(), heartbeatInterval)
+		tick := clock.NewAlignedTicker(r.Context(), heartbeatInterval)
 		defer tick.Stop()
 		heartbeats = tick.C
 	}
