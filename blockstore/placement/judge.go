@@ -30,8 +30,8 @@ type RedundancyChecker struct {
 	far []cluster.PeerID // see FarMembers
 }
 
-// NewSafetyJudge returns the judge of a cluster with these members.
-func NewSafetyJudge(members []cluster.Member) *RedundancyChecker {
+// NewRedundancyChecker returns the judge of a cluster with these members.
+func NewRedundancyChecker(members []cluster.Member) *RedundancyChecker {
 	j := &RedundancyChecker{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
 	hosts := map[string]int{}
 	zones := map[string]int{}
@@ -78,7 +78,7 @@ func JudgeOf(v cluster.View) *RedundancyChecker {
 	for i := range v.Peers {
 		members[i] = v.Peers[i].Member
 	}
-	return NewSafetyJudge(members)
+	return NewRedundancyChecker(members)
 }
 
 // WithAbsent returns the judge for promises to the user. It asks for as many copies as if the members that were

@@ -119,7 +119,7 @@ func (p *Pool) buildChains(
 func (p *Pool) addChain(
 	hops map[cluster.PeerID]*replicationChainHop, stores []*remote.Store, batch []*extentWriteProgress,
 ) {
-	chain := remote.NewChain(p.opts.Self, stores, extentsOf(batch))
+	chain := remote.NewReplicationChain(p.opts.Self, stores, extentsOf(batch))
 	if chain == nil {
 		return
 	}

@@ -21,8 +21,9 @@ type ReplicationChain struct {
 	data   [][]byte
 }
 
-// NewChain returns the chain from the peer self through the stores, or nil if the extents do not fit into one request.
-func NewChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent) *ReplicationChain {
+// NewReplicationChain returns the chain from the peer self through the stores, or nil if the extents do not fit into
+// one request.
+func NewReplicationChain(self cluster.PeerID, stores []*Store, extents []blockstore.Extent) *ReplicationChain {
 	if countFitting(extents) < len(extents) {
 		return nil
 	}

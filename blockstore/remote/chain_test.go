@@ -19,7 +19,7 @@ import (
 func chainTo(h peer.Handler, writer byte) *ReplicationChain {
 	stores := []*Store{New(safe{h}, cluster.PeerID{2}, Options{})}
 	extents := []blockstore.Extent{storetest.Extent(1, 3), storetest.Sealed(2, 200)}
-	return NewChain(cluster.PeerID{writer}, stores, extents)
+	return NewReplicationChain(cluster.PeerID{writer}, stores, extents)
 }
 
 func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {

@@ -40,7 +40,8 @@ func TestPartsFillLinkButNotItsQueue(t *testing.T) {
 			}), cluster.PeerID{2}, Options{})
 			for range 2 {
 				gaps = -1 // before the first part
-				if err := NewChain(cluster.PeerID{1}, []*Store{s}, extents).Feed(t.Context(), 0); err != nil {
+				if err := NewReplicationChain(cluster.PeerID{1}, []*Store{s}, extents).Feed(t.Context(),
+					0); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -232,7 +232,7 @@ type checksumCacheEntry struct {
 
 func (c *checksumCacheEntry) bytes() int64 { return 128 + 4*int64(len(c.sums)) }
 
-func newSumCache(limit int64) *checksumCache {
+func newChecksumCache(limit int64) *checksumCache {
 	return &checksumCache{limit: limit, order: list.New(), byAddr: map[recordAddr]*list.Element{}}
 }
 

@@ -286,8 +286,8 @@ var (
 func Open(dir string, opts Options) (*Store, error) {
 	s := &Store{opts: opts.withDefaults(), segments: map[uint64]*segmentFile{}, wakeCompactor: make(chan struct{}, 1),
 		pending: pendingIndexUpdates{}, flushing: pendingIndexUpdates{}, pace: writePacer{slice: sliceFirst}}
-	s.sums = newSumCache(s.opts.SumsBytes)
-	s.readCounts = newReadCounter()
+	s.sums = newChecksumCache(s.opts.SumsBytes)
+	s.readCounts = newHotExtentDetector()
 	s.SetCapacity(opts.Capacity)
 	s.hot = make(chan recordToPrefetch, hotQueue)
 	s.listsToComplete = make(chan *segmentFile, 1)

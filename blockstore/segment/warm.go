@@ -34,7 +34,7 @@ type extentReadCount struct {
 	reads int
 }
 
-func newReadCounter() *hotExtentDetector {
+func newHotExtentDetector() *hotExtentDetector {
 	return &hotExtentDetector{reads: map[blockstore.ID]*list.Element{}, order: list.New()}
 }
 

@@ -86,7 +86,7 @@ func TestReadAhead(t *testing.T) {
 		t.Errorf("%d bytes, want the extent's %d once more, as it may have been forgotten", warmed, len(large.Data))
 	}
 
-	h := newReadCounter()
+	h := newHotExtentDetector()
 	for i := range 10 * hotReads * (hotMax + 1) {
 		if n := i % (hotMax + 1); h.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {
 			t.Fatal("scattered reads made an extent hot")

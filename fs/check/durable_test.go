@@ -18,7 +18,7 @@ func pids(ns ...byte) (ids []cluster.PeerID) {
 }
 
 func TestWhyAnExtentIsUnsafe(t *testing.T) {
-	judge := placement.NewSafetyJudge([]cluster.Member{
+	judge := placement.NewRedundancyChecker([]cluster.Member{
 		{ID: pid(1), Zone: "house"}, {ID: pid(2), Zone: "house"}, {ID: pid(3), Zone: "garage"},
 		{ID: pid(4), State: cluster.Lost},
 	})

@@ -34,7 +34,7 @@ func TestTheLogMeetsALayout(t *testing.T) {
 			ids = append(ids, cluster.PeerID{byte(i + 1)})
 			members = append(members, cluster.Member{ID: ids[i], Zone: c.zones[i : i+1], Host: c.hosts[i : i+1]})
 		}
-		if got := majoritiesMeet(placement.NewSafetyJudge(members), c.goal, ids[c.self],
+		if got := majoritiesMeet(placement.NewRedundancyChecker(members), c.goal, ids[c.self],
 			ids[:c.voters]); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}

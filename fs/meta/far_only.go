@@ -52,7 +52,7 @@ var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
 
 func (a *opApplier) newJudge() (*placement.RedundancyChecker, error) {
 	members, err := state.NewView(a.tx).Members()
-	return placement.NewSafetyJudge(members), err
+	return placement.NewRedundancyChecker(members), err
 }
 
 func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
@@ -121,7 +121,7 @@ func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, j *placeme
 // although the near peers have all other data. That also decides for shared blocks, whose records are unknown.
 func (v *MaintenanceQueryView) OnlyInFarStates() (func(InodeExtentPair) bool, error) {
 	members, err := state.NewView(v.r).Members()
-	far := placement.NewSafetyJudge(members).FarMembers()
+	far := placement.NewRedundancyChecker(members).FarMembers()
 	var near []cluster.PeerID
 	for _, m := range members {
 		if m.State != cluster.Dead && m.State != cluster.Lost && !slices.Contains(far, m.ID) {

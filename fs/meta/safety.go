@@ -15,7 +15,7 @@ func (v *MaintenanceQueryView) Judge() (*placement.RedundancyChecker, error) {
 		if err != nil {
 			return nil, err
 		}
-		v.judge = placement.NewSafetyJudge(members)
+		v.judge = placement.NewRedundancyChecker(members)
 	}
 	return v.judge, nil
 }

@@ -151,7 +151,7 @@ func (s *Store) open() error {
 		current, encrypted = next, next != current
 	}
 
-	s.gen, err = openGeneration(current, s.options, encrypted)
+	s.gen, err = openRefCountedDB(current, s.options, encrypted)
 	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) && s.hasOtherKey() {
 		return fault.New("kv open", fault.Refused, "%s is encrypted with another key", s.dir)
 	}
@@ -215,7 +215,7 @@ func (s *Store) pickGeneration() (string, error) {
 
 func (s *Store) generationDir(n int) string { return filepath.Join(s.dir, fmt.Sprintf("%06d", n)) }
 
-func openGeneration(dir string, opts Options, encrypted bool) (gen *refCountedDB, err error) {
+func openRefCountedDB(dir string, opts Options, encrypted bool) (gen *refCountedDB, err error) {
 	if gen, err = openWith(dir, opts, encrypted, func(*bdg.Options) {}); err == nil {
 		gen.idle.start(gen, func() error { return opts.checkSpace(0) })
 	}
@@ -356,7 +356,7 @@ func (s *Store) Wipe() error {
 // openEmpty creates a generation whose name is durable.
 func (s *Store) openEmpty(dir string) (*refCountedDB, error) {
 	encrypted := s.options.wantsKey()
-	gen, err := openGeneration(dir, s.options, encrypted)
+	gen, err := openRefCountedDB(dir, s.options, encrypted)
 	if err != nil {
 		return nil, err
 	}

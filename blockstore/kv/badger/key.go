@@ -88,7 +88,7 @@ func appendChecksum(b []byte) []byte {
 // encryptOld copies the plain database in dir into an encrypted one, and returns that one's directory. If there is no
 // room, the store stays plain until the next start.
 func (s *Store) encryptOld(dir string) (string, error) {
-	old, err := openGeneration(dir, s.options, false)
+	old, err := openRefCountedDB(dir, s.options, false)
 	if err != nil {
 		return "", err
 	}
@@ -137,7 +137,7 @@ func (s *Store) Encrypt() error {
 		return err
 	}
 
-	next, err := openGeneration(dir, s.options, true)
+	next, err := openRefCountedDB(dir, s.options, true)
 	if err == nil {
 		err = s.writeKeyMark()
 	}

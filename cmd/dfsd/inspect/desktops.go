@@ -78,5 +78,5 @@ func canHoldAll(desktops, servers []cluster.Member, layout placement.Layout) boo
 	for _, m := range desktops {
 		ids = append(ids, m.ID)
 	}
-	return placement.NewSafetyJudge(slices.Concat(servers, desktops)).Verdict(layout.Goal(), ids).Safe()
+	return placement.NewRedundancyChecker(slices.Concat(servers, desktops)).Verdict(layout.Goal(), ids).Safe()
 }
