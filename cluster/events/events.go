@@ -19,8 +19,8 @@ type RecentRing struct {
 	outbox *outbox
 }
 
-// NewList returns an empty list. Its events wait for a ClusterBroadcaster, which may be created much later.
-func NewList() *RecentRing {
+// NewRecentRing returns an empty list. Its events wait for a ClusterBroadcaster, which may be created much later.
+func NewRecentRing() *RecentRing {
 	return &RecentRing{outbox: &outbox{queue: make(chan admin.Event, queueMax), periods: map[string]rateLimitWindow{}}}
 }
 

@@ -84,7 +84,7 @@ func Create(key ed25519.PrivateKey, now func() time.Time) (*Identity, *CA, error
 	if err != nil {
 		return nil, nil, err
 	}
-	i, err := New(id, id.Name(), NewSecret(), key, ca.Cert.Raw, leaf, now)
+	i, err := New(id, id.Name(), NewClusterSecret(), key, ca.Cert.Raw, leaf, now)
 	return i, ca, err
 }
 

@@ -259,7 +259,7 @@ func TestClusterNamesAreStable(t *testing.T) {
 }
 
 func TestWrappedKeyNeedsSecretAndCluster(t *testing.T) {
-	s := identity.NewSecret()
+	s := identity.NewClusterSecret()
 	c := identity.NewClusterID()
 	key := newKey(t)
 	wrapped := identity.WrapKey(s, c, key)
@@ -274,7 +274,10 @@ func TestWrappedKeyNeedsSecretAndCluster(t *testing.T) {
 		t.Error("the same key is wrapped the same way twice")
 	}
 	for name, f := range map[string]func() error{
-		"another secret": func() error { _, err := identity.UnwrapKey(identity.NewSecret(), c, wrapped); return err },
+		"another secret": func() error {
+			_, err := identity.UnwrapKey(identity.NewClusterSecret(), c, wrapped)
+			return err
+		},
 		"another cluster": func() error {
 			_, err := identity.UnwrapKey(s, identity.NewClusterID(), wrapped)
 			return err

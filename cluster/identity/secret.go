@@ -19,8 +19,8 @@ import (
 // conversion to [32]byte does.
 type ClusterSecret [32]byte
 
-// NewSecret returns a random secret.
-func NewSecret() (s ClusterSecret) {
+// NewClusterSecret returns a random secret.
+func NewClusterSecret() (s ClusterSecret) {
 	rand.Read(s[:])
 	return s
 }

@@ -17,7 +17,7 @@ func TestWrapFor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		key := identity.NewSecret()
+		key := identity.NewClusterSecret()
 		wrapped, err := identity.WrapFor(id.PublicKey(), id.Cluster, 3, key)
 		if err != nil {
 			t.Fatal(err)

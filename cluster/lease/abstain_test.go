@@ -7,7 +7,7 @@ func TestAbstainingMountDelaysNothing(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	h.Abstain(true)
 	grant(t, tab, h, id(1), 0, 5)
 	if _, due := h.NextReport(0); due {
@@ -18,7 +18,7 @@ func TestAbstainingMountDelaysNothing(t *testing.T) {
 		t.Fatalf("released %+v of 8, and the holder is %v", r, h.State(0))
 	}
 	h.Abstain(false)
-	h.SetAcked(NewIndexSet(8, nil), nil)
+	h.SetAcked(NewLogIndexSet(8, nil), nil)
 	grant(t, tab, h, id(1), moment, 8)
 	if h.State(moment) != Held {
 		t.Fatalf("the holder is %v", h.State(moment))

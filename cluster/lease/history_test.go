@@ -92,7 +92,7 @@ func (w *simulation) step() {
 	case 2:
 		i := w.rng.IntN(len(w.holders))
 		w.holders[i].SnapshotInstalled(w.commit)
-		w.seen[i] = NewIndexSet(w.commit, nil)
+		w.seen[i] = NewLogIndexSet(w.commit, nil)
 	}
 	if w.long {
 		w.vary()
@@ -105,7 +105,7 @@ func (w *simulation) step() {
 
 	for i, h := range w.holders {
 		if h.State(w.now) == Lost && w.rng.IntN(4) == 0 {
-			w.seen[i] = NewIndexSet(w.commit, nil) // the caches are dropped
+			w.seen[i] = NewLogIndexSet(w.commit, nil) // the caches are dropped
 			h.SetAcked(w.seen[i], nil)
 			h.Rejoin()
 		}

@@ -205,7 +205,7 @@ func (h *Holder) SnapshotInstalled(index uint64) {
 	if h.state == Held || (h.state != Lost && h.mounted) {
 		h.loseLease()
 	}
-	h.acked = NewIndexSet(index, nil)
+	h.acked = NewLogIndexSet(index, nil)
 }
 
 // EntriesUndone records that uncommitted entries were removed from this peer's log, because a snapshot will replace

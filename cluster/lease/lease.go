@@ -96,12 +96,12 @@ func (s LogIndexSet) Has(index uint64) bool {
 func (s LogIndexSet) union(t LogIndexSet) LogIndexSet {
 	all := append(slices.Clone(s.Above), t.Above...)
 	slices.Sort(all)
-	return NewIndexSet(max(s.Prefix, t.Prefix), slices.Compact(all))
+	return NewLogIndexSet(max(s.Prefix, t.Prefix), slices.Compact(all))
 }
 
-// NewIndexSet returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and
-// without repeats. NewIndexSet takes ownership of it.
-func NewIndexSet(prefix uint64, above []uint64) LogIndexSet {
+// NewLogIndexSet returns the set of all indexes up to prefix, and of those in the slice. The slice must be sorted and
+// without repeats. NewLogIndexSet takes ownership of it.
+func NewLogIndexSet(prefix uint64, above []uint64) LogIndexSet {
 	n := 0
 	for n < len(above) && above[n] <= prefix+1 {
 		prefix = max(prefix, above[n])

@@ -50,7 +50,7 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
 	if s := h.State(0); s != Held {
 		t.Fatalf("state %v after a grant", s)
@@ -59,7 +59,7 @@ func TestReleaseWaitsForHolder(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 5 {
 		t.Fatalf("released %+v while the holder has seen 5 of 8", r)
 	}
-	h.SetAcked(NewIndexSet(6, []uint64{8}), nil)
+	h.SetAcked(NewLogIndexSet(6, []uint64{8}), nil)
 	r, _ := h.NextReport(moment)
 	tab.HandleReport(moment, id(1), r)
 	if got, _ := tab.Released(); !reflect.DeepEqual(got, LogIndexSet{6, []uint64{8}}) {
@@ -71,7 +71,7 @@ func TestSilentHolderDelaysReleaseForOneLease(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(1, nil), nil)
+	h.SetAcked(NewLogIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	tab.Committed(moment, 2, 1)
 	pass(tab, h.Until()+time.Millisecond, 2)
@@ -99,7 +99,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(1, nil), nil)
+	h.SetAcked(NewLogIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	tab.Committed(0, 2, 1)
 	now := time.Duration(0)
@@ -126,7 +126,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 			t.Fatalf("%+v of %d is released: the others wait for a mount that acknowledges no change", r, commit)
 		}
 	}
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	if l := grant(t, tab, h, id(1), now, 5); len(l) != 1 || h.State(now) != Held {
 		t.Fatalf("not granted once it has caught up: %+v, %v", l, h.State(now))
 	}
@@ -136,7 +136,7 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 func TestStuckJoinerDelaysOneRelease(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	now := time.Duration(0)
 	tab.Committed(now, 6, 1)
 	grant(t, tab, h, id(1), now, 6)
@@ -159,10 +159,10 @@ func TestOldLeaseIsRefused(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 1, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(1, nil), nil)
+	h.SetAcked(NewLogIndexSet(1, nil), nil)
 	grant(t, tab, h, id(1), 0, 1)
 	pass(tab, ages, 1) // the leader has dropped the lease
-	tab.HandleReport(ages, id(1), RenewalAndAckReport{Lease: 1, Seq: 9, Holding: true, Seen: NewIndexSet(1, nil)})
+	tab.HandleReport(ages, id(1), RenewalAndAckReport{Lease: 1, Seq: 9, Holding: true, Seen: NewLogIndexSet(1, nil)})
 	if l := tab.TakeGrants(); len(l) != 0 {
 		t.Fatalf("letters %+v by a leader that may have been replaced", l)
 	}
@@ -178,7 +178,7 @@ func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(6, nil), nil)
+	h.SetAcked(NewLogIndexSet(6, nil), nil)
 	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
 		t.Fatalf("granted at 6 of 7: %+v", l)
 	}
@@ -186,7 +186,7 @@ func TestJoinerIsGrantedOnceCaughtUp(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 6 && r.Prefix != 7 {
 		t.Fatalf("released %+v: the joiner is in the wait set", r)
 	}
-	h.SetAcked(NewIndexSet(8, nil), nil)
+	h.SetAcked(NewLogIndexSet(8, nil), nil)
 	if l := grant(t, tab, h, id(1), moment, 8); len(l) != 1 {
 		t.Fatalf("not granted after catching up: %+v", l)
 	}
@@ -196,7 +196,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 	for _, removedLately := range []bool{false, true} {
 		tab := shortTable(0, []cluster.PeerID{id(1), id(2)}, removedLately)
 		tab.Committed(0, 4, 2)
-		tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Holding: true, Seen: NewIndexSet(4, nil)})
+		tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Holding: true, Seen: NewLogIndexSet(4, nil)})
 		if r, _ := tab.Released(); r.Prefix != 0 {
 			t.Fatal("released before every member reported")
 		}
@@ -213,7 +213,7 @@ func TestNewLeaderWaitsForReportsOrOneLease(t *testing.T) {
 
 func TestNoGrantBeforeFirstEntryOfTerm(t *testing.T) {
 	tab := shortTable(0, nil, false)
-	tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Seq: 1, Seen: NewIndexSet(9, nil)})
+	tab.HandleReport(0, id(1), RenewalAndAckReport{Lease: 1, Seq: 1, Seen: NewLogIndexSet(9, nil)})
 	if _, ok := tab.NextRound(0); ok {
 		t.Fatal("a round before the own-term entry is committed")
 	}
@@ -289,7 +289,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 		t.Fatal("Prepared succeeds without a lease")
 	}
 
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	r, _ := h.NextReport(moment)
 	h.HandleGrant(moment, Grant{Lease: 7, Seq: r.Seq})
 	a := id(1)
@@ -325,7 +325,7 @@ func TestPreparedChangeIsReleasedOnCommit(t *testing.T) {
 	}
 
 	// The leader knows already: the holder repeats its report only if the release does not come.
-	h.SetAcked(NewIndexSet(7, nil), nil)
+	h.SetAcked(NewLogIndexSet(7, nil), nil)
 	if r, due := h.NextReport(moment + 1); due {
 		t.Fatalf("%+v", r)
 	}
@@ -358,11 +358,11 @@ func TestSnapshotCountsOnceCachesAreDropped(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
 	tab.Committed(0, 9, 1)
 	h.SnapshotInstalled(9)
-	h.SetAcked(NewIndexSet(9, nil), nil)
+	h.SetAcked(NewLogIndexSet(9, nil), nil)
 	r, _ := h.NextReport(moment)
 	tab.HandleReport(moment, id(1), r)
 	if got, _ := tab.Released(); got.Prefix != 5 {
@@ -386,14 +386,14 @@ func TestUndonePreparedChangeEndsLease(t *testing.T) {
 		tab := shortTable(0, nil, false)
 		tab.Committed(0, 5, 1)
 		h := NewHolder(true, 1)
-		h.SetAcked(NewIndexSet(5, nil), nil)
+		h.SetAcked(NewLogIndexSet(5, nil), nil)
 		grant(t, tab, h, id(1), 0, 5)
 		if c.early > 0 {
 			if _, ok := h.AnnouncePrepared(0, c.early, 1); !ok {
 				t.Fatal("no lease")
 			}
 		}
-		h.SetAcked(NewIndexSet(c.acked, nil), nil)
+		h.SetAcked(NewLogIndexSet(c.acked, nil), nil)
 		h.EntriesUndone()
 		if h.State(0) != c.want {
 			t.Errorf("announced %d early, has %d: %v, want %v", c.early, c.acked, h.State(0), c.want)
@@ -405,7 +405,7 @@ func TestNewLeaderWaitsForMountWithoutLeaseButWithCaches(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 5, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	grant(t, tab, h, id(1), 0, 5)
 	h.SnapshotInstalled(9)
 	next := shortTable(moment, []cluster.PeerID{id(1)}, false)
@@ -428,7 +428,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 10_000, 1)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	if l := grant(t, tab, h, id(1), 0, 10_000); len(l) != 0 {
 		t.Fatalf("granted: %+v", l)
 	}
@@ -436,7 +436,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 	if r, _ := tab.Released(); r.Prefix != 10_001 {
 		t.Fatalf("released %+v: the others wait for a peer that is far behind", r)
 	}
-	h.SetAcked(NewIndexSet(10_001, nil), nil)
+	h.SetAcked(NewLogIndexSet(10_001, nil), nil)
 	if l := grant(t, tab, h, id(1), moment, 10_001); len(l) != 1 {
 		t.Fatal("not granted once it has caught up")
 	}
@@ -446,7 +446,7 @@ func TestLaggingJoinerDelaysNoRelease(t *testing.T) {
 func TestStoppedLeaderAsksQuorumBeforeRelease(t *testing.T) {
 	tab := shortTable(0, []cluster.PeerID{id(1)}, false)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(5, nil), nil)
+	h.SetAcked(NewLogIndexSet(5, nil), nil)
 	tab.Committed(0, 5, 5)
 	grant(t, tab, h, id(1), 0, 5)
 	tab.Committed(moment, 6, 5)
@@ -476,11 +476,11 @@ func TestJoinerNeedsADelegatedEntry(t *testing.T) {
 		t.Fatalf("waits for %v, %v", holders, ok)
 	}
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(7, nil), nil)
+	h.SetAcked(NewLogIndexSet(7, nil), nil)
 	if l := grant(t, tab, h, id(1), 0, 7); len(l) != 0 {
 		t.Fatalf("granted at 7, and 8 may be released: %+v", l)
 	}
-	h.SetAcked(NewIndexSet(8, nil), nil)
+	h.SetAcked(NewLogIndexSet(8, nil), nil)
 	if l := grant(t, tab, h, id(1), moment, 7); len(l) != 1 {
 		t.Fatalf("not granted at 8: %+v", l)
 	}
@@ -502,7 +502,7 @@ func TestLeaseEndsWithAPreparedEntryOfAnEarlierLeader(t *testing.T) {
 	tab := shortTable(0, nil, false)
 	tab.Committed(0, 7, 3)
 	h := NewHolder(true, 1)
-	h.SetAcked(NewIndexSet(7, nil), nil)
+	h.SetAcked(NewLogIndexSet(7, nil), nil)
 	h.HandleGrant(0, grant(t, tab, h, id(1), 0, 7)[0].Grant)
 	if _, ok := h.AnnouncePrepared(0, 8, 2); !ok {
 		t.Fatal("no lease")
@@ -535,14 +535,14 @@ func TestRenewalsStayWithTicks(t *testing.T) {
 // A new note is sent at once. A repeated note waits for the renewal, unless the kernel has acknowledged more.
 func TestRepeatedNoteWaitsForRenewal(t *testing.T) {
 	h := NewHolder(true, 1)
-	h.HandleRelease(AllAckedChangesNotice{NewIndexSet(9, nil)})
+	h.HandleRelease(AllAckedChangesNotice{NewLogIndexSet(9, nil)})
 	h.NextReport(0)
 	for _, step := range []struct {
 		seen uint64
 		note string
 		due  bool
 	}{{5, "a", true}, {5, "b", true}, {6, "b", true}, {6, "b", false}} {
-		h.SetAcked(NewIndexSet(step.seen, nil), []byte(step.note))
+		h.SetAcked(NewLogIndexSet(step.seen, nil), []byte(step.note))
 		if r, due := h.NextReport(1); due != step.due || (due && string(r.Note) != step.note) {
 			t.Errorf("%+v: due %v, %+v", step, due, r)
 		}
@@ -561,7 +561,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 	tab.Committed(0, 1, 1)
 	for n := range byte(2) {
 		h := NewHolder(true, 1)
-		h.SetAcked(NewIndexSet(1, nil), nil)
+		h.SetAcked(NewLogIndexSet(1, nil), nil)
 		grant(t, tab, h, id(n+1), 0, 1)
 	}
 	if !tab.IsSteady(RenewInterval) || tab.IsSteady(Length-2*RenewInterval) {
@@ -570,7 +570,7 @@ func TestHasAllRenewalsAndSteady(t *testing.T) {
 	}
 	for n := range byte(2) {
 		tab.HandleReport(RenewInterval, id(n+1),
-			RenewalAndAckReport{Lease: 1, Seq: 2, Holding: true, Seen: NewIndexSet(1, nil)})
+			RenewalAndAckReport{Lease: 1, Seq: 2, Holding: true, Seen: NewLogIndexSet(1, nil)})
 		if tab.HasAllRenewals() != (n == 1) {
 			t.Errorf("after %d of 2 renewals all ask: %v", n+1, tab.HasAllRenewals())
 		}

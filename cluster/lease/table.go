@@ -172,7 +172,7 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, repor
 // The caller must have checked that the entry at ack.Index is of this leader's term, and so is in the leader's log.
 func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, ack EarlyInvalidationAck) {
 	if h := t.holders[from]; h != nil && h.lease == ack.Lease && h.granted {
-		h.acked = h.acked.union(NewIndexSet(ack.Index, nil))
+		h.acked = h.acked.union(NewLogIndexSet(ack.Index, nil))
 		t.advance(now)
 	}
 }
@@ -428,7 +428,7 @@ func (t *HolderTable) advance(now time.Duration) {
 	for _, h := range t.holders {
 		sets = append(sets, h.acked)
 	}
-	next := NewIndexSet(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
+	next := NewLogIndexSet(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
 
 	// A released change stays released, even if a new holder has not acknowledged it yet.
 	next = next.union(t.released)

@@ -26,10 +26,10 @@ func TestUnseen(t *testing.T) {
 		table.RoundConfirmed(now, round, 20)
 	}
 	table.Committed(now, 20, 10)
-	renew(a, NewIndexSet(20, nil))
-	renew(b, NewIndexSet(12, []uint64{15}))
+	renew(a, NewLogIndexSet(20, nil))
+	renew(b, NewLogIndexSet(12, []uint64{15}))
 	now += ClockSlack + 1
-	renew(a, NewIndexSet(20, nil))
+	renew(a, NewLogIndexSet(20, nil))
 	confirm()
 	check("it has never reported in this term", dead, 11)
 	check("it has a lease", b, 0)

@@ -57,7 +57,7 @@ func rewrap(id *identity.Identity, v state.View, add bool) (fact state.RewrapKey
 	}
 	fact.Generation++
 
-	wrappingKey := identity.NewSecret()
+	wrappingKey := identity.NewClusterSecret()
 	for _, m := range members {
 		wrapped, err := identity.WrapFor(m.Key, id.Cluster, fact.Generation, wrappingKey)
 		if err != nil {

@@ -55,7 +55,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	apply(dueKeysFact(id, view()))
 	nothingIsDue()
 
-	id.Secret = identity.NewSecret() // it opens nothing any more
+	id.Secret = identity.NewClusterSecret() // it opens nothing any more
 	if after, err := keyring.DataKeys(id, view()); err != nil || len(before) != 2 || !maps.Equal(before, after) {
 		t.Errorf("%d keys became %d other ones: %v", len(before), len(after), err)
 	}

@@ -41,7 +41,7 @@ type Fix struct {
 func (u UnixIDRegistry) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
 	var split []Conflict
 	for _, k := range []Kind{User, Group} {
-		t := newNumberTable(k, machines, u)
+		t := newUIDAssignmentTable(k, machines, u)
 		conflicts = append(conflicts, t.shared...)
 		split = append(split, t.split...)
 		for i, m := range machines {
@@ -96,7 +96,7 @@ type uidAssignmentTable struct {
 	shared, split []Conflict
 }
 
-func newNumberTable(k Kind, machines []MachineLogins, reg UnixIDRegistry) *uidAssignmentTable {
+func newUIDAssignmentTable(k Kind, machines []MachineLogins, reg UnixIDRegistry) *uidAssignmentTable {
 	t := &uidAssignmentTable{kind: k, number: map[string]uint32{}, person: map[uint32]string{},
 		invented: map[string]bool{}}
 	used := map[uint32]bool{}

@@ -227,7 +227,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		hurried:            map[cluster.PeerID]bool{},
 
 		proposed:  map[cluster.PeerID]uint64{},
-		matches:   newMatchTracker(),
+		matches:   newRelayedAckTracker(),
 		lateSync:  deferredFsyncState{settled: log.Last()},
 		idle:      idleState{began: now, lastDoze: -1},
 		idlePeers: leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
@@ -511,7 +511,7 @@ func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 		if install.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
 			c.lastRemoval = now
 		}
-		c.kernelAcked = lease.NewIndexSet(max(install.Index, c.kernelAcked.Prefix), nil)
+		c.kernelAcked = lease.NewLogIndexSet(max(install.Index, c.kernelAcked.Prefix), nil)
 		c.emptyEntries = nil
 		c.holder.SnapshotInstalled(c.kernelAcked.Prefix)
 	}

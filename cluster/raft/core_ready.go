@@ -223,7 +223,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.ackedToLeader = 0
 		c.preparedLogged = false
 		c.heartbeatTick = c.ticks
-		c.matches = newMatchTracker()
+		c.matches = newRelayedAckTracker()
 	}
 
 	if newlyLeading {

@@ -331,7 +331,7 @@ func TestLeasesAndReleases(t *testing.T) {
 
 		r0, r1 := c.all[0], c.all[1]
 		acked := func(r *replica, index uint64) {
-			r.KernelAcked(lease.NewIndexSet(index, nil))
+			r.KernelAcked(lease.NewLogIndexSet(index, nil))
 			r.SendNote([]byte("note"))
 		}
 		for i, r := range c.all {

@@ -49,7 +49,7 @@ func (c *Core) updateHolder() {
 
 	above := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)
 	slices.Sort(above)
-	acked := lease.NewIndexSet(c.kernelAcked.Prefix, slices.Compact(above))
+	acked := lease.NewLogIndexSet(c.kernelAcked.Prefix, slices.Compact(above))
 	for len(c.emptyEntries) > 0 && c.emptyEntries[0] <= acked.Prefix {
 		c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, min(acked.Prefix, c.emptyEntries[0]))
 		c.emptyEntries = c.emptyEntries[1:]

@@ -21,7 +21,7 @@ type relayedAckTracker struct {
 	proposed map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
 }
 
-func newMatchTracker() relayedAckTracker {
+func newRelayedAckTracker() relayedAckTracker {
 	return relayedAckTracker{map[uint64]uint64{}, map[cluster.PeerID]uint64{}}
 }
 

@@ -173,7 +173,7 @@ func (c *Core) takeShortcut() {
 	}
 	isAwaited := func(h leaseHolder) bool { return c.lacksAck(cond, h) }
 	if c.applied >= cond.index && cond.releases && !slices.ContainsFunc(cond.holders, isAwaited) {
-		c.holder.HandleRelease(lease.AllAckedChangesNotice{Released: lease.NewIndexSet(cond.index, nil)})
+		c.holder.HandleRelease(lease.AllAckedChangesNotice{Released: lease.NewLogIndexSet(cond.index, nil)})
 		c.shortcut.conditions = nil
 	}
 }

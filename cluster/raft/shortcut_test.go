@@ -19,7 +19,7 @@ func (r *replica) mount(far bool) {
 	r.opts.Far = func(cluster.PeerID) bool { return far }
 	r.opts.OnApplied = func(index uint64) {
 		g := r.Group
-		time.AfterFunc(slow, func() { g.KernelAcked(lease.NewIndexSet(index, nil)) })
+		time.AfterFunc(slow, func() { g.KernelAcked(lease.NewLogIndexSet(index, nil)) })
 	}
 	r.opts.OnPrepared = func(id uint64) {
 		g := r.Group

@@ -107,7 +107,7 @@ func (r *simReplica) Applied(e *raft.Entry) {
 // ack makes the kernel acknowledge all entries up to index.
 func (r *simReplica) ack(index uint64) {
 	r.acked = index
-	r.Core.KernelAcked(r.Clock(), lease.NewIndexSet(index, nil))
+	r.Core.KernelAcked(r.Clock(), lease.NewLogIndexSet(index, nil))
 }
 
 // ackPrepared makes the kernel acknowledge the prepared entry, once it has acknowledged all earlier ones.

@@ -148,7 +148,7 @@ type entryApplier struct {
 // that only a later version of dfs knows the proposal.
 func (e *entryApplier) applyProposal(opNumber uint32, p raft.Proposal) ([]byte, error) {
 	propCtx := ProposalContext{Index: e.index, Op: opNumber, Session: p.Session, Time: p.Time}
-	tx := newProposalTx(e.tx)
+	tx := newProposalWriteOverlay(e.tx)
 	session, known, err := readSession(tx, p.Session)
 	if err != nil {
 		return nil, err
@@ -189,7 +189,7 @@ func (e *entryApplier) applyProposal(opNumber uint32, p raft.Proposal) ([]byte, 
 
 	// A failed op changes nothing, so its writes are dropped.
 	if opErr != nil {
-		tx = newProposalTx(e.tx)
+		tx = newProposalWriteOverlay(e.tx)
 		changes = nil
 		e.showsEarlier = true
 	}

@@ -23,7 +23,7 @@ type proposalWriteOverlay struct {
 
 var _ Tx = (*proposalWriteOverlay)(nil)
 
-func newProposalTx(below Tx) *proposalWriteOverlay {
+func newProposalWriteOverlay(below Tx) *proposalWriteOverlay {
 	return &proposalWriteOverlay{below: below, writes: map[string][]byte{}}
 }
 

@@ -202,7 +202,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 			_ = tx.Set(k, fmt.Append(nil, i))
 		}
 
-		o := newProposalTx(tx)
+		o := newProposalWriteOverlay(tx)
 		for i := range 12 {
 			k := key()
 			if r.IntN(2) == 0 {

@@ -10,7 +10,7 @@ import (
 func TestTryKeepsWritesOnlyOfSuccess(t *testing.T) {
 	txn := mem.New().Begin(1)
 	defer txn.Close()
-	tx := newProposalTx(txn)
+	tx := newProposalWriteOverlay(txn)
 	failed := errors.New("failed")
 	put := func(end func() error) func(Tx) error {
 		return func(tx Tx) error {

@@ -21,8 +21,8 @@ type PartitionWriteGuard struct {
 	cancel context.CancelCauseFunc
 }
 
-// NewCutOffGuard returns a PartitionWriteGuard that asks the given function whether the peer is cut off now.
-func NewCutOffGuard(isCutOff func() bool) *PartitionWriteGuard {
+// NewPartitionWriteGuard returns a PartitionWriteGuard that asks the given function whether the peer is cut off now.
+func NewPartitionWriteGuard(isCutOff func() bool) *PartitionWriteGuard {
 	c := &PartitionWriteGuard{isCutOff: isCutOff, reason: fault.CutOff}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	return c

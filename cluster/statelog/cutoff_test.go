@@ -13,7 +13,7 @@ import (
 // again once the cluster is back.
 func TestCutOffRefusesChangesWhileItLasts(t *testing.T) {
 	var cut atomic.Bool
-	c := NewCutOffGuard(cut.Load)
+	c := NewPartitionWriteGuard(cut.Load)
 	ctx, end, err := c.Context(context.Background())
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func TestCutOffRefusesChangesWhileItLasts(t *testing.T) {
 // Waiting changes fail as soon as the peer is cut off, and new ones at once. None fail once the cluster is back.
 func TestCutOff(t *testing.T) {
 	is := false
-	c := NewCutOffGuard(func() bool { return is })
+	c := NewPartitionWriteGuard(func() bool { return is })
 	ctx, end, err := c.Context(t.Context())
 	if err != nil || c.Err() != nil {
 		t.Fatal(err, c.Err())
@@ -76,7 +76,7 @@ func TestCutOff(t *testing.T) {
 
 // Nothing waits for a log that has ended: the daemon is about to end, and its successor is waiting.
 func TestClosedLogEndsAllWaits(t *testing.T) {
-	c := NewCutOffGuard(func() bool { return false })
+	c := NewPartitionWriteGuard(func() bool { return false })
 	ctx, end, err := c.Context(t.Context())
 	if err != nil {
 		t.Fatal(err)

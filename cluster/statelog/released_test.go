@@ -30,7 +30,7 @@ func TestTheGateOpensForWhatIsReleased(t *testing.T) {
 		if len(ended) != 0 {
 			t.Fatal(ended)
 		}
-		g.Set(lease.NewIndexSet(5, []uint64{7}))
+		g.Set(lease.NewLogIndexSet(5, []uint64{7}))
 		synctest.Wait()
 		if len(ended) != 2 || ended[5] != nil || ended[7] != nil || g.Prefix() != 5 {
 			t.Fatal(ended)

@@ -131,7 +131,7 @@ func NewCore(session, applied uint64) *InvalidationTracker {
 func (m *InvalidationTracker) Reset(index uint64) {
 	m.applied = index
 	m.barrier = index
-	m.acked = lease.NewIndexSet(index, nil)
+	m.acked = lease.NewLogIndexSet(index, nil)
 	m.changes = map[uint64]*pendingChange{}
 	m.order = nil
 	m.showEarlier = nil

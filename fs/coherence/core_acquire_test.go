@@ -49,7 +49,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 	if !m.Acked().Has(2) || len(m.notifies) > 0 {
 		t.Fatalf("acknowledged: %v, waiting: %v", m.Acked(), m.notifies)
 	}
-	m.Release(lease.NewIndexSet(2, nil))
+	m.Release(lease.NewLogIndexSet(2, nil))
 	if !m.IsClean(Entry(dirD, "a")) {
 		t.Error("answers may not be cached after the release")
 	}
@@ -77,7 +77,7 @@ func TestChangeBeforeTheReleaseOfItsAcquisition(t *testing.T) {
 	if d := m.Read(Entry(dirD, "a")); !m.Acked().Has(2) || !d.Wait {
 		t.Fatalf("acknowledged: %v; the answer: %+v", m.Acked(), d)
 	}
-	m.Release(lease.NewIndexSet(2, nil))
+	m.Release(lease.NewLogIndexSet(2, nil))
 	change(3)
 	if ns := m.TakeNotifies(); !m.Acked().Has(3) || len(ns) > 0 {
 		t.Errorf("after the release, a change causes %v; acknowledged: %v", ns, m.Acked())

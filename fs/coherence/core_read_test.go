@@ -51,7 +51,7 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 		}
 
 		finish(m)
-		m.Release(lease.NewIndexSet(2, nil))
+		m.Release(lease.NewLogIndexSet(2, nil))
 		for _, obj := range objects {
 			if d := m.Read(obj); d != (ReadDecision{At: 2, Cache: true}) {
 				t.Errorf("%s: %v after the release: %+v", name, obj, d)

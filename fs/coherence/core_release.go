@@ -126,5 +126,5 @@ func withIndex(s lease.LogIndexSet, index uint64) lease.LogIndexSet {
 		return s
 	}
 	at, _ := slices.BinarySearch(s.Above, index)
-	return lease.NewIndexSet(s.Prefix, slices.Insert(slices.Clone(s.Above), at, index))
+	return lease.NewLogIndexSet(s.Prefix, slices.Insert(slices.Clone(s.Above), at, index))
 }

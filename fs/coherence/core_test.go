@@ -48,7 +48,7 @@ func finish(m *InvalidationTracker, stuck ...meta.Ino) (held []Notify) {
 
 func TestAnswersBeforeAndAfterRelease(t *testing.T) {
 	m := leased(me, 4)
-	m.Release(lease.NewIndexSet(4, nil))
+	m.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
 	if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) {
 		t.Fatalf("quiet: %+v", d)
@@ -64,7 +64,7 @@ func TestAnswersBeforeAndAfterRelease(t *testing.T) {
 	if d := m.Read(Entry(dirD, "b")); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("another name: %+v", d)
 	}
-	m.Release(lease.NewIndexSet(5, nil))
+	m.Release(lease.NewLogIndexSet(5, nil))
 	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("released: %+v", d)
 	}
@@ -245,7 +245,7 @@ func TestNoAnswerUntilAResetIsReleased(t *testing.T) {
 	if d := m.Read(Attr(fileF)); !d.Wait {
 		t.Fatalf("%+v", d)
 	}
-	m.Release(lease.NewIndexSet(9, nil))
+	m.Release(lease.NewLogIndexSet(9, nil))
 	if d := m.Read(Attr(fileF)); d.Wait || d.At != 9 {
 		t.Fatalf("%+v", d)
 	}
@@ -262,7 +262,7 @@ func TestFloorIsTheLowestReadableIndex(t *testing.T) {
 	if f := m.Floor(); f != 3 {
 		t.Fatalf("floor %d before anything is released: an earlier request may still read that state", f)
 	}
-	m.Release(lease.NewIndexSet(5, nil))
+	m.Release(lease.NewLogIndexSet(5, nil))
 	if f := m.Floor(); f != 5 {
 		t.Fatalf("floor %d after all is acknowledged and released", f)
 	}
@@ -286,7 +286,7 @@ func TestNoNotifiesWithoutALease(t *testing.T) {
 // A prepared entry is acknowledged like a change. Nothing is answered about its objects until its fate is known.
 func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 	m := leased(me, 4)
-	m.Release(lease.NewIndexSet(4, nil))
+	m.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
 	m.Prepare(create(5, other, "a"))
 	if d := m.Read(obj); d != (ReadDecision{At: 4}) || m.AckedPrepared() {
@@ -302,7 +302,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 	if d := m.Read(Attr(fileF)); d != (ReadDecision{At: 4, Cache: true}) {
 		t.Fatalf("another object: %+v", d)
 	}
-	m.Release(lease.NewIndexSet(5, nil)) // the leader's report comes before the entry is applied here
+	m.Release(lease.NewLogIndexSet(5, nil)) // the leader's report comes before the entry is applied here
 	if d := m.Read(obj); !d.Wait {
 		t.Fatalf("released, not applied: %+v", d)
 	}
@@ -318,7 +318,7 @@ func TestPreparedEntryIsTakenInEarly(t *testing.T) {
 
 func TestUnprepareRemovesTheEntry(t *testing.T) {
 	m := leased(me, 4)
-	m.Release(lease.NewIndexSet(4, nil))
+	m.Release(lease.NewLogIndexSet(4, nil))
 	m.Prepare(meta.Change{
 		Index: 5, Session: other, Attrs: []meta.Ino{fileF}, Names: []meta.NameChange{{Dir: dirD, Name: "a"}},
 	}, meta.Change{Index: 5, ShowsEarlier: true})
@@ -349,7 +349,7 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 // If another entry takes the place of the prepared one, the prepared one is forgotten.
 func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 	m := leased(me, 4)
-	m.Release(lease.NewIndexSet(4, nil))
+	m.Release(lease.NewLogIndexSet(4, nil))
 	m.Prepare(create(5, other, "a"))
 	finish(m)
 	m.Unprepare()
@@ -359,7 +359,7 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 	}
 	finish(m)
 	m.Apply(create(5, me, "b"))
-	m.Release(lease.NewIndexSet(5, nil))
+	m.Release(lease.NewLogIndexSet(5, nil))
 	if d := m.Read(Entry(dirD, "a")); d != (ReadDecision{At: 5, Cache: true}) {
 		t.Fatalf("%+v", d)
 	}

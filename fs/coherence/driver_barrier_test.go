@@ -25,7 +25,7 @@ func TestGateWaitsForTheNamesOfALateListing(t *testing.T) {
 				outdate(b)
 				time.Sleep(time.Second)
 				b.lease(time.Minute)
-				b.Released(lease.NewIndexSet(5, nil))
+				b.Released(lease.NewLogIndexSet(5, nil))
 
 				mode := make(chan answer, 1)
 				go func() {

@@ -221,7 +221,7 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 				t.Errorf("%d rejoins", b.rejoins)
 			}
 
-			b.Released(lease.NewIndexSet(5, nil))
+			b.Released(lease.NewLogIndexSet(5, nil))
 			b.lease(time.Second)
 			if a := b.got(b.ask(Entry(dirD, "a"), 0)); a.index != 5 || a.valid == 0 {
 				t.Errorf("%+v", a)
@@ -255,7 +255,7 @@ func TestSnapshotDropsEveryCache(t *testing.T) {
 		b.lease(2 * time.Second)
 		ch := b.ask(Attr(fileF), 0)
 		b.pending(ch, "the snapshot is not released")
-		b.Released(lease.NewIndexSet(9, nil))
+		b.Released(lease.NewLogIndexSet(9, nil))
 		if a := b.got(ch); a.index != 9 {
 			t.Fatalf("%+v", a)
 		}

@@ -105,7 +105,7 @@ func drive(t *testing.T, opts Options, epoch bool, test func(*bench)) {
 		opts.Rejoin = func() { b.rejoins++ }
 		opts.Acked = func(s lease.LogIndexSet) { b.acked = append(b.acked, s) }
 		b.Driver = NewDriver(4, opts)
-		b.Released(lease.NewIndexSet(4, nil))
+		b.Released(lease.NewLogIndexSet(4, nil))
 		b.Attach(b.k, epoch, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)

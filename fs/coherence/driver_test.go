@@ -39,7 +39,7 @@ func TestReadWaitsForRelease(t *testing.T) {
 		if a := b.got(b.ask(Attr(fileF), 0)); a.index != 5 || a.valid == 0 {
 			t.Fatalf("another object: %+v", a)
 		}
-		b.Released(lease.NewIndexSet(5, nil))
+		b.Released(lease.NewLogIndexSet(5, nil))
 		if a := b.got(ch); a.index != 5 || a.valid != NameValidity {
 			t.Fatalf("%+v", a)
 		}
@@ -60,7 +60,7 @@ func TestUnknownInodesNeedNoNotify(t *testing.T) {
 			t.Fatal("the kernel got a notify about an inode that it does not know")
 		}
 		b.pending(b.ask(Entry(dirD, "a"), 0), "the change is not released")
-		b.Released(lease.NewIndexSet(5, nil))
+		b.Released(lease.NewLogIndexSet(5, nil))
 	})
 }
 
@@ -93,7 +93,7 @@ func TestAnswerFromBeforeAChangeIsNotCached(t *testing.T) {
 		}
 		close(b.k.stuck["name 10 a"])
 		synctest.Wait()
-		b.Released(lease.NewIndexSet(5, nil))
+		b.Released(lease.NewLogIndexSet(5, nil))
 		if f := b.Floor(); f != 5 {
 			t.Fatalf("floor %d", f)
 		}
@@ -116,7 +116,7 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 		b.pending(later, "the beginning contains an unreleased change")
 		b.Applied(create(6, other, "b"))
 		synctest.Wait()
-		b.Released(lease.NewIndexSet(5, nil))
+		b.Released(lease.NewLogIndexSet(5, nil))
 		for _, ch := range []<-chan answer{ch, later} {
 			if a := b.got(ch); a.index != 5 || a.valid != 0 {
 				t.Fatalf("%+v", a)
@@ -129,7 +129,7 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 		b.pending(ch, "a change in the beginning is not acknowledged")
 		close(b.k.stuck["name 10 c"])
 		synctest.Wait()
-		b.Released(lease.NewIndexSet(7, nil))
+		b.Released(lease.NewLogIndexSet(7, nil))
 		if a := b.got(ch); a.index != 7 {
 			t.Fatalf("%+v", a)
 		}
@@ -145,7 +145,7 @@ func TestRequestWithoutLeaseWaitsForLaterChanges(t *testing.T) {
 			b.Applied(create(5, other, "a"))
 			b.lease(2 * time.Second)
 			b.pending(ch, "the author may have got its result before the request")
-			b.Released(lease.NewIndexSet(5, nil))
+			b.Released(lease.NewLogIndexSet(5, nil))
 			if a := b.got(ch); a.index != 5 {
 				t.Fatalf("%v: %+v", obj, a)
 			}
@@ -282,7 +282,7 @@ func TestWithoutAKernel(t *testing.T) {
 		b.Driver.Attach(nil, true, nil)
 		b.lease(time.Second)
 		b.Applied(create(5, other, "a"))
-		b.Released(lease.NewIndexSet(5, nil))
+		b.Released(lease.NewLogIndexSet(5, nil))
 		synctest.Wait()
 		if a := b.got(b.ask(Entry(dirD, "a"), 0)); b.Acked().Prefix != 5 || a.index != 5 || a.valid != 0 {
 			t.Fatalf("acknowledged %+v, %+v", b.Acked(), a)

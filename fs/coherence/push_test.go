@@ -50,7 +50,7 @@ func TestOvertakenPushIsDropped(t *testing.T) {
 		"a change, released": func(b *bench) {
 			b.Applied(changed(5))
 			synctest.Wait()
-			b.Released(lease.NewIndexSet(5, nil))
+			b.Released(lease.NewLogIndexSet(5, nil))
 		},
 		"a change under way":    func(b *bench) { b.Prepared(1, changed(5)) },
 		"the lease's end":       func(b *bench) { b.SetLease(0) },
@@ -131,7 +131,7 @@ func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
 
 			b.SetLease(0)
 			b.Applied(changed(5))
-			b.Released(lease.NewIndexSet(5, nil))
+			b.Released(lease.NewLogIndexSet(5, nil))
 			time.Sleep(time.Second)
 			synctest.Wait()
 			if b.rejoins != 1 {

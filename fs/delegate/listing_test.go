@@ -48,7 +48,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	l := &log{Local: local}
 	var driver *coherence.Driver
 	waits := 0
-	release := func() { driver.Released(lease.NewIndexSet(newest(), nil)) }
+	release := func() { driver.Released(lease.NewLogIndexSet(newest(), nil)) }
 	driver = coherence.NewDriver(newest(), coherence.Options{
 		Session: l.Session(), Views: local.At, Now: func() time.Duration { return time.Hour },
 		Acked: func(lease.LogIndexSet) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },

@@ -306,7 +306,7 @@ func (w *town) lead(ctx context.Context) {
 			upto := w.released
 			w.mu.Unlock()
 			if !cut {
-				p.driver.Released(lease.NewIndexSet(upto, nil))
+				p.driver.Released(lease.NewLogIndexSet(upto, nil))
 			}
 		}
 	}

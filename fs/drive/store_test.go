@@ -16,7 +16,7 @@ import (
 // An op that did not fit into its entry is proposed again. A program that syncs while others write much does not notice
 // that.
 func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
-	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewCutOffGuard(func() bool { return false }),
+	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewPartitionWriteGuard(func() bool { return false }),
 		Session: &statelog.Session{}}}
 	tries := 0
 	_, err := s.apply(t.Context(), 0, meta.TrimTruncated{Ino: 5}, func(context.Context, []byte) ([]byte, error) {
@@ -33,7 +33,7 @@ func TestOpIsRepeatedAfterAFullEntry(t *testing.T) {
 
 // A caller that is cut off from a pending append learns its outcome as soon as it is known.
 func TestOutcomeOfAnAppend(t *testing.T) {
-	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewCutOffGuard(func() bool { return false }),
+	s := &MetaStore{Client: &statelog.Client{CutOff: statelog.NewPartitionWriteGuard(func() bool { return false }),
 		Session: &statelog.Session{}}}
 	var raw []byte
 	var end error

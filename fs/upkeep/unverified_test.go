@@ -39,7 +39,8 @@ func withNewIndex(t *testing.T, away bool) *StoreMaintainer {
 	store, err = disks.Open(opts)
 	must(t, err)
 	t.Cleanup(func() { must(t, store.Close()) })
-	return &StoreMaintainer{Dependencies: Dependencies{Data: &datadir.Dir{Path: opts.Data}, Events: events.NewList()},
+	return &StoreMaintainer{Dependencies: Dependencies{Data: &datadir.Dir{Path: opts.Data},
+		Events: events.NewRecentRing()},
 		Blocks: store,
 		Healer: &repair.Healer{}}
 }

@@ -192,7 +192,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 
 	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
-		events: events.NewList(), detach: disk.Attach(cfg.Machine.Disks)}
+		events: events.NewRecentRing(), detach: disk.Attach(cfg.Machine.Disks)}
 	if err := n.open(ctx); err != nil {
 		defer n.detach()
 		return nil, n.data.WrapDiskFailure(errors.Join(err, n.abandon()))

@@ -90,7 +90,7 @@ func (n *Node) tryOpenState(mayBeEmpty bool) error {
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleasedLogIndexTracker{},
 		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, cyclicDependencyProxy{n}.advice,
 			n.net.ScaleTimeout),
-		CutOff: statelog.NewCutOffGuard(cyclicDependencyProxy{n}.cutOff),
+		CutOff: statelog.NewPartitionWriteGuard(cyclicDependencyProxy{n}.cutOff),
 	}}
 	return nil
 }

@@ -332,7 +332,7 @@ func (p *peer) run() {
 		p.waitWhileFrozen()
 
 		now := p.clock()
-		seen := lease.NewIndexSet(p.applied, nil)
+		seen := lease.NewLogIndexSet(p.applied, nil)
 		if p.mount != nil {
 			p.checkLease()
 			if p.s.opts.Break != NoHold && p.s.opts.Break != WaitForLocks {

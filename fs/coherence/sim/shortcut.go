@@ -29,6 +29,6 @@ func (p *peer) takeShortcut() {
 	if t := p.shortcut; t.index > 0 && p.holder.HasAcknowledged(p.clock(), t.lease, t.index) {
 		p.s.tracef("mount %d releases %d by a shortcut", p.n, t.index)
 		p.shortcut = releaseShortcut{}
-		p.release(lease.NewIndexSet(t.index, nil))
+		p.release(lease.NewLogIndexSet(t.index, nil))
 	}
 }

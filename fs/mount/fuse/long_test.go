@@ -65,7 +65,7 @@ func mountLong(t *testing.T, opts Options) *longMount {
 			return fs.OpenInodes()
 		},
 	})
-	m.Released(lease.NewIndexSet(longStart, nil))
+	m.Released(lease.NewLogIndexSet(longStart, nil))
 	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})
 	opts.Guard = []string{"/proc/self/exe", guardArg}
 	opts.wrapConn = func(l kernelConn) kernelConn { return countedLink{l, &m.expiries} }

@@ -61,7 +61,7 @@ func (s *sim) setUpShared() {
 	for _, m := range s.mounts {
 		m.refreshView()
 		m.mountCoherence = &mountCoherence{
-			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewIndexSet(at, nil),
+			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewLogIndexSet(at, nil),
 		}
 		m.core.LeaseGranted()
 		m.core.Release(m.released)
@@ -161,7 +161,7 @@ func (m *mount) receiveRelease() bool {
 	if acked <= m.released.Prefix {
 		return false
 	}
-	m.released = lease.NewIndexSet(acked, nil)
+	m.released = lease.NewLogIndexSet(acked, nil)
 	m.core.Release(m.released)
 	m.releaseOverlays()
 	return true

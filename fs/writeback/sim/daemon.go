@@ -222,7 +222,7 @@ func (d *daemon) acknowledge() {
 	m.sent = append(m.sent, m.core.TakeNotifies()...)
 	acked := m.core.Acked()
 	if m.opts.Break == AckEarly {
-		acked = lease.NewIndexSet(m.core.Applied(), nil)
+		acked = lease.NewLogIndexSet(m.core.Applied(), nil)
 	}
 	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
 		d.reported = acked
