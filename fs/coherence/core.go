@@ -117,9 +117,9 @@ type dirLockAndCacheState struct {
 	dirBarrier
 }
 
-// NewCore returns the state of a mount with an empty kernel cache and a replica at index applied. session identifies
-// the mount's own changes.
-func NewCore(session, applied uint64) *InvalidationTracker {
+// NewInvalidationTracker returns the state of a mount with an empty kernel cache and a replica at index applied.
+// session identifies the mount's own changes.
+func NewInvalidationTracker(session, applied uint64) *InvalidationTracker {
 	core := &InvalidationTracker{session: session, cacheEmpty: true, marks: new(LongTTLDentryTable),
 		requested: map[meta.Ino][]meta.NameChange{}}
 	core.Reset(applied)

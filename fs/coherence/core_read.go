@@ -18,8 +18,8 @@ type RetriableObjectRead struct {
 	seen      uint64 // programs may have seen the state at this log index, so the answer must not be older
 }
 
-// NewReadQuery returns a query about obj.
-func NewReadQuery(obj CachedObject) *RetriableObjectRead {
+// NewRetriableObjectRead returns a query about obj.
+func NewRetriableObjectRead(obj CachedObject) *RetriableObjectRead {
 	return &RetriableObjectRead{object: obj.changeKey(), continues: obj.kind == kindListRest, seen: obj.seen}
 }
 
@@ -59,7 +59,9 @@ func (m *InvalidationTracker) lastShown(ino meta.Ino) uint64 {
 }
 
 // Read answers a new query about one object.
-func (m *InvalidationTracker) Read(obj CachedObject) ReadDecision { return m.Answer(NewReadQuery(obj)) }
+func (m *InvalidationTracker) Read(obj CachedObject) ReadDecision {
+	return m.Answer(NewRetriableObjectRead(obj))
+}
 
 // Answer decides how to answer a query. Call it only under a lease, because without a lease this replica may lack
 // released changes.

@@ -149,7 +149,7 @@ func NewDriver(applied uint64, opts Options) *Driver {
 	return &Driver{
 		opts:   opts,
 		early:  opts.Early,
-		core:   NewCore(opts.Session, applied),
+		core:   NewInvalidationTracker(opts.Session, applied),
 		pushes: pushTable{},
 		idling: idleState{since: opts.Now()},
 		lostAt: opts.Now(),

@@ -18,7 +18,7 @@ import (
 func (d *Driver) Read(
 	ctx context.Context, obj CachedObject, fn func(meta.View) error,
 ) (valid time.Duration, err error) {
-	q := NewReadQuery(obj)
+	q := NewRetriableObjectRead(obj)
 	for {
 		view, cache, stale, err := d.awaitView(ctx, q)
 		if err != nil {

@@ -88,7 +88,7 @@ func rivalIn(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Loc
 		if formatLevel, err := state.NewView(r).Level(); err != nil || formatLevel < level.Programs {
 			return lock.Lock{}, false, err
 		}
-		if data, err := m.dataName(newFullView(r, 0), ino); err != nil || data.Dir != 0 {
+		if data, err := m.dataName(newMaintenanceQueryView(r, 0), ino); err != nil || data.Dir != 0 {
 			return others[i], err == nil, err
 		}
 	}

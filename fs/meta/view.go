@@ -24,9 +24,11 @@ type MaintenanceQueryView struct {
 var _ View = (*MaintenanceQueryView)(nil)
 
 // NewView returns a view of r, the state after index. Closing the view closes r.
-func NewView(r kv.Reader, index uint64) *MaintenanceQueryView { return newFullView(r, index) }
+func NewView(r kv.Reader, index uint64) *MaintenanceQueryView {
+	return newMaintenanceQueryView(r, index)
+}
 
-func newFullView(r stateReader, index uint64) *MaintenanceQueryView {
+func newMaintenanceQueryView(r stateReader, index uint64) *MaintenanceQueryView {
 	v := &MaintenanceQueryView{state: newSnapshotAwareReader(r), index: index}
 	v.r = &v.state
 	return v

@@ -38,8 +38,8 @@ var unitMarkers = []struct {
 	{Database, []string{"appendonly.aof.manifest"}},
 }
 
-// unitOf returns why the files of a directory belong together, or "".
-func (h *FileHistory) unitOf(dir pathHistory) (SkipCause, error) {
+// detectUnit returns why the files of a directory belong together, or "".
+func (h *FileHistory) detectUnit(dir pathHistory) (SkipCause, error) {
 	if path.Base(dir.path) == ".git" {
 		return Repository, nil
 	}
@@ -95,9 +95,9 @@ func (h *FileHistory) isDatabase(ctx context.Context, name string, files ...Vers
 	return h.beginsWith(ctx, sqliteMagic, files...)
 }
 
-// partnerOf returns the name of a database's journal, or of a journal's database, if that lies beside the present file
-// or beside its version in a snapshot. A name like "travel-journal" alone proves nothing.
-func (h *FileHistory) partnerOf(ctx context.Context, dir, p pathHistory, v Version) (string, error) {
+// findCompanion returns the name of a database's journal, or of a journal's database, if that lies beside the present
+// file or beside its version in a snapshot. A name like "travel-journal" alone proves nothing.
+func (h *FileHistory) findCompanion(ctx context.Context, dir, p pathHistory, v Version) (string, error) {
 	name := path.Base(p.path)
 	for _, suffix := range journalSuffixes {
 		other, isJournal := strings.CutSuffix(name, suffix)
@@ -141,7 +141,7 @@ func (h *FileHistory) checkNoDatabase(ctx context.Context, dir, p pathHistory, v
 	if err != nil {
 		return err
 	}
-	partner, err := h.partnerOf(ctx, dir, p, v)
+	partner, err := h.findCompanion(ctx, dir, p, v)
 	if isDB || partner != "" {
 		return Database
 	}
@@ -154,7 +154,7 @@ func (h *FileHistory) checkNoJournal(ctx context.Context, p pathHistory, v Versi
 	if err != nil {
 		return err
 	}
-	partner, err := h.partnerOf(ctx, dir, p, v)
+	partner, err := h.findCompanion(ctx, dir, p, v)
 	if err != nil || partner == "" {
 		return err
 	}
@@ -170,7 +170,7 @@ func (pl *restorePlanner) copyJournal(ctx context.Context, p pathHistory, v Vers
 	if err != nil || v.Entry != nil {
 		return err
 	}
-	name, err := pl.partnerOf(ctx, dir, p, v)
+	name, err := pl.findCompanion(ctx, dir, p, v)
 	if err != nil || !strings.HasPrefix(name, path.Base(p.path)) {
 		return err
 	}

@@ -296,7 +296,7 @@ func (pl *restorePlanner) planFolder(ctx context.Context, dir pathHistory) error
 	if err != nil {
 		return err
 	}
-	unit, err := pl.unitOf(dir)
+	unit, err := pl.detectUnit(dir)
 	if err != nil {
 		return err
 	}

@@ -327,7 +327,7 @@ func (pl *restorePlanner) checkInNoUnit(p pathHistory) error {
 		if err != nil {
 			return err
 		}
-		if unit, err := pl.unitOf(above); err != nil || unit != "" {
+		if unit, err := pl.detectUnit(above); err != nil || unit != "" {
 			return cmp.Or[error](err, unit)
 		}
 	}

@@ -18,8 +18,8 @@ type powerCutJournalBytes struct {
 	original meta.LastKnownFileAttrs
 }
 
-// newStrandedBytes leaves out the records that the file st has committed.
-func newStrandedBytes(
+// newPowerCutJournalBytes leaves out the records that the file st has committed.
+func newPowerCutJournalBytes(
 	st meta.Inode, original meta.LastKnownFileAttrs, changes []writeback.JournaledWriteOrOp,
 ) powerCutJournalBytes {
 	s := powerCutJournalBytes{original: original}
@@ -63,7 +63,7 @@ func (f *FS) Rescue(
 		return 0, false, err
 	}
 
-	s := newStrandedBytes(st, original, changes)
+	s := newPowerCutJournalBytes(st, original, changes)
 	s.ino = ino
 	if len(s.pieces) == 0 {
 		return 0, false, nil

@@ -52,7 +52,7 @@ type unflushedFile struct {
 // readVisible is Driver.Read. It runs fn on the state that may be shown now, and returns until when the kernel may
 // cache the answer; 0 forbids it.
 func (p *peer) readVisible(obj coherence.CachedObject, fn func(at uint64)) (until time.Duration) {
-	q := coherence.NewReadQuery(obj)
+	q := coherence.NewRetriableObjectRead(obj)
 	for {
 		at, cache := p.awaitView(obj, q)
 		fn(at)

@@ -23,7 +23,7 @@ type lockedFileParents struct {
 	lastMark uint64
 }
 
-func newLockedDirs() lockedFileParents {
+func newLockedFileParents() lockedFileParents {
 	return lockedFileParents{files: map[meta.Ino][]meta.Ino{}, counts: map[meta.Ino]int{}, stale: map[meta.Ino]uint64{}}
 }
 

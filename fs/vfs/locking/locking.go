@@ -87,7 +87,7 @@ func New(mount MountDependencies, data FlushDiscardRevoker, opts Options) *Manag
 
 	m := &Manager{lockRegistry: newLockRegistry(), opts: opts, mount: mount, data: data}
 	m.ledger = mount.Ledger
-	m.reservations = newReservationTable(m)
+	m.reservations = newLocalGrantTable(m)
 	m.fences = fenceSet{manager: m, mount: &m.mount, candidates: map[Handle]fenceCandidate{}}
 	m.readLedger()
 	return m

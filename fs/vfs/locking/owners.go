@@ -106,7 +106,7 @@ type lockRequest struct {
 func newLockRegistry() lockRegistry {
 	return lockRegistry{
 		sendLock: make(chan struct{}, 1),
-		dirs:     newLockedDirs(),
+		dirs:     newLockedFileParents(),
 
 		lastRequestID: rand.Uint64() >> 1, // other daemons of this peer use other numbers
 		files:         map[meta.Ino]map[ownerKey]*ownerState{},

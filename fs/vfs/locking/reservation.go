@@ -70,7 +70,7 @@ type localGrantTable struct {
 	sent      clock.ChangeBroadcaster     // the last of them for some file has returned
 }
 
-func newReservationTable(m *Manager) localGrantTable {
+func newLocalGrantTable(m *Manager) localGrantTable {
 	return localGrantTable{manager: m, mount: &m.mount, byKey: map[localGrantKey]*localGrantReservation{},
 		contended: map[localGrantKey]time.Time{}, sending: map[localGrantKey]int{}}
 }

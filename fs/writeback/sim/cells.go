@@ -61,7 +61,8 @@ func (s *sim) setUpShared() {
 	for _, m := range s.mounts {
 		m.refreshView()
 		m.mountCoherence = &mountCoherence{
-			core: coherence.NewCore(m.session, at), begun: map[uint64]bool{}, released: lease.NewLogIndexSet(at, nil),
+			core: coherence.NewInvalidationTracker(m.session, at), begun: map[uint64]bool{},
+			released: lease.NewLogIndexSet(at, nil),
 		}
 		m.core.LeaseGranted()
 		m.core.Release(m.released)
@@ -239,7 +240,7 @@ func (m *mount) allReleased() bool {
 
 // readShared reads the file and checks what it shows.
 func (m *mount) readShared() pendingCall {
-	q := coherence.NewReadQuery(coherence.Bytes(m.ino))
+	q := coherence.NewRetriableObjectRead(coherence.Bytes(m.ino))
 	least := slices.Clone(m.cells) // when the read begins
 	return func() bool {
 		data, ok := m.readPages(q)

@@ -221,7 +221,7 @@ func (s *sim) settleCluster() {
 		case s.opts.Shared:
 			read = m.readShared()
 		case s.opts.Appends:
-			read = func() bool { return m.answer(coherence.NewReadQuery(coherence.Bytes(s.ino))) }
+			read = func() bool { return m.answer(coherence.NewRetriableObjectRead(coherence.Bytes(s.ino))) }
 		}
 		s.await("the last read", nil, read)
 		if s.opts.Appends && s.fault == "" {

@@ -37,7 +37,7 @@ func (s *sim) turnProgram(m *mount) func() {
 // readAnswered reads the file in the state that coherence permits for its attributes, which every op changes. ok is
 // false if the read must wait.
 func (m *mount) readAnswered() (c fileContent, ok bool) {
-	if m.daemon != nil && !m.answer(coherence.NewReadQuery(coherence.Attr(m.ino))) {
+	if m.daemon != nil && !m.answer(coherence.NewRetriableObjectRead(coherence.Attr(m.ino))) {
 		return c, false
 	}
 	return m.read()
