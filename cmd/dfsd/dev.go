@@ -105,7 +105,7 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 		defer lock.Release()
 
 		if *trustOwnTasks && runtime.GOOS == "linux" {
-			d.trust = trust.NewRegistry()
+			d.trust = trust.NewOwnTaskRegistry()
 			defer d.trust.Close()
 		}
 		return d.run(c.Context(), *peerCount)

@@ -46,9 +46,9 @@ type Gate struct {
 // is created if it is missing. Mount returns where the drive is mounted, "" if it is not.
 func (s *Service) NewGate(data string, open bool, mount func() string) (*Gate, error) {
 	g := &Gate{
-		dataDir: data, listAdmins: adminLister(data), handlers: newMessageHandlers(s, data, open, mount),
+		dataDir: data, listAdmins: adminLister(data), handlers: newJSONRequestHandlers(s, data, open, mount),
 		largeSlots: make(chan struct{}, largeMessagesMax),
-		callers:    newCallerTable(s),
+		callers:    newClientSessionTable(s),
 	}
 	if open {
 		return g, nil

@@ -49,7 +49,7 @@ type clientConnState struct {
 	subscribed map[string]bool                // queues whose broadcasts it gets, with the caller
 }
 
-func newCallerTable(s *Service) *clientSessionTable {
+func newClientSessionTable(s *Service) *clientSessionTable {
 	return &clientSessionTable{log: s.log, sessions: s.sessions, processes: s.processes,
 		named: map[string]*clientSessionState{}}
 }

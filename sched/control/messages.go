@@ -13,8 +13,10 @@ type jsonRequestHandlerFunc func(context.Context, *jsonRequestFieldReader) (map[
 // protocolUser is the user whose quota counts everything that clients of the JSON protocol submit and set.
 const protocolUser = "protocol"
 
-// newMessageHandlers returns the messages of the package comment by their type.
-func newMessageHandlers(s *Service, dataDir string, open bool, mount func() string) map[string]jsonRequestHandlerFunc {
+// newJSONRequestHandlers returns the messages of the package comment by their type.
+func newJSONRequestHandlers(
+	s *Service, dataDir string, open bool, mount func() string,
+) map[string]jsonRequestHandlerFunc {
 	daemon := admin.NewClient(dataDir)
 	handlers := map[string]jsonRequestHandlerFunc{}
 	for _, group := range []interface {

@@ -52,7 +52,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 
 	s.keys = &kvHandler{client, s.topics, s.sessions}
 	s.semaphores = &semaphoreHandler{client, s.topics, s.sessions, newReadCoalescer(client)}
-	s.queues = &queueHandler{client, s.topics, s.sessions, newWaitLines()}
+	s.queues = &queueHandler{client, s.topics, s.sessions, newWaiterQueuesByName()}
 	s.bank = &bankersAlgorithmHandler{client, s.topics, s.sessions}
 	s.memories = &simulatedMemoryHandler{client}
 	s.deadlocks = &deadlockHandler{client, s.audit}

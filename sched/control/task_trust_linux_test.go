@@ -14,7 +14,7 @@ import (
 )
 
 func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
-	registry := trust.NewRegistry()
+	registry := trust.NewOwnTaskRegistry()
 	data := t.TempDir()
 	defer registry.Close()
 	if err := registry.ServeDir(data); err != nil {

@@ -21,7 +21,7 @@ type blockedCallerQueue struct {
 	members int
 }
 
-func newWaitLines() *waiterQueuesByName {
+func newWaiterQueuesByName() *waiterQueuesByName {
 	return &waiterQueuesByName{byName: map[string]*blockedCallerQueue{}}
 }
 

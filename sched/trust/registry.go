@@ -29,8 +29,8 @@ type OwnTaskRegistry struct {
 	announced      map[chan struct{}]bool // each is closed with its connection
 }
 
-// NewRegistry returns an empty OwnTaskRegistry, which the caller must close.
-func NewRegistry() *OwnTaskRegistry {
+// NewOwnTaskRegistry returns an empty OwnTaskRegistry, which the caller must close.
+func NewOwnTaskRegistry() *OwnTaskRegistry {
 	r := &OwnTaskRegistry{granted: map[Mark]bool{}, lent: map[Mark]int{}, announced: map[chan struct{}]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r

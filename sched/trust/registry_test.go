@@ -9,7 +9,7 @@ import (
 
 func TestQuestionsWaitForSubmissions(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := NewRegistry()
+		r := NewOwnTaskRegistry()
 		defer r.Close()
 		end := r.announce()
 		own, foreign := make(chan bool), make(chan bool)

@@ -3,7 +3,7 @@ package trust
 import "testing"
 
 func TestAMarkAdmitsNoOtherInput(t *testing.T) {
-	r := NewRegistry()
+	r := NewOwnTaskRegistry()
 	defer r.Close()
 	r.lend(InputMark(1, 0, []byte("ls"), false), 1)
 	if !r.awaitMark(InputMark(1, 0, []byte("ls"), false)) {

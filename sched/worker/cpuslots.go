@@ -43,7 +43,7 @@ type attemptCPUSlotState struct {
 	gaveUp  bool // the attempt has stopped waiting for its first turn
 }
 
-func newSlotScheduler() *cpuSlotScheduler {
+func newCPUSlotScheduler() *cpuSlotScheduler {
 	q, err := runqueue.New(runqueue.Options{})
 	if err != nil {
 		panic(err) // the zero value is valid

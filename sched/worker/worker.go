@@ -198,7 +198,7 @@ func New(opts Options) *Worker {
 	return &Worker{opts: opts, clock: clock.Boot, wake: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), optionsChanged: make(chan struct{}, 1),
 		sessionOpened: make(chan struct{}, 1),
-		slots:         newSlotScheduler(),
+		slots:         newCPUSlotScheduler(),
 		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
 			empty: emptyOutputList{limit: emptyOutputsMax}},
 		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: tasksNeedingMount{}}
