@@ -57,7 +57,7 @@ The peer must be stopped when its key is locked for the first time, and for --re
 				data)
 		}
 
-		change, err := newKeyLockChange(c, data)
+		change, err := newIdentityKeyLockCommand(c, data)
 		if err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ type identityKeyLockCommand struct {
 	current     unlockSecret // the present passphrase, if a pipe had it together with the new one
 }
 
-func newKeyLockChange(c *cobra.Command, data string) (*identityKeyLockCommand, error) {
+func newIdentityKeyLockCommand(c *cobra.Command, data string) (*identityKeyLockCommand, error) {
 	l := &identityKeyLockCommand{cmd: c, dataDir: data, identityDir: peerdir.Identity(data), prompter: newPrompter(c)}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)

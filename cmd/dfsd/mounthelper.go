@@ -237,7 +237,7 @@ func startMountedPeer(ctx context.Context, data, point string, settings []string
 
 	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
 	if data == machineDataDir() {
-		manager := newPeerUnit(false)
+		manager := newPeerSystemdUnit(false)
 		if props, err := manager.Properties(ctx); err == nil && props["LoadState"] == "loaded" {
 			up := upCommand()
 			if err := up.ParseFlags(args[1:]); err != nil {

@@ -261,7 +261,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	props, err := ownUnit().Properties(c.Context())
 	if ownUnit().User && peerconf.MachineServiceData() != "" && !isUnitEnabled(props) &&
 		props["ActiveState"] != "active" {
-		props, err = newPeerUnit(false).Properties(c.Context()) // the user has no service of their own
+		props, err = newPeerSystemdUnit(false).Properties(c.Context()) // the user has no service of their own
 	}
 	if err != nil {
 		return err

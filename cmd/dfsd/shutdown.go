@@ -37,7 +37,7 @@ func (s peerSystemdUnit) awaitOthers(ctx context.Context) {
 		return
 	}
 	if s.User { // the user's whole manager is killed after a limit, and the peer needs its share of that time
-		text, _ := newPeerUnit(false).Systemctl(ctx, "show", "--value", "--property=TimeoutStopUSec",
+		text, _ := newPeerSystemdUnit(false).Systemctl(ctx, "show", "--value", "--property=TimeoutStopUSec",
 			fmt.Sprintf("user@%d.service", os.Geteuid()))
 		text = strings.NewReplacer("min", "m", " ", "", "\n", "").Replace(text)
 		if limit, err := time.ParseDuration(text); err == nil {

@@ -15,11 +15,11 @@ import (
 // peerSystemdUnit is the peer's service, of the machine or of this user.
 type peerSystemdUnit struct{ systemd.Service }
 
-func newPeerUnit(user bool) peerSystemdUnit {
+func newPeerSystemdUnit(user bool) peerSystemdUnit {
 	return peerSystemdUnit{systemd.Service{Unit: unitName, User: user, Program: "dfsd", Foreground: "dfsd up"}}
 }
 
-func ownUnit() peerSystemdUnit { return newPeerUnit(os.Geteuid() != 0) }
+func ownUnit() peerSystemdUnit { return newPeerSystemdUnit(os.Geteuid() != 0) }
 
 // unitDataDir returns the data directory of a service. A new peer of the machine has a fixed one.
 func unitDataDir(c *cobra.Command, manager peerSystemdUnit) (string, error) {

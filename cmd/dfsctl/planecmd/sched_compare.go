@@ -62,7 +62,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		opts = withQuantum(opts, cmp.Or(q.Milliseconds(), opts.Quantum), processes)
 
 		results := compareTasks(processes, opts)
-		doc, err := simcmd.NewComparison(results, opts)
+		doc, err := simcmd.NewSchedulerComparison(results, opts)
 		if err != nil {
 			return fault.WrapKind(c.CommandPath(), fault.Invalid, err)
 		}

@@ -34,9 +34,9 @@ type allocationGraphVertex struct {
 // allocationGraphLayout has the places of the vertices, which stay the same in all scenes.
 type allocationGraphLayout []allocationGraphVertex
 
-// newGraphLayout follows the edges of the last graph depth first, so that the members of a cycle are neighbours. It
-// stops when there are too many vertices to draw.
-func newGraphLayout(lines []trace.Line) (order allocationGraphLayout) {
+// newAllocationGraphLayout follows the edges of the last graph depth first, so that the members of a cycle are
+// neighbours. It stops when there are too many vertices to draw.
+func newAllocationGraphLayout(lines []trace.Line) (order allocationGraphLayout) {
 	next := map[allocationGraphVertex][]allocationGraphVertex{}
 	var vertices []allocationGraphVertex
 	for _, l := range lines {
@@ -101,7 +101,7 @@ func (l allocationGraphLayout) factEdge(process, verb, resource string, m sceneL
 // deadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws the
 // requests under that rule instead.
 func deadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
-	places := newGraphLayout(lines)
+	places := newAllocationGraphLayout(lines)
 	if anim.tooMany(len(places), "processes and resources") {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 // instancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
 // process finish at a time.
 func instancesScenes(anim *solutionAnimation, lines []trace.Line, last banker.Snapshot) {
-	places := newGraphLayout(lines)
+	places := newAllocationGraphLayout(lines)
 	if anim.tooMany(len(places), "processes and resources") {
 		return
 	}

@@ -194,7 +194,7 @@ func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	var addresses, inUnits []string
 	for _, op := range ops {
 		s := r.Do(op)
-		doc.Steps = append(doc.Steps, newMemStep(s))
+		doc.Steps = append(doc.Steps, newAllocatorSimStep(s))
 		if op.Verb == "allocate" && s.Err == nil {
 			addresses = append(addresses, strconv.FormatInt(s.Address, 10))
 			inUnits = append(inUnits, r.AddressText(s.Address))
@@ -231,7 +231,7 @@ func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 			for _, op := range ops[:i+1] {
 				last = r.Do(op)
 			}
-			writeMemStep(w, r, newMemStep(last))
+			writeMemStep(w, r, newAllocatorSimStep(last))
 			_ = r.WriteMap(w, chartWidth)
 			fmt.Fprintln(w, formatFreeMemory(r))
 		},
@@ -251,12 +251,12 @@ func writeMemChart(w io.Writer, r *alloc.Replay, ops []alloc.Op) {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		writeMemStep(w, r, newMemStep(r.Do(op)))
+		writeMemStep(w, r, newAllocatorSimStep(r.Do(op)))
 		_ = r.WriteMap(w, chartWidth)
 	}
 }
 
-func newMemStep(s alloc.Step) allocatorSimStep {
+func newAllocatorSimStep(s alloc.Step) allocatorSimStep {
 	m := allocatorSimStep{Op: s.Verb, Name: s.Name}
 	if s.Verb == "allocate" || s.Size > 0 {
 		m.Size = &s.Size

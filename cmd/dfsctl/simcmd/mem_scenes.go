@@ -60,7 +60,9 @@ func memScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, title s
 	}
 	for i, op := range ops {
 		step := r.Do(op)
-		s := animationScene{Text: asOneLine(func(w io.Writer) { writeMemStep(w, r, newMemStep(step)) }), Row: i + 1}
+		s := animationScene{Text: asOneLine(func(w io.Writer) {
+			writeMemStep(w, r, newAllocatorSimStep(step))
+		}), Row: i + 1}
 		if len(step.Grant.Splits) > 0 {
 			s.Text += "; split into halves of " + joinWithCommas(formatEach(step.Grant.Splits, size))
 		}

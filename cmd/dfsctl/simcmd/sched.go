@@ -312,8 +312,8 @@ type SchedulerComparison struct {
 	Disciplines []schedResult `json:"disciplines"`
 }
 
-// NewComparison returns the document of c. It fails if no discipline could run the processes.
-func NewComparison(c cpu.Comparison, opts cpu.Options) (SchedulerComparison, error) {
+// NewSchedulerComparison returns the document of c. It fails if no discipline could run the processes.
+func NewSchedulerComparison(c cpu.Comparison, opts cpu.Options) (SchedulerComparison, error) {
 	doc := SchedulerComparison{Schema: 1, CPUs: max(opts.CPUs, 1)}
 	if len(c.Entries) == 0 {
 		return doc, fmt.Errorf("no discipline can run this: %w", errors.Join(c.Skipped...))
@@ -334,7 +334,7 @@ func DrawComparison(c cpu.Comparison, opts cpu.Options) *draw.Picture {
 func compareSched(processes []cpu.Process, opts cpu.Options) (*simulationOutput, error) {
 	opts.Quantum = cmp.Or(opts.Quantum, int64(opts.Decimals.Unit()))
 	c := cpu.Compare(processes, opts)
-	doc, err := NewComparison(c, opts)
+	doc, err := NewSchedulerComparison(c, opts)
 	if err != nil {
 		return nil, err
 	}

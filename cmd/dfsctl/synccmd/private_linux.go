@@ -31,7 +31,7 @@ type folderExposureCheck struct {
 	shared []string
 }
 
-func newPrivacyCheck(ctx context.Context, f syncer.FolderConfig) (folderExposureCheck, error) {
+func newFolderExposureCheck(ctx context.Context, f syncer.FolderConfig) (folderExposureCheck, error) {
 	mounts, mountsErr := mounttab.Mounts()
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	shared, err := f.SharedFolders(ctx)
@@ -92,7 +92,7 @@ func (c syncCommandContext) withExposed(f syncer.FolderConfig, r syncer.FolderSt
 	found := make(chan []syncer.ExposedPrivatePath, 1)
 	go func(inner, files []string) { // ends with the mount's answer, or with the process
 		defer close(found)
-		if p, err := newPrivacyCheck(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
+		if p, err := newFolderExposureCheck(ctx, f); err == nil && f.CheckDaemon(ctx) == nil {
 			found <- append(p.exposedDirs(inner), f.ExposedFiles(files)...)
 		}
 	}(r.ClosedHere, r.PrivateFiles)
@@ -143,7 +143,7 @@ type folderReadAccessPlan struct {
 func (a *addSyncedFolderCommand) planAccess(
 	f syncer.FolderConfig, missing string, mode fs.FileMode, inner []string,
 ) (*folderReadAccessPlan, error) {
-	privacy, err := newPrivacyCheck(a.Context(), f)
+	privacy, err := newFolderExposureCheck(a.Context(), f)
 	if err != nil {
 		return nil, err
 	}

@@ -38,8 +38,10 @@ type AdminAuditLogger struct {
 	queue  chan state.ClusterEventNotice
 }
 
-// NewAuditor returns the auditor of the peer that has this roster.
-func NewAuditor(store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger) *AdminAuditLogger {
+// NewAdminAuditLogger returns the auditor of the peer that has this roster.
+func NewAdminAuditLogger(
+	store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger,
+) *AdminAuditLogger {
 	return &AdminAuditLogger{log: log, store: store, roster: members, users: users,
 		queue: make(chan state.ClusterEventNotice, auditQueueMax)}
 }

@@ -23,13 +23,13 @@ type requestingUser struct{ acl.Subject }
 
 // callerOf returns the user who has sent a request.
 func (fas *FileAdminService) callerOf(ctx context.Context) requestingUser {
-	return newDriveUser(toDriveIDs(fas.IDs, admin.CallerOf(ctx)), fas.Roster.Role())
+	return newRequestingUser(toDriveIDs(fas.IDs, admin.CallerOf(ctx)), fas.Roster.Role())
 }
 
 // actorOf returns the user whose rights limit an administrative request. The daemon's own user counts as root.
 func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) requestingUser {
 	if c := admin.CallerOf(ctx); c.IsOrdinary() {
-		return newDriveUser(toDriveIDs(ids, c), role)
+		return newRequestingUser(toDriveIDs(ids, c), role)
 	}
 	return requestingUser{}
 }
@@ -43,8 +43,8 @@ func toDriveIDs(ids people.IDs, c admin.CallerCredentials) admin.CallerCredentia
 	return mapped
 }
 
-// newDriveUser returns c as a user of a machine with this role.
-func newDriveUser(c admin.CallerCredentials, role cluster.Role) requestingUser {
+// newRequestingUser returns c as a user of a machine with this role.
+func newRequestingUser(c admin.CallerCredentials, role cluster.Role) requestingUser {
 	groups := slices.Clone(c.Groups)
 	if role != cluster.Admin {
 		if c.UID == 0 {

@@ -226,7 +226,7 @@ func (e *UserAccountExchange) lockedOutNote() string {
 	if err != nil || root.UID == 0 || root.UID == me.UID {
 		return ""
 	}
-	if may, err := newDriveUser(toDriveIDs(e.IDs, me), e.Roster.Role()).canAccess(v, root, acl.MayWrite); may ||
+	if may, err := newRequestingUser(toDriveIDs(e.IDs, me), e.Roster.Role()).canAccess(v, root, acl.MayWrite); may ||
 		err != nil {
 		return ""
 	}

@@ -28,7 +28,7 @@ type CachePinService struct {
 // PinRights returns the rights of a pin's user.
 func (fas *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
 	return pinRights{func() requestingUser {
-		return newDriveUser(toDriveIDs(fas.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
+		return newRequestingUser(toDriveIDs(fas.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
 			fas.Roster.Role())
 	}}
 }

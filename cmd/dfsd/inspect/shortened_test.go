@@ -17,7 +17,7 @@ func TestUsersSeeOnlyTheirShortenedFiles(t *testing.T) {
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
 	for uid, want := range map[uint32]string{0: "[/own /other /shut/own]", 1000: "[/own]", 1001: "[]"} {
-		s := describeShortened(v, newDriveUser(admin.CallerCredentials{UID: uid}, cluster.Admin), files)
+		s := describeShortened(v, newRequestingUser(admin.CallerCredentials{UID: uid}, cluster.Admin), files)
 		if s.Count != len(files) || fmt.Sprint(s.Files) != want {
 			t.Errorf("user %d sees %+v, want %s", uid, s, want)
 		}

@@ -93,9 +93,9 @@ func TestSizes(t *testing.T) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
 
-	ann := newDriveUser(admin.CallerCredentials{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
-	bob := newDriveUser(admin.CallerCredentials{UID: 1001}, cluster.Admin)
-	squashed := newDriveUser(admin.CallerCredentials{Groups: []uint32{0, 50}}, cluster.User)
+	ann := newRequestingUser(admin.CallerCredentials{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
+	bob := newRequestingUser(admin.CallerCredentials{UID: 1001}, cluster.Admin)
+	squashed := newRequestingUser(admin.CallerCredentials{Groups: []uint32{0, 50}}, cluster.User)
 	size := func(bytes, files, dirs, unlisted int64) admin.Size {
 		return admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
 	}

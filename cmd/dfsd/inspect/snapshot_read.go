@@ -17,7 +17,7 @@ const diffPage, diffEntry = 4 << 20, 64
 func (s *SnapshotAdminService) readAsCaller(
 	ctx context.Context, op string, fn func(*snapshotCatalog) error,
 ) ([]string, error) {
-	return s.withCatalog(ctx, op, newDriveUser(toDriveIDs(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
+	return s.withCatalog(ctx, op, newRequestingUser(toDriveIDs(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
 // Snapshots implements admin.ManagedPeer.

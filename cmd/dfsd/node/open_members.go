@@ -38,7 +38,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		Moving: make(chan struct{}, 1),
 	}
 
-	n.AdminAuditLogger = inspect.NewAuditor(n.store, n.roster, n.cfg.IDs.Users, n.log)
+	n.AdminAuditLogger = inspect.NewAdminAuditLogger(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
 		Holdings: holdings, Removed: cyclicDependencyProxy{n}.removedErr,

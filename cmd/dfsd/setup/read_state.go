@@ -254,7 +254,7 @@ func (s *machineState) readFolders(ctx context.Context, client *admin.Client, id
 func (s *machineState) statFolders(names []string) error {
 	for _, name := range names {
 		if info, err := os.Lstat(filepath.Join(s.mount, name)); err == nil {
-			s.folders[name] = newFolderInfo(info)
+			s.folders[name] = newFolderOwnerAndAccess(info)
 		} else if !errors.Is(err, fs.ErrNotExist) && !oserr.Is(err, syscall.ENOTDIR) {
 			return fault.WrapKind("setup", fault.Other, err)
 		}

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func newFolderInfo(info fs.FileInfo) folderOwnerAndAccess {
+func newFolderOwnerAndAccess(info fs.FileInfo) folderOwnerAndAccess {
 	st := info.Sys().(*syscall.Stat_t)
 	return folderOwnerAndAccess{info.IsDir(), st.Uid, st.Gid, info.IsDir() && info.Mode()&0o001 != 0}
 }

@@ -9,7 +9,7 @@ import (
 
 // The command refuses other systems before it calls these.
 
-func newFolderInfo(fs.FileInfo) folderOwnerAndAccess { return folderOwnerAndAccess{} }
+func newFolderOwnerAndAccess(fs.FileInfo) folderOwnerAndAccess { return folderOwnerAndAccess{} }
 
 func discardInput(*os.File) {}
 
