@@ -228,7 +228,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 		proposed:  map[cluster.PeerID]uint64{},
 		matches:   newRelayedAckTracker(),
-		lateSync:  deferredFsyncState{settled: log.Last()},
+		lateSync:  deferredFsyncState{lastConfChange: log.Last()},
 		idle:      idleState{began: now, lastDoze: -1},
 		idlePeers: leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
 	}

@@ -28,12 +28,12 @@ const (
 
 // deferredFsyncState is the part of a Core that syncs late.
 type deferredFsyncState struct {
-	settled uint64 // no entry of the log above this index changes the members
-	probed  bool   // this peer has refused entries, so the leader waits for an answer to the next ones
+	lastConfChange uint64 // no entry of the log above this index changes the members
+	probed         bool   // this peer has refused entries, so the leader waits for an answer to the next ones
 
 	// Late writes are numbered from 1. These are the newest ones that have reached each step.
-	handed, written, begun, synced uint64
-	wanted                         uint64 // somebody waits for the sync of this one
+	issuedSeq, written, begun, synced uint64
+	wanted                            uint64 // somebody waits for the sync of this one
 
 	running bool          // PendingIOActions.Sync is not answered yet
 	since   time.Duration // of the first write after begun
@@ -44,9 +44,9 @@ type deferredFsyncState struct {
 
 // isBystander reports whether no configuration in this peer's log needs its disk.
 func (c *Core) isBystander() bool {
-	settled := c.applied >= c.lateSync.settled && len(c.unsavedConfChanges) == 0 &&
+	lastConfChange := c.applied >= c.lateSync.lastConfChange && len(c.unsavedConfChanges) == 0 &&
 		len(c.conf.state.GetVotersOutgoing()) == 0
-	return settled && c.isLearner(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
+	return lastConfChange && c.isLearner(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
 		c.opts.StoresNothing != nil && c.opts.StoresNothing()
 }
 
@@ -65,16 +65,16 @@ func (c *Core) maySyncLater() bool {
 func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
 	late := &c.lateSync
 	if w.Install != nil {
-		late.settled = max(late.settled, w.Install.Index)
+		late.lastConfChange = max(late.lastConfChange, w.Install.Index)
 	}
 	if n := len(c.unsavedConfChanges); n > 0 {
-		late.settled = max(late.settled, c.unsavedConfChanges[n-1])
+		late.lastConfChange = max(late.lastConfChange, c.unsavedConfChanges[n-1])
 	}
 
 	// A vote or a term is a promise to other peers, so it is always synced at once.
 	if !voteChanged && !w.Batch.Lazy && c.maySyncLater() {
 		w.Batch.SyncLater = true
-		late.handed++
+		late.issuedSeq++
 	}
 	if len(w.Batch.Entries) > 0 {
 		late.probed = false
@@ -116,7 +116,7 @@ func (c *Core) holdUntilSynced(m *pb.Message) bool {
 	}
 	if m.GetReject() {
 		late.probed = true
-		late.wanted = late.handed
+		late.wanted = late.issuedSeq
 		return false
 	}
 	if late.synced == late.written {
@@ -171,7 +171,7 @@ func (c *Core) Synced(now time.Duration) {
 
 // hurrySync lets the late writes so far be synced at once. It returns a function that reports whether they are.
 func (c *Core) hurrySync() (synced func() bool) {
-	newest := c.lateSync.handed
+	newest := c.lateSync.issuedSeq
 	c.lateSync.wanted = newest
 	return func() bool { return c.lateSync.synced >= newest }
 }
