@@ -29,14 +29,14 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 	obj := coherence.Attr(ino)
 	var recall delegationRecaller
 	waits := 0
-	if refs != nil && !f.coh.IsClean(obj) {
+	if refs != nil && !f.coherence.IsClean(obj) {
 		waits++
 	}
 
 	for {
 		// Step 2 below: the wait for the release happens while the inode is not in refs.
 		if waits == 1 {
-			if _, err := f.coh.Read(ctx, obj, func(meta.View) error { return nil }); err != nil {
+			if _, err := f.coherence.Read(ctx, obj, func(meta.View) error { return nil }); err != nil {
 				return Attr{}, err
 			}
 		}
@@ -160,7 +160,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 	case h.loss.Failed():
 		return Attr{}, locking.RevokedError(h.node.ino)
 	}
-	f.coh.Wake(ctx)
+	f.coherence.Wake(ctx)
 	return f.setattr(ctx, h.node.ino, h, s)
 }
 
@@ -177,7 +177,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 
 	// If ino is a directory, the kernel keeps it locked during this request. Hold tells fs/coherence of that lock, so
 	// that it can avoid a deadlock. For a file the call has no effect.
-	defer f.coh.Hold(true, ino)()
+	defer f.coherence.Hold(true, ino)()
 	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return Attr{}, err
 	}

@@ -37,7 +37,7 @@ type OpenedDir struct {
 
 // OpendirCached is Opendir for a kernel that can cache listings. If claim is nil, the handle does not use that cache.
 func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.ListingHandle) (d OpenedDir, err error) {
-	lease := f.coh.LeaseNumber()
+	lease := f.coherence.LeaseNumber()
 	a, err := f.Getattr(ctx, ino)
 	if err != nil {
 		return d, err
@@ -79,7 +79,7 @@ func (f *FS) Readdir(
 		names = coherence.ListRest(ino, h.listedIndex.Load())
 	}
 
-	lease := f.coh.LeaseNumber()
+	lease := f.coherence.LeaseNumber()
 	until, err := f.readWithDeadline(ctx, names, func(v meta.View) (err error) {
 		viewIndex = v.Index()
 		if st, err = v.Stat(ino); err != nil {
@@ -116,7 +116,7 @@ func (f *FS) Readdir(
 // acknowledged while the kernel did not know the inode, and applied only afterwards. Finally, the lease must still be
 // the one under which the names were read.
 func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Duration, lease uint64, refs KernelRefs) {
-	clean := func(l *ListedEntry) bool { return f.coh.IsClean(coherence.Attr(l.Inode.Ino)) }
+	clean := func(l *ListedEntry) bool { return f.coherence.IsClean(coherence.Attr(l.Inode.Ino)) }
 	cleanBefore := make([]bool, len(entries))
 	mergeCount := make([]uint64, len(entries))
 	for i := range entries {
@@ -126,7 +126,7 @@ func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Du
 	}
 
 	names := coherence.List(dir.Ino)
-	ok := f.coh.IsClean(names)
+	ok := f.coherence.IsClean(names)
 	err := f.withNewest(func(v meta.View) error {
 		return statListed(v, dir, entries, func(l *ListedEntry, st meta.Inode) (err error) {
 			st.Blocks, err = f.countBlocks(v, st)
@@ -147,12 +147,12 @@ func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Du
 
 	// Ask for the validity again, as late as possible. The daemon may have been frozen meanwhile, and an expiry of all
 	// names does not cover a listing that is on its way.
-	ok = ok && err == nil && f.coh.IsClean(names)
+	ok = ok && err == nil && f.coherence.IsClean(names)
 	if ok && until > 0 {
 		again, _ := f.readWithDeadline(noWait, names, func(meta.View) error { return nil })
 		until = min(until, again)
 	}
-	ok = ok && f.coh.LeaseNumber() == lease
+	ok = ok && f.coherence.LeaseNumber() == lease
 
 	for i := range entries {
 		l := &entries[i]

@@ -48,7 +48,7 @@ func (f *FS) Fallocate(
 		return locking.RevokedError(n.ino)
 	}
 
-	f.coh.Wake(ctx)
+	f.coherence.Wake(ctx)
 	if err := f.Writable(); err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ func (f *FS) newLockManager() *locking.Manager {
 	view := lockStateView{f}
 	return locking.New(locking.MountDependencies{
 		HandleTable: view, WriteBuffers: view, StateReader: view, SessionInfo: view, Proposer: f.proposer,
-		Coherence: f.coh,
+		Coherence: f.coherence,
 		Ledger:    f.opts.Ledger, Log: f.opts.Log,
 		Apply: f.store.Apply, Barrier: f.opts.Barrier, CutOff: f.opts.CutOff, AwaitOldPages: f.awaitOldPages,
 		Thread: threadOf, Process: f.callerOf,

@@ -93,6 +93,6 @@ func (f *FS) releaseMappable(n *node) {
 	}
 	n.mu.Unlock()
 	if outdated {
-		f.coh.InvalidateAttrs(n.ino)
+		f.coherence.InvalidateAttrs(n.ino)
 	}
 }

@@ -14,14 +14,14 @@ import (
 // Lookup returns the inode that has the given name in dir. The kernel may cache the name and the attributes for
 // different times. A missing name is not an error: the result then has the inode number 0.
 func (f *FS) Lookup(ctx context.Context, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
-	defer f.coh.Hold(false, dir)()
+	defer f.coherence.Hold(false, dir)()
 	return f.lookup(ctx, dir, name, refs)
 }
 
 func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
 	for try := 0; ; try++ {
 		var st meta.Inode
-		lease := f.coh.LeaseNumber()
+		lease := f.coherence.LeaseNumber()
 		until, err := f.readWithDeadline(ctx, coherence.Entry(dir, name), func(v meta.View) (err error) {
 			st, err = v.Lookup(dir, name)
 			return err
@@ -40,7 +40,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 		// While f.stat waits, the mount may lose its lease and miss a change of the name. So if the lease is no longer
 		// the same afterwards, the kernel must not cache the name.
 		a, err := f.stat(ctx, st.Ino, refs, nil)
-		if f.coh.LeaseNumber() != lease {
+		if f.coherence.LeaseNumber() != lease {
 			until = 0
 		}
 		if err == nil {
@@ -83,7 +83,7 @@ func (f *FS) entryForNewInode(dir meta.Ino, name string, st meta.Inode) Entry {
 func (f *FS) entryForNewName(dir meta.Ino, name string, st meta.Inode) Entry {
 	e := Entry{Inode: st}
 	obj := coherence.Entry(dir, name)
-	if !f.coh.IsClean(obj) {
+	if !f.coherence.IsClean(obj) {
 		return e
 	}
 	// The caller has added the inode to its KernelRefs, so waiting for a release could deadlock (see FS.stat).
@@ -112,7 +112,7 @@ func (f *FS) Create(
 		return Entry{}, OpenResult{}, fault.New("vfs create", fault.Invalid, "%q", name)
 	}
 
-	defer f.coh.Hold(true, dir)()
+	defer f.coherence.Hold(true, dir)()
 	if err := f.beginOpen(ctx, mode); err != nil {
 		return Entry{}, OpenResult{}, err
 	}
@@ -192,7 +192,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 func (f *FS) openExisting(
 	ctx context.Context, caller Caller, dir meta.Ino, name string, mode OpenMode, refs KernelRefs,
 ) (Entry, OpenResult, error) {
-	lease := f.coh.LeaseNumber()
+	lease := f.coherence.LeaseNumber()
 	e, err := f.lookup(ctx, dir, name, nil)
 	if err != nil {
 		return Entry{}, OpenResult{}, err
@@ -219,7 +219,7 @@ func (f *FS) openExisting(
 	}
 
 	// As in lookup, a new lease means that a change of the name may have been missed.
-	if f.coh.LeaseNumber() != lease {
+	if f.coherence.LeaseNumber() != lease {
 		e.EntryUntil = 0
 	}
 	return Entry{Inode: a.Inode, EntryUntil: e.EntryUntil}, opened, nil
@@ -268,7 +268,7 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 }
 
 func (f *FS) createInode(ctx context.Context, op meta.Create, refs KernelRefs) (Entry, error) {
-	defer f.coh.Hold(true, op.Dir)()
+	defer f.coherence.Hold(true, op.Dir)()
 	op.Time = f.now()
 	res, err := f.locks.Apply(ctx, op)
 	if err != nil {
@@ -293,7 +293,7 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 
 // Link gives ino another name. It may fail with fault.Exist, IsDir or TooManyLinks.
 func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
-	defer f.coh.Hold(true, dir)()
+	defer f.coherence.Hold(true, dir)()
 	if err := f.charges.flushBeforeCrossing(ctx, ino, dir); err != nil {
 		return Entry{}, err
 	}
@@ -307,12 +307,12 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 	}
 
 	f.charges.forgetNameless(ino)
-	lease := f.coh.LeaseNumber()
+	lease := f.coherence.LeaseNumber()
 	e := f.entryForNewName(dir, name, res.Inode)
 	a, err := f.overlayAttrs(ctx, Attr{Inode: e.Inode}, res.Index) // may wait
 	e.Inode = a.Inode
 	// An error only means that the wait in f.overlayAttrs was interrupted. The link exists, so Link still succeeds.
-	if f.coh.LeaseNumber() != lease || err != nil {
+	if f.coherence.LeaseNumber() != lease || err != nil {
 		e.EntryUntil = 0
 	}
 	return e, nil
@@ -321,7 +321,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 // Unlink removes the name of a file. It may fail with fault.NotExist or IsDir.
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
 	defer f.charges.unlogged.Add(1)
-	defer f.coh.Hold(true, dir)()
+	defer f.coherence.Hold(true, dir)()
 	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino {
 		return f.inoOf(dir, name)
 	}})
@@ -347,7 +347,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 		return err
 	})
 
-	defer f.coh.Hold(true, appendIfDir([]meta.Ino{dir}, st)...)()
+	defer f.coherence.Hold(true, appendIfDir([]meta.Ino{dir}, st)...)()
 	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino {
 		return st.Ino
 	}})
@@ -398,7 +398,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	})
 
 	held = appendIfDir(appendIfDir(held, source), target)
-	defer f.coh.Hold(true, held...)()
+	defer f.coherence.Hold(true, held...)()
 	if err := f.Writable(); err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func (k *kernelCachePreloader) stillMapsTo(
 	var st meta.Inode
 	var viewIndex uint64
 	mergeCount := k.fs.merged.count(n.ino)
-	_, err := k.fs.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
+	_, err := k.fs.coherence.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		viewIndex = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
 			m, err = piecesToRead(v, &st, from, to-from, 0)

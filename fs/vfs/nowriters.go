@@ -55,7 +55,7 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 		return nil
 	}
 
-	f.coh.Wake(ctx)
+	f.coherence.Wake(ctx)
 	err := p.withTurn(ctx, func() (err error) {
 		// Another open may have taken the promise back while this one waited for the turn.
 		if p.given.Load() {

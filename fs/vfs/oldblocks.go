@@ -125,6 +125,6 @@ func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.Partial
 // awaitLease waits for the lease. After a peer was cut off, its newest state may be old until it has a lease again.
 func (f *FS) awaitLease(ctx context.Context) error {
 	const nobody = meta.Ino(0) // no change of it is ever pending
-	_, err := f.coh.Read(ctx, coherence.Attr(nobody), func(meta.View) error { return nil })
+	_, err := f.coherence.Read(ctx, coherence.Attr(nobody), func(meta.View) error { return nil })
 	return err
 }

@@ -158,7 +158,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	// the kernel is told to drop them before a change is released, and when the lease is lost. There is one exception.
 	// If this mount has ever discarded written bytes after a failed flush, cached pages may still show them. From then
 	// on, every open drops the file's pages.
-	result.KeepCache = !result.Direct && !mode.Trunc && f.coh.IsClean(coherence.Bytes(ino)) &&
+	result.KeepCache = !result.Direct && !mode.Trunc && f.coherence.IsClean(coherence.Bytes(ino)) &&
 		(f.Remaining(attr.Until) > 0 || f.onlyAttrsChange(attr.Inode, viewIndex)) &&
 		!f.losses.StalePages() && !isPending(f.inherited.allPagesDropped)
 
@@ -291,7 +291,7 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 		return err
 	}
 
-	f.coh.Wake(ctx)
+	f.coherence.Wake(ctx)
 	if f.delegations != nil {
 		defer f.delegations.BeginFsync()()
 	}

@@ -86,7 +86,7 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 		var st meta.Inode
 		var viewIndex uint64
 		mergeCount := f.merged.count(n.ino)
-		_, err := f.coh.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
+		_, err := f.coherence.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 			viewIndex = v.Index()
 			m = nil
 			if st, err = v.Stat(n.ino); err != nil {

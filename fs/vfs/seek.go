@@ -49,7 +49,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 		var st meta.Inode
 		var m extent.Map
 		var end int64
-		_, err := f.coh.Read(ctx, coherence.Bytes(h.node.ino), func(v meta.View) (err error) {
+		_, err := f.coherence.Read(ctx, coherence.Bytes(h.node.ino), func(v meta.View) (err error) {
 			if st, err = v.Stat(h.node.ino); err != nil || pos >= st.Size {
 				return err
 			}

@@ -50,7 +50,7 @@ func (f *FS) readWithDeadline(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (until time.Duration, err error) {
 	var begun time.Duration // taken before Read computes valid, so the deadline errs on the early side
-	valid, err := f.coh.Read(ctx, obj, func(v meta.View) error {
+	valid, err := f.coherence.Read(ctx, obj, func(v meta.View) error {
 		begun = f.opts.Boot()
 		return fn(v)
 	})

@@ -217,7 +217,7 @@ type FS struct {
 	blocks      BlockPool
 	losses      *loss.Tracker
 	noWriters   noWritersPromise
-	coh         Coherence
+	coherence   Coherence
 	opts        Options
 
 	session          atomic.Uint64
@@ -262,7 +262,8 @@ func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 
 	opts.setDefaults()
 	f := &FS{
-		store: store, proposer: opts.Proposer, delegations: opts.Delegations, blocks: blocks, coh: coh, opts: opts,
+		store: store, proposer: opts.Proposer, delegations: opts.Delegations, blocks: blocks, coherence: coh,
+		opts:    opts,
 		origins: origin.New(time.Now, origin.Describe),
 	}
 

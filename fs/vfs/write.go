@@ -110,7 +110,7 @@ func (f *FS) checkAndWrite(
 		h.locks.Overwrites.Store(true)
 	}
 
-	f.coh.Wake(ctx)
+	f.coherence.Wake(ctx)
 	if err := f.opts.CutOff(); err != nil {
 		return 0, err
 	}

@@ -41,7 +41,7 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 		return nil, err
 	}
 	if meta.IsACL(name) && a.Until == 0 {
-		f.coh.InvalidateAttrs(ino) // the kernel caches ACLs until it is told to drop them
+		f.coherence.InvalidateAttrs(ino) // the kernel caches ACLs until it is told to drop them
 	}
 
 	switch {
@@ -135,7 +135,7 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 		return err
 	}
 
-	defer f.coh.Hold(true, ino)() // the kernel has locked a directory meanwhile; for files this has no effect
+	defer f.coherence.Hold(true, ino)() // the kernel has locked a directory meanwhile; for files this has no effect
 	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	if err := f.Writable(); err != nil {
 		return err
 	}
-	defer f.coh.Hold(true, ino)()
+	defer f.coherence.Hold(true, ino)()
 	if err := f.locks.CheckChange(ctx, ino); err != nil {
 		return err
 	}
