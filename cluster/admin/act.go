@@ -39,7 +39,7 @@ func Printable(s string) string {
 
 // checkRole returns an error if this machine's role does not permit an act. The log decides the same. But here the
 // reason is known, and who may do it.
-func (c *controlServer) checkRole(ctx context.Context, action auditedClusterChange, req controlCommandArgs) error {
+func (c *controlServer) checkRole(ctx context.Context, action auditedClusterChange, req verbArgs) error {
 	role, admins := c.node.Rank()
 	if role == "admin" {
 		return nil

@@ -27,13 +27,13 @@ type ActivityStep struct {
 
 const lastDay = "day" // the text of a question for the last day
 
-var activityVerb = registerVerb(controlCommandSpec[Activity]{
+var activityVerb = registerVerb(verbSpec[Activity]{
 	name: "activity", access: everybody,
-	answer: func(r controlCommandCall) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
+	answer: func(r verbCall) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
 })
 
 func (c *Client) Activity(ctx context.Context, day bool) (Activity, error) {
-	var req controlCommandArgs
+	var req verbArgs
 	if day {
 		req.Text = lastDay
 	}

@@ -18,9 +18,9 @@ type Found struct {
 // findAddrsMax limits the addresses of one question. A token has three.
 const findAddrsMax = 16
 
-var findMembersVerb = registerVerb(controlCommandSpec[[]Found]{
+var findMembersVerb = registerVerb(verbSpec[[]Found]{
 	name: "find",
-	answer: func(r controlCommandCall) ([]Found, error) {
+	answer: func(r verbCall) ([]Found, error) {
 		if len(r.Addrs) == 0 || len(r.Addrs) > findAddrsMax {
 			return nil, fault.New("join", fault.Invalid, "%d addresses: give 1 to %d", len(r.Addrs), findAddrsMax)
 		}
@@ -29,5 +29,5 @@ var findMembersVerb = registerVerb(controlCommandSpec[[]Found]{
 })
 
 func (c *Client) FindMembers(ctx context.Context, addrs []string) ([]Found, error) {
-	return findMembersVerb.call(ctx, c, controlCommandArgs{Addrs: addrs})
+	return findMembersVerb.call(ctx, c, verbArgs{Addrs: addrs})
 }

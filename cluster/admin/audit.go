@@ -73,9 +73,9 @@ func UserName(uid int) string {
 	return id
 }
 
-var recordVerb = registerVerb(controlCommandSpec[noReply]{
+var recordVerb = registerVerb(verbSpec[noReply]{
 	name: "record",
-	answer: func(r controlCommandCall) (noReply, error) {
+	answer: func(r verbCall) (noReply, error) {
 		act := r.Act
 		if act == nil {
 			return nil, fault.New("record", fault.Invalid, "which act?")
@@ -88,7 +88,7 @@ var recordVerb = registerVerb(controlCommandSpec[noReply]{
 
 // Record makes the peer remember an act that another program of dfs has carried out for a user, or refused.
 func (c *Client) Record(ctx context.Context, a Act) error {
-	return recordVerb.send(ctx, c, controlCommandArgs{Act: &a}, nil)
+	return recordVerb.send(ctx, c, verbArgs{Act: &a}, nil)
 }
 
 // Through returns a client whose acts are remembered with the name of another program.
@@ -99,18 +99,18 @@ func (c *Client) Through(program string) *Client {
 	return &Client{c.dataDir, c.rpc.WithHeader(throughHeader, program)}
 }
 
-var auditVerb = registerVerb(controlCommandSpec[Audit]{name: "audit", answer: withoutArgs(ManagedPeer.Audit)})
+var auditVerb = registerVerb(verbSpec[Audit]{name: "audit", answer: withoutArgs(ManagedPeer.Audit)})
 
 func (c *Client) Audit(ctx context.Context) (Audit, error) {
-	return auditVerb.call(ctx, c, controlCommandArgs{})
+	return auditVerb.call(ctx, c, verbArgs{})
 }
 
-var enteredVerb = registerVerb(controlCommandSpec[noReply]{
+var enteredVerb = registerVerb(verbSpec[noReply]{
 	name: "entered", whenRemoved: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "dashboard login", target: q.Text, ownerMay: true}, true
 	},
-	answer: func(r controlCommandCall) (noReply, error) {
+	answer: func(r verbCall) (noReply, error) {
 		if !r.Yes {
 			return nil, fault.New("dashboard", fault.Permission, "wrong link or password")
 		}
@@ -121,5 +121,5 @@ var enteredVerb = registerVerb(controlCommandSpec[noReply]{
 // Entered reports that a browser at an address was let into the dashboard, or not. Older daemons return
 // fault.Unsupported.
 func (c *Client) Entered(ctx context.Context, from string, ok bool) error {
-	return enteredVerb.send(ctx, c, controlCommandArgs{Text: from, Yes: ok}, nil)
+	return enteredVerb.send(ctx, c, verbArgs{Text: from, Yes: ok}, nil)
 }

@@ -161,12 +161,12 @@ func backupMetrics(backups []BackupStatus) (metrics []Metric) {
 }
 
 // The type of the answer depends on the question.
-var backupVerb = registerVerb(controlCommandSpec[any]{
+var backupVerb = registerVerb(verbSpec[any]{
 	name: "backup", passive: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) { return q.Backup.action() },
+	action: func(q verbArgs) (auditedClusterChange, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
-	whenRemoved: func(q controlCommandArgs) bool { return q.Backup.Set == nil },
-	answer: func(r controlCommandCall) (any, error) {
+	whenRemoved: func(q verbArgs) bool { return q.Backup.Set == nil },
+	answer: func(r verbCall) (any, error) {
 		switch req := r.Backup; {
 		case req == nil:
 			backups, err := r.node.Backups(r.ctx)
@@ -188,26 +188,26 @@ var backupVerb = registerVerb(controlCommandSpec[any]{
 })
 
 func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
-	return b, adviseUpdate(backupVerb.send(ctx, c, controlCommandArgs{}, &b))
+	return b, adviseUpdate(backupVerb.send(ctx, c, verbArgs{}, &b))
 }
 
 // SnapshotStatus returns Status.Snapshots. Unlike Status it disturbs no peer's standby, so the result may be old.
 func (c *Client) SnapshotStatus(ctx context.Context) (s SnapshotStatus, err error) {
-	return s, backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Snapshots: true}}, &s)
+	return s, backupVerb.send(ctx, c, verbArgs{Backup: &backupRequest{Snapshots: true}}, &s)
 }
 
 func (c *Client) SetBackup(ctx context.Context, plan BackupPlan) (b Backup, err error) {
-	return b, backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Set: &plan}}, &b)
+	return b, backupVerb.send(ctx, c, verbArgs{Backup: &backupRequest{Set: &plan}}, &b)
 }
 
 func (c *Client) BackupAccess(ctx context.Context, id string) (a BackupAccess, err error) {
-	return a, backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Access: id}}, &a)
+	return a, backupVerb.send(ctx, c, verbArgs{Backup: &backupRequest{Access: id}}, &a)
 }
 
 func (c *Client) ReportBackup(ctx context.Context, r BackupReport) error {
-	return backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Report: &r}}, nil)
+	return backupVerb.send(ctx, c, verbArgs{Backup: &backupRequest{Report: &r}}, nil)
 }
 
 func (c *Client) RemoveBackup(ctx context.Context, id string) error {
-	return backupVerb.send(ctx, c, controlCommandArgs{Backup: &backupRequest{Remove: id}}, nil)
+	return backupVerb.send(ctx, c, verbArgs{Backup: &backupRequest{Remove: id}}, nil)
 }

@@ -61,14 +61,14 @@ type RebalanceMove struct {
 	Bytes   int64  `json:"bytes"`
 }
 
-var rebalanceVerb = registerVerb(controlCommandSpec[Rebalance]{
+var rebalanceVerb = registerVerb(verbSpec[Rebalance]{
 	name: "rebalance",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
 	},
-	answer: func(r controlCommandCall) (Rebalance, error) { return r.node.Rebalance(r.ctx, r.Text) },
+	answer: func(r verbCall) (Rebalance, error) { return r.node.Rebalance(r.ctx, r.Text) },
 })
 
 func (c *Client) Rebalance(ctx context.Context, verb string) (Rebalance, error) {
-	return rebalanceVerb.call(ctx, c, controlCommandArgs{Text: verb})
+	return rebalanceVerb.call(ctx, c, verbArgs{Text: verb})
 }

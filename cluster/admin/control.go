@@ -15,8 +15,8 @@ const (
 	replyBytesMax   = 64 << 20 // bytes in an answer, for example `where` of a huge file
 )
 
-// controlCommandArgs is the body of every POST on the control socket. Each verb uses some of the fields.
-type controlCommandArgs struct {
+// verbArgs is the body of every POST on the control socket. Each verb uses some of the fields.
+type verbArgs struct {
 	Path    Path           `json:"path,omitempty"`
 	Paths   []Path         `json:"paths,omitempty"` // for writers
 	Text    string         `json:"text,omitempty"`  // a layout, a token id, or a condition to wait for
@@ -48,7 +48,7 @@ type controlCommandArgs struct {
 	DropState DropStateAsk `json:"drop_state,omitzero"`
 }
 
-func (a controlCommandArgs) path() string { return string(a.Path) }
+func (a verbArgs) path() string { return string(a.Path) }
 
 // controlServer serves the control socket for node. The function status extends the node's status, and stop ends the
 // daemon.
@@ -60,11 +60,11 @@ type controlServer struct {
 
 // privateHandler serves the socket in the data directory.
 func (c *controlServer) privateHandler() http.Handler {
-	return c.newMux(func(controlCommandRoute) bool { return true })
+	return c.newMux(func(verbRoute) bool { return true })
 }
 
 // newMux serves the offered verbs and the profiles.
-func (c *controlServer) newMux(offered func(controlCommandRoute) bool) http.Handler {
+func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
 	mux := http.NewServeMux()
 	for path, route := range routes {
 		if offered(route) {
@@ -81,7 +81,7 @@ func (c *controlServer) newMux(offered func(controlCommandRoute) bool) http.Hand
 	return mux
 }
 
-func readRequestBody(w http.ResponseWriter, r *http.Request) (req controlCommandArgs, err error) {
+func readRequestBody(w http.ResponseWriter, r *http.Request) (req verbArgs, err error) {
 	more, err := localrpc.ReadRequest(w, r, "control", requestBytesMax, &req)
 	if more {
 		err = fault.New("control", fault.Invalid, "one question a request")

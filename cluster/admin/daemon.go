@@ -9,12 +9,12 @@ import (
 	"dfs/net/localrpc"
 )
 
-var servingVerb = registerVerb(controlCommandSpec[SelfStatus]{name: "serving", serve: (*controlServer).handleServing})
+var servingVerb = registerVerb(verbSpec[SelfStatus]{name: "serving", serve: (*controlServer).handleServing})
 
 // Serving returns the daemon's Status.Self; while it is ready, perhaps only the fields Ready and Mount. Unlike Status,
 // it can be called all the time, because it does not disturb an unused peer.
 func (c *Client) Serving(ctx context.Context) (SelfStatus, error) {
-	self, err := servingVerb.call(ctx, c, controlCommandArgs{})
+	self, err := servingVerb.call(ctx, c, verbArgs{})
 	if errors.Is(err, fault.Unsupported) { // an earlier version
 		status, err := c.Status(ctx)
 		return status.Self, err
@@ -31,27 +31,27 @@ func (c *controlServer) handleServing(w http.ResponseWriter, r *http.Request) {
 	localrpc.WriteReply(w, status.Self, err)
 }
 
-var statusVerb = registerVerb(controlCommandSpec[Status]{
+var statusVerb = registerVerb(verbSpec[Status]{
 	name: "status", access: everybody,
-	answer: func(r controlCommandCall) (Status, error) { return r.status(r.ctx) },
+	answer: func(r verbCall) (Status, error) { return r.status(r.ctx) },
 })
 
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	return statusVerb.call(ctx, c, controlCommandArgs{})
+	return statusVerb.call(ctx, c, verbArgs{})
 }
 
-var unmountVerb = registerVerb(controlCommandSpec[noReply]{
+var unmountVerb = registerVerb(verbSpec[noReply]{
 	name: "unmount", passive: always,
-	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.Unmount(r.ctx) },
+	answer: func(r verbCall) (noReply, error) { return nil, r.node.Unmount(r.ctx) },
 })
 
 func (c *Client) Unmount(ctx context.Context) error {
-	return unmountVerb.send(ctx, c, controlCommandArgs{}, nil)
+	return unmountVerb.send(ctx, c, verbArgs{}, nil)
 }
 
-var stopVerb = registerVerb(controlCommandSpec[noReply]{
+var stopVerb = registerVerb(verbSpec[noReply]{
 	name: "stop", passive: always,
-	answer: func(r controlCommandCall) (noReply, error) {
+	answer: func(r verbCall) (noReply, error) {
 		r.stop()
 		return nil, nil
 	},
@@ -59,5 +59,5 @@ var stopVerb = registerVerb(controlCommandSpec[noReply]{
 
 // Stop asks the daemon to end, like SIGTERM. It returns before the daemon has ended.
 func (c *Client) Stop(ctx context.Context) error {
-	return stopVerb.send(ctx, c, controlCommandArgs{}, nil)
+	return stopVerb.send(ctx, c, verbArgs{}, nil)
 }

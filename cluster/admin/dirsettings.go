@@ -19,11 +19,11 @@ type DirSettings struct {
 	SharedBy *uint32     `json:"shared_by,omitempty"` // the group of a shared folder, as files show it here
 }
 
-var treeSettingsVerb = registerVerb(controlCommandSpec[TreeSettings]{
+var treeSettingsVerb = registerVerb(verbSpec[TreeSettings]{
 	name: "treesettings", needsUpdate: true,
-	answer: func(r controlCommandCall) (TreeSettings, error) { return r.node.TreeSettings(r.ctx, r.path(), r.Quick) },
+	answer: func(r verbCall) (TreeSettings, error) { return r.node.TreeSettings(r.ctx, r.path(), r.Quick) },
 })
 
 func (c *Client) TreeSettings(ctx context.Context, path string, onlyTop bool) (TreeSettings, error) {
-	return treeSettingsVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Quick: onlyTop})
+	return treeSettingsVerb.call(ctx, c, verbArgs{Path: Path(path), Quick: onlyTop})
 }

@@ -81,20 +81,20 @@ func (d Disk) Advice() string {
 	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
 }
 
-var disksVerb = registerVerb(controlCommandSpec[Disks]{
+var disksVerb = registerVerb(verbSpec[Disks]{
 	name: "disks", access: everybody,
-	answer: func(r controlCommandCall) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
+	answer: func(r verbCall) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
 })
 
 func (c *Client) Disks(ctx context.Context, here bool) (Disks, error) {
-	return disksVerb.call(ctx, c, controlCommandArgs{Quick: here})
+	return disksVerb.call(ctx, c, verbArgs{Quick: here})
 }
 
 // withDiskRequest returns an answer that checks the DiskAsk, and passes it to a method.
 func withDiskRequest(
 	method func(ManagedPeer, context.Context, DiskAsk) (Disk, error),
-) func(controlCommandCall) (Disk, error) {
-	return func(r controlCommandCall) (doc Disk, err error) {
+) func(verbCall) (Disk, error) {
+	return func(r verbCall) (doc Disk, err error) {
 		if r.Disk.Path == "" || r.Disk.Bytes < 0 {
 			return doc, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
 		}
@@ -102,21 +102,21 @@ func withDiskRequest(
 	}
 }
 
-var addDiskVerb = registerVerb(controlCommandSpec[Disk]{
+var addDiskVerb = registerVerb(verbSpec[Disk]{
 	name: "disk-add", whenRemoved: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "disk add", target: q.Disk.Path, ownerMay: true}, true
 	},
 	answer: withDiskRequest(ManagedPeer.AddDisk),
 })
 
 func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return addDiskVerb.call(ctx, c, controlCommandArgs{Disk: ask})
+	return addDiskVerb.call(ctx, c, verbArgs{Disk: ask})
 }
 
-var removeDiskVerb = registerVerb(controlCommandSpec[Disk]{
+var removeDiskVerb = registerVerb(verbSpec[Disk]{
 	name: "disk-remove", whenRemoved: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"),
 			target:   q.Disk.Path,
 			ownerMay: true}, true
@@ -125,14 +125,14 @@ var removeDiskVerb = registerVerb(controlCommandSpec[Disk]{
 })
 
 func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
-	return removeDiskVerb.call(ctx, c, controlCommandArgs{Disk: ask})
+	return removeDiskVerb.call(ctx, c, verbArgs{Disk: ask})
 }
 
-var capacityVerb = registerVerb(controlCommandSpec[noReply]{
+var capacityVerb = registerVerb(verbSpec[noReply]{
 	name:   "capacity",
-	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
+	answer: func(r verbCall) (noReply, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
 })
 
 func (c *Client) RaiseCapacity(ctx context.Context, bytes int64) error {
-	return capacityVerb.send(ctx, c, controlCommandArgs{Disk: DiskAsk{Bytes: bytes}}, nil)
+	return capacityVerb.send(ctx, c, verbArgs{Disk: DiskAsk{Bytes: bytes}}, nil)
 }

@@ -40,15 +40,15 @@ type Maintenance struct {
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
-var maintenanceVerb = registerVerb(controlCommandSpec[Maintenance]{
+var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
 	name: "maintenance",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Care == nil {
 			return auditedClusterChange{}, false
 		}
 		return auditedClusterChange{command: "peer maintenance --for " + q.Care.For.String(), target: q.Care.Peer}, true
 	},
-	answer: func(r controlCommandCall) (Maintenance, error) {
+	answer: func(r verbCall) (Maintenance, error) {
 		if r.Care == nil {
 			return Maintenance{}, fault.New("peer maintenance", fault.Invalid, "which peer?")
 		}
@@ -57,12 +57,12 @@ var maintenanceVerb = registerVerb(controlCommandSpec[Maintenance]{
 })
 
 func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error) {
-	return maintenanceVerb.call(ctx, c, controlCommandArgs{Care: &ask})
+	return maintenanceVerb.call(ctx, c, verbArgs{Care: &ask})
 }
 
-var drainVerb = registerVerb(controlCommandSpec[Drain]{
+var drainVerb = registerVerb(verbSpec[Drain]{
 	name: "drain",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		switch {
 		case q.Drain == nil || q.Drain.Look:
 			return auditedClusterChange{}, false
@@ -71,7 +71,7 @@ var drainVerb = registerVerb(controlCommandSpec[Drain]{
 		}
 		return auditedClusterChange{command: "peer drain", target: q.Drain.Peer}, true
 	},
-	answer: func(r controlCommandCall) (Drain, error) {
+	answer: func(r verbCall) (Drain, error) {
 		if r.Drain == nil {
 			return Drain{}, fault.New("peer drain", fault.Invalid, "which peer?")
 		}
@@ -80,5 +80,5 @@ var drainVerb = registerVerb(controlCommandSpec[Drain]{
 })
 
 func (c *Client) DrainPeer(ctx context.Context, ask Drain) (Drain, error) {
-	return drainVerb.call(ctx, c, controlCommandArgs{Drain: &ask})
+	return drainVerb.call(ctx, c, verbArgs{Drain: &ask})
 }

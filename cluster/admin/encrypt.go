@@ -25,14 +25,14 @@ type Encryption struct {
 	Restart []string `json:"restart,omitempty"`
 }
 
-var encryptVerb = registerVerb(controlCommandSpec[Encryption]{
+var encryptVerb = registerVerb(verbSpec[Encryption]{
 	name: "encrypt",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
 	},
-	answer: func(r controlCommandCall) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
+	answer: func(r verbCall) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
 })
 
 func (c *Client) Encrypt(ctx context.Context, rotate bool) (Encryption, error) {
-	return encryptVerb.call(ctx, c, controlCommandArgs{Yes: rotate})
+	return encryptVerb.call(ctx, c, verbArgs{Yes: rotate})
 }

@@ -19,16 +19,16 @@ type StateDropped struct {
 	Peers  []string  `json:"peers"` // names of the far peers that had one, and have none now
 }
 
-var dropStateVerb = registerVerb(controlCommandSpec[StateDropped]{
+var dropStateVerb = registerVerb(verbSpec[StateDropped]{
 	name: "drop-state", needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		ask := q.DropState
 		return auditedClusterChange{command: "peer drop-state" + flagIf(ask.Force, "--force"), target: ask.Peer},
 			ask.Yes
 	},
-	answer: func(r controlCommandCall) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
+	answer: func(r verbCall) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
 })
 
 func (c *Client) DropFarState(ctx context.Context, ask DropStateAsk) (StateDropped, error) {
-	return dropStateVerb.call(ctx, c, controlCommandArgs{DropState: ask})
+	return dropStateVerb.call(ctx, c, verbArgs{DropState: ask})
 }

@@ -42,7 +42,7 @@ type FileEntry struct {
 
 // streamHandler returns the handler of a verb that takes over the connection. No kernel checks the rights to its files,
 // so such a verb belongs on the private socket.
-func streamHandler(answer func(ManagedPeer, context.Context, FileAsk, FileStream) error) controlCommandHandler {
+func streamHandler(answer func(ManagedPeer, context.Context, FileAsk, FileStream) error) verbHandler {
 	return func(c *controlServer, w http.ResponseWriter, r *http.Request) {
 		var ask FileAsk
 		localrpc.ServeStream(w, r, requestBytesMax, &ask, func(s *localrpc.Stream) error {
@@ -51,7 +51,7 @@ func streamHandler(answer func(ManagedPeer, context.Context, FileAsk, FileStream
 	}
 }
 
-var putFileVerb = registerVerb(controlCommandSpec[noReply]{name: "file-put", access: privateSocket,
+var putFileVerb = registerVerb(verbSpec[noReply]{name: "file-put", access: privateSocket,
 	serve: streamHandler(ManagedPeer.PutFile)})
 
 // PutFile stores src as a file, and returns when it is synced. After an error of src nothing is stored.
@@ -63,7 +63,7 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 	return answer.Close()
 }
 
-var getFileVerb = registerVerb(controlCommandSpec[FileEntry]{
+var getFileVerb = registerVerb(verbSpec[FileEntry]{
 	name: "file-get", access: privateSocket,
 	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
 		return n.GetFile(ctx, ask, stream, func(e FileEntry) error {
@@ -96,7 +96,7 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 	return use(entry, rest)
 }
 
-var listFilesVerb = registerVerb(controlCommandSpec[[]FileEntry]{
+var listFilesVerb = registerVerb(verbSpec[[]FileEntry]{
 	name: "file-list", access: privateSocket,
 	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
 		entries, err := n.ListFiles(ctx, string(ask.Path))
@@ -118,9 +118,9 @@ func (c *Client) ListFiles(ctx context.Context, path string) (entries []FileEntr
 }
 
 // nameVerb describes a verb that changes one name.
-func nameVerb(name string, change func(ManagedPeer, context.Context, string) error) *controlCommandSpec[noReply] {
-	return registerVerb(controlCommandSpec[noReply]{name: name, access: privateSocket,
-		answer: func(r controlCommandCall) (noReply, error) {
+func nameVerb(name string, change func(ManagedPeer, context.Context, string) error) *verbSpec[noReply] {
+	return registerVerb(verbSpec[noReply]{name: name, access: privateSocket,
+		answer: func(r verbCall) (noReply, error) {
 			return nil, change(r.node, r.ctx, r.path())
 		}})
 }
@@ -128,11 +128,11 @@ func nameVerb(name string, change func(ManagedPeer, context.Context, string) err
 var removeFileVerb = nameVerb("file-remove", ManagedPeer.RemoveFile)
 
 func (c *Client) RemoveFile(ctx context.Context, path string) error {
-	return removeFileVerb.send(ctx, c, controlCommandArgs{Path: Path(path)}, nil)
+	return removeFileVerb.send(ctx, c, verbArgs{Path: Path(path)}, nil)
 }
 
 var makePrivateDirVerb = nameVerb("file-mkdir", ManagedPeer.MakePrivateDir)
 
 func (c *Client) MakePrivateDir(ctx context.Context, path string) error {
-	return makePrivateDirVerb.send(ctx, c, controlCommandArgs{Path: Path(path)}, nil)
+	return makePrivateDirVerb.send(ctx, c, verbArgs{Path: Path(path)}, nil)
 }

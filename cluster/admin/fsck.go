@@ -73,12 +73,12 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	}
 }
 
-var fsckPartsVerb = registerVerb(controlCommandSpec[fsckReplyLine]{name: "fsck-parts",
+var fsckPartsVerb = registerVerb(verbSpec[fsckReplyLine]{name: "fsck-parts",
 	serve: (*controlServer).handleFsckParts})
 
 // FsckParts is ManagedPeer.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {
-	body, _ := json.Marshal(controlCommandArgs{Path: Path(path), Quick: quick}) // every path has an encoding
+	body, _ := json.Marshal(verbArgs{Path: Path(path), Quick: quick}) // every path has an encoding
 	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, routePrefix+fsckPartsVerb.name, body)
 	if err != nil {
 		return err

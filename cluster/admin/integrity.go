@@ -105,34 +105,34 @@ type Event struct {
 	Number uint64 `json:"number,omitempty"` // the same on all peers; 0 until they know of it
 }
 
-var scrubVerb = registerVerb(controlCommandSpec[Scrub]{
+var scrubVerb = registerVerb(verbSpec[Scrub]{
 	name: "scrub", whenRemoved: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},
-	answer: func(r controlCommandCall) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
+	answer: func(r verbCall) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
 })
 
 func (c *Client) Scrub(ctx context.Context, verb string) (Scrub, error) {
-	return scrubVerb.call(ctx, c, controlCommandArgs{Text: verb})
+	return scrubVerb.call(ctx, c, verbArgs{Text: verb})
 }
 
-var fsckVerb = registerVerb(controlCommandSpec[Fsck]{
+var fsckVerb = registerVerb(verbSpec[Fsck]{
 	name:   "fsck",
-	answer: func(r controlCommandCall) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
+	answer: func(r verbCall) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
 })
 
 func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error) {
-	return fsckVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Quick: quick})
+	return fsckVerb.call(ctx, c, verbArgs{Path: Path(path), Quick: quick})
 }
 
-var eventsVerb = registerVerb(controlCommandSpec[Events]{
+var eventsVerb = registerVerb(verbSpec[Events]{
 	name: "events", passive: always,
-	answer: func(r controlCommandCall) (Events, error) { return r.node.Events(r.ctx, r.After) },
+	answer: func(r verbCall) (Events, error) { return r.node.Events(r.ctx, r.After) },
 })
 
 func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {
-	e, err := eventsVerb.call(ctx, c, controlCommandArgs{After: after})
+	e, err := eventsVerb.call(ctx, c, verbArgs{After: after})
 	for i, ev := range e.Events {
 		if ev.Severity == "" { // the daemon is older
 			e.Events[i].Severity = SeverityOf(ev.Kind, ev.Text)

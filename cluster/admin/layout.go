@@ -29,60 +29,60 @@ type LayoutPlan struct {
 	Repair   float64 `json:"repair"`   // bytes read to restore one lost byte
 }
 
-func convertAction(q controlCommandArgs) (auditedClusterChange, bool) {
+func convertAction(q verbArgs) (auditedClusterChange, bool) {
 	return auditedClusterChange{command: "layout convert", target: q.path(), ownerMay: true}, true
 }
 
-var convertVerb = registerVerb(controlCommandSpec[Conversion]{name: "convert", action: convertAction,
+var convertVerb = registerVerb(verbSpec[Conversion]{name: "convert", action: convertAction,
 	answer: withPath(ManagedPeer.ConvertLayout)})
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
-	return convertVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return convertVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var applyLayoutsVerb = registerVerb(controlCommandSpec[Conversion]{
+var applyLayoutsVerb = registerVerb(verbSpec[Conversion]{
 	name: "apply-layouts", action: convertAction,
 	answer: withPath(ManagedPeer.ApplyLayouts),
 })
 
 func (c *Client) ApplyLayouts(ctx context.Context, path string) (Conversion, error) {
-	return applyLayoutsVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return applyLayoutsVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var conversionVerb = registerVerb(controlCommandSpec[Conversion]{name: "conversion",
+var conversionVerb = registerVerb(verbSpec[Conversion]{name: "conversion",
 	answer: withPath(ManagedPeer.Conversion)})
 
 func (c *Client) Conversion(ctx context.Context, path string) (Conversion, error) {
-	return conversionVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return conversionVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var planLayoutVerb = registerVerb(controlCommandSpec[LayoutPlan]{
+var planLayoutVerb = registerVerb(verbSpec[LayoutPlan]{
 	name: "planlayout", access: fileOwner,
-	answer: func(r controlCommandCall) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
+	answer: func(r verbCall) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error) {
-	return planLayoutVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Text: text})
+	return planLayoutVerb.call(ctx, c, verbArgs{Path: Path(path), Text: text})
 }
 
-var layoutVerb = registerVerb(controlCommandSpec[Layout]{name: "layout", access: fileOwner,
+var layoutVerb = registerVerb(verbSpec[Layout]{name: "layout", access: fileOwner,
 	answer: withPath(ManagedPeer.Layout)})
 
 func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
-	return layoutVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return layoutVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var setLayoutVerb = registerVerb(controlCommandSpec[Layout]{
+var setLayoutVerb = registerVerb(verbSpec[Layout]{
 	name: "setlayout", access: checkedByNode,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "layout set " + q.Text, target: q.path(), ownerMay: true, routine: true,
 			alternative: ownLayoutAdvice}, true
 	},
-	answer: func(r controlCommandCall) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
+	answer: func(r verbCall) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) SetLayout(ctx context.Context, path, text string) (Layout, error) {
-	return setLayoutVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Text: text})
+	return setLayoutVerb.call(ctx, c, verbArgs{Path: Path(path), Text: text})
 }
 
 // ownLayoutAdvice is how a user sets the layout of a directory without the daemon's control socket.

@@ -40,9 +40,9 @@ type Lock struct {
 	Session string `json:"session"`
 }
 
-var locksVerb = registerVerb(controlCommandSpec[Locks]{name: "locks", access: fileOwner,
+var locksVerb = registerVerb(verbSpec[Locks]{name: "locks", access: fileOwner,
 	answer: withPath(ManagedPeer.Locks)})
 
 func (c *Client) Locks(ctx context.Context, path string) (Locks, error) {
-	return locksVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return locksVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }

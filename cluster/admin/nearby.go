@@ -23,9 +23,9 @@ type NearbyPeer struct {
 	Proven    bool     `json:"proven"` // a member of this cluster
 }
 
-var nearbyVerb = registerVerb(controlCommandSpec[Nearby]{name: "nearby", access: everybody,
+var nearbyVerb = registerVerb(verbSpec[Nearby]{name: "nearby", access: everybody,
 	answer: withoutArgs(ManagedPeer.Nearby)})
 
 func (c *Client) Nearby(ctx context.Context) (Nearby, error) {
-	return nearbyVerb.call(ctx, c, controlCommandArgs{})
+	return nearbyVerb.call(ctx, c, verbArgs{})
 }

@@ -11,11 +11,11 @@ func FuzzPath(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		b, err := json.Marshal(controlCommandArgs{Path: Path(s)})
+		b, err := json.Marshal(verbArgs{Path: Path(s)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		var got controlCommandArgs
+		var got verbArgs
 		if err := json.Unmarshal(b, &got); err != nil || string(got.Path) != s {
 			t.Fatalf("%q travelled as %s and became %q, %v", s, b, got.Path, err)
 		}

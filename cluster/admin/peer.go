@@ -55,25 +55,25 @@ type PeerInfo struct {
 	Batched     bool   `json:"log_batched,omitempty"` // on the leader: it rests, and gets the log in batches
 }
 
-var peerInfoVerb = registerVerb(controlCommandSpec[PeerInfo]{
+var peerInfoVerb = registerVerb(verbSpec[PeerInfo]{
 	name: "peer", access: everybody,
-	answer: func(r controlCommandCall) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
+	answer: func(r verbCall) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
 })
 
 func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
-	return peerInfoVerb.call(ctx, c, controlCommandArgs{Text: peer})
+	return peerInfoVerb.call(ctx, c, verbArgs{Text: peer})
 }
 
-var removePeerVerb = registerVerb(controlCommandSpec[Removal]{
+var removePeerVerb = registerVerb(verbSpec[Removal]{
 	name: "remove", whenRemoved: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
 			return auditedClusterChange{}, false
 		}
 		flags := flagIf(q.Remove.ForceLost, "--force-lost") + flagIf(q.Remove.Cancel, "--cancel")
 		return auditedClusterChange{command: "peer remove" + flags, target: q.Remove.Peer}, true
 	},
-	answer: func(r controlCommandCall) (Removal, error) {
+	answer: func(r verbCall) (Removal, error) {
 		if r.Remove == nil || r.Remove.Peer == "" {
 			return Removal{}, fault.New("peer remove", fault.Invalid, "which peer?")
 		}
@@ -82,17 +82,17 @@ var removePeerVerb = registerVerb(controlCommandSpec[Removal]{
 })
 
 func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error) {
-	return removePeerVerb.call(ctx, c, controlCommandArgs{Remove: &ask})
+	return removePeerVerb.call(ctx, c, verbArgs{Remove: &ask})
 }
 
-var leaveVerb = registerVerb(controlCommandSpec[noReply]{
+var leaveVerb = registerVerb(verbSpec[noReply]{
 	name: "leave", whenRemoved: always,
-	action: func(controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "leave", ownerMay: true, isFinal: true}, true
 	},
-	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.Leave(r.ctx) },
+	answer: func(r verbCall) (noReply, error) { return nil, r.node.Leave(r.ctx) },
 })
 
 func (c *Client) Leave(ctx context.Context) error {
-	return leaveVerb.send(ctx, c, controlCommandArgs{}, nil)
+	return leaveVerb.send(ctx, c, verbArgs{}, nil)
 }

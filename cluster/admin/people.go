@@ -24,38 +24,38 @@ type People struct {
 
 const peoplePerRequest = 250 // they fit into requestBytesMax
 
-var peopleVerb = registerVerb(controlCommandSpec[People]{name: "people", access: everybody, needsUpdate: true,
+var peopleVerb = registerVerb(verbSpec[People]{name: "people", access: everybody, needsUpdate: true,
 	answer: withoutArgs(ManagedPeer.People)})
 
 func (c *Client) People(ctx context.Context) (People, error) {
-	return peopleVerb.call(ctx, c, controlCommandArgs{})
+	return peopleVerb.call(ctx, c, verbArgs{})
 }
 
-var rememberPeopleVerb = registerVerb(controlCommandSpec[noReply]{
+var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
 	name: "people-remember", needsUpdate: true,
-	action: func(controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people remember"}, true
 	},
-	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
+	answer: func(r verbCall) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
 })
 
 func (c *Client) RememberPeople(ctx context.Context, persons []Person) error {
 	for batch := range slices.Chunk(persons, peoplePerRequest) {
-		if err := rememberPeopleVerb.send(ctx, c, controlCommandArgs{People: batch}, nil); err != nil {
+		if err := rememberPeopleVerb.send(ctx, c, verbArgs{People: batch}, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-var forgetPersonVerb = registerVerb(controlCommandSpec[noReply]{
+var forgetPersonVerb = registerVerb(verbSpec[noReply]{
 	name: "people-forget", needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people forget", target: q.Text}, true
 	},
-	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
+	answer: func(r verbCall) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
 })
 
 func (c *Client) ForgetPerson(ctx context.Context, name string) error {
-	return forgetPersonVerb.send(ctx, c, controlCommandArgs{Text: name}, nil)
+	return forgetPersonVerb.send(ctx, c, verbArgs{Text: name}, nil)
 }

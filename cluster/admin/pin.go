@@ -62,9 +62,9 @@ type Pin struct {
 	Unreadable int64  `json:"unreadable"` // files and directories that are left out for lack of rights
 }
 
-var pinVerb = registerVerb(controlCommandSpec[Pins]{
+var pinVerb = registerVerb(verbSpec[Pins]{
 	name: "pin", access: checkedByNode,
-	answer: func(r controlCommandCall) (Pins, error) {
+	answer: func(r verbCall) (Pins, error) {
 		if r.Pin == nil {
 			return Pins{}, fault.New("pin", fault.Invalid, "list, add or remove?")
 		}
@@ -73,5 +73,5 @@ var pinVerb = registerVerb(controlCommandSpec[Pins]{
 })
 
 func (c *Client) Pin(ctx context.Context, ask PinAsk) (Pins, error) {
-	return pinVerb.call(ctx, c, controlCommandArgs{Pin: &ask})
+	return pinVerb.call(ctx, c, verbArgs{Pin: &ask})
 }

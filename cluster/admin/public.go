@@ -88,7 +88,7 @@ func withUser(ctx context.Context, c net.Conn) context.Context {
 // publicHandler serves the public socket. It passes all requests of root and of this daemon's user. For other users,
 // the access of the verb decides.
 func (c *controlServer) publicHandler() http.Handler {
-	h := c.newMux(func(v controlCommandRoute) bool { return v.access != privateSocket })
+	h := c.newMux(func(v verbRoute) bool { return v.access != privateSocket })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, ok := r.Context().Value(callerUIDContextKey{}).(int)
 		if !ok || (user != 0 && user != os.Geteuid()) {

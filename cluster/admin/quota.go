@@ -62,21 +62,21 @@ func FullQuotasText(n int) string {
 	return fmt.Sprintf("the quotas of %d directories are full or nearly full (dfsctl quota list)", n)
 }
 
-var quotasVerb = registerVerb(controlCommandSpec[DirQuotas]{name: "quotas", access: fileOwner,
+var quotasVerb = registerVerb(verbSpec[DirQuotas]{name: "quotas", access: fileOwner,
 	answer: withPath(ManagedPeer.Quotas)})
 
 func (c *Client) Quotas(ctx context.Context, path string) (DirQuotas, error) {
-	return quotasVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return quotasVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var setQuotaVerb = registerVerb(controlCommandSpec[DirQuotas]{
+var setQuotaVerb = registerVerb(verbSpec[DirQuotas]{
 	name: "setquota",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "quota set " + q.Quota.String(), target: q.path()}, true
 	},
-	answer: func(r controlCommandCall) (DirQuotas, error) { return r.node.SetQuota(r.ctx, r.path(), r.Quota) },
+	answer: func(r verbCall) (DirQuotas, error) { return r.node.SetQuota(r.ctx, r.path(), r.Quota) },
 })
 
 func (c *Client) SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error) {
-	return setQuotaVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Quota: l})
+	return setQuotaVerb.call(ctx, c, verbArgs{Path: Path(path), Quota: l})
 }

@@ -95,27 +95,27 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 // OpenWarning returns lines for people that name the Open files. There must be some.
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
-var recoverVerb = registerVerb(controlCommandSpec[Recovery]{
+var recoverVerb = registerVerb(verbSpec[Recovery]{
 	name: "recover", whenRemoved: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		// all admins may be lost
 		return auditedClusterChange{command: "cluster recover", ownerMay: true, isFinal: true}, q.Yes
 	},
-	answer: func(r controlCommandCall) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
+	answer: func(r verbCall) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
 })
 
 func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
-	return recoverVerb.call(ctx, c, controlCommandArgs{Yes: yes})
+	return recoverVerb.call(ctx, c, verbArgs{Yes: yes})
 }
 
-var rejoinVerb = registerVerb(controlCommandSpec[Rejoin]{
+var rejoinVerb = registerVerb(verbSpec[Rejoin]{
 	name: "rejoin", whenRemoved: always,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "cluster rejoin", target: q.Text, ownerMay: true, isFinal: true}, q.Yes
 	},
-	answer: func(r controlCommandCall) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
+	answer: func(r verbCall) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
 })
 
 func (c *Client) Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error) {
-	return rejoinVerb.call(ctx, c, controlCommandArgs{Text: epoch, Yes: yes})
+	return rejoinVerb.call(ctx, c, verbArgs{Text: epoch, Yes: yes})
 }

@@ -13,15 +13,15 @@ type PeerRole struct {
 	Role   string `json:"role"`
 }
 
-var setRoleVerb = registerVerb(controlCommandSpec[PeerRole]{
+var setRoleVerb = registerVerb(verbSpec[PeerRole]{
 	name: "role",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Role == nil {
 			return auditedClusterChange{}, false
 		}
 		return auditedClusterChange{command: "peer role " + q.Role.Role, target: q.Role.Peer}, true
 	},
-	answer: func(r controlCommandCall) (PeerRole, error) {
+	answer: func(r verbCall) (PeerRole, error) {
 		if r.Role == nil || r.Role.Peer == "" {
 			return PeerRole{}, fault.New("peer role", fault.Invalid, "which peer?")
 		}
@@ -30,5 +30,5 @@ var setRoleVerb = registerVerb(controlCommandSpec[PeerRole]{
 })
 
 func (c *Client) SetRole(ctx context.Context, ask PeerRole) (PeerRole, error) {
-	return setRoleVerb.call(ctx, c, controlCommandArgs{Role: &ask})
+	return setRoleVerb.call(ctx, c, verbArgs{Role: &ask})
 }

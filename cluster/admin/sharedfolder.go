@@ -63,23 +63,23 @@ func (a ShareAsk) command() string {
 	return fmt.Sprint("shared add --group ", a.GID)
 }
 
-var sharedFoldersVerb = registerVerb(controlCommandSpec[SharedFolders]{
+var sharedFoldersVerb = registerVerb(verbSpec[SharedFolders]{
 	name: "shared-list", access: checkedByNode, needsUpdate: true,
 	answer: withoutArgs(ManagedPeer.SharedFolders),
 })
 
 func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
-	return sharedFoldersVerb.call(ctx, c, controlCommandArgs{})
+	return sharedFoldersVerb.call(ctx, c, verbArgs{})
 }
 
-var shareVerb = registerVerb(controlCommandSpec[Sharing]{
+var shareVerb = registerVerb(verbSpec[Sharing]{
 	name: "share", needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: q.Share.command(), target: q.path()}, !q.Share.DryRun
 	},
-	answer: func(r controlCommandCall) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
+	answer: func(r verbCall) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
 })
 
 func (c *Client) Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error) {
-	return shareVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Share: ask})
+	return shareVerb.call(ctx, c, verbArgs{Path: Path(path), Share: ask})
 }

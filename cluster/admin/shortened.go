@@ -10,14 +10,14 @@ type Shortened struct {
 	Files  []Path `json:"files"` // in the status: the first ones that the CallerCredentials may see
 }
 
-var acceptVerb = registerVerb(controlCommandSpec[Shortened]{
+var acceptVerb = registerVerb(verbSpec[Shortened]{
 	name: "accept", needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "repair accept", target: q.path()}, q.Yes
 	},
-	answer: func(r controlCommandCall) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
+	answer: func(r verbCall) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
 })
 
 func (c *Client) AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error) {
-	return acceptVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Yes: yes})
+	return acceptVerb.call(ctx, c, verbArgs{Path: Path(path), Yes: yes})
 }

@@ -73,21 +73,21 @@ type FileEvent struct {
 	Ino      uint64    `json:"ino,omitempty"`
 }
 
-var sizesVerb = registerVerb(controlCommandSpec[Sizes]{
+var sizesVerb = registerVerb(verbSpec[Sizes]{
 	name: "du", access: checkedByNode, needsUpdate: true,
-	answer: func(r controlCommandCall) (Sizes, error) {
+	answer: func(r verbCall) (Sizes, error) {
 		return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax))
 	},
 })
 
 func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error) {
-	return sizesVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Top: top})
+	return sizesVerb.call(ctx, c, verbArgs{Path: Path(path), Top: top})
 }
 
-var watchVerb = registerVerb(controlCommandSpec[FileEvents]{
+var watchVerb = registerVerb(verbSpec[FileEvents]{
 	name: "watch", access: checkedByNode, needsUpdate: true,
-	passive: func(q controlCommandArgs) bool { return q.Watch != nil && q.Watch.Passive },
-	answer: func(r controlCommandCall) (FileEvents, error) {
+	passive: func(q verbArgs) bool { return q.Watch != nil && q.Watch.Passive },
+	answer: func(r verbCall) (FileEvents, error) {
 		if r.Watch == nil {
 			return FileEvents{}, fault.New("watch", fault.Invalid, "which path?")
 		}
@@ -96,5 +96,5 @@ var watchVerb = registerVerb(controlCommandSpec[FileEvents]{
 })
 
 func (c *Client) Watch(ctx context.Context, ask WatchAsk) (FileEvents, error) {
-	return watchVerb.call(ctx, c, controlCommandArgs{Watch: &ask})
+	return watchVerb.call(ctx, c, verbArgs{Watch: &ask})
 }

@@ -133,33 +133,33 @@ func (r snapshotRequest) name(i int) string {
 }
 
 // snapshotAction returns the act of a subcommand of `dfsctl snapshot`.
-func snapshotAction(q controlCommandArgs, command string, args ...string) auditedClusterChange {
+func snapshotAction(q verbArgs, command string, args ...string) auditedClusterChange {
 	what := strings.Join(append([]string{"snapshot", command}, args...), " ")
 	what += flagIf(q.Snapshot.Replace, "--replace") + flagIf(q.Snapshot.DryRun, "--dry-run")
 	return auditedClusterChange{command: strings.TrimSpace(what), target: q.path(), routine: true}
 }
 
-var createSnapshotVerb = registerVerb(controlCommandSpec[SnapshotTaken]{
+var createSnapshotVerb = registerVerb(verbSpec[SnapshotTaken]{
 	name: "createsnapshot", access: checkedByNode, needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "create", q.Snapshot.Names...), true
 	},
-	answer: func(r controlCommandCall) (SnapshotTaken, error) {
+	answer: func(r verbCall) (SnapshotTaken, error) {
 		return r.node.CreateSnapshot(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.Replace)
 	},
 })
 
 func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (SnapshotTaken, error) {
 	ask := snapshotRequest{Names: []string{name}, Replace: replace}
-	return createSnapshotVerb.call(ctx, c, controlCommandArgs{Path: Path(dir), Snapshot: ask})
+	return createSnapshotVerb.call(ctx, c, verbArgs{Path: Path(dir), Snapshot: ask})
 }
 
-var deleteSnapshotsVerb = registerVerb(controlCommandSpec[SnapshotsDeleted]{
+var deleteSnapshotsVerb = registerVerb(verbSpec[SnapshotsDeleted]{
 	name: "deletesnapshots", access: checkedByNode, needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "delete", q.Snapshot.Names...), true
 	},
-	answer: func(r controlCommandCall) (SnapshotsDeleted, error) {
+	answer: func(r verbCall) (SnapshotsDeleted, error) {
 		return r.node.DeleteSnapshots(r.ctx, r.path(), r.Snapshot.Names, r.Snapshot.DryRun)
 	},
 })
@@ -168,35 +168,35 @@ func (c *Client) DeleteSnapshots(
 	ctx context.Context, dir string, names []string, dryRun bool,
 ) (SnapshotsDeleted, error) {
 	ask := snapshotRequest{Names: names, DryRun: dryRun}
-	return deleteSnapshotsVerb.call(ctx, c, controlCommandArgs{Path: Path(dir), Snapshot: ask})
+	return deleteSnapshotsVerb.call(ctx, c, verbArgs{Path: Path(dir), Snapshot: ask})
 }
 
-var scheduleVerb = registerVerb(controlCommandSpec[SnapshotSchedule]{
+var scheduleVerb = registerVerb(verbSpec[SnapshotSchedule]{
 	name: "schedule", needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "schedule", q.Text), true
 	},
-	answer: func(r controlCommandCall) (SnapshotSchedule, error) {
+	answer: func(r verbCall) (SnapshotSchedule, error) {
 		return r.node.ScheduleSnapshots(r.ctx, r.path(), r.Text)
 	},
 })
 
 func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (SnapshotSchedule, error) {
-	return scheduleVerb.call(ctx, c, controlCommandArgs{Path: Path(dir), Text: keep})
+	return scheduleVerb.call(ctx, c, verbArgs{Path: Path(dir), Text: keep})
 }
 
-var excludeVerb = registerVerb(controlCommandSpec[SnapshotExclusion]{
+var excludeVerb = registerVerb(verbSpec[SnapshotExclusion]{
 	name: "exclude", needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) { return snapshotAction(q, "exclude"), true },
-	answer: func(r controlCommandCall) (SnapshotExclusion, error) {
+	action: func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "exclude"), true },
+	answer: func(r verbCall) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), false)
 	},
 })
 
-var includeVerb = registerVerb(controlCommandSpec[SnapshotExclusion]{
+var includeVerb = registerVerb(verbSpec[SnapshotExclusion]{
 	name: "include", needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) { return snapshotAction(q, "include"), true },
-	answer: func(r controlCommandCall) (SnapshotExclusion, error) {
+	action: func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "include"), true },
+	answer: func(r verbCall) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), true)
 	},
 })
@@ -206,38 +206,38 @@ func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool
 	if undo {
 		verb = includeVerb
 	}
-	return verb.call(ctx, c, controlCommandArgs{Path: Path(dir)})
+	return verb.call(ctx, c, verbArgs{Path: Path(dir)})
 }
 
-var snapshotsVerb = registerVerb(controlCommandSpec[Snapshots]{
+var snapshotsVerb = registerVerb(verbSpec[Snapshots]{
 	name: "snapshots", access: checkedByNode, needsUpdate: true,
 	answer: withPath(ManagedPeer.Snapshots),
 })
 
 func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) {
-	return snapshotsVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return snapshotsVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var findInSnapshotVerb = registerVerb(controlCommandSpec[Version]{
+var findInSnapshotVerb = registerVerb(verbSpec[Version]{
 	name: "findinsnapshot", access: checkedByNode, needsUpdate: true,
-	answer: func(r controlCommandCall) (Version, error) {
+	answer: func(r verbCall) (Version, error) {
 		return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0))
 	},
 })
 
 func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (Version, error) {
 	ask := snapshotRequest{Names: []string{name}}
-	return findInSnapshotVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Snapshot: ask})
+	return findInSnapshotVerb.call(ctx, c, verbArgs{Path: Path(path), Snapshot: ask})
 }
 
-var diffSnapshotsVerb = registerVerb(controlCommandSpec[SnapshotDiff]{
+var diffSnapshotsVerb = registerVerb(verbSpec[SnapshotDiff]{
 	name: "diffsnapshots", access: checkedByNode, needsUpdate: true,
-	answer: func(r controlCommandCall) (SnapshotDiff, error) {
+	answer: func(r verbCall) (SnapshotDiff, error) {
 		return r.node.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
 	},
 })
 
 func (c *Client) DiffSnapshots(ctx context.Context, path, a, b string, after *Path) (SnapshotDiff, error) {
 	ask := snapshotRequest{Names: []string{a, b}, After: after}
-	return diffSnapshotsVerb.call(ctx, c, controlCommandArgs{Path: Path(path), Snapshot: ask})
+	return diffSnapshotsVerb.call(ctx, c, verbArgs{Path: Path(path), Snapshot: ask})
 }

@@ -27,16 +27,16 @@ type Token struct {
 // String keeps the secret out of logs.
 func (t Token) String() string { return "token " + t.ID }
 
-var createTokenVerb = registerVerb(controlCommandSpec[Token]{
+var createTokenVerb = registerVerb(verbSpec[Token]{
 	name:    "token",
 	created: func(t Token) string { return t.ID },
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Token != nil && q.Token.Role != "" {
 			return auditedClusterChange{command: "token create --role " + q.Token.Role}, true
 		}
 		return auditedClusterChange{command: "token create"}, true
 	},
-	answer: func(r controlCommandCall) (Token, error) {
+	answer: func(r verbCall) (Token, error) {
 		if r.Token == nil || r.Token.TTL < 0 || r.Token.Uses < 0 {
 			return Token{}, fault.New("token create", fault.Invalid, "ttl and uses are not negative")
 		}
@@ -45,23 +45,23 @@ var createTokenVerb = registerVerb(controlCommandSpec[Token]{
 })
 
 func (c *Client) CreateToken(ctx context.Context, a TokenAsk) (Token, error) {
-	return createTokenVerb.call(ctx, c, controlCommandArgs{Token: &a})
+	return createTokenVerb.call(ctx, c, verbArgs{Token: &a})
 }
 
-var tokensVerb = registerVerb(controlCommandSpec[[]Token]{name: "tokens", answer: withoutArgs(ManagedPeer.Tokens)})
+var tokensVerb = registerVerb(verbSpec[[]Token]{name: "tokens", answer: withoutArgs(ManagedPeer.Tokens)})
 
 func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
-	return tokensVerb.call(ctx, c, controlCommandArgs{})
+	return tokensVerb.call(ctx, c, verbArgs{})
 }
 
-var revokeTokenVerb = registerVerb(controlCommandSpec[noReply]{
+var revokeTokenVerb = registerVerb(verbSpec[noReply]{
 	name: "revoke",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "token revoke", target: q.Text}, true
 	},
-	answer: func(r controlCommandCall) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
+	answer: func(r verbCall) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
 })
 
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
-	return revokeTokenVerb.send(ctx, c, controlCommandArgs{Text: id}, nil)
+	return revokeTokenVerb.send(ctx, c, verbArgs{Text: id}, nil)
 }

@@ -150,8 +150,8 @@ type TrashStatus struct {
 // withTrashRequest returns an answer that checks the TrashAsk, and passes it to a method.
 func withTrashRequest[D any](
 	method func(ManagedPeer, context.Context, TrashAsk) (D, error),
-) func(controlCommandCall) (D, error) {
-	return func(r controlCommandCall) (doc D, err error) {
+) func(verbCall) (D, error) {
+	return func(r verbCall) (doc D, err error) {
 		if r.Trash == nil || r.Trash.Path == "" {
 			return doc, fault.New("trash", fault.Invalid, "which path?")
 		}
@@ -159,13 +159,13 @@ func withTrashRequest[D any](
 	}
 }
 
-var listTrashVerb = registerVerb(controlCommandSpec[TrashList]{
+var listTrashVerb = registerVerb(verbSpec[TrashList]{
 	name: "trash-list", access: checkedByNode,
 	answer: withTrashRequest(ManagedPeer.ListTrash),
 })
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
-	l, err := listTrashVerb.call(ctx, c, controlCommandArgs{Trash: &ask})
+	l, err := listTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
 	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
 		ask.Brief = false
 		return c.ListTrash(ctx, ask)
@@ -173,9 +173,9 @@ func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
 	return l, err
 }
 
-var restoreTrashVerb = registerVerb(controlCommandSpec[Restored]{
+var restoreTrashVerb = registerVerb(verbSpec[Restored]{
 	name: "trash-restore", access: checkedByNode,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Trash == nil {
 			return auditedClusterChange{}, false
 		}
@@ -185,12 +185,12 @@ var restoreTrashVerb = registerVerb(controlCommandSpec[Restored]{
 })
 
 func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error) {
-	return restoreTrashVerb.call(ctx, c, controlCommandArgs{Trash: &ask})
+	return restoreTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
 }
 
-var emptyTrashVerb = registerVerb(controlCommandSpec[Emptied]{
+var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
 	name: "trash-empty", access: checkedByNode,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Trash == nil {
 			return auditedClusterChange{}, false
 		}
@@ -200,5 +200,5 @@ var emptyTrashVerb = registerVerb(controlCommandSpec[Emptied]{
 })
 
 func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error) {
-	return emptyTrashVerb.call(ctx, c, controlCommandArgs{Trash: &ask})
+	return emptyTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
 }

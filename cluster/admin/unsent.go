@@ -42,12 +42,12 @@ func (u UnsentFiles) Describe(limit int) string {
 	return strings.Join(lines, "\n")
 }
 
-var unsentVerb = registerVerb(controlCommandSpec[UnsentFiles]{name: "unsent",
+var unsentVerb = registerVerb(verbSpec[UnsentFiles]{name: "unsent",
 	answer: withoutArgs(ManagedPeer.UnsentFiles)})
 
 // UnsentFiles asks the daemon. The result is Unsure if that does not run, is older, or cannot tell.
 func (c *Client) UnsentFiles(ctx context.Context) UnsentFiles {
-	u, err := unsentVerb.call(ctx, c, controlCommandArgs{})
+	u, err := unsentVerb.call(ctx, c, verbArgs{})
 	if err != nil {
 		return UnsentFiles{Unsure: true}
 	}

@@ -40,28 +40,28 @@ type User struct {
 	Mode    string `json:"mode"`    // r, w or rw
 }
 
-var sessionsVerb = registerVerb(controlCommandSpec[Sessions]{name: "sessions",
+var sessionsVerb = registerVerb(verbSpec[Sessions]{name: "sessions",
 	answer: withoutArgs(ManagedPeer.Sessions)})
 
 func (c *Client) Sessions(ctx context.Context) (Sessions, error) {
-	return sessionsVerb.call(ctx, c, controlCommandArgs{})
+	return sessionsVerb.call(ctx, c, verbArgs{})
 }
 
-var evictVerb = registerVerb(controlCommandSpec[Session]{
+var evictVerb = registerVerb(verbSpec[Session]{
 	name: "evict",
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "session evict", target: q.Text}, true
 	},
-	answer: func(r controlCommandCall) (Session, error) { return r.node.EvictSession(r.ctx, r.Text, r.Yes) },
+	answer: func(r verbCall) (Session, error) { return r.node.EvictSession(r.ctx, r.Text, r.Yes) },
 })
 
 func (c *Client) EvictSession(ctx context.Context, id string, yes bool) (Session, error) {
-	return evictVerb.call(ctx, c, controlCommandArgs{Text: id, Yes: yes})
+	return evictVerb.call(ctx, c, verbArgs{Text: id, Yes: yes})
 }
 
-var usersVerb = registerVerb(controlCommandSpec[Users]{name: "users", access: fileOwner,
+var usersVerb = registerVerb(verbSpec[Users]{name: "users", access: fileOwner,
 	answer: withPath(ManagedPeer.Users)})
 
 func (c *Client) Users(ctx context.Context, path string) (Users, error) {
-	return usersVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return usersVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }

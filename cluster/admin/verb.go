@@ -8,31 +8,31 @@ import (
 	"dfs/net/localrpc"
 )
 
-// controlCommandSpec describes a verb of the control socket whose answer has the type D. Server and client both follow
+// verbSpec describes a verb of the control socket whose answer has the type D. Server and client both follow
 // it.
-type controlCommandSpec[D any] struct {
+type verbSpec[D any] struct {
 	name        string // its route is POST /v1/NAME
 	access      accessLevel
 	needsUpdate bool // if the daemon or its cluster is too old for the verb, the client advises an update
 
 	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
-	passive func(controlCommandArgs) bool
+	passive func(verbArgs) bool
 	// action returns the administrative act of a question, or false if the question only looks. An act needs the right
 	// role, and goes into the audit. A verb that changes nothing, or only this machine, needs none.
-	action func(controlCommandArgs) (auditedClusterChange, bool)
+	action func(verbArgs) (auditedClusterChange, bool)
 	// whenRemoved selects the acts that a peer still allows after its removal from the drive. They concern only that
 	// machine, or can end the removal.
-	whenRemoved func(controlCommandArgs) bool
+	whenRemoved func(verbArgs) bool
 	// created returns auditedClusterChange.target if only the answer has it.
 	created func(D) string
 	// notable selects the results for which a routine act is recorded for all users. It also gets those of failures.
 	notable func(D) bool
 	// answer checks a question, and passes it to the node.
-	answer func(controlCommandCall) (D, error)
+	answer func(verbCall) (D, error)
 
 	// serve replaces the functions above for a verb that needs the HTTP request itself, such as a stream.
-	serve controlCommandHandler
+	serve verbHandler
 }
 
 // accessLevel says which users of this machine may send a verb. Root and the daemon's user may send all verbs.
@@ -46,44 +46,44 @@ const (
 	checkedByNode                    // all users, because the node checks the rights of the CallerCredentials
 )
 
-// controlCommandCall is a question with all that its answer needs.
-type controlCommandCall struct {
-	controlCommandArgs
+// verbCall is a question with all that its answer needs.
+type verbCall struct {
+	verbArgs
 	*controlServer
 	ctx context.Context
 }
 
 // withoutArgs returns an answer that calls a method without arguments.
-func withoutArgs[D any](method func(ManagedPeer, context.Context) (D, error)) func(controlCommandCall) (D, error) {
-	return func(r controlCommandCall) (D, error) { return method(r.node, r.ctx) }
+func withoutArgs[D any](method func(ManagedPeer, context.Context) (D, error)) func(verbCall) (D, error) {
+	return func(r verbCall) (D, error) { return method(r.node, r.ctx) }
 }
 
 // withPath returns an answer that passes the path of the question to a method.
-func withPath[D any](method func(ManagedPeer, context.Context, string) (D, error)) func(controlCommandCall) (D, error) {
-	return func(r controlCommandCall) (D, error) { return method(r.node, r.ctx, r.path()) }
+func withPath[D any](method func(ManagedPeer, context.Context, string) (D, error)) func(verbCall) (D, error) {
+	return func(r verbCall) (D, error) { return method(r.node, r.ctx, r.path()) }
 }
 
 // noReply is the answer of a verb that has no document. It is sent as null.
 type noReply *struct{}
 
-func always(controlCommandArgs) bool { return true }
+func always(verbArgs) bool { return true }
 
-type controlCommandHandler func(*controlServer, http.ResponseWriter, *http.Request)
+type verbHandler func(*controlServer, http.ResponseWriter, *http.Request)
 
-// controlCommandRoute is a controlCommandSpec without its type.
-type controlCommandRoute struct {
+// verbRoute is a verbSpec without its type.
+type verbRoute struct {
 	name   string
 	access accessLevel
-	serve  controlCommandHandler
+	serve  verbHandler
 }
 
 const routePrefix = "/v1/"
 
 // routes has the verbs by the paths of their URLs.
-var routes = map[string]controlCommandRoute{}
+var routes = map[string]verbRoute{}
 
 // registerVerb registers a verb.
-func registerVerb[D any](s controlCommandSpec[D]) *controlCommandSpec[D] {
+func registerVerb[D any](s verbSpec[D]) *verbSpec[D] {
 	path := routePrefix + s.name
 	if _, taken := routes[path]; taken {
 		panic("admin: two verbs have the name " + s.name)
@@ -91,12 +91,12 @@ func registerVerb[D any](s controlCommandSpec[D]) *controlCommandSpec[D] {
 	if s.serve == nil {
 		s.serve = s.serveRequest
 	}
-	routes[path] = controlCommandRoute{s.name, s.access, s.serve}
+	routes[path] = verbRoute{s.name, s.access, s.serve}
 	return &s
 }
 
 // serveRequest reads one question, and writes one answer.
-func (s *controlCommandSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
+func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
 	req, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
@@ -111,7 +111,7 @@ func (s *controlCommandSpec[D]) serveRequest(c *controlServer, w http.ResponseWr
 }
 
 // execute answers a question. An administrative act needs the right role, and is remembered.
-func (s *controlCommandSpec[D]) execute(c *controlServer, r *http.Request, req controlCommandArgs) (doc D, err error) {
+func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req verbArgs) (doc D, err error) {
 	ctx := r.Context()
 	action := auditedClusterChange{}
 	isAction := false
@@ -119,7 +119,7 @@ func (s *controlCommandSpec[D]) execute(c *controlServer, r *http.Request, req c
 		action, isAction = s.action(req)
 	}
 	if !isAction {
-		return s.answer(controlCommandCall{req, c, ctx})
+		return s.answer(verbCall{req, c, ctx})
 	}
 
 	action.command = Printable(action.command)
@@ -133,7 +133,7 @@ func (s *controlCommandSpec[D]) execute(c *controlServer, r *http.Request, req c
 		err = c.node.RemovedErr()
 	}
 	if err == nil {
-		doc, err = s.answer(controlCommandCall{req, c, ctx})
+		doc, err = s.answer(verbCall{req, c, ctx})
 	}
 	if s.created != nil {
 		action.target = s.created(doc)
@@ -149,13 +149,13 @@ func (s *controlCommandSpec[D]) execute(c *controlServer, r *http.Request, req c
 }
 
 // call sends req to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
-func (s *controlCommandSpec[D]) call(ctx context.Context, c *Client, req controlCommandArgs) (doc D, err error) {
+func (s *verbSpec[D]) call(ctx context.Context, c *Client, req verbArgs) (doc D, err error) {
 	err = s.send(ctx, c, req, &doc)
 	return doc, err
 }
 
 // send is like call, but decodes the answer into doc, unless doc is nil.
-func (s *controlCommandSpec[D]) send(ctx context.Context, c *Client, req controlCommandArgs, doc any) error {
+func (s *verbSpec[D]) send(ctx context.Context, c *Client, req verbArgs, doc any) error {
 	err := c.rpc.PostJSON(ctx, s.name, req, doc)
 	if s.needsUpdate {
 		return adviseUpdate(err)

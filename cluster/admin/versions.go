@@ -137,8 +137,8 @@ type FolderChange struct {
 // withVersionRequest returns an answer that checks the VersionAsk, and passes it to a method.
 func withVersionRequest[D any](
 	method func(ManagedPeer, context.Context, VersionAsk) (D, error),
-) func(controlCommandCall) (D, error) {
-	return func(r controlCommandCall) (doc D, err error) {
+) func(verbCall) (D, error) {
+	return func(r verbCall) (doc D, err error) {
 		if r.Version.Path == "" {
 			return doc, fault.New("versions", fault.Invalid, "which path?")
 		}
@@ -146,36 +146,36 @@ func withVersionRequest[D any](
 	}
 }
 
-var versionsVerb = registerVerb(controlCommandSpec[FileVersions]{
+var versionsVerb = registerVerb(verbSpec[FileVersions]{
 	name: "versions", access: checkedByNode, needsUpdate: true,
 	answer: withVersionRequest(ManagedPeer.Versions),
 })
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
-	return versionsVerb.call(ctx, c, controlCommandArgs{Version: ask})
+	return versionsVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
-var sourcesVerb = registerVerb(controlCommandSpec[Sources]{
+var sourcesVerb = registerVerb(verbSpec[Sources]{
 	name: "version-sources", access: checkedByNode, needsUpdate: true,
 	answer: withVersionRequest(ManagedPeer.Sources),
 })
 
 func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
-	return sourcesVerb.call(ctx, c, controlCommandArgs{Version: ask})
+	return sourcesVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
-var readVersionVerb = registerVerb(controlCommandSpec[VersionPart]{
+var readVersionVerb = registerVerb(verbSpec[VersionPart]{
 	name: "version-read", access: checkedByNode, needsUpdate: true,
 	answer: withVersionRequest(ManagedPeer.ReadVersion),
 })
 
 func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
-	return readVersionVerb.call(ctx, c, controlCommandArgs{Version: ask})
+	return readVersionVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
-var restoreVersionsVerb = registerVerb(controlCommandSpec[VersionsRestored]{
+var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
 	name: "version-restore", access: checkedByNode, needsUpdate: true,
-	action: func(q controlCommandArgs) (auditedClusterChange, bool) {
+	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "restore", target: string(q.Version.Path), ownerMay: true, routine: true},
 			!q.Version.DryRun
 	},
@@ -184,7 +184,7 @@ var restoreVersionsVerb = registerVerb(controlCommandSpec[VersionsRestored]{
 })
 
 func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {
-	return restoreVersionsVerb.call(ctx, c, controlCommandArgs{Version: ask})
+	return restoreVersionsVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
 // FileVersionSource is a Client or a ManagedPeer.

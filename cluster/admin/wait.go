@@ -18,27 +18,27 @@ const (
 
 const waitPollInterval = 100 * time.Millisecond
 
-var durableVerb = registerVerb(controlCommandSpec[bool]{name: "durable", access: fileOwner,
+var durableVerb = registerVerb(verbSpec[bool]{name: "durable", access: fileOwner,
 	answer: withPath(ManagedPeer.Durable)})
 
 func (c *Client) Durable(ctx context.Context, path string) (bool, error) {
-	return durableVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return durableVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var waitVerb = registerVerb(controlCommandSpec[noReply]{
+var waitVerb = registerVerb(verbSpec[noReply]{
 	name: "wait", access: everybody,
-	answer: func(r controlCommandCall) (noReply, error) { return nil, r.wait(r.ctx, r.controlCommandArgs) },
+	answer: func(r verbCall) (noReply, error) { return nil, r.wait(r.ctx, r.verbArgs) },
 })
 
 // Wait returns once the daemon is ready, the cluster is healthy, or path is durable. It returns fault.Timeout after
 // timeout; 0 waits for ever.
 func (c *Client) Wait(ctx context.Context, what, path string, timeout time.Duration) error {
-	return waitVerb.send(ctx, c, controlCommandArgs{Text: what, Path: Path(path), Timeout: timeout}, nil)
+	return waitVerb.send(ctx, c, verbArgs{Text: what, Path: Path(path), Timeout: timeout}, nil)
 }
 
 // wait returns when the condition in req is true. It checks every waitPollInterval. The conditions depend on many
 // sources, and a delay of a tenth of a second is short enough for people and scripts.
-func (c *controlServer) wait(ctx context.Context, req controlCommandArgs) error {
+func (c *controlServer) wait(ctx context.Context, req verbArgs) error {
 	if req.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, req.Timeout)
@@ -73,7 +73,7 @@ func (c *controlServer) wait(ctx context.Context, req controlCommandArgs) error 
 // checkCondition reports whether the condition in req is true. If not, why gives the reason. The result next is the
 // command to run if the condition will not become true by itself.
 func (c *controlServer) checkCondition(
-	ctx context.Context, req controlCommandArgs,
+	ctx context.Context, req verbArgs,
 ) (ok bool, why, next string, err error) {
 	if req.Text == WaitDurable {
 		if ok, err = c.node.Durable(ctx, string(req.Path)); errors.Is(err, fault.Busy) { // as just after a join

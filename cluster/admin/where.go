@@ -29,20 +29,20 @@ func MergeWherePages(page func(from int64) (Where, error)) (Where, error) {
 	return merged, nil
 }
 
-var whereVerb = registerVerb(controlCommandSpec[Where]{
+var whereVerb = registerVerb(verbSpec[Where]{
 	name: "where", access: fileOwner,
-	answer: func(r controlCommandCall) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
+	answer: func(r verbCall) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
 })
 
 func (c *Client) Where(ctx context.Context, path string) (Where, error) {
 	return MergeWherePages(func(from int64) (Where, error) {
-		return whereVerb.call(ctx, c, controlCommandArgs{Path: Path(path), From: from})
+		return whereVerb.call(ctx, c, verbArgs{Path: Path(path), From: from})
 	})
 }
 
-var statVerb = registerVerb(controlCommandSpec[FileStat]{name: "stat", access: fileOwner,
+var statVerb = registerVerb(verbSpec[FileStat]{name: "stat", access: fileOwner,
 	answer: withPath(ManagedPeer.Stat)})
 
 func (c *Client) Stat(ctx context.Context, path string) (FileStat, error) {
-	return statVerb.call(ctx, c, controlCommandArgs{Path: Path(path)})
+	return statVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }

@@ -22,9 +22,9 @@ const (
 	WriterFailed  = "failed"
 )
 
-var writersVerb = registerVerb(controlCommandSpec[[]Writing]{
+var writersVerb = registerVerb(verbSpec[[]Writing]{
 	name: "writers", access: checkedByNode, needsUpdate: true,
-	answer: func(r controlCommandCall) ([]Writing, error) {
+	answer: func(r verbCall) ([]Writing, error) {
 		paths := make([]string, len(r.Paths))
 		for i, p := range r.Paths {
 			paths[i] = string(p)
@@ -37,7 +37,7 @@ var writersVerb = registerVerb(controlCommandSpec[[]Writing]{
 func (c *Client) Writers(ctx context.Context, paths []string) (results []Writing, err error) {
 	for {
 		asked := fittingPaths(paths)
-		answers, err := writersVerb.call(ctx, c, controlCommandArgs{Paths: asked})
+		answers, err := writersVerb.call(ctx, c, verbArgs{Paths: asked})
 		if err != nil {
 			return nil, err
 		}

@@ -33,8 +33,8 @@ const (
 	// machine.
 	Callers uint32 = 7
 
-	// Relayouts adds the ops Relayout and Recount: what lies in a directory follows its layout. From then on the state
-	// notes which directories got another one.
+	// Relayouts adds the ops PropagateLayout and UpdateReplicaGoals: what lies in a directory follows its layout. From
+	// then on the state notes which directories got another one.
 	Relayouts uint32 = 8
 
 	// TaskBatches adds ops for many tasks at once: FinishAll, SubmitAll.
@@ -51,18 +51,18 @@ const (
 	// Inline adds tiny files that live in their inodes: commits with their bytes, and inodes in a shorter form.
 	Inline uint32 = 12
 
-	// Acquisitions adds the op Acquire: a mount gets the delegation of files and directories that exist.
+	// Acquisitions adds the op AcquireDelegations: a mount gets the delegation of files and directories that exist.
 	Acquisitions uint32 = 13
 
 	// Encryption adds the encryption of data that was stored before the cluster had a data key: the fact
-	// SetEncryptionProgress, and the op Renew for shared extents.
+	// SetEncryptionProgress, and the op ReplaceSharedExtents for shared extents.
 	Encryption uint32 = 14
 
 	// Shortcuts adds messages with which a distant proposer learns sooner that its entry is committed and released.
 	Shortcuts uint32 = 15
 
 	// Wrapping adds the wrapping key, which replaces the cluster's secret as the protection of data keys: the facts
-	// Rewrap and AdmitWithWrappingKey.
+	// RewrapKeys and AdmitWithWrappingKey.
 	Wrapping uint32 = 16
 
 	// Packs adds the op PackSmallFiles: small files share replicated extents.
@@ -71,7 +71,7 @@ const (
 	// Safety adds rules that keep data and times true after a fault, and ways back to earlier files.
 	//   - The records of a file's map store the number of zones that its layout asks for.
 	//   - A change replaces a ctime or atime that is far in the future, and a cached result from there is not used.
-	//   - Rename and Link give an inode the layout of a safer directory, and Relayout passes it on.
+	//   - Rename and Link give an inode the layout of a safer directory, and PropagateLayout passes it on.
 	//   - A peer whose disk is late asks others to probe theirs (stall.KindProbe), and may then report that it has
 	//     stalled.
 	//   - The fact SetBackup records the schedules and results of backups.
@@ -80,15 +80,16 @@ const (
 	//   - The op Lose of the control plane ends one attempt of a task.
 	//   - An idle peer asks for the log in batches (lease.RenewalAndAckReport.Batches).
 	//   - Slow mounts get longer leases (lease.Grant.Extra), and the log has a limit for them.
-	//   - The trash: the ops SetTrashRetention, Restore, DropTrash and RequestTrashEviction, Unlink.Unflushed, and
-	//     their keys and fields.
+	//   - The trash: the ops SetTrashRetention, RestoreFromTrash, DropTrash and RequestTrashEviction, Unlink.Unflushed,
+	//     and their keys and fields.
 	//   - Rename can leave a whiteout, and members of the role User may create whiteouts.
 	//   - Inodes have backlinks to their names, and the op AddBacklinks adds those of older names.
-	//   - Snapshots: the ops TakeSnapshot, DropSnapshot and Prune, their history, and the ages of records.
-	//   - Replace refuses a peer that has, or had, another part of the extent.
+	//   - Snapshots: the ops TakeSnapshot, DropSnapshot and PruneHistory, their history, and the ages of records.
+	//   - ReplaceExtents refuses a peer that has, or had, another part of the extent.
 	//   - The op Schedule makes the leader take snapshots, and mounts flush on request (message.FlushRequest).
 	//   - Directories can have quotas: the ops SetQuota and CountQuotaTrees, and tree numbers in inodes.
-	//   - A commit can carry the bytes of a small extent, which the state keeps until the op Stored of its peers.
+	//   - A commit can carry the bytes of a small extent, which the state keeps until the op ConfirmLoggedExtents of
+	//     its peers.
 	//   - A peer can have several disks, and tells others of them on request (inspect.KindDisks).
 	Safety uint32 = 18
 
@@ -104,14 +105,14 @@ const (
 	//   - Unlink, Rmdir and entries of the trash name their removal, and directories count its dropped names.
 	//   - The op ChargeUnlinkedFilesToQuota counts open files without a name for their quotas.
 	//   - A commit names its journal record, and inodes record the session that last set their attributes.
-	//   - A pending Relayout does not weaken a directory whose layout was set since.
-	//   - Prune merges no shadow into a deleted snapshot.
+	//   - A pending PropagateLayout does not weaken a directory whose layout was set since.
+	//   - PruneHistory merges no shadow into a deleted snapshot.
 	//   - The op Prolong of the control plane, a mark on delegations, and refused commits in the journal.
 	//   - The sweep keeps its progress in the data directory.
 	Homes uint32 = 19
 
 	// Programs adds rules that keep files whole which programs change in place, such as databases.
-	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops Fsynced, ReportMissingFileTail,
+	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops RecordFsync, ReportMissingFileTail,
 	//     TruncateLostFileTail, PunchLostFileTail.
 	//   - The locks of different machines on a mapped database conflict.
 	//   - Far peers keep a whole earlier state (meta.FarSiteSnapshot), and the data shards of stripes.

@@ -52,10 +52,10 @@ func (l *LeaderDuties) handOver(ctx context.Context) error {
 
 // pickNextLeader decides whether to hand over, and to whom. It remembers for how long each member has been without this
 // leader.
-func (l *LeaderDuties) pickNextLeader(status raft.Status, hints map[cluster.PeerID]roster.GossipedPeerStatus, silent func(
-	cluster.PeerID,
-) bool,
-	now time.Time) (to cluster.PeerID, ok bool) {
+func (l *LeaderDuties) pickNextLeader(
+	status raft.Status, hints map[cluster.PeerID]roster.GossipedPeerStatus, silent func(cluster.PeerID) bool,
+	now time.Time,
+) (to cluster.PeerID, ok bool) {
 	since := map[cluster.PeerID]time.Time{}
 	overdue := false
 	ownMisses := uint64(0)

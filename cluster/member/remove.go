@@ -20,6 +20,14 @@ import (
 	"dfs/net/fault"
 )
 
+// A membership ends in one of two ways.
+//
+// A live peer is first declared Lost. From then on its replicas do not count, so that others are made. Another peer
+// gets its vote, and its mount refuses new changes and sends the pending ones. The leader removes the peer once nothing
+// depends on it (see RemoveLeavers), even if the command that asked for it has ended.
+//
+// A dead peer is removed at once, and its data is copied from other replicas.
+
 const LossPathsMax = 10 // maximum of files listed in a refusal
 
 // RemovePeer implements admin.ManagedPeer.

@@ -20,8 +20,8 @@ const (
 	busyLagMax    = 64 // maximum entries that the next leader may lack
 )
 
-// busiestWriterLeaderPicker decides when the leadership moves, and to whom. The zero value is ready for use.
-type busiestWriterLeaderPicker struct {
+// busiestWriterTracker decides when the leadership moves, and to whom. The zero value is ready for use.
+type busiestWriterTracker struct {
 	term   uint64
 	since  time.Duration             // begin of the term, as far as pickLeader knows
 	counts map[cluster.PeerID]uint64 // proposals at the last check
@@ -29,11 +29,11 @@ type busiestWriterLeaderPicker struct {
 
 // pickLeader compares the proposals since the last check. It returns the peer that should lead instead of this one. The
 // given function reports whether a peer is fit to lead.
-func (b *busiestWriterLeaderPicker) pickLeader(
+func (b *busiestWriterTracker) pickLeader(
 	now time.Duration, status Status, mayLead func(cluster.PeerID) bool,
 ) (to cluster.PeerID, ok bool) {
 	if !status.Leading {
-		*b = busiestWriterLeaderPicker{}
+		*b = busiestWriterTracker{}
 		return to, false
 	}
 
@@ -73,7 +73,7 @@ func (b *busiestWriterLeaderPicker) pickLeader(
 // FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The given function reports whether
 // a peer is fit to lead.
 func (g *Group) FollowBusiest(ctx context.Context, mayLead func(cluster.PeerID) bool) error {
-	var tracker busiestWriterLeaderPicker
+	var tracker busiestWriterTracker
 	for clock.Sleep(ctx, busyInterval) {
 		to, ok := tracker.pickLeader(g.options.Now(), g.Status(), mayLead)
 		if !ok {

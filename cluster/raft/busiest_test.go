@@ -56,7 +56,7 @@ func TestWhoShouldLead(t *testing.T) {
 			c.after = busyTenureMin
 		}
 		may := func(p cluster.PeerID) bool { return p != id(c.unfit) }
-		var b busiestWriterLeaderPicker
+		var b busiestWriterTracker
 		counts(0)
 		if to, ok := b.pickLeader(time.Hour, st, may); ok {
 			t.Errorf("%s: %d leads at once", c.name, to[0])

@@ -556,7 +556,7 @@ func (c *Core) send(m *pb.Message) {
 	c.recordLogged(m)
 }
 
-// Applied reports that the machine contains the entries of a, and that their results are filled in.
+// Applied reports that the machine contains the entries of batch, and that their results are filled in.
 func (c *Core) Applied(now time.Duration, batch *ApplyBatch) {
 	c.now = now
 	confIndexBefore := c.confIndex

@@ -33,7 +33,7 @@ var ErrRestart = fault.New("daemon", fault.Closed, "it must be restarted")
 
 // Dependencies are the parts and settings of a peer that EpochManager uses.
 type Dependencies struct {
-	EarlyStartupDependencies
+	LocalPeer
 	State   *statelog.Client
 	Members *member.Membership
 	OwnLog  *LogRepairer

@@ -113,7 +113,7 @@ func TestWhenAMajorityIsHopeless(t *testing.T) {
 // A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
 func TestNoRequestWhileTheDaemonStarts(t *testing.T) {
 	e :=
-		&EpochManager{Dependencies: Dependencies{EarlyStartupDependencies: EarlyStartupDependencies{Exit: &stage.DaemonShutdownTrigger{}}}}
+		&EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{Exit: &stage.DaemonShutdownTrigger{}}}}
 	asked := 0
 	ask := func() error { asked++; return nil }
 	if err := e.restartAfter(ask); !errors.Is(err, fault.Busy) || asked != 0 {

@@ -15,7 +15,7 @@ func TestASurvivorWithWorkOfItsOwnWaitsForAPerson(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &EpochManager{Dependencies: Dependencies{EarlyStartupDependencies: EarlyStartupDependencies{ID: id,
+	e := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{ID: id,
 		Net: &peer.Net{}}}}
 	const lesser = "a doubt" // the last obstacle that needs no running log
 	for want, rejoins := range map[string][]admin.Rejoin{

@@ -33,8 +33,8 @@ type CorruptLogError struct{ Err error }
 func (e *CorruptLogError) Error() string { return e.Err.Error() }
 func (e *CorruptLogError) Unwrap() error { return e.Err }
 
-// EarlyStartupDependencies has the parts of a peer that exist before its log and its state are open.
-type EarlyStartupDependencies struct {
+// LocalPeer has the parts of a peer that exist before its log and its state are open.
+type LocalPeer struct {
 	ID     *identity.Identity
 	Data   *datadir.Dir
 	Log    *slog.Logger
@@ -46,14 +46,14 @@ type EarlyStartupDependencies struct {
 
 // LogRepairer recovers this peer's log if it is corrupt, or if the peer was restored from a backup.
 type LogRepairer struct {
-	EarlyStartupDependencies
+	LocalPeer
 	Lost  atomic.Bool // the log was put aside, and this peer is not readmitted yet
 	nonce uint64      // of this start
 }
 
 // OpenLogRepairer finds out whether the log is lost. Call it before the log is opened.
-func OpenLogRepairer(local EarlyStartupDependencies) (*LogRepairer, error) {
-	repairer := &LogRepairer{EarlyStartupDependencies: local, nonce: statelog.Random()}
+func OpenLogRepairer(local LocalPeer) (*LogRepairer, error) {
+	repairer := &LogRepairer{LocalPeer: local, nonce: statelog.Random()}
 	return repairer, repairer.readLost()
 }
 

@@ -367,14 +367,6 @@ func (r *Roster) RecordSighting(id cluster.PeerID, addrs []string) {
 	}
 }
 
-// A membership ends in one of two ways.
-//
-// A live peer is first declared Lost. From then on its replicas do not count, so that others are made. Another peer
-// gets its vote, and its mount refuses new changes and sends the pending ones. The leader removes the peer once nothing
-// depends on it (see RemoveLeavers), even if the command that asked for it has ended.
-//
-// A dead peer is removed at once, and its data is copied from other replicas.
-
 const idPrefixMin = 4 // minimal number of characters of an id, because fewer might be meant as a name
 
 // Find looks a member up by its name, its id or the beginning of an id. It returns fault.NotExist or fault.Invalid.

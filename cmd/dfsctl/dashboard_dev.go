@@ -18,14 +18,14 @@ import (
 
 // devPeers returns the other peers of the `dfsd dev` that runs the peer in data, or nil if none does. Their commands
 // work in any directory.
-func devPeers(data string) map[string]dashboard.DevPeerStartStopCommands {
+func devPeers(data string) map[string]dashboard.DevPeerCommands {
 	data, err := filepath.Abs(data)
 	dir := filepath.Dir(filepath.Dir(data))
 	if err != nil || pidlock.Holder(filepath.Join(dir, peerconf.DevLock)) == 0 {
 		return nil
 	}
 
-	peers := map[string]dashboard.DevPeerStartStopCommands{}
+	peers := map[string]dashboard.DevPeerCommands{}
 	dfsd := dfsdCommand()
 	noEnv := func(string) (string, bool) { return "", false }
 	entries, _ := os.ReadDir(dir) // the page then shows no commands
@@ -39,7 +39,7 @@ func devPeers(data string) map[string]dashboard.DevPeerStartStopCommands {
 		}
 		if cfg, _, err := peerconf.Resolve(other, pflag.NewFlagSet("", pflag.ContinueOnError), noEnv); err == nil {
 			flag := " --data " + cli.ShellQuote(other)
-			peers[cfg.Name] = dashboard.DevPeerStartStopCommands{Stop: dfsd + " stop" + flag,
+			peers[cfg.Name] = dashboard.DevPeerCommands{Stop: dfsd + " stop" + flag,
 				Start: dfsd + " up" + flag}
 		}
 	}

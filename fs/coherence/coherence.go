@@ -31,7 +31,7 @@
 //
 // Core implements these rules as a pure state machine. Its outputs are notifies: messages that make the kernel drop
 // something from its cache. Its inputs are changes, finished notifies, requests and releases. Driver connects
-// InvalidationTracker with the kernel and the log.
+// Core with the kernel and the log.
 //
 // A mount acknowledges the changes of one object in log order. Together with the kernel's directory locks, this order
 // can deadlock. Suppose that a local program creates a file. The kernel locks the directory until the daemon replies,

@@ -29,7 +29,7 @@ const (
 func (k NotifyKind) needsDirLock() bool { return k == InvalEntry || k == InvalNames }
 
 // Notify is one message for the kernel. The driver may send notifies in any order, and the kernel may take any time.
-// The driver calls InvalidationTracker.NotifyBegun just before it sends a notify, and InvalidationTracker.NotifyDone
+// The driver calls Core.NotifyBegun just before it sends a notify, and Core.NotifyDone
 // when the kernel has handled it.
 type Notify struct {
 	ID   uint64
@@ -49,8 +49,8 @@ type ReadDecision struct {
 	Cache bool   // the kernel may cache the answer
 }
 
-// InvalidationTracker records which changes one mount's kernel has acknowledged. It is not safe for concurrent use.
-type InvalidationTracker struct {
+// Core records which changes one mount's kernel has acknowledged. It is not safe for concurrent use.
+type Core struct {
 	session uint64
 	// cacheEmpty is true from the moment at which the kernel has dropped its whole cache until the mount gets its next
 	// lease. Nothing is cached in that time.
@@ -58,7 +58,7 @@ type InvalidationTracker struct {
 	applied    uint64
 	acked      lease.LogIndexSet // changes that the kernel has acknowledged
 	released   lease.LogIndexSet
-	// barrier is the log index at which InvalidationTracker started, or at which a snapshot replaced the state (Reset).
+	// barrier is the log index at which Core started, or at which a snapshot replaced the state (Reset).
 	// Core does not know which objects changed up to that index, so it answers nothing until all those changes are
 	// released. Then barrier becomes 0.
 	barrier uint64
@@ -98,8 +98,8 @@ type pendingNotify struct {
 	change     *pendingChange
 	begun      bool
 	resend     bool          // a request has read old bytes since the notify was sent, so it must be sent again
-	seenByTick bool          // InvalidationTracker.Tick has seen it unfinished at least once
-	since      time.Duration // when InvalidationTracker.Tick first saw it unfinished
+	seenByTick bool          // Core.Tick has seen it unfinished at least once
+	since      time.Duration // when Core.Tick first saw it unfinished
 	obsolete   bool          // the op no longer waits for it
 	returned   bool          // InvalNames only: the kernel has handled it, but the names must still time out
 }
@@ -119,16 +119,16 @@ type dirLockAndCacheState struct {
 
 // NewInvalidationTracker returns the state of a mount with an empty kernel cache and a replica at index applied.
 // session identifies the mount's own changes.
-func NewInvalidationTracker(session, applied uint64) *InvalidationTracker {
-	core := &InvalidationTracker{session: session, cacheEmpty: true, marks: new(LongTTLDentryTable),
+func NewInvalidationTracker(session, applied uint64) *Core {
+	core := &Core{session: session, cacheEmpty: true, marks: new(LongTTLDentryTable),
 		requested: map[meta.Ino][]meta.NameChange{}}
 	core.Reset(applied)
 	return core
 }
 
-// Reset restarts InvalidationTracker at index, with an empty kernel cache. Core does not learn what the changes up to
+// Reset restarts Core at index, with an empty kernel cache. Core does not learn what the changes up to
 // index were.
-func (m *InvalidationTracker) Reset(index uint64) {
+func (m *Core) Reset(index uint64) {
 	m.applied = index
 	m.barrier = index
 	m.acked = lease.NewLogIndexSet(index, nil)
@@ -150,7 +150,7 @@ func (m *InvalidationTracker) Reset(index uint64) {
 
 // Apply records the changes of the next log entry, after the replica has applied it. An entry may have ops of several
 // sessions, so there may be several changes with the same index.
-func (m *InvalidationTracker) Apply(changes ...meta.Change) {
+func (m *Core) Apply(changes ...meta.Change) {
 	index := changes[0].Index
 	pending := m.prepared
 	if pending != nil && pending.index != index {
@@ -176,7 +176,7 @@ func (m *InvalidationTracker) Apply(changes ...meta.Change) {
 // Prepare records the changes of the next log entry before that entry is committed. Apply must follow, or Unprepare if
 // another entry replaces it. Once the changes are acknowledged, requests about their objects wait until the entry is
 // applied.
-func (m *InvalidationTracker) Prepare(changes ...meta.Change) {
+func (m *Core) Prepare(changes ...meta.Change) {
 	m.Unprepare()
 	if changes[0].Index != m.applied+1 {
 		return
@@ -186,12 +186,12 @@ func (m *InvalidationTracker) Prepare(changes ...meta.Change) {
 }
 
 // AckedPrepared reports whether the prepared entry, and everything before it, is acknowledged.
-func (m *InvalidationTracker) AckedPrepared() bool {
+func (m *Core) AckedPrepared() bool {
 	return m.prepared != nil && m.prepared.acked && m.acked.Prefix+1 == m.prepared.index
 }
 
 // Unprepare reports that the prepared entry will not be applied.
-func (m *InvalidationTracker) Unprepare() {
+func (m *Core) Unprepare() {
 	pending := m.prepared
 	if pending == nil {
 		return
@@ -214,7 +214,7 @@ func (m *InvalidationTracker) Unprepare() {
 }
 
 // beginChange records the changes of a log entry and queues their notifies.
-func (m *InvalidationTracker) beginChange(pending *pendingChange, changes []meta.Change) {
+func (m *Core) beginChange(pending *pendingChange, changes []meta.Change) {
 	for _, c := range changes {
 		m.addChange(pending, c)
 	}
@@ -239,7 +239,7 @@ func (m *InvalidationTracker) beginChange(pending *pendingChange, changes []meta
 }
 
 // addChange records one change and queues its notifies.
-func (m *InvalidationTracker) addChange(pending *pendingChange, c meta.Change) {
+func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 	pending.showsEarlier = pending.showsEarlier || c.ShowsEarlier
 	own := c.Session == m.session
 	if own && (c.Local || c.Batched) {
@@ -312,7 +312,7 @@ func (m *InvalidationTracker) addChange(pending *pendingChange, c meta.Change) {
 // addLocal records a change that this mount made under a delegation. No other kernel has cached its objects, and this
 // mount's kernel already knows the new names and bytes. But this kernel may have old attributes of inodes that changed
 // as a side effect, such as the parent directory.
-func (m *InvalidationTracker) addLocal(pending *pendingChange, c meta.Change) {
+func (m *Core) addLocal(pending *pendingChange, c meta.Change) {
 	m.carryValidity(c.Names)
 	handled := make(map[meta.Ino]bool, len(c.Delegated))
 	for _, ino := range c.Delegated {
@@ -331,9 +331,9 @@ func (m *InvalidationTracker) addLocal(pending *pendingChange, c meta.Change) {
 }
 
 // carryValidity handles a rename by this mount. The kernel moves the cached name to the new directory, where it stays
-// valid as long as it would have in the old one. So carryValidity copies what InvalidationTracker knows about cached
+// valid as long as it would have in the old one. So carryValidity copies what Core knows about cached
 // names from each of the two directories to the other.
-func (m *InvalidationTracker) carryValidity(names []meta.NameChange) {
+func (m *Core) carryValidity(names []meta.NameChange) {
 	var until, late time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {

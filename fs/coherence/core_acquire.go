@@ -21,7 +21,7 @@ func allNames(dir meta.Ino) CachedObject { return CachedObject{kind: kindAllName
 
 // addAcquired records that a mount has got the delegation of existing inodes (meta.AcquireDelegations). It marks the
 // inodes as changed, so that the delegation is released only after all earlier changes of them.
-func (m *InvalidationTracker) addAcquired(pending *pendingChange, acquired []meta.AcquiredInode, own bool) {
+func (m *Core) addAcquired(pending *pendingChange, acquired []meta.AcquiredInode, own bool) {
 	pending.acquires = true
 	for _, inode := range acquired {
 		pending.objects = append(pending.objects, Attr(inode.Ino))
@@ -46,7 +46,7 @@ func (m *InvalidationTracker) addAcquired(pending *pendingChange, acquired []met
 
 // isBeingAcquired reports whether the log entry that acquired one of the inodes is not released yet. Some kernel may
 // then still have the inode cached, so the holder's changes of it need notifies like any others.
-func (m *InvalidationTracker) isBeingAcquired(inos []meta.Ino) bool {
+func (m *Core) isBeingAcquired(inos []meta.Ino) bool {
 	for _, ino := range inos {
 		for _, i := range m.objects[Attr(ino)] {
 			if m.changes[i].acquires {
@@ -59,7 +59,7 @@ func (m *InvalidationTracker) isBeingAcquired(inos []meta.Ino) bool {
 
 // namesBarrierDone handles an InvalNames notify that has returned. It returns true if the kernel has no cached name of
 // the directory. Otherwise n is done when Tick finds that the names have timed out.
-func (m *InvalidationTracker) namesBarrierDone(n *pendingNotify) (done bool) {
+func (m *Core) namesBarrierDone(n *pendingNotify) (done bool) {
 	d := m.dirs[n.Ino]
 	n.returned = !n.obsolete && (d.validUntil != 0 || d.lateUntil != 0)
 	return !n.returned

@@ -15,7 +15,7 @@ func acquire(index, session uint64) meta.Change {
 }
 
 // step completes the notifies that are due now, and returns them.
-func step(m *InvalidationTracker) (ns []Notify) {
+func step(m *Core) (ns []Notify) {
 	ns = m.TakeNotifies()
 	for _, n := range ns {
 		m.NotifyBegun(n.ID)

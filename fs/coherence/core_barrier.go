@@ -10,7 +10,7 @@ import (
 // them, the kernel waits for that look-up before it enters the rest, and counts their validity from then. The look-up
 // may wait in the daemon for a lease or a release. No notify and no expiry reaches those names meanwhile.
 //
-// But the kernel checks the mode of a directory before it uses a name in it. So if InvalidationTracker acknowledges a
+// But the kernel checks the mode of a directory before it uses a name in it. So if Core acknowledges a
 // change without its notify while there may be late names, it closes the directory's barrier: the attributes are not
 // cached, and a request for them waits until these names have timed out. The change or the lost lease has dropped the
 // attributes.
@@ -48,17 +48,17 @@ func (b *dirBarrier) sweep(now time.Duration) {
 }
 
 // RecordListing records that a listing has allowed the kernel to cache names in dir.
-func (m *InvalidationTracker) RecordListing(dir meta.Ino, now time.Duration) {
+func (m *Core) RecordListing(dir meta.Ino, now time.Duration) {
 	d := m.dirOf(dir)
 	d.sweeps = quietSweeps
 	d.sweptAt = now
 }
 
 // BeginLookup notes that the daemon has a look-up in dir. EndLookup must follow.
-func (m *InvalidationTracker) BeginLookup(dir meta.Ino) { m.dirOf(dir).lookups++ }
+func (m *Core) BeginLookup(dir meta.Ino) { m.dirOf(dir).lookups++ }
 
 // EndLookup notes that the look-up is answered. It reads the clock only if a listing may have waited.
-func (m *InvalidationTracker) EndLookup(dir meta.Ino, now func() time.Duration) {
+func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 	d := m.dirOf(dir)
 	d.lookups--
 	if d.sweeps > 0 {
@@ -71,7 +71,7 @@ func (m *InvalidationTracker) EndLookup(dir meta.Ino, now func() time.Duration) 
 func (d *dirLockAndCacheState) closeBarrier() { d.closed = d.hasLateNames() }
 
 // IsBarrierClosed reports whether obj is the attributes of a directory whose barrier is closed.
-func (m *InvalidationTracker) IsBarrierClosed(obj CachedObject) bool {
+func (m *Core) IsBarrierClosed(obj CachedObject) bool {
 	d := m.dirs[obj.ino]
 	return obj.kind == kindAttr && d != nil && d.closed
 }

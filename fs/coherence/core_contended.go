@@ -33,21 +33,21 @@ func (d *dirLockAndCacheState) ageContention(now time.Duration) {
 
 // MayCacheNames reports whether a reply may allow the kernel to cache a name in the directory. Ask after the name was
 // read, and call RecordCachedName before any other method.
-func (m *InvalidationTracker) MayCacheNames(ino meta.Ino) bool {
+func (m *Core) MayCacheNames(ino meta.Ino) bool {
 	// A pending notify may have to wait until the cached names time out. Another name would prolong that wait.
 	d := m.dirs[ino]
 	return d == nil || (d.pending == 0 && !d.isContended() && !d.closed)
 }
 
 // isUncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.
-func (m *InvalidationTracker) isUncached(ino meta.Ino) bool {
+func (m *Core) isUncached(ino meta.Ino) bool {
 	d := m.dirs[ino]
 	return d != nil && d.isContended() && d.validUntil == 0 && !d.hasLateNames()
 }
 
 // skipUncached marks the directories in which notifies are blocked (see Hold) as contended, and stops waiting for the
 // notifies that have nothing to drop. They are still sent, so that the kernel lets go of removed files.
-func (m *InvalidationTracker) skipUncached() (skipped bool) {
+func (m *Core) skipUncached() (skipped bool) {
 	var needless []*pendingNotify
 	for _, n := range m.notifies {
 		if d := m.dirs[n.Ino]; n.Kind.needsDirLock() && !n.obsolete && d.lockHolders > 0 {

@@ -7,7 +7,7 @@ import (
 )
 
 // contended returns an old kernel's mount on which a first conflict in dirD has ended, and the time.
-func contended(t *testing.T) (*InvalidationTracker, time.Duration) {
+func contended(t *testing.T) (*Core, time.Duration) {
 	t.Helper()
 	m := leased(me, 0)
 	m.RecordCachedName(dirD, NameValidity)

@@ -10,7 +10,7 @@ import (
 // queueNotify queues n for the kernel; pending is acknowledged only after n is done. Without a lease, the kernel's
 // cache is empty, so nothing needs to be dropped. A notify could even block then, behind a request that waits for the
 // lease. So without a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
-func (m *InvalidationTracker) queueNotify(pending *pendingChange, n Notify) {
+func (m *Core) queueNotify(pending *pendingChange, n Notify) {
 	if m.cacheEmpty && n.Kind != Moved {
 		return
 	}
@@ -26,14 +26,14 @@ func (m *InvalidationTracker) queueNotify(pending *pendingChange, n Notify) {
 }
 
 // TakeNotifies returns the queued notifies and empties the queue.
-func (m *InvalidationTracker) TakeNotifies() []Notify {
+func (m *Core) TakeNotifies() []Notify {
 	out := m.queued
 	m.queued = nil
 	return out
 }
 
 // NotifyBegun reports that a notify is about to be sent.
-func (m *InvalidationTracker) NotifyBegun(id uint64) {
+func (m *Core) NotifyBegun(id uint64) {
 	if n := m.notifies[id]; n != nil {
 		n.begun = true
 		n.resend = false
@@ -41,7 +41,7 @@ func (m *InvalidationTracker) NotifyBegun(id uint64) {
 }
 
 // NotifyDone reports that the kernel has acted on a notify.
-func (m *InvalidationTracker) NotifyDone(id uint64) {
+func (m *Core) NotifyDone(id uint64) {
 	n := m.notifies[id]
 	if n == nil {
 		return
@@ -62,7 +62,7 @@ func (m *InvalidationTracker) NotifyDone(id uint64) {
 }
 
 // completeNotify counts a notify as done for its op.
-func (m *InvalidationTracker) completeNotify(n *pendingNotify) {
+func (m *Core) completeNotify(n *pendingNotify) {
 	if n.obsolete {
 		return
 	}
@@ -81,12 +81,12 @@ func (m *InvalidationTracker) completeNotify(n *pendingNotify) {
 }
 
 // LeaseGranted reports that there is a lease. From now on the kernel may cache answers.
-func (m *InvalidationTracker) LeaseGranted() { m.cacheEmpty = false }
+func (m *Core) LeaseGranted() { m.cacheEmpty = false }
 
 // CachesDropped reports that the lease was lost and the kernel's caches are empty. All applied changes are now
 // acknowledged, and later ones are acknowledged at once until the next lease. Only notifies of the kind Moved must
 // still be done: a rename that waits for the next lease keeps the inode that it has looked up.
-func (m *InvalidationTracker) CachesDropped() {
+func (m *Core) CachesDropped() {
 	m.cacheEmpty = true
 	for id, n := range m.notifies {
 		if n.Kind == Moved {
@@ -112,7 +112,7 @@ func (m *InvalidationTracker) CachesDropped() {
 
 // Hold notes that the daemon has a request for which the kernel locks these directories exclusively. Unhold must follow
 // when the request is answered. Hold reports whether there are notifies to send or acknowledgements to report.
-func (m *InvalidationTracker) Hold(dirs ...meta.Ino) (work bool) {
+func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 	for _, ino := range dirs {
 		m.dirOf(ino).lockHolders++
 	}
@@ -120,7 +120,7 @@ func (m *InvalidationTracker) Hold(dirs ...meta.Ino) (work bool) {
 }
 
 // Unhold undoes one Hold.
-func (m *InvalidationTracker) Unhold(dirs ...meta.Ino) {
+func (m *Core) Unhold(dirs ...meta.Ino) {
 	for _, ino := range dirs {
 		m.dirOf(ino).lockHolders--
 		m.prune(ino)
@@ -130,7 +130,7 @@ func (m *InvalidationTracker) Unhold(dirs ...meta.Ino) {
 // Tick handles name notifies that have not returned for a while. Such a notify waits for a directory lock, which could
 // be a deadlock. The daemon may not even know of that lock: a rename locks one directory while it waits for a second
 // one. So Tick stops waiting for the notify once the cached names of the directory have timed out.
-func (m *InvalidationTracker) Tick(now time.Duration) {
+func (m *Core) Tick(now time.Duration) {
 	var timedOut []*pendingNotify
 	for _, n := range m.notifies {
 		switch {

@@ -8,7 +8,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// RetriableObjectRead is one request about an object. While InvalidationTracker.Answer tells the request to wait, the
+// RetriableObjectRead is one request about an object. While Core.Answer tells the request to wait, the
 // request asks again with the same RetriableObjectRead.
 type RetriableObjectRead struct {
 	object    CachedObject
@@ -31,7 +31,7 @@ func NewRetriableObjectRead(obj CachedObject) *RetriableObjectRead {
 // Queries about a file's bytes or a single name have no such limit. They wait for the release of every change that
 // this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
 // acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
-func (m *InvalidationTracker) fixWaitLimit(q *RetriableObjectRead) {
+func (m *Core) fixWaitLimit(q *RetriableObjectRead) {
 	if q.fixed {
 		return
 	}
@@ -49,7 +49,7 @@ func (m *InvalidationTracker) fixWaitLimit(q *RetriableObjectRead) {
 
 // lastShown returns the index of the newest pending change that this mount has made and shown while ino was delegated
 // to it, or 0. Every change of an inode's names or bytes also changes its attributes.
-func (m *InvalidationTracker) lastShown(ino meta.Ino) uint64 {
+func (m *Core) lastShown(ino meta.Ino) uint64 {
 	for _, i := range slices.Backward(m.objects[Attr(ino)]) {
 		if o := m.changes[i]; !o.prepared && slices.Contains(o.shown, ino) {
 			return i
@@ -59,7 +59,7 @@ func (m *InvalidationTracker) lastShown(ino meta.Ino) uint64 {
 }
 
 // Read answers a new query about one object.
-func (m *InvalidationTracker) Read(obj CachedObject) ReadDecision {
+func (m *Core) Read(obj CachedObject) ReadDecision {
 	return m.Answer(NewRetriableObjectRead(obj))
 }
 
@@ -69,7 +69,7 @@ func (m *InvalidationTracker) Read(obj CachedObject) ReadDecision {
 // While a change of a file's bytes is not acknowledged, a read gets the old bytes. The kernel caches them, perhaps
 // after it has already dropped the file's pages for that change. So in this case Answer makes the kernel drop the pages
 // again.
-func (m *InvalidationTracker) Answer(q *RetriableObjectRead) ReadDecision {
+func (m *Core) Answer(q *RetriableObjectRead) ReadDecision {
 	m.fixWaitLimit(q)
 	obj := q.object
 	if m.released.Prefix < m.barrier || m.applied < q.seen {
@@ -106,7 +106,7 @@ func (m *InvalidationTracker) Answer(q *RetriableObjectRead) ReadDecision {
 
 // dropAgain makes sure that a notify which drops the pages of ino starts after this call. The change is not
 // acknowledged until that notify is done.
-func (m *InvalidationTracker) dropAgain(pending *pendingChange, ino meta.Ino) {
+func (m *Core) dropAgain(pending *pendingChange, ino meta.Ino) {
 	for _, n := range m.notifies {
 		if n.change == pending && n.Kind == InvalBytes && n.Ino == ino {
 			n.resend = n.begun
@@ -119,17 +119,17 @@ func (m *InvalidationTracker) dropAgain(pending *pendingChange, ino meta.Ino) {
 }
 
 // IsClean reports whether every change of obj is acknowledged and released.
-func (m *InvalidationTracker) IsClean(obj CachedObject) bool {
+func (m *Core) IsClean(obj CachedObject) bool {
 	return len(m.objects[obj]) == 0 && (obj.kind != kindEntry || len(m.objects[allNames(obj.ino)]) == 0)
 }
 
 // RecordCachedName records that a reply has allowed the kernel to cache a name in dir until the given time.
-func (m *InvalidationTracker) RecordCachedName(dir meta.Ino, until time.Duration) {
+func (m *Core) RecordCachedName(dir meta.Ino, until time.Duration) {
 	d := m.dirOf(dir)
 	d.validUntil = max(d.validUntil, until)
 }
 
-func (m *InvalidationTracker) dirOf(ino meta.Ino) *dirLockAndCacheState {
+func (m *Core) dirOf(ino meta.Ino) *dirLockAndCacheState {
 	d := m.dirs[ino]
 	if d == nil {
 		d = &dirLockAndCacheState{}
@@ -140,7 +140,7 @@ func (m *InvalidationTracker) dirOf(ino meta.Ino) *dirLockAndCacheState {
 
 // prune forgets a directory once no request locks it, no notify for it is pending, it is not contended, and none of its
 // names is recorded as cached. Sweep clears the last two when their time has passed.
-func (m *InvalidationTracker) prune(ino meta.Ino) {
+func (m *Core) prune(ino meta.Ino) {
 	d := m.dirs[ino]
 	if d != nil && d.lockHolders+d.lookups == 0 && d.pending == 0 && d.validUntil == 0 && !d.isContended() &&
 		!d.hasLateNames() {
@@ -149,7 +149,7 @@ func (m *InvalidationTracker) prune(ino meta.Ino) {
 }
 
 // Sweep clears the records of cached names whose validity has ended, and of conflicts that are long past.
-func (m *InvalidationTracker) Sweep(now time.Duration) {
+func (m *Core) Sweep(now time.Duration) {
 	for ino, d := range m.dirs {
 		if now > d.validUntil+DeliverySlack {
 			d.validUntil = 0

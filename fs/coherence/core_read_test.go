@@ -62,8 +62,8 @@ func TestHolderNeverGoesBackBeforeItsChange(t *testing.T) {
 
 func TestBatchStaysHiddenIfItIsForeignOrOnlyPrepared(t *testing.T) {
 	for session, record := range map[uint64]func(
-		*InvalidationTracker, ...meta.Change,
-	){other: (*InvalidationTracker).Apply, me: (*InvalidationTracker).Prepare} {
+		*Core, ...meta.Change,
+	){other: (*Core).Apply, me: (*Core).Prepare} {
 		m := leased(me, 0)
 		c := writeAndCreate(1, session)
 		c.Batched = true

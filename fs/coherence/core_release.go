@@ -8,7 +8,7 @@ import (
 
 // acknowledgeIfReady marks a change as acknowledged when its notifies are done and every earlier op on its objects is
 // acknowledged. Then it checks the ops that waited for this one.
-func (m *InvalidationTracker) acknowledgeIfReady(pending *pendingChange) {
+func (m *Core) acknowledgeIfReady(pending *pendingChange) {
 	if !pending.acked {
 		if pending.openNotifies > 0 || !m.earlierAcked(pending) {
 			return
@@ -49,7 +49,7 @@ func (m *InvalidationTracker) acknowledgeIfReady(pending *pendingChange) {
 
 // earlierAcked reports whether every earlier op on pending's objects is acknowledged. If pending failed, was repeated
 // or changed nothing (showsEarlier), the earlier ops on all other objects must be acknowledged, too.
-func (m *InvalidationTracker) earlierAcked(pending *pendingChange) bool {
+func (m *Core) earlierAcked(pending *pendingChange) bool {
 	if pending.showsEarlier && m.acked.Prefix+1 < pending.index {
 		return false
 	}
@@ -67,14 +67,14 @@ func (m *InvalidationTracker) earlierAcked(pending *pendingChange) bool {
 }
 
 // removeIfReleased removes an op that is acknowledged and released.
-func (m *InvalidationTracker) removeIfReleased(pending *pendingChange) {
+func (m *Core) removeIfReleased(pending *pendingChange) {
 	if pending.acked && !pending.prepared && m.released.Has(pending.index) {
 		m.removeChange(pending)
 	}
 }
 
 // removeChange removes an op.
-func (m *InvalidationTracker) removeChange(pending *pendingChange) {
+func (m *Core) removeChange(pending *pendingChange) {
 	if m.changes[pending.index] != pending {
 		return
 	}
@@ -94,7 +94,7 @@ func (m *InvalidationTracker) removeChange(pending *pendingChange) {
 }
 
 // Release sets the indexes known to be released.
-func (m *InvalidationTracker) Release(released lease.LogIndexSet) {
+func (m *Core) Release(released lease.LogIndexSet) {
 	m.released = released
 	if released.Prefix >= m.barrier {
 		m.barrier = 0
@@ -107,13 +107,13 @@ func (m *InvalidationTracker) Release(released lease.LogIndexSet) {
 }
 
 // Acked returns the changes that the kernel has acknowledged.
-func (m *InvalidationTracker) Acked() lease.LogIndexSet { return m.acked }
+func (m *Core) Acked() lease.LogIndexSet { return m.acked }
 
 // Applied returns the index of the last applied change.
-func (m *InvalidationTracker) Applied() uint64 { return m.applied }
+func (m *Core) Applied() uint64 { return m.applied }
 
 // Floor returns the lowest index that a ReadDecision may still name.
-func (m *InvalidationTracker) Floor() uint64 {
+func (m *Core) Floor() uint64 {
 	if len(m.order) == 0 {
 		return m.applied
 	}

@@ -22,14 +22,14 @@ func create(index, session uint64, name string) meta.Change {
 }
 
 // leased returns a mount that has a lease.
-func leased(session, applied uint64) *InvalidationTracker {
+func leased(session, applied uint64) *Core {
 	m := NewInvalidationTracker(session, applied)
 	m.LeaseGranted()
 	return m
 }
 
 // finish completes every notify of m, except name notifies in the stuck directories. Those are returned.
-func finish(m *InvalidationTracker, stuck ...meta.Ino) (held []Notify) {
+func finish(m *Core, stuck ...meta.Ino) (held []Notify) {
 	for {
 		ns := m.TakeNotifies()
 		if len(ns) == 0 {

@@ -85,8 +85,8 @@ const (
 // Options.Views, Kernel.Has, Kernel.Moved and the LeaseExpiryWatchdog are called while Driver.mu is held, so they must
 // not call the driver. Options.Acked is called while Driver.reporting is held, so it must not wait for the driver.
 
-// Driver runs one InvalidationTracker. It passes applied changes to the InvalidationTracker, and sends the
-// InvalidationTracker's notifies to the kernel. It makes requests wait until they may be answered. It is safe for
+// Driver runs one Core. It passes applied changes to the Core, and sends the
+// Core's notifies to the kernel. It makes requests wait until they may be answered. It is safe for
 // concurrent use.
 type Driver struct {
 	opts Options
@@ -104,7 +104,7 @@ type Driver struct {
 	canExpire      bool                // the kernel can expire all names without a lock
 	guard          LeaseExpiryWatchdog // nil: the mount has no guard process
 	guarded        bool                // the guard was working when Run last checked
-	core           *InvalidationTracker
+	core           *Core
 	pushes         pushTable
 	oldPageSets    []*inodesWithStalePages
 	idling         idleState

@@ -295,7 +295,7 @@ func (d *Driver) waitLeft(now time.Duration) time.Duration {
 	return left
 }
 
-// checkLease ends the lease when its time is over, and advances the InvalidationTracker's timers.
+// checkLease ends the lease when its time is over, and advances the Core's timers.
 func (d *Driver) checkLease() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -25,7 +25,7 @@ type PruningKernel interface {
 
 // LongTTLDentryGranter is the driver, as far as a PruningKernel uses it.
 type LongTTLDentryGranter interface {
-	// These four are like the methods of InvalidationTracker. Lengthen also needs MayGrantLongName.
+	// These four are like the methods of Core. Lengthen also needs MayGrantLongName.
 	NameChanges() uint64
 	GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64) bool
 	BeginNameChange(names ...meta.NameInDir)

@@ -20,10 +20,10 @@ func removal(session uint64) meta.Change {
 }
 
 func TestNameThatMayHaveChangedStaysShort(t *testing.T) {
-	for what, meanwhile := range map[string]func(*InvalidationTracker){
-		"a change":          func(m *InvalidationTracker) { m.Apply(removal(other)) },
-		"a running request": func(m *InvalidationTracker) { m.BeginNameChange(nameA) },
-		"a request under a delegation": func(m *InvalidationTracker) {
+	for what, meanwhile := range map[string]func(*Core){
+		"a change":          func(m *Core) { m.Apply(removal(other)) },
+		"a running request": func(m *Core) { m.BeginNameChange(nameA) },
+		"a request under a delegation": func(m *Core) {
 			m.BeginNameChange(nameA)
 			m.EndNameChange(nameA)
 		},

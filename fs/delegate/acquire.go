@@ -16,11 +16,12 @@ import (
 // does not acquire it again for a while. Each recall makes that pause longer.
 
 const (
-	acquireAfter     = 4                // a directory is acquired after this number of changes within acquireWindow
-	acquireWindow    = time.Second      //
-	acquireFirst     = 32               // most inodes in the first op of a series; each further one doubles it
-	acquireSeriesGap = 10 * time.Second // an Acquire op continues a series if it follows the last one within this time
-	acquireTimeout   = 5 * time.Second  // time limit for the release of an Acquire
+	acquireAfter  = 4           // a directory is acquired after this number of changes within acquireWindow
+	acquireWindow = time.Second //
+	acquireFirst  = 32          // most inodes in the first op of a series; each further one doubles it
+	// an AcquireDelegations op continues a series if it follows the last one within this time
+	acquireSeriesGap = 10 * time.Second
+	acquireTimeout   = 5 * time.Second  // time limit for the release of an AcquireDelegations
 	backoffFirst     = 10 * time.Second // pause after the first recall of a directory
 	backoffMax       = 10 * time.Minute
 	trackedMax       = 4096        // maximum directories in each map of dirAcquisitionPlanner
@@ -30,7 +31,7 @@ const (
 
 // dirAcquisitionPlanner decides which directories to acquire. Manager.mu guards it.
 type dirAcquisitionPlanner struct {
-	inFlight    bool // an Acquire is in flight, so the inodes of every op must be inspected
+	inFlight    bool // an AcquireDelegations is in flight, so the inodes of every op must be inspected
 	uninspected int  // ops in flight whose inodes were not inspected
 	want        meta.Ino
 	files       bool          // also acquire the files below want, because its names are being removed or renamed
@@ -40,7 +41,7 @@ type dirAcquisitionPlanner struct {
 	changes     map[meta.Ino]recentDirChangeCount
 	backoff     map[meta.Ino]recallBackoff
 	dirOf       map[meta.Ino]meta.Ino // directories of the inodes in the op under way
-	failed      bool                  // an Acquire has failed, but may still have delegated its inodes
+	failed      bool                  // an AcquireDelegations has failed, but may still have delegated its inodes
 }
 
 // recentDirChangeCount is the recent changes of one directory.
@@ -200,8 +201,8 @@ func isAcquireRefused(err error) bool {
 	return errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) || errors.Is(err, fault.ReadOnly)
 }
 
-// endFailedAcquire cleans up after a failed Acquire op. The log may have applied the op, although this mount never saw
-// its release. This mount cannot use such delegations, so endFailedAcquire ends them.
+// endFailedAcquire cleans up after a failed AcquireDelegations op. The log may have applied the op, although this mount
+// never saw its release. This mount cannot use such delegations, so endFailedAcquire ends them.
 func (m *Manager) endFailedAcquire(ctx context.Context) {
 	var inos []meta.Ino
 	m.lock()

@@ -11,10 +11,10 @@
 //
 // An existing directory can be delegated, too. If a mount changes the directory often and no other mount looks into it,
 // the mount takes the delegation with the op meta.AcquireDelegations (acquire.go). This package calls such a directory
-// "acquired" or "old". The mount uses the delegation only once the leader has released the Acquire op, because until
-// then other kernels may have the directory in their caches. In an acquired directory only removals are answered at
-// once. Other ops there wait for the log, but need no release. Beside a locked file, all changes of names wait
-// (awaited.go).
+// "acquired" or "old". The mount uses the delegation only once the leader has released the AcquireDelegations op,
+// because until then other kernels may have the directory in their caches. In an acquired directory only removals are
+// answered at once. Other ops there wait for the log, but need no release. Beside a locked file, all changes of names
+// wait (awaited.go).
 //
 // Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
 // ends the delegation (end.go). So programs on other mounts see all changes, unless the holder's machine crashes.
@@ -213,11 +213,11 @@ type Manager struct {
 type delegation struct {
 	typ    meta.InodeType // 0 if it is not known yet
 	newDir bool           // created in a new directory of this mount: closing it need not commit
-	// oldDir is set for an inode that existed before it was delegated (by an Acquire op). It is also set for a file
-	// that was created in such a directory, or moved into one. Most ops on these inodes are answered only when they are
-	// in the log; removals and changes of the atime are answered at once.
+	// oldDir is set for an inode that existed before it was delegated (by an AcquireDelegations op). It is also set for
+	// a file that was created in such a directory, or moved into one. Most ops on these inodes are answered only when
+	// they are in the log; removals and changes of the atime are answered at once.
 	oldDir       bool
-	unreleased   bool   // its Acquire op is not known to be released, so other kernels may still cache it
+	unreleased   bool   // its AcquireDelegations op is not known to be released, so other kernels may still cache it
 	confirmed    bool   // the state contains the delegation
 	ending       bool   // the end of the delegation was requested
 	cached       bool   // the kernel may have cached its attributes since the newest op
@@ -381,7 +381,7 @@ func (m *Manager) Reset() error {
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
 		held := old[ino]
-		if held == nil { // an Acquire op in the snapshot may have delegated it, and may not be released yet
+		if held == nil { // an AcquireDelegations op in the snapshot may have delegated it, and may not be released yet
 			held = &delegation{lastUsed: now, unreleased: true}
 		}
 		held.confirmed = true

@@ -9,8 +9,8 @@ import (
 	"dfs/net/clock"
 )
 
-// No Reap ends the delegation of an inode in the trash. It would use up the room for delegations, and a restore would
-// have to recall it. So this mount ends such delegations by itself, many in one op.
+// No ReapOrphans ends the delegation of an inode in the trash. It would use up the room for delegations, and a restore
+// would have to recall it. So this mount ends such delegations by itself, many in one op.
 
 // That op costs each peer half as much as the removals. So it waits until they pause, or until there are many.
 const (

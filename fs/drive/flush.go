@@ -170,7 +170,7 @@ func (f *ClusterFlusher) awaitSilence(ctx context.Context, p cluster.PeerID) {
 	}
 }
 
-// Serve answers another peer's Flush.
+// Serve answers another peer's FlushRequest.
 func (f *ClusterFlusher) Serve(
 	ctx context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {

@@ -49,7 +49,7 @@ type Mount struct {
 	echoes *echo.Queue // nil unless Config.Inotify is on
 	Echoed echo.ReplayCounts
 
-	Ending         atomic.Bool // the mount has served requests
+	Ending         atomic.Bool // the peer is stopping
 	Unmounted      atomic.Bool // the mount ended while this peer served
 	markedReadOnly atomic.Bool // the mount is marked read-only
 	cutOffReported bool        // used only by Watch: the loss of the cluster was reported

@@ -11,7 +11,7 @@ import (
 // before level.Safety lack. It changes no timestamps. Repeat it while Result.More is true.
 type AddBacklinks struct{}
 
-func (AddBacklinks) kind() *untypedOpDescriptor { return addBacklinksOp }
+func (AddBacklinks) kind() *opDescriptor { return addBacklinksOp }
 
 var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
 	number: 65, name: "add backlinks", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},

@@ -18,7 +18,7 @@ type ConditionalOp struct {
 	Holder uint64
 }
 
-func (ConditionalOp) kind() *untypedOpDescriptor { return conditionalOp }
+func (ConditionalOp) kind() *opDescriptor { return conditionalOp }
 
 var conditionalOp = registerOp(opSpec[ConditionalOp]{
 	number: 151, name: "tried op", OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched}, sender: admins,
@@ -36,7 +36,7 @@ var conditionalOp = registerOp(opSpec[ConditionalOp]{
 // readConditionalOp reads ConditionalOp.Op. It looks at the op's number first, so that ops cannot nest without limit.
 func readConditionalOp(d *wire.Reader) (Op, error) {
 	b := d.Bytes(batchedOpMax)
-	if len(b) > 0 && opKinds[b[0]] != nil && opKinds[b[0]].Effect == Bookkeeping {
+	if len(b) > 0 && opsByNumber[b[0]] != nil && opsByNumber[b[0]].Effect == Bookkeeping {
 		return nil, fault.New("decode op", fault.Invalid, "op %d cannot be tried", b[0])
 	}
 	return decodeBatched(b)

@@ -24,7 +24,7 @@ type ExcludeFromSnapshots struct {
 	Undo bool
 }
 
-func (ExcludeFromSnapshots) kind() *untypedOpDescriptor { return excludeOp }
+func (ExcludeFromSnapshots) kind() *opDescriptor { return excludeOp }
 
 var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
 	number: 76, name: "exclude from schedules", level: level.NoSurprises, OpTraits: upkeepTraits, sender: admins,

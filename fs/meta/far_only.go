@@ -34,7 +34,7 @@ type KeepFarOnly struct {
 // FarOnlyMax is the most places in each list of a KeepFarOnly.
 const FarOnlyMax = DropMax / 4
 
-func (KeepFarOnly) kind() *untypedOpDescriptor { return keepFarOnlyOp }
+func (KeepFarOnly) kind() *opDescriptor { return keepFarOnlyOp }
 
 var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
 	number: 118, name: "leave old bytes to far peers", level: level.Programs, OpTraits: upkeepTraits, sender: admins,

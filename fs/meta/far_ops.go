@@ -39,9 +39,9 @@ const (
 	FarCommitted
 )
 
-func (TakeFarSiteSnapshot) kind() *untypedOpDescriptor    { return takeFarStateOp }
-func (RequestFarSiteSnapshot) kind() *untypedOpDescriptor { return requestFarStateOp }
-func (AdvanceFarSiteSnapshot) kind() *untypedOpDescriptor { return advanceFarStateOp }
+func (TakeFarSiteSnapshot) kind() *opDescriptor    { return takeFarStateOp }
+func (RequestFarSiteSnapshot) kind() *opDescriptor { return requestFarStateOp }
+func (AdvanceFarSiteSnapshot) kind() *opDescriptor { return advanceFarStateOp }
 
 var takeFarStateOp = registerOp(opSpec[TakeFarSiteSnapshot]{
 	number: 115, name: "take a far state", level: level.Programs, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},

@@ -22,7 +22,7 @@ type AddFarShards struct {
 	Peer   cluster.PeerID
 }
 
-func (AddFarShards) kind() *untypedOpDescriptor { return addFarShardsOp }
+func (AddFarShards) kind() *opDescriptor { return addFarShardsOp }
 
 var addFarShardsOp = registerOp(opSpec[AddFarShards]{
 	number: 119, name: "add the far copy of a stripe", level: level.Programs, OpTraits: upkeepTraits, sender: admins,

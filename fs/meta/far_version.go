@@ -27,7 +27,7 @@ type TrashedVersionExtentRef struct {
 // KeepNearMax is part of the format.
 const KeepNearMax = DropMax / 4
 
-func (KeepVersionsNear) kind() *untypedOpDescriptor { return keepNearOp }
+func (KeepVersionsNear) kind() *opDescriptor { return keepNearOp }
 
 var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
 	number: 166, name: "keep versions near", level: level.Everyday, OpTraits: upkeepTraits, sender: admins,

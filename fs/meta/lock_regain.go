@@ -31,7 +31,7 @@ type FileLocks struct {
 	Held []lock.Lock
 }
 
-func (RegainLocks) kind() *untypedOpDescriptor { return regainLocksOp }
+func (RegainLocks) kind() *opDescriptor { return regainLocksOp }
 
 var regainLocksOp = registerOp(opSpec[RegainLocks]{
 	number: 92, name: "regain locks", level: level.Homes, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},

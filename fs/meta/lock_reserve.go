@@ -21,7 +21,7 @@ type SwapLocksForReservation struct {
 	Held []lock.Lock
 }
 
-func (SwapLocksForReservation) kind() *untypedOpDescriptor { return reserveLocksOp }
+func (SwapLocksForReservation) kind() *opDescriptor { return reserveLocksOp }
 
 var reserveLocksOp = registerOp(opSpec[SwapLocksForReservation]{
 	number: 124, name: "reserve locks", level: level.Programs, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},

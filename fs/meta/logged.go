@@ -14,14 +14,14 @@ import (
 
 // A commit may carry the encrypted bytes of one small extent, which no block store has yet: a logged extent. The map
 // names it like any other, with the peers that are to hold it. The state keeps its bytes until each of these peers has
-// synced them to its store, and has said so with the op ConfirmLoggedExtentsSynced.
+// synced them to its store, and has said so with the op ConfirmLoggedExtents.
 
 const (
 	// LoggedExtentBlocksMax is the size of the largest logged extent: 32 KiB. It is part of the format.
 	LoggedExtentBlocksMax = 64
 	// LoggedMax is the value of MaintenanceQueryView.LoggedBlocks from which mounts log no further extents: 32 MiB.
 	LoggedMax = 1 << 16
-	// ConfirmStoredMax is the most extents in one ConfirmLoggedExtentsSynced op.
+	// ConfirmStoredMax is the most extents in one ConfirmLoggedExtents op.
 	ConfirmStoredMax = 256
 )
 
@@ -36,21 +36,21 @@ type LoggedExtentInfo struct {
 // weight returns the blocks that l counts for LoggedMax. Its minimum limits the number of logged extents.
 func (l *LoggedExtentInfo) weight() uint64 { return uint64(max(l.Span.Count, blockstore.RunBlocks)) }
 
-// ConfirmLoggedExtentsSynced says that a peer has synced logged extents to its store. The leader also proposes it for a
+// ConfirmLoggedExtents says that a peer has synced logged extents to its store. The leader also proposes it for a
 // former member that need not be waited for.
-type ConfirmLoggedExtentsSynced struct {
+type ConfirmLoggedExtents struct {
 	Peer    cluster.PeerID
 	Extents []blockstore.ID
 }
 
-func (ConfirmLoggedExtentsSynced) kind() *untypedOpDescriptor { return confirmStoredOp }
+func (ConfirmLoggedExtents) kind() *opDescriptor { return confirmStoredOp }
 
-var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtentsSynced]{
+var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtents]{
 	number: 90, name: "confirm logged extents", level: level.Safety, OpTraits: upkeepTraits,
-	sender: admins, readerMay: func(o ConfirmLoggedExtentsSynced, c state.ProposalContext) bool {
+	sender: admins, readerMay: func(o ConfirmLoggedExtents, c state.ProposalContext) bool {
 		return o.Peer == c.Peer
 	},
-	fields: func(f *wire.FieldCodec, o *ConfirmLoggedExtentsSynced) {
+	fields: func(f *wire.FieldCodec, o *ConfirmLoggedExtents) {
 		wire.Fixed(f, o.Peer[:])
 		wire.List(f, &o.Extents, ConfirmStoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
@@ -132,7 +132,7 @@ func (a *opApplier) keepLogged(op Commit) error {
 	return a.tx.Set(loggedKey(logged.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, logged) }))
 }
 
-func (a *opApplier) confirmStored(op ConfirmLoggedExtentsSynced) error {
+func (a *opApplier) confirmStored(op ConfirmLoggedExtents) error {
 	for _, id := range op.Extents {
 		info, _, err := getLoggedInfo(a.tx, id)
 		if err != nil {

@@ -56,10 +56,10 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 	d.do(op) // a repeat counts once
 	expect(blockstore.RunBlocks, true, true)
 	for range 2 {
-		d.do(ConfirmLoggedExtentsSynced{Peer: peers[0], Extents: []blockstore.ID{id, {1}}})
+		d.do(ConfirmLoggedExtents{Peer: peers[0], Extents: []blockstore.ID{id, {1}}})
 		expect(blockstore.RunBlocks, false, true)
 	}
-	d.do(ConfirmLoggedExtentsSynced{Peer: peers[1], Extents: []blockstore.ID{id}})
+	d.do(ConfirmLoggedExtents{Peer: peers[1], Extents: []blockstore.ID{id}})
 	expect(0, false, false)
 	if n := d.keysUnder('L') + d.keysUnder('W') + d.keysUnder('v'); n != 0 {
 		t.Errorf("%d keys remain", n)

@@ -31,7 +31,7 @@ type ReportMissingFileTail struct {
 // ReportMax limits the writes of a ReportMissingFileTail. It is part of the format.
 const ReportMax = 128
 
-func (ReportMissingFileTail) kind() *untypedOpDescriptor { return reportMissingEndOp }
+func (ReportMissingFileTail) kind() *opDescriptor { return reportMissingEndOp }
 
 var reportMissingEndOp = registerOp(opSpec[ReportMissingFileTail]{
 	number: 106, name: "report on an unsynced end", level: level.Programs, OpTraits: upkeepTraits,
@@ -135,7 +135,7 @@ func (a *opApplier) dropLost(n *loadedInode, rec storedFileExtent) error {
 // fault.Conflict: nothing is lost, the file is delegated, or its writer has not ended.
 type TruncateLostFileTail struct{ Ino Ino }
 
-func (TruncateLostFileTail) kind() *untypedOpDescriptor { return cutLostEndOp }
+func (TruncateLostFileTail) kind() *opDescriptor { return cutLostEndOp }
 
 var cutLostEndOp = registerOp(opSpec[TruncateLostFileTail]{
 	number: 107, name: "cut off a lost end", level: level.Programs, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
@@ -181,7 +181,7 @@ type PunchLostFileTail struct {
 	Missing []extent.Extent // at most ReportMax
 }
 
-func (PunchLostFileTail) kind() *untypedOpDescriptor { return punchLostEndOp }
+func (PunchLostFileTail) kind() *opDescriptor { return punchLostEndOp }
 
 var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
 	number: 108, name: "punch out a lost end", level: level.Programs,

@@ -28,7 +28,7 @@ type RecordLostFileTails struct {
 	Accept uint64 // losses up to this log index are accepted
 }
 
-func (RecordLostFileTails) kind() *untypedOpDescriptor { return noteLostEndsOp }
+func (RecordLostFileTails) kind() *opDescriptor { return noteLostEndsOp }
 
 var noteLostEndsOp = registerOp(opSpec[RecordLostFileTails]{
 	number: 150, name: "note lost ends", level: level.OnlyCopy, OpTraits: upkeepTraits,

@@ -11,7 +11,7 @@ import (
 
 // Op is one change. Its effect depends only on its fields and on the state. ops_programs.go and ops_upkeep.go describe
 // each type of op once, and everything else asks that description.
-type Op interface{ kind() *untypedOpDescriptor }
+type Op interface{ kind() *opDescriptor }
 
 // opSpec describes the ops of type T. TestOpsAreComplete fails if a required field is missing.
 type opSpec[T Op] struct {
@@ -97,8 +97,8 @@ type TouchedInodes struct {
 	At         Time // when that was requested
 }
 
-// untypedOpDescriptor is an opSpec without its type.
-type untypedOpDescriptor struct {
+// opDescriptor is an opSpec without its type.
+type opDescriptor struct {
 	OpTraits
 	number byte
 	name   string
@@ -114,16 +114,16 @@ type untypedOpDescriptor struct {
 	apply     func(*opApplier, Op) (Result, error)
 }
 
-// opKinds has the ops by their numbers.
-var opKinds [256]*untypedOpDescriptor
+// opsByNumber has the ops by their numbers.
+var opsByNumber [256]*opDescriptor
 
 // registerOp registers a type of op.
-func registerOp[T Op](s opSpec[T]) *untypedOpDescriptor {
-	if other := opKinds[s.number]; other != nil {
+func registerOp[T Op](s opSpec[T]) *opDescriptor {
+	if other := opsByNumber[s.number]; other != nil {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
 
-	k := &untypedOpDescriptor{OpTraits: s.OpTraits, number: s.number, name: s.name, sender: s.sender, spec: s}
+	k := &opDescriptor{OpTraits: s.OpTraits, number: s.number, name: s.name, sender: s.sender, spec: s}
 	k.level = func(op Op) uint32 {
 		if s.levelOf == nil {
 			return s.level
@@ -155,7 +155,7 @@ func registerOp[T Op](s opSpec[T]) *untypedOpDescriptor {
 		return o
 	}
 	k.apply = func(a *opApplier, op Op) (Result, error) { return s.apply(a, op.(T)) }
-	opKinds[s.number] = k
+	opsByNumber[s.number] = k
 	return k
 }
 
@@ -203,10 +203,10 @@ func decodeOp(b []byte) (Op, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	if opKinds[n] == nil {
+	if opsByNumber[n] == nil {
 		return nil, state.NewerVersionError("op %d", n)
 	}
-	op := opKinds[n].read(d)
+	op := opsByNumber[n].read(d)
 	if err := state.CheckNoNewerFields(d); err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func every() []Op {
 			Extents: es, End: 3, Append: true, AppendAt: 4, Attrs: set,
 			Mtime: 5, EndDelegation: true, Synced: true, Time: 6},
 		Commit{},
-		ConfirmLoggedExtentsSynced{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
+		ConfirmLoggedExtents{Peer: q, Extents: []blockstore.ID{{6}, {7}}},
 		EndDelegation{Session: 5, Inos: []Ino{1, 2, 3}},
 		ReapOrphans{Inos: []Ino{7}},
 		TrimTruncated{Ino: 9},
@@ -82,7 +82,7 @@ var releasedOps = []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 
 
 // A field that is missing in an op's codec would be lost on the way to the log.
 func TestOpsEncodeEveryField(t *testing.T) {
-	for _, k := range opKinds {
+	for _, k := range opsByNumber {
 		if k == nil {
 			continue
 		}
@@ -134,7 +134,7 @@ func alter(v reflect.Value) bool {
 
 // Every op has a whole description. Otherwise it would skip a check, such as that of delegations or of a full disk.
 func TestOpsAreComplete(t *testing.T) {
-	for _, k := range opKinds {
+	for _, k := range opsByNumber {
 		if k == nil {
 			continue
 		}

@@ -23,7 +23,7 @@ func entryFields(f *wire.FieldCodec, dir *Ino, name *string) {
 	wire.String(f, name, nameLimit)
 }
 
-func (Create) kind() *untypedOpDescriptor { return createOp }
+func (Create) kind() *opDescriptor { return createOp }
 
 var createOp = registerOp(opSpec[Create]{
 	number: 1, name: "create", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
@@ -46,7 +46,7 @@ var createOp = registerOp(opSpec[Create]{
 	apply: withoutResult((*opApplier).create),
 })
 
-func (Link) kind() *untypedOpDescriptor { return linkOp }
+func (Link) kind() *opDescriptor { return linkOp }
 
 var linkOp = registerOp(opSpec[Link]{
 	number: 2, name: "link", level: level.First, OpTraits: OpTraits{Naming, NeedsRoom, Batched},
@@ -62,7 +62,7 @@ var linkOp = registerOp(opSpec[Link]{
 	apply: withoutResult((*opApplier).link),
 })
 
-func (Unlink) kind() *untypedOpDescriptor { return unlinkOp }
+func (Unlink) kind() *opDescriptor { return unlinkOp }
 
 var unlinkOp = registerOp(opSpec[Unlink]{
 	number: 3, name: "unlink", OpTraits: OpTraits{Removal, FitsAlways, Batched},
@@ -91,7 +91,7 @@ var unlinkOp = registerOp(opSpec[Unlink]{
 	apply: withoutResult((*opApplier).unlink),
 })
 
-func (Rmdir) kind() *untypedOpDescriptor { return rmdirOp }
+func (Rmdir) kind() *opDescriptor { return rmdirOp }
 
 var rmdirOp = registerOp(opSpec[Rmdir]{
 	number: 4, name: "rmdir", OpTraits: OpTraits{Removal, FitsAlways, Batched},
@@ -111,7 +111,7 @@ var rmdirOp = registerOp(opSpec[Rmdir]{
 	apply: withoutResult((*opApplier).rmdir),
 })
 
-func (Rename) kind() *untypedOpDescriptor { return renameOp }
+func (Rename) kind() *opDescriptor { return renameOp }
 
 var renameOp = registerOp(opSpec[Rename]{
 	number: 5, name: "rename", OpTraits: OpTraits{Naming, FitsAlways, Batched},
@@ -152,7 +152,7 @@ func touchedByAttrs(ino Ino, attrsOnly bool, at Time) TouchedInodes {
 	return t
 }
 
-func (SetAttr) kind() *untypedOpDescriptor { return setAttrOp }
+func (SetAttr) kind() *opDescriptor { return setAttrOp }
 
 var setAttrOp = registerOp(opSpec[SetAttr]{
 	number: 6, name: "set attributes", OpTraits: OpTraits{Contents, FitsAlways, Batched},
@@ -191,7 +191,7 @@ func levelOfAttrs(o SetAttr) uint32 {
 	return level.First
 }
 
-func (Commit) kind() *untypedOpDescriptor { return commitOp }
+func (Commit) kind() *opDescriptor { return commitOp }
 
 var commitOp = registerOp(opSpec[Commit]{
 	number: 7, name: "write", OpTraits: OpTraits{Contents, FitsAlways, Batched},
@@ -279,7 +279,7 @@ func levelOfExtents(list []extent.Extent) uint32 {
 	return lowest
 }
 
-func (Lock) kind() *untypedOpDescriptor { return lockOp }
+func (Lock) kind() *opDescriptor { return lockOp }
 
 var lockOp = registerOp(opSpec[Lock]{
 	number: 17, name: "lock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
@@ -293,7 +293,7 @@ var lockOp = registerOp(opSpec[Lock]{
 	apply: (*opApplier).lock,
 })
 
-func (Unlock) kind() *untypedOpDescriptor { return unlockOp }
+func (Unlock) kind() *opDescriptor { return unlockOp }
 
 var unlockOp = registerOp(opSpec[Unlock]{
 	number: 18, name: "unlock", level: level.First, OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
@@ -307,7 +307,7 @@ var unlockOp = registerOp(opSpec[Unlock]{
 	apply: (*opApplier).unlock,
 })
 
-func (SetXattr) kind() *untypedOpDescriptor { return setXattrOp }
+func (SetXattr) kind() *opDescriptor { return setXattrOp }
 
 var setXattrOp = registerOp(opSpec[SetXattr]{
 	number: 20, name: "set an extended attribute", level: level.First, OpTraits: OpTraits{Xattrs, NeedsRoom, Batched},
@@ -323,7 +323,7 @@ var setXattrOp = registerOp(opSpec[SetXattr]{
 	apply: withoutResult((*opApplier).setXattr),
 })
 
-func (RemoveXattr) kind() *untypedOpDescriptor { return removeXattrOp }
+func (RemoveXattr) kind() *opDescriptor { return removeXattrOp }
 
 var removeXattrOp = registerOp(opSpec[RemoveXattr]{
 	number: 21, name: "remove an extended attribute", level: level.First,
@@ -337,7 +337,7 @@ var removeXattrOp = registerOp(opSpec[RemoveXattr]{
 	apply: withoutResult((*opApplier).removeXattr),
 })
 
-func (PunchHole) kind() *untypedOpDescriptor { return punchOp }
+func (PunchHole) kind() *opDescriptor { return punchOp }
 
 var punchOp = registerOp(opSpec[PunchHole]{
 	number: 22, name: "punch a hole", level: level.First, OpTraits: OpTraits{Contents, FitsAlways, Proposed},
@@ -351,7 +351,7 @@ var punchOp = registerOp(opSpec[PunchHole]{
 	apply: (*opApplier).punch,
 })
 
-func (CloneRange) kind() *untypedOpDescriptor { return cloneOp }
+func (CloneRange) kind() *opDescriptor { return cloneOp }
 
 var cloneOp = registerOp(opSpec[CloneRange]{
 	number: 23, name: "clone", level: level.First, OpTraits: OpTraits{Contents, NeedsRoom, Proposed},
@@ -365,7 +365,7 @@ var cloneOp = registerOp(opSpec[CloneRange]{
 	apply: withoutResult((*opApplier).clone),
 })
 
-func (SetAccessTimes) kind() *untypedOpDescriptor { return accessedOp }
+func (SetAccessTimes) kind() *opDescriptor { return accessedOp }
 
 var accessedOp = registerOp(opSpec[SetAccessTimes]{
 	number: 24, name: "set access times", level: level.First, OpTraits: OpTraits{AccessTime, FitsAlways, Batched},

@@ -10,7 +10,7 @@ import (
 // holder may be one that has, or had, other parts of their extent. It has mended what was readable into its store.
 type AddDamagedExtentReplica struct{ ReplaceExtents }
 
-func (AddDamagedExtentReplica) kind() *untypedOpDescriptor { return addRemainsHolderOp }
+func (AddDamagedExtentReplica) kind() *opDescriptor { return addRemainsHolderOp }
 
 var addRemainsHolderOp = registerOp(opSpec[AddDamagedExtentReplica]{
 	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeepTraits, sender: admins,

@@ -71,7 +71,7 @@ type RequestTrashEviction struct {
 	Loan   int64 // since level.Everyday: see placement.WithLoan
 }
 
-func (SetTrashRetention) kind() *untypedOpDescriptor { return setTrashOp }
+func (SetTrashRetention) kind() *opDescriptor { return setTrashOp }
 
 var setTrashOp = registerOp(opSpec[SetTrashRetention]{
 	number: 60, name: "set the trash", level: level.Safety, OpTraits: upkeepTraits,
@@ -85,7 +85,7 @@ var setTrashOp = registerOp(opSpec[SetTrashRetention]{
 	apply: withoutResult((*opApplier).setTrash),
 })
 
-func (RestoreFromTrash) kind() *untypedOpDescriptor { return restoreOp }
+func (RestoreFromTrash) kind() *opDescriptor { return restoreOp }
 
 var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 	number: 61, name: "restore", level: level.Safety, OpTraits: OpTraits{Naming, FitsAlways, Proposed},
@@ -106,7 +106,7 @@ var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 	apply: (*opApplier).restore,
 })
 
-func (DropTrash) kind() *untypedOpDescriptor { return dropTrashOp }
+func (DropTrash) kind() *opDescriptor { return dropTrashOp }
 
 var dropTrashOp = registerOp(opSpec[DropTrash]{
 	number: 62, name: "drop trash", level: level.Safety, levelOf: levelOfDropTrash, OpTraits: upkeepTraits,
@@ -136,7 +136,7 @@ func levelOfDropTrash(o DropTrash) uint32 {
 	return level.Safety
 }
 
-func (RequestTrashEviction) kind() *untypedOpDescriptor { return requestRoomOp }
+func (RequestTrashEviction) kind() *opDescriptor { return requestRoomOp }
 
 var requestRoomOp = registerOp(opSpec[RequestTrashEviction]{
 	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfRequestRoom, OpTraits: upkeepTraits,

@@ -14,7 +14,7 @@ import (
 
 var upkeepTraits = OpTraits{Bookkeeping, FitsAlways, Proposed}
 
-func (EndDelegation) kind() *untypedOpDescriptor { return endDelegationOp }
+func (EndDelegation) kind() *opDescriptor { return endDelegationOp }
 
 var endDelegationOp = registerOp(opSpec[EndDelegation]{
 	number: 8, name: "end delegations", level: level.First, OpTraits: upkeepTraits,
@@ -27,7 +27,7 @@ var endDelegationOp = registerOp(opSpec[EndDelegation]{
 	apply: (*opApplier).endDelegation,
 })
 
-func (ReapOrphans) kind() *untypedOpDescriptor { return reapOp }
+func (ReapOrphans) kind() *opDescriptor { return reapOp }
 
 var reapOp = registerOp(opSpec[ReapOrphans]{
 	number: 9, name: "reap", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -35,7 +35,7 @@ var reapOp = registerOp(opSpec[ReapOrphans]{
 	apply:  (*opApplier).reap,
 })
 
-func (TrimTruncated) kind() *untypedOpDescriptor { return trimOp }
+func (TrimTruncated) kind() *opDescriptor { return trimOp }
 
 var trimOp = registerOp(opSpec[TrimTruncated]{
 	number: 10, name: "trim", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -43,7 +43,7 @@ var trimOp = registerOp(opSpec[TrimTruncated]{
 	apply:  (*opApplier).trim,
 })
 
-func (o MarkCommitsDurable) kind() *untypedOpDescriptor {
+func (o MarkCommitsDurable) kind() *opDescriptor {
 	if o.legacyLimit {
 		return legacyStableOp
 	}
@@ -68,7 +68,7 @@ func stableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 	}
 }
 
-func (ReplaceExtents) kind() *untypedOpDescriptor { return replaceOp }
+func (ReplaceExtents) kind() *opDescriptor { return replaceOp }
 
 var replaceOp = registerOp(opSpec[ReplaceExtents]{
 	number: 12, name: "replace extents", level: level.First, levelOf: levelOfReplace, OpTraits: upkeepTraits,
@@ -92,7 +92,7 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 	wire.Field(f, &o.New, appendExtents, readExtents)
 }
 
-func (ConfirmFreed) kind() *untypedOpDescriptor { return confirmOp }
+func (ConfirmFreed) kind() *opDescriptor { return confirmOp }
 
 var confirmOp = registerOp(opSpec[ConfirmFreed]{
 	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -103,7 +103,7 @@ var confirmOp = registerOp(opSpec[ConfirmFreed]{
 	apply: (*opApplier).confirmFreed,
 })
 
-func (FormatDrive) kind() *untypedOpDescriptor { return formatOp }
+func (FormatDrive) kind() *opDescriptor { return formatOp }
 
 var formatOp = registerOp(opSpec[FormatDrive]{
 	number: 14, name: "format", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -114,7 +114,7 @@ var formatOp = registerOp(opSpec[FormatDrive]{
 	apply: withoutResult((*opApplier).formatDrive),
 })
 
-func (ReserveInos) kind() *untypedOpDescriptor { return reserveOp }
+func (ReserveInos) kind() *opDescriptor { return reserveOp }
 
 var reserveOp = registerOp(opSpec[ReserveInos]{
 	number: 15, name: "reserve inode numbers", level: level.First, OpTraits: upkeepTraits, sender: users,
@@ -122,7 +122,7 @@ var reserveOp = registerOp(opSpec[ReserveInos]{
 	apply:  (*opApplier).reserveInos,
 })
 
-func (Batch) kind() *untypedOpDescriptor { return batchOp }
+func (Batch) kind() *opDescriptor { return batchOp }
 
 // FSStateMachine.Apply carries out the ops of a batch one by one, each by its own description.
 var batchOp = registerOp(opSpec[Batch]{
@@ -161,7 +161,7 @@ func decodeBatched(b []byte) (Op, error) {
 	return op, err
 }
 
-func (ReleaseEndedSessionLocks) kind() *untypedOpDescriptor { return endLocksOp }
+func (ReleaseEndedSessionLocks) kind() *opDescriptor { return endLocksOp }
 
 var endLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
 	number: 19, name: "end locks", level: level.First, OpTraits: upkeepTraits, sender: admins,
@@ -169,7 +169,7 @@ var endLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
 	apply:  (*opApplier).endLocks,
 })
 
-func (MakeStripe) kind() *untypedOpDescriptor { return makeStripeOp }
+func (MakeStripe) kind() *opDescriptor { return makeStripeOp }
 
 var makeStripeOp = registerOp(opSpec[MakeStripe]{
 	number: 26, name: "make a stripe", OpTraits: upkeepTraits, sender: admins,
@@ -202,7 +202,7 @@ func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
 	})
 }
 
-func (MoveShard) kind() *untypedOpDescriptor { return moveShardOp }
+func (MoveShard) kind() *opDescriptor { return moveShardOp }
 
 var moveShardOp = registerOp(opSpec[MoveShard]{
 	number: 27, name: "move a shard", level: level.Stripes, OpTraits: upkeepTraits, sender: admins,
@@ -214,7 +214,7 @@ var moveShardOp = registerOp(opSpec[MoveShard]{
 	apply: withoutResult((*opApplier).moveShard),
 })
 
-func (PropagateLayout) kind() *untypedOpDescriptor { return relayoutOp }
+func (PropagateLayout) kind() *opDescriptor { return relayoutOp }
 
 var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
@@ -222,7 +222,7 @@ var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	apply:  (*opApplier).relayout,
 })
 
-func (UpdateReplicaGoals) kind() *untypedOpDescriptor { return recountOp }
+func (UpdateReplicaGoals) kind() *opDescriptor { return recountOp }
 
 var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
 	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
@@ -235,7 +235,7 @@ var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
 	apply: withoutResult((*opApplier).updateReplicaGoals),
 })
 
-func (AcquireDelegations) kind() *untypedOpDescriptor { return acquireOp }
+func (AcquireDelegations) kind() *opDescriptor { return acquireOp }
 
 var acquireOp = registerOp(opSpec[AcquireDelegations]{
 	number: 30, name: "delegate", level: level.Acquisitions, OpTraits: upkeepTraits, sender: admins,
@@ -243,7 +243,7 @@ var acquireOp = registerOp(opSpec[AcquireDelegations]{
 	apply:  withoutResult((*opApplier).acquire),
 })
 
-func (ReplaceSharedExtents) kind() *untypedOpDescriptor { return renewOp }
+func (ReplaceSharedExtents) kind() *opDescriptor { return renewOp }
 
 var renewOp = registerOp(opSpec[ReplaceSharedExtents]{
 	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeepTraits, sender: admins,
@@ -258,7 +258,7 @@ var renewOp = registerOp(opSpec[ReplaceSharedExtents]{
 	}),
 })
 
-func (PackSmallFiles) kind() *untypedOpDescriptor { return packSmallOp }
+func (PackSmallFiles) kind() *opDescriptor { return packSmallOp }
 
 var packSmallOp = registerOp(opSpec[PackSmallFiles]{
 	number: 32, name: "pack small files", level: level.Packs, OpTraits: upkeepTraits, sender: admins,

@@ -36,7 +36,7 @@ const (
 	pruneShadowsMax  = DropMax / 4
 )
 
-func (PruneHistory) kind() *untypedOpDescriptor { return pruneOp }
+func (PruneHistory) kind() *opDescriptor { return pruneOp }
 
 var pruneOp = registerOp(opSpec[PruneHistory]{
 	number: 72, name: "prune history", level: level.Safety, OpTraits: upkeepTraits, sender: admins,

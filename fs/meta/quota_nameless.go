@@ -23,7 +23,7 @@ type OpenUnlinkedFile struct {
 // NamelessMax is the longest list in a ChargeUnlinkedFilesToQuota. It is part of the format.
 const NamelessMax = 256
 
-func (ChargeUnlinkedFilesToQuota) kind() *untypedOpDescriptor { return countNamelessOp }
+func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return countNamelessOp }
 
 var countNamelessOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeepTraits,

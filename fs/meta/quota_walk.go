@@ -22,7 +22,7 @@ type SetQuota struct {
 // CountQuotaTrees takes the next step for directories that MaintenanceQueryView.Uncounted lists. Its work is bounded.
 type CountQuotaTrees struct{ Dirs []Ino }
 
-func (SetQuota) kind() *untypedOpDescriptor { return setQuotaOp }
+func (SetQuota) kind() *opDescriptor { return setQuotaOp }
 
 var setQuotaOp = registerOp(opSpec[SetQuota]{
 	number: 80, name: "set a quota", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
@@ -33,7 +33,7 @@ var setQuotaOp = registerOp(opSpec[SetQuota]{
 	apply: withoutResult((*opApplier).setQuota),
 })
 
-func (CountQuotaTrees) kind() *untypedOpDescriptor { return countQuotaTreesOp }
+func (CountQuotaTrees) kind() *opDescriptor { return countQuotaTreesOp }
 
 var countQuotaTreesOp = registerOp(opSpec[CountQuotaTrees]{
 	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeepTraits, sender: admins,

@@ -127,7 +127,7 @@ func (s SnapshotSchedule) Text() string {
 	return s.Keep.String()
 }
 
-func (SnapshotSchedule) kind() *untypedOpDescriptor { return scheduleOp }
+func (SnapshotSchedule) kind() *opDescriptor { return scheduleOp }
 
 var scheduleOp = registerOp(opSpec[SnapshotSchedule]{
 	number: 75, name: "schedule snapshots", level: level.Safety, OpTraits: upkeepTraits, sender: admins,

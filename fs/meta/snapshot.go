@@ -68,7 +68,7 @@ type DropSnapshot struct {
 	Number uint64 // spares a snapshot that has taken the name since; 0: any
 }
 
-func (TakeSnapshot) kind() *untypedOpDescriptor { return takeSnapshotOp }
+func (TakeSnapshot) kind() *opDescriptor { return takeSnapshotOp }
 
 var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 	number: 70, name: "take a snapshot", level: level.Safety, OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
@@ -86,7 +86,7 @@ var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 	apply: withoutResult((*opApplier).takeSnapshot),
 })
 
-func (DropSnapshot) kind() *untypedOpDescriptor { return dropSnapshotOp }
+func (DropSnapshot) kind() *opDescriptor { return dropSnapshotOp }
 
 var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
 	number: 71, name: "delete a snapshot", level: level.Safety, OpTraits: upkeepTraits, sender: admins,

@@ -17,7 +17,7 @@ type LinkAndReplace struct {
 	Time      Time
 }
 
-func (LinkAndReplace) kind() *untypedOpDescriptor { return linkAndReplaceOp }
+func (LinkAndReplace) kind() *opDescriptor { return linkAndReplaceOp }
 
 var linkAndReplaceOp = registerOp(opSpec[LinkAndReplace]{
 	number: 180, name: "supplant", level: level.WayBack, OpTraits: OpTraits{Naming, NeedsRoom, Proposed},

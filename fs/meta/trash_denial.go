@@ -25,7 +25,7 @@ const DeniedMax = 32
 
 var denialKey = []byte{tag, 'J'}
 
-func (DenyTrashEviction) kind() *untypedOpDescriptor { return denyRoomOp }
+func (DenyTrashEviction) kind() *opDescriptor { return denyRoomOp }
 
 func (e *DenyTrashEviction) fields(f *wire.FieldCodec) {
 	wire.List(f, &e.Wants, DeniedMax, func(w *WriteSpaceDemand) {

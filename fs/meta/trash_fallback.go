@@ -179,7 +179,7 @@ const fallbackBytes = 4 * inodeBytesApprox
 // EndSavesMax is part of the format.
 const EndSavesMax = 256
 
-func (ReportFileSaveOutcomes) kind() *untypedOpDescriptor { return endSavesOp }
+func (ReportFileSaveOutcomes) kind() *opDescriptor { return endSavesOp }
 
 var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
 	number: 160, name: "end saves", level: level.Everyday, levelOf: levelOfEndSaves, OpTraits: upkeepTraits,

@@ -17,7 +17,7 @@ type ProlongTrash struct {
 // ProlongMax is part of the format.
 const ProlongMax = 128
 
-func (ProlongTrash) kind() *untypedOpDescriptor { return prolongOp }
+func (ProlongTrash) kind() *opDescriptor { return prolongOp }
 
 var prolongOp = registerOp(opSpec[ProlongTrash]{
 	number: 165, name: "prolong entries", level: level.Everyday, OpTraits: upkeepTraits, sender: admins,

@@ -111,7 +111,7 @@ type RecordFsync struct {
 	Size int64
 }
 
-func (RecordFsync) kind() *untypedOpDescriptor { return recordFsyncOp }
+func (RecordFsync) kind() *opDescriptor { return recordFsyncOp }
 
 var recordFsyncOp = registerOp(opSpec[RecordFsync]{
 	number: 105, name: "record an fsync", level: level.Programs, OpTraits: upkeepTraits,

@@ -112,11 +112,11 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 	}
 }
 
-// While Align reads copies back, a file is overwritten, or another leader moves the rest of an extent.
+// While AlignReplicas reads copies back, a file is overwritten, or another leader moves the rest of an extent.
 func TestAlignBesideOtherChanges(t *testing.T) {
 	r, inos, contents, _ := interrupted(t)
 	spoiled := map[meta.Ino]bool{}
-	ends := map[meta.Ino][]cluster.PeerID{} // where a file must be afterwards; which way Align goes is open
+	ends := map[meta.Ino][]cluster.PeerID{} // where a file must be afterwards; which way AlignReplicas goes is open
 	r.before = oneAtATime(func(op meta.Op) {
 		o, ok := op.(meta.ReplaceExtents)
 		if !ok {

@@ -124,7 +124,7 @@ func confirmStored(
 	ids []blockstore.ID,
 ) error {
 	for some := range slices.Chunk(ids, meta.ConfirmStoredMax) {
-		if _, err := propose(ctx, meta.ConfirmLoggedExtentsSynced{Peer: p, Extents: some}); err != nil {
+		if _, err := propose(ctx, meta.ConfirmLoggedExtents{Peer: p, Extents: some}); err != nil {
 			return err
 		}
 	}

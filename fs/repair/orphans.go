@@ -58,7 +58,7 @@ func (rp *Repairer) ReapOrphans(
 	if ready {
 		held := openOrphans(reports, sessions)
 		free := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
-			rp.unjudged.Add(ino) // it may be open, or its Reap may fail
+			rp.unjudged.Add(ino) // it may be open, or its ReapOrphans may fail
 			return held[ino] || mayBeOpen(ino)
 		})
 		rp.orphans = nil

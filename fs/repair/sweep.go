@@ -246,7 +246,7 @@ func findInAllMaps(v *meta.MaintenanceQueryView, found map[blockstore.ID]bool) e
 }
 
 // AreReferenced reports for each extent whether v names it, in the file that it was written for or in another. It also
-// counts an extent that unsynced commits have replaced, because Stable will free it.
+// counts an extent that unsynced commits have replaced, because MarkCommitsDurable will free it.
 func AreReferenced(v *meta.MaintenanceQueryView, list []pool.OrphanReplica) ([]bool, error) {
 	named := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced

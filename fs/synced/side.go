@@ -18,7 +18,7 @@ type TreeOpener func(context.Context) (Tree, error)
 type Tree interface {
 	TreeReader
 	TreeWriter
-	TreeRenamerRemover
+	TreeNameEditor
 	VersionAndACLReader
 	// Era names the history of the file system: see the function Era. It is "" for a local disk.
 	Era() string
@@ -63,8 +63,8 @@ type TreeWriter interface {
 	Sync(paths []string) []error
 }
 
-// TreeRenamerRemover is the part of a Tree that changes names.
-type TreeRenamerRemover interface {
+// TreeNameEditor is the part of a Tree that changes names.
+type TreeNameEditor interface {
 	Rename(from, to string, mode RenameMode) error
 	Unlink(path string) error
 	Rmdir(path string) error

@@ -12,7 +12,7 @@ import (
 // methods.
 type lockFlushDiscardAdapter struct{ fs *FS }
 
-var _ locking.FlushDiscardRevoker = lockFlushDiscardAdapter{}
+var _ locking.BufferControl = lockFlushDiscardAdapter{}
 
 // withPinnedNode calls fn with the node of ino, if there is one.
 func (d lockFlushDiscardAdapter) withPinnedNode(ino meta.Ino, fn func(*node) error) error {

@@ -46,10 +46,11 @@
 //	quotaAccount.turn, fsyncGroup.turn, noWritersPromise.turn
 //	  node.turn             orders the flushes and truncations of one file
 //	    delayedFlushes.mu, readSequence.mu
-//	      openFileTable.mu      tables of nodes and handles
+//	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
 //	          readAheadCache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu
-//	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, ReadLoan, inProgressRewriteTable, taskGroup, loss
+//	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, ReadLoan,
+//	            inProgressRewriteTable, taskGroup, loss
 package vfs
 
 import (

@@ -112,7 +112,7 @@ func TestImportsPointOneWay(t *testing.T) {
 	}
 }
 
-// The lock manager reaches buffers only through locking.FlushDiscardRevoker, so that one file says what locks can do to
+// The lock manager reaches buffers only through locking.BufferControl, so that one file says what locks can do to
 // data.
 func TestLocksCannotReachBuffers(t *testing.T) {
 	checked := 0
@@ -123,7 +123,7 @@ func TestLocksCannotReachBuffers(t *testing.T) {
 		checked++
 		for _, imp := range f.Imports {
 			if anyWithin(imp, []string{"dfs/fs/vfs", "dfs/fs/writeback"}) {
-				t.Errorf("%s imports %s; extend locking.WriteControl or locking.Mount instead", f.Path, imp)
+				t.Errorf("%s imports %s; extend locking.BufferControl instead", f.Path, imp)
 			}
 		}
 	}

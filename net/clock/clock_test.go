@@ -100,7 +100,7 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 
 func TestStandbySlowsTickers(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var s StandbyTickerSlower
+		var s StandbyThrottle
 		tick := NewAlignedTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
 		defer tick.Stop()
 		s.Set(true)

@@ -10,9 +10,9 @@ import (
 // StandbyTick is the shortest period of an AlignedTicker on standby.
 const StandbyTick = 2 * time.Second
 
-// StandbyTickerSlower slows the Tickers of a daemon on which nothing depends, so that its processor can sleep. The zero
+// StandbyThrottle slows the Tickers of a daemon on which nothing depends, so that its processor can sleep. The zero
 // value is off. It is safe for concurrent use.
-type StandbyTickerSlower struct {
+type StandbyThrottle struct {
 	on      atomic.Bool
 	tickers sync.Map // has the running *Ticker as keys
 }
@@ -20,23 +20,23 @@ type StandbyTickerSlower struct {
 type standbyContextKey struct{}
 
 // WithStandby returns a context whose Tickers obey s.
-func WithStandby(ctx context.Context, s *StandbyTickerSlower) context.Context {
+func WithStandby(ctx context.Context, s *StandbyThrottle) context.Context {
 	return context.WithValue(ctx, standbyContextKey{}, s)
 }
 
-func standbyOf(ctx context.Context) *StandbyTickerSlower {
-	s, _ := ctx.Value(standbyContextKey{}).(*StandbyTickerSlower)
+func standbyOf(ctx context.Context) *StandbyThrottle {
+	s, _ := ctx.Value(standbyContextKey{}).(*StandbyThrottle)
 	return s
 }
 
-// OnStandby reports whether ctx has a StandbyTickerSlower that is on.
+// OnStandby reports whether ctx has a StandbyThrottle that is on.
 func OnStandby(ctx context.Context) bool { return standbyOf(ctx).On() }
 
 // On reports whether the Tickers are slow. s may be nil.
-func (s *StandbyTickerSlower) On() bool { return s != nil && s.on.Load() }
+func (s *StandbyThrottle) On() bool { return s != nil && s.on.Load() }
 
 // Set begins or ends the standby. At its end, each AlignedTicker that has skipped a tick ticks at once.
-func (s *StandbyTickerSlower) Set(on bool) {
+func (s *StandbyThrottle) Set(on bool) {
 	s.on.Store(on)
 	for key := range s.tickers.Range {
 		t := key.(*AlignedTicker)

@@ -12,8 +12,8 @@ import (
 type AlignedTicker struct {
 	C       <-chan time.Time
 	ticks   chan time.Time
-	freezer *SuspendSimulator    // may be nil
-	standby *StandbyTickerSlower // may be nil
+	freezer *SuspendSimulator // may be nil
+	standby *StandbyThrottle  // may be nil
 
 	mu     sync.Mutex
 	period time.Duration
@@ -24,7 +24,7 @@ type AlignedTicker struct {
 }
 
 // NewAlignedTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys
-// the SuspendSimulator and the StandbyTickerSlower of ctx.
+// the SuspendSimulator and the StandbyThrottle of ctx.
 func NewAlignedTicker(ctx context.Context, period time.Duration) *AlignedTicker {
 	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, freezer: freezerOf(ctx), last: time.Now()}
 	t.C = t.ticks

@@ -91,7 +91,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	host := s.service.NewHost(attempt)
 	job := runner.Job{
 		ID: attempt.ID, User: task.Owner, Runtime: task.PlainRuntime(), Trusted: attempt.Trusted, Command: task.Command,
-		ProgramWithArgs: runner.ProgramWithArgs{Name: task.Name, Program: attempt.Program, Function: task.Function,
+		Code: runner.Code{Name: task.Name, Program: attempt.Program, Function: task.Function,
 			Args:     task.Args,
 			Restored: attempt.Restored},
 		ProgramEnvironment: sandboxView(attempt, env, options.As),

@@ -35,8 +35,8 @@ func TestNothingSurvivesWithoutNamespaces(t *testing.T) {
 		stdin, input := io.Pipe()
 		output, stdout := io.Pipe()
 		p, err := r.Start(t.Context(), Job{ID: name, Trusted: true,
-			ProgramWithArgs: ProgramWithArgs{Program: []byte(program)},
-			Stdin:           stdin, Stdout: stdout})
+			Code:  Code{Program: []byte(program)},
+			Stdin: stdin, Stdout: stdout})
 		if err != nil {
 			t.Fatal(err)
 		}

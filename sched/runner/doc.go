@@ -5,7 +5,7 @@
 //	go r.Run(ctx)
 //	p, err := r.Start(ctx, runner.Job{
 //		ID:   "7",
-//		ProgramWithArgs: runner.ProgramWithArgs{Program: []byte("def main(x): return x * x"), Function: "main", Args: []byte("[5]")},
+//		Code: runner.Code{Program: []byte("def main(x): return x * x"), Function: "main", Args: []byte("[5]")},
 //	})
 //	out := p.Wait() // out.Result is 25
 //

@@ -147,7 +147,7 @@ func TestProgramsEndInTheirOwnWay(t *testing.T) {
 		out   string
 	}{
 		{Job{Command: polite}, time.Minute, Killed, 5, "hi\nbye\n"},
-		{Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5,
+		{Job{Code: Code{Program: []byte(python)}, Runtime: Native}, time.Minute, Killed, 5,
 			"hi\nbye\n"},
 		{Job{Command: polite, Limits: Limits{Time: time.Hour}}, 0, TimedOut, 5, "hi\nbye\n"},
 		{Job{Command: stubborn}, 50 * time.Millisecond, Killed, 137, "hi\n"},

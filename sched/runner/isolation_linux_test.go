@@ -40,7 +40,7 @@ func TestLinksDoNotWidenDirectories(t *testing.T) {
 			{{Host: drive, Inside: "/d", Writable: true}, {Host: drive, Inside: "/d/up/made"}},
 		} {
 			out := run(t, r, Job{Runtime: runtime,
-				ProgramWithArgs: ProgramWithArgs{Program: []byte("def main(): return files.list('/d')"),
+				Code: Code{Program: []byte("def main(): return files.list('/d')"),
 					Function: "main"},
 				ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 			if strings.Contains(string(out.Result), "secret") || (runtime == Native && out.Cause != Refused) {
@@ -96,7 +96,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 	for _, runtime := range []string{Starlark, Native} {
 		for _, file := range []string{"secret", "new"} {
 			out := run(t, r, Job{Runtime: runtime,
-				ProgramWithArgs:    ProgramWithArgs{Program: []byte("files.append('" + file + "', 'x')")},
+				Code:               Code{Program: []byte("files.append('" + file + "', 'x')")},
 				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
 			if out.ExitCode != 1 || !strings.Contains(out.Err, "ermission") {
 				t.Errorf("%s changed %s: %+v", runtime, file, out)
@@ -104,7 +104,7 @@ func TestProgramsOfOtherUsers(t *testing.T) {
 		}
 
 		out := run(t, r, Job{Runtime: runtime,
-			ProgramWithArgs: ProgramWithArgs{Program: []byte("files.write('ann/" + runtime +
+			Code: Code{Program: []byte("files.write('ann/" + runtime +
 				"', files.read('team'))")},
 			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{bind}, As: ann}})
 		if i, err := os.Stat(filepath.Join(drive, "ann", runtime)); err != nil ||
@@ -166,7 +166,7 @@ def main(port):
         unreachable(port)]`
 
 	out := run(t, r, Job{Runtime: Native,
-		ProgramWithArgs: ProgramWithArgs{Program: []byte(program), Function: "main",
+		Code: Code{Program: []byte(program), Function: "main",
 			Args: fmt.Appendf(nil, "[%d]", service.Addr().(*net.TCPAddr).Port)},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d", Writable: true}}}})
 	want := `["HELLO","HELLO","HELLO","HELLO",[1,2],true,true,true]`
@@ -185,7 +185,7 @@ func TestNetworkIfAsked(t *testing.T) {
 	connect := fmt.Sprintf("import socket\nsocket.create_connection(('127.0.0.1', %d), 5)",
 		l.Addr().(*net.TCPAddr).Port)
 	for _, network := range []bool{false, true} {
-		if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(connect)},
+		if out := run(t, r, Job{Code: Code{Program: []byte(connect)},
 			Network: network}); (out.ExitCode == 0) != network {
 			t.Errorf("network %v: %+v", network, out)
 		}
@@ -197,7 +197,7 @@ func TestWorkersCloseDirectories(t *testing.T) {
 	r := start(t, Options{Warm: -1})
 	dir := filepath.Join(t.TempDir(), "d")
 	j := Job{Runtime: Starlark,
-		ProgramWithArgs:    ProgramWithArgs{Program: []byte("def main(): return files.list()"), Function: "main"},
+		Code:               Code{Program: []byte("def main(): return files.list()"), Function: "main"},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}}
 	if out := run(t, r, j); out.Cause != Refused {
 		t.Errorf("a directory that is not there: %+v", out)
@@ -260,7 +260,7 @@ func TestEscapes(t *testing.T) {
 	}
 
 	r := sandboxed(t)
-	out := run(t, r, Job{Runtime: Native, ProgramWithArgs: ProgramWithArgs{Program: probes, Function: "main"},
+	out := run(t, r, Job{Runtime: Native, Code: Code{Program: probes, Function: "main"},
 		ProgramEnvironment: ProgramEnvironment{Env: []string{"VICTIM=" + strconv.Itoa(victim.Process.Pid)}}})
 	var got map[string]string
 	if err := json.Unmarshal(out.Result, &got); err != nil {
@@ -319,13 +319,13 @@ func TestOrdinaryUser(t *testing.T) {
 		t.Errorf("%+v %q", out, text.String())
 	}
 
-	j = Job{Runtime: Native, ProgramWithArgs: ProgramWithArgs{Program: []byte("x = bytearray(1 << 30)")},
+	j = Job{Runtime: Native, Code: Code{Program: []byte("x = bytearray(1 << 30)")},
 		Limits: Limits{Memory: 128 << 20}, Weaker: true}
 	if out := run(t, r, j); out.Cause != OutOfMemory {
 		t.Errorf("%+v", out)
 	}
 	if out := run(t, r, Job{Runtime: Starlark,
-		ProgramWithArgs: ProgramWithArgs{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
+		Code: Code{Program: []byte("exit(3)")}}); out.ExitCode != 3 {
 		t.Errorf("%+v", out)
 	}
 

@@ -34,7 +34,7 @@ type Job struct {
 	Runtime string   // "" is Auto
 	Command []string // a command line; with a Program, its arguments
 	Path    string   // where a native Program sees the file from which it was read, maybe relative to Dir; "": nowhere
-	ProgramWithArgs
+	Code
 	// Env is added to a small default environment. Dir defaults to the first bind, else to /tmp. Starlark and wasm
 	// programs do not see Drive.
 	ProgramEnvironment
@@ -53,8 +53,8 @@ type Job struct {
 	Host     HostCallHandler // for calls to the control plane; nil: every call fails
 }
 
-// ProgramWithArgs is a program with its arguments.
-type ProgramWithArgs = protocol.ProgramWithArgs
+// Code is a program with its arguments.
+type Code = protocol.Code
 
 // ProgramEnvironment is the part of the machine that a program sees.
 type ProgramEnvironment = jail.ProgramEnvironment
@@ -124,7 +124,7 @@ func formatSize(size int64) string {
 
 // runMessage returns the Run message for an interpreter, with the fields that all interpreters need.
 func (j *Job) runMessage() *protocol.RunRequest {
-	return &protocol.RunRequest{ProgramWithArgs: j.ProgramWithArgs, Command: j.Command, Memory: j.Limits.Memory,
+	return &protocol.RunRequest{Code: j.Code, Command: j.Command, Memory: j.Limits.Memory,
 		As: j.As, Umask: j.Umask}
 }
 

@@ -27,7 +27,7 @@ func TestCommands(t *testing.T) {
 		{Job{Command: []string{"cat"}, Stdin: strings.NewReader("typed")}, 0, "typed"},
 		{Job{Command: []string{"sh", "-c", "echo $A $PWD $HOME"},
 			ProgramEnvironment: ProgramEnvironment{Env: []string{"A=b", "HOME=/"}}}, 0, "b /tmp /\n"},
-		{Job{ProgramWithArgs: ProgramWithArgs{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"},
+		{Job{Code: Code{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"},
 			Command: []string{"one"}}, 0,
 			"/run/hi.sh one\n"},
 		{Job{Command: []string{"sh", "-c", "mktemp -u | cut -c1-5; test -t 0 || echo no terminal"}}, 0,
@@ -101,7 +101,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 		program := "def main():\n  files.write('result', files.read('../in') + '!')\n  files.mkdir('d')\n" +
 			"  files.rename('result', 'd/r')\n  return [files.list(), files.exists('/home/ann/dfs/in')]"
 		out := run(t, r, Job{Runtime: runtime,
-			ProgramWithArgs:    ProgramWithArgs{Program: []byte(program), Function: "main"},
+			Code:               Code{Program: []byte(program), Function: "main"},
 			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[["d"],true]` {
 			t.Errorf("%s: %s %+v", runtime, got, out)
@@ -111,7 +111,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 		}
 		os.RemoveAll(filepath.Join(drive, "d"))
 		out = run(t, r, Job{Runtime: runtime,
-			ProgramWithArgs:    ProgramWithArgs{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
+			Code:               Code{Program: []byte("files.write('/home/ann/dfs/in', 'x')")},
 			ProgramEnvironment: ProgramEnvironment{Binds: binds}})
 		if b, _ := os.ReadFile(filepath.Join(inputs, "in")); out.ExitCode != 1 || string(b) != "data" {
 			t.Errorf("%s wrote to a read-only directory: %q %+v", runtime, b, out)
@@ -122,7 +122,7 @@ func TestDirectoriesAreAtTheirPaths(t *testing.T) {
 func TestCallsEndWithTheirProgram(t *testing.T) {
 	r := sandboxed(t)
 	program := "import os, threading\nthreading.Timer(0.05, os._exit, [3]).start()\nsem.wait('s')"
-	out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(program)},
+	out := run(t, r, Job{Code: Code{Program: []byte(program)},
 		Host: &plane{values: map[string]json.RawMessage{}}})
 	if out.Cause != Exited || out.ExitCode != 3 {
 		t.Errorf("%+v", out)
@@ -142,7 +142,7 @@ func TestAuto(t *testing.T) {
 		{"def main(x): return 1 // 0", Native, ""},
 		{"def main(x): fail('no')", Starlark, ""},
 	} {
-		out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(c.program), Function: "main",
+		out := run(t, r, Job{Code: Code{Program: []byte(c.program), Function: "main",
 			Args: json.RawMessage("[5]")}})
 		if out.Runtime != c.runtime || string(out.Result) != c.result || (out.ExitCode == 0) != (c.result != "") {
 			t.Errorf("%s: %s %+v", c.program, out.Result, out)
@@ -151,7 +151,7 @@ func TestAuto(t *testing.T) {
 	r.python = ""
 	for program, unfit := range map[string]bool{"import math": true, "print(1)\n[c for c in 'a']": false,
 		"fail('no')": false} {
-		if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: []byte(program)}}); out.ExitCode != 1 ||
+		if out := run(t, r, Job{Code: Code{Program: []byte(program)}}); out.ExitCode != 1 ||
 			out.LackedRuntime != unfit {
 			t.Errorf("without python3, %s: %+v", program, out)
 		}
@@ -199,7 +199,7 @@ func BenchmarkSandbox(b *testing.B) {
 	for name, c := range map[string]Job{
 		"command": {Command: []string{"true"}},
 		"python3": {Runtime: Native,
-			ProgramWithArgs: ProgramWithArgs{Program: []byte("def main(x): return x * x"), Function: "main",
+			Code: Code{Program: []byte("def main(x): return x * x"), Function: "main",
 				Args: json.RawMessage(`[5]`)}},
 	} {
 		b.Run(name, func(b *testing.B) {
@@ -238,7 +238,7 @@ if __name__ == "__main__":
             print(__file__, pool.map_async(square, [2, 3]).get(50))
 `
 	var text, errors buffer
-	out := run(t, sandboxed(t), Job{ProgramWithArgs: ProgramWithArgs{Name: "pool.py", Program: []byte(program)},
+	out := run(t, sandboxed(t), Job{Code: Code{Name: "pool.py", Program: []byte(program)},
 		Runtime: Native,
 		Stdout:  &text, Stderr: &errors})
 	if out.ExitCode != 0 || text.String() != "pool.py [4, 9]\npool.py [4, 9]\n" {

@@ -10,7 +10,7 @@ import (
 // callMain returns the job that calls main(3) with python3.
 func callMain(program string) Job {
 	return Job{Runtime: Python,
-		ProgramWithArgs: ProgramWithArgs{Program: []byte(program), Function: "main", Args: []byte("[3]")}}
+		Code: Code{Program: []byte(program), Function: "main", Args: []byte("[3]")}}
 }
 
 func TestOnlyPurePythonIsRepeatable(t *testing.T) {

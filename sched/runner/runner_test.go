@@ -165,7 +165,7 @@ func TestFunction(t *testing.T) {
 				`[2,3904355907,"0cc175b9c0f1b6a831c399e269772661"]`},
 		} {
 			out := run(t, r, Job{Runtime: runtime,
-				ProgramWithArgs: ProgramWithArgs{Program: []byte(c.program), Function: "main",
+				Code: Code{Program: []byte(c.program), Function: "main",
 					Args: json.RawMessage(c.args)}})
 			var got, want any
 			json.Unmarshal(out.Result, &got)
@@ -182,7 +182,7 @@ func TestErrorsHaveATraceback(t *testing.T) {
 	pythons(t, func(t *testing.T, r *Runner, runtime string) {
 		program := "def inner(x):\n  return 1 // x\ndef main(x):\n  return inner(x)\n"
 		out := run(t, r, Job{Runtime: runtime,
-			ProgramWithArgs: ProgramWithArgs{Name: "sums.py", Program: []byte(program), Function: "main",
+			Code: Code{Name: "sums.py", Program: []byte(program), Function: "main",
 				Args: json.RawMessage(`[0]`)}})
 		if out.Cause != Exited || out.ExitCode != 1 {
 			t.Errorf("%+v", out)
@@ -194,7 +194,7 @@ func TestErrorsHaveATraceback(t *testing.T) {
 		}
 		for _, program := range []string{"def main(: return 1", "x = 1", "def main(): return main"} {
 			out := run(t, r, Job{Runtime: runtime,
-				ProgramWithArgs: ProgramWithArgs{Program: []byte(program), Function: "main"}})
+				Code: Code{Program: []byte(program), Function: "main"}})
 			if out.Cause != Exited || out.ExitCode != 1 || out.Err == "" {
 				t.Errorf("%s: %+v", program, out)
 			}
@@ -206,17 +206,17 @@ func TestExitCodeAndOutput(t *testing.T) {
 	pythons(t, func(t *testing.T, r *Runner, runtime string) {
 		var text buffer
 		p := begin(t, r, Job{Runtime: runtime,
-			ProgramWithArgs: ProgramWithArgs{Program: []byte("print('one', 1)\ntime.sleep(3600)")}, Stdout: &text})
+			Code: Code{Program: []byte("print('one', 1)\ntime.sleep(3600)")}, Stdout: &text})
 		await(t, "output while it runs", func() bool { return text.String() == "one 1\n" })
 		p.Kill()
 		if out := run(t, r, Job{Runtime: runtime,
-			ProgramWithArgs: ProgramWithArgs{Program: []byte("exit(7)")}}); out.Cause != Exited ||
+			Code: Code{Program: []byte("exit(7)")}}); out.Cause != Exited ||
 			out.ExitCode != 7 {
 			t.Errorf("%+v", out)
 		}
 		text = buffer{}
 		flood := "while True:\n  print('0123456789')\n"
-		out := run(t, r, Job{Runtime: runtime, ProgramWithArgs: ProgramWithArgs{Program: []byte(flood)}, Stdout: &text,
+		out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(flood)}, Stdout: &text,
 			Limits: Limits{Output: 100_000}})
 		if out.Cause != TooMuchOutput || len(text.String()) != 100_000 ||
 			out.Err != "wrote more than 100000 bytes: --output allows more" {
@@ -247,7 +247,7 @@ func TestLimits(t *testing.T) {
 			{"memory, at once", "x = [0] * (1 << 28)", Limits{Memory: 128 << 20}, OutOfMemory},
 			{"memory, by and by", "x = 'x'\nwhile True: x += x", Limits{Memory: 128 << 20}, OutOfMemory},
 		} {
-			out := run(t, r, Job{Runtime: runtime, ProgramWithArgs: ProgramWithArgs{Program: []byte(c.program)},
+			out := run(t, r, Job{Runtime: runtime, Code: Code{Program: []byte(c.program)},
 				Limits: c.limits})
 			if out.Cause != c.want || out.ExitCode == 0 || out.Err == "" {
 				t.Errorf("%s: %+v", c.name, out)
@@ -262,7 +262,7 @@ func TestHost(t *testing.T) {
 		program := "def main():\n  kv.set('k', {'n': 1})\n  checkpoint(state=[1, 2])\n" +
 			"  return [kv.get('k'), kv.get('none'), restored]"
 		out := run(t, r, Job{Runtime: runtime,
-			ProgramWithArgs: ProgramWithArgs{Program: []byte(program), Function: "main",
+			Code: Code{Program: []byte(program), Function: "main",
 				Restored: json.RawMessage(`[1]`)}, Host: host})
 		if got := strings.ReplaceAll(string(out.Result), " ", ""); got != `[{"n":1},null,[1]]` {
 			t.Errorf("%s %+v", got, out)
@@ -272,16 +272,16 @@ func TestHost(t *testing.T) {
 		}
 		for _, program := range []string{"queue.send('q', 1)", "kv.get('a', 'b')", "kv.get(nokey=1)"} {
 			if out := run(t, r, Job{Runtime: runtime,
-				ProgramWithArgs: ProgramWithArgs{Program: []byte(program)}, Host: host}); out.ExitCode != 1 {
+				Code: Code{Program: []byte(program)}, Host: host}); out.ExitCode != 1 {
 				t.Errorf("%s: %+v", program, out)
 			}
 		}
 		if out := run(t, r, Job{Runtime: runtime,
-			ProgramWithArgs: ProgramWithArgs{Program: []byte("kv.get('k')")}}); !strings.Contains(out.Err,
+			Code: Code{Program: []byte("kv.get('k')")}}); !strings.Contains(out.Err,
 			"no control plane") {
 			t.Errorf("%+v", out)
 		}
-		p := begin(t, r, Job{Runtime: runtime, ProgramWithArgs: ProgramWithArgs{Program: []byte("sem.wait('s')")},
+		p := begin(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("sem.wait('s')")},
 			Host: host})
 		await(t, "the call", func() bool {
 			host.mu.Lock()
@@ -315,7 +315,7 @@ func frozenCPU(t *testing.T, p *Process) time.Duration {
 
 func TestFreeze(t *testing.T) {
 	pythons(t, func(t *testing.T, r *Runner, runtime string) {
-		p := begin(t, r, Job{Runtime: runtime, ProgramWithArgs: ProgramWithArgs{Program: []byte("while True: pass")}})
+		p := begin(t, r, Job{Runtime: runtime, Code: Code{Program: []byte("while True: pass")}})
 		await(t, "work", func() bool { return p.CPU() > 10*time.Millisecond })
 		if err := p.Freeze(); err != nil {
 			t.Fatal(err)
@@ -353,7 +353,7 @@ func TestFrozenTimeDoesNotCount(t *testing.T) {
 
 func TestTerminateWhatCannotHear(t *testing.T) {
 	r := start(t, Options{Warm: -1})
-	p := begin(t, r, Job{Runtime: Starlark, ProgramWithArgs: ProgramWithArgs{Program: []byte("time.sleep(3600)")}})
+	p := begin(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("time.sleep(3600)")}})
 	if err := p.Signal(TERM); err != nil {
 		t.Fatal(err)
 	}
@@ -365,7 +365,7 @@ func TestTerminateWhatCannotHear(t *testing.T) {
 func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
 	r := start(t, Options{Warm: -1})
 	hello := func(user string) {
-		run(t, r, Job{Runtime: Starlark, User: user, ProgramWithArgs: ProgramWithArgs{Program: []byte("1")}})
+		run(t, r, Job{Runtime: Starlark, User: user, Code: Code{Program: []byte("1")}})
 	}
 	hello("ann")
 	hello("ann")
@@ -386,8 +386,8 @@ func TestJobsThatMakeNoSense(t *testing.T) {
 	for _, j := range []Job{
 		{}, {ID: "a"}, {ID: "a", Command: []string{"true"}, Runtime: "pascal"},
 		{ID: "a", Command: []string{"x"}, Runtime: Starlark},
-		{ID: "a", ProgramWithArgs: ProgramWithArgs{Program: []byte("1"), Args: json.RawMessage(`{}`)}},
-		{ID: "a", ProgramWithArgs: ProgramWithArgs{Program: []byte("1")},
+		{ID: "a", Code: Code{Program: []byte("1"), Args: json.RawMessage(`{}`)}},
+		{ID: "a", Code: Code{Program: []byte("1")},
 			ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: "/", Inside: "/"}}}},
 	} {
 		if _, err := r.Start(t.Context(), j); !errors.Is(err, fault.Invalid) {
@@ -395,12 +395,12 @@ func TestJobsThatMakeNoSense(t *testing.T) {
 		}
 	}
 	p, err := r.Start(t.Context(), Job{ID: "twice", Runtime: Starlark,
-		ProgramWithArgs: ProgramWithArgs{Program: []byte("time.sleep(3600)")}})
+		Code: Code{Program: []byte("time.sleep(3600)")}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Start(t.Context(), Job{ID: "twice", Runtime: Starlark,
-		ProgramWithArgs: ProgramWithArgs{Program: []byte("1")}}); !errors.Is(err,
+		Code: Code{Program: []byte("1")}}); !errors.Is(err,
 		fault.Exist) {
 		t.Error(err)
 	}
@@ -410,7 +410,7 @@ func TestJobsThatMakeNoSense(t *testing.T) {
 func BenchmarkStarlark(b *testing.B) {
 	r := start(b, Options{})
 	j := Job{Runtime: Starlark,
-		ProgramWithArgs: ProgramWithArgs{Program: []byte("def main(x): return x * x"), Function: "main",
+		Code: Code{Program: []byte("def main(x): return x * x"), Function: "main",
 			Args: json.RawMessage(`[5]`)}}
 	run(b, r, j)
 	b.ReportAllocs()

@@ -47,7 +47,7 @@ if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=s
 			"note: src/x has changed since it was submitted, so its earlier text runs as /run/x\n/run/x a b1\n"},
 	} {
 		got, out := printed(t, r, Job{Runtime: Native,
-			ProgramWithArgs: ProgramWithArgs{Name: "x", Program: []byte(c[0])}, Path: "src/x",
+			Code: Code{Name: "x", Program: []byte(c[0])}, Path: "src/x",
 			Command: []string{"a b"}, ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: "/d"}}}})
 		if got != c[1] || out.Err != "" {
 			t.Errorf("%s\nprinted %q, want %q: %+v", c[0], got, c[1], out)
@@ -92,7 +92,7 @@ func TestAFailureNamesItsLimit(t *testing.T) {
 		{"#!/bin/sh\ncat /dev/zero >/tmp/x; rm /tmp/x; false", 0, "/tmp holds at most 32 MiB"},
 		{"import os\nwhile True: os.dup(0)", 0, "ulimit -n 4096"},
 	} {
-		out := run(t, r, Job{Runtime: Native, ProgramWithArgs: ProgramWithArgs{Program: []byte(c.program)},
+		out := run(t, r, Job{Runtime: Native, Code: Code{Program: []byte(c.program)},
 			Limits: Limits{Memory: 64 << 20, Processes: c.processes}})
 		if out.ExitCode == 0 || !strings.Contains(out.Err, c.want) || (c.want == "") != (out.Err == "") {
 			t.Errorf("%s\n%+v", c.program, out)
@@ -117,7 +117,7 @@ if __name__ == "__main__":
 		t.Fatal(err)
 	}
 	for _, network := range []bool{false, true} {
-		text, out := printed(t, r, Job{Runtime: Python, ProgramWithArgs: ProgramWithArgs{Program: []byte(program)},
+		text, out := printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)},
 			Network: network,
 			Notes:   true, Host: &plane{values: map[string]json.RawMessage{}},
 			ProgramEnvironment: ProgramEnvironment{As: &Identity{UID: 1234}}})

@@ -53,7 +53,7 @@ func TestWasm(t *testing.T) {
 	} {
 		var text buffer
 		out := run(t, r,
-			Job{ProgramWithArgs: ProgramWithArgs{Program: sample, Function: c.function, Args: json.RawMessage(c.args)},
+			Job{Code: Code{Program: sample, Function: c.function, Args: json.RawMessage(c.args)},
 				Stdout: &text, Limits: Limits{Memory: 128 << 20}})
 		if out.Cause != Exited || out.Runtime != Wasm || string(out.Result) != c.result || out.ExitCode != c.code ||
 			(out.Err != "") != (c.code == 1) {
@@ -63,16 +63,16 @@ func TestWasm(t *testing.T) {
 			t.Errorf("wrote %q", text.String())
 		}
 	}
-	if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: sample, Function: "spin"},
+	if out := run(t, r, Job{Code: Code{Program: sample, Function: "spin"},
 		Limits: Limits{Time: 50 * time.Millisecond}}); out.Cause != TimedOut {
 		t.Errorf("%+v", out)
 	}
-	if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: sample[:60]}}); out.Cause != Exited ||
+	if out := run(t, r, Job{Code: Code{Program: sample[:60]}}); out.Cause != Exited ||
 		out.Err == "" {
 		t.Errorf("%+v", out)
 	}
 	library := []byte(strings.Replace(string(sample), "_start", "_other", 1))
-	if out := run(t, r, Job{ProgramWithArgs: ProgramWithArgs{Program: library}}); out.ExitCode != 1 ||
+	if out := run(t, r, Job{Code: Code{Program: library}}); out.ExitCode != 1 ||
 		!strings.Contains(out.Err, "_start") {
 		t.Errorf("a module without _start: %+v", out)
 	}

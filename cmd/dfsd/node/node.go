@@ -177,7 +177,7 @@ type Node struct {
 	events  *events.RecentRing
 	started atomic.Bool // this peer serves
 	leading atomic.Bool
-	standby clock.StandbyTickerSlower
+	standby clock.StandbyThrottle
 	stage.DaemonShutdownTrigger
 }
 

@@ -52,7 +52,7 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	}
 
 	n.epochs, err = recovery.OpenEpochs(
-		recovery.Dependencies{EarlyStartupDependencies: n.ownLog.EarlyStartupDependencies, State: facts,
+		recovery.Dependencies{LocalPeer: n.ownLog.LocalPeer, State: facts,
 			Members: n.Membership,
 			OwnLog:  n.ownLog, Unsent: cyclicDependencyProxy{n}.describeUnsent, Name: n.cfg.name(),
 			VoterGrace: n.cfg.VoterGrace})

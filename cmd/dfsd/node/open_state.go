@@ -27,7 +27,7 @@ import (
 // openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() (err error) {
 	n.session.ID.Store(statelog.RandomSession())
-	n.ownLog, err = recovery.OpenLogRepairer(recovery.EarlyStartupDependencies{ID: n.id, Data: n.data, Log: n.log,
+	n.ownLog, err = recovery.OpenLogRepairer(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log,
 		Events: n.events,
 		Net:    n.net, Roster: n.roster, Exit: &n.DaemonShutdownTrigger})
 	if err != nil {

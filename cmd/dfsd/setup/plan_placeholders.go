@@ -21,7 +21,7 @@ func (s *machineState) readUnguarded(ctx context.Context, client *admin.Client) 
 	if errors.Is(err, fault.Unsupported) { // an older daemon remembers nobody
 		return nil
 	}
-	s.unguarded = slices.DeleteFunc(doc.People, func(x admin.Person) bool {
+	s.unreservedIDs = slices.DeleteFunc(doc.People, func(x admin.Person) bool {
 		return x.Account != "" || !people.IsOrdinary(x.Number) || numberInUse(x)
 	})
 	return err
@@ -38,7 +38,7 @@ func numberInUse(person admin.Person) bool {
 
 // rememberedGroup returns the drive's name for a group that this machine lacks, as after a reinstall, or "".
 func (s machineState) rememberedGroup(gid uint32) string {
-	for _, person := range s.unguarded {
+	for _, person := range s.unreservedIDs {
 		if person.Kind == people.Group && person.Number == gid {
 			return person.Name
 		}
@@ -48,7 +48,7 @@ func (s machineState) rememberedGroup(gid uint32) string {
 
 // isOtherGroupsGID reports whether the drive knows a number as that of another group than the chosen one.
 func (p *planner) isOtherGroupsGID(gid uint32) bool {
-	return !p.isSharedGID(gid) && slices.ContainsFunc(p.unguarded, func(x admin.Person) bool {
+	return !p.isSharedGID(gid) && slices.ContainsFunc(p.unreservedIDs, func(x admin.Person) bool {
 		return x.Kind == people.Group && x.Number == gid && x.Name != p.group
 	})
 }
@@ -60,7 +60,7 @@ func (p *planner) planPlaceholders() {
 	if p.unmapped { // a map would change the numbers
 		return
 	}
-	for _, person := range p.unguarded {
+	for _, person := range p.unreservedIDs {
 		why := "keep the number of the " + string(person.Kind) + " " + person.Name + " from new accounts"
 		number := fmt.Sprint(person.Number)
 		name := people.Placeholder(person.Number)

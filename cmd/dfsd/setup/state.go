@@ -54,7 +54,7 @@ type machineState struct {
 	status           admin.Status
 	settings         map[string]string
 	logins           admin.Logins
-	unguarded        []admin.Person                  // no account of this machine has their numbers
+	unreservedIDs    []admin.Person                  // no account of this machine has their numbers
 	folders          map[string]folderOwnerAndAccess // those that setup would create
 	shared           *sharedGroup                    // nil: sharedFolder is not shared
 	snapshotSchedule string                          // the schedule of the whole drive; "": none

@@ -43,12 +43,12 @@ type Options struct {
 
 	Files    func(context.Context) (FileTransfer, error) // the route of "dfsctl file"; required with Mount
 	Umask    fs.FileMode                                 // for uploads by that route
-	DevPeers map[string]DevPeerStartStopCommands         // the other peers of a "dfsd dev", by name
+	DevPeers map[string]DevPeerCommands                  // the other peers of a "dfsd dev", by name
 	Sample   string                                      // the path of the file that Home shows until another is chosen
 }
 
-// DevPeerStartStopCommands has the command lines that stop and start a peer. The page only shows them.
-type DevPeerStartStopCommands struct {
+// DevPeerCommands has the command lines that stop and start a peer. The page only shows them.
+type DevPeerCommands struct {
 	Stop  string `json:"stop"`
 	Start string `json:"start"`
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // peer is one machine: a replica that follows the log, its side of the lease, and, if it has a mount, the daemon behind
-// a kernel. All decisions are those of the real lease.Holder and coherence.InvalidationTracker.
+// a kernel. All decisions are those of the real lease.Holder and coherence.Core.
 type peer struct {
 	s       *sim
 	n       int
@@ -37,7 +37,7 @@ type peer struct {
 	shortcut         releaseShortcut
 
 	holder   *lease.Holder
-	mount    *coherence.InvalidationTracker // nil if there is no mount
+	mount    *coherence.Core // nil if there is no mount
 	kernel   *kernel
 	readers  waitQueue // wakes waiting readers
 	work     waitQueue

@@ -6,7 +6,7 @@
 //
 // Each mount has a kernel, a daemon and a replica. The kernel caches names, attributes and pages with validities, holds
 // the same locks as Linux while it waits for its daemon, and lets replies and notifies overtake one another. The
-// daemon's decisions are those of the real coherence.InvalidationTracker and lease.Holder. The replica follows the log
+// daemon's decisions are those of the real coherence.Core and lease.Holder. The replica follows the log
 // at its own pace. The leader's decisions are those of the real lease.HolderTable.
 //
 // The clocks of the machines have different speeds. Messages are late or lost, peers are cut off, daemons freeze while

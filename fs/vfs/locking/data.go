@@ -6,7 +6,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// FlushDiscardRevoker has all that locks can do to the written bytes of programs: flush them early, drop them, divert
+// BufferControl has all that locks can do to the written bytes of programs: flush them early, drop them, divert
 // them into a conflict copy, and make handles fail. The Manager reaches buffers and handles in no other way, except to
 // read them. Besides, it can delay or refuse a program's call (check.go, apply.go), and the program then gets an error.
 // Commits wait while locks are unconfirmed (AwaitReclaim), and locks can keep a close from delaying its flush
@@ -31,7 +31,7 @@ import (
 // The Manager holds none of its mutexes during these calls, except lockRecovery.ending, and lockRecovery.mu for
 // FailHandles. So the others may call the Manager. Except for Background, they do nothing for a file that is neither
 // open nor has unflushed changes.
-type FlushDiscardRevoker interface {
+type BufferControl interface {
 	FileFlusher
 	WriteDiscarder
 	HandleRevoker

@@ -71,7 +71,7 @@ type Manager struct {
 	lockRegistry
 	opts  Options
 	mount MountDependencies
-	data  FlushDiscardRevoker
+	data  BufferControl
 
 	reservations localGrantTable
 	fences       fenceSet
@@ -80,7 +80,7 @@ type Manager struct {
 }
 
 // New returns the Manager of a mount. The mount must have restored the handles of its ledger.
-func New(mount MountDependencies, data FlushDiscardRevoker, opts Options) *Manager {
+func New(mount MountDependencies, data BufferControl, opts Options) *Manager {
 	if opts.MayReserve == nil {
 		opts.MayReserve = func() bool { return false }
 	}

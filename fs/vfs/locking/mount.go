@@ -12,7 +12,7 @@ import (
 )
 
 // MountDependencies is the Manager's view of its mount. Nothing here changes the buffer of a file; see
-// FlushDiscardRevoker for that. All parts but the Ledger are required.
+// BufferControl for that. All parts but the Ledger are required.
 //
 // Only functions with a context wait for the network, and Go may run its function at once. During calls, the Manager
 // holds no mutex but those of recovery. The exceptions are Ledger and Now, which must not call the Manager.

@@ -377,7 +377,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	}
 	m.mu.Unlock()
 
-	// FailHandles and DropUnclosed must be called without the mutex; see FlushDiscardRevoker.
+	// FailHandles and DropUnclosed must be called without the mutex; see BufferControl.
 	for _, handles := range failing {
 		m.data.FailHandles(handles)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // With Options.Shared both mounts write to one file, which is divided into cells. Each writes to every second cell, so
-// most blocks have bytes of both. The real coherence.InvalidationTracker of each mount decides which state its programs
+// most blocks have bytes of both. The real coherence.Core of each mount decides which state its programs
 // see. Changes, notifies to the kernel and releases take any time, and the two replicas follow the log at their own
 // pace.
 //
@@ -36,7 +36,7 @@ func (c *cellVersions) promise(n int) { c.floor = max(c.floor, n) }
 
 // mountCoherence is a mount's part in the coherence of the drive.
 type mountCoherence struct {
-	core       *coherence.InvalidationTracker
+	core       *coherence.Core
 	nextChange int                // the first change in sim.changes that this replica does not have
 	sent       []coherence.Notify // to the kernel
 	begun      map[uint64]bool    // those that it is carrying out

@@ -14,7 +14,7 @@ import (
 )
 
 // With Options.Raft there are three peers. Each has a real raft.Core with its log and its lease, a real state.Machine,
-// a real coherence.InvalidationTracker, and a mount whose kernel caches the file. Ops, acknowledgements and releases
+// a real coherence.Core, and a mount whose kernel caches the file. Ops, acknowledgements and releases
 // travel as messages, see package rafttest.
 //
 // The file is not delegated, so a crash may lose what its mount has written since the last close, and nothing else.

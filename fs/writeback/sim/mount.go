@@ -54,7 +54,7 @@ type runningFlush struct {
 	action writeback.FlushAction
 	answer writeback.ActionResult
 	looks  int       // one for each try
-	ctime  meta.Time // of the file at its last Look
+	ctime  meta.Time // of the file at its last ReadFileState
 	begun  bool
 	ended  bool
 	err    error

@@ -82,7 +82,7 @@ func (m *mount) isForeign(session uint64) bool {
 	return session != 0 && session != m.session && !slices.Contains(m.sessions, session)
 }
 
-// describeWriters completes the answer to a Look.
+// describeWriters completes the answer to a ReadFileState.
 func (m *mount) describeWriters(a writeback.ReadFileState, v meta.View, l *writeback.FileStateResult) {
 	l.Level = level.Newest
 	l.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(l.Inode.Writer), HeardFrom: m.heardFrom}

@@ -21,12 +21,12 @@
 // there once, complete, and in the order of its writer. With odd seeds the file has a header, which the first program
 // rewrites, and is delegated to the first mount until that loses its lease.
 //
-// With Options.Shared both mounts write to the file at the same time, and the real coherence.InvalidationTracker of
+// With Options.Shared both mounts write to the file at the same time, and the real coherence.Core of
 // each decides which state it shows.
 //
 // With Options.Raft there are three mounts, and each has a real raft.Core and log. Their messages carry the ops of
 // the flushes, the kernels' acknowledgements, the leases and the releases, and these drive each
-// coherence.InvalidationTracker. Meanwhile leaders change, messages are lost, peers are cut off or crash, and snapshots
+// coherence.Core. Meanwhile leaders change, messages are lost, peers are cut off or crash, and snapshots
 // are installed. The programs and the models are those above, but the file is not delegated and there is no journal.
 //
 // Break switches one rule off. The model must notice each break within a few seeds.

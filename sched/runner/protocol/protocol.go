@@ -38,8 +38,8 @@ type Message struct {
 	Done   *DoneReport  `json:"done,omitempty"`
 }
 
-// ProgramWithArgs is a program with its arguments.
-type ProgramWithArgs struct {
+// Code is a program with its arguments.
+type Code struct {
 	Name     string          `json:"name"`               // file name of Program, for messages
 	Program  []byte          `json:"program,omitempty"`  // source, or a wasm module; nil for a command line
 	Function string          `json:"function,omitempty"` // the function of Program to call; "": run the whole program
@@ -50,7 +50,7 @@ type ProgramWithArgs struct {
 // RunRequest tells an interpreter what to run. python3 ignores the fields from Runtime on, because its sandbox applies
 // them.
 type RunRequest struct {
-	ProgramWithArgs
+	Code
 	Calls map[string][]string `json:"calls,omitempty"` // a copy of Calls for python3
 	// Python source that decides DoneReport.Same; "": it is false
 	Checker string `json:"checker,omitempty"`

@@ -15,7 +15,7 @@ func TestLines(t *testing.T) {
 	var wire bytes.Buffer
 	c := New(&wire, &wire, 100_000)
 	for _, m := range []Message{
-		{Run: &RunRequest{ProgramWithArgs: ProgramWithArgs{Name: "a", Program: bytes.Repeat([]byte("x"), 50_000)}}},
+		{Run: &RunRequest{Code: Code{Name: "a", Program: bytes.Repeat([]byte("x"), 50_000)}}},
 		{Call: &HostCall{Name: "kv.get", Args: []byte(`{"key":"a\nb"}`)}},
 		{Answer: &CallAnswer{Err: "no"}}, {Output: &OutputChunk{Bytes: []byte{0, '\n'}}},
 		{Done: &DoneReport{End: Exited, Result: []byte(`null`)}},

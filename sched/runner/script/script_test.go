@@ -64,7 +64,7 @@ func TestRun(t *testing.T) {
 		{"def main(): return files.read('../../etc/passwd')", "", "does not exist", protocol.Exited, 1, true},
 		{"def main(): files.remove('log')", "null", "", protocol.Exited, 0, false},
 	} {
-		j := &protocol.RunRequest{ProgramWithArgs: protocol.ProgramWithArgs{Name: "program", Program: []byte(c.program),
+		j := &protocol.RunRequest{Code: protocol.Code{Name: "program", Program: []byte(c.program),
 			Function: "main",
 			Args:     []byte("[]"), Restored: []byte(`{"n":1}`)}, Steps: 5_000_000}
 		d := Run(j, tree, &host{})
@@ -95,7 +95,7 @@ func TestRepeatableResults(t *testing.T) {
 		"files.list()": false, "files.write('a', 'b')": false,
 		"kv.get('a')": false, "checkpoint(1)": false, "spawn(None, 'main', [])": false, "exit(0)": false,
 	} {
-		j := &protocol.RunRequest{ProgramWithArgs: protocol.ProgramWithArgs{Name: "program",
+		j := &protocol.RunRequest{Code: protocol.Code{Name: "program",
 			Program:  []byte("def main(): return " + body),
 			Function: "main", Args: []byte("[]")}}
 		if d := Run(j, tree, &host{}); d.Same != same || d.ExitCode != 0 {

@@ -111,7 +111,7 @@ func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
 		return
 	case kind == "" && (typ == "bool" || typ == "duration"),
 		kind == "" && typ == "string" && hasUnit.MatchString(f.DefValue+" "+f.Usage):
-		t.Errorf("%s --%s has no kind: define it with human.ValueKind.Flag", c.CommandPath(), f.Name)
+		t.Errorf("%s --%s has no kind: define it with human.FlagValueSyntax.Flag", c.CommandPath(), f.Name)
 	}
 
 	path := strings.Fields(c.CommandPath())[1:]
