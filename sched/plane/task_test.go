@@ -348,6 +348,22 @@ func TestWorkShowsEveryKind(t *testing.T) {
 	}
 }
 
+// cutValues is a state whose scans return only the first byte of each value.
+type cutValues struct{ stateReader }
+
+func (c cutValues) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	return c.stateReader.Scan(prefix, from, func(key, value []byte) bool { return fn(key, value[:1]) })
+}
+
+func TestWorkReportsADamagedRecord(t *testing.T) {
+	w := newWorld(t)
+	w.submit(program("waiting"))
+
+	if all, _, err := NewView(cutValues{w.view().reader}).Work(false); err == nil {
+		t.Fatalf("no error, and %d tasks", len(all))
+	}
+}
+
 // tasksHold checks the invariants of tasks after every op.
 func (w *world) tasksHold(tokens map[uint64]uint64) {
 	w.t.Helper()

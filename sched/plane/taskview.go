@@ -2,6 +2,7 @@ package plane
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -119,6 +120,7 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 		var listPrefix []byte
 		count := 0
 		countByNeed := map[string]int{} // by need
+		var decodeErr error
 		err := v.reader.Scan(key(keyReady), from, func(k, b []byte) bool {
 			switch prefix := k[:len(k)-16]; {
 			case listPrefix == nil:
@@ -131,7 +133,7 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 			}
 
 			var r Ready
-			if err = decode(b, &r); err != nil {
+			if decodeErr = decode(b, &r); decodeErr != nil {
 				return false
 			}
 			if scanAll {
@@ -150,7 +152,7 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 			return true
 		})
 
-		if err != nil {
+		if err := cmp.Or(err, decodeErr); err != nil {
 			return nil, false, err
 		}
 		if listPrefix == nil {
