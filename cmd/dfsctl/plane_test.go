@@ -168,7 +168,10 @@ func TestKV(t *testing.T) {
 	s.want(0, "the conditions hold; revision 5\n", "kv", "txn", "--if", "a=3", "--if", "b@version=1", "--if",
 		"c@absent", "--then", "set c=a=b", "--then", "delete b", "--then", "get a")
 	s.want(0, "a=b\n", "kv", "get", "c")
-	s.want(cli.Conflict, "", "kv", "txn", "--if", "c@absent", "--then", "get a", "--else", "get c")
+	refused := s.want(cli.Conflict, "", "kv", "txn", "--if", "c@absent", "--then", "get a", "--else", "get c")
+	if refused != "the conditions do not hold; revision 5\nc  a=b\n" {
+		t.Errorf("a refused transaction prints %q", refused)
+	}
 	s.want(cli.Usage, "", "kv", "txn", "--if", "nonsense", "--then", "get a")
 	s.want(cli.Usage, "", "kv", "set", "", "x")
 	s.want(cli.Failed, "", "kv", "set", "big", strings.Repeat("x", 32<<10+1))

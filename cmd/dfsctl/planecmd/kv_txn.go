@@ -67,10 +67,13 @@ func runTxn(c *cobra.Command, t control.KVTxn) error {
 
 	err = cli.PrintResult(c, doc, func(w io.Writer) {
 		steps := t.Then
-		fmt.Fprintf(w, "the conditions hold; revision %d\n", doc.Revision)
+		verdict := "hold"
 		if !doc.Succeeded {
 			steps = t.Else
+			verdict = "do not hold"
 		}
+
+		fmt.Fprintf(w, "the conditions %s; revision %d\n", verdict, doc.Revision)
 		for i, f := range doc.Found {
 			if steps[i].Do != "get" {
 				continue
