@@ -170,8 +170,8 @@ type Lister interface {
 	List(ctx context.Context, after ID, fn func(id ID, blocks uint32) bool) error
 }
 
-// OwnerReader is implemented by stores that can return an extent's owner, for fs/repair.
-type OwnerReader interface {
+// ExtentOwnerLookup is implemented by stores that can return an extent's owner, for fs/repair.
+type ExtentOwnerLookup interface {
 	// OwnerOf returns the owner an extent was put with and how many blocks it had then. It fails with fault.NotExist or
 	// fault.Corrupt.
 	OwnerOf(ctx context.Context, id ID) (n ExtentOwner, blocks uint32, err error)

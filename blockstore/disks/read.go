@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	_ blockstore.RawReader   = (*Store)(nil)
-	_ blockstore.BlockLender = (*Store)(nil)
-	_ blockstore.Lister      = (*Store)(nil)
-	_ blockstore.OwnerReader = (*Store)(nil)
+	_ blockstore.RawReader         = (*Store)(nil)
+	_ blockstore.BlockLender       = (*Store)(nil)
+	_ blockstore.Lister            = (*Store)(nil)
+	_ blockstore.ExtentOwnerLookup = (*Store)(nil)
 )
 
 // Get implements blockstore.Store.
@@ -36,7 +36,7 @@ func (s *Store) Lend(
 	return s.readFromAny(ctx, span.Extent, func(d *segment.Store) error { return d.Lend(ctx, span, p, use) })
 }
 
-// OwnerOf implements blockstore.OwnerReader.
+// OwnerOf implements blockstore.ExtentOwnerLookup.
 func (s *Store) OwnerOf(
 	ctx context.Context, id blockstore.ID,
 ) (owner blockstore.ExtentOwner, blocks uint32, err error) {

@@ -60,12 +60,12 @@ func (e storedExtent) liveBlocks() blockset.Set {
 }
 
 var (
-	_ blockstore.Store         = (*Store)(nil)
-	_ blockstore.Lister        = (*Store)(nil)
-	_ blockstore.UsageReporter = (*Store)(nil)
-	_ blockstore.RawReader     = (*Store)(nil)
-	_ blockstore.OwnerReader   = (*Store)(nil)
-	_ blockstore.Mender        = (*Store)(nil)
+	_ blockstore.Store             = (*Store)(nil)
+	_ blockstore.Lister            = (*Store)(nil)
+	_ blockstore.UsageReporter     = (*Store)(nil)
+	_ blockstore.RawReader         = (*Store)(nil)
+	_ blockstore.ExtentOwnerLookup = (*Store)(nil)
+	_ blockstore.Mender            = (*Store)(nil)
 )
 
 // New returns an empty, unlimited store.
@@ -247,7 +247,7 @@ func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(id blocks
 	return nil
 }
 
-// OwnerOf implements blockstore.OwnerReader.
+// OwnerOf implements blockstore.ExtentOwnerLookup.
 func (s *Store) OwnerOf(_ context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

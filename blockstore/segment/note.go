@@ -7,9 +7,9 @@ import (
 	"dfs/net/fault"
 )
 
-var _ blockstore.OwnerReader = (*Store)(nil)
+var _ blockstore.ExtentOwnerLookup = (*Store)(nil)
 
-// OwnerOf implements blockstore.OwnerReader. It reads the header of the extent's record.
+// OwnerOf implements blockstore.ExtentOwnerLookup. It reads the header of the extent's record.
 func (s *Store) OwnerOf(
 	ctx context.Context, id blockstore.ID,
 ) (owner blockstore.ExtentOwner, blocks uint32, err error) {

@@ -52,7 +52,7 @@ func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 	sample := open(t)
 	lacks := map[string]bool{
 		"list": !implements[blockstore.Lister](sample), "usage": !implements[blockstore.UsageReporter](sample),
-		"raw": !implements[blockstore.RawReader](sample), "note": !implements[blockstore.OwnerReader](sample),
+		"raw": !implements[blockstore.RawReader](sample), "note": !implements[blockstore.ExtentOwnerLookup](sample),
 	}
 
 	for _, c := range []struct {
@@ -478,7 +478,7 @@ func checkRuns(t testing.TB, s blockstore.Store, b blockstore.Extent, exists fun
 
 // The note of an extent stays available while any of its blocks exists.
 func testNote(t *testing.T, s blockstore.Store) {
-	n := s.(blockstore.OwnerReader)
+	n := s.(blockstore.ExtentOwnerLookup)
 	b := Extent(5, 6)
 	must(t, s.Put(ctx, b))
 	must(t, s.Delete(ctx, blockstore.Span{Extent: b.ID, First: 0, Count: 3}))

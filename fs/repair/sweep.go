@@ -20,7 +20,7 @@ import (
 type SweepableStore interface {
 	blockstore.Store
 	blockstore.Lister
-	blockstore.OwnerReader
+	blockstore.ExtentOwnerLookup
 }
 
 // OrphanSweeper deletes orphaned extents from a peer's own store. Their writer died after writing them and before the
