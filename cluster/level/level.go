@@ -147,7 +147,7 @@ const (
 	//   - Members record which programs they can run: the op SetAbilities of the control plane.
 	//   - Queued changes of names and sizes say when the log must refuse them: meta.ConditionalOp.
 	//   - Scheduled snapshots can leave directories out, and record them: meta.ExcludeFromSnapshots.
-	//   - A question about an extent can accept an earlier read of it: upkeep.ExamineRequest.Once.
+	//   - A question about an extent can accept an earlier read of it: upkeep.ExtentHealthRequest.Once.
 	//   - A truncation can leave the old contents in the trash (meta.KeepOld). Inodes and entries of the trash have
 	//     marks of saves, and a document that was just saved stays for the trash's full time.
 	NoSurprises uint32 = 22

@@ -107,7 +107,7 @@ func (rr *replicaReader) runQuery(ctx context.Context, q *replicaQuery) {
 	if _, away := rr.away.Load(q.peer); away {
 		return
 	}
-	has, err := rr.stores.ExamineAt(ctx, q.peer, upkeep.ExamineRequest{Extent: q.extent, Quick: rr.quick})
+	has, err := rr.stores.ExamineAt(ctx, q.peer, upkeep.ExtentHealthRequest{Extent: q.extent, Quick: rr.quick})
 	if err != nil {
 		rr.away.Store(q.peer, true)
 		return

@@ -21,7 +21,7 @@ type threeDisks struct {
 }
 
 func (s *threeDisks) ExamineAt(
-	_ context.Context, p cluster.PeerID, m upkeep.ExamineRequest,
+	_ context.Context, p cluster.PeerID, m upkeep.ExtentHealthRequest,
 ) (*upkeep.ExamineReply, error) {
 	disk := [2]byte{p[0], m.Extent[0] % 3}
 	if _, busy := s.busy.Swap(disk, true); busy {

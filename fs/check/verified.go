@@ -23,7 +23,7 @@ type replicaKey struct {
 
 // extentExaminer is upkeep.StoreMaintainer.
 type extentExaminer interface {
-	ExamineAt(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error)
+	ExamineAt(context.Context, cluster.PeerID, upkeep.ExtentHealthRequest) (*upkeep.ExamineReply, error)
 }
 
 // verifiedCache remembers the good blocks of replicas during one walk. A peer examines an extent as a whole, and
@@ -31,7 +31,7 @@ type extentExaminer interface {
 type verifiedCache struct {
 	young, old map[replicaKey]blockset.Set // old is dropped when young is full
 	bytes      int                         // of young
-	once       bool                        // see upkeep.ExamineRequest
+	once       bool                        // see upkeep.ExtentHealthRequest
 }
 
 // missingBlocks returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new
@@ -44,7 +44,8 @@ func (v *verifiedCache) missingBlocks(
 	}
 	r := replicaKey{peer, span.Extent}
 	v.forget(r)
-	has, err := examiner.ExamineAt(ctx, peer, upkeep.ExamineRequest{Extent: span.Extent, Quick: quick, Once: v.once})
+	has, err := examiner.ExamineAt(ctx, peer,
+		upkeep.ExtentHealthRequest{Extent: span.Extent, Quick: quick, Once: v.once})
 	if err != nil {
 		return nil, err
 	}

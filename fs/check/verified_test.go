@@ -13,7 +13,9 @@ import (
 // uniformPeers give the same answer about every extent.
 type uniformPeers upkeep.ExamineReply
 
-func (u uniformPeers) ExamineAt(context.Context, cluster.PeerID, upkeep.ExamineRequest) (*upkeep.ExamineReply, error) {
+func (u uniformPeers) ExamineAt(
+	context.Context, cluster.PeerID, upkeep.ExtentHealthRequest,
+) (*upkeep.ExamineReply, error) {
 	return new(upkeep.ExamineReply(u)), nil
 }
 

@@ -18,8 +18,8 @@ import (
 // are therefore never cached beyond the lease (DirBarrierController). For open files, and for files that are mounted
 // somewhere else, the daemon itself drops the attributes just before the lease ends. A frozen daemon cannot do that, so
 // their attributes can then be stale (docs/limits.md). The guard drops the attributes of the open directories that use
-// a cached listing (ListingCache), so a new listing waits for the daemon. It also drops those of marked files, which
-// would last for minutes.
+// a cached listing (KernelListingValidator), so a new listing waits for the daemon. It also drops those of marked
+// files, which would last for minutes.
 
 const (
 	// GuardedValidity is how long a kernel may cache the attributes of files under a guard. Up to release 0.4.0 it also

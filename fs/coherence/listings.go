@@ -11,8 +11,8 @@ import (
 // uses the pages once an empty reply has ended the listing. If the first page is missing, it starts again.
 //
 // The kernel's own check, a comparison of mtimes, is too weak: programs set mtimes back, and the kernel ignores
-// attributes that a notify has overtaken. Two handles can also fill the pages from different states. So ListingCache
-// decides, by these rules:
+// attributes that a notify has overtaken. Two handles can also fill the pages from different states. So
+// KernelListingValidator decides, by these rules:
 //
 //   - At most one open handle of a directory uses the pages. The others ask the daemon.
 //   - An open keeps the pages only if the directory is in the state in which they were filled.
@@ -41,9 +41,9 @@ type DirVersion struct {
 	Lease        uint64 // without a lease, the log may refuse changes that this mount has shown
 }
 
-// ListingCache decides when the kernel may use its cached listings. The zero value works. It is safe for concurrent
-// use.
-type ListingCache struct {
+// KernelListingValidator decides when the kernel may use its cached listings. The zero value works. It is safe for
+// concurrent use.
+type KernelListingValidator struct {
 	mu                sync.Mutex
 	open              map[meta.Ino]*ListingHandle
 	current, previous map[meta.Ino]cachedListingValidity // begun in the current and in the previous period
@@ -59,7 +59,7 @@ type cachedListingValidity struct {
 
 // ListingHandle is the handle that may use the pages of a directory.
 type ListingHandle struct {
-	cache    *ListingCache
+	cache    *KernelListingValidator
 	dir      meta.Ino
 	state    DirVersion // at Open
 	complete bool       // the kernel may answer from the pages
@@ -68,7 +68,7 @@ type ListingHandle struct {
 
 // Claim returns the ListingHandle for a new handle of dir, or nil if another handle has it. Call it before the
 // directory's attributes are read, so that a notify in between is noticed.
-func (l *ListingCache) Claim(dir meta.Ino) *ListingHandle {
+func (l *KernelListingValidator) Claim(dir meta.Ino) *ListingHandle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[dir] != nil {
@@ -83,7 +83,7 @@ func (l *ListingCache) Claim(dir meta.Ino) *ListingHandle {
 
 // Inherit returns the ListingHandle for a handle that an earlier daemon has let use the pages. Call it before any
 // Claim.
-func (l *ListingCache) Inherit(dir meta.Ino) *ListingHandle {
+func (l *KernelListingValidator) Inherit(dir meta.Ino) *ListingHandle {
 	h := l.Claim(dir)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,7 +154,7 @@ func (h *ListingHandle) Close() {
 
 // Changed must precede each notify about the attributes of an inode. If the result is not nil, the notify must drop the
 // pages, too, and Dropped should follow.
-func (l *ListingCache) Changed(ino meta.Ino) *ListingHandle {
+func (l *KernelListingValidator) Changed(ino meta.Ino) *ListingHandle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.open[ino]

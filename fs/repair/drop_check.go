@@ -24,7 +24,7 @@ type PeerStores interface {
 	SuspectAt(p cluster.PeerID, id blockstore.ID)
 	// AllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
 	AllDisks(ctx context.Context, p cluster.PeerID) error
-	// Adopt makes a peer run Healer.Adopt.
+	// Adopt makes a peer run LocalReplicaRepairer.Adopt.
 	Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error
 }
 

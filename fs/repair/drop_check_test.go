@@ -63,7 +63,8 @@ func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtent
 	if err := h.AllDisks(ctx, p); err != nil {
 		return err
 	}
-	return (&repair.Healer{Self: p, Store: h.own(p), Read: h.pool.ReadStored, Intact: h.Intact}).Adopt(ctx, k)
+	return (&repair.LocalReplicaRepairer{Self: p, Store: h.own(p), Read: h.pool.ReadStored, Intact: h.Intact}).Adopt(
+		ctx, k)
 }
 
 // diskAway are holders that lack a disk.

@@ -33,7 +33,7 @@ const (
 	Damaged BadReplicaState = "damaged" // some blocks have no good replica, here or elsewhere
 )
 
-// HealStats is the number of findings of a Healer since it began.
+// HealStats is the number of findings of a LocalReplicaRepairer since it began.
 type HealStats struct {
 	Rotten, Missing, Healed, Retired uint64 // replicas
 	Waiting                          int    // found and not healed yet
@@ -50,12 +50,12 @@ func (s *suspectExtent) noteRot(health blockstore.ExtentHealth) {
 }
 
 // report reports a bad replica once.
-func (h *Healer) report(
+func (lrr *LocalReplicaRepairer) report(
 	s *suspectExtent, pieces []meta.InodeExtentPair, bad blockset.Set, health blockstore.ExtentHealth,
 ) {
-	h.mu.Lock()
+	lrr.mu.Lock()
 	s.noteRot(health)
-	h.mu.Unlock()
+	lrr.mu.Unlock()
 	if s.found != "" {
 		return
 	}
@@ -64,41 +64,41 @@ func (h *Healer) report(
 	if len(bad.Intersect(health.Bad)) > 0 {
 		state = Rotten
 	}
-	h.mu.Lock()
+	lrr.mu.Lock()
 	s.found = state
 	if state == Rotten {
-		h.counts.Rotten++
+		lrr.counts.Rotten++
 	} else {
-		h.counts.Missing++
+		lrr.counts.Missing++
 	}
-	h.mu.Unlock()
-	h.emitFinding(s, state, pieces, bad)
+	lrr.mu.Unlock()
+	lrr.emitFinding(s, state, pieces, bad)
 }
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
 // counts its share of them. The others are on peers that do not answer.
-func (h *Healer) noteUnreadable(s *suspectExtent, e extent.Extent, bad, gone, away blockset.Set) {
-	if h.countedByOthers(e) {
+func (lrr *LocalReplicaRepairer) noteUnreadable(s *suspectExtent, e extent.Extent, bad, gone, away blockset.Set) {
+	if lrr.countedByOthers(e) {
 		gone = nil
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
 	s.lacked = bad
 	s.unreadable = int64(gone.Len())*blockstore.Size/int64(len(e.Holders())) + int64(away.Len())*blockstore.Size
 }
 
 // countedByOthers reports whether e is parity, and the peers of all data shards are there to count their own losses.
-func (h *Healer) countedByOthers(e extent.Extent) bool {
+func (lrr *LocalReplicaRepairer) countedByOthers(e extent.Extent) bool {
 	l := e.Location
 	if !l.IsStriped() || placement.ShardNumber(e.Span.Extent) < int(l.Data) {
 		return false
 	}
-	alive := LivingPeers(h.Members())
+	alive := LivingPeers(lrr.Members())
 	return !slices.ContainsFunc(l.Peers[:l.Data], func(id cluster.PeerID) bool { return !slices.Contains(alive, id) })
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.
-func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.InodeExtentPair, gone blockset.Set) {
+func (lrr *LocalReplicaRepairer) reportDamage(s *suspectExtent, pieces []meta.InodeExtentPair, gone blockset.Set) {
 	var list []BadReplicaEvent
 	for _, k := range pieces {
 		for _, r := range gone.Intersect(blocksOf(k.Extent)) {
@@ -107,21 +107,23 @@ func (h *Healer) reportDamage(s *suspectExtent, pieces []meta.InodeExtentPair, g
 		}
 	}
 
-	h.mu.Lock()
+	lrr.mu.Lock()
 	first := len(s.damaged) == 0
 	s.damaged = list
-	s.goneAt = h.now()
+	s.goneAt = lrr.now()
 	if !slices.Equal(s.gone, gone) {
 		s.gone = gone
 		s.goneSince = s.goneAt
 	}
-	h.mu.Unlock()
+	lrr.mu.Unlock()
 	if first {
-		h.emitFinding(s, Damaged, pieces, gone)
+		lrr.emitFinding(s, Damaged, pieces, gone)
 	}
 }
 
-func (h *Healer) emitFinding(s *suspectExtent, state BadReplicaState, pieces []meta.InodeExtentPair, bad blockset.Set) {
+func (lrr *LocalReplicaRepairer) emitFinding(
+	s *suspectExtent, state BadReplicaState, pieces []meta.InodeExtentPair, bad blockset.Set,
+) {
 	if s.old || (s.recounted && s.found != Rotten) { // there may be millions
 		return
 	}
@@ -135,7 +137,7 @@ func (h *Healer) emitFinding(s *suspectExtent, state BadReplicaState, pieces []m
 		}
 	}
 
-	if h.Log != nil {
+	if lrr.Log != nil {
 		level := slog.LevelWarn
 		switch state {
 		case Healed, Retired:
@@ -143,10 +145,10 @@ func (h *Healer) emitFinding(s *suspectExtent, state BadReplicaState, pieces []m
 		case Damaged:
 			level = slog.LevelError
 		}
-		h.Log.Log(context.Background(), level, "replica: "+string(state),
+		lrr.Log.Log(context.Background(), level, "replica: "+string(state),
 			"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
 	}
-	if h.Told != nil {
-		h.Told(f)
+	if lrr.Told != nil {
+		lrr.Told(f)
 	}
 }

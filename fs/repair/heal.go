@@ -33,24 +33,24 @@ const (
 	walkInterval   = 10 * time.Second // time between two walks over all extents for suspects with an unknown file
 )
 
-// HealableStore is the part of a peer's own store that a Healer uses.
+// HealableStore is the part of a peer's own store that a LocalReplicaRepairer uses.
 type HealableStore interface {
 	blockstore.Store
 	blockstore.Mender
 	Live(context.Context, blockstore.ID) (blockset.Set, error)
 }
 
-// Healer repairs the replicas in a peer's own store. It reads rotten and missing blocks from other replicas and writes
-// them to the store. It trusts no report: it checks every suspect itself, and heals only replicas that this peer should
-// hold according to the newest state.
+// LocalReplicaRepairer repairs the replicas in a peer's own store. It reads rotten and missing blocks from other
+// replicas and writes them to the store. It trusts no report: it checks every suspect itself, and heals only replicas
+// that this peer should hold according to the newest state.
 //
 // An extent never changes, so a healed replica equals the old one. No op is needed, and no other replica is touched.
 // A failure while healing never costs a good block.
 //
-// If this store accepts no more bytes, the Healer cannot repair the replica here. It then checks that it can read
-// another replica completely, and proposes an op that removes this replica from the map. The leader then has a new
-// replica made elsewhere. A shard is rebuilt on another peer instead.
-type Healer struct {
+// If this store accepts no more bytes, the LocalReplicaRepairer cannot repair the replica here. It then checks that it
+// can read another replica completely, and proposes an op that removes this replica from the map. The leader then has a
+// new replica made elsewhere. A shard is rebuilt on another peer instead.
+type LocalReplicaRepairer struct {
 	Self    cluster.PeerID
 	Store   HealableStore
 	Members func() cluster.View
@@ -123,111 +123,111 @@ const (
 )
 
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
-func (h *Healer) Suspect(id blockstore.ID, ino meta.Ino) {
-	h.addSuspect(&suspectExtent{id: id, ino: ino})
+func (lrr *LocalReplicaRepairer) Suspect(id blockstore.ID, ino meta.Ino) {
+	lrr.addSuspect(&suspectExtent{id: id, ino: ino})
 }
 
 // SuspectMissing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts
 // it at once.
-func (h *Healer) SuspectMissing(k meta.InodeExtentPair) {
+func (lrr *LocalReplicaRepairer) SuspectMissing(k meta.InodeExtentPair) {
 	s := newSuspect(k)
 	s.missing = true
 	if k.Ino != meta.Striped {
 		holders := k.Extent.Holders()
-		counting := slices.DeleteFunc(LivingPeers(h.Members()),
+		counting := slices.DeleteFunc(LivingPeers(lrr.Members()),
 			func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
 		s.share = k.Extent.Span.Bytes() / int64(max(1, len(counting)))
 	}
-	h.addSuspect(s)
+	lrr.addSuspect(s)
 }
 
 // IsSuspect reports whether an extent waits for a check or for healing. It may leave out one that the store's index
 // lacks.
-func (h *Healer) IsSuspect(id blockstore.ID) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.suspects[id] != nil || h.overflow.marked.needsRead(id)
+func (lrr *LocalReplicaRepairer) IsSuspect(id blockstore.ID) bool {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	return lrr.suspects[id] != nil || lrr.overflow.marked.needsRead(id)
 }
 
 // RottenBlocks returns the blocks of a rotten extent that were bad at the last try, unless it was reported again since.
-func (h *Healer) RottenBlocks(id blockstore.ID) blockset.Set {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if s := h.suspects[id]; s != nil && s.rotten {
+func (lrr *LocalReplicaRepairer) RottenBlocks(id blockstore.ID) blockset.Set {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	if s := lrr.suspects[id]; s != nil && s.rotten {
 		return s.lacked
 	}
 	return nil
 }
 
 // LostBlocks returns the blocks of an extent that were bad everywhere at two tries, at least minGap apart.
-func (h *Healer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if s := h.suspects[id]; s != nil && s.goneAt.Sub(s.goneSince) >= minGap {
+func (lrr *LocalReplicaRepairer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	if s := lrr.suspects[id]; s != nil && s.goneAt.Sub(s.goneSince) >= minGap {
 		return s.gone
 	}
 	return nil
 }
 
-func (h *Healer) addSuspect(s *suspectExtent) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.initLocked()
-	if known := h.suspects[s.id]; known != nil {
+func (lrr *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	lrr.initLocked()
+	if known := lrr.suspects[s.id]; known != nil {
 		if !s.missing {
 			known.lacked = nil
 		}
 		return
 	}
 
-	n := len(h.suspects)
+	n := len(lrr.suspects)
 
 	// Missing extents may come in millions, so they leave room in the table for other reports.
-	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || h.overflow.marked.isCounted(s.id))) {
-		h.spillLocked(s)
+	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || lrr.overflow.marked.isCounted(s.id))) {
+		lrr.spillLocked(s)
 		return
 	}
 
-	s.due = h.now()
-	h.suspects[s.id] = s
-	clock.Wake(h.kick)
+	s.due = lrr.now()
+	lrr.suspects[s.id] = s
+	clock.Wake(lrr.kick)
 }
 
 // Retry makes all suspects due, because a peer that may have their blocks is back.
-func (h *Healer) Retry() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.initLocked()
-	for _, s := range h.suspects {
-		s.due = h.now()
+func (lrr *LocalReplicaRepairer) Retry() {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	lrr.initLocked()
+	for _, s := range lrr.suspects {
+		s.due = lrr.now()
 	}
-	h.overflow.changed = h.overflow.marked != nil
-	h.fullUntil = time.Time{}
-	clock.Wake(h.kick)
+	lrr.overflow.changed = lrr.overflow.marked != nil
+	lrr.fullUntil = time.Time{}
+	clock.Wake(lrr.kick)
 }
 
-func (h *Healer) initLocked() {
-	if h.kick == nil {
-		h.kick = make(chan struct{}, 1)
-		h.suspects = map[blockstore.ID]*suspectExtent{}
+func (lrr *LocalReplicaRepairer) initLocked() {
+	if lrr.kick == nil {
+		lrr.kick = make(chan struct{}, 1)
+		lrr.suspects = map[blockstore.ID]*suspectExtent{}
 	}
 }
 
-func (h *Healer) now() time.Time {
-	if h.Now == nil {
+func (lrr *LocalReplicaRepairer) now() time.Time {
+	if lrr.Now == nil {
 		return time.Now()
 	}
-	return h.Now()
+	return lrr.Now()
 }
 
 // Stats returns the current numbers.
-func (h *Healer) Stats() HealStats {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	c := h.counts
-	sum := h.overflow.count
-	for _, s := range h.suspects {
-		if !h.overflow.marked.has(s.id, s.mark()) {
+func (lrr *LocalReplicaRepairer) Stats() HealStats {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	c := lrr.counts
+	sum := lrr.overflow.count
+	for _, s := range lrr.suspects {
+		if !lrr.overflow.marked.has(s.id, s.mark()) {
 			sum.add(s)
 		}
 	}
@@ -238,15 +238,15 @@ func (h *Healer) Stats() HealStats {
 }
 
 // Pending returns the number of extents that wait for their first check, or for another try that may succeed.
-func (h *Healer) Pending() (n int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	overflow := &h.overflow
+func (lrr *LocalReplicaRepairer) Pending() (n int) {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	overflow := &lrr.overflow
 	n = overflow.count.waiting - overflow.count.damaged
 	if (overflow.marked != nil && overflow.changed) || (overflow.walk != nil && overflow.walk.changed) {
 		n = max(n, 1) // unchecked reports are not counted
 	}
-	for _, s := range h.suspects {
+	for _, s := range lrr.suspects {
 		if len(s.damaged) == 0 {
 			n++
 		}
@@ -255,32 +255,32 @@ func (h *Healer) Pending() (n int) {
 }
 
 // Run heals until ctx ends.
-func (h *Healer) Run(ctx context.Context) error {
-	h.mu.Lock()
-	h.initLocked()
-	h.mu.Unlock()
+func (lrr *LocalReplicaRepairer) Run(ctx context.Context) error {
+	lrr.mu.Lock()
+	lrr.initLocked()
+	lrr.mu.Unlock()
 
-	after := h.After
+	after := lrr.After
 	if after == nil {
 		after = time.After
 	}
 
 	for ctx.Err() == nil {
-		list, wait := h.dueSuspects()
+		list, wait := lrr.dueSuspects()
 		if len(list) > 0 {
-			if err := h.healSuspects(ctx, list, h.recordOutcome); err != nil {
+			if err := lrr.healSuspects(ctx, list, lrr.recordOutcome); err != nil {
 				for _, s := range list {
-					h.recordOutcome(s, retryLater, err)
+					lrr.recordOutcome(s, retryLater, err)
 				}
 			}
 		}
 
-		if w, recountWait := h.recountDue(); w != nil {
-			h.advanceRecount(ctx, w)
+		if w, recountWait := lrr.recountDue(); w != nil {
+			lrr.advanceRecount(ctx, w)
 		} else if len(list) == 0 {
 			select {
 			case <-ctx.Done():
-			case <-h.kick:
+			case <-lrr.kick:
 			case <-after(min(wait, recountWait)):
 			}
 		}
@@ -290,13 +290,13 @@ func (h *Healer) Run(ctx context.Context) error {
 
 // dueSuspects returns the suspects that are due, at most a batch, and otherwise how long until one is. New reports and
 // rot get half of the batch, because after a large loss thousands of others are due all the time.
-func (h *Healer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
-	now := h.now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (lrr *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
+	now := lrr.now()
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
 	wait = time.Minute
 	var urgent []*suspectExtent
-	for _, s := range h.suspects {
+	for _, s := range lrr.suspects {
 		if left := s.due.Sub(now); left > 0 {
 			wait = min(wait, left)
 		} else if (s.rotten || (s.tries == 0 && !s.missing)) && len(urgent) < healBatch/2 {
@@ -309,14 +309,14 @@ func (h *Healer) dueSuspects() (list []*suspectExtent, wait time.Duration) {
 }
 
 // healSuspects checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
-func (h *Healer) healSuspects(
+func (lrr *LocalReplicaRepairer) healSuspects(
 	ctx context.Context, list []*suspectExtent, settle func(*suspectExtent, healOutcome, error),
 ) error {
 	healths := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
-	ForEach(len(list), func(i int) { healths[i], errs[i] = h.examine(ctx, list[i]) })
+	ForEach(len(list), func(i int) { healths[i], errs[i] = lrr.examine(ctx, list[i]) })
 
-	v, err := h.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
+	v, err := lrr.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
 		return err
 	}
@@ -324,12 +324,12 @@ func (h *Healer) healSuspects(
 
 	for i, s := range list {
 		if errs[i] == nil {
-			h.noteCondition(s, healths[i])
+			lrr.noteCondition(s, healths[i])
 		}
 	}
 
-	h.findFiles(v, list, healths)
-	if err := h.locate(v, list, healths); err != nil {
+	lrr.findFiles(v, list, healths)
+	if err := lrr.locate(v, list, healths); err != nil {
 		return err
 	}
 
@@ -337,7 +337,7 @@ func (h *Healer) healSuspects(
 		outcome := retryLater
 		err := errs[i]
 		if err == nil {
-			outcome, err = h.healSuspect(ctx, v, list[i], healths[i])
+			outcome, err = lrr.healSuspect(ctx, v, list[i], healths[i])
 		}
 		if ctx.Err() == nil {
 			settle(list[i], outcome, err)
@@ -347,32 +347,32 @@ func (h *Healer) healSuspects(
 }
 
 // examine reads a suspect, unless it was only missing and has come back with its disk.
-func (h *Healer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
-	h.mu.Lock()
+func (lrr *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
+	lrr.mu.Lock()
 	lacked := s.lacked
-	h.mu.Unlock()
+	lrr.mu.Unlock()
 	if len(lacked) > 0 && !s.rotten {
-		if live, err := h.Store.Live(ctx, s.id); err == nil && len(lacked.Minus(live)) == 0 {
+		if live, err := lrr.Store.Live(ctx, s.id); err == nil && len(lacked.Minus(live)) == 0 {
 			s.ino = noFile
 			return blockstore.ExtentHealth{Live: live}, nil
 		}
 	}
-	return h.Store.Examine(ctx, s.id)
+	return lrr.Store.Examine(ctx, s.id)
 }
 
 // noteCondition records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
 // all of these again.
-func (h *Healer) noteCondition(s *suspectExtent, health blockstore.ExtentHealth) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (lrr *LocalReplicaRepairer) noteCondition(s *suspectExtent, health blockstore.ExtentHealth) {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
 	s.noteRot(health)
 	if s.recounted || s.found != "" {
 		return
 	}
-	if marked := h.overflow.marked; len(health.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
+	if marked := lrr.overflow.marked; len(health.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
 		s.missing = true
 		s.ino = noFile
-		h.spillLocked(s)
+		lrr.spillLocked(s)
 	} else if s.rotten && marked.has(s.id, markRotten) {
 		s.found = Rotten // it is not reported again
 	}
@@ -380,7 +380,9 @@ func (h *Healer) noteCondition(s *suspectExtent, health blockstore.ExtentHealth)
 
 // findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
 // all maps.
-func (h *Healer) findFiles(v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth) {
+func (lrr *LocalReplicaRepairer) findFiles(
+	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
+) {
 	unplaced := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {
 		if s.ino == 0 && healths[i].Noted {
@@ -391,24 +393,24 @@ func (h *Healer) findFiles(v *meta.MaintenanceQueryView, list []*suspectExtent, 
 		}
 	}
 
-	now := h.now()
-	if len(unplaced) == 0 || now.Sub(h.lastWalk) < walkInterval {
+	now := lrr.now()
+	if len(unplaced) == 0 || now.Sub(lrr.lastWalk) < walkInterval {
 		return
 	}
 
-	h.mu.Lock()
-	for id, s := range h.suspects { // one walk for all, including earlier suspects without a note
+	lrr.mu.Lock()
+	for id, s := range lrr.suspects { // one walk for all, including earlier suspects without a note
 		if s.ino == 0 && s.tries > 0 {
 			unplaced[id] = s
 		}
 	}
-	h.mu.Unlock()
+	lrr.mu.Unlock()
 
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		var found []meta.InodeExtentPair
 		var err error
-		if found, pos, done, err = v.Replicas(h.Self, pos, WalkStep); err != nil {
+		if found, pos, done, err = v.Replicas(lrr.Self, pos, WalkStep); err != nil {
 			return
 		}
 		for _, k := range found {
@@ -424,7 +426,7 @@ func (h *Healer) findFiles(v *meta.MaintenanceQueryView, list []*suspectExtent, 
 		}
 	}
 
-	h.lastWalk = h.now()
+	lrr.lastWalk = lrr.now()
 	for _, s := range unplaced {
 		if s.ino == 0 {
 			s.ino = noFile
@@ -436,12 +438,12 @@ func (h *Healer) findFiles(v *meta.MaintenanceQueryView, list []*suspectExtent, 
 const noFile = meta.Ino(1<<64 - 1)
 
 // recordOutcome records the result of a check.
-func (h *Healer) recordOutcome(s *suspectExtent, outcome healOutcome, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.countOutcomeLocked(outcome) {
-		h.overflow.changed = h.overflow.changed || (s.ino != noFile && h.overflow.marked.isCounted(s.id))
-		delete(h.suspects, s.id)
+func (lrr *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOutcome, err error) {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	if lrr.countOutcomeLocked(outcome) {
+		lrr.overflow.changed = lrr.overflow.changed || (s.ino != noFile && lrr.overflow.marked.isCounted(s.id))
+		delete(lrr.suspects, s.id)
 		return
 	}
 
@@ -450,25 +452,25 @@ func (h *Healer) recordOutcome(s *suspectExtent, outcome healOutcome, err error)
 		wait = walkInterval
 	}
 	s.tries++
-	s.due = h.now().Add(wait)
-	if err != nil && h.Log != nil {
-		h.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
+	s.due = lrr.now().Add(wait)
+	if err != nil && lrr.Log != nil {
+		lrr.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
 	}
 
 	// A suspect that stays bad makes room for new reports. The recounts keep trying to heal it.
-	if (!s.rotten || s.tries > rottenTries) && unhealedMax.Full(len(h.suspects)-1) {
-		delete(h.suspects, s.id)
-		h.spillLocked(s)
+	if (!s.rotten || s.tries > rottenTries) && unhealedMax.Full(len(lrr.suspects)-1) {
+		delete(lrr.suspects, s.id)
+		lrr.spillLocked(s)
 	}
 }
 
 // countOutcomeLocked counts an outcome, and reports whether its suspect needs no further try.
-func (h *Healer) countOutcomeLocked(o healOutcome) bool {
+func (lrr *LocalReplicaRepairer) countOutcomeLocked(o healOutcome) bool {
 	switch o {
 	case mended:
-		h.counts.Healed++
+		lrr.counts.Healed++
 	case retired:
-		h.counts.Retired++
+		lrr.counts.Retired++
 	}
 	return o == mended || o == retired || o == dismissed
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // healSuspect heals one suspect as far as possible. health is its condition from before v.
-func (h *Healer) healSuspect(
+func (lrr *LocalReplicaRepairer) healSuspect(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (healOutcome, error) {
 	switch s.ino {
@@ -26,13 +26,13 @@ func (h *Healer) healSuspect(
 		return dismissed, nil
 	}
 
-	if waits, err := h.awaitsLogged(v, s); err != nil {
+	if waits, err := lrr.awaitsLogged(v, s); err != nil {
 		return retryLater, err
 	} else if waits && len(health.Bad) == 0 {
 		return dismissed, nil // the RaftLogExtentFlusher will put it
 	}
 
-	pieces, own, err := h.expectedPieces(v, s, health)
+	pieces, own, err := lrr.expectedPieces(v, s, health)
 	if err != nil {
 		return retryLater, err
 	}
@@ -42,10 +42,10 @@ func (h *Healer) healSuspect(
 	}
 
 	if len(lackingBlocks(pieces, health)) == 0 {
-		return h.dismiss(s), nil
+		return lrr.dismiss(s), nil
 	}
 
-	if partial, err := h.mayBePartial(v, s, health, pieces[0]); err != nil {
+	if partial, err := lrr.mayBePartial(v, s, health, pieces[0]); err != nil {
 		return retryLater, err
 	} else if partial {
 		s.ino = 0
@@ -53,41 +53,41 @@ func (h *Healer) healSuspect(
 	}
 
 	// Examine the replica again, because a copy may have arrived between the first check and the view.
-	if health, err = h.Store.Examine(ctx, s.id); err != nil {
+	if health, err = lrr.Store.Examine(ctx, s.id); err != nil {
 		return retryLater, err
 	}
 	bad := lackingBlocks(pieces, health)
 	if len(bad) == 0 {
-		return h.dismiss(s), nil
+		return lrr.dismiss(s), nil
 	}
 
-	h.report(s, pieces, bad, health)
-	if len(health.Live) == 0 && h.isRebuildUseless(ctx, pieces[0].Extent) {
-		h.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
-		return h.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
+	lrr.report(s, pieces, bad, health)
+	if len(health.Live) == 0 && lrr.isRebuildUseless(ctx, pieces[0].Extent) {
+		lrr.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
+		return lrr.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
 	}
 
-	got, gone, err := h.fetchBlocks(ctx, pieces, bad)
-	h.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
+	got, gone, err := lrr.fetchBlocks(ctx, pieces, bad)
+	lrr.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
 	if err != nil && len(got.set) == 0 {
 		return retryLater, err
 	}
 
 	if len(got.set) > 0 {
-		mendErr := h.Store.Mend(ctx, got.patch(s, pieces, health))
+		mendErr := lrr.Store.Mend(ctx, got.patch(s, pieces, health))
 
 		// This store takes no more bytes. Its replica is given up only if the others have every block.
 		switch fault.KindOf(mendErr) {
 		case fault.NoSpace, fault.ReadOnly:
 			if mendErr != nil && len(gone) == 0 && err == nil {
-				h.noteRefusal()
-				return h.retireReplica(ctx, v, s, pieces)
+				lrr.noteRefusal()
+				return lrr.retireReplica(ctx, v, s, pieces)
 			}
 		}
 		if mendErr != nil {
 			return retryLater, mendErr
 		}
-		if err := h.deleteFreedBlocks(ctx, s, got.set); err != nil {
+		if err := lrr.deleteFreedBlocks(ctx, s, got.set); err != nil {
 			return retryLater, err
 		}
 	}
@@ -96,29 +96,29 @@ func (h *Healer) healSuspect(
 	case err != nil:
 		return retryLater, err
 	case len(gone) > 0:
-		h.reportDamage(s, pieces, gone)
-		return damaged, h.renewFarState(ctx, v, s, pieces)
+		lrr.reportDamage(s, pieces, gone)
+		return damaged, lrr.renewFarState(ctx, v, s, pieces)
 	}
-	h.emitFinding(s, Healed, pieces, bad)
+	lrr.emitFinding(s, Healed, pieces, bad)
 	return mended, nil
 }
 
-func (h *Healer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
-	h.reading.Lock()
-	defer h.reading.Unlock()
-	return v.Awaits(s.id, h.Self)
+func (lrr *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
+	lrr.reading.Lock()
+	defer lrr.reading.Unlock()
+	return v.Awaits(s.id, lrr.Self)
 }
 
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
-func (h *Healer) mayBePartial(
+func (lrr *LocalReplicaRepairer) mayBePartial(
 	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.InodeExtentPair,
 ) (bool, error) {
 	if l := piece.Extent.Location; health.Noted || s.searched || l.IsSealed() || l.IsStriped() {
 		return false, nil
 	}
-	h.reading.Lock()
-	defer h.reading.Unlock()
+	lrr.reading.Lock()
+	defer lrr.reading.Unlock()
 	return isShared(v, piece)
 }
 
@@ -132,39 +132,39 @@ func isShared(v *meta.MaintenanceQueryView, k meta.InodeExtentPair) (bool, error
 
 // dismiss returns the outcome for a suspect without missing blocks. It may have been overwritten or healed in another
 // way.
-func (h *Healer) dismiss(s *suspectExtent) healOutcome {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (lrr *LocalReplicaRepairer) dismiss(s *suspectExtent) healOutcome {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
 	s.damaged = nil
 	return dismissed
 }
 
 // expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
 // share it. The second result is the number of parts for the suspect's file.
-func (h *Healer) expectedPieces(
+func (lrr *LocalReplicaRepairer) expectedPieces(
 	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (all []meta.InodeExtentPair, own int, err error) {
-	h.reading.Lock() // several suspects are healed at once with one view
-	defer h.reading.Unlock()
-	list, err := h.ownPieces(v, s)
+	lrr.reading.Lock() // several suspects are healed at once with one view
+	defer lrr.reading.Unlock()
+	list, err := lrr.ownPieces(v, s)
 	if err != nil {
 		return nil, 0, err
 	}
 	shared, err := v.Shared(s.id)
-	return append(list, h.sharedPieces(s, health, shared, list)...), len(list), err
+	return append(list, lrr.sharedPieces(s, health, shared, list)...), len(list), err
 }
 
 // sharedPieces returns the parts of an extent that this peer should hold only for other files than the suspect's. list
 // has the parts for that file. The other files are unknown, so the pieces get the offset for which the extent was first
 // written.
-func (h *Healer) sharedPieces(
+func (lrr *LocalReplicaRepairer) sharedPieces(
 	s *suspectExtent, health blockstore.ExtentHealth, shared []meta.PeerBlocks, list []meta.InodeExtentPair,
 ) (
 	more []meta.InodeExtentPair,
 ) {
 	var wanted blockset.Set
 	for _, x := range shared {
-		if x.Peer == h.Self {
+		if x.Peer == lrr.Self {
 			wanted = x.Blocks
 		}
 	}
@@ -219,13 +219,15 @@ func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Ru
 }
 
 // ownPieces returns this peer's parts of a suspect that was located in v.
-func (h *Healer) ownPieces(v *meta.MaintenanceQueryView, s *suspectExtent) ([]meta.InodeExtentPair, error) {
+func (lrr *LocalReplicaRepairer) ownPieces(
+	v *meta.MaintenanceQueryView, s *suspectExtent,
+) ([]meta.InodeExtentPair, error) {
 	shard, isShard, err := v.Stripe(s.id)
 	if err != nil {
 		return nil, err
 	}
 	if isShard { // other shards are rebuilt from all of it, whatever files name
-		if e, has := shard.ShardOn(placement.ShardNumber(s.id), h.Self); has {
+		if e, has := shard.ShardOn(placement.ShardNumber(s.id), lrr.Self); has {
 			return []meta.InodeExtentPair{{Ino: meta.Striped, Extent: e}}, nil
 		}
 		return nil, nil
@@ -233,7 +235,9 @@ func (h *Healer) ownPieces(v *meta.MaintenanceQueryView, s *suspectExtent) ([]me
 	if s.ino == meta.Striped {
 		return nil, nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.InodeExtentPair) bool { return !h.holds(k) }), nil
+	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.InodeExtentPair) bool {
+		return !lrr.holds(k)
+	}), nil
 }
 
 func coveredBlocks(list []meta.InodeExtentPair) uint32 {
@@ -302,17 +306,17 @@ func (g *fetchedBlocks) patch(
 
 // fetchBlocks reads the bad blocks from other replicas. The second result has the blocks without any good replica. err
 // says why further blocks could not be read now.
-func (h *Healer) fetchBlocks(
+func (lrr *LocalReplicaRepairer) fetchBlocks(
 	ctx context.Context, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) (fetched fetchedBlocks, gone blockset.Set, err error) {
 	for _, k := range pieces {
-		l := h.withoutSelf(k.Extent.Location)
+		l := lrr.withoutSelf(k.Extent.Location)
 		for _, r := range blocksToMend(bad, k.Extent).Minus(fetched.set).Minus(gone) {
 			if len(l.Peers) == 0 {
 				gone = gone.Add(r)
 				continue
 			}
-			lost, fetchErr := h.fetchRemains(ctx, k.Extent, l, r, &fetched)
+			lost, fetchErr := lrr.fetchRemains(ctx, k.Extent, l, r, &fetched)
 			gone = gone.Union(lost)
 			if fetchErr != nil {
 				err = fetchErr
@@ -324,8 +328,8 @@ func (h *Healer) fetchBlocks(
 
 // withoutSelf returns l without this peer: the other replicas, or the shards from which this peer's shard can be
 // rebuilt.
-func (h *Healer) withoutSelf(l placement.ExtentLocation) placement.ExtentLocation {
-	return withoutPeers(l, func(id cluster.PeerID) bool { return id == h.Self })
+func (lrr *LocalReplicaRepairer) withoutSelf(l placement.ExtentLocation) placement.ExtentLocation {
+	return withoutPeers(l, func(id cluster.PeerID) bool { return id == lrr.Self })
 }
 
 // withoutPeers returns l without some peers. The shards of a stripe keep their numbers.
@@ -384,8 +388,8 @@ func fetchRun(
 
 // deleteFreedBlocks deletes blocks that were healed although they had been freed meanwhile. Nobody else would delete
 // them again.
-func (h *Healer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set blockset.Set) error {
-	v, err := h.Latest(ctx)
+func (lrr *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set blockset.Set) error {
+	v, err := lrr.Latest(ctx)
 	if err != nil {
 		return err
 	}
@@ -399,7 +403,7 @@ func (h *Healer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set bl
 		if err != nil {
 			return err
 		}
-		pieces, _, err := h.expectedPieces(v, s, blockstore.ExtentHealth{})
+		pieces, _, err := lrr.expectedPieces(v, s, blockstore.ExtentHealth{})
 		for _, k := range pieces {
 			set = set.Minus(blocksOf(k.Extent))
 		}
@@ -412,66 +416,66 @@ func (h *Healer) deleteFreedBlocks(ctx context.Context, s *suspectExtent, set bl
 	for _, r := range set {
 		freed = append(freed, blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First})
 	}
-	return h.Store.Delete(ctx, freed...)
+	return lrr.Store.Delete(ctx, freed...)
 }
 
 // retireReplica removes this peer from the locations of the pieces, including those of other files. Before that it
 // reads every block from another peer. A shard moves to another peer.
-func (h *Healer) retireReplica(
+func (lrr *LocalReplicaRepairer) retireReplica(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (healOutcome, error) {
-	if pieces[0].Extent.Location.HasFarCopy(s.id, h.Self) {
+	if pieces[0].Extent.Location.HasFarCopy(s.id, lrr.Self) {
 		return retryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
 	}
 
 	if pieces[0].Extent.Location.IsStriped() {
-		if err := h.MoveShard(ctx, pieces[0].Extent); err != nil {
+		if err := lrr.MoveShard(ctx, pieces[0].Extent); err != nil {
 			return retryLater, err // readers rebuild the shard meanwhile
 		}
-		h.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
+		lrr.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
 		return retired, nil
 	}
 
-	allPieces, err := h.allPieces(v, s.id, pieces)
+	allPieces, err := lrr.allPieces(v, s.id, pieces)
 	if err != nil {
 		return retryLater, err
 	}
 
 	for _, k := range allPieces {
-		l := h.withoutSelf(k.Extent.Location)
+		l := lrr.withoutSelf(k.Extent.Location)
 		span := l.StoredSpan(k.Extent.Span)
-		if err := h.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
+		if err := lrr.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
 			return retryLater, err
 		}
-		if err := withdrawHolder(ctx, h.Propose, h.Self, k); err != nil {
+		if err := withdrawHolder(ctx, lrr.Propose, lrr.Self, k); err != nil {
 			return retryLater, err
 		}
 	}
 
-	h.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
+	lrr.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
 	return retired, nil
 }
 
 // allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
-func (h *Healer) allPieces(
+func (lrr *LocalReplicaRepairer) allPieces(
 	v *meta.MaintenanceQueryView, id blockstore.ID, pieces []meta.InodeExtentPair,
 ) ([]meta.InodeExtentPair, error) {
-	h.reading.Lock()
-	defer h.reading.Unlock()
+	lrr.reading.Lock()
+	defer lrr.reading.Unlock()
 	if shared, err := v.Shared(id); err != nil || len(shared) == 0 {
 		return pieces, err
 	}
-	return h.piecesInAllMaps(v, id)
+	return lrr.piecesInAllMaps(v, id)
 }
 
 // piecesInAllMaps returns the same by a walk over all maps.
-func (h *Healer) piecesInAllMaps(
+func (lrr *LocalReplicaRepairer) piecesInAllMaps(
 	v *meta.MaintenanceQueryView, id blockstore.ID,
 ) (list []meta.InodeExtentPair, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		var found []meta.InodeExtentPair
-		if found, pos, done, err = v.Replicas(h.Self, pos, WalkStep); err != nil {
+		if found, pos, done, err = v.Replicas(lrr.Self, pos, WalkStep); err != nil {
 			return nil, err
 		}
 		for _, k := range found {

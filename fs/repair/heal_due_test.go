@@ -7,7 +7,7 @@ import (
 )
 
 func TestNewReportPassesALargeLoss(t *testing.T) {
-	var h Healer
+	var h LocalReplicaRepairer
 	for i := range 4000 {
 		h.addSuspect(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, missing: true})
 	}

@@ -13,26 +13,27 @@ const renewAfter = 5 * time.Second
 
 // renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
 // ends that damage: no peer has the blocks, and no file is left that people could delete.
-func (h *Healer) renewFarState(
+func (lrr *LocalReplicaRepairer) renewFarState(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) error {
-	due, err := h.spoilsFarState(v, s, pieces)
+	due, err := lrr.spoilsFarState(v, s, pieces)
 	if due && err == nil {
-		_, err = h.Propose(ctx, meta.RequestFarSiteSnapshot{})
+		_, err = lrr.Propose(ctx, meta.RequestFarSiteSnapshot{})
 	}
 	return err
 }
 
-func (h *Healer) spoilsFarState(
+func (lrr *LocalReplicaRepairer) spoilsFarState(
 	v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (bool, error) {
-	lost := h.LostBlocks(s.id, renewAfter)
-	if s.old && h.now().Sub(h.overflow.ended) >= renewAfter && h.overflow.tries > 0 { // the last recount had it too
+	lost := lrr.LostBlocks(s.id, renewAfter)
+	// The last recount had it too.
+	if s.old && lrr.now().Sub(lrr.overflow.ended) >= renewAfter && lrr.overflow.tries > 0 {
 		lost = s.gone
 	}
 
-	h.reading.Lock()
-	defer h.reading.Unlock()
+	lrr.reading.Lock()
+	defer lrr.reading.Unlock()
 	if f, err := v.FarStates(); err != nil || len(f.List) != 1 || f.Wanted || f.Current {
 		return false, err // there is none, or the next one is on its way or would be the same
 	}

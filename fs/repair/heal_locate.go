@@ -29,7 +29,9 @@ func isWhole(k meta.InodeExtentPair) bool {
 //
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
-func (h *Healer) locate(v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth) error {
+func (lrr *LocalReplicaRepairer) locate(
+	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
+) error {
 	wanted := map[meta.Ino]map[blockstore.ID][]meta.InodeExtentPair{}
 	live := map[*suspectExtent]meta.Ino{}
 	for i, s := range list {
@@ -63,7 +65,7 @@ func (h *Healer) locate(v *meta.MaintenanceQueryView, list []*suspectExtent, hea
 	}
 
 	for s, ino := range live {
-		if slices.ContainsFunc(wanted[ino][s.id], h.holds) {
+		if slices.ContainsFunc(wanted[ino][s.id], lrr.holds) {
 			s.ino = ino
 		}
 		s.located = s.ino
@@ -72,8 +74,8 @@ func (h *Healer) locate(v *meta.MaintenanceQueryView, list []*suspectExtent, hea
 	return nil
 }
 
-func (h *Healer) holds(k meta.InodeExtentPair) bool {
-	return slices.Contains(k.Extent.Location.Peers, h.Self)
+func (lrr *LocalReplicaRepairer) holds(k meta.InodeExtentPair) bool {
+	return slices.Contains(k.Extent.Location.Peers, lrr.Self)
 }
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.

@@ -6,7 +6,7 @@ import (
 	"dfs/blockstore"
 )
 
-// An extentSuspicionReason says why a Healer must look at an extent that is not in its table.
+// An extentSuspicionReason says why a LocalReplicaRepairer must look at an extent that is not in its table.
 type extentSuspicionReason byte
 
 const (

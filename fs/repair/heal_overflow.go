@@ -18,9 +18,9 @@ const (
 	recountPauseMax   = 6 * time.Hour // the longest such pause
 )
 
-// healQueueOverflow stands for the suspects that have no room in a Healer's table. They are marked and counted, in
-// memory of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces marks and
-// counts.
+// healQueueOverflow stands for the suspects that have no room in a LocalReplicaRepairer's table. They are marked and
+// counted, in memory of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces
+// marks and counts.
 type healQueueOverflow struct {
 	marked  suspectBloomFilter
 	count   badReplicaCounts
@@ -79,8 +79,8 @@ func (s *suspectExtent) mark() extentSuspicionReason {
 }
 
 // spillLocked leaves a suspect to the recounts.
-func (h *Healer) spillLocked(s *suspectExtent) {
-	overflow := &h.overflow
+func (lrr *LocalReplicaRepairer) spillLocked(s *suspectExtent) {
+	overflow := &lrr.overflow
 	if overflow.walk != nil {
 		overflow.walk.late.add(s.id, s.mark())
 	}
@@ -90,7 +90,7 @@ func (h *Healer) spillLocked(s *suspectExtent) {
 
 	if !overflow.marked.isCounted(s.id) {
 		if s.missing && s.found == "" { // its first try may be an hour away
-			h.counts.Missing++
+			lrr.counts.Missing++
 			s.unreadable = s.share
 		}
 		overflow.count.add(s)
@@ -99,16 +99,16 @@ func (h *Healer) spillLocked(s *suspectExtent) {
 	overflow.marked.add(s.id, s.mark())
 	if !overflow.changed {
 		overflow.changed = true
-		clock.Wake(h.kick)
+		clock.Wake(lrr.kick)
 	}
 }
 
 // recountDue returns the recount that has work now, or else the time until there may be one.
-func (h *Healer) recountDue() (*overflowHealPass, time.Duration) {
-	now := h.now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	overflow := &h.overflow
+func (lrr *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration) {
+	now := lrr.now()
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	overflow := &lrr.overflow
 	if overflow.marked == nil {
 		return nil, healRetryMax
 	}
@@ -133,38 +133,38 @@ func (h *Healer) recountDue() (*overflowHealPass, time.Duration) {
 }
 
 // advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
-func (h *Healer) advanceRecount(ctx context.Context, w *overflowHealPass) {
+func (lrr *LocalReplicaRepairer) advanceRecount(ctx context.Context, w *overflowHealPass) {
 	var err error
 	switch n := min(len(w.queue), healBatch); {
 	case n > 0:
-		err = h.healSuspects(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) {
-			h.recordRecountOutcome(w, s, o)
+		err = lrr.healSuspects(ctx, w.queue[:n], func(s *suspectExtent, o healOutcome, _ error) {
+			lrr.recordRecountOutcome(w, s, o)
 		})
 		if err == nil {
 			w.queue = w.queue[n:]
 		}
 	case !w.done:
-		err = h.queueMarked(ctx, w)
+		err = lrr.queueMarked(ctx, w)
 	default:
-		h.endRecount(w)
+		lrr.endRecount(w)
 	}
 
 	if err != nil {
-		w.resume = h.now().Add(healRetryFirst)
-		if h.Log != nil {
-			h.Log.Debug("the recount of bad replicas is interrupted", "err", err)
+		w.resume = lrr.now().Add(healRetryFirst)
+		if lrr.Log != nil {
+			lrr.Log.Debug("the recount of bad replicas is interrupted", "err", err)
 		}
 	}
 }
 
 // queueMarked makes suspects of the marked extents among the next records.
-func (h *Healer) queueMarked(ctx context.Context, w *overflowHealPass) error {
-	v, err := h.Latest(ctx)
+func (lrr *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHealPass) error {
+	v, err := lrr.Latest(ctx)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	found, next, done, err := v.Replicas(h.Self, w.pos, recountStep.Max())
+	found, next, done, err := v.Replicas(lrr.Self, w.pos, recountStep.Max())
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *overflowHealPass) error {
 
 	var queue []*suspectExtent
 	queueIndex := map[blockstore.ID]int{}
-	for i, s := range h.filterMarked(ctx, v, w, found) {
+	for i, s := range lrr.filterMarked(ctx, v, w, found) {
 		if s == nil {
 			continue
 		}
@@ -184,7 +184,7 @@ func (h *Healer) queueMarked(ctx context.Context, w *overflowHealPass) error {
 		}
 	}
 
-	if err = h.locate(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
+	if err = lrr.locate(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
 		w.queue = queue
 		w.pos = next
 		w.done = done
@@ -194,14 +194,14 @@ func (h *Healer) queueMarked(ctx context.Context, w *overflowHealPass) error {
 
 // filterMarked returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a
 // disk that has returned costs little. It leaves missing pieces that another peer has to the survey.
-func (h *Healer) filterMarked(
+func (lrr *LocalReplicaRepairer) filterMarked(
 	ctx context.Context, v *meta.MaintenanceQueryView, w *overflowHealPass, pieces []meta.InodeExtentPair,
 ) []*suspectExtent {
 	list := make([]*suspectExtent, len(pieces))
 	elsewhere := make([]bool, len(pieces))
 	var marked []int
 	for i, k := range pieces {
-		s, seen := h.markedSuspect(w, k)
+		s, seen := lrr.markedSuspect(w, k)
 		if seen && isWhole(k) { // the filter errs, unless a second record names the extent
 			counted, err := isShared(v, k)
 			seen = counted || err != nil
@@ -215,12 +215,12 @@ func (h *Healer) filterMarked(
 		i := marked[n]
 		s := list[i]
 		e := pieces[i].Extent
-		live, err := h.Store.Live(ctx, s.id)
+		live, err := lrr.Store.Live(ctx, s.id)
 		if err != nil || s.found == Rotten || (s.rotten && len(live) > 0) {
 			return
 		}
 		lacking := len(blocksOf(e).Minus(live)) > 0
-		elsewhere[i] = lacking && len(e.Holders()) > 1 && h.Elsewhere != nil && h.Elsewhere(ctx, e)
+		elsewhere[i] = lacking && len(e.Holders()) > 1 && lrr.Elsewhere != nil && lrr.Elsewhere(ctx, e)
 		if !lacking || elsewhere[i] {
 			list[i] = nil
 		}
@@ -231,11 +231,13 @@ func (h *Healer) filterMarked(
 }
 
 // markedSuspect returns a suspect for a marked extent, or nil. seen says that w may have counted it.
-func (h *Healer) markedSuspect(w *overflowHealPass, k meta.InodeExtentPair) (s *suspectExtent, seen bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (lrr *LocalReplicaRepairer) markedSuspect(
+	w *overflowHealPass, k meta.InodeExtentPair,
+) (s *suspectExtent, seen bool) {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
 	id := k.Extent.Span.Extent
-	marked := h.overflow.marked
+	marked := lrr.overflow.marked
 	counted := marked.isCounted(id)
 	needsRead := marked.needsRead(id)
 	if !counted && !needsRead {
@@ -258,25 +260,25 @@ func (h *Healer) markedSuspect(w *overflowHealPass, k meta.InodeExtentPair) (s *
 }
 
 // recordRecountOutcome is recordOutcome for a suspect of a recount.
-func (h *Healer) recordRecountOutcome(w *overflowHealPass, s *suspectExtent, o healOutcome) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !h.countOutcomeLocked(o) {
+func (lrr *LocalReplicaRepairer) recordRecountOutcome(w *overflowHealPass, s *suspectExtent, o healOutcome) {
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	if !lrr.countOutcomeLocked(o) {
 		w.bad.add(s.id, s.mark())
 		w.count.add(s)
-		h.overflow.count = h.overflow.count.atLeast(w.count)
+		lrr.overflow.count = lrr.overflow.count.atLeast(w.count)
 	}
 }
 
-func (h *Healer) endRecount(w *overflowHealPass) {
+func (lrr *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
 	if w.survey {
-		h.Survey() // before the counts fall
+		lrr.Survey() // before the counts fall
 	}
 
-	now := h.now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	overflow := &h.overflow
+	now := lrr.now()
+	lrr.mu.Lock()
+	defer lrr.mu.Unlock()
+	overflow := &lrr.overflow
 	if w.bad.merge(w.late) {
 		overflow.changed = true // the walk has missed some, so the old counts stay
 	} else {

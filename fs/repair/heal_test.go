@@ -35,9 +35,9 @@ func (f *full) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	return f.HealableStore.Mend(ctx, p)
 }
 
-// ward is one peer of a rig with its Healer and its findings.
+// ward is one peer of a rig with its LocalReplicaRepairer and its findings.
 type ward struct {
-	*repair.Healer
+	*repair.LocalReplicaRepairer
 	rig   *rig
 	store *full
 
@@ -50,7 +50,7 @@ type ward struct {
 func newWard(r *rig, peer int) *ward {
 	w := &ward{rig: r, store: &full{HealableStore: r.stores[peer], kind: fault.Other}, time: time.Unix(1, 0),
 		turn: make(chan chan time.Time)}
-	w.Healer = &repair.Healer{
+	w.LocalReplicaRepairer = &repair.LocalReplicaRepairer{
 		Self: r.ids[peer], Store: w.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,
 		Intact: holders{r}.Intact, Members: r.view,
 		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newest() },

@@ -84,10 +84,10 @@ func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
 }
 
 // Adopt stores and syncs the blocks of a piece that its holders can still supply. It fails if one does not answer.
-func (h *Healer) Adopt(ctx context.Context, k meta.InodeExtentPair) error {
+func (lrr *LocalReplicaRepairer) Adopt(ctx context.Context, k meta.InodeExtentPair) error {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	pieces := []meta.InodeExtentPair{k}
-	health, err := h.Store.Examine(ctx, s.id)
+	health, err := lrr.Store.Examine(ctx, s.id)
 	if err != nil {
 		return err
 	}
@@ -95,19 +95,19 @@ func (h *Healer) Adopt(ctx context.Context, k meta.InodeExtentPair) error {
 		health.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 
-	got, _, err := h.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
+	got, _, err := lrr.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
 	if err == nil && len(got.set) > 0 {
-		err = h.Store.Mend(ctx, got.patch(s, pieces, health))
+		err = lrr.Store.Mend(ctx, got.patch(s, pieces, health))
 	}
 	if err != nil {
 		return err
 	}
-	return h.Store.Sync(ctx)
+	return lrr.Store.Sync(ctx)
 }
 
 // splitAtGaps divides a run that could not be read, at the gaps in the copies of l. A store refuses a whole read for
 // one missing block. Halving the run would take thousands of reads for each extent that is lost completely.
-func (h *Healer) splitAtGaps(
+func (lrr *LocalReplicaRepairer) splitAtGaps(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run,
 ) []blockset.Run {
 	whole := blockset.Set{r}
@@ -124,7 +124,7 @@ func (h *Healer) splitAtGaps(
 		if l.IsStriped() {
 			id = placement.ShardOf(id, i)
 		}
-		if good, err := h.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
+		if good, err := lrr.Intact(ctx, p, id); err == nil { // otherwise the next try asks again
 			gaps = append(gaps, meta.PeerBlocks{Peer: p, Blocks: blocksToMend(whole.Minus(good), e)})
 		}
 	}
@@ -132,17 +132,17 @@ func (h *Healer) splitAtGaps(
 }
 
 // fetchRemains is fetchRun for copies that may have gaps.
-func (h *Healer) fetchRemains(
+func (lrr *LocalReplicaRepairer) fetchRemains(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, g *fetchedBlocks,
 ) (blockset.Set, error) {
-	gone, err := fetchRun(ctx, h.Read, e.Span.Extent, l, e.Location, r, g)
+	gone, err := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, r, g)
 	for _, run := range slices.Clone(gone) {
-		parts := h.splitAtGaps(ctx, e, l, run)
+		parts := lrr.splitAtGaps(ctx, e, l, run)
 		if len(parts) == 1 {
 			continue
 		}
 		for _, part := range parts {
-			still, failed := fetchRun(ctx, h.Read, e.Span.Extent, l, e.Location, part, g)
+			still, failed := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, part, g)
 			gone = gone.Minus(blockset.Set{part}).Union(still)
 			err = cmp.Or(err, failed)
 		}

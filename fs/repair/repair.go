@@ -9,7 +9,7 @@
 // Repairer does this for the whole drive, on the leader, and Jobs says when. The other types handle the peer's own
 // store, and package upkeep runs them. StartupVerifier and MissingReplicaDetector find extents that a power cut has
 // removed, FreedBlockDeleter deletes freed blocks, OrphanSweeper deletes extents that were never committed, Scrubber
-// finds rot, and Healer repairs it.
+// finds rot, and LocalReplicaRepairer repairs it.
 //
 // Whoever gives up a copy of data that is still needed asks the ReplicaDropSafetyCheck (Options.Gate) first.
 package repair

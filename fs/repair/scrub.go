@@ -27,8 +27,8 @@ const (
 )
 
 // Scrubber slowly reads every replica that this peer should hold according to the state, and reports rotten and missing
-// ones to the Healer. It walks over the map, not over the store. So it also finds replicas that the store has forgotten
-// or has in the wrong place.
+// ones to the LocalReplicaRepairer. It walks over the map, not over the store. So it also finds replicas that the store
+// has forgotten or has in the wrong place.
 //
 // A normal pass reads only in the daily bursts. It takes two weeks, or less if the store is so small that 1 MiB a
 // second is faster. The next one begins two weeks after its beginning. A requested pass reads 64 MiB a second for

@@ -243,7 +243,7 @@ func (sm *StoreMaintainer) findOnLostDisk(
 
 	held = slices.DeleteFunc(held, func(k meta.InodeExtentPair) bool {
 		s := k.Extent.Span
-		has, err := sm.ExamineAt(ctx, sm.ID.ID(), ExamineRequest{Extent: s.Extent, Quick: true})
+		has, err := sm.ExamineAt(ctx, sm.ID.ID(), ExtentHealthRequest{Extent: s.Extent, Quick: true})
 		return err == nil && has.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
 	return sm.dropRequests(sm.ID.ID(), held), next, done, cmp.Or(err, oldErr, belowErr)

@@ -20,8 +20,8 @@ const (
 	examineTimeout = time.Hour          // without a deadline, the transport would apply its own, of a few seconds
 )
 
-// ExamineRequest asks a peer which blocks of an extent its store has.
-type ExamineRequest struct {
+// ExtentHealthRequest asks a peer which blocks of an extent its store has.
+type ExtentHealthRequest struct {
 	Extent blockstore.ID
 	Quick  bool // do not read the blocks, unless the peer suspects them
 	Once   bool // an earlier read of the same disk is enough; needs level.NoSurprises
@@ -30,11 +30,11 @@ type ExamineRequest struct {
 // ExamineReply is its answer.
 type ExamineReply struct{ Live, Bad blockset.Set }
 
-func (*ExamineRequest) Kind() wire.Kind          { return KindExamine }
-func (r *ExamineRequest) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
-func (r *ExamineRequest) Decode(b []byte) error  { return wire.ReadFields(b, r.fields) }
+func (*ExtentHealthRequest) Kind() wire.Kind          { return KindExamine }
+func (r *ExtentHealthRequest) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
+func (r *ExtentHealthRequest) Decode(b []byte) error  { return wire.ReadFields(b, r.fields) }
 
-func (r *ExamineRequest) fields(f *wire.FieldCodec) {
+func (r *ExtentHealthRequest) fields(f *wire.FieldCodec) {
 	wire.Fixed(f, r.Extent[:])
 	wire.Bools(f, &r.Quick)
 	if f.More(r.Once) {
@@ -66,14 +66,14 @@ func (sm *StoreMaintainer) ServeExamine(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
 	error) {
-	var request ExamineRequest
+	var request ExtentHealthRequest
 	if err := body.DecodeInto(&request); err != nil {
 		return nil, err
 	}
 	return sm.examineHere(ctx, request)
 }
 
-func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExamineRequest) (*ExamineReply, error) {
+func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExtentHealthRequest) (*ExamineReply, error) {
 	if sm.Started.Load() && sm.Pool.Awaits(request.Extent, sm.ID.ID()) {
 		sm.storing.inARow.Store(0) // see Hurry
 	}
@@ -103,7 +103,7 @@ func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExamineReque
 // ExamineAt asks a member which blocks of an extent it has. It returns fault.Unreachable if the member does not answer.
 // A logged extent that waits for the member counts as whole.
 func (sm *StoreMaintainer) ExamineAt(
-	ctx context.Context, p cluster.PeerID, request ExamineRequest,
+	ctx context.Context, p cluster.PeerID, request ExtentHealthRequest,
 ) (*ExamineReply, error) {
 	waits := sm.Pool.Awaits(request.Extent, p)
 	reply, err := sm.askStore(ctx, p, request)
@@ -114,7 +114,7 @@ func (sm *StoreMaintainer) ExamineAt(
 }
 
 func (sm *StoreMaintainer) askStore(
-	ctx context.Context, p cluster.PeerID, request ExamineRequest,
+	ctx context.Context, p cluster.PeerID, request ExtentHealthRequest,
 ) (*ExamineReply, error) {
 	if p == sm.ID.ID() {
 		return sm.examineHere(ctx, request)

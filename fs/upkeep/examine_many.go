@@ -82,12 +82,12 @@ func (sm *StoreMaintainer) ServeExamineMany(
 
 // examineFirst examines extents until the answer is full or due.
 func examineFirst(
-	ctx context.Context, ids []blockstore.ID, examine func(context.Context, ExamineRequest) (*ExamineReply, error),
+	ctx context.Context, ids []blockstore.ID, examine func(context.Context, ExtentHealthRequest) (*ExamineReply, error),
 ) (answers []*ExamineReply) {
 	began := time.Now()
 	runs := 0
 	for _, id := range ids {
-		has, err := examine(ctx, ExamineRequest{Extent: id})
+		has, err := examine(ctx, ExtentHealthRequest{Extent: id})
 		if err == nil {
 			runs += len(has.Live) + len(has.Bad)
 		} else {
@@ -149,7 +149,7 @@ func (sm *StoreMaintainer) examineSingly(
 	var group errgroup.Group
 	for i, id := range ids {
 		group.Go(func() error {
-			has, err := sm.ExamineAt(ctx, p, ExamineRequest{Extent: id})
+			has, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
 			if err == nil {
 				answers[i] = has
 			}

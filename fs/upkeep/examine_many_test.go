@@ -15,7 +15,7 @@ import (
 
 func TestAnErrorSpoilsOnlyItsOwnAnswer(t *testing.T) {
 	rotten := &ExamineReply{Live: blockset.Of(0, 9), Bad: blockset.Of(2, 1)}
-	examine := func(_ context.Context, m ExamineRequest) (*ExamineReply, error) {
+	examine := func(_ context.Context, m ExtentHealthRequest) (*ExamineReply, error) {
 		if m.Extent[0] == 2 {
 			return &ExamineReply{}, io.ErrUnexpectedEOF
 		}
@@ -42,7 +42,7 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 		for delay, live := range map[time.Duration]blockset.Set{0: comb, time.Second: nil} {
 			began := time.Now()
 			answers := examineFirst(t.Context(), ask.extents,
-				func(context.Context, ExamineRequest) (*ExamineReply, error) {
+				func(context.Context, ExtentHealthRequest) (*ExamineReply, error) {
 					time.Sleep(delay)
 					return &ExamineReply{Live: live}, nil
 				})

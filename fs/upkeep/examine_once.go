@@ -9,8 +9,8 @@ import (
 // verifiedMax extents have up to 4 TiB, and take about 40 MB here. Further ones are read for each question.
 const verifiedMax = 1 << 20
 
-// verifiedExtents are those that were read without a fault for ExamineRequest.Once, since a disk last came or went. The
-// methods take the value that StoreMaintainer.changes had before the read.
+// verifiedExtents are those that were read without a fault for ExtentHealthRequest.Once, since a disk last came or
+// went. The methods take the value that StoreMaintainer.changes had before the read.
 type verifiedExtents struct {
 	mu      sync.Mutex
 	changes uint64

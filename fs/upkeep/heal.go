@@ -48,8 +48,8 @@ func (sm *StoreMaintainer) ServeSuspect(
 }
 
 // newHealer returns the healer of this peer's own replicas.
-func (sm *StoreMaintainer) newHealer() *repair.Healer {
-	return &repair.Healer{
+func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
+	return &repair.LocalReplicaRepairer{
 		Self:   sm.ID.ID(),
 		Store:  failedDiskSalvageStore{sm.Blocks, sm},
 		Read:   sm.readFromMembers,

@@ -38,7 +38,7 @@ var (
 
 // Intact implements repair.PeerStores.
 func (sm *StoreMaintainer) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
-	has, err := sm.ExamineAt(ctx, p, ExamineRequest{Extent: id})
+	has, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (sm *StoreMaintainer) Intact(ctx context.Context, p cluster.PeerID, id bloc
 
 // indexedBlocks is repair.ReplicaDropSafetyCheck.Indexed.
 func (sm *StoreMaintainer) indexedBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
-	has, err := sm.askStore(ctx, p, ExamineRequest{Extent: id, Quick: true})
+	has, err := sm.askStore(ctx, p, ExtentHealthRequest{Extent: id, Quick: true})
 	if err != nil {
 		return nil
 	}

@@ -83,7 +83,7 @@ func (sm *StoreMaintainer) isTrickling() bool {
 func (sm *StoreMaintainer) Hurry(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
 	ctx, cancel := context.WithTimeout(ctx, hurryTimeout)
 	defer cancel()
-	_, _ = sm.askStore(ctx, p, ExamineRequest{Extent: id, Quick: true}) // its pause ends anyway
+	_, _ = sm.askStore(ctx, p, ExtentHealthRequest{Extent: id, Quick: true}) // its pause ends anyway
 }
 
 func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {

@@ -42,7 +42,7 @@ func withNewIndex(t *testing.T, away bool) *StoreMaintainer {
 	return &StoreMaintainer{Dependencies: Dependencies{Data: &datadir.Dir{Path: opts.Data},
 		Events: events.NewRecentRing()},
 		Blocks: store,
-		Healer: &repair.Healer{}}
+		Healer: &repair.LocalReplicaRepairer{}}
 }
 
 // unverifiedAt lets u look at a scrub that has reached a state.

@@ -75,7 +75,7 @@ type StoreMaintainer struct {
 	Burst      *job.DailyMaintenanceWindow
 	Claims     *repair.MissingReplicaDetector
 	Gate       *repair.ReplicaDropSafetyCheck
-	Healer     *repair.Healer
+	Healer     *repair.LocalReplicaRepairer
 	Scrubber   *repair.Scrubber
 	Leftovers  MissedDeletions
 	storer     repair.RaftLogExtentFlusher
@@ -357,7 +357,7 @@ func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 // asked again.
 func newElsewhereCheck(view cluster.View,
 	ask func(
-		context.Context, cluster.PeerID, ExamineRequest,
+		context.Context, cluster.PeerID, ExtentHealthRequest,
 	) (*ExamineReply, error)) func(context.Context, extent.Extent) bool {
 	reachable := map[cluster.PeerID]bool{}
 	for _, p := range view.Peers {
@@ -368,7 +368,7 @@ func newElsewhereCheck(view cluster.View,
 			if !reachable[id] {
 				return false
 			}
-			has, err := ask(ctx, id, ExamineRequest{Extent: e.Span.Extent, Quick: true})
+			has, err := ask(ctx, id, ExtentHealthRequest{Extent: e.Span.Extent, Quick: true})
 			reachable[id] = err == nil
 			return err == nil &&
 				has.Live.Minus(has.Bad).Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})

@@ -28,7 +28,7 @@ func TestElsewhere(t *testing.T) {
 
 	asked := map[cluster.PeerID]int{}
 	is := newElsewhereCheck(cluster.NewView(id(self), 1, peers),
-		func(_ context.Context, p cluster.PeerID, m ExamineRequest) (*ExamineReply, error) {
+		func(_ context.Context, p cluster.PeerID, m ExtentHealthRequest) (*ExamineReply, error) {
 			asked[p]++
 			switch {
 			case p == id(silent):

@@ -21,7 +21,7 @@ type kernel struct {
 	dirs    map[meta.Ino]*rwSemaphore
 	renames rwSemaphore
 
-	listings coherence.ListingCache // belongs to the daemon
+	listings coherence.KernelListingValidator // belongs to the daemon
 }
 
 type entryKey struct {

@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-// This file lets the kernel cache listings. coherence.ListingCache has the rules.
+// This file lets the kernel cache listings. coherence.KernelListingValidator has the rules.
 
 // cachedListing is an open directory that uses the kernel's cache. The kernel sends its requests one after the other.
 //

@@ -35,7 +35,7 @@ type rawFS struct {
 	calls              waitingRequests
 	meter              *mount.RequestMeter
 	barriers           coherence.DirBarrierController // nil: the mount has no driver
-	listings           coherence.ListingCache
+	listings           coherence.KernelListingValidator
 	listed             *mount.KernelCachedDirSet // the directories of cachedDirs; the guard reads it
 	cachedDirs         sync.Map                  // the *cachedListing of each handle that uses the kernel's cache
 	// the *ledger.Record of each handle whose pages the kernel does not cache

@@ -16,8 +16,8 @@ import (
 // pathCacheMax is the size of one generation of remembered paths; there are at most two.
 const pathCacheMax = 4096
 
-// pathCache remembers the paths of inodes. It is safe for concurrent use.
-type pathCache struct {
+// inodeToPathCache remembers the paths of inodes. It is safe for concurrent use.
+type inodeToPathCache struct {
 	mu       sync.Mutex
 	new, old map[meta.Ino]string             // when new is full, it replaces old
 	pins     map[meta.Ino]refCountedOpenPath // open files and directories, which a program may watch for days
@@ -28,19 +28,19 @@ type refCountedOpenPath struct {
 	opens int
 }
 
-func newPathCache() *pathCache {
-	return &pathCache{new: map[meta.Ino]string{}, pins: map[meta.Ino]refCountedOpenPath{}}
+func newPathCache() *inodeToPathCache {
+	return &inodeToPathCache{new: map[meta.Ino]string{}, pins: map[meta.Ino]refCountedOpenPath{}}
 }
 
 // pin remembers a path until unpin has been called as often.
-func (c *pathCache) pin(ino meta.Ino, path string) {
+func (c *inodeToPathCache) pin(ino meta.Ino, path string) {
 	c.add(ino, path)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pins[ino] = refCountedOpenPath{path, c.pins[ino].opens + 1}
 }
 
-func (c *pathCache) unpin(ino meta.Ino) {
+func (c *inodeToPathCache) unpin(ino meta.Ino) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.pins[ino]; p.opens > 1 {
@@ -50,7 +50,7 @@ func (c *pathCache) unpin(ino meta.Ino) {
 	}
 }
 
-func (c *pathCache) add(ino meta.Ino, path string) {
+func (c *inodeToPathCache) add(ino meta.Ino, path string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.new) >= pathCacheMax {
@@ -59,7 +59,7 @@ func (c *pathCache) add(ino meta.Ino, path string) {
 	c.new[ino] = path
 }
 
-func (c *pathCache) path(ino meta.Ino) (string, bool) {
+func (c *inodeToPathCache) path(ino meta.Ino) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p, ok := c.new[ino]
@@ -72,7 +72,7 @@ func (c *pathCache) path(ino meta.Ino) (string, bool) {
 	return p, ok
 }
 
-func (c *pathCache) len() int {
+func (c *inodeToPathCache) len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := len(c.new)

@@ -22,7 +22,7 @@ type pathFS struct {
 	windows bool
 	squash  func() bool                // see Options.Squash
 	person  *mount.WindowsUserIdentity // see Options.Person
-	paths   *pathCache
+	paths   *inodeToPathCache
 
 	driverPath  func() string             // see driverRequest.path
 	driverReads func(meta.InodeType) bool // see driverRequest.readsContents
