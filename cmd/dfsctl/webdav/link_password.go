@@ -25,35 +25,37 @@ var (
 // nor other links.
 type linkAuthenticators struct {
 	mu     sync.Mutex
-	byHash map[string]*linkAuthenticator
+	byHash map[string]*linkPasswordChecker
 }
 
-// linkAuthenticator learns its password from the first visitor who gives it. Only until then does it need the slow
+// linkPasswordChecker learns its password from the first visitor who gives it. Only until then does it need the slow
 // hash.
-type linkAuthenticator struct {
+type linkPasswordChecker struct {
 	*authenticator
 	turn chan struct{} // held during an attempt, so that parallel ones cannot start more slow hashes than the limit
 }
 
 // forLink returns the authenticator of a link, which is among rows.
-func (l *linkAuthenticators) forLink(link access.LoginOrShareLink, rows access.LoginsAndShareLinks) *linkAuthenticator {
+func (l *linkAuthenticators) forLink(
+	link access.LoginOrShareLink, rows access.LoginsAndShareLinks,
+) *linkPasswordChecker {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byHash == nil {
-		l.byHash = map[string]*linkAuthenticator{}
+		l.byHash = map[string]*linkPasswordChecker{}
 	}
 	if l.byHash[link.Hash] == nil {
-		maps.DeleteFunc(l.byHash, func(hash string, _ *linkAuthenticator) bool {
+		maps.DeleteFunc(l.byHash, func(hash string, _ *linkPasswordChecker) bool {
 			return !slices.ContainsFunc(rows, func(r access.LoginOrShareLink) bool { return r.Hash == hash })
 		})
-		l.byHash[link.Hash] = &linkAuthenticator{newLockedAuthenticator(), make(chan struct{}, 1)}
+		l.byHash[link.Hash] = &linkPasswordChecker{newLockedAuthenticator(), make(chan struct{}, 1)}
 	}
 	return l.byHash[link.Hash]
 }
 
 // requirePassword returns nil only if the visitor of a protected link has given its password. Programs send it with
 // each request. Browsers send it once from a form, and get a cookie.
-func (q *request) requirePassword(auth *linkAuthenticator, link access.LoginOrShareLink, secret string) error {
+func (q *request) requirePassword(auth *linkPasswordChecker, link access.LoginOrShareLink, secret string) error {
 	try := func(password string) error { return q.tryPassword(auth, link, secret, strings.TrimSpace(password)) }
 	if q.r.Method == http.MethodPost && q.r.Header.Get("Content-Type") == "application/x-www-form-urlencoded" &&
 		crossOriginGuard.Check(q.r) == nil {
@@ -86,7 +88,7 @@ func (q *request) requirePassword(auth *linkAuthenticator, link access.LoginOrSh
 	return q.challenge("dfs link " + link.Name)
 }
 
-func (q *request) tryPassword(auth *linkAuthenticator, link access.LoginOrShareLink, secret, password string) error {
+func (q *request) tryPassword(auth *linkPasswordChecker, link access.LoginOrShareLink, secret, password string) error {
 	if password == "" {
 		return errWrongPassword
 	}
