@@ -67,7 +67,7 @@ func (g *StatusGossiper) Run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		if g.Roster.Tick() {
-			g.Net.Recheck()
+			g.Net.CloseDisallowed()
 		}
 		if err := g.Round(ctx); err != nil {
 			return err

@@ -21,7 +21,7 @@ func TestEveryLeaseLossIsReported(t *testing.T) {
 	self := cluster.PeerID{1}
 	losses := 0
 	g, err := Open(Options{
-		Self: self, Disk: disktest.NewMemory(), Transport: simnet.NewRealTimeNet(1).Port(self), Machine: blank{},
+		Self: self, Disk: disktest.NewMemory(), Transport: simnet.NewRealTimeNet(1).NewEndpoint(self), Machine: blank{},
 		Session: 1,
 		Mounted: true, Bootstrap: true, Now: func() time.Duration { return time.Hour }, Wall: time.Now,
 		OnLease: func(until time.Duration) {

@@ -307,7 +307,7 @@ func (r *replica) start() {
 
 func (r *replica) tryStart() error {
 	r.session++
-	port := r.net.Port(r.id)
+	port := r.net.NewEndpoint(r.id)
 	opts := r.opts
 	opts.Self = r.id
 	opts.Cluster = "test"

@@ -50,8 +50,8 @@ func beginHandOver(t *testing.T, seed uint64) *sim {
 
 // nextMessage runs until a message has arrived.
 func (s *sim) nextMessage() {
-	at, ok := s.Net.Due()
-	for ; !ok; at, ok = s.Net.Due() {
+	at, ok := s.Net.NextEventTime()
+	for ; !ok; at, ok = s.Net.NextEventTime() {
 		s.RunUntil(s.Now + 100*time.Microsecond)
 	}
 	s.RunUntil(at)

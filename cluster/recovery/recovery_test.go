@@ -102,7 +102,7 @@ func (h *home) live(session uint64, do func(propose func(state.ClusterFactOp))) 
 	h.must(err)
 	m, err := state.New(store, state.Options{})
 	h.must(err)
-	port := simnet.NewRealTimeNet(1).Port(h.id.ID())
+	port := simnet.NewRealTimeNet(1).NewEndpoint(h.id.ID())
 	g, err := raft.Open(raft.Options{
 		Self: h.id.ID(), Cluster: h.id.Cluster.String(), Dir: filepath.Join(h.data, "log"), Transport: port, Machine: m,
 		Session: session, Bootstrap: true, Cipher: h.cipher(),

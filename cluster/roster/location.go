@@ -25,7 +25,7 @@ type OwnAddresses struct {
 // NewOwnAddresses returns the addresses of a peer that listens at listen. given is the value of --advertise, or "".
 func NewOwnAddresses(given, listen string, log *slog.Logger) *OwnAddresses {
 	addrs := &OwnAddresses{Given: given, Listen: listen, Log: log}
-	own := addr.Own()
+	own := addr.LocalAddrs()
 	addrs.own.Store(&own)
 	return addrs
 }

@@ -72,7 +72,7 @@ func (b *Backup) fields(f *wire.FieldCodec) {
 	wire.String(f, &b.Repository, BackupPathMax)
 	wire.Ints(f, &b.Every, &b.Since, &b.Good, &b.Took, &b.Files, &b.Bytes, &b.Failed)
 	wire.Uint32s(f, &b.Failures)
-	wire.Clipped(f, &b.Cause, textMax)
+	wire.ClippedString(f, &b.Cause, textMax)
 	wire.Bools(f, &b.Reminded)
 }
 

@@ -45,7 +45,7 @@ func (s *SetRebalanceStatus) fields(f *wire.FieldCodec) {
 func (b *BalanceStatus) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &b.Held, &b.Wanted)
 	wire.Ints(f, &b.Began, &b.Ended, &b.Moved, &b.Left, &b.Rest)
-	wire.Clipped(f, &b.Note, textMax)
+	wire.ClippedString(f, &b.Note, textMax)
 }
 
 func (a *clusterOpApplier) setBalancing(f SetRebalanceStatus) error {

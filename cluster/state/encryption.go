@@ -26,7 +26,7 @@ func (SetEncryptionProgress) level() uint32    { return level.Encryption }
 
 func (e *EncryptionProgress) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Began, &e.Ended, &e.Done, &e.Left)
-	wire.Clipped(f, &e.Note, textMax)
+	wire.ClippedString(f, &e.Note, textMax)
 }
 
 func (a *clusterOpApplier) setEncryption(f SetEncryptionProgress) error {

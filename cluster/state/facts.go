@@ -303,7 +303,7 @@ func AppendMember(b []byte, m cluster.Member) []byte {
 
 func memberFields(f *wire.FieldCodec, m *cluster.Member) {
 	wire.Fixed(f, m.ID[:])
-	wire.OwnBytes(f, (*[]byte)(&m.Key), 32)
+	wire.CopiedBytes(f, (*[]byte)(&m.Key), 32)
 	wire.String(f, &m.Name, nameMax)
 	wire.String(f, &m.Addr, textMax)
 	wire.String(f, &m.Zone, nameMax)

@@ -42,8 +42,8 @@ func (e *ClusterEventNotice) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Seq)
 	wire.Ints(f, &e.Time)
 	wire.Fixed(f, e.Peer[:])
-	wire.Clipped(f, &e.Kind, nameMax)
-	wire.Clipped(f, &e.Text, textMax)
+	wire.ClippedString(f, &e.Kind, nameMax)
+	wire.ClippedString(f, &e.Text, textMax)
 }
 
 // noticeListKeys holds the keys of one list of notices.

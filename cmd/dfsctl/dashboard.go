@@ -133,7 +133,8 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, opts dash
 		opts.Host, _, _ = net.SplitHostPort(address)
 		if listenAddr.IP.IsUnspecified() {
 			opts.Host, _ = os.Hostname()
-			host = addr.ForListener(listenAddr.String(), addr.Own())[0] // few networks know the names of their machines
+			// few networks know the names of their machines
+			host = addr.ForListener(listenAddr.String(), addr.LocalAddrs())[0]
 		}
 
 		opts.Password = strings.ToLower(rand.Text()[:12])

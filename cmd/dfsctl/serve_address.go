@@ -30,7 +30,7 @@ func (d savedWebDAVSettings) urls(c *cobra.Command) (urls []string) {
 	if d.NoTLS {
 		scheme = "http://"
 	}
-	addresses, warnings := d.checkCertificate(addr.Own(), time.Now())
+	addresses, warnings := d.checkCertificate(addr.LocalAddrs(), time.Now())
 	for _, text := range warnings {
 		c.PrintErrln("warning:", text)
 	}
@@ -114,9 +114,9 @@ func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(ho
 
 // watchCertificate logs the warnings that arise while the server runs, until ctx ends.
 func (s *webdavServer) watchCertificate(ctx context.Context, record savedWebDAVSettings) {
-	_, logged := record.checkCertificate(addr.Own(), time.Now())
+	_, logged := record.checkCertificate(addr.LocalAddrs(), time.Now())
 	for clock.Sleep(ctx, certCheckInterval) {
-		_, warnings := record.checkCertificate(addr.Own(), time.Now())
+		_, warnings := record.checkCertificate(addr.LocalAddrs(), time.Now())
 		for _, text := range warnings {
 			if !slices.Contains(logged, text) {
 				s.log.Warn(text)

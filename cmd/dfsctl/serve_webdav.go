@@ -246,7 +246,7 @@ func (s *webdavServer) certificateHosts() (valid []string) {
 	name, _ := os.Hostname()
 	given, _, _ := net.SplitHostPort(s.listen)
 	hosts := []string{name, localName(), given, "localhost", "127.0.0.1", "::1"}
-	for _, ip := range addr.Own() {
+	for _, ip := range addr.LocalAddrs() {
 		hosts = append(hosts, ip.String())
 	}
 	for _, host := range hosts {

@@ -26,7 +26,7 @@ var conditionalOp = registerOp(opSpec[ConditionalOp]{
 	touches: func(o ConditionalOp) TouchedInodes { return Touches(o.Op) },
 	fields: func(f *wire.FieldCodec, o *ConditionalOp) {
 		wire.Uints(f, &o.Index, &o.Holder)
-		wire.Checked(f, &o.Op, appendBatched, readConditionalOp)
+		wire.CheckedField(f, &o.Op, appendBatched, readConditionalOp)
 	},
 	apply: withoutResult(func(*opApplier, ConditionalOp) error {
 		return fault.New("apply", fault.Invalid, "a tried op needs a batch")

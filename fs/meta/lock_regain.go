@@ -45,7 +45,7 @@ var regainLocksOp = registerOp(opSpec[RegainLocks]{
 		wire.List(f, &o.Files, RegainMax, func(file *FileLocks) {
 			wire.Uints(f, &file.Ino)
 			wire.List(f, &file.Held, FileLocksMax, func(l *lock.Lock) {
-				wire.Checked(f, l, lock.Lock.Append, lock.ReadLock)
+				wire.CheckedField(f, l, lock.Lock.Append, lock.ReadLock)
 			})
 		})
 	},

@@ -62,7 +62,7 @@ func loggedFields(f *wire.FieldCodec, x *blockstore.Extent) {
 	wire.Uint32s(f, &x.Key)
 	noteFields(f, &x.Note)
 	wire.List(f, &x.Sums, LoggedExtentBlocksMax, func(s *blockstore.Sum) { wire.Uint32s(f, s) })
-	wire.OwnBytes(f, &x.Data, int(blockstore.SealedBytes(LoggedExtentBlocksMax)))
+	wire.CopiedBytes(f, &x.Data, int(blockstore.SealedBytes(LoggedExtentBlocksMax)))
 }
 
 func noteFields(f *wire.FieldCodec, n *blockstore.ExtentOwner) {

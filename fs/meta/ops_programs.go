@@ -168,7 +168,7 @@ func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
 	wire.Uint32s(f, &o.Mask, &o.Mode, &o.UID, &o.GID)
 	wire.Ints(f, &o.Size)
 	wire.Ints(f, &o.Atime, &o.Mtime, &o.Ctime, &o.Time)
-	wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
+	wire.CheckedField(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 	if o.Mask&SetFlags != 0 {
 		wire.Byte(f, &o.Flags)
 	}
@@ -286,7 +286,7 @@ var lockOp = registerOp(opSpec[Lock]{
 	sender: users, readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
 	fields: func(f *wire.FieldCodec, o *Lock) {
 		wire.Uints(f, &o.Ino)
-		wire.Checked(f, &o.Lock, lock.Lock.Append, lock.ReadLock)
+		wire.CheckedField(f, &o.Lock, lock.Lock.Append, lock.ReadLock)
 		wire.Bools(f, &o.Wait)
 		wire.Uints(f, &o.ID)
 	},

@@ -142,7 +142,7 @@ var requestRoomOp = registerOp(opSpec[RequestTrashEviction]{
 	number: 63, name: "ask for room", level: level.Safety, levelOf: levelOfRequestRoom, OpTraits: upkeepTraits,
 	sender: users,
 	fields: func(f *wire.FieldCodec, o *RequestTrashEviction) {
-		wire.Checked(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
+		wire.CheckedField(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &o.Time)
 		if f.More(o.Loan != 0) {
 			wire.Ints(f, &o.Loan)

@@ -135,7 +135,7 @@ var batchOp = registerOp(opSpec[Batch]{
 	},
 	fields: func(f *wire.FieldCodec, o *Batch) {
 		wire.Uints(f, &o.For, &o.Upto)
-		wire.List(f, &o.Ops, BatchMax, func(op *Op) { wire.Checked(f, op, appendBatched, readBatched) })
+		wire.List(f, &o.Ops, BatchMax, func(op *Op) { wire.CheckedField(f, op, appendBatched, readBatched) })
 		if !f.More(!o.Peer.IsZero()) {
 			return
 		}
@@ -185,7 +185,7 @@ var makeStripeOp = registerOp(opSpec[MakeStripe]{
 	fields: func(f *wire.FieldCodec, o *MakeStripe) {
 		id := o.Stripe.ID
 		wire.Fixed(f, id[:])
-		wire.Checked(f, &o.Stripe, func(s Stripe, b []byte) []byte { return s.append(b) }, readStripe)
+		wire.CheckedField(f, &o.Stripe, func(s Stripe, b []byte) []byte { return s.append(b) }, readStripe)
 		o.Stripe.ID = id
 		packedFields(f, &o.Pieces)
 	},

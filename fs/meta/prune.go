@@ -45,7 +45,7 @@ var pruneOp = registerOp(opSpec[PruneHistory]{
 		wire.List(f, &o.Shadows, pruneShadowsMax, func(m *SnapshotShadowMergePlan) {
 			wire.Uints(f, &m.File)
 			wire.Uints(f, &m.Number, &m.Into)
-			wire.Checked(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
+			wire.CheckedField(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
 		})
 	},
 	apply: (*opApplier).prune,

@@ -78,7 +78,7 @@ func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	if o.Races != 0 {
 		fieldSet |= races
 	}
-	wire.Checked(f, &fieldSet, func(s byte, b []byte) []byte {
+	wire.CheckedField(f, &fieldSet, func(s byte, b []byte) []byte {
 		return append(b, s)
 	}, func(d *wire.Reader) (byte, error) {
 		s := d.Byte()

@@ -29,7 +29,7 @@ func (DenyTrashEviction) kind() *opDescriptor { return denyRoomOp }
 
 func (e *DenyTrashEviction) fields(f *wire.FieldCodec) {
 	wire.List(f, &e.Wants, DeniedMax, func(w *WriteSpaceDemand) {
-		wire.Checked(f, &w.Layout, placement.Layout.Append, placement.ReadLayout)
+		wire.CheckedField(f, &w.Layout, placement.Layout.Append, placement.ReadLayout)
 		wire.Ints(f, &w.Loan)
 	})
 	wire.Uints(f, &e.Seen)

@@ -73,7 +73,7 @@ type storeConditionMessage struct{ Doc []byte }
 func (*storeConditionMessage) Kind() wire.Kind             { return KindStanding }
 func (m *storeConditionMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
 func (m *storeConditionMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *storeConditionMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, standingMax) }
+func (m *storeConditionMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f, &m.Doc, standingMax) }
 
 // StoreCondition implements member.CopyVerifier.
 func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID) (s member.StoreCondition, err error) {

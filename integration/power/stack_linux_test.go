@@ -89,7 +89,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
-	port := simnet.NewRealTimeNet(1).Port(s.self.ID)
+	port := simnet.NewRealTimeNet(1).NewEndpoint(s.self.ID)
 	began := time.Now()
 	s.group, err = raft.Open(raft.Options{
 		Self: s.self.ID, Cluster: "power", Dir: filepath.Join(dir, "log"), Transport: port, Machine: s.machine,

@@ -74,8 +74,8 @@ func Rank(ifaces []Interface) []netip.Addr {
 	return addrs[:min(len(addrs), Max)]
 }
 
-// Own returns the usable addresses of this machine, the most promising first.
-func Own() []netip.Addr { return Rank(listInterfaces()) }
+// LocalAddrs returns the usable addresses of this machine, the most promising first.
+func LocalAddrs() []netip.Addr { return Rank(listInterfaces()) }
 
 // ForListener returns the addresses, HOST:PORT, at which others reach a listener: its own, or one for each address in
 // own if it listens on all. There is always one at least.

@@ -16,7 +16,7 @@ const (
 
 // Follow calls changed with the addresses of this machine now, and again whenever they change, until ctx ends.
 func Follow(ctx context.Context, changed func([]netip.Addr)) {
-	own := Own()
+	own := LocalAddrs()
 	changed(own)
 
 	events := make(chan struct{}, 1)
@@ -28,7 +28,7 @@ func Follow(ctx context.Context, changed func([]netip.Addr)) {
 
 	for clock.Await(ctx, events) {
 		clock.Sleep(ctx, settleDelay)
-		if now := Own(); !slices.Equal(now, own) {
+		if now := LocalAddrs(); !slices.Equal(now, own) {
 			own = now
 			changed(own)
 		}

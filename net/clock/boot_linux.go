@@ -33,7 +33,7 @@ func systemBoot(present time.Time) time.Duration {
 	for {
 		last := latest.Load()
 		if now <= last || latest.CompareAndSwap(last, now) {
-			return time.Duration(max(now, last)) + Paused()
+			return time.Duration(max(now, last)) + PausedTime()
 		}
 	}
 }

@@ -17,7 +17,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 	t := time.NewTimer(d)
 	defer t.Stop()
-	defer freezerOf(ctx).Wait()
+	defer suspendSimulatorOf(ctx).Wait()
 	return Await(ctx, t.C)
 }
 

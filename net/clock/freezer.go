@@ -16,7 +16,7 @@ func (s *SuspendSimulator) Context(parent context.Context) context.Context {
 	return context.WithValue(parent, suspendSimContextKey{}, s)
 }
 
-func freezerOf(ctx context.Context) *SuspendSimulator {
+func suspendSimulatorOf(ctx context.Context) *SuspendSimulator {
 	f, _ := ctx.Value(suspendSimContextKey{}).(*SuspendSimulator)
 	return f
 }

@@ -61,8 +61,8 @@ func countResumes(device string) bool {
 	return true
 }
 
-// Paused returns how far Boot is ahead of CLOCK_BOOTTIME, which other processes read.
-func Paused() time.Duration {
+// PausedTime returns how far Boot is ahead of CLOCK_BOOTTIME, which other processes read.
+func PausedTime() time.Duration {
 	r := hypervisor.Load()
 	if r == nil {
 		return 0

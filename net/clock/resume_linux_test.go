@@ -33,8 +33,8 @@ func TestAResumeMovesTheClockOn(t *testing.T) {
 		t.Fatal("the device is not used")
 	}
 	write(12, "seq2") // the hypervisor also changes other fields, to correct the time
-	if Paused() != 0 {
-		t.Errorf("paused for %v without a resume", Paused())
+	if PausedTime() != 0 {
+		t.Errorf("paused for %v without a resume", PausedTime())
 	}
 	for i, marker := range []string{"marker 1", "marker 2"} {
 		before := Boot()
@@ -42,8 +42,8 @@ func TestAResumeMovesTheClockOn(t *testing.T) {
 		if passed := Boot() - before; passed < resumeJump {
 			t.Errorf("resume %d took %v", i+1, passed)
 		}
-		if want := time.Duration(i+1) * resumeJump; Paused() != want {
-			t.Errorf("paused for %v after %d resumes, want %v", Paused(), i+1, want)
+		if want := time.Duration(i+1) * resumeJump; PausedTime() != want {
+			t.Errorf("paused for %v after %d resumes, want %v", PausedTime(), i+1, want)
 		}
 	}
 }

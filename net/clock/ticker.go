@@ -26,7 +26,8 @@ type AlignedTicker struct {
 // NewAlignedTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys
 // the SuspendSimulator and the StandbyThrottle of ctx.
 func NewAlignedTicker(ctx context.Context, period time.Duration) *AlignedTicker {
-	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, freezer: freezerOf(ctx), last: time.Now()}
+	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, freezer: suspendSimulatorOf(ctx),
+		last: time.Now()}
 	t.C = t.ticks
 	t.standby = standbyOf(ctx)
 	if t.standby != nil {

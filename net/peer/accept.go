@@ -41,7 +41,7 @@ func (n *Net) acceptLoop(ctx context.Context, ln net.Listener) error {
 func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
 	defer n.untrackUnidentified(pending)
 	raw := pending.conn
-	monitored := n.newMonitoredConn(raw)
+	monitored := n.newTrackingConn(raw)
 	secure := tls.Server(monitored, n.server)
 	hctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	err := secure.HandshakeContext(hctx)
@@ -74,7 +74,7 @@ func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
 		n.acceptDialBack(secure, raw)
 		return
 	case protoForEpoch(protoPass, n.opts.Epoch):
-		n.servePass(ctx, secure, pending, id)
+		n.servePassThrough(ctx, secure, pending, id)
 		return
 	case protoForEpoch(protoGossip, n.opts.Epoch):
 		s, err := n.newStream(secure, id)

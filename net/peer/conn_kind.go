@@ -252,7 +252,7 @@ func firstHandshakeOnly(c *tls.Config) *tls.Config {
 func (n *Net) clientHandshake(
 	ctx context.Context, raw net.Conn, config *tls.Config,
 ) (*tls.Conn, *activityTrackingConn, error) {
-	monitored := n.newMonitoredConn(raw)
+	monitored := n.newTrackingConn(raw)
 	secure := tls.Client(monitored, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		raw.Close()

@@ -185,7 +185,7 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 		start := time.Now()
 		mustCall(t, all[2], all[3])
 		t.Logf("relay %d stopped, the next call came through after %v", relay, time.Since(start))
-		if _, err := all[2].dialPass(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
+		if _, err := all[2].dialPassThrough(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
 			t.Error("a connection was relayed to the stopped peer")
 		}
 		r := all[1-relay].Relays() // at the start it may also have connected the other relay

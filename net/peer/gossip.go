@@ -12,8 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// gossipStream is a gossip connection. Its user owns it, but the end of Run, Recheck and too many newer streams close
-// it too.
+// gossipStream is a gossip connection. Its user owns it, but the end of Run, CloseDisallowed and too many newer streams
+// close it too.
 type gossipStream struct {
 	net.Conn
 	in   io.Reader // reads from Conn

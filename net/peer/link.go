@@ -435,7 +435,7 @@ func (s *redialingConnSlot) handshake(ctx context.Context) (*conn, error) {
 	worst := Relayed
 	if s.control != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = s.control.untilSilent(ctx)
+		ctx, cancel = s.control.cancelOnSilence(ctx)
 		defer cancel()
 		kind, _ := s.control.connKind()
 		proto = protoBulk
@@ -469,9 +469,9 @@ func (s *redialingConnSlot) handshake(ctx context.Context) (*conn, error) {
 	return c, nil
 }
 
-// untilSilent returns a context for a bulk dial, which ends when the connection of the control slot s falls silent.
+// cancelOnSilence returns a context for a bulk dial, which ends when the connection of the control slot s falls silent.
 // The dial would hang, and hold up the calls that the next control connection could serve by another way.
-func (s *redialingConnSlot) untilSilent(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *redialingConnSlot) cancelOnSilence(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	s.mu.Lock()
 	c := s.conn

@@ -40,7 +40,7 @@ type receiveProgressSample struct {
 	received uint64
 	frame    int64 // conn.readingSince
 	ticks    int   // in which bytes of that frame have arrived
-	moved    int64 // conn.lastMoved
+	moved    int64 // conn.lastTransferTime
 }
 
 // watchFlow is called at each tick. It sends a receipt if bytes have arrived, and reports progress to the calls. Small
@@ -75,7 +75,7 @@ func (c *conn) watchFlow() {
 		c.net.pingQueuedAt.Store(c.net.clock())
 	}
 
-	moved := c.lastMoved()
+	moved := c.lastTransferTime()
 	if moved == flow.moved {
 		return
 	}
@@ -105,9 +105,9 @@ func (n *Net) isRecent(at int64, limit time.Duration) bool {
 	return at != 0 && time.Duration(n.clock()-at) < limit
 }
 
-// lastMoved returns when bytes last moved for which a call on c may have to wait. The bulk connections of two peers
-// count together, because one can starve the other for many seconds.
-func (c *conn) lastMoved() int64 {
+// lastTransferTime returns when bytes last moved for which a call on c may have to wait. The bulk connections of two
+// peers count together, because one can starve the other for many seconds.
+func (c *conn) lastTransferTime() int64 {
 	last := max(c.movedAt.Load(), c.progressAt.Load())
 	if c.bulk {
 		return max(last, c.wire.counters.moved.Load())

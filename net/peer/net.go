@@ -251,8 +251,8 @@ func (n *Net) handler(k wire.Kind) Handler {
 	return nil
 }
 
-// Recheck closes every connection to a peer that Allowed now denies.
-func (n *Net) Recheck() {
+// CloseDisallowed closes every connection to a peer that Allowed now denies.
+func (n *Net) CloseDisallowed() {
 	n.mu.Lock()
 	conns := slices.Collect(maps.Keys(n.conns))
 	var streams []*gossipStream
@@ -272,8 +272,8 @@ func (n *Net) Recheck() {
 		}
 	}
 
-	n.relays.recheck(n.opts.Allowed)
-	n.counters.recheck(n.opts.Allowed)
+	n.relays.closeDisallowed(n.opts.Allowed)
+	n.counters.forgetDisallowed(n.opts.Allowed)
 }
 
 // RTT returns the smoothed round-trip time of the control link to a peer.

@@ -32,8 +32,8 @@ type Options struct {
 	// unknown. It is called at every dial.
 	Addrs func(cluster.PeerID) []string
 
-	// Allowed reports whether a peer is a member. It is called for every new connection, and by Recheck for live
-	// ones. Default: every peer with a certificate of the cluster.
+	// Allowed reports whether a peer is a member. It is called for every new connection, and by CloseDisallowed for
+	// live ones. Default: every peer with a certificate of the cluster.
 	Allowed func(cluster.PeerID) bool
 
 	// Members returns the other members. A peer that some of them cannot dial keeps a link to each, over which they ask

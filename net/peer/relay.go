@@ -92,7 +92,7 @@ func (n *Net) dialViaRelay(ctx context.Context, to cluster.PeerID) (net.Conn, cl
 		if i == 0 && len(relays) > 1 { // a relay that hangs must leave time for the next
 			attemptCtx, cancel = context.WithTimeout(ctx, n.ScaleTimeout(answerTimeout))
 		}
-		raw, dialErr := n.dialPass(attemptCtx, relay, to, Inbound)
+		raw, dialErr := n.dialPassThrough(attemptCtx, relay, to, Inbound)
 		cancel()
 		if dialErr == nil {
 			return raw, relay, nil
@@ -151,9 +151,9 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 	return found
 }
 
-// dialPass returns a TCP connection that server serves itself, or passes on to another member. It reaches server
+// dialPassThrough returns a TCP connection that server serves itself, or passes on to another member. It reaches server
 // without a relay.
-func (n *Net) dialPass(ctx context.Context, server, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
+func (n *Net) dialPassThrough(ctx context.Context, server, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
 	opened, err := n.openConn(ctx, server, protoPass, Direct, worst)
 	if err != nil {
 		return nil, err
@@ -185,8 +185,8 @@ const (
 	passAccepted = 1
 )
 
-// servePass serves a connection for protoPass that another member has opened.
-func (n *Net) servePass(ctx context.Context, c *tls.Conn, pending *unidentifiedConn, from cluster.PeerID) {
+// servePassThrough serves a connection for protoPass that another member has opened.
+func (n *Net) servePassThrough(ctx context.Context, c *tls.Conn, pending *unidentifiedConn, from cluster.PeerID) {
 	var to cluster.PeerID
 	c.SetDeadline(time.Now().Add(n.ScaleTimeout(n.opts.Handshake)))
 	_, err := io.ReadFull(c, to[:])
@@ -245,5 +245,5 @@ func (n *Net) dialRelayTarget(ctx context.Context, to cluster.PeerID) (net.Conn,
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	defer cancel()
-	return n.dialPass(ctx, to, to, Inbound)
+	return n.dialPassThrough(ctx, to, to, Inbound)
 }

@@ -116,7 +116,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 	eventually(t, "the call arrives", func() bool { return serving(nets[1]) == 1 })
 
 	gone.Store(true)
-	nets[1].Recheck()
+	nets[1].CloseDisallowed()
 	if err := <-done; !errors.Is(err, fault.Unreachable) {
 		t.Errorf("call in flight: %v, want Unreachable", err)
 	}

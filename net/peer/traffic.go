@@ -89,8 +89,8 @@ func (t *relayTrafficTracker) count(pair [2]cluster.PeerID) (n int) { // with mu
 	return n
 }
 
-// recheck closes the connections of peers that allowed denies.
-func (t *relayTrafficTracker) recheck(allowed func(cluster.PeerID) bool) {
+// closeDisallowed closes the connections of peers that allowed denies.
+func (t *relayTrafficTracker) closeDisallowed(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
 	conns := slices.Clone(t.conns)
 	t.mu.Unlock()

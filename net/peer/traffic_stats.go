@@ -62,8 +62,8 @@ func (t *trafficCountersByPeer) forPeer(id cluster.PeerID) *peerTrafficCounters 
 	return counters
 }
 
-// recheck forgets peers that are no members any more.
-func (t *trafficCountersByPeer) recheck(allowed func(cluster.PeerID) bool) {
+// forgetDisallowed forgets peers that are no members any more.
+func (t *trafficCountersByPeer) forgetDisallowed(allowed func(cluster.PeerID) bool) {
 	t.mu.Lock()
 	ids := slices.Collect(maps.Keys(t.byPeer))
 	t.mu.Unlock()

@@ -59,7 +59,7 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	if f := nets[0].TrafficStats()[0]; f.Unanswered != 1 || f.Blocks.Count() != 0 {
 		t.Errorf("a peer that does not answer: %+v", f)
 	}
-	nets[0].counters.recheck(func(id cluster.PeerID) bool { return id != cluster.PeerID{1} })
+	nets[0].counters.forgetDisallowed(func(id cluster.PeerID) bool { return id != cluster.PeerID{1} })
 	if all := nets[0].TrafficStats(); len(all) != 1 || all[0].Blocks.Count() != 1 || all[0].Unanswered != 0 {
 		t.Errorf("after the stranger is no member: %+v", all)
 	}

@@ -85,7 +85,7 @@ func (s *redialingConnSlot) retire(kind ConnKind) {
 func (s *redialingConnSlot) isReachable(ctx context.Context, worst ConnKind) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.net.ScaleTimeout(s.net.opts.Handshake))
 	defer cancel()
-	raw, err := s.net.dialPass(ctx, s.peer, s.peer, worst)
+	raw, err := s.net.dialPassThrough(ctx, s.peer, s.peer, worst)
 	if err != nil {
 		return false
 	}

@@ -35,7 +35,7 @@ type activityTrackingConn struct {
 	unsent []byte
 }
 
-func (n *Net) newMonitoredConn(raw net.Conn) *activityTrackingConn {
+func (n *Net) newTrackingConn(raw net.Conn) *activityTrackingConn {
 	w := &activityTrackingConn{Conn: raw, net: n}
 	if s, ok := raw.(syscall.Conn); ok && canWriteNow {
 		w.raw, _ = s.SyscallConn()

@@ -36,9 +36,9 @@ func NewRealTimeNet(seed uint64) *RealTimeNet {
 		rng: rand.New(rand.NewPCG(seed, seed))}
 }
 
-// Port returns a new transport for the peer. It replaces an earlier endpoint of the same peer, which receives no more
-// messages.
-func (n *RealTimeNet) Port(id cluster.PeerID) *Endpoint {
+// NewEndpoint returns a new transport for the peer. It replaces an earlier endpoint of the same peer, which receives no
+// more messages.
+func (n *RealTimeNet) NewEndpoint(id cluster.PeerID) *Endpoint {
 	endpoint := &Endpoint{net: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, started: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -61,8 +61,8 @@ func (n *VirtualNet) Send(now time.Duration, from, to cluster.PeerID, m wire.Mes
 	n.events.Add(at, NoticeArrival{at, from, to, m.Kind(), encode(m)})
 }
 
-// Due returns the time of the next event, if there is one. It drops earlier events whose direction is closed.
-func (n *VirtualNet) Due() (at time.Duration, ok bool) {
+// NextEventTime returns the time of the next event, if there is one. It drops earlier events whose direction is closed.
+func (n *VirtualNet) NextEventTime() (at time.Duration, ok bool) {
 	for {
 		e, ok := n.events.Peek()
 		if !ok || n.links.isOpen(e.What.From, e.What.To) {
@@ -74,7 +74,7 @@ func (n *VirtualNet) Due() (at time.Duration, ok bool) {
 
 // Next removes and returns the next event.
 func (n *VirtualNet) Next() (NoticeArrival, bool) {
-	if _, ok := n.Due(); !ok {
+	if _, ok := n.NextEventTime(); !ok {
 		return NoticeArrival{}, false
 	}
 	return n.events.Pop().What, true

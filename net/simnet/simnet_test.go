@@ -40,7 +40,7 @@ func inLoop(t *testing.T, serve func(p *simnet.Endpoint, id cluster.PeerID),
 		var wg sync.WaitGroup
 		ports := map[cluster.PeerID]*simnet.Endpoint{}
 		for _, id := range []cluster.PeerID{a, b, c} {
-			p := loop.Port(id)
+			p := loop.NewEndpoint(id)
 			serve(p, id)
 			ports[id] = p
 			wg.Go(func() { p.Run(ctx) })
@@ -189,7 +189,7 @@ func TestLoopIsATransport(t *testing.T) {
 		var all []peertest.Member
 		for i := range n {
 			id := cluster.PeerID{byte(i + 1)}
-			all = append(all, peertest.Member{ID: id, Transport: loop.Port(id)})
+			all = append(all, peertest.Member{ID: id, Transport: loop.NewEndpoint(id)})
 		}
 		return all
 	})

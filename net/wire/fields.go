@@ -58,8 +58,8 @@ func Field[T any](f *FieldCodec, v *T, write func([]byte, T) []byte, read func(*
 	}
 }
 
-// Checked is Field for a value that may be well-formed and still invalid.
-func Checked[T any](f *FieldCodec, v *T, write func(T, []byte) []byte, read func(*Reader) (T, error)) {
+// CheckedField is Field for a value that may be well-formed and still invalid.
+func CheckedField[T any](f *FieldCodec, v *T, write func(T, []byte) []byte, read func(*Reader) (T, error)) {
 	if f.in == nil {
 		f.out = write(*v, f.out)
 		return
@@ -136,8 +136,8 @@ func String[T ~string](f *FieldCodec, v *T, limit int) {
 	}
 }
 
-// Clipped is a text for people, which a writer cuts at the limit.
-func Clipped(f *FieldCodec, v *string, limit int) {
+// ClippedString is a text for people, which a writer cuts at the limit.
+func ClippedString(f *FieldCodec, v *string, limit int) {
 	*v = (*v)[:min(len(*v), limit)]
 	String(f, v, limit)
 }
@@ -151,8 +151,8 @@ func Bytes(f *FieldCodec, v *[]byte, limit int) {
 	}
 }
 
-// OwnBytes is Bytes that reads into a new slice. An empty one becomes nil.
-func OwnBytes(f *FieldCodec, v *[]byte, limit int) {
+// CopiedBytes is Bytes that reads into a new slice. An empty one becomes nil.
+func CopiedBytes(f *FieldCodec, v *[]byte, limit int) {
 	Bytes(f, v, limit)
 	if f.in != nil {
 		*v = append([]byte(nil), *v...)

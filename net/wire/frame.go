@@ -169,7 +169,7 @@ func (f *FrameReader) Header() (Header, error) {
 // Body reads the fields and payload of h. It allocates memory in steps as bytes arrive, so that a lone header with a
 // huge length costs little. It returns fault.Corrupt when the sum is wrong.
 func (f *FrameReader) Body(h Header) (UndecodedMessage, error) {
-	fields, err := readSteps(f.r, h.Fields, func(n int) []byte { return make([]byte, n) })
+	fields, err := readIncrementally(f.r, h.Fields, func(n int) []byte { return make([]byte, n) })
 	if err != nil {
 		return UndecodedMessage{}, err
 	}
@@ -184,7 +184,7 @@ func (f *FrameReader) Body(h Header) (UndecodedMessage, error) {
 func readPayload(r io.Reader, n int) ([]byte, error) {
 	b := bufpool.TryGet(n)
 	if b == nil {
-		return readSteps(r, n, bufpool.Get)
+		return readIncrementally(r, n, bufpool.Get)
 	}
 	if _, err := io.ReadFull(r, b); err != nil {
 		bufpool.Put(b)
@@ -202,8 +202,8 @@ const (
 	stepGrowth = 4
 )
 
-// readSteps reads n bytes. allocate returns the memory for the last step.
-func readSteps(r io.Reader, n int, allocate func(n int) []byte) (b []byte, err error) {
+// readIncrementally reads n bytes. allocate returns the memory for the last step.
+func readIncrementally(r io.Reader, n int, allocate func(n int) []byte) (b []byte, err error) {
 	for len(b) < n {
 		var next []byte
 		if size := max(stepFirst, len(b)*stepGrowth); size+size/64 < n { // tags alone need no further step

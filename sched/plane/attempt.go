@@ -405,7 +405,7 @@ type Keep struct {
 func (o *Keep) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.ID)
 	wire.Uints(f, &o.Token)
-	wire.OwnBytes(f, &o.State, ValueMax+1)
+	wire.CopiedBytes(f, &o.State, ValueMax+1)
 }
 
 func (o *Keep) check() error {

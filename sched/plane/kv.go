@@ -16,7 +16,7 @@ type (
 
 func (e *kvEntry) fields(f *wire.FieldCodec) {
 	wire.String(f, &e.Key, KeyMax)
-	wire.OwnBytes(f, &e.Value, ValueMax)
+	wire.CopiedBytes(f, &e.Value, ValueMax)
 	wire.Uints(f, &e.Created)
 	wire.Uints(f, &e.Modified)
 	wire.Uints(f, &e.Version)
@@ -60,14 +60,14 @@ func (o *Commit) fields(f *wire.FieldCodec) {
 		wire.Byte(f, &c.Field)
 		wire.Byte(f, &c.Is)
 		wire.Uints(f, &c.Number)
-		wire.OwnBytes(f, &c.Value, ValueMax+1)
+		wire.CopiedBytes(f, &c.Value, ValueMax+1)
 		wire.Bools(f, &c.Absent)
 	})
 	for _, steps := range []*[]kv.Step{&o.Then, &o.Else} {
 		wire.List(f, steps, StepsMax, func(s *kv.Step) {
 			wire.Byte(f, &s.Do)
 			wire.String(f, &s.Key, KeyMax+1)
-			wire.OwnBytes(f, &s.Value, ValueMax+1)
+			wire.CopiedBytes(f, &s.Value, ValueMax+1)
 			wire.Uints(f, &s.Lease)
 		})
 	}

@@ -96,7 +96,7 @@ func (c *peers) start(r *replica, first bool) {
 		c.t.Fatal(err)
 	}
 	r.session++
-	port := c.net.Port(r.id)
+	port := c.net.NewEndpoint(r.id)
 	g, err := raft.Open(raft.Options{
 		Self: r.id, Cluster: "test", Disk: r.disk, Transport: port, Machine: m, Session: r.session, Bootstrap: first,
 		Keep:         1 << 20,

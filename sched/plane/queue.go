@@ -64,7 +64,7 @@ type Message struct {
 
 func (m *Message) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Number)
-	wire.OwnBytes(f, &m.Body, MessageMax)
+	wire.CopiedBytes(f, &m.Body, MessageMax)
 	wire.Ints(f, &m.Sent)
 	wire.Uints(f, &m.Tries)
 	wire.Uints(f, &m.For)

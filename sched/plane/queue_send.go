@@ -18,7 +18,7 @@ type Send struct {
 
 func (o *Send) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
-	wire.OwnBytes(f, &o.Body, MessageMax+1)
+	wire.CopiedBytes(f, &o.Body, MessageMax+1)
 	wire.String(f, &o.Key, NameMax+1)
 }
 
@@ -102,7 +102,7 @@ type Broadcast struct {
 
 func (o *Broadcast) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax)
-	wire.OwnBytes(f, &o.Body, MessageMax+1)
+	wire.CopiedBytes(f, &o.Body, MessageMax+1)
 }
 
 func (o *Broadcast) check() error { return (&Send{Name: o.Name, Body: o.Body}).check() }

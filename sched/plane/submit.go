@@ -24,7 +24,7 @@ type Submit struct {
 func (o *Submit) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Owner, OwnerMax)
 	wire.String(f, &o.Key, NameMax)
-	wire.OwnBytes(f, &o.Program, ProgramMax+1)
+	wire.CopiedBytes(f, &o.Program, ProgramMax+1)
 	wire.Uints(f, &o.AtOnce)
 	wire.List(f, &o.Tasks, TasksAtOnce, func(s *Spec) { s.fields(f) })
 }

@@ -137,7 +137,7 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.String(f, &s.Name, NameMax+1)
 	wire.String(f, &s.Runtime, NameMax)
 	wire.String(f, &s.Function, NameMax+1)
-	wire.OwnBytes(f, &s.Args, ArgsMax)
+	wire.CopiedBytes(f, &s.Args, ArgsMax)
 	wire.List(f, &s.Command, WordsMax, func(w *string) { wire.String(f, w, ArgsMax) })
 	wire.String(f, &s.Dir, KeyMax)
 	wire.String(f, &s.Mount, KeyMax)
@@ -163,7 +163,7 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	amountFields(f, &s.Claims)
 	wire.Uints(f, &s.Index)
 	wire.Uints(f, &s.Parent)
-	wire.OwnBytes(f, &s.Same, cacheKeyMax)
+	wire.CopiedBytes(f, &s.Same, cacheKeyMax)
 	wire.Bools(f, &s.TrustCache)
 	wire.List(f, &s.Like, likeHashesMax, func(v *uint64) { wire.Uints(f, v) })
 
@@ -255,7 +255,7 @@ type Ending struct {
 func (e *Ending) fields(f *wire.FieldCodec) {
 	wire.String(f, &e.Cause, NameMax)
 	wire.Ints(f, &e.ExitCode)
-	wire.OwnBytes(f, &e.Result, ResultMax)
+	wire.CopiedBytes(f, &e.Result, ResultMax)
 	wire.String(f, &e.Error, ErrorMax)
 	wire.Ints(f, &e.Used)
 	wire.Ints(f, &e.Peak)

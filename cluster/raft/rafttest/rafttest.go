@@ -112,7 +112,7 @@ func (c *Cluster) failf(format string, args ...any) {
 // RunUntil runs all events up to the time end.
 func (c *Cluster) RunUntil(end time.Duration) {
 	for !c.failed {
-		at, arrives := c.Net.Due()
+		at, arrives := c.Net.NextEventTime()
 		switch {
 		case arrives && at <= end && !c.events.Due(at-1): // an arrival precedes the events of its time
 			c.deliver()

@@ -26,7 +26,7 @@ type sentAlertsMessage struct{ Words []byte }
 func (*sentAlertsMessage) Kind() wire.Kind             { return KindReceipts }
 func (m *sentAlertsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
 func (m *sentAlertsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *sentAlertsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Words, receiptsMax) }
+func (m *sentAlertsMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f, &m.Words, receiptsMax) }
 
 // SentAlertExchange carries receipts between the hooks of the admins' peers.
 type SentAlertExchange struct {

@@ -29,7 +29,7 @@ type diskListQueryMessage struct{ Doc []byte }
 func (*diskListQueryMessage) Kind() wire.Kind             { return KindDisks }
 func (m *diskListQueryMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
 func (m *diskListQueryMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *diskListQueryMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, disksMax) }
+func (m *diskListQueryMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f, &m.Doc, disksMax) }
 
 // ServeDisks answers KindDisks.
 func (csr *ClusterStatusReporter) ServeDisks(

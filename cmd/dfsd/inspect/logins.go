@@ -58,7 +58,7 @@ type userAccountsMessage struct{ Doc []byte }
 func (*userAccountsMessage) Kind() wire.Kind             { return KindLogins }
 func (m *userAccountsMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
 func (m *userAccountsMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *userAccountsMessage) fields(f *wire.FieldCodec) { wire.OwnBytes(f, &m.Doc, loginsMax) }
+func (m *userAccountsMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f, &m.Doc, loginsMax) }
 
 // UserAccountExchange compares the users and groups of all peers. A peer exchanges its own with each other one after
 // its start, and again when they change. They are kept in memory only. The register travels with them, and is kept on

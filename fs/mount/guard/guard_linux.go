@@ -118,7 +118,7 @@ func (g *Guard) Listed() *mount.KernelCachedDirSet { return g.listed }
 // Watch implements coherence.LeaseExpiryWatchdog.
 func (g *Guard) Watch(lease time.Duration) {
 	if lease != 0 {
-		lease -= clock.Paused()
+		lease -= clock.PausedTime()
 	}
 	before := time.Duration(g.lease.Swap(int64(lease)))
 	if now, err := boottime(); err != nil || before < now {
