@@ -9,14 +9,14 @@ const Borrows = 2
 
 type spaceLoanContextKey struct{}
 
-// WithLoan returns a context whose writes may use up to the given bytes of each peer's allowance. It needs
+// WithOverdraft returns a context whose writes may use up to the given bytes of each peer's allowance. It needs
 // level.Everyday.
-func WithLoan(ctx context.Context, bytes int64) context.Context {
+func WithOverdraft(ctx context.Context, bytes int64) context.Context {
 	return context.WithValue(ctx, spaceLoanContextKey{}, bytes)
 }
 
-// LoanOf returns the bytes of WithLoan, or 0.
-func LoanOf(ctx context.Context) int64 {
+// OverdraftOf returns the bytes of WithOverdraft, or 0.
+func OverdraftOf(ctx context.Context) int64 {
 	bytes, _ := ctx.Value(spaceLoanContextKey{}).(int64)
 	return bytes
 }

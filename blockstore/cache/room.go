@@ -97,7 +97,7 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 	c.expireLocked()
 
 	// While the extent is busy, the eviction below cannot take its own pieces.
-	c.addBusyLocked(s.Extent, 1)
+	c.addPendingWritesLocked(s.Extent, 1)
 
 	var need int64
 	for _, gap := range findGaps(c.overlappingLocked(s), s) {
@@ -131,11 +131,11 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 	for _, p := range fresh {
 		c.serial++
 		p.serial = c.serial
-		c.addBusyLocked(s.Extent, 1)
+		c.addPendingWritesLocked(s.Extent, 1)
 		c.insertLocked(p)
 	}
 
-	c.addBusyLocked(s.Extent, -1)
+	c.addPendingWritesLocked(s.Extent, -1)
 	c.mu.Unlock()
 	c.removeFiles(victims)
 	return fresh, err
@@ -168,7 +168,7 @@ func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
 	c.markVerifiedLocked(p, checked)
 	close(p.writing)
 	p.writing = nil
-	c.addBusyLocked(p.span.Extent, -1)
+	c.addPendingWritesLocked(p.span.Extent, -1)
 	c.mu.Unlock()
 	if gone {
 		c.removeFiles([]*cachedSpan{p})
@@ -208,7 +208,7 @@ func (c *Cache) entryLocked(id blockstore.ID) *extentEntry {
 	return e
 }
 
-func (c *Cache) addBusyLocked(id blockstore.ID, change int) {
+func (c *Cache) addPendingWritesLocked(id blockstore.ID, change int) {
 	e := c.entryLocked(id)
 	e.busy += change
 	c.rerankLocked(e)

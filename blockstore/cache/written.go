@@ -31,7 +31,7 @@ func queueCost(s blockstore.Span) int64 { return max(queuedMin, s.Bytes()) }
 // AddWritten stores a new extent that this peer has written and that a pin is about to hold, if there is room. It only
 // copies the data, which Run then writes. It evicts as much as Ensure would for a Hold, or for a loose one.
 func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, loosely bool) {
-	if !c.enterQueue(ctx, queueCost(s)) {
+	if !c.acquireQueueRoom(ctx, queueCost(s)) {
 		return // the pin fetches the blocks
 	}
 
@@ -57,8 +57,8 @@ func (c *Cache) AddWritten(ctx context.Context, s blockstore.Span, data []byte, 
 	c.queue <- q
 }
 
-// enterQueue takes room in the queue. It waits for a slow disk, but only once for a disk that stands still.
-func (c *Cache) enterQueue(ctx context.Context, cost int64) bool {
+// acquireQueueRoom takes room in the queue. It waits for a slow disk, but only once for a disk that stands still.
+func (c *Cache) acquireQueueRoom(ctx context.Context, cost int64) bool {
 	ok := c.queueRoom.TryAcquire(cost)
 	if !ok && !c.stuck.Load() {
 		ctx, cancel := context.WithTimeout(ctx, queueTimeout)

@@ -104,13 +104,13 @@ func (f file) Refresh() error {
 }
 
 // ReadAhead implements PageCacheHinter.
-func (f file) ReadAhead(off, n int64) { willNeed(f.File, off, n) }
+func (f file) ReadAhead(off, n int64) { adviseWillNeed(f.File, off, n) }
 
 // StartWriteback implements PageCacheHinter.
-func (f file) StartWriteback(off, n int64) { beginWrite(f.File, off, n) }
+func (f file) StartWriteback(off, n int64) { startWriteback(f.File, off, n) }
 
 // DropPages implements PageCacheHinter.
-func (f file) DropPages(off, n int64) { dontNeed(f.File, off, n) }
+func (f file) DropPages(off, n int64) { adviseDontNeed(f.File, off, n) }
 
 // writeEach writes the parts one by one.
 func writeEach(w io.WriterAt, off int64, parts [][]byte) error {

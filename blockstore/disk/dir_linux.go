@@ -52,16 +52,16 @@ func dropPageCache(f *os.File) error {
 	return err
 }
 
-func willNeed(f *os.File, off, n int64) {
+func adviseWillNeed(f *os.File, off, n int64) {
 	_ = retryOnEINTR(func() error { return unix.Fadvise(int(f.Fd()), off, n, unix.FADV_WILLNEED) })
 }
 
-func beginWrite(f *os.File, off, n int64) {
+func startWriteback(f *os.File, off, n int64) {
 	_ = retryOnEINTR(func() error { return unix.SyncFileRange(int(f.Fd()), off, n, unix.SYNC_FILE_RANGE_WRITE) })
 }
 
-// dontNeed widens the range to whole pages: the system ignores pages that the range covers only in part.
-func dontNeed(f *os.File, off, n int64) {
+// adviseDontNeed widens the range to whole pages: the system ignores pages that the range covers only in part.
+func adviseDontNeed(f *os.File, off, n int64) {
 	page := int64(os.Getpagesize())
 	end := (off + n + page - 1) &^ (page - 1)
 	off &^= page - 1

@@ -16,6 +16,6 @@ func dropPageCache(*os.File) error { return nil }
 
 func writeParts(f *os.File, off int64, parts [][]byte) error { return writeEach(f, off, parts) }
 
-func willNeed(*os.File, int64, int64)   {}
-func beginWrite(*os.File, int64, int64) {}
-func dontNeed(*os.File, int64, int64)   {}
+func adviseWillNeed(*os.File, int64, int64) {}
+func startWriteback(*os.File, int64, int64) {}
+func adviseDontNeed(*os.File, int64, int64) {}

@@ -53,7 +53,7 @@ var interceptors struct {
 	all atomic.Value
 }
 
-func attached() []Interceptor {
+func attachedInterceptors() []Interceptor {
 	all, _ := interceptors.all.Load().([]Interceptor)
 	return all
 }
@@ -66,11 +66,11 @@ func Attach(interceptor Interceptor) (detach func()) {
 	}
 	interceptors.mu.Lock()
 	defer interceptors.mu.Unlock()
-	interceptors.all.Store(append(slices.Clone(attached()), interceptor))
+	interceptors.all.Store(append(slices.Clone(attachedInterceptors()), interceptor))
 	return func() {
 		interceptors.mu.Lock()
 		defer interceptors.mu.Unlock()
-		interceptors.all.Store(slices.DeleteFunc(slices.Clone(attached()), func(other Interceptor) bool {
+		interceptors.all.Store(slices.DeleteFunc(slices.Clone(attachedInterceptors()), func(other Interceptor) bool {
 			return other == interceptor
 		}))
 	}
@@ -78,7 +78,7 @@ func Attach(interceptor Interceptor) (detach func()) {
 
 // InterceptorOf returns the interceptor of a path, or nil.
 func InterceptorOf(path string) Interceptor {
-	for _, interceptor := range attached() {
+	for _, interceptor := range attachedInterceptors() {
 		if rest, ok := strings.CutPrefix(path, interceptor.Root()); ok && (rest == "" || os.IsPathSeparator(rest[0])) {
 			return interceptor
 		}

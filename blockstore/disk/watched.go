@@ -48,11 +48,11 @@ func (d *HangDetectingDir) Sync() error {
 
 // WriteWait returns for how long writes or syncs have been in progress without one of them returning.
 func (d *HangDetectingDir) WriteWait() time.Duration {
-	return max(d.writes.waiting(), d.syncs.waiting())
+	return max(d.writes.stalledFor(), d.syncs.stalledFor())
 }
 
 // ReadWait is WriteWait for reads. Those that the page cache answers can hide one that hangs.
-func (d *HangDetectingDir) ReadWait() time.Duration { return d.reads.waiting() }
+func (d *HangDetectingDir) ReadWait() time.Duration { return d.reads.stalledFor() }
 
 type hangDetectingFile struct {
 	file
@@ -117,7 +117,7 @@ func (t *pendingSyscallTracker) end() {
 	t.running.Add(-1)
 }
 
-func (t *pendingSyscallTracker) waiting() time.Duration {
+func (t *pendingSyscallTracker) stalledFor() time.Duration {
 	if t.running.Load() == 0 {
 		return 0
 	}

@@ -120,9 +120,9 @@ func copyError(path, original string) error {
 		"to use it as a new disk: rm -r %s", filepath.Join(path, Folder))
 }
 
-// checkShared refuses a disk on the file system of one of the others, because it is probably not mounted. A limit that
-// fits shows that the user means it.
-func (opts *Options) checkShared(setting DiskSpec, others []string) error {
+// checkOwnFileSystem refuses a disk on the file system of one of the others, because it is probably not mounted. A
+// limit that fits shows that the user means it.
+func (opts *Options) checkOwnFileSystem(setting DiskSpec, others []string) error {
 	own := disk.FileSystemOf(setting.Path)
 	i := slices.IndexFunc(others, func(p string) bool { return disk.FileSystemOf(p) == own })
 	if i < 0 {
@@ -164,7 +164,7 @@ func Check(opts Options, settings []DiskSpec) error {
 	for _, setting := range settings {
 		id, err := opts.checkCandidate(setting.Path, own)
 		if err == nil && id == (segment.StoreIdentity{}) {
-			err = opts.checkShared(setting, others)
+			err = opts.checkOwnFileSystem(setting, others)
 		}
 		if err != nil {
 			return err
@@ -262,7 +262,7 @@ func (s *Store) add(setting DiskSpec) error {
 				others = append(others, info.Path)
 			}
 		}
-		if err := s.opts.checkShared(setting, others); err != nil {
+		if err := s.opts.checkOwnFileSystem(setting, others); err != nil {
 			return err
 		}
 		rand.Read(id.Store[:])
@@ -299,7 +299,7 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 	m.state = OK
 	m.rebuild = nil
 	s.members = append(s.members, m)
-	s.publishLocked()
+	s.publishLayoutLocked()
 	if !create {
 		m.missed.needsCatchUp.Store(true) // other disks may have got its extents meanwhile
 		clock.Wake(s.wakeMover)

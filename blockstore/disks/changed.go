@@ -85,7 +85,7 @@ func (s *Store) isLost(m *memberDisk) bool {
 // marker is set already if it has needed a new index, or was lost before a restart.
 func (s *Store) detectChange(d *diskWithOpenStore, added bool) {
 	stateDir := s.stateDir(d.id)
-	known := s.knownMedium(d.memberDisk)
+	known := s.recordedMedium(d.memberDisk)
 	current := s.opts.Medium(d.dir)
 	marked := true
 	switch {
@@ -108,8 +108,8 @@ func (s *Store) detectChange(d *diskWithOpenStore, added bool) {
 	}
 }
 
-// knownMedium returns zero if the record is absent or damaged.
-func (s *Store) knownMedium(m *memberDisk) (known disk.MediumID) {
+// recordedMedium returns zero if the record is absent or damaged.
+func (s *Store) recordedMedium(m *memberDisk) (known disk.MediumID) {
 	text, err := os.ReadFile(filepath.Join(s.stateDir(m.id), mediumFile))
 	if err != nil || json.Unmarshal(text, &known) != nil {
 		return disk.MediumID{}
@@ -127,7 +127,7 @@ func saveMedium(stateDir string, medium disk.MediumID) error {
 
 // isCopied reports whether the store of m in path is on another file system than at its last opening.
 func (s *Store) isCopied(m *memberDisk, path string) bool {
-	return s.opts.Medium(filepath.Join(path, Folder)).IsOtherFileSystem(s.knownMedium(m))
+	return s.opts.Medium(filepath.Join(path, Folder)).IsOtherFileSystem(s.recordedMedium(m))
 }
 
 // MayHaveChanged reports whether a disk in use waits for OrderScrub.

@@ -56,7 +56,7 @@ func TestWhichDisksMayHaveChanged(t *testing.T) {
 	r := newRig(t)
 	r.fill()
 	home, firstHome := r.stateDir(r.memberAt(r.b).id), r.stateDir(r.first.id)
-	fail := func() { r.loseDisk(r.openOf(r.memberAt(r.b)), Failed, "a test") }
+	fail := func() { r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Failed, "a test") }
 
 	for _, c := range []struct {
 		name    string
@@ -132,7 +132,7 @@ func TestRunningPeerOpensNoCopy(t *testing.T) {
 		r.whileAway(meanwhile)
 		r.setMedium(r.b, "", name)
 		r.lookAtAll()
-		if i := r.info(r.b); i.State != Missing || !strings.Contains(i.Trouble(r.b), "dfsctl disk add") {
+		if i := r.info(r.b); i.State != Missing || !strings.Contains(i.ProblemText(r.b), "dfsctl disk add") {
 			t.Fatalf("%s: %+v", name, i)
 		}
 		r.addB()

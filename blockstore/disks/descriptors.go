@@ -23,7 +23,7 @@ func CountDescriptors(first DiskSpec, further []DiskSpec, free func(dir string) 
 	for dir, limit := range limits {
 		files, held := segment.Measure(dir)
 		if limit == 0 {
-			limit = DefaultOffer(free(dir), held)
+			limit = DefaultCapacity(free(dir), held)
 		}
 		n += files + segment.FilesFor(max(0, limit-held), limit)
 	}

@@ -61,7 +61,7 @@ type Options struct {
 	// copies of something by now. It calls drop for those that can go, and is asked again later until it is done; the
 	// rest then stays. A long list comes in pages, which it may change. nil drops all.
 	Outdated func(ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error) (bool, error)
-	// Reclaims says that the caller uses Returning.
+	// Reclaims says that the caller uses BeginReclaim.
 	Reclaims bool
 	// Lost returns the blocks of an extent that no peer can heal. They do not delay a removal. It may be nil.
 	Lost func(blockstore.ID) blockset.Set
@@ -172,12 +172,12 @@ type diskWithOpenStore struct {
 	checkSeq      atomic.Int64  // counts beginnings and ends of checks, so it is odd during one
 	stalledChecks atomic.Int32  // checks for which calls have waited without any progress of the disk
 	overdue       atomic.Bool   // it has stood still for longer than waking explains
-	ackedMark     atomic.Uint64 // the store's Mark after the last change that has succeeded
+	ackedMark     atomic.Uint64 // the store's ChangeMark after the last change that has succeeded
 	usedAt        atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
 	measured      atomic.Pointer[diskSpace]
 	stop          func() // ends the store's Run; nil: it does not run. Guarded by opMu
 
-	reclaimed atomic.Bool // see Returning
+	reclaimed atomic.Bool // see BeginReclaim
 	changed   atomic.Bool // see MayHaveChanged
 
 	tidyAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
@@ -218,7 +218,7 @@ func Open(opts Options) (*Store, error) {
 		m.since = opts.Now()
 		s.members = append(s.members, m)
 	}
-	s.publishLocked()
+	s.publishLayoutLocked()
 
 	var wg sync.WaitGroup
 	for _, m := range s.members[1:] {
@@ -263,7 +263,7 @@ func (s *Store) openFirst() error {
 	s.detectChange(d, false)
 	s.first.open = d
 	s.first.state = OK
-	s.measure(d)
+	s.measureSpace(d)
 	return nil
 }
 
@@ -275,8 +275,8 @@ func (s *Store) newMember(e extraDiskRecord) *memberDisk {
 // stateDir returns the directory in which the data directory keeps what it knows of a disk.
 func (s *Store) stateDir(id storeID) string { return filepath.Join(s.opts.Data, "disks", id.String()) }
 
-// publishLocked makes calls use the members as they are now.
-func (s *Store) publishLocked() {
+// publishLayoutLocked makes calls use the members as they are now.
+func (s *Store) publishLayoutLocked() {
 	layout := &disksByUsability{}
 	for _, m := range s.members {
 		switch {
@@ -367,7 +367,7 @@ func (s *Store) Close() error {
 	errs := make([]error, len(members))
 	for i, m := range members[1:] {
 		wg.Go(func() {
-			errs[i+1] = s.unlessHung(m, func() error {
+			errs[i+1] = s.runUnlessHung(m, func() error {
 				m.opMu.Lock()
 				defer m.opMu.Unlock()
 				s.mu.Lock()
@@ -395,9 +395,9 @@ func (s *Store) Close() error {
 // hungTimeout is how long the end of the store waits for a disk that is not usable.
 const hungTimeout = 2 * time.Second
 
-// unlessHung returns the result of fn. It abandons fn if m is not usable and fn takes long, because a call to a dead
+// runUnlessHung returns the result of fn. It abandons fn if m is not usable and fn takes long, because a call to a dead
 // disk may never return.
-func (s *Store) unlessHung(m *memberDisk, fn func() error) error {
+func (s *Store) runUnlessHung(m *memberDisk, fn func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- fn() }()
 	for {

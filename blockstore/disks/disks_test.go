@@ -316,7 +316,7 @@ func TestFailedDisk(t *testing.T) {
 		r.all = append(r.all, storetest.Extent(n, 20))
 		must(t, r.Put(ctx, r.all[len(r.all)-1]))
 	}
-	r.loseDisk(r.openOf(r.memberAt(r.b)), Failed, syscall.EIO.Error())
+	r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Failed, syscall.EIO.Error())
 	must(t, r.Sync(ctx))
 	r.lookAtAll()
 	r.lacks(1)
@@ -340,7 +340,7 @@ func TestFailedDisk(t *testing.T) {
 func TestHungDiskIsLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	d := r.openOf(r.memberAt(r.b))
+	d := r.openDiskOf(r.memberAt(r.b))
 	release := make(chan struct{})
 	defer close(release)
 	wait := r.startUnlessLost(t.Context(), d, func() error { <-release; return nil })
@@ -372,7 +372,7 @@ func TestRemoval(t *testing.T) {
 	must(t, r.Delete(ctx, partly...))
 	live := r.Usage().Live
 	must(t, r.Remove(r.info(r.b).ID, false))
-	d := r.openOf(r.memberAt(r.b))
+	d := r.openDiskOf(r.memberAt(r.b))
 	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
 	_, err = r.copyExtent(ctx, d, list[0].id, false) // the process ends before the old copy is deleted

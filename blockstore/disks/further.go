@@ -27,11 +27,11 @@ func (s *Store) ExtraDisks() (extra []ExtraDiskHandle) {
 // Dir returns the folder of the segments.
 func (d ExtraDiskHandle) Dir() string { return d.disk.dir }
 
-// Mark returns a number that changes whenever blocks are put or deleted. It does not use the disk.
-func (d ExtraDiskHandle) Mark() uint64 { return d.disk.Mark() }
+// ChangeMark returns a number that changes whenever blocks are put or deleted. It does not use the disk.
+func (d ExtraDiskHandle) ChangeMark() uint64 { return d.disk.Mark() }
 
-// Room returns how many bytes a file may take without stopping compaction. Blocks leave some of them free.
-func (d ExtraDiskHandle) Room() (int64, error) {
+// FreeBytes returns how many bytes a file may take without stopping compaction. Blocks leave some of them free.
+func (d ExtraDiskHandle) FreeBytes() (int64, error) {
 	left, err := d.disk.DiskLeft()
 	return left + ownReserve/2, err
 }

@@ -111,7 +111,7 @@ func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.fill()
-	r.loseDisk(r.openOf(r.memberAt(r.c)), Missing, "a test")
+	r.loseDisk(r.openDiskOf(r.memberAt(r.c)), Missing, "a test")
 	r.loseDisk(r.first.open, Failed, "a test")
 	if err := r.Remove(r.info(r.b).ID, false); !strings.Contains(fault.NextStep(err), "dfsctl trash empty") {
 		t.Errorf("the refusal: %v", err)

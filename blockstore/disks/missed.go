@@ -115,8 +115,8 @@ func writeSpans(f disk.File, at int64, list []blockstore.Span) error {
 	return f.WriteAll(at, b)
 }
 
-// end returns the end of the last run.
-func (m *missedDeletes) end() int64 {
+// endOffset returns the end of the last run.
+func (m *missedDeletes) endOffset() int64 {
 	if len(m.runs) == 0 {
 		return 0
 	}
@@ -129,7 +129,7 @@ func (m *missedDeletes) addRun(f disk.File, list []blockstore.Span) error {
 		return nil
 	}
 	slices.SortFunc(list, compareByExtent)
-	at := m.end()
+	at := m.endOffset()
 	if err := writeSpans(f, at, list); err != nil {
 		return errors.Join(err, f.Truncate(at)) // a span outside of the runs could not be canceled
 	}
@@ -207,7 +207,7 @@ func (m *missedDeletes) compactIntoRuns(store *segment.Store, f disk.File) error
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(f.Truncate(m.end()), f.Sync(), disk.Dir(m.dir).Sync()); err != nil {
+	if err := errors.Join(f.Truncate(m.endOffset()), f.Sync(), disk.Dir(m.dir).Sync()); err != nil {
 		return err
 	}
 	return disk.RemoveSynced(filepath.Join(m.dir, keptFile))
@@ -315,14 +315,14 @@ func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore
 	})
 }
 
-// pending returns a page of the deletes, as far as the store has not carried them out, and the offset of the next
+// pendingPage returns a page of the deletes, as far as the store has not carried them out, and the offset of the next
 // page. That is 0 after the last one.
-func (m *missedDeletes) pending(
+func (m *missedDeletes) pendingPage(
 	ctx context.Context, store *segment.Store, at int64,
 ) (left []blockstore.Span, next int64, err error) {
 	var spans []blockstore.Span
 	err = m.withFile(func(f disk.File) (err error) {
-		if spans, next, err = readSpans(f, at, m.end()); next == m.end() {
+		if spans, next, err = readSpans(f, at, m.endOffset()); next == m.endOffset() {
 			next = 0
 		}
 		return err

@@ -15,7 +15,7 @@ import (
 // missAll deletes all extents while disk b is out of use. It returns those on b, and the folder with b's files.
 func (r *rig) missAll() (onB []listedExtent, dir string) {
 	r.fill()
-	d := r.openOf(r.memberAt(r.b))
+	d := r.openDiskOf(r.memberAt(r.b))
 	onB, err := listPage(r.t.Context(), d.Store, blockstore.ID{})
 	must(r.t, err)
 	r.loseDisk(d, Failed, "a test")
@@ -71,7 +71,7 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	r.fill()
-	r.loseDisk(r.openOf(r.memberAt(r.b)), Missing, "a test")
+	r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Missing, "a test")
 	onB := r.lacking()
 	must(t, r.RecordAbsentDisks())
 	r.o.Reclaims = true
@@ -80,7 +80,7 @@ func TestReturningDiskDeletesLater(t *testing.T) {
 	must(t, r.Put(ctx, onB[2]))
 	r.runMoves(ctx)
 	r.lacks(0)
-	r.Returning()()
+	r.BeginReclaim()()
 	r.runMoves(ctx)
 	r.lacks(2)
 }
@@ -93,15 +93,15 @@ func TestLossOfADiskOutlastsARestart(t *testing.T) {
 	r.o.Grace = time.Hour
 	r.reopen()
 	for _, state := range []DiskState{Failed, Missing} { // the second one is within its grace time
-		r.loseDisk(r.openOf(r.memberAt(r.c)), Missing, "a test") // its grace time does not cover the other disk
-		r.loseDisk(r.openOf(r.memberAt(r.b)), state, "a test")
+		r.loseDisk(r.openDiskOf(r.memberAt(r.c)), Missing, "a test") // its grace time does not cover the other disk
+		r.loseDisk(r.openDiskOf(r.memberAt(r.b)), state, "a test")
 		must(t, errors.Join(r.RecordAbsentDisks(), r.RecordLostDisks()))
 		r.reopen()
 		if r.MayHaveChanged() != (state == Failed) {
 			t.Errorf("%s: MayHaveChanged is %v", state, r.MayHaveChanged())
 		}
 		must(t, r.OrderScrub(func() error { return nil }))
-		r.Returning()()
+		r.BeginReclaim()()
 		r.runMoves(t.Context())
 	}
 }

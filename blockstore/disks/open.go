@@ -71,7 +71,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*diskWithO
 	if err := m.missed.load(d.Store); err != nil {
 		return nil, errors.Join(err, d.Store.Close())
 	}
-	s.measure(d)
+	s.measureSpace(d)
 	return d, nil
 }
 

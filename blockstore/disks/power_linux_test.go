@@ -38,7 +38,7 @@ func TestRemovalOutlastsAPowerCut(t *testing.T) {
 
 func TestRescueOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
-	r.loseDisk(r.openOf(r.memberAt(r.b)), Failed, "a test")
+	r.loseDisk(r.openDiskOf(r.memberAt(r.b)), Failed, "a test")
 	for _, b := range r.all {
 		must(t, r.Rescue(t.Context(), b.ID))
 	}
@@ -51,7 +51,7 @@ func TestRescueOutlastsAPowerCut(t *testing.T) {
 func TestEachKindOfSyncOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	keep := func(s *Store, ctx context.Context) error { return s.CancelDeletes(ctx, r.all[len(r.all)-1].ID) }
-	for i, sync := range []func(*Store, context.Context) error{(*Store).SyncPatiently, keep} {
+	for i, sync := range []func(*Store, context.Context) error{(*Store).SyncDeferred, keep} {
 		r.all = append(r.all, storetest.Extent(uint64(100+i), 20))
 		must(t, r.Put(t.Context(), r.all[len(r.all)-1]))
 		must(t, sync(r.Store, t.Context()))
@@ -73,7 +73,7 @@ func TestIndexOutlastsAPowerCut(t *testing.T) {
 func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	ctx := t.Context()
-	d := r.openOf(r.memberAt(r.b))
+	d := r.openDiskOf(r.memberAt(r.b))
 	list, err := listPage(ctx, d.Store, blockstore.ID{})
 	must(t, err)
 	r.loseDisk(d, Failed, "a test")

@@ -71,7 +71,7 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 		}
 
 		for _, d := range layout.failed {
-			if safe, _ := d.Safe(ctx, id); len(safe) > 0 && fn(d.Store) == nil {
+			if safe, _ := d.DurableBlocks(ctx, id); len(safe) > 0 && fn(d.Store) == nil {
 				return nil
 			}
 		}
@@ -109,9 +109,9 @@ func (s *Store) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error
 	return s.unionOverDisks(ctx, id, (*segment.Store).Live)
 }
 
-// Safe returns the live blocks that survive a crash of the machine.
-func (s *Store) Safe(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
-	return s.unionOverDisks(ctx, id, (*segment.Store).Safe)
+// DurableBlocks returns the live blocks that survive a crash of the machine.
+func (s *Store) DurableBlocks(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
+	return s.unionOverDisks(ctx, id, (*segment.Store).DurableBlocks)
 }
 
 func (s *Store) unionOverDisks(

@@ -32,8 +32,8 @@ func (s *Store) isRebuildingLocked(m *memberDisk) bool {
 	return m.rebuild != nil && s.opts.Now().Sub(m.rebuild.reportedAt) < loseAfterChecks*checkInterval
 }
 
-// Trouble is Describe for this disk, under a path that may be shortened.
-func (i DiskInfo) Trouble(path string) string {
+// ProblemText is Describe for this disk, under a path that may be shortened.
+func (i DiskInfo) ProblemText(path string) string {
 	if i.Rebuilds {
 		return "disk " + path + ": " + i.Problem
 	}

@@ -25,7 +25,7 @@ func TestDiskIsAwaitedWhileItsIndexIsRebuilt(t *testing.T) {
 	r.opened.Store(false) // so that the test hears of the progress
 	r.Store.opts.First.OnReplay = func(segment.ReplayProgress) bool {
 		if i := r.info(r.b); !r.IsAwaitingDisk() || r.AllDisksInUse() ||
-			!strings.Contains(i.Trouble(r.b), "being rebuilt") {
+			!strings.Contains(i.ProblemText(r.b), "being rebuilt") {
 			t.Errorf("during the rebuild: awaited %t, %+v", r.IsAwaitingDisk(), i)
 		}
 		r.later.Add(int64(r.o.Grace + time.Second))

@@ -66,19 +66,19 @@ func (s *Store) Remove(id string, force bool) error {
 	running := m.Removal
 	s.mu.Unlock()
 	if !usable {
-		if err := s.unlist(m); err != nil {
+		if err := s.removeFromList(m); err != nil {
 			return err
 		}
 		s.dropMember(m, "was given up")
 		return nil
 	}
 
-	s.measure(s.first.open)
+	s.measureSpace(s.first.open)
 	order := &diskDrainRequest{Bytes: d.Usage().Live, Force: force}
 	if running != nil {
 		order.Bytes = running.Bytes
 		order.Force = force || running.Force
-	} else if room := s.totalSpace(d).room; room+s.expendable() < order.Bytes {
+	} else if room := s.totalSpace(d).room; room+s.expendableBytes() < order.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
 			"%s has %s, and this peer's other disks have room for %s", path, cluster.FormatBytes(order.Bytes),
 			cluster.FormatBytes(room)),
@@ -92,7 +92,7 @@ func (s *Store) Remove(id string, force bool) error {
 	return nil
 }
 
-func (s *Store) expendable() int64 {
+func (s *Store) expendableBytes() int64 {
 	if s.opts.Expendable == nil {
 		return 0
 	}
@@ -108,8 +108,8 @@ func (s *Store) RemovalNeedsRoom() bool {
 	})
 }
 
-// unlist saves the list without a disk. listMu is held.
-func (s *Store) unlist(m *memberDisk) error {
+// removeFromList saves the list without a disk. listMu is held.
+func (s *Store) removeFromList(m *memberDisk) error {
 	return s.saveList(func(entries []extraDiskRecord) []extraDiskRecord {
 		return slices.DeleteFunc(entries, func(e extraDiskRecord) bool { return e.Store == m.id })
 	})
@@ -126,10 +126,10 @@ func (s *Store) dropMember(m *memberDisk, outcome string) {
 		s.opts.OnChange(s.losses.Add(1))
 		close(d.lost)
 	}
-	s.publishLocked()
+	s.publishLayoutLocked()
 	s.mu.Unlock()
 
-	_ = s.unlessHung(m, func() error {
+	_ = s.runUnlessHung(m, func() error {
 		s.pollDisk(m)
 		return disk.RemoveAll(s.stateDir(m.id))
 	})
@@ -190,7 +190,7 @@ func (s *Store) runMoves(ctx context.Context) (done bool) {
 // dropOutdated deletes the extents on a returned disk that were made again on another disk while it was away, and those
 // that were freed, as far as Options.Outdated permits.
 func (s *Store) dropOutdated(ctx context.Context, d *diskWithOpenStore) error {
-	if time.Now().Before(d.tidyAt) || s.isReturning(d) {
+	if time.Now().Before(d.tidyAt) || s.awaitsReclaim(d) {
 		return nil
 	}
 
@@ -199,7 +199,7 @@ func (s *Store) dropOutdated(ctx context.Context, d *diskWithOpenStore) error {
 	dropped := false
 	done := true
 	for at, more := int64(0), true; more; {
-		pending, next, err := d.missed.pending(ctx, d.Store, at)
+		pending, next, err := d.missed.pendingPage(ctx, d.Store, at)
 		if err != nil {
 			return err
 		}
@@ -289,7 +289,7 @@ func (s *Store) moveAll(
 
 		// After an error, the extents that were copied before it are still handed over.
 		for to, blocks := range moved {
-			if err := s.handOver(ctx, d, to, blocks); err != nil {
+			if err := s.commitMove(ctx, d, to, blocks); err != nil {
 				return left, err
 			}
 		}
@@ -302,7 +302,7 @@ func (s *Store) moveAll(
 
 // findOtherCopy returns another disk that has a good copy of all blocks that d has of an extent, or nil.
 func (s *Store) findOtherCopy(ctx context.Context, d *diskWithOpenStore, id blockstore.ID) (*diskWithOpenStore, error) {
-	holders, err := s.holders(ctx, id)
+	holders, err := s.disksHolding(ctx, id)
 	for _, other := range holders {
 		if other == d || s.removalOf(other) != nil {
 			continue
@@ -376,8 +376,8 @@ func spansFromSet(id blockstore.ID, set blockset.Set) (spans []blockstore.Span) 
 	return spans
 }
 
-// handOver syncs the disk that has got some blocks, reads them back, and then deletes them from their old one.
-func (s *Store) handOver(ctx context.Context, from, to *diskWithOpenStore, blocks []blockstore.Span) error {
+// commitMove syncs the disk that has got some blocks, reads them back, and then deletes them from their old one.
+func (s *Store) commitMove(ctx context.Context, from, to *diskWithOpenStore, blocks []blockstore.Span) error {
 	if err := s.writeToDisk(to, func() error { return to.Sync(ctx) }); err != nil {
 		return err
 	}
@@ -416,7 +416,7 @@ func (s *Store) finishRemoval(ctx context.Context, d *diskWithOpenStore) error {
 
 	rest, err := listPage(ctx, d.Store, blockstore.ID{})
 	if err == nil && len(rest) == 0 {
-		err = s.unlist(d.memberDisk)
+		err = s.removeFromList(d.memberDisk)
 	}
 	if err != nil || len(rest) > 0 {
 		s.mu.Lock()
@@ -454,7 +454,7 @@ func (s *Store) closeEmptied(d *diskWithOpenStore) bool {
 	}
 	d.open = nil
 	d.dropped = true
-	s.publishLocked()
+	s.publishLayoutLocked()
 	close(d.lost)
 	s.mu.Unlock()
 	return d.close() == nil
@@ -464,7 +464,7 @@ func (s *Store) closeEmptied(d *diskWithOpenStore) bool {
 // usable disk has the extent.
 func (s *Store) Rescue(ctx context.Context, id blockstore.ID) error {
 	for _, d := range s.layout.Load().failed {
-		safe, err := d.Safe(ctx, id)
+		safe, err := d.DurableBlocks(ctx, id)
 		if err != nil || len(safe) == 0 {
 			continue
 		}

@@ -6,13 +6,13 @@ import (
 	"dfs/net/clock"
 )
 
-// Returning returns nil unless some disks have come back with copies that the peer may have given up meanwhile. They
+// BeginReclaim returns nil unless some disks have come back with copies that the peer may have given up meanwhile. They
 // delete nothing, because the deletes of these copies may still be on their way. The caller enters the copies that are
 // needed in the maps again, and then calls end. After a restart, a disk that has not caught up is returning again.
-func (s *Store) Returning() (end func()) {
+func (s *Store) BeginReclaim() (end func()) {
 	var returning []*diskWithOpenStore
 	for _, d := range s.layout.Load().usable {
-		if s.isReturning(d) {
+		if s.awaitsReclaim(d) {
 			returning = append(returning, d)
 		}
 	}
@@ -27,11 +27,11 @@ func (s *Store) Returning() (end func()) {
 	}
 }
 
-func (s *Store) isReturning(d *diskWithOpenStore) bool {
+func (s *Store) awaitsReclaim(d *diskWithOpenStore) bool {
 	return s.opts.Reclaims && d.missed.needsCatchUp.Load() && !d.reclaimed.Load()
 }
 
-// RecordAbsentDisks makes the disks that are out of use count as Returning when they are back, even after a restart
+// RecordAbsentDisks makes the disks that are out of use count as BeginReclaim when they are back, even after a restart
 // that comes before their first missed delete.
 func (s *Store) RecordAbsentDisks() (err error) {
 	for _, m := range s.layout.Load().unusable {

@@ -21,12 +21,12 @@ type diskSpace struct {
 	lendable int64 // the rest of its allowance for saves
 }
 
-// shareable returns the bytes of blocks that all stores on the disk's file system can take together.
-func (s diskSpace) shareable() int64 { return max(s.room, s.left-s.left/64) }
+// sharedFreeBytes returns the bytes of blocks that all stores on the disk's file system can take together.
+func (s diskSpace) sharedFreeBytes() int64 { return max(s.room, s.left-s.left/64) }
 
-// DefaultOffer returns the capacity of a disk that was given none, from the free bytes of its file system and the
+// DefaultCapacity returns the capacity of a disk that was given none, from the free bytes of its file system and the
 // bytes that its store takes.
-func DefaultOffer(free, held int64) int64 { return max(1, (free+held)/10*9) }
+func DefaultCapacity(free, held int64) int64 { return max(1, (free+held)/10*9) }
 
 // initialCapacity returns the capacity with which a store is opened. It sets the least size of its segments.
 func (s *Store) initialCapacity(setting DiskSpec) int64 {
@@ -34,7 +34,7 @@ func (s *Store) initialCapacity(setting DiskSpec) int64 {
 		return setting.Limit
 	}
 	free, _ := s.opts.Free(setting.Path) // measure tries again
-	return DefaultOffer(free, 0)
+	return DefaultCapacity(free, 0)
 }
 
 // RaiseCapacity sets the limit of the first disk until Close; 0 follows the free space. It refuses a lower limit, for
@@ -46,19 +46,19 @@ func (s *Store) RaiseCapacity(limit int64) error {
 	s.mu.Lock()
 	s.first.Limit = limit
 	s.mu.Unlock()
-	s.measure(s.first.open)
+	s.measureSpace(s.first.open)
 	return nil
 }
 
-// measure renews d.measured. A default capacity is adjusted to the file system first.
-func (s *Store) measure(d *diskWithOpenStore) {
+// measureSpace renews d.measured. A default capacity is adjusted to the file system first.
+func (s *Store) measureSpace(d *diskWithOpenStore) {
 	s.mu.Lock()
 	limit := d.Limit
 	s.mu.Unlock()
 	if limit > 0 {
 		d.SetCapacity(limit)
 	} else if free, err := s.opts.Free(d.dir); err == nil {
-		d.SetCapacity(DefaultOffer(free, d.Usage().Disk))
+		d.SetCapacity(DefaultCapacity(free, d.Usage().Disk))
 	}
 
 	u := d.Usage()
@@ -119,7 +119,7 @@ func (s *Store) totalSpace(without *diskWithOpenStore) (sum diskSpace) {
 			sum.lendable = space.lendable
 		}
 		share := shares[d.fileSystem]
-		shares[d.fileSystem] = fileSystemShare{share.room + space.room, max(share.limit, space.shareable())}
+		shares[d.fileSystem] = fileSystemShare{share.room + space.room, max(share.limit, space.sharedFreeBytes())}
 		sum.capacity += space.capacity
 	}
 
@@ -143,7 +143,7 @@ func (s *Store) removalOf(d *diskWithOpenStore) *diskDrainRequest {
 // offers less than its limits if other files have filled its disks, and nothing of a disk that is out of use. It never
 // waits for a further disk.
 func (s *Store) Measure() (stored, capacity, reserve int64) {
-	s.measure(s.first.open)
+	s.measureSpace(s.first.open)
 	sum := s.totalSpace(nil)
 	capacity = max(sum.capacity, sum.live, 1) // other peers take 0 for unknown
 	return sum.live, capacity, max(0, capacity-sum.live-sum.room) + sum.excess
@@ -155,8 +155,8 @@ func (s *Store) Allowance() int64 {
 	return max(0, sum.lendable+sum.excess)
 }
 
-// Gain is segment.Store.PredictGain for the usable disks.
-func (s *Store) Gain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
+// PredictGain is segment.Store.PredictGain for the usable disks.
+func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
 	reset := func() {
 		bytes = 0
 		useful = make([]bool, len(spans))

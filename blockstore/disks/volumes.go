@@ -26,7 +26,7 @@ func (s *Store) Volumes(host string) (volumes cluster.Volumes) {
 			continue
 		}
 		space := d.space()
-		left := max(volumes[i].Left, space.shareable())
+		left := max(volumes[i].Left, space.sharedFreeBytes())
 		volumes[i] = cluster.Volume{ID: id, Room: min(left, volumes[i].Room+space.room), Left: left}
 	}
 	return volumes

@@ -147,12 +147,12 @@ func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 	go func() {
 		defer close(done)
 		for s.pollDisk(m) {
-			s.keepRunning(ctx, m)
+			s.updateBackgroundWork(ctx, m)
 			select {
 			case <-ctx.Done():
 				m.opMu.Lock()
 				defer m.opMu.Unlock()
-				if d := s.openOf(m); d != nil {
+				if d := s.openDiskOf(m); d != nil {
 					d.stopBackground()
 				}
 				return
@@ -162,21 +162,21 @@ func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 		}
 	}()
 	if !clock.Await(ctx, done) {
-		_ = s.unlessHung(m, func() error { <-done; return nil })
+		_ = s.runUnlessHung(m, func() error { <-done; return nil })
 	}
 }
 
-func (s *Store) openOf(m *memberDisk) *diskWithOpenStore {
+func (s *Store) openDiskOf(m *memberDisk) *diskWithOpenStore {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return m.open
 }
 
-// keepRunning starts the background work of a usable further disk, and ends that of a lost one.
-func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
+// updateBackgroundWork starts the background work of a usable further disk, and ends that of a lost one.
+func (s *Store) updateBackgroundWork(ctx context.Context, m *memberDisk) {
 	m.opMu.Lock()
 	defer m.opMu.Unlock()
-	switch d := s.openOf(m); {
+	switch d := s.openDiskOf(m); {
 	case d == nil || m == s.first:
 	case clock.IsClosed(d.lost):
 		d.stopBackground()
@@ -193,10 +193,10 @@ func (s *Store) keepRunning(ctx context.Context, m *memberDisk) {
 func (s *Store) pollDisk(m *memberDisk) bool {
 	m.opMu.Lock()
 	defer m.opMu.Unlock()
-	if d := s.openOf(m); d != nil && !s.checkOpenDisk(d) {
+	if d := s.openDiskOf(m); d != nil && !s.checkOpenDisk(d) {
 		s.mu.Lock()
 		m.open = nil
-		s.publishLocked()
+		s.publishLayoutLocked()
 		s.mu.Unlock()
 		if err := d.close(); err != nil {
 			s.log.Debug("a lost disk was not closed cleanly", "dir", d.dir, "err", err)
@@ -239,7 +239,7 @@ func (s *Store) checkOpenDisk(d *diskWithOpenStore) bool {
 		}
 	}
 
-	s.measure(d)
+	s.measureSpace(d)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !d.dropped && (d.state == OK || (d.state == Failed && !d.reopen))
@@ -290,7 +290,7 @@ func (s *Store) loseDisk(d *diskWithOpenStore, state DiskState, problem string) 
 	d.retryAt = time.Time{}
 	s.opts.OnChange(s.losses.Add(1))
 	d.missed.away.Store(true)
-	s.publishLocked()
+	s.publishLayoutLocked()
 	close(d.lost)
 	s.opts.OnChange(s.losses.Load())
 	path := d.Path
@@ -377,7 +377,7 @@ func (s *Store) tryOpen(m *memberDisk) {
 		// A disk that is missing right after the start may only be mounted late, so it is not reported yet.
 		late := oldState == "" && state == Missing && s.opts.Now().Sub(m.since).Abs() < min(MountTimeout, s.opts.Grace)
 		m.missingSinceStart = late
-		s.publishLocked()
+		s.publishLayoutLocked()
 		s.mu.Unlock()
 		if state != oldState && !late {
 			s.reportLost(setting.Path, state, problem)
@@ -390,7 +390,7 @@ func (s *Store) tryOpen(m *memberDisk) {
 	m.state = OK
 	m.problem = ""
 	m.missingSinceStart = false
-	s.publishLocked()
+	s.publishLayoutLocked()
 	s.opts.OnChange(s.losses.Load())
 	s.mu.Unlock()
 

@@ -57,12 +57,12 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFun
 			fresh = append(fresh, extent)
 		}
 	}
-	return s.putFresh(ctx, fresh, put)
+	return s.putNewExtents(ctx, fresh, put)
 }
 
 // putOnHolder puts an extent on the disk that has it already, and reports whether there is one.
 func (s *Store) putOnHolder(ctx context.Context, extent blockstore.Extent, put putFunc) (known bool, err error) {
-	holders, err := s.holders(ctx, extent.ID)
+	holders, err := s.disksHolding(ctx, extent.ID)
 	if err != nil {
 		return false, err
 	}
@@ -95,8 +95,8 @@ func (d *diskWithOpenStore) dropUnlessWhole(
 	}
 }
 
-// putFresh puts extents that no disk has. They stay together if one disk has room for all.
-func (s *Store) putFresh(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
+// putNewExtents puts extents that no disk has. They stay together if one disk has room for all.
+func (s *Store) putNewExtents(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
 	if len(extents) == 0 {
 		return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
 	}
@@ -178,8 +178,8 @@ func (s *Store) putOnDisk(
 	}
 }
 
-// holders returns the usable disks that have blocks of an extent.
-func (s *Store) holders(ctx context.Context, id blockstore.ID) (found []*diskWithOpenStore, err error) {
+// disksHolding returns the usable disks that have blocks of an extent.
+func (s *Store) disksHolding(ctx context.Context, id blockstore.ID) (found []*diskWithOpenStore, err error) {
 	err = s.forEachUsable(func() { found = nil }, func(d *diskWithOpenStore) error {
 		live, err := d.Live(ctx, id)
 		if len(live) > 0 {
@@ -286,7 +286,7 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 	if only := s.layout.Load().only; only != nil && !s.first.missed.needsCatchUp.Load() {
 		return only.Mend(ctx, patch)
 	}
-	holders, err := s.holders(ctx, patch.ID)
+	holders, err := s.disksHolding(ctx, patch.ID)
 	if err != nil {
 		return err
 	}
@@ -313,10 +313,10 @@ func (d *diskWithOpenStore) mend(ctx context.Context, patch blockstore.RepairPat
 }
 
 // CancelDeletes cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A
-// disk that is still Returning needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
+// disk that is still BeginReclaim needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
 func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 	if err := s.forEachUsable(func() {}, func(d *diskWithOpenStore) error {
-		if s.isReturning(d) {
+		if s.awaitsReclaim(d) {
 			return nil
 		}
 		return d.missed.cancelMany(ids, nil)
@@ -326,7 +326,7 @@ func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 	return s.Sync(ctx)
 }
 
-// Delete implements blockstore.Store. A disk that is away or Returning deletes the blocks later.
+// Delete implements blockstore.Store. A disk that is away or BeginReclaim deletes the blocks later.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if only := s.layout.Load().only; only != nil {
 		defer s.followProgress(ctx, nil)()
@@ -340,7 +340,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 			if err != nil || len(present) == 0 {
 				return err
 			}
-			if s.isReturning(d) && d.missed.add(present) == nil {
+			if s.awaitsReclaim(d) && d.missed.add(present) == nil {
 				return nil
 			}
 			again = true
@@ -400,9 +400,9 @@ func (s *Store) startUnlessLost(ctx context.Context, d *diskWithOpenStore, fn fu
 // Sync implements blockstore.Store for the disks that are in use when it returns: see Losses.
 func (s *Store) Sync(ctx context.Context) error { return s.syncWith(ctx, (*segment.Store).Sync) }
 
-// SyncPatiently is Sync for background work; see segment.Store.SyncPatiently.
-func (s *Store) SyncPatiently(ctx context.Context) error {
-	return s.syncWith(ctx, (*segment.Store).SyncPatiently)
+// SyncDeferred is Sync for background work; see segment.Store.SyncDeferred.
+func (s *Store) SyncDeferred(ctx context.Context) error {
+	return s.syncWith(ctx, (*segment.Store).SyncDeferred)
 }
 
 func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, context.Context) error) error {

@@ -43,8 +43,8 @@ func (e storedExtent) offsetOf(block uint32) int64 { return blockstore.BytesOf(b
 
 func (e storedExtent) block(b uint32) []byte { return blockstore.BlockOf(e.data, int(b), e.key != 0) }
 
-// readable returns the blocks that a Get finds: the live ones, and in a sealed extent the rest of their runs.
-func (e storedExtent) readable() blockset.Set {
+// readableBlocks returns the blocks that a Get finds: the live ones, and in a sealed extent the rest of their runs.
+func (e storedExtent) readableBlocks() blockset.Set {
 	if e.key == 0 {
 		return e.liveBlocks()
 	}
@@ -131,7 +131,7 @@ func (s *Store) readBlocks(ctx context.Context, span blockstore.Span, p []byte) 
 	e, known := s.extents[span.Extent]
 	s.mu.RUnlock()
 	end := span.First + span.Count
-	if !known || !e.readable().Covers(blockset.Run{First: span.First, End: end}) {
+	if !known || !e.readableBlocks().Covers(blockset.Run{First: span.First, End: end}) {
 		return nil, fault.New("mem get", fault.NotExist, "%v", span)
 	}
 

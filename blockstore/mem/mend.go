@@ -24,7 +24,7 @@ func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstor
 
 	health = blockstore.ExtentHealth{Blocks: uint32(len(e.sums)), Live: e.liveBlocks(), Note: e.owner, Noted: true,
 		Key: e.key}
-	for _, run := range e.readable() {
+	for _, run := range e.readableBlocks() {
 		for b := run.First; b < run.End; b++ {
 			if blockstore.SumOf(e.block(b)) != e.sums[b] {
 				health.Bad = health.Bad.Add(blockset.Run{First: b, End: b + 1})

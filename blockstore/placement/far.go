@@ -37,15 +37,16 @@ func CanTake(p *cluster.Peer, blocks uint32) bool {
 // KeepsOwnReplica reports whether this peer is far, and should keep a replica of an extent that it writes. Otherwise
 // the bytes would cross its line again.
 func KeepsOwnReplica(v cluster.View, layout Layout, blocks uint32) bool {
-	return v.Far(v.Self) && CanTake(v.Find(v.Self), blocks) && slices.Contains(JudgeOf(v).FarFor(layout.Goal()), v.Self)
+	return v.Far(v.Self) && CanTake(v.Find(v.Self), blocks) &&
+		slices.Contains(RedundancyCheckerFor(v).FarMembersFor(layout.Goal()), v.Self)
 }
 
 // FarMembers returns the far members, also the absent ones. The caller must not change the list.
 func (c *RedundancyChecker) FarMembers() []cluster.PeerID { return c.far }
 
-// FarFor returns FarMembers, or nothing if the goal keeps data from the far members: it asks for one copy or for one
-// zone. They get no place in a stripe either; see ExtentLocation.Far.
-func (c *RedundancyChecker) FarFor(goal RedundancyGoal) []cluster.PeerID {
+// FarMembersFor returns FarMembers, or nothing if the goal keeps data from the far members: it asks for one copy or for
+// one zone. They get no place in a stripe either; see ExtentLocation.Far.
+func (c *RedundancyChecker) FarMembersFor(goal RedundancyGoal) []cluster.PeerID {
 	if goal.Parity > 0 || goal.Copies == 1 || (goal.Zones == 1 && !c.NeedsFar(goal)) {
 		return nil
 	}
@@ -59,7 +60,7 @@ func (c *RedundancyChecker) NeedsFar(goal RedundancyGoal) bool {
 
 // FarAmong returns those of the peers that are far, and should have data with a goal.
 func (c *RedundancyChecker) FarAmong(goal RedundancyGoal, peers []cluster.PeerID) (far []cluster.PeerID) {
-	for _, id := range c.FarFor(goal) {
+	for _, id := range c.FarMembersFor(goal) {
 		if slices.Contains(peers, id) {
 			far = append(far, id)
 		}

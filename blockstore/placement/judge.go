@@ -72,8 +72,8 @@ func NewRedundancyChecker(members []cluster.Member) *RedundancyChecker {
 	return j
 }
 
-// JudgeOf returns the judge of the members in v.
-func JudgeOf(v cluster.View) *RedundancyChecker {
+// RedundancyCheckerFor returns the judge of the members in v.
+func RedundancyCheckerFor(v cluster.View) *RedundancyChecker {
 	members := make([]cluster.Member, len(v.Peers))
 	for i := range v.Peers {
 		members[i] = v.Peers[i].Member
@@ -89,15 +89,15 @@ func (c *RedundancyChecker) WithAbsent() *RedundancyChecker {
 	return &widened
 }
 
-// Target returns the number of replicas that a layout asks of the near members.
-func (c *RedundancyChecker) Target(l Layout) int {
+// TargetCopies returns the number of replicas that a layout asks of the near members.
+func (c *RedundancyChecker) TargetCopies(l Layout) int {
 	n := TargetCopies(l, c.size)
 	return max(min(n, len(c.awaited)), n-len(c.far))
 }
 
 // HasTooFewMembers reports whether the members cannot hold the replicas of a layout, even when the dead ones are back.
 func (c *RedundancyChecker) HasTooFewMembers(l Layout) bool {
-	return len(c.awaited) < c.WithAbsent().Target(l)
+	return len(c.awaited) < c.WithAbsent().TargetCopies(l)
 }
 
 // NeedsDrained reports whether data must not be written anew, because a drained member has a piece of it, and the
@@ -113,19 +113,19 @@ func (c *RedundancyChecker) NeedsDrained(l Layout, loc ExtentLocation) bool {
 	if loc.IsStriped() {
 		worth -= int(loc.Data) - 1
 	}
-	return drained > 0 && len(c.counted) < min(worth, c.Target(l))
+	return drained > 0 && len(c.counted) < min(worth, c.TargetCopies(l))
 }
 
-// NamesSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If the
-// bytes are to survive the loss of a peer, two storing members must have them.
-func (c *RedundancyChecker) NamesSafe(l Layout, logs []cluster.PeerID) bool {
+// IsMetadataSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If
+// the bytes are to survive the loss of a peer, two storing members must have them.
+func (c *RedundancyChecker) IsMetadataSafe(l Layout, logs []cluster.PeerID) bool {
 	have := 0
 	for _, m := range c.awaited {
 		if slices.Contains(logs, m.ID) {
 			have++
 		}
 	}
-	return have >= 2 || c.Target(l) < 2
+	return have >= 2 || c.TargetCopies(l) < 2
 }
 
 // MemberCount returns the number of members whose replicas count.
@@ -157,16 +157,16 @@ func (v RedundancyVerdict) Safe() bool { return v.Have >= v.Want && v.Crowded ==
 // Durable reports whether the data is safe, and has reached the far members.
 func (v RedundancyVerdict) Durable() bool { return v.Safe() && v.Late == 0 }
 
-// Spare returns how many more pieces can be lost before the data is. It is negative for lost data.
-func (v RedundancyVerdict) Spare() int { return v.Have + v.Far - v.Need }
+// SparePieces returns how many more pieces can be lost before the data is. It is negative for lost data.
+func (v RedundancyVerdict) SparePieces() int { return v.Have + v.Far - v.Need }
 
 // Verdict judges data with a goal, whose pieces are on the given peers.
 func (c *RedundancyChecker) Verdict(goal RedundancyGoal, peers []cluster.PeerID) RedundancyVerdict {
 	holders := c.countingMembers(peers)
-	v := RedundancyVerdict{Have: len(holders), Want: c.Target(Layout{Copies: goal.Copies}), Need: 1}
+	v := RedundancyVerdict{Have: len(holders), Want: c.TargetCopies(Layout{Copies: goal.Copies}), Need: 1}
 	v.Far = len(c.FarAmong(goal, peers))
 	if !goal.Version {
-		v.Late = len(c.FarFor(goal)) - v.Far
+		v.Late = len(c.FarMembersFor(goal)) - v.Far
 	}
 
 	if goal.Parity > 0 {
@@ -229,8 +229,8 @@ func (c *RedundancyChecker) MostSpread(goal RedundancyGoal, peers []cluster.Peer
 	return ids
 }
 
-// Weakens reports whether data would be less safe on the peers in "after" than it is on those in "before".
-func (c *RedundancyChecker) Weakens(goal RedundancyGoal, before, after []cluster.PeerID) bool {
+// ReducesSafety reports whether data would be less safe on the peers in "after" than it is on those in "before".
+func (c *RedundancyChecker) ReducesSafety(goal RedundancyGoal, before, after []cluster.PeerID) bool {
 	old := c.Verdict(goal, before)
 	next := c.Verdict(goal, after)
 	return next.Have < min(old.Have, old.Want) || (old.Have >= old.Want && next.Crowded > old.Crowded) ||

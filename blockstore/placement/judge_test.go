@@ -61,7 +61,7 @@ func TestVerdicts(t *testing.T) {
 		{"four shards in one zone", threeZones, wide, []int{1, 2, 3, 4, 5, 7}, 2, false, true},
 		{"two zones cannot do better", "x/a x/b x/c x/d x/e y/f y/g", wide, []int{1, 2, 3, 4, 5, 6}, 0, true, false},
 	} {
-		got := JudgeOf(view(peersIn(c.members)...)).Verdict(c.goal, idsOf(c.on...))
+		got := RedundancyCheckerFor(view(peersIn(c.members)...)).Verdict(c.goal, idsOf(c.on...))
 		if got.Crowded != c.crowded || got.Safe() != c.safe || got.Repairable != c.repairable {
 			t.Errorf("%s: %+v", c.name, got)
 		}
@@ -90,7 +90,7 @@ func TestReliefEndsAtTheBestPlacement(t *testing.T) {
 			w = Layout{Data: uint8(n - parity), Parity: uint8(parity)}
 		}
 
-		j := JudgeOf(v)
+		j := RedundancyCheckerFor(v)
 		g := w.Options(nil).Goal
 		var on []cluster.PeerID
 		for _, i := range r.Perm(len(places))[:n] {
@@ -172,7 +172,7 @@ func TestDrainedMembersAreNeededUntilOthersCanReplaceThem(t *testing.T) {
 		for i := range c.drained {
 			peers[i].State = cluster.Draining
 		}
-		if got := JudgeOf(view(peers...)).NeedsDrained(c.layout, c.at); got != c.needed {
+		if got := RedundancyCheckerFor(view(peers...)).NeedsDrained(c.layout, c.at); got != c.needed {
 			t.Errorf("%s: needed is %v", c.name, got)
 		}
 	}

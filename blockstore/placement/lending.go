@@ -10,8 +10,8 @@ import (
 // WholeAllowance is a loan that only the allowances of the peers limit.
 const WholeAllowance = math.MaxInt64
 
-// WithLoan returns v as a save sees it, for which each peer may go into debt by up to loan bytes of its allowance.
-func WithLoan(v cluster.View, loan int64) cluster.View {
+// WithOverdraft returns v as a save sees it, for which each peer may go into debt by up to loan bytes of its allowance.
+func WithOverdraft(v cluster.View, loan int64) cluster.View {
 	if loan <= 0 {
 		return v
 	}

@@ -27,7 +27,7 @@ func TestPeerInMaintenanceGetsOnlyWhatWouldBeLessSafe(t *testing.T) {
 		{"one copy", peers("garage"), 1, false},
 		{"a copy would be missing", peers(""), 3, true},
 		{"it is the only other zone", peers("garage"), 2, true},
-		{"the data can wait", SpareMaintenance(peers("garage")), 3, false},
+		{"the data can wait", ExcludeMaintenance(peers("garage")), 3, false},
 	} {
 		for _, name := range []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst} {
 			got, why, err := PolicyFor(name, rng(1)).Pick(c.v, c.copies, 8, nil)

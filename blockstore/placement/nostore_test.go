@@ -25,8 +25,8 @@ func TestAMemberThatStoresNothingDoesNotCount(t *testing.T) {
 				if got, want := SpaceOf(with, w), SpaceOf(without, w); got != want {
 					t.Errorf("%v, %v: the space is %+v, not %+v", state, w, got, want)
 				}
-				got := JudgeOf(with).Verdict(w.Goal(), append(holders, laptop.ID))
-				if want := JudgeOf(without).Verdict(w.Goal(), holders); got != want {
+				got := RedundancyCheckerFor(with).Verdict(w.Goal(), append(holders, laptop.ID))
+				if want := RedundancyCheckerFor(without).Verdict(w.Goal(), holders); got != want {
 					t.Errorf("%v, %v: the verdict is %+v, not %+v", state, w, got, want)
 				}
 			}

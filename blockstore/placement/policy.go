@@ -181,6 +181,6 @@ func (p *scoringPolicy) spreadRule(v cluster.View) spreadRule {
 	if p.Goal.Parity == 0 {
 		return spreadRule{hosts: math.MaxInt, zones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
 	}
-	rule, _ := JudgeOf(v).spreadRuleFor(p.Goal)
+	rule, _ := RedundancyCheckerFor(v).spreadRuleFor(p.Goal)
 	return rule
 }

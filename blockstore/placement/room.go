@@ -11,8 +11,8 @@ import (
 // leaves free: a member that is away may come back, and programs go on writing.
 const freeShareDivisor = 10
 
-// KeepFree returns v with that share in the reserve of each peer.
-func KeepFree(v cluster.View) cluster.View {
+// WithFreeReserve returns v with that share in the reserve of each peer.
+func WithFreeReserve(v cluster.View) cluster.View {
 	v.Peers = slices.Clone(v.Peers)
 	for i := range v.Peers {
 		p := &v.Peers[i]

@@ -110,13 +110,13 @@ func (p *Pool) decideBypass(
 	}
 
 	for _, id := range spares {
-		g := p.gaugeLocked(id)
+		g := p.trackerLocked(id)
 		expected, known := g.sample.expectedTime(bytes, now)
 		faster := stalled || (known && took > slowerFactor*expected) || (!known && anyFast)
 
 		// A spare that was lately bypassed itself is no gain, unless the peer does not answer at all.
 		if onlySilent || (faster && now.Sub(g.bypassedAt) >= bypassPenalty) {
-			p.gaugeLocked(peer).bypassedAt = now
+			p.trackerLocked(peer).bypassedAt = now
 			return true
 		}
 	}
@@ -132,7 +132,7 @@ func (p *Pool) findSpares(
 		return nil
 	}
 
-	judge := placement.JudgeOf(v)
+	judge := placement.RedundancyCheckerFor(v)
 	for _, d := range batch {
 		others := slices.DeleteFunc(slices.Concat(d.acked, d.chosen), func(id cluster.PeerID) bool {
 			return id == peer
@@ -164,7 +164,7 @@ func (p *Pool) demoteBypassed(v cluster.View) {
 	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	bypassed := func(id cluster.PeerID) bool { return now.Sub(p.gaugeLocked(id).bypassedAt) < bypassPenalty }
+	bypassed := func(id cluster.PeerID) bool { return now.Sub(p.trackerLocked(id).bypassedAt) < bypassPenalty }
 	relayed := func(peer cluster.Peer) bool { return peer.Relayed }
 	otherWay := func(peer cluster.Peer) bool {
 		return peer.ID != v.Self && peer.Available() && !peer.Relayed && !bypassed(peer.ID)

@@ -182,7 +182,7 @@ func (h *replicationChainHop) put(caller context.Context, withSync bool) error {
 		if err := h.chain.Feed(ctx, h.index); err != nil {
 			cancel(err)
 		} else {
-			h.settle(true)
+			h.setOutcome(true)
 		}
 	})
 	if h.prev != nil {
@@ -196,7 +196,7 @@ func (h *replicationChainHop) put(caller context.Context, withSync bool) error {
 	err := h.chain.Put(ctx, h.index, withSync)
 	kind := fault.KindOf(err)
 	answered := err == nil || kind == fault.NoSpace || kind == fault.Exist // by the store, which had all bytes
-	h.settle(answered)
+	h.setOutcome(answered)
 	cancel(err)
 	wg.Wait()
 
@@ -212,10 +212,10 @@ func (h *replicationChainHop) put(caller context.Context, withSync bool) error {
 	return errChainFailed
 }
 
-func (h *replicationChainHop) settle(arrived bool) {
+func (h *replicationChainHop) setOutcome(arrived bool) {
 	h.once.Do(func() {
 		if arrived && h.prev != nil {
-			h.prev.settle(true) // its own answer may come later
+			h.prev.setOutcome(true) // its own answer may come later
 		}
 		h.arrived = arrived
 		h.took = time.Since(h.began)

@@ -70,7 +70,7 @@ func (p *Pool) Pull(ctx context.Context, req CopyRequest) error {
 func (p *Pool) requestPull(ctx context.Context, to cluster.PeerID, req CopyRequest) (err error) {
 	bytes := req.Span.Bytes()
 	p.mu.Lock()
-	g := p.gaugeLocked(to)
+	g := p.trackerLocked(to)
 	g.sending += bytes
 	p.mu.Unlock()
 	defer func() {

@@ -45,7 +45,7 @@ type pendingDelete struct {
 func (p *Pool) Run(ctx context.Context) error {
 	for range clock.Ticks(ctx, time.Second) {
 		p.deleteDue(ctx)
-		p.pruneGauges()
+		p.pruneTrackers()
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (p *Pool) WriteStrict(
 
 // viewFor is View with the room that the loan of ctx adds.
 func (p *Pool) viewFor(ctx context.Context) cluster.View {
-	return placement.WithLoan(p.View(), blockstore.LoanOf(ctx))
+	return placement.WithOverdraft(p.View(), blockstore.OverdraftOf(ctx))
 }
 
 // awaitRoom waits a moment if a peer has refused extents of the given size although it reports room for them, or if
@@ -106,9 +106,9 @@ func checkRoom(v *cluster.View, pending []*extentWriteProgress, layout placement
 	return nil
 }
 
-// trustReports lowers the bytes in flight in v, so that they alone make no peer too full for the given further bytes.
-// They are counted twice for a moment (see RecordReport). A peer that is really full refuses the put.
-func trustReports(v *cluster.View, bytes int64) {
+// capInFlightBytes lowers the bytes in flight in v, so that they alone make no peer too full for the given further
+// bytes. They are counted twice for a moment (see RecordReport). A peer that is really full refuses the put.
+func capInFlightBytes(v *cluster.View, bytes int64) {
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		p.InFlight = max(0, min(p.InFlight, p.Capacity-p.Reserve-p.Stored-bytes))

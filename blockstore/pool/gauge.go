@@ -69,7 +69,7 @@ func (m *movingAverage) decayed(now time.Time) time.Duration {
 func (p *Pool) Stats(peer cluster.PeerID) PeerStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.gaugeLocked(peer).stats(p.opts.Now())
+	return p.trackerLocked(peer).stats(p.opts.Now())
 }
 
 // RecordReport records how many stored bytes peer reports. The bytes of a finished write count as in flight until the
@@ -78,7 +78,7 @@ func (p *Pool) Stats(peer cluster.PeerID) PeerStats {
 func (p *Pool) RecordReport(peer cluster.PeerID, stored int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if g := p.gaugeLocked(peer); g.reported != stored {
+	if g := p.trackerLocked(peer); g.reported != stored {
 		g.reported = stored
 		g.rotateReport(p.opts.Now())
 	}
@@ -104,7 +104,7 @@ func (p *Pool) View() cluster.View {
 	defer p.mu.Unlock()
 	for i := range v.Peers {
 		peer := &v.Peers[i]
-		g := p.gaugeLocked(peer.ID)
+		g := p.trackerLocked(peer.ID)
 		s := g.stats(now)
 		peer.InFlight = s.InFlight
 		peer.Errors = max(peer.Errors, s.Errors)
@@ -115,8 +115,8 @@ func (p *Pool) View() cluster.View {
 	return v
 }
 
-// pruneGauges removes the gauges of former members.
-func (p *Pool) pruneGauges() {
+// pruneTrackers removes the gauges of former members.
+func (p *Pool) pruneTrackers() {
 	v := p.opts.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,7 +132,7 @@ func (p *Pool) pruneGauges() {
 	}
 }
 
-func (p *Pool) gaugeLocked(peer cluster.PeerID) *peerLatencyTracker {
+func (p *Pool) trackerLocked(peer cluster.PeerID) *peerLatencyTracker {
 	g := p.gauges[peer]
 	if g == nil {
 		g = &peerLatencyTracker{}
@@ -202,7 +202,7 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 	start := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	g := p.gaugeLocked(peer)
+	g := p.trackerLocked(peer)
 	g.sending += bytes
 	return func(err error) {
 		now := p.opts.Now()
@@ -223,7 +223,7 @@ func (p *Pool) startGet(peer cluster.PeerID, s blockstore.Span) (done func(error
 	start := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	g := p.gaugeLocked(peer)
+	g := p.trackerLocked(peer)
 	g.reading++
 	return func(err error) {
 		_, after := p.opts.Fetched(peer)

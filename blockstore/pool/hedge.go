@@ -42,7 +42,7 @@ type readStallDetector struct {
 	seen                  uint64 // from the peer, when it last moved
 }
 
-func (p *Pool) watchInflow(peer cluster.PeerID) readStallDetector {
+func (p *Pool) newStallDetector(peer cluster.PeerID) readStallDetector {
 	now := p.opts.Now()
 	fromPeer, total := p.opts.Fetched(peer)
 	return readStallDetector{p, peer, now, now, fromPeer, total, fromPeer}

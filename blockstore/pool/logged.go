@@ -14,10 +14,10 @@ import (
 // RaftLogExtentSource finds logged extents in a state that is at least as new as the map from which the caller knows
 // them.
 type RaftLogExtentSource interface {
-	// Logged returns the verified extent, or nil if the state does not have its bytes.
-	Logged(blockstore.ID) (*blockstore.Extent, error)
-	// Awaits reports whether a peer has yet to store the extent.
-	Awaits(blockstore.ID, cluster.PeerID) (bool, error)
+	// LoggedExtent returns the verified extent, or nil if the state does not have its bytes.
+	LoggedExtent(blockstore.ID) (*blockstore.Extent, error)
+	// AwaitsPeer reports whether a peer has yet to store the extent.
+	AwaitsPeer(blockstore.ID, cluster.PeerID) (bool, error)
 }
 
 // The first random byte of a logged extent's ID is fixed, so that reads of other extents seldom ask the state.
@@ -44,7 +44,7 @@ func (p *Pool) SealForLog(
 
 	v := p.View()
 	peers, _, err := p.Policy(layout, nil).Pick(v, targetCopies(layout, &v), uint32(len(data)/blockstore.Size), nil)
-	if err != nil || !placement.JudgeOf(v).Verdict(layout.Goal(), peers).Safe() ||
+	if err != nil || !placement.RedundancyCheckerFor(v).Verdict(layout.Goal(), peers).Safe() ||
 		slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 			peer := v.Find(id)
 			return !peer.Available() || peer.Trouble != "" || placement.LacksRoom(peer, loggedRoom)
@@ -74,7 +74,7 @@ func (p *Pool) readLogged(s blockstore.Span, loc placement.ExtentLocation, dst [
 	if p.opts.Logged == nil || !MayBeLogged(s.Extent) || !loc.IsSealed() || loc.IsStriped() {
 		return false
 	}
-	extent, err := p.opts.Logged.Logged(s.Extent)
+	extent, err := p.opts.Logged.LoggedExtent(s.Extent)
 	if err != nil {
 		p.opts.Log.Warn("cannot read a logged extent; asking its peers", "extent", s.Extent, "err", err)
 	}
@@ -85,11 +85,11 @@ func (p *Pool) readLogged(s blockstore.Span, loc placement.ExtentLocation, dst [
 	return copy(dst, extent.Data[blockstore.SealedBytes(s.First):]) == len(dst)
 }
 
-// Awaits reports whether a peer has yet to store a logged extent. The state keeps the bytes until it has.
-func (p *Pool) Awaits(id blockstore.ID, peer cluster.PeerID) bool {
+// AwaitsLoggedExtent reports whether a peer has yet to store a logged extent. The state keeps the bytes until it has.
+func (p *Pool) AwaitsLoggedExtent(id blockstore.ID, peer cluster.PeerID) bool {
 	if p.opts.Logged == nil || !MayBeLogged(id) {
 		return false
 	}
-	waits, _ := p.opts.Logged.Awaits(id, peer) // after an error the caller asks the peer's store
+	waits, _ := p.opts.Logged.AwaitsPeer(id, peer) // after an error the caller asks the peer's store
 	return waits
 }

@@ -125,7 +125,7 @@ func TestBypassedRelayComesBeforeThePeerBehindIt(t *testing.T) {
 	var r *rig
 	r = newRig(3, 1, func(opts *Options) { opts.Relayed = func(id cluster.PeerID) bool { return id == r.ids[2] } })
 	r.peers[1].Stored = 1 << 29
-	r.gaugeLocked(r.ids[1]).bypassedAt = r.opts.Now()
+	r.trackerLocked(r.ids[1]).bypassedAt = r.opts.Now()
 	x, err := r.Write(t.Context(), blocks(64, 1), blockstore.ExtentOwner{},
 		placement.Layout{Copies: 2, Policy: placement.LeastStored})
 	if err != nil || !slices.Contains(x[0].Location.Peers, r.ids[1]) {

@@ -76,7 +76,7 @@ func (p *Pool) compareLinks(ctx context.Context, layout placement.Layout, bytes 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, isSlow := range slow {
-		p.gaugeLocked(id).slowLink = isSlow
+		p.trackerLocked(id).slowLink = isSlow
 	}
 	p.probing.running = nil
 	close(running)
@@ -103,7 +103,7 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 	if busy || state.running != nil { // a probe behind other bytes would tell nothing
 		return nil, state.running
 	}
-	probed := func(s *remote.Store) time.Time { return p.gaugeLocked(s.Peer()).probedAt }
+	probed := func(s *remote.Store) time.Time { return p.trackerLocked(s.Peer()).probedAt }
 	// The peers that have waited longest for a probe come first.
 	slices.SortFunc(stores, func(a, b *remote.Store) int { return probed(a).Compare(probed(b)) })
 	if !probed(stores[0]).IsZero() && (state.written < reprobeBytes || now.Sub(state.began) < probeInterval) {
@@ -112,7 +112,7 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 
 	stores = stores[:min(limit, len(stores))]
 	for _, store := range stores {
-		p.gaugeLocked(store.Peer()).probedAt = now
+		p.trackerLocked(store.Peer()).probedAt = now
 	}
 	state.running = make(chan struct{})
 	state.began = now
@@ -180,5 +180,5 @@ func (p *Pool) markSlow(v cluster.View) {
 }
 
 func (p *Pool) isSlowLinkLocked(id cluster.PeerID, now time.Time) bool {
-	return p.gaugeLocked(id).slowLink && now.Sub(p.probing.lastWrite) <= probeTTL
+	return p.trackerLocked(id).slowLink && now.Sub(p.probing.lastWrite) <= probeTTL
 }

@@ -112,7 +112,7 @@ func (p *Pool) hedgedGet(
 			delay = max(delay, hedgeFar)
 		}
 		hedge.Reset(delay)
-		inflow = p.watchInflow(peer)
+		inflow = p.newStallDetector(peer)
 		// The loop below waits for it.
 		go func() { answers <- hedgedReadResult{p.getWith(raceCtx, fetch, peer, s, into), into} }()
 	}
@@ -157,7 +157,7 @@ func (p *Pool) hedgedGet(
 func (p *Pool) hedgeDelay(peer cluster.PeerID, s blockstore.Span) time.Duration {
 	now := p.opts.Now()
 	p.mu.Lock()
-	usual := float64(p.gaugeLocked(peer).read.decayed(now)) * sizeFactor(s.Bytes())
+	usual := float64(p.trackerLocked(peer).read.decayed(now)) * sizeFactor(s.Bytes())
 	p.mu.Unlock()
 	return max(hedgeMin, time.Duration(3*usual))
 }
@@ -254,7 +254,7 @@ func (p *Pool) sortForRead(peers []cluster.PeerID) []cluster.PeerID {
 			r.class += 2
 		}
 
-		g := p.gaugeLocked(id)
+		g := p.trackerLocked(id)
 		r.wait = g.read.decayed(now) * time.Duration(1+g.reading)
 		ranks[id] = r
 	}

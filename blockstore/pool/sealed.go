@@ -242,7 +242,7 @@ func (p *Pool) assembleRun(ctx context.Context, s blockstore.Span, peers []clust
 
 // Verify reads blocks from one peer and checks them, without a key. A logged extent that waits for the peer passes.
 func (p *Pool) Verify(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, peer cluster.PeerID) error {
-	if p.Awaits(s.Extent, peer) {
+	if p.AwaitsLoggedExtent(s.Extent, peer) {
 		return nil
 	}
 	s = l.StoredSpan(s)

@@ -145,7 +145,7 @@ func TestSilentPeersAreAskedLast(t *testing.T) {
 func TestBypassedSpareTakesOverFromSilentPeer(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newRig(3, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
-		r.gaugeLocked(r.ids[2]).bypassedAt = r.opts.Now()
+		r.trackerLocked(r.ids[2]).bypassedAt = r.opts.Now()
 		r.stores[1].set(takes("put", 3*time.Second))
 		time.AfterFunc(time.Millisecond, func() { r.silent.Store(true) })
 		x, err := r.Write(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, placement.Layout{Copies: 2})
@@ -161,7 +161,8 @@ func TestSyncAnsweringWaitsOnlyForALastHolder(t *testing.T) {
 			r := newRig(2, 1, func(opts *Options) { opts.Loaded = func(cluster.PeerID) bool { return true } })
 			r.stores[1].set(takes("sync", 3*time.Second))
 			r.silent.Store(true)
-			failed, err := r.SyncAnswering(t.Context(), []placement.ExtentLocation{{Data: 1, Peers: r.ids[first:]}})
+			failed, err := r.SyncResponsivePeers(t.Context(),
+				[]placement.ExtentLocation{{Data: 1, Peers: r.ids[first:]}})
 			if err != nil || len(failed) != missed {
 				t.Errorf("holders from %d on: %v have failed, %v", first, failed, err)
 			}

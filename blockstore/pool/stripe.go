@@ -122,7 +122,7 @@ func (p *Pool) putShards(
 			break
 		}
 
-		v := placement.AssumeRoomOn(placement.SpareMaintenance(p.View()), relieved)
+		v := placement.AssumeRoomOn(placement.ExcludeMaintenance(p.View()), relieved)
 		picked, _, err := p.Policy(layout, have).Pick(v, missing, stripe.Blocks, tried)
 		if err != nil || len(picked) < missing {
 			// There were enough peers, but some are busy or silent.
@@ -278,7 +278,7 @@ func (p *Pool) readDirect(
 
 	late := time.NewTimer(shardHedgeFactor * p.hedgeDelay(holder, s))
 	defer late.Stop()
-	for flow := p.watchInflow(holder); ; late.Reset(hedgeMin) {
+	for flow := p.newStallDetector(holder); ; late.Reset(hedgeMin) {
 		select {
 		case err := <-got:
 			return err == nil, err

@@ -51,8 +51,8 @@ func (p *Pool) SyncLocations(
 	return p.syncLocations(ctx, locations, p.SyncEach)
 }
 
-// SyncAnswering is SyncLocations, but also does without a silent peer whose link may only be full.
-func (p *Pool) SyncAnswering(
+// SyncResponsivePeers is SyncLocations, but also does without a silent peer whose link may only be full.
+func (p *Pool) SyncResponsivePeers(
 	ctx context.Context, locations []placement.ExtentLocation,
 ) (failed []cluster.PeerID, err error) {
 	return p.syncLocations(ctx, locations, func(ctx context.Context, peers []cluster.PeerID) []error {
@@ -63,13 +63,13 @@ func (p *Pool) SyncAnswering(
 			go func() { results[i] <- p.SyncEach(ctx, peers[i:i+1])[0] }() // it ends with the time limit of the sync
 		}
 		for i, peer := range peers {
-			errs[i] = p.awaitAnswering(peer, results[i])
+			errs[i] = p.awaitUnlessSilent(peer, results[i])
 		}
 		return errs
 	})
 }
 
-func (p *Pool) awaitAnswering(peer cluster.PeerID, result <-chan error) error {
+func (p *Pool) awaitUnlessSilent(peer cluster.PeerID, result <-chan error) error {
 	for wait := silentFirstCheck; ; wait = silentPollInterval {
 		select {
 		case err := <-result:

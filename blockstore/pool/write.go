@@ -65,7 +65,7 @@ func (p *Pool) WriteSynced(
 		writeGuaranteeFlags{sync: true, strict: true}))
 }
 
-// WriteKeepingFree is like Write, but leaves a reserve of disk space free on each peer (placement.KeepFree).
+// WriteKeepingFree is like Write, but leaves a reserve of disk space free on each peer (placement.WithFreeReserve).
 func (p *Pool) WriteKeepingFree(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]WrittenExtent, error) {
@@ -150,7 +150,7 @@ func (p *Pool) write(
 		}
 	}
 	for _, d := range pending {
-		d.borrows = blockstore.LoanOf(ctx) > 0
+		d.borrows = blockstore.OverdraftOf(ctx) > 0
 	}
 
 	p.compareLinks(ctx, layout, bytes)
@@ -247,7 +247,7 @@ func (p *Pool) placeReplicas(
 			break
 		}
 		if mode.keepFree {
-			v = placement.KeepFree(v)
+			v = placement.WithFreeReserve(v)
 		}
 
 		var anyChosen bool
@@ -316,11 +316,11 @@ func (p *Pool) pickPeers(
 		}
 		blocks := uint32(len(d.extent.Sums))
 		if mode.strict {
-			trustReports(&v, spanOf(d).Bytes())
+			capInFlightBytes(&v, spanOf(d).Bytes())
 		}
 
 		picked, _, pickErr := policy.Pick(v, missing, blocks, slices.Concat(d.acked, d.failed))
-		if p.forgiveErrors(v, layout, d.acked, picked) {
+		if p.clearRecoveredErrors(v, layout, d.acked, picked) {
 			picked, _, pickErr = policy.Pick(v, missing, blocks, slices.Concat(d.acked, d.failed))
 		}
 		if pickErr != nil && len(d.acked) == 0 { // no replica yet, so also accept peers with many recent errors
@@ -353,15 +353,15 @@ func (p *Pool) pickPeers(
 	return want, anyChosen, err
 }
 
-// forgiveErrors clears the recent errors of the peers in v that seem well again, if an extent would be unsafe with only
-// the holders that it has and the picked ones. It reports whether it has cleared any.
-func (p *Pool) forgiveErrors(v cluster.View, layout placement.Layout, have, picked []cluster.PeerID) bool {
+// clearRecoveredErrors clears the recent errors of the peers in v that seem well again, if an extent would be unsafe
+// with only the holders that it has and the picked ones. It reports whether it has cleared any.
+func (p *Pool) clearRecoveredErrors(v cluster.View, layout placement.Layout, have, picked []cluster.PeerID) bool {
 	hasRecovered := func(peer cluster.Peer) bool {
 		return peer.Errors > placement.ErrorsMax && peer.Trouble == "" &&
 			(peer.Seen == cluster.Alive || p.opts.Answers(peer.ID))
 	}
 	if !slices.ContainsFunc(v.Peers, hasRecovered) ||
-		placement.JudgeOf(v).Verdict(layout.Goal(), slices.Concat(have, picked)).Safe() {
+		placement.RedundancyCheckerFor(v).Verdict(layout.Goal(), slices.Concat(have, picked)).Safe() {
 		return false
 	}
 	for i := range v.Peers {

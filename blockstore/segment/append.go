@@ -393,7 +393,7 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 	defer s.mu.Unlock()
 	s.segments[number] = seg
 	s.active = seg
-	s.advanceSafeLocked(appendLogPosition{segment: number})
+	s.advanceDurableLocked(appendLogPosition{segment: number})
 	s.wakeCompactorLocked()
 	return nil
 }

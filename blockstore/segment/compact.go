@@ -41,7 +41,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 			if !compacted || err != nil {
 				break
 			}
-			s.countFreed()
+			s.commitFreedSpace()
 		}
 
 		s.starved.Store(false)
@@ -59,7 +59,7 @@ func (s *Store) compactLoop(ctx context.Context) {
 			// No record came for a whole interval, so the store is at rest. It is tidied once for each such rest.
 			if s.Mark() == newest && newest != tidiedSeq {
 				tidying = true
-				if err := s.markUntidySegments(); err != nil {
+				if err := s.markForIdleCompaction(); err != nil {
 					s.opts.Log.Error("segment: compaction", "err", err)
 				}
 			}
@@ -73,10 +73,10 @@ func (s *Store) compactLoop(ctx context.Context) {
 	}
 }
 
-// markUntidySegments marks segments for compaction if a store at rest has more than a tenth of dead bytes. That happens
-// when data has become stripes: its old replicas lie between the shards. A busy store would only copy blocks that die
-// soon.
-func (s *Store) markUntidySegments() error {
+// markForIdleCompaction marks segments for compaction if a store at rest has more than a tenth of dead bytes. That
+// happens when data has become stripes: its old replicas lie between the shards. A busy store would only copy blocks
+// that die soon.
+func (s *Store) markForIdleCompaction() error {
 	s.mu.Lock()
 	var needed int64
 	for _, seg := range s.segments {
@@ -150,7 +150,7 @@ func (s *Store) compact(ctx context.Context, pace func(context.Context, int64) e
 		return true, s.markIfUnreadable(victim, err)
 	}
 
-	s.reportUnread(victim)
+	s.reportUnreadableExtents(victim)
 
 	// The moved records must be synced and in the index before the old ones are removed.
 	if err := s.checkpoint(ctx); err != nil {
@@ -172,9 +172,9 @@ func (s *Store) markIfUnreadable(seg *segmentFile, err error) error {
 	return err
 }
 
-// reportUnread reports the extents that are still in victim after a scan of the whole segment: the headers of their
-// records are rotten or unreadable.
-func (s *Store) reportUnread(victim *segmentFile) {
+// reportUnreadableExtents reports the extents that are still in victim after a scan of the whole segment: the headers
+// of their records are rotten or unreadable.
+func (s *Store) reportUnreadableExtents(victim *segmentFile) {
 	s.mu.Lock()
 	left := victim.live
 	s.mu.Unlock()

@@ -29,22 +29,23 @@ func (t *deferredSyncTimings) isStreaming() bool {
 	return time.Since(t.lastBulk) < min(lullFactor*t.syncTook, lullMax)
 }
 
-// SyncPatiently is Sync for a caller that can wait about SyncEvery.
-func (s *Store) SyncPatiently(ctx context.Context) error {
+// SyncDeferred is Sync for a caller that can wait about SyncEvery.
+func (s *Store) SyncDeferred(ctx context.Context) error {
 	target := s.Mark()
-	s.waitInStream(ctx, 2*s.opts.SyncEvery, func() bool { return s.synced < target })
+	s.waitWhileStreaming(ctx, 2*s.opts.SyncEvery, func() bool { return s.synced < target })
 	return s.syncThrough(ctx, target, false)
 }
 
 // postponeSync waits while the ends of segments sync every change within SyncEvery.
 func (s *Store) postponeSync(ctx context.Context) {
-	s.waitInStream(ctx, postponeMax*s.opts.SyncEvery, func() bool {
+	s.waitWhileStreaming(ctx, postponeMax*s.opts.SyncEvery, func() bool {
 		return time.Since(s.times.lastRoll) < s.opts.SyncEvery
 	})
 }
 
-// waitInStream waits while a stream goes on and more returns true, but not beyond limit. It calls more with mu held.
-func (s *Store) waitInStream(ctx context.Context, limit time.Duration, more func() bool) {
+// waitWhileStreaming waits while a stream goes on and more returns true, but not beyond limit. It calls more with mu
+// held.
+func (s *Store) waitWhileStreaming(ctx context.Context, limit time.Duration, more func() bool) {
 	for began := time.Now(); time.Since(began) < limit; {
 		s.mu.Lock()
 		wait := s.times.isStreaming() && more()
@@ -66,7 +67,7 @@ func (s *Store) syncLast() error {
 	if s.syncing == nil && s.failed == nil { // of two syncs at the same time, only one gets the disk's error
 		s.synced = s.seq
 		s.unsynced = 0
-		s.advanceSafeLocked(appendLogPosition{segment: s.active.number, offset: s.active.size})
+		s.advanceDurableLocked(appendLogPosition{segment: s.active.number, offset: s.active.size})
 		s.times.lastRoll = began
 		s.times.syncTook = time.Since(began)
 	}

@@ -78,8 +78,8 @@ func (s *Store) isHeaderUnreadable(seg *segmentFile, offset int64) bool {
 	return oserr.Is(err, syscall.EIO)
 }
 
-// takeInventory notes how the segments differ from the inventory. The next flush writes that.
-func (s *Store) takeInventory() error {
+// diffInventory notes how the segments differ from the inventory. The next flush writes that.
+func (s *Store) diffInventory() error {
 	known, err := s.readInventory()
 	if err != nil {
 		return err

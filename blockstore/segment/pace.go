@@ -55,8 +55,9 @@ func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byt
 	return nil
 }
 
-// limit returns the most bytes in the queue. A fast disk needs a deep queue for its full rate, and soon empties it.
-func (p *writePacer) limit() int64 {
+// queueBytesMax returns the most bytes in the queue. A fast disk needs a deep queue for its full rate, and soon empties
+// it.
+func (p *writePacer) queueBytesMax() int64 {
 	if p.slice >= sliceFast {
 		return 8 * p.slice
 	}
@@ -65,7 +66,7 @@ func (p *writePacer) limit() int64 {
 
 // makeRoom waits until the queue has room for n bytes. One range always stays, so that the disk never runs dry.
 func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
-	for len(p.queue) > 1 && p.queued+n > p.limit() {
+	for len(p.queue) > 1 && p.queued+n > p.queueBytesMax() {
 		oldest := p.queue[0]
 		p.queue = p.queue[1:]
 		p.queued -= oldest.n

@@ -142,7 +142,7 @@ func TestStreamSharesItsSyncs(t *testing.T) {
 			go func() {
 				for running.Err() == nil {
 					mark := s.Mark()
-					if s.SyncPatiently(running) == nil && s.SyncedThrough() < mark {
+					if s.SyncDeferred(running) == nil && s.SyncedThrough() < mark {
 						t.Error("SyncPatiently returned before the sync")
 					}
 					<-time.After(250 * time.Millisecond)
@@ -173,7 +173,7 @@ func TestEndOfSegmentMakesItSafe(t *testing.T) {
 		if s.Put(ctx, storetest.Extent(2, 2048)) == nil {
 			t.Fatal("the next segment has begun")
 		}
-		if live, err := s.Safe(ctx, first.ID); err != nil || len(live) == 0 {
+		if live, err := s.DurableBlocks(ctx, first.ID); err != nil || len(live) == 0 {
 			t.Errorf("the safe blocks are %v (%v)", live, err)
 		}
 	})

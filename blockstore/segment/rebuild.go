@@ -100,7 +100,7 @@ func (s *Store) saveReplay(at, reached appendLogPosition) error {
 	s.hasReplayKey = true
 	err := s.commitToIndex(func(txn kv.Txn) error { return txn.Set(replayKey, note) })
 	if err == nil {
-		err = s.takeInventory()
+		err = s.diffInventory()
 	}
 	if err == nil {
 		err = s.flushIndex(s.pending, at, s.victim)

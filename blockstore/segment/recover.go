@@ -84,7 +84,7 @@ func (s *Store) catchUp(from, reached appendLogPosition, victim uint64) error {
 	if err := s.skipUnreadPages(); err != nil {
 		return err
 	}
-	if err := s.takeInventory(); err != nil {
+	if err := s.diffInventory(); err != nil {
 		return err
 	}
 	if err := s.countLiveBytes(); err != nil {
@@ -246,7 +246,7 @@ func (s *Store) replaySegment(seg *segmentFile, start int64, apply func(*scanned
 	if s.unreadPages > unread {
 		end = seg.size // pages that are unreadable now may be readable at the next start
 	}
-	return s.clearTorn(seg, end, torn)
+	return s.clearTornRecords(seg, end, torn)
 }
 
 // skipUnreadPages makes sure that nothing is written near unreadable pages. The stream continues in a new segment, with
@@ -264,9 +264,9 @@ func (s *Store) skipUnreadPages() error {
 // extents that it had, and have blocks that were deleted.
 func (s *Store) UnreadPages() int { return s.unreadPages }
 
-// clearTorn clears the headers of torn records, because a later replay would accept them once another segment is the
-// last. It also cuts off the bytes after the end of the last segment.
-func (s *Store) clearTorn(seg *segmentFile, end int64, torn []int64) error {
+// clearTornRecords clears the headers of torn records, because a later replay would accept them once another segment is
+// the last. It also cuts off the bytes after the end of the last segment.
+func (s *Store) clearTornRecords(seg *segmentFile, end int64, torn []int64) error {
 	for _, at := range torn {
 		if at >= end {
 			continue

@@ -135,13 +135,13 @@ func (s *Store) reclaimableLocked(seg *segmentFile, live int64) int64 {
 	return seg.size - live
 }
 
-// countFreed lets a full file system count a removed segment at once, because puts may wait for its room.
-func (s *Store) countFreed() {
-	d, can := s.disk.(interface{ CountFreed() error })
+// commitFreedSpace lets a full file system count a removed segment at once, because puts may wait for its room.
+func (s *Store) commitFreedSpace() {
+	d, can := s.disk.(interface{ CommitFreedSpace() error })
 	if room, err := s.DiskLeft(); !can || err != nil || (room > s.segmentBytes.Load() && !s.starved.Load()) {
 		return
 	}
-	if err := d.CountFreed(); err != nil {
+	if err := d.CommitFreedSpace(); err != nil {
 		s.opts.Log.Warn("segment: freed space may show late", "err", err)
 	}
 }

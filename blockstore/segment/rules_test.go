@@ -284,7 +284,7 @@ func TestSafe(t *testing.T) {
 	opts := Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10}
 	s := open(t, "", opts)
 	safe := func(b blockstore.Extent) bool {
-		live, err := s.Safe(ctx, b.ID)
+		live, err := s.DurableBlocks(ctx, b.ID)
 		ok(t, err)
 		return live.Len() == uint32(len(b.Sums))
 	}

@@ -199,7 +199,7 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 		}
 		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.heldBlocks().Intersect(lacking)) > 0 {
 			kind = fault.Corrupt
-			lacking = s.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fill(span, p, e, lacking)
+			lacking = s.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fillMissing(span, p, e, lacking)
 		}
 		return len(lacking) > 0
 	})
@@ -213,8 +213,11 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 	return nil
 }
 
-// fill copies the lacking blocks that are good in the record of e into p, which is for span. It returns the others.
-func (s salvagedSegment) fill(span blockstore.Span, p []byte, e *indexEntry, lacking blockset.Set) (left blockset.Set) {
+// fillMissing copies the lacking blocks that are good in the record of e into p, which is for span. It returns the
+// others.
+func (s salvagedSegment) fillMissing(
+	span blockstore.Span, p []byte, e *indexEntry, lacking blockset.Set,
+) (left blockset.Set) {
 	f, err := s.disk.Open(segmentName(s.number), false)
 	if err != nil {
 		return lacking

@@ -249,7 +249,7 @@ type segmentFile struct {
 	list     recordListBuilder   // of its records; guarded by appendMu until the segment ends
 	stuck    bool                // compaction could not read all of it: skip it until it has no live blocks
 	purge    bool                // compaction must remove it, because it has plain bytes of deleted extents
-	untidy   bool                // compact it although more than half of it is alive: see markUntidySegments
+	untidy   bool                // compact it although more than half of it is alive: see markForIdleCompaction
 	spent    bool                // it had no live blocks when it got stuck: skip it until the store is reopened
 	hidden   int64               // bytes from the first unreadable header on: the index may lack records among them
 	idle     chan struct{}       // closed by the last release while the segment is being retired; otherwise nil

@@ -130,7 +130,7 @@ func (s *Store) syncOnce(withIndex bool) error {
 	if dirty {
 		s.times.syncTook = took
 	}
-	s.advanceSafeLocked(to)
+	s.advanceDurableLocked(to)
 	if withIndex && indexErr == nil {
 		s.flushing = pendingIndexUpdates{}
 		s.indexed = to.seq
@@ -138,16 +138,17 @@ func (s *Store) syncOnce(withIndex bool) error {
 	return nil
 }
 
-// advanceSafeLocked records that all records before a place are on disk. Syncs may end in a different order than they
-// began.
-func (s *Store) advanceSafeLocked(to appendLogPosition) {
+// advanceDurableLocked records that all records before a place are on disk. Syncs may end in a different order than
+// they began.
+func (s *Store) advanceDurableLocked(to appendLogPosition) {
 	if to.segment > s.safe.segment || (to.segment == s.safe.segment && to.offset > s.safe.offset) {
 		s.safe = to
 	}
 }
 
-// Safe returns the live blocks that survive a crash of the machine: none, if the extent's record may not be on disk.
-func (s *Store) Safe(ctx context.Context, id blockstore.ID) (live blockset.Set, err error) {
+// DurableBlocks returns the live blocks that survive a crash of the machine: none, if the extent's record may not be on
+// disk.
+func (s *Store) DurableBlocks(ctx context.Context, id blockstore.ID) (live blockset.Set, err error) {
 	err = s.withRecord(ctx, "segment safe", id, func(_ *segmentFile, e *indexEntry) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

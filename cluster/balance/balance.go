@@ -39,7 +39,8 @@ type peerLoad struct {
 // NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. perPeerMax is
 // the maximum of bytes that this allows; 0 is no limit.
 func NewPlan(v cluster.View, perPeerMax int64) *Plan {
-	p := &Plan{view: placement.KeepFree(v), judge: placement.JudgeOf(v), loads: make([]peerLoad, len(v.Peers))}
+	p := &Plan{view: placement.WithFreeReserve(v), judge: placement.RedundancyCheckerFor(v),
+		loads: make([]peerLoad, len(v.Peers))}
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
 		l := peerLoad{takesPart: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity,

@@ -26,8 +26,8 @@ const (
 // disk that has come back is another value.
 type CopyTargetDisk interface {
 	Dir() string
-	Mark() uint64
-	Room() (int64, error)
+	ChangeMark() uint64
+	FreeBytes() (int64, error)
 	Use(ctx context.Context, fn func() error) error
 }
 
@@ -117,7 +117,7 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyUrgenc
 			diskState = &extraDiskCopyStatus{used: true, markChanged: now, burst: burst}
 			sv.copies.byDisk[d] = diskState
 		}
-		if mark := d.Mark(); mark != diskState.mark {
+		if mark := d.ChangeMark(); mark != diskState.mark {
 			diskState.used = true
 			diskState.mark = mark
 			diskState.markChanged = now
@@ -243,7 +243,7 @@ func (sv *Saver) writeCopy(ctx context.Context, d CopyTargetDisk, now time.Time)
 	head := Header{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
 	sv.copies.firstTaken = min(cmp.Or(sv.copies.firstTaken, head.Taken), head.Taken)
 	checkRoom := func(more int64) error {
-		left, err := d.Room()
+		left, err := d.FreeBytes()
 		if err == nil && left < more {
 			return fault.New("checkpoint", fault.NoSpace, "the disk is full")
 		}

@@ -19,9 +19,9 @@ type furtherDisk struct {
 	uses int
 }
 
-func (d *furtherDisk) Dir() string          { return d.dir }
-func (d *furtherDisk) Mark() uint64         { return d.mark }
-func (d *furtherDisk) Room() (int64, error) { return d.room, nil }
+func (d *furtherDisk) Dir() string               { return d.dir }
+func (d *furtherDisk) ChangeMark() uint64        { return d.mark }
+func (d *furtherDisk) FreeBytes() (int64, error) { return d.room, nil }
 
 func (d *furtherDisk) Use(_ context.Context, fn func() error) error {
 	d.uses++
@@ -169,7 +169,7 @@ type hangingDisk struct {
 	meanwhile func()
 }
 
-func (d *hangingDisk) Room() (int64, error) {
+func (d *hangingDisk) FreeBytes() (int64, error) {
 	d.meanwhile()
 	return d.room, nil
 }

@@ -97,7 +97,7 @@ func (d *Dir) DefaultCapacity() (int64, error) {
 			"%d MiB are free at %s; a new peer needs %d MiB, for its log, its state and data: choose another --data",
 			have>>20, d.Path, 2*DiskReserve>>20)
 	}
-	return disks.DefaultOffer(free, held), err
+	return disks.DefaultCapacity(free, held), err
 }
 
 // CheckRoom returns fault.NoSpace if the disk of a data directory is too full for its peer to start.

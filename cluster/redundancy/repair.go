@@ -179,7 +179,7 @@ func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, do func()) 
 		}
 	}
 
-	picked, _, err := w.policy(w.Layout, stay).Pick(placement.KeepFree(w.members), want-have,
+	picked, _, err := w.policy(w.Layout, stay).Pick(placement.WithFreeReserve(w.members), want-have,
 		blocksOf(e.bytesPerHolder()),
 		e.location.Peers)
 	if err != nil {
@@ -222,7 +222,7 @@ func (w *simulation) replaceHolder(e *simulatedExtent, id cluster.PeerID) {
 // unstripe turns an extent into replicas if its stripe has more shards than there are members.
 func (w *simulation) unstripe(e *simulatedExtent) (bytes int64, do func()) {
 	want := min(placement.TargetCopies(w.Layout, w.countingMembers()), w.countingMembers())
-	picked, _, err := w.policy(w.Layout, nil).Pick(placement.KeepFree(w.members), want, blocksOf(e.bytes), nil)
+	picked, _, err := w.policy(w.Layout, nil).Pick(placement.WithFreeReserve(w.members), want, blocksOf(e.bytes), nil)
 	if err != nil || len(picked) < want {
 		return 0, nil
 	}

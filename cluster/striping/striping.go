@@ -115,7 +115,7 @@ func (p *Collector[P]) Remaining(awaited bool) (list []PendingStripe[P]) {
 func PickPeers(
 	policy placement.Policy, v cluster.View, layout placement.Layout, blocks uint32,
 ) ([]cluster.PeerID, error) {
-	v = placement.SpareMaintenance(placement.WithoutFar(v))
+	v = placement.ExcludeMaintenance(placement.WithoutFar(v))
 	shards := int(layout.Data) + int(layout.Parity)
 	picked, _, err := policy.Pick(v, shards, blocks, nil)
 
@@ -131,7 +131,7 @@ func PickPeers(
 	}
 
 	if err == nil && len(picked) >= shards {
-		if silent > 0 && !placement.JudgeOf(v).Verdict(placement.RedundancyGoal{Data: layout.Data,
+		if silent > 0 && !placement.RedundancyCheckerFor(v).Verdict(placement.RedundancyGoal{Data: layout.Data,
 			Parity: layout.Parity}, picked).Safe() {
 			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
 		}

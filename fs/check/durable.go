@@ -112,7 +112,8 @@ func (c Checker) newDurabilityCheck(v *meta.MaintenanceQueryView) *durabilityChe
 			return v.Missed(p.ID, i, n)
 		}}
 	}
-	return &durabilityCheck{Checker: c, view: v, members: members, judge: placement.JudgeOf(members).WithAbsent(),
+	return &durabilityCheck{Checker: c, view: v, members: members,
+		judge: placement.RedundancyCheckerFor(members).WithAbsent(),
 		hints: c.Roster.AllHints(), inlined: map[placement.RedundancyGoal]bool{}, hasLog: map[cluster.PeerID]bool{},
 		unsynced: inoListCursor{after: v.UnsyncedInos}, missed: missed,
 		safePlacements: map[safetyVerdictCacheKey]bool{},
@@ -128,7 +129,7 @@ func (d *durabilityCheck) awaitLogCopies(ctx context.Context, enough func([]clus
 
 // namesSafe reports whether the names and maps of files with a layout are on enough peers.
 func (d *durabilityCheck) namesSafe(ctx context.Context, layout placement.Layout) bool {
-	if g := layout.Goal(); !d.namesOnFar && len(d.judge.FarFor(g)) > 0 {
+	if g := layout.Goal(); !d.namesOnFar && len(d.judge.FarMembersFor(g)) > 0 {
 		d.namesOnFar = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
 			return d.judge.Verdict(g, logs).Late == 0
 		})
@@ -136,10 +137,12 @@ func (d *durabilityCheck) namesSafe(ctx context.Context, layout placement.Layout
 			return false
 		}
 	}
-	if d.namesOnTwo || d.judge.NamesSafe(layout, nil) {
+	if d.namesOnTwo || d.judge.IsMetadataSafe(layout, nil) {
 		return true
 	}
-	d.namesOnTwo = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool { return d.judge.NamesSafe(layout, logs) })
+	d.namesOnTwo = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
+		return d.judge.IsMetadataSafe(layout, logs)
+	})
 	return d.namesOnTwo
 }
 
@@ -167,7 +170,7 @@ func (d *durabilityCheck) durableBelow(ctx context.Context, top meta.Inode) (boo
 }
 
 func (d *durabilityCheck) recordChange(i *meta.Inode) {
-	if len(d.judge.FarFor(i.Layout.Goal())) > 0 {
+	if len(d.judge.FarMembersFor(i.Layout.Goal())) > 0 {
 		d.changed = max(d.changed, i.Changed)
 	}
 }
@@ -287,7 +290,7 @@ func (d *durabilityCheck) confirmsCopy(ctx context.Context, e extent.Extent, k i
 	id := e.Location.Peers[k]
 	span := e.Span
 	h := d.hints[id]
-	if d.Upkeep.Pool.Awaits(span.Extent, id) {
+	if d.Upkeep.Pool.AwaitsLoggedExtent(span.Extent, id) {
 		if h.Seen != cluster.Dead && !slices.Contains(d.hurried, id) {
 			d.hurried = append(d.hurried, id)
 			d.Upkeep.Hurry(ctx, id, span.Extent)
@@ -350,7 +353,7 @@ func whyUnsafe(j *placement.RedundancyChecker, layout placement.Layout, e extent
 		return fmt.Sprintf("has its %s in too few machines or zones", pieces)
 	case v.Late > 0:
 		return notFarYet
-	case v.Spare() < j.Target(layout)-1:
+	case v.SparePieces() < j.TargetCopies(layout)-1:
 		return "is in a stripe with less parity than the layout asks for"
 	}
 	return ""

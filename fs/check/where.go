@@ -58,7 +58,7 @@ func (c Checker) UnsafeReasons(
 // isInTransit reports whether e is a logged extent that the peer at place k is not known to have, even in its log.
 func (d *durabilityCheck) isInTransit(ctx context.Context, e extent.Extent, k int) bool {
 	id := e.Location.Peers[k]
-	if !d.Upkeep.Pool.Awaits(e.Span.Extent, id) {
+	if !d.Upkeep.Pool.AwaitsLoggedExtent(e.Span.Extent, id) {
 		return false
 	}
 	if _, asked := d.hasLog[id]; !asked {

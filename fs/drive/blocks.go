@@ -68,8 +68,10 @@ func (d BlockPoolAdapter) diskAway(l placement.ExtentLocation) bool {
 }
 
 func (d BlockPoolAdapter) newRoomWaiter(ctx context.Context, layout placement.Layout, bytes int) *trash.RoomWaiter {
-	loan := blockstore.LoanOf(ctx)
-	coming := func() bool { return d.Store.roomIsComing(placement.WithLoan(d.View(), loan), layout, int64(bytes)) }
+	loan := blockstore.OverdraftOf(ctx)
+	coming := func() bool {
+		return d.Store.roomIsComing(placement.WithOverdraft(d.View(), loan), layout, int64(bytes))
+	}
 	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
 		Layout: layout, Bytes: bytes, Loan: loan, Coming: coming}
 }
@@ -85,8 +87,8 @@ func (d BlockPoolAdapter) Write(
 	}
 
 	firstCtx := ctx
-	if blockstore.LoanOf(ctx) > 0 { // a full peer must not lend while others have room
-		if plain := blockstore.WithLoan(ctx, 0); !d.IsScarce(plain, layout, int64(len(p))) {
+	if blockstore.OverdraftOf(ctx) > 0 { // a full peer must not lend while others have room
+		if plain := blockstore.WithOverdraft(ctx, 0); !d.IsScarce(plain, layout, int64(len(p))) {
 			firstCtx = plain
 		}
 	}
@@ -143,7 +145,7 @@ func (d BlockPoolAdapter) Sync(
 	ctx context.Context, locations []placement.ExtentLocation, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	if !patient {
-		return d.Pool.SyncAnswering(ctx, locations)
+		return d.Pool.SyncResponsivePeers(ctx, locations)
 	}
 	return d.Pool.SyncLocations(ctx, locations)
 }

@@ -55,8 +55,8 @@ type logLag struct {
 // SecureNames is the last step of an fsync. It returns when the entries up to index are in as many logs as the layout w
 // needs. Like the sync of the bytes, it does without peers that are away, stalled or far.
 func (l *LogReplicaWaiter) SecureNames(ctx context.Context, index uint64, w placement.Layout) error {
-	j := placement.JudgeOf(l.Members()).WithAbsent()
-	_, err := l.await(ctx, index, j.FarMembers(), func(logs []cluster.PeerID) bool { return j.NamesSafe(w, logs) })
+	j := placement.RedundancyCheckerFor(l.Members()).WithAbsent()
+	_, err := l.await(ctx, index, j.FarMembers(), func(logs []cluster.PeerID) bool { return j.IsMetadataSafe(w, logs) })
 	return err
 }
 

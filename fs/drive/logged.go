@@ -74,7 +74,7 @@ func (wvlp WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited
 		return false, false
 	}
 
-	if majoritiesMeet(placement.JudgeOf(members), w.Goal(), s.Self, s.Voters) {
+	if majoritiesMeet(placement.RedundancyCheckerFor(members), w.Goal(), s.Self, s.Voters) {
 		return true, false
 	}
 	sole := len(s.Voters) == 1 && wvlp.Store.Machine.Level() >= level.Programs
@@ -84,8 +84,8 @@ func (wvlp WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited
 // secondLogMeets reports whether an fsync awaits a second log beside that of the only voter, and the two meet the
 // layout w. Any other mount may call that fsync, and any storing peer may answer first.
 func secondLogMeets(members cluster.View, w placement.Layout, voter cluster.PeerID) bool {
-	j := placement.JudgeOf(members)
-	return j.Counts(voter) && j.MemberCount() > 1 && j.Target(w) == 2 &&
+	j := placement.RedundancyCheckerFor(members)
+	return j.Counts(voter) && j.MemberCount() > 1 && j.TargetCopies(w) == 2 &&
 		!slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
 			return p.ID != voter && j.Counts(p.ID) && !j.Verdict(w.Goal(), []cluster.PeerID{voter, p.ID}).Safe()
 		})
@@ -164,26 +164,26 @@ func (d *Mount) newestView() (meta.View, error) {
 
 var _ pool.RaftLogExtentSource = (*Mount)(nil)
 
-// Logged implements pool.RaftLogExtentSource.
-func (d *Mount) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+// LoggedExtent implements pool.RaftLogExtentSource.
+func (d *Mount) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
 	v, err := d.newestView()
 	if err != nil {
 		return nil, err
 	}
 	defer v.Close()
-	x, err := v.Logged(id)
+	x, err := v.LoggedExtent(id)
 	if x == nil && d.Delegations != nil {
 		x = d.Delegations.CarriedExtent(id)
 	}
 	return x, err
 }
 
-// Awaits implements pool.RaftLogExtentSource.
-func (d *Mount) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+// AwaitsPeer implements pool.RaftLogExtentSource.
+func (d *Mount) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	v, err := d.newestView()
 	if err != nil {
 		return false, err
 	}
 	defer v.Close()
-	return v.Awaits(id, p)
+	return v.AwaitsPeer(id, p)
 }

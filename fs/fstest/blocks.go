@@ -48,7 +48,7 @@ func (b *Blocks) Write(
 		return nil, fault.New("blocks write", fault.Invalid, "%d bytes", len(data))
 	}
 
-	borrows := blockstore.LoanOf(ctx) > 0 && b.Lends != nil && b.Lends()
+	borrows := blockstore.OverdraftOf(ctx) > 0 && b.Lends != nil && b.Lends()
 	if b.OnWrite != nil && !borrows {
 		if err := b.OnWrite(data); err != nil {
 			return nil, err

@@ -222,6 +222,6 @@ func (v *MaintenanceQueryView) InFarStates() func(Inode) bool {
 	}))
 	return func(n Inode) bool {
 		in, err := membership.newestContaining(n.Ino, 0, math.MaxUint64)
-		return cmp.Or(listErr, judgeErr, err) != nil || (in != 0 && len(j.FarFor(n.Layout.Goal())) > 0)
+		return cmp.Or(listErr, judgeErr, err) != nil || (in != 0 && len(j.FarMembersFor(n.Layout.Goal())) > 0)
 	}
 }

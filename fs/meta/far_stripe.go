@@ -71,7 +71,7 @@ func (s *Stripe) needsFarCopy(j *placement.RedundancyChecker) bool {
 		return false
 	}
 	v := j.Verdict(placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}, s.Peers)
-	return v.Spare() < 0 || (!v.Safe() && slices.ContainsFunc(s.Far, j.Counts))
+	return v.SparePieces() < 0 || (!v.Safe() && slices.ContainsFunc(s.Far, j.Counts))
 }
 
 // isReadableFrom reports whether the given peers, which are sorted, have all data of the stripes.

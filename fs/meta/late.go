@@ -21,7 +21,7 @@ func (s storedFileExtent) wantedFarPeers(j *placement.RedundancyChecker) []clust
 	if s.striped() {
 		return j.FarMembers()
 	}
-	return j.FarFor(s.goal)
+	return j.FarMembersFor(s.goal)
 }
 
 // waitsFor reports whether a far member has yet to get the bytes of rec.

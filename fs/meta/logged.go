@@ -168,8 +168,8 @@ func (a *opApplier) dropLogged(info LoggedExtentInfo) error {
 	return a.deleteAll([][]byte{loggedInfoKey(info.Span.Extent), loggedKey(info.Span.Extent)}, nil)
 }
 
-// Logged returns an extent if the state has its bytes, or else nil.
-func (v *MaintenanceQueryView) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+// LoggedExtent returns an extent if the state has its bytes, or else nil.
+func (v *MaintenanceQueryView) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
 	b, found, err := v.r.Get(loggedKey(id))
 	if err != nil || !found {
 		return nil, err
@@ -184,8 +184,8 @@ func (v *MaintenanceQueryView) Logged(id blockstore.ID) (*blockstore.Extent, err
 	return x, nil
 }
 
-// Awaits reports whether an extent is logged, and a peer has yet to store it.
-func (v *MaintenanceQueryView) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+// AwaitsPeer reports whether an extent is logged, and a peer has yet to store it.
+func (v *MaintenanceQueryView) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	w, _, err := getLoggedInfo(v.r, id)
 	return slices.Contains(w.Waiting, p), err
 }

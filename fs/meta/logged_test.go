@@ -39,7 +39,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 		t.Helper()
 		v := d.view()
 		defer v.Close()
-		x, err := v.Logged(id)
+		x, err := v.LoggedExtent(id)
 		if err != nil || (x != nil) != (blocks > 0) || (x != nil && !bytes.Equal(x.Data, op.Logged.Data)) {
 			t.Fatalf("the state has %v, %v", x, err)
 		}
@@ -47,7 +47,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 			t.Fatalf("%d blocks are logged, want %d; %v", n, blocks, err)
 		}
 		for i, want := range waiting {
-			if got, err := v.Awaits(id, peers[i]); err != nil || got != want {
+			if got, err := v.AwaitsPeer(id, peers[i]); err != nil || got != want {
 				t.Fatalf("it waits for peer %d: %v, %v", i, got, err)
 			}
 		}

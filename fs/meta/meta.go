@@ -191,10 +191,10 @@ type View interface {
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
 	// EndState says whether a power cut could shorten the file.
 	EndState(st Inode) (FileTailDurability, error)
-	// Logged returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer has
-	// yet to store them.
-	Logged(id blockstore.ID) (*blockstore.Extent, error)
-	Awaits(id blockstore.ID, p cluster.PeerID) (bool, error)
+	// LoggedExtent returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer
+	// has yet to store them.
+	LoggedExtent(id blockstore.ID) (*blockstore.Extent, error)
+	AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error)
 	// Locks returns the locks of the file and the waiting requests.
 	Locks(ino Ino) (lock.Table, error)
 	// Rival returns a lock of another session that conflicts with l because ino is the map file of a database.

@@ -68,7 +68,7 @@ const (
 type RequestTrashEviction struct {
 	Layout placement.Layout
 	Time   Time
-	Loan   int64 // since level.Everyday: see placement.WithLoan
+	Loan   int64 // since level.Everyday: see placement.WithOverdraft
 }
 
 func (SetTrashRetention) kind() *opDescriptor { return setTrashOp }

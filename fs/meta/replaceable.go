@@ -33,7 +33,7 @@ func (v *MaintenanceQueryView) ObstacleWithout(
 		return worst, err
 	}
 
-	if len(stay) < j.Target(root.Layout) { // names and tiny files are in no bucket
+	if len(stay) < j.TargetCopies(root.Layout) { // names and tiny files are in no bucket
 		worst = FewMembers
 	}
 
@@ -62,7 +62,7 @@ func (v *MaintenanceQueryView) ObstacleWithout(
 	}
 
 	if err := eachBucket(v.r, func(b extentCountByPeerSet) {
-		judge(b.peers, 1, j.Target(placement.Layout{Copies: b.goal.Copies}))
+		judge(b.peers, 1, j.TargetCopies(placement.Layout{Copies: b.goal.Copies}))
 	}); err != nil {
 		return worst, err
 	}

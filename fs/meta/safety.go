@@ -25,8 +25,8 @@ type SafetySummary struct {
 	Below      DataAmount // not where its layout wants it
 	Crowded    DataAmount // the part of Below that has all copies, but too close together
 	Repairable DataAmount // the part of Below that the members could make safer
-	// Spares has the different values of placement.RedundancyVerdict.Spare in Repairable, the most endangered first.
-	// Lost extents are left out.
+	// Spares has the different values of placement.RedundancyVerdict.SparePieces in Repairable, the most endangered
+	// first. Lost extents are left out.
 	Spares []int
 	Moving bool // some moved files ask for more than their extents know yet, see PostRenameWorkQueue
 	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
@@ -49,7 +49,7 @@ func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
 	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		s.add(j.Verdict(b.goal, b.peers), b.peers, DataAmount{b.extents, b.blocks})
 		if !b.goal.Version {
-			s.addFar(j, j.FarFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
+			s.addFar(j, j.FarMembersFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
 	if err != nil {
@@ -92,8 +92,8 @@ func (s *SafetySummary) add(v placement.RedundancyVerdict, peers []cluster.PeerI
 	}
 	if v.Repairable {
 		s.Repairable.addAmount(a)
-		if v.Spare() >= 0 && !slices.Contains(s.Spares, v.Spare()) {
-			s.Spares = append(s.Spares, v.Spare())
+		if v.SparePieces() >= 0 && !slices.Contains(s.Spares, v.SparePieces()) {
+			s.Spares = append(s.Spares, v.SparePieces())
 		}
 	}
 }

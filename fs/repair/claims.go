@@ -218,7 +218,7 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 			continue
 		}
 
-		if waits, err := v.Awaits(id, d.Self); err != nil {
+		if waits, err := v.AwaitsPeer(id, d.Self); err != nil {
 			return nil, false, err
 		} else if waits && (d.Refused == nil || !d.Refused() || len(entry.Extent.Holders()) == 1) {
 			d.queueRecheck(entry) // the RaftLogExtentFlusher will put it

@@ -133,7 +133,9 @@ func (rp *Repairer) nextPlans(pos meta.ExtentScanCursor, spare int) ([]CopyPlan,
 	}
 	defer v.Close()
 	below, next, done, err := v.Repairs(pos, WalkStep)
-	below = slices.DeleteFunc(below, func(s meta.UnderReplicated) bool { return !s.Repairable || s.Spare() > spare })
+	below = slices.DeleteFunc(below, func(s meta.UnderReplicated) bool {
+		return !s.Repairable || s.SparePieces() > spare
+	})
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
 	}
@@ -353,7 +355,7 @@ func (rp *Repairer) rewritePiece(
 	ctx context.Context, plan *CopyPlan, note blockstore.ExtentOwner, file meta.Inode,
 ) error {
 	e := plan.Extent
-	if placement.JudgeOf(rp.opts.Members()).NeedsDrained(file.Layout, e.Location) {
+	if placement.RedundancyCheckerFor(rp.opts.Members()).NeedsDrained(file.Layout, e.Location) {
 		return fault.New("raise", fault.Unreachable, "too few peers are left to replace the drained ones")
 	}
 
@@ -371,7 +373,7 @@ func (rp *Repairer) rewritePiece(
 		if len(picked) <= plan.Have {
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
-		plan.far = placement.JudgeOf(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
+		plan.far = placement.RedundancyCheckerFor(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
 		if plan.Repairable {
 			err = rp.skipFarPeers(plan, rp.targetMembers(plan))
 		} else { // only its layout has changed
@@ -421,7 +423,7 @@ func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	members := rp.targetMembers(p)
 	have := p.Extent.Location.Peers
 	blocks := p.Extent.Span.Count
-	p.far = placement.JudgeOf(members).FarAmong(p.Goal, have)
+	p.far = placement.RedundancyCheckerFor(members).FarAmong(p.Goal, have)
 	if !p.latePeer.IsZero() {
 		p.far = append(p.far, p.latePeer)
 		picked, _, _ := rp.opts.Pick(layout, nil).Pick(members, p.Want, blocks, nil)
@@ -481,7 +483,7 @@ func (rp *Repairer) targetMembers(p *CopyPlan) cluster.View {
 	if !p.hasDeadHolder {
 		return rp.opts.Members()
 	}
-	return placement.KeepFree(rp.opts.Members())
+	return placement.WithFreeReserve(rp.opts.Members())
 }
 
 // DrainedPeers returns the members that are being emptied, or are to stay empty.

@@ -50,7 +50,7 @@ func (rp *Repairer) roomForCopies() (largest int64, err error) {
 	defer v.Close()
 	members := rp.opts.Members()
 	f, err := v.NewFreeingForecast(nil)
-	if err = cmp.Or(err, f.CountMissing(placement.JudgeOf(members))); err != nil {
+	if err = cmp.Or(err, f.CountMissing(placement.RedundancyCheckerFor(members))); err != nil {
 		return 0, err
 	}
 	for _, m := range f.Missing {

@@ -38,7 +38,7 @@ func (h holders) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID)
 	if err := h.AllDisks(ctx, p); err != nil {
 		return nil, err
 	}
-	if h.pool.Awaits(id, p) {
+	if h.pool.AwaitsLoggedExtent(id, p) {
 		return blockset.Of(0, meta.LoggedExtentBlocksMax), nil
 	}
 	c, err := h.own(p).Examine(ctx, id)

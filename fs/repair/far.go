@@ -92,7 +92,7 @@ func (rp *Repairer) FarHolders(layout placement.Layout, old extent.Map) ([]clust
 	for _, e := range old {
 		holders = append(append(holders, e.Location.Peers...), e.Location.Far...)
 	}
-	far := placement.JudgeOf(rp.opts.Members()).FarAmong(layout.Goal(), holders)
+	far := placement.RedundancyCheckerFor(rp.opts.Members()).FarAmong(layout.Goal(), holders)
 	return far, rp.checkFarRoom(far, uint32(old.Bytes()/blockstore.Size))
 }
 

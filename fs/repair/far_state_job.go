@@ -53,7 +53,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 	if states.Current || (!states.Wanted && time.Since(time.Unix(0, int64(states.Last))).Abs() < farStateInterval) {
 		return nil
 	}
-	far := AvailablePeers(members, placement.JudgeOf(members).FarMembers())
+	far := AvailablePeers(members, placement.RedundancyCheckerFor(members).FarMembers())
 	switch s := states.Unfinished(); {
 	case len(far) == 0 || (s == nil && len(states.List) > 1):
 		return nil

@@ -106,7 +106,7 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 func (lrr *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
 	lrr.reading.Lock()
 	defer lrr.reading.Unlock()
-	return v.Awaits(s.id, lrr.Self)
+	return v.AwaitsPeer(s.id, lrr.Self)
 }
 
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed

@@ -151,7 +151,7 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 // lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
 func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 	members := j.hooks.Roster()
-	far := placement.JudgeOf(members).FarMembers()
+	far := placement.RedundancyCheckerFor(members).FarMembers()
 	awaited := 0
 	for _, p := range members.Peers {
 		if p.Awaited() && p.CopyLater == 0 {

@@ -80,7 +80,7 @@ func (f *RaftLogExtentFlusher) putAwaited(
 			continue
 		}
 
-		x, err := v.Logged(logged.Span.Extent)
+		x, err := v.LoggedExtent(logged.Span.Extent)
 		if err == nil && x == nil {
 			err = fault.New("store logged extent", fault.Corrupt, "the state lacks the bytes of %v", logged.Span.Extent)
 		}

@@ -17,17 +17,17 @@ import (
 	"dfs/net/fault"
 )
 
-// Logged and Awaits implement pool.RaftLogExtentSource.
-func (r *rig) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+// LoggedExtent and AwaitsPeer implement pool.RaftLogExtentSource.
+func (r *rig) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
 	v := r.image()
 	defer v.Close()
-	return v.Logged(id)
+	return v.LoggedExtent(id)
 }
 
-func (r *rig) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+func (r *rig) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	v := r.image()
 	defer v.Close()
-	return v.Awaits(id, p)
+	return v.AwaitsPeer(id, p)
 }
 
 // indexed adds the method Live to a store. With full set, it takes no extents.

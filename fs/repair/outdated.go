@@ -149,7 +149,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 func (o *OutdatedCopyPruner) judgePieces(
 	v *meta.MaintenanceQueryView, named []meta.InodeExtentPair,
 ) (plans []*CopyPlan, err error) {
-	judge := placement.JudgeOf(o.Gate.Members())
+	judge := placement.RedundancyCheckerFor(o.Gate.Members())
 	byID := map[blockstore.ID][]*CopyPlan{}
 	for _, k := range named {
 		p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}

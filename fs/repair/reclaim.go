@@ -91,7 +91,7 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 	}
 
 	members := r.Members()
-	judge := placement.JudgeOf(members)
+	judge := placement.RedundancyCheckerFor(members)
 	living := LivingPeers(members)
 	isLiving := func(id cluster.PeerID) bool { return slices.Contains(living, id) }
 	byID := map[blockstore.ID][]*CopyPlan{}

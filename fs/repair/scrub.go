@@ -275,7 +275,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		if !pool.MayBeLogged(k.Extent.Span.Extent) {
 			return false
 		}
-		waits, _ := v.Awaits(k.Extent.Span.Extent, s.Self) // after an error the store is asked
+		waits, _ := v.AwaitsPeer(k.Extent.Span.Extent, s.Self) // after an error the store is asked
 		return waits
 	})
 	shared := sharedExtents(v, list)

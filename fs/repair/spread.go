@@ -26,7 +26,7 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 		return nil
 	}
 	members := rp.opts.Members()
-	from, to := placement.JudgeOf(members).FindUncrowdingMove(p.Goal, p.Extent.Location.Peers)
+	from, to := placement.RedundancyCheckerFor(members).FindUncrowdingMove(p.Goal, p.Extent.Location.Peers)
 	if len(to) == 0 || !slices.Contains(p.Extent.Holders(), from) {
 		return fault.New("spread", fault.Unreachable, "no member is a better place")
 	}
@@ -41,12 +41,12 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 // isSafer reports whether replicas on the given peers are safer than those that p has.
 func (rp *Repairer) isSafer(p *CopyPlan, peers []cluster.PeerID) bool {
 	if !p.latePeer.IsZero() {
-		return !placement.JudgeOf(rp.opts.Members()).Weakens(p.Goal, p.Extent.Location.Peers, peers)
+		return !placement.RedundancyCheckerFor(rp.opts.Members()).ReducesSafety(p.Goal, p.Extent.Location.Peers, peers)
 	}
 	peers = Without(peers, p.far)
 	if p.Crowded == 0 {
 		return len(peers) > p.Have
 	}
-	next := placement.JudgeOf(rp.opts.Members()).Verdict(p.Goal, peers)
+	next := placement.RedundancyCheckerFor(rp.opts.Members()).Verdict(p.Goal, peers)
 	return next.Have >= next.Want && next.Crowded < p.Crowded
 }

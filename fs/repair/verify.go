@@ -152,7 +152,7 @@ func hasLost(
 	if err != nil || len(blocksOf(e).Minus(live)) == 0 {
 		return false, err
 	}
-	logged, err := v.Awaits(e.Span.Extent, self) // the state has the bytes
+	logged, err := v.AwaitsPeer(e.Span.Extent, self) // the state has the bytes
 	return !logged, err
 }
 

@@ -168,7 +168,7 @@ func (rw *Rewriter) planAlignments(
 	v *meta.MaintenanceQueryView, members cluster.View, list []meta.InodeExtentPair,
 	targets map[blockstore.ID]targetReplicas,
 ) (plans []repair.CopyPlan, err error) {
-	judge := placement.JudgeOf(members)
+	judge := placement.RedundancyCheckerFor(members)
 	for _, record := range list {
 		e := record.Extent
 		target, found := targets[e.Span.Extent]
@@ -189,7 +189,7 @@ func (rw *Rewriter) planAlignments(
 			}
 		}
 
-		if judge.Weakens(file.Layout.Goal(), have, next) {
+		if judge.ReducesSafety(file.Layout.Goal(), have, next) {
 			continue
 		}
 

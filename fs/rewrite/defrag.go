@@ -196,7 +196,7 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 
 	layout := w.file.Layout
 	policy := rw.repairOpts.Pick(layout, nil)
-	members := placement.SpareMaintenance(rw.repairOpts.Members())
+	members := placement.ExcludeMaintenance(rw.repairOpts.Members())
 	for _, run := range w.stretchesBetween(cuts) {
 		s := defragStretch{old: run}
 		s.cost, err = w.costOf(v, run)
@@ -320,11 +320,11 @@ func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte)
 
 // mayReplace reports whether new replicas on the given peers are as safe as each piece of old, as far as layout asks.
 func mayReplace(members cluster.View, layout placement.Layout, old extent.Map, peers []cluster.PeerID) bool {
-	judge := placement.JudgeOf(members)
+	judge := placement.RedundancyCheckerFor(members)
 	want := placement.TargetCopies(layout, judge.MemberCount())
 	return !slices.ContainsFunc(old, func(e extent.Extent) bool {
 		oldPeers := e.Location.Peers
 		return len(peers) < min(len(oldPeers), want) || judge.NeedsDrained(layout, e.Location) ||
-			(!e.Location.IsStriped() && judge.Weakens(layout.Goal(), oldPeers, peers))
+			(!e.Location.IsStriped() && judge.ReducesSafety(layout.Goal(), oldPeers, peers))
 	})
 }

@@ -47,10 +47,10 @@ func peersKey(peers []cluster.PeerID) string {
 // addSmall collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *conversionRun) addSmall(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.Unripe = c.result.Unripe || found.Unripe
-	judge := placement.JudgeOf(c.Rewriter.repairOpts.Members())
+	judge := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
-		if len(peers) != judge.Target(s.Layout)+len(judge.FarFor(s.Layout.Goal())) {
+		if len(peers) != judge.TargetCopies(s.Layout)+len(judge.FarMembersFor(s.Layout.Goal())) {
 			continue // repair is about to add or drop a replica
 		}
 
@@ -185,7 +185,7 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 // checkRoom returns an error unless each peer answers and may take the given number of blocks without using its
 // reserve.
 func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
-	view := placement.SpareMaintenance(placement.KeepFree(placement.TreatFarAsNear(rw.repairOpts.Members())))
+	view := placement.ExcludeMaintenance(placement.WithFreeReserve(placement.TreatFarAsNear(rw.repairOpts.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
 		for _, p := range view.Peers {
@@ -204,7 +204,7 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 func (rw *Rewriter) writeAndVerify(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (pool.WrittenExtent, error) {
-	far := placement.JudgeOf(rw.repairOpts.Members()).FarAmong(placement.RedundancyGoal{}, peers)
+	far := placement.RedundancyCheckerFor(rw.repairOpts.Members()).FarAmong(placement.RedundancyGoal{}, peers)
 	peers = repair.Without(peers, far)
 	x, err := rw.repairOpts.Pool.WriteTo(ctx, data, note, peers)
 	if err != nil {

@@ -42,7 +42,7 @@ func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 		for _, p := range v.Peers {
 			drained = drained || (p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID))
 		}
-		return drained && s.Want >= placement.JudgeOf(*v).WithAbsent().Target(file.Layout)
+		return drained && s.Want >= placement.RedundancyCheckerFor(*v).WithAbsent().TargetCopies(file.Layout)
 	})
 }
 
@@ -104,7 +104,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 		batch := plans[:repair.BatchSize(plans)]
 		plans = plans[len(batch):]
 
-		judge := placement.JudgeOf(rw.repairOpts.Members())
+		judge := placement.RedundancyCheckerFor(rw.repairOpts.Members())
 		rw.repairer.CheckDrops(ctx, len(batch), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 			p := &batch[i]
 			if p.Err == nil {
@@ -141,9 +141,9 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 func keptHolders(
 	members cluster.View, g placement.RedundancyGoal, holders, chosen []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
-	judge := placement.JudgeOf(members)
+	judge := placement.RedundancyCheckerFor(members)
 	far := judge.FarAmong(g, holders)
-	if all := slices.Concat(chosen, far); !judge.Weakens(g, holders, all) {
+	if all := slices.Concat(chosen, far); !judge.ReducesSafety(g, holders, all) {
 		return all, nil
 	}
 	best := judge.MostSpread(g, holders, len(chosen))

@@ -160,7 +160,7 @@ func (s *SizeEstimator) lacksRoomForCopies(v *meta.MaintenanceQueryView, members
 		return false, err
 	}
 	f, err := v.NewFreeingForecast(nil)
-	if err = cmp.Or(err, f.CountMissing(placement.JudgeOf(members))); err != nil {
+	if err = cmp.Or(err, f.CountMissing(placement.RedundancyCheckerFor(members))); err != nil {
 		return false, err
 	}
 	if isSettled(members) { // only then does the trash give way to a repair

@@ -111,7 +111,7 @@ func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.Freei
 	if err == nil {
 		maps.Copy(f.Bytes, c.unmapped)
 		f.Spans = map[cluster.PeerID][]blockstore.Span{}
-		err = f.CountMissing(placement.JudgeOf(c.members))
+		err = f.CountMissing(placement.RedundancyCheckerFor(c.members))
 	}
 	if err == nil {
 		err = f.DeleteShadows()

@@ -86,7 +86,8 @@ func (pg *Purger) pendingNeeds(members cluster.View) (list []roomNeed) {
 		return cmp.Or(cmp.Compare(b.Loan, a.Loan), cmp.Compare(a.Layout.Unit(), b.Layout.Unit()))
 	}
 	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
-		if n := needOfWrite(placement.WithLoan(members, w.Loan), w.Layout, pg.streak); n.goal(predictedFreedSpace{}) {
+		if n := needOfWrite(placement.WithOverdraft(members, w.Loan), w.Layout,
+			pg.streak); n.goal(predictedFreedSpace{}) {
 			delete(pg.wanted, w) // if another write takes the room, it asks again
 		} else {
 			n.write = &w

@@ -35,7 +35,7 @@ type RoomWaiter struct {
 	Refusal *FailedEvictionCache // of the mount
 	Layout  placement.Layout
 	Bytes   int
-	Loan    int64       // see placement.WithLoan
+	Loan    int64       // see placement.WithOverdraft
 	Coming  func() bool // reports whether deleted files are about to give the room; may be nil
 
 	OnlyAsks bool // Await asks for the room, but returns false at once

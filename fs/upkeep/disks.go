@@ -28,7 +28,7 @@ func (sm *StoreMaintainer) disksChanged(losses uint64) {
 }
 
 // workingRoom is the share of its capacity, one part in workingRoom, that a peer makes free for repair by deleting
-// outdated copies. It is more than placement.KeepFree leaves unused.
+// outdated copies. It is more than placement.WithFreeReserve leaves unused.
 const workingRoom = 8
 
 // pruneOutdated is the store's Outdated.
@@ -146,7 +146,7 @@ const takeBackTimeout = time.Minute
 func (sm *StoreMaintainer) takeBackDisks(ctx context.Context) {
 	total := 0
 	for moved := time.Now(); ; {
-		end := sm.Blocks.Returning()
+		end := sm.Blocks.BeginReclaim()
 		if end == nil {
 			return
 		}
@@ -270,10 +270,10 @@ func (sm *StoreMaintainer) DiskTrouble() string {
 		more = fmt.Sprintf(" (and %d more)", len(out)-1)
 	}
 	path := []rune(out[0].Path)
-	text := out[0].Trouble(string(path)) + more
+	text := out[0].ProblemText(string(path)) + more
 	for len(text) > troubleMax && len(path) > 0 {
 		path = path[1:]
-		text = out[0].Trouble("..."+string(path)) + more
+		text = out[0].ProblemText("..."+string(path)) + more
 	}
 	return text
 }

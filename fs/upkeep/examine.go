@@ -74,7 +74,7 @@ func (sm *StoreMaintainer) ServeExamine(
 }
 
 func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExtentHealthRequest) (*ExamineReply, error) {
-	if sm.Started.Load() && sm.Pool.Awaits(request.Extent, sm.ID.ID()) {
+	if sm.Started.Load() && sm.Pool.AwaitsLoggedExtent(request.Extent, sm.ID.ID()) {
 		sm.storing.inARow.Store(0) // see Hurry
 	}
 
@@ -105,7 +105,7 @@ func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExtentHealth
 func (sm *StoreMaintainer) ExamineAt(
 	ctx context.Context, p cluster.PeerID, request ExtentHealthRequest,
 ) (*ExamineReply, error) {
-	waits := sm.Pool.Awaits(request.Extent, p)
+	waits := sm.Pool.AwaitsLoggedExtent(request.Extent, p)
 	reply, err := sm.askStore(ctx, p, request)
 	if _, member := sm.Roster.Member(p); err == nil && waits && member && len(reply.Live) == 0 {
 		reply.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)

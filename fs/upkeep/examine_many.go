@@ -113,7 +113,7 @@ func (sm *StoreMaintainer) ExamineManyAt(
 	ids = ids[:min(len(ids), manyExtentsMax)]
 	waits := make([]bool, len(ids))
 	for i, id := range ids {
-		waits[i] = sm.Pool.Awaits(id, p)
+		waits[i] = sm.Pool.AwaitsLoggedExtent(id, p)
 	}
 
 	answers, err := sm.askStoreMany(ctx, p, ids)

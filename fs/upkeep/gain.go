@@ -57,11 +57,11 @@ func (sm *StoreMaintainer) ServeGain(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	bytes, useful, err := sm.Blocks.Gain(ctx, m.spans)
+	bytes, useful, err := sm.Blocks.PredictGain(ctx, m.spans)
 	return &freeableSpaceReply{bytes, useful}, err
 }
 
-// GainOn is disks.Store.Gain on a member, for up to meta.FreedSpansMax spans.
+// GainOn is disks.Store.PredictGain on a member, for up to meta.FreedSpansMax spans.
 func (sm *StoreMaintainer) GainOn(
 	ctx context.Context, p cluster.PeerID, spans []blockstore.Span,
 ) (bytes int64, useful []bool, err error) {

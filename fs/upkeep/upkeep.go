@@ -160,7 +160,7 @@ func (sm *StoreMaintainer) newClaims() *repair.MissingReplicaDetector {
 		Wait:    func() bool { return sm.Blocks.IsAwaitingDisk() },
 		Refused: sm.storer.Refused,
 
-		Returning: func() bool { return sm.Blocks.Returning() != nil },
+		Returning: func() bool { return sm.Blocks.BeginReclaim() != nil },
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
 			return newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)(ctx, e)
 		},
@@ -316,7 +316,7 @@ func (sm *StoreMaintainer) syncOwn(ctx context.Context, index uint64) bool {
 		return true
 	}
 
-	if err := sm.Blocks.SyncPatiently(ctx); err != nil && (sm.Blocks.Failed() == nil || !sm.dropUnsyncedReplicas(ctx)) {
+	if err := sm.Blocks.SyncDeferred(ctx); err != nil && (sm.Blocks.Failed() == nil || !sm.dropUnsyncedReplicas(ctx)) {
 		return false // or until this peer ends, which does not change the disk
 	}
 	if !sm.changed.Load() { // a lost disk may have had unsynced extents
@@ -330,7 +330,7 @@ type syncedOnlyStore struct{ *disks.Store }
 
 // Live returns the blocks that are on disk, or none if the index can no longer be read.
 func (s syncedOnlyStore) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
-	live, err := s.Safe(ctx, id)
+	live, err := s.DurableBlocks(ctx, id)
 	if err != nil {
 		return nil, ctx.Err()
 	}

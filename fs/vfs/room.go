@@ -13,7 +13,7 @@ import (
 // Many programs ignore the result of close. So a write fails if the drive is known to have no room for it.
 
 // RoomChecker tells from the peers' reports whether they can store bytes. Peers that are away never make the drive
-// full. The room includes the loan of the context (blockstore.WithLoan).
+// full. The room includes the loan of the context (blockstore.WithOverdraft).
 type RoomChecker interface {
 	// IsScarce reports whether the peers may be too full for the given further bytes. It does not wait.
 	IsScarce(ctx context.Context, w placement.Layout, bytes int64) bool
@@ -84,7 +84,7 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 	if save != nil {
 		// Stores lend only after their other room, on which accepted bytes may count.
 		f.flushOthers(ctx, func(o *node) bool { return f.saves.get(o.ino) == nil })
-		loanCtx = blockstore.WithLoan(ctx, save.loan(end))
+		loanCtx = blockstore.WithOverdraft(ctx, save.loan(end))
 	}
 	fits := func() bool { return hasRoom(loanCtx) || f.trashMakesRoom(loanCtx, layout, f.claimedBytes()) }
 	if refused || !f.claims.grantIf(need, fits) {
@@ -118,7 +118,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 	claims := &f.claims
 	claims.waiting.Add(need)
 	defer claims.waiting.Add(-need)
-	flushCtx := blockstore.WithLoan(ctx, 0) // each flush finds its own loan
+	flushCtx := blockstore.WithOverdraft(ctx, 0) // each flush finds its own loan
 
 	for {
 		turn := claims.turns.Load()

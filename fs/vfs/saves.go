@@ -296,7 +296,7 @@ func (f *FS) storeStuckText(ctx context.Context, n *node) error {
 		return asStale(err)
 	}
 
-	ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
+	ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	for {
 		var fl *writeback.Flush
 		f.lockNode(n)

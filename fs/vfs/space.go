@@ -132,7 +132,7 @@ func (f *FS) storePayload(
 ) ([]extent.Extent, error) {
 	layout := action.Layout
 	if f.saves.get(n.ino).mayBorrow(extent.Floor(owner.Off) + int64(len(data))) {
-		ctx = blockstore.WithLoan(ctx, placement.WholeAllowance)
+		ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	}
 
 	stored, firstErr := f.blocks.Write(ctx, data, owner, layout, action.Hard)

@@ -55,7 +55,7 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 }
 
 func (d *tight) IsScarce(ctx context.Context, _ placement.Layout, bytes int64) bool {
-	return bytes > d.reports.Load()+min(blockstore.LoanOf(ctx), d.allowance.Load())
+	return bytes > d.reports.Load()+min(blockstore.OverdraftOf(ctx), d.allowance.Load())
 }
 
 func (d *tight) AwaitReports(context.Context, placement.Layout, int64) {}

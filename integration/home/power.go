@@ -100,7 +100,7 @@ func (h *Home) checkSynced(op meta.Commit) {
 			defer d.requests.Done()
 			store := d.node.FileAdminService.Upkeep.Blocks
 			live, _ := store.Live(context.Background(), id)
-			safe, err := store.Safe(context.Background(), id)
+			safe, err := store.DurableBlocks(context.Background(), id)
 			return err != nil || len(live) == 0 || len(safe) > 0
 		}
 		inLog := e.Inline != "" || (op.Logged != nil && op.Logged.ID == id)

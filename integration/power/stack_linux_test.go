@@ -162,17 +162,17 @@ func (s *stack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return meta.DecodeResult(raw)
 }
 
-// Logged and Awaits implement pool.RaftLogExtentSource.
-func (s *stack) Logged(id blockstore.ID) (*blockstore.Extent, error) {
+// LoggedExtent and AwaitsPeer implement pool.RaftLogExtentSource.
+func (s *stack) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
 	v := meta.NewView(s.machine.At(0))
 	defer v.Close()
-	return v.Logged(id)
+	return v.LoggedExtent(id)
 }
 
-func (s *stack) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
+func (s *stack) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	v := meta.NewView(s.machine.At(0))
 	defer v.Close()
-	return v.Awaits(id, p)
+	return v.AwaitsPeer(id, p)
 }
 
 func (s *stack) fact(ctx context.Context, f state.ClusterFactOp) error {

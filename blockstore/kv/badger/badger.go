@@ -144,7 +144,7 @@ func (s *Store) open() error {
 		return err
 	}
 	if !encrypted && s.options.wantsKey() {
-		next, err := s.encryptOld(current)
+		next, err := s.encryptPlainDB(current)
 		if err != nil {
 			return err
 		}
@@ -392,7 +392,7 @@ func (s *Store) releaseLocked(gen *refCountedDB) error {
 	}
 
 	var err error
-	failed := s.brokenLocked(gen) != nil || (!gen.wiped && s.options.tooFullToClose())
+	failed := s.writeErrLocked(gen) != nil || (!gen.wiped && s.options.tooFullToClose())
 	if !failed {
 		err = fault.Wrap("kv close", gen.close())
 	} else if runtime.GOOS == "windows" && gen.log.compactions.lost.Load() && !s.options.tooFullToClose() {

@@ -29,7 +29,7 @@ const (
 func (s *Store) Flush(ctx context.Context) error {
 	s.mu.Lock()
 	newest := s.newest
-	broken := s.brokenLocked(s.gen)
+	broken := s.writeErrLocked(s.gen)
 	durable := s.durable >= newest
 	r := s.readerLocked(newest) // keeps the generation open
 	s.mu.Unlock()
@@ -95,8 +95,8 @@ type memtableSizeEstimate struct {
 	checked, recent int // written before and after the last check
 }
 
-// limitPayload makes badger start a new memtable if the present one holds payloadMax. version is committed.
-func (d *refCountedDB) limitPayload(version uint64) error {
+// limitMemtableSize makes badger start a new memtable if the present one holds payloadMax. version is committed.
+func (d *refCountedDB) limitMemtableSize(version uint64) error {
 	p := &d.payload
 	if p.recent < payloadStep {
 		return nil
@@ -155,13 +155,13 @@ func (s *Store) awaitDurable(ctx context.Context, gen *refCountedDB, version uin
 
 // commitAt commits txn and waits for the result.
 func (d *refCountedDB) commitAt(txn *bdg.Txn, version uint64) error {
-	return d.idle.whileAwake(func() error { return d.commitAwake(txn, version) })
+	return d.idle.runUnpaused(func() error { return d.commitUnpaused(txn, version) })
 }
 
-// commitAwake is commitAt for a database that is not paused. Badger makes a commit wait for room in its memtables, for
-// ever if they cannot be flushed; the result is then the error of the flush. If badger cannot create its next memtable,
-// it is left without one, and a further commit would end the process.
-func (d *refCountedDB) commitAwake(txn *bdg.Txn, version uint64) error {
+// commitUnpaused is commitAt for a database that is not paused. Badger makes a commit wait for room in its memtables,
+// for ever if they cannot be flushed; the result is then the error of the flush. If badger cannot create its next
+// memtable, it is left without one, and a further commit would end the process.
+func (d *refCountedDB) commitUnpaused(txn *bdg.Txn, version uint64) error {
 	d.commitMu.Lock()
 	defer d.commitMu.Unlock()
 	if err := d.log.flushError(); err != nil {

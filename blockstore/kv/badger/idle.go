@@ -37,8 +37,8 @@ func (p *idleCompactionPauser) start(gen *refCountedDB, checkSpace func() error)
 	p.timer = time.AfterFunc(idleCheckInterval, p.pauseIfIdle)
 }
 
-// whileAwake runs a write, with badger's goroutines running.
-func (p *idleCompactionPauser) whileAwake(write func() error) error {
+// runUnpaused runs a write, with badger's goroutines running.
+func (p *idleCompactionPauser) runUnpaused(write func() error) error {
 	p.mu.Lock()
 	p.writers++
 	if p.resumeLocked() {
@@ -102,7 +102,7 @@ func (p *idleCompactionPauser) ensureEntryLocked() bool {
 	disk.Dir(p.gen.dir).AwaitThaw() // see Store.checkSpace
 	txn := p.gen.db.NewTransactionAt(version, true)
 	defer txn.Discard()
-	p.filled = p.checkSpace() == nil && txn.Set(fillKey, nil) == nil && p.gen.commitAwake(txn, version) == nil
+	p.filled = p.checkSpace() == nil && txn.Set(fillKey, nil) == nil && p.gen.commitUnpaused(txn, version) == nil
 	return p.filled
 }
 

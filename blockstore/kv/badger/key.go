@@ -85,9 +85,9 @@ func appendChecksum(b []byte) []byte {
 	return append(bytes.Clone(b), byte(sum>>24), byte(sum>>16), byte(sum>>8), byte(sum))
 }
 
-// encryptOld copies the plain database in dir into an encrypted one, and returns that one's directory. If there is no
-// room, the store stays plain until the next start.
-func (s *Store) encryptOld(dir string) (string, error) {
+// encryptPlainDB copies the plain database in dir into an encrypted one, and returns that one's directory. If there is
+// no room, the store stays plain until the next start.
+func (s *Store) encryptPlainDB(dir string) (string, error) {
 	old, err := openRefCountedDB(dir, s.options, false)
 	if err != nil {
 		return "", err
@@ -115,7 +115,7 @@ func (s *Store) Encrypt() error {
 	// r keeps the generation open
 	r := s.readerLocked(s.newest)
 	floor := s.floor
-	broken := s.brokenLocked(s.gen)
+	broken := s.writeErrLocked(s.gen)
 	s.mu.Unlock()
 	defer r.Close()
 

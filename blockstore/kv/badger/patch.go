@@ -112,9 +112,9 @@ func (p *tablePatcher) patchTable(name string) error {
 			if raw = p.emptyBlock(block.KeyBytes(), len(raw)); raw == nil {
 				return fault.New("block", fault.Corrupt, "it is too short to be replaced")
 			}
-			gap := LostKeyRange{From: callersKey(block.KeyBytes())}
+			gap := LostKeyRange{From: userKeyOf(block.KeyBytes())}
 			if i+1 < blocks.OffsetsLength() && blocks.Offsets(&next, i+1) {
-				gap.To = callersKey(next.KeyBytes())
+				gap.To = userKeyOf(next.KeyBytes())
 			}
 			p.gaps = append(p.gaps, gap)
 		}
@@ -125,8 +125,8 @@ func (p *tablePatcher) patchTable(name string) error {
 	return nil
 }
 
-// callersKey returns the lowest key of the caller that is not below a key in a table.
-func callersKey(stored []byte) []byte {
+// userKeyOf returns the lowest key of the caller that is not below a key in a table.
+func userKeyOf(stored []byte) []byte {
 	switch key := y.ParseKey(stored); {
 	case key[0] < keyTag:
 		return []byte{}

@@ -43,9 +43,9 @@ func (s *Store) readerLocked(version uint64) *snapshotReader {
 	return &snapshotReader{store: s, gen: s.gen, version: version}
 }
 
-// view returns badger's transaction for the version. Most readers need none, because kv/writebuffer answers their
+// readTxn returns badger's transaction for the version. Most readers need none, because kv/writebuffer answers their
 // reads.
-func (r *snapshotReader) view() *bdg.Txn {
+func (r *snapshotReader) readTxn() *bdg.Txn {
 	if r.txn == nil {
 		r.txn = r.gen.db.NewTransactionAt(r.version, false)
 	}
@@ -83,7 +83,7 @@ func (r *snapshotReader) Get(key []byte) (_ []byte, _ bool, err error) {
 		return nil, false, err
 	}
 	defer r.recoverMemtablePanic(&err)
-	item, err := r.view().Get(storedKey(key))
+	item, err := r.readTxn().Get(storedKey(key))
 	if errors.Is(err, bdg.ErrKeyNotFound) {
 		return nil, false, nil
 	}

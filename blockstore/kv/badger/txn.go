@@ -64,7 +64,7 @@ func (t *txn) Commit() error {
 	s.mu.Lock()
 	gen := s.gen
 	newest := s.newest
-	broken := s.brokenLocked(s.gen)
+	broken := s.writeErrLocked(s.gen)
 	s.mu.Unlock()
 	switch {
 	case t.gen == nil || gen == nil || (t.gen != gen && t.gen.dir != gen.copyOf):
@@ -99,8 +99,8 @@ func (t *txn) Commit() error {
 	return nil
 }
 
-// brokenLocked returns the error that keeps the store from taking commits, or nil.
-func (s *Store) brokenLocked(gen *refCountedDB) error {
+// writeErrLocked returns the error that keeps the store from taking commits, or nil.
+func (s *Store) writeErrLocked(gen *refCountedDB) error {
 	if s.broken == nil && gen != nil {
 		return gen.log.flushError()
 	}
@@ -133,7 +133,7 @@ func (opts *Options) checkSpace(more int64) error {
 
 // writeToBadger commits through badger, which puts all entries of a transaction into one memtable or none.
 func (t *txn) writeToBadger(gen *refCountedDB, newest uint64) (err error) {
-	if err := gen.limitPayload(newest); err != nil {
+	if err := gen.limitMemtableSize(newest); err != nil {
 		return err
 	}
 

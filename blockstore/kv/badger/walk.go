@@ -24,7 +24,7 @@ func (r *snapshotReader) newIterator(prefix, from []byte) (_ *undeletedKeyIterat
 	defer r.recoverMemtablePanic(&err)
 	return &undeletedKeyIterator{
 		reader: r, prefix: prefix, nextKey: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
-		it: r.view().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
+		it: r.readTxn().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}, nil
 }
 

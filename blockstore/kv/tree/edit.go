@@ -19,7 +19,7 @@ func (e *Editor) Get(key []byte) ([]byte, bool) { return e.tree.Get(key) }
 
 // Set maps key to value. The caller must not change them afterwards.
 func (e *Editor) Set(key, value []byte) {
-	root, grew := insert(e.tree.root, keyValueToInsert{key, value, priority(key), e.currentID()})
+	root, grew := insert(e.tree.root, keyValueToInsert{key, value, priority(key), e.currentOwner()})
 	e.tree.root = root
 	if grew {
 		e.tree.size++
@@ -33,9 +33,9 @@ func ClonePair(key, value []byte) (k, v []byte) {
 }
 
 // Delete removes key, if it is there.
-func (e *Editor) Delete(key []byte) { e.tree = e.tree.without(key, e.currentID()) }
+func (e *Editor) Delete(key []byte) { e.tree = e.tree.without(key, e.currentOwner()) }
 
-func (e *Editor) currentID() *nodeOwnerToken {
+func (e *Editor) currentOwner() *nodeOwnerToken {
 	if e.id == nil {
 		e.id = &nodeOwnerToken{}
 	}

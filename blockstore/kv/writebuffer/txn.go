@@ -25,14 +25,14 @@ func (r *bufferOverlayReader) Get(key []byte) ([]byte, bool, error) {
 func (r *bufferOverlayReader) resolve(key, v []byte, buffered bool) ([]byte, bool, error) {
 	switch {
 	case !buffered:
-		return r.getBelow(key)
+		return r.getFromBase(key)
 	case v == nil:
 		return nil, false, nil
 	}
 	return append([]byte{}, v...), true, nil
 }
 
-func (r *bufferOverlayReader) getBelow(key []byte) ([]byte, bool, error) {
+func (r *bufferOverlayReader) getFromBase(key []byte) ([]byte, bool, error) {
 	if r.cache == nil { // closed
 		return r.Reader.Get(key)
 	}

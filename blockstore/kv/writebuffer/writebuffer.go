@@ -221,7 +221,7 @@ func (s *Store) commit(base, drops uint64, pending bufferedTxn) error {
 		}
 	}
 	if large {
-		if err := s.writeBelow(pending.version, withWrites(tree.Tree{}, pending.writes)); err != nil {
+		if err := s.writeToBase(pending.version, withWrites(tree.Tree{}, pending.writes)); err != nil {
 			return err
 		}
 	}
@@ -305,7 +305,7 @@ func (s *Store) flush(keep int) error {
 	// often while a log is replayed, because the floor does not move then.
 	defer func() { s.dropOldest(n) }()
 	for n < len(buffered) && (len(buffered)-n > keep || bytes > s.opts.MaxBytes/2) {
-		if err := s.writeBelow(buffered[n].version, withWrites(tree.Tree{}, buffered[n].writes)); err != nil {
+		if err := s.writeToBase(buffered[n].version, withWrites(tree.Tree{}, buffered[n].writes)); err != nil {
 			return err
 		}
 		bytes -= buffered[n].bytes
@@ -330,15 +330,15 @@ func (s *Store) writeMerged() error {
 		last := s.buffered[n-1]
 		s.mu.Unlock()
 		// last.cumulative includes the writes of the buffered transactions before it
-		if err := s.writeBelow(last.version, last.cumulative); err != nil {
+		if err := s.writeToBase(last.version, last.cumulative); err != nil {
 			return err
 		}
 		s.dropOldest(n)
 	}
 }
 
-// writeBelow commits one transaction to the store below.
-func (s *Store) writeBelow(version uint64, writes tree.Tree) error {
+// writeToBase commits one transaction to the store below.
+func (s *Store) writeToBase(version uint64, writes tree.Tree) error {
 	if err := s.log.SyncUpTo(version); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 
 // farStatus returns how far a peer is behind, or nil if it is not far.
 func (csr *ClusterStatusReporter) farStatus(p cluster.Peer) *admin.FarStatus {
-	if p.CopyLater == 0 || !slices.Contains(placement.JudgeOf(csr.Roster.View()).FarMembers(), p.ID) {
+	if p.CopyLater == 0 || !slices.Contains(placement.RedundancyCheckerFor(csr.Roster.View()).FarMembers(), p.ID) {
 		return nil
 	}
 	safety := csr.Store.Safety()
@@ -94,5 +94,6 @@ func farTrouble(peers []admin.PeerStatus) string {
 func (fas *FileAdminService) staysNear(judge *placement.RedundancyChecker, layout placement.Layout) bool {
 	becomesStripes := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= judge.MemberCount()
 	stripesStay := fas.Machine.Level() < level.Programs
-	return len(judge.FarMembers()) > 0 && ((becomesStripes && stripesStay) || len(judge.FarFor(layout.Goal())) == 0)
+	return len(judge.FarMembers()) > 0 &&
+		((becomesStripes && stripesStay) || len(judge.FarMembersFor(layout.Goal())) == 0)
 }

@@ -83,7 +83,7 @@ func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 		return admin.LayoutPlan{}, err
 	}
 
-	judge := placement.JudgeOf(fas.Roster.View())
+	judge := placement.RedundancyCheckerFor(fas.Roster.View())
 	plan := layoutCost(layout, judge.MemberCount())
 	if far := len(judge.FarMembers()); !fas.staysNear(judge, layout) {
 		plan.Space += float64(far)

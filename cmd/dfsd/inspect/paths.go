@@ -236,7 +236,7 @@ func (fas *FileAdminService) describeLayout(layout placement.Layout) admin.Layou
 // unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
 func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
-	judge := placement.JudgeOf(fas.Roster.View())
+	judge := placement.RedundancyCheckerFor(fas.Roster.View())
 	near := judge.MemberCount()
 	far := len(judge.FarMembers())
 	var notes []string
@@ -252,7 +252,7 @@ func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 			peerCount(near), want))
 	}
 	if want, zones := int(layout.Zones),
-		placement.JudgeOf(placement.TreatFarAsNear(fas.Roster.View())).ZoneCount(); want >
+		placement.RedundancyCheckerFor(placement.TreatFarAsNear(fas.Roster.View())).ZoneCount(); want >
 		zones {
 		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
 			zones, want))

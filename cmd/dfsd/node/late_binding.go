@@ -128,12 +128,12 @@ func (c cyclicDependencyProxy) requestPull(ctx context.Context, to cluster.PeerI
 	return c.node.upkeep.AskToPull(ctx, to, o)
 }
 
-func (c cyclicDependencyProxy) Logged(id blockstore.ID) (*blockstore.Extent, error) {
-	return c.node.mounted.Logged(id)
+func (c cyclicDependencyProxy) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
+	return c.node.mounted.LoggedExtent(id)
 }
 
-func (c cyclicDependencyProxy) Awaits(id blockstore.ID, p cluster.PeerID) (bool, error) {
-	return c.node.mounted.Awaits(id, p)
+func (c cyclicDependencyProxy) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
+	return c.node.mounted.AwaitsPeer(id, p)
 }
 
 // The upkeep and the mount pass work to the jobs, which use the upkeep's gate and give way to the mount.
