@@ -30,8 +30,8 @@ type GraceTimes struct {
 // Default is the grace time of a cluster without other settings.
 var Default = GraceTimes{Vanished: 10 * time.Minute, Planned: 24 * time.Hour}
 
-// Due returns the time at which the copies of an absent member are made elsewhere.
-func (g GraceTimes) Due(a state.MemberDowntime) time.Time {
+// RepairTime returns the time at which the copies of an absent member are made elsewhere.
+func (g GraceTimes) RepairTime(a state.MemberDowntime) time.Time {
 	grace := g.Vanished
 	if a.Planned {
 		grace = g.Planned
@@ -94,7 +94,7 @@ func (t *Tracker) Check(now time.Time, members []PeerReachability, grace GraceTi
 			// A start in the future came from a wrong clock, and would put off the repair until then.
 		case clock.IsFarAhead(time.Unix(0, p.Known.Since), now):
 			facts = append(facts, AbsenceFact(p.ID, since, p.Known.Planned))
-		case missed >= min(leaderWaitMin, grace.Vanished) && !now.Before(grace.Due(p.Known)):
+		case missed >= min(leaderWaitMin, grace.Vanished) && !now.Before(grace.RepairTime(p.Known)):
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}

@@ -24,7 +24,7 @@ func TestWhenCopiesAreMadeElsewhere(t *testing.T) {
 		{"stopped in maintenance", state.MemberDowntime{Since: at(0), Planned: true, Until: at(2 * time.Hour)},
 			24 * time.Hour},
 	} {
-		if due := Default.Due(c.known).Sub(start); due != c.want {
+		if due := Default.RepairTime(c.known).Sub(start); due != c.want {
 			t.Errorf("%s: after %v, want %v", c.name, due, c.want)
 		}
 	}

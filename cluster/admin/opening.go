@@ -20,8 +20,8 @@ func (s *Server) SetOpening(reason string) {
 // IsOpening reports whether this answer of Client.Serving comes from Server.SetOpening.
 func (s SelfStatus) IsOpening() bool { return !s.Ready && s.ID == "" && s.Reason != "" }
 
-// onceOpen returns a handler that delays requests until Run has the node, which newHandler needs.
-func (s *Server) onceOpen(newHandler func() http.Handler) http.Handler {
+// delayUntilOpen returns a handler that delays requests until Run has the node, which newHandler needs.
+func (s *Server) delayUntilOpen(newHandler func() http.Handler) http.Handler {
 	handler := sync.OnceValue(newHandler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {

@@ -38,8 +38,8 @@ func PublicSocket(data string) string {
 // staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.
 const staleAfter = time.Minute
 
-// sweepSockets removes sockets in dir that nobody serves.
-func sweepSockets(dir string) {
+// removeStaleSockets removes sockets in dir that nobody serves.
+func removeStaleSockets(dir string) {
 	paths, err := filepath.Glob(filepath.Join(dir, "*.sock"))
 	if err != nil {
 		return
@@ -64,7 +64,7 @@ func ListenPublic(path string) (net.Listener, error) {
 	if err := disk.MkdirAllPublic(dir); err != nil {
 		return nil, fault.WrapKind("public socket", fault.Permission, err)
 	}
-	sweepSockets(dir)
+	removeStaleSockets(dir)
 	l, err := localrpc.Listen(dir, name)
 	if err != nil {
 		return nil, err

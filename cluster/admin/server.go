@@ -119,18 +119,18 @@ func (s *Server) serve() {
 	errs := slog.NewLogLogger(s.opts.Log.Handler(), slog.LevelDebug)
 
 	servers := []*http.Server{{
-		Handler: s.onceOpen(private), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+		Handler: s.delayUntilOpen(private), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
 	}}
 	listeners := []net.Listener{s.socket}
 	if s.public != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.onceOpen(public), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+			Handler: s.delayUntilOpen(public), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
 		})
 		listeners = append(listeners, s.public)
 	}
 	if s.web != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.onceOpen(s.webHandler), BaseContext: base, ReadTimeout: localrpc.RequestTimeout,
+			Handler: s.delayUntilOpen(s.webHandler), BaseContext: base, ReadTimeout: localrpc.RequestTimeout,
 			WriteTimeout: 30 * time.Second, ErrorLog: errs,
 		})
 		listeners = append(listeners, s.web)

@@ -307,7 +307,7 @@ func (reg *PlanAndRunRegistry) Jobs() []job.Job {
 			}},
 		{Name: "passwords of backups", Failure: "cannot delete the password of a removed backup", Every: checkInterval,
 			Level: level.Safety, EveryPeer: true,
-			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.eraseUnused(ctx) }},
+			Step: func(ctx context.Context) (job.StepResult, error) { return job.Done, reg.eraseUnusedSecrets(ctx) }},
 	}
 }
 
@@ -330,8 +330,8 @@ func (reg *PlanAndRunRegistry) reportOverdue(ctx context.Context, now time.Time)
 	return err
 }
 
-// eraseUnused deletes the secrets of schedules that were removed on another peer.
-func (reg *PlanAndRunRegistry) eraseUnused(ctx context.Context) error {
+// eraseUnusedSecrets deletes the secrets of schedules that were removed on another peer.
+func (reg *PlanAndRunRegistry) eraseUnusedSecrets(ctx context.Context) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()
 	ids := ScheduledIDs(reg.Secrets.Data)

@@ -135,11 +135,11 @@ func TestLifeOfABackup(t *testing.T) {
 		t.Errorf("events %q, want %q", *events, want)
 	}
 
-	must(a.eraseUnused(t.Context()))
+	must(a.eraseUnusedSecrets(t.Context()))
 	if len(ScheduledIDs(a.Secrets.Data)) != 1 {
 		t.Error("the secrets of a schedule are gone")
 	}
-	must(b.RemoveBackup(ctx, id), a.eraseUnused(t.Context()))
+	must(b.RemoveBackup(ctx, id), a.eraseUnusedSecrets(t.Context()))
 	if len(ScheduledIDs(a.Secrets.Data)) != 0 {
 		t.Error("the secrets outlive the schedule")
 	}

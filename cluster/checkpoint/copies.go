@@ -200,7 +200,7 @@ func (sv *Saver) renewCopy(
 // the state moves aside: the data directory was restored from a backup, and no other peer has the later changes.
 func (sv *Saver) findCopy(ctx context.Context, d CopyTargetDisk) (Header, error) {
 	var head Header
-	hasLostEntries := sv.lostEntriesTest()
+	hasLostEntries := sv.lostEntriesPredicate()
 	alone := sv.opts.Alone()
 
 	err := d.Use(ctx, func() error {
@@ -258,6 +258,6 @@ func (sv *Saver) writeCopy(ctx context.Context, d CopyTargetDisk, now time.Time)
 		if err := writeTempIn(d.Dir(), head, sv.opts.Cipher, r.Next, checkRoom); err != nil {
 			return err
 		}
-		return promote(d.Dir())
+		return commitTemp(d.Dir())
 	})
 }

@@ -285,8 +285,8 @@ func (w *frameWriter) writeFrame(payload []byte) error {
 	return nil
 }
 
-// promote makes the temporary file the checkpoint.
-func promote(dir string) error {
+// commitTemp makes the temporary file the checkpoint.
+func commitTemp(dir string) error {
 	if err := disk.Rename(filepath.Join(dir, tempName), Path(dir)); err != nil {
 		return disk.WrapError("checkpoint", err)
 	}

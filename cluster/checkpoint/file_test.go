@@ -35,7 +35,7 @@ func TestEveryDamageIsFound(t *testing.T) {
 		cipher := crypt.NewLocalCipher(crypt.Key{1})
 		head := Header{Owner: "peer", Index: 7, Encrypted: encrypted}
 		must(t, writeTemp(dir, head, cipher, chunks("a secret name", "another"), anyRoom))
-		must(t, promote(dir))
+		must(t, commitTemp(dir))
 		if got, err := Verify(Path(dir), cipher); err != nil || got != head {
 			t.Fatalf("%+v, %v", got, err)
 		}

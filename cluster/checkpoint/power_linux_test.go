@@ -12,7 +12,7 @@ func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
 	write := func(index uint64) {
 		dir := filepath.Join(m.Root(), "checkpoint")
 		must(t, writeTemp(dir, Header{Owner: "peer", Index: index}, nil, chunks("a name"), anyRoom))
-		must(t, promote(dir))
+		must(t, commitTemp(dir))
 	}
 	write(1)
 	m.CutEverywhere(func() { write(2) }, func(left string, done bool) {

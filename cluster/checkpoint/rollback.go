@@ -18,10 +18,10 @@ func (sv *Saver) RollbackDir() string {
 	return ""
 }
 
-// lostEntriesTest returns a function that reports whether a copy has entries that the data directory has lost. The log
-// uses their indexes again, so the copy of an earlier run is compared with the log's end at the start.
+// lostEntriesPredicate returns a function that reports whether a copy has entries that the data directory has lost. The
+// log uses their indexes again, so the copy of an earlier run is compared with the log's end at the start.
 // extraDiskCopyTracker.mu is held.
-func (sv *Saver) lostEntriesTest() func(Header) bool {
+func (sv *Saver) lostEntriesPredicate() func(Header) bool {
 	applied := sv.Applied()
 	firstTaken := sv.copies.firstTaken
 	return func(h Header) bool {

@@ -264,7 +264,7 @@ func (sv *Saver) renew(ctx context.Context, requested bool) error {
 
 	sv.reportProblem(err)
 	if err == nil && replaces {
-		sv.dropDamaged()
+		sv.dropDamagedParts()
 	}
 	return err
 }
@@ -301,18 +301,18 @@ func (sv *Saver) writeCheckpoint(ctx context.Context) error {
 		return err
 	}
 
-	return sv.promote(head)
+	return sv.commitCheckpoint(head)
 }
 
 func (sv *Saver) newHeader(index uint64) Header {
 	return Header{Owner: sv.opts.Owner, Index: index, Encrypted: sv.opts.Cipher.Enabled()}
 }
 
-func (sv *Saver) promote(h Header) error {
+func (sv *Saver) commitCheckpoint(h Header) error {
 	if r := sv.copies.source.Load(); r != nil && runtime.GOOS == "windows" {
 		r.Close() // an open file cannot be replaced there; the copy fails, and is tried again
 	}
-	if err := promote(sv.opts.Dir); err != nil {
+	if err := commitTemp(sv.opts.Dir); err != nil {
 		return err
 	}
 	sv.index.Store(h.Index)
@@ -343,7 +343,7 @@ func (sv *Saver) reportProblem(err error) {
 	}
 }
 
-func (sv *Saver) dropDamaged() {
+func (sv *Saver) dropDamagedParts() {
 	sv.damaged.Store(false)
 	for _, dir := range sv.opts.Parts {
 		if !disk.HasDamaged(dir) {
@@ -372,7 +372,7 @@ func (sv *Saver) Restore(index uint64, next func() ([]byte, error)) error {
 	if err := Install(filepath.Join(sv.opts.Dir, tempName), sv.opts.Cipher, sv.Machine, sv.opts.OnChunk); err != nil {
 		return err
 	}
-	return sv.promote(head)
+	return sv.commitCheckpoint(head)
 }
 
 // Install replaces the state of m with the checkpoint at path. It calls onChunk for each chunk.

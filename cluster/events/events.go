@@ -34,7 +34,7 @@ func (e *RecentRing) Add(kind, text string, pairs ...any) {
 		ev.With[fmt.Sprint(pairs[i])] = fmt.Sprint(pairs[i+1])
 	}
 	e.addToRing(ev)
-	e.outbox.offer(ev)
+	e.outbox.enqueue(ev)
 }
 
 // addShared adds a shared event. This peer's own events are already listed, unless they are from before its start.

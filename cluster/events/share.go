@@ -50,8 +50,8 @@ type rateLimitWindow struct {
 	shared int
 }
 
-// offer queues an event, unless too many of its kind were shared lately. It never blocks.
-func (b *outbox) offer(e admin.Event) {
+// enqueue queues an event, unless too many of its kind were shared lately. It never blocks.
+func (b *outbox) enqueue(e admin.Event) {
 	limit := perPeriodMax
 	if strings.HasPrefix(e.Kind, "replica ") { // rot causes thousands, and one is enough to alarm people
 		limit = 1

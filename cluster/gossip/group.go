@@ -70,13 +70,13 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 	}
 	list.Shutdown()
 	if standby {
-		g.forgetGroup()
+		g.switchToCheckIns()
 	}
 	return nil
 }
 
-// forgetGroup leaves it to check-ins to watch the peers that the group has watched.
-func (g *Gossip) forgetGroup() {
+// switchToCheckIns leaves it to check-ins to watch the peers that the group has watched.
+func (g *Gossip) switchToCheckIns() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.list = nil

@@ -93,9 +93,9 @@ func join(
 	}
 
 	for len(remaining) > 0 && ctx.Err() == nil {
-		ident, reply, memberAddr, errs := joinFirst(ctx, remaining, Protocol, token, key, req, opts)
+		ident, reply, memberAddr, errs := joinFirstReachable(ctx, remaining, Protocol, token, key, req, opts)
 		if len(errs) > 0 && errors.Is(errs[0], errUseLaterProtocol) {
-			ident, reply, _, errs = joinFirst(ctx, []string{memberAddr}, ProtocolLater, token, key, req, opts)
+			ident, reply, _, errs = joinFirstReachable(ctx, []string{memberAddr}, ProtocolLater, token, key, req, opts)
 		}
 		switch {
 		case len(errs) == 0:
@@ -135,9 +135,9 @@ func portsOf(addrs []string) string {
 // errUseLaterProtocol is the error of a join that must be repeated by ProtocolLater.
 var errUseLaterProtocol = errors.New("the cluster was recovered")
 
-// joinFirst asks the first of addrs at which a member of the token's cluster answers, and returns that address. If none
-// answers it returns "" and an error for each address.
-func joinFirst(
+// joinFirstReachable asks the first of addrs at which a member of the token's cluster answers, and returns that
+// address. If none answers it returns "" and an error for each address.
+func joinFirstReachable(
 	ctx context.Context, addrs []string, proto string, token Token, key ed25519.PrivateKey, req JoinRequest,
 	opts JoinOptions,
 ) (ident *Identity, reply JoinReply, memberAddr string, errs []error) {

@@ -91,7 +91,7 @@ func (d Dir) Relock(on bool) error {
 		next.Lock = d.Lock
 	}
 
-	if err := d.removeUnfinished(); err != nil {
+	if err := d.removeTempFiles(); err != nil {
 		return err
 	}
 
@@ -119,8 +119,8 @@ func (d Dir) Relock(on bool) error {
 	return fault.WrapKind("unlock identity", fault.Permission, disk.RemoveSynced(filepath.Join(d.Path, lockFile)))
 }
 
-// removeUnfinished deletes files that disk.Replace did not finish, because they may have secrets.
-func (d Dir) removeUnfinished() error {
+// removeTempFiles deletes files that disk.Replace did not finish, because they may have secrets.
+func (d Dir) removeTempFiles() error {
 	for _, name := range secretFiles {
 		leftovers, err := filepath.Glob(filepath.Join(d.Path, name+disk.TempSuffix+"*"))
 		for _, path := range leftovers {

@@ -121,7 +121,7 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, repor
 	holder := t.holders[from]
 	if report.Lease == 0 { // the peer has no mount: it has given up any lease
 		delete(t.unreported, from)
-		t.drop(from)
+		t.dropHolder(from)
 		return
 	}
 
@@ -215,7 +215,7 @@ func (t *HolderTable) IsHolder(id cluster.PeerID) bool { return t.holders[id] !=
 // this peer still leads. The caller starts the round as a read-index request of Raft under that number, and passes the
 // answer to HolderTable.RoundConfirmed. A round that gets no answer is eventually forgotten.
 func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) {
-	if t.termIndex == 0 || (len(t.renewals) == 0 && !t.mustConfirm(now)) {
+	if t.termIndex == 0 || (len(t.renewals) == 0 && !t.needsConfirmation(now)) {
 		return 0, false
 	}
 
@@ -234,7 +234,7 @@ func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) 
 // answers the renewals of all mounts together. It is urgent if a lease or the hold-off has ended, or if a mount waits
 // for its first grant or for a refusal.
 func (t *HolderTable) IsRoundUrgent(now time.Duration) bool {
-	if t.mustConfirm(now) {
+	if t.needsConfirmation(now) {
 		return true
 	}
 	for from, renewal := range t.renewals {
@@ -268,12 +268,12 @@ func (t *HolderTable) IsSteady(now time.Duration) bool {
 	return t.ready
 }
 
-// mustConfirm reports whether a quorum round is needed because a lease or the hold-off has ended. This peer may have
-// been replaced as leader without knowing it, and its successor may have renewed the leases. So the table treats a
+// needsConfirmation reports whether a quorum round is needed because a lease or the hold-off has ended. This peer may
+// have been replaced as leader without knowing it, and its successor may have renewed the leases. So the table treats a
 // lease as over only when a quorum has confirmed this leader in a round that began after the lease's end. The same
 // holds for the hold-off. No new round is needed if such a round was already confirmed, or began less than 100 ms
 // (ResendInterval) ago.
-func (t *HolderTable) mustConfirm(now time.Duration) bool {
+func (t *HolderTable) needsConfirmation(now time.Duration) bool {
 	askedAt := t.confirmedAt
 	for _, r := range t.rounds {
 		if now-r.began < ResendInterval {
@@ -359,8 +359,8 @@ func (t *HolderTable) Holders() (ids []cluster.PeerID, known bool) {
 	return slices.SortedFunc(maps.Keys(t.holders), cluster.PeerID.Compare), t.ready
 }
 
-// drop ends the lease of a peer, if it has one.
-func (t *HolderTable) drop(id cluster.PeerID) {
+// dropHolder ends the lease of a peer, if it has one.
+func (t *HolderTable) dropHolder(id cluster.PeerID) {
 	if h := t.holders[id]; h != nil {
 		t.shown[id] = max(t.shown[id], t.shortcut, h.acked.highest(), t.released.highest())
 		delete(t.holders, id)
@@ -401,7 +401,7 @@ func (t *HolderTable) LaggingHolders() []cluster.PeerID {
 func (t *HolderTable) advance(now time.Duration) {
 	for id, h := range t.holders {
 		if t.confirmedAt > t.leaseEnd(h) {
-			t.drop(id)
+			t.dropHolder(id)
 			t.lapsed = true
 			continue
 		}

@@ -54,7 +54,7 @@ func (a *AbsenceTracker) Sleep(ctx context.Context) {
 	a.asleepUntil.Store(int64(clock.Boot() + suspend.SleepTimeout))
 	ctx, cancel := context.WithTimeout(ctx, AbsenceTimeout)
 	defer cancel()
-	a.depart(ctx)
+	a.announceDeparture(ctx)
 }
 
 // Wake implements suspend.SleepWakeListener.
@@ -164,7 +164,7 @@ func (a *AbsenceTracker) Leave() {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		a.depart(ctx)
+		a.announceDeparture(ctx)
 	})
 }
 
@@ -212,7 +212,7 @@ func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
 
 		if recorded.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
 			since := time.Unix(0, recorded.Since).UTC()
-			due := a.Grace.Due(recorded).UTC()
+			due := a.Grace.RepairTime(recorded).UTC()
 			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
 				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
 			}

@@ -91,7 +91,7 @@ func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply i
 		return reply, identity.RefuseNoStore(cmp.Or(a.Levels.HeldBack(), "a peer runs an older dfs"))
 	}
 	if req.CopyLater > 0 {
-		if why := whyNotFar(a.Levels, req.ID(), req.Zone); why != "" {
+		if why := copyLaterObstacle(a.Levels, req.ID(), req.Zone); why != "" {
 			return reply, identity.RefuseCopyLater(why)
 		}
 	}

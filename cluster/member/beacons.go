@@ -40,7 +40,7 @@ func NewBeaconService(
 		Key:      identity.BeaconKey(id.Secret),
 		Trackers: trackers,
 		Log:      service.log,
-		Networks: func() []discover.LocalSubnet { return reachedFrom(own.Listen, discover.Interfaces()) },
+		Networks: func() []discover.LocalSubnet { return reachableSubnets(own.Listen, discover.Interfaces()) },
 		Beacon:   func() discover.Beacon { return service.ownBeacon(own.Given, own.Addrs()) },
 		OnPeer:   func(h discover.NearbyPeer) { book.Roster.RecordSighting(h.Peer, h.At) },
 	})
@@ -69,8 +69,8 @@ func isLoopback(listen string) bool {
 	return host == "localhost" || (err == nil && ip.IsLoopback())
 }
 
-// reachedFrom returns the networks in which others reach a listener: all, or that of its address.
-func reachedFrom(listen string, all []discover.LocalSubnet) []discover.LocalSubnet {
+// reachableSubnets returns the networks in which others reach a listener: all, or that of its address.
+func reachableSubnets(listen string, all []discover.LocalSubnet) []discover.LocalSubnet {
 	host, _, _ := net.SplitHostPort(listen)
 	ip, err := netip.ParseAddr(host)
 	if err != nil || ip.IsUnspecified() {

@@ -13,12 +13,12 @@ func TestBeaconsGoWhereOthersReachThePeer(t *testing.T) {
 		{Zone: "eth0"}}
 	for listen, want := range map[string]int{"[::]:9001": 3, "0.0.0.0:9001": 3, ":9001": 3, "10.1.0.1:9001": 1,
 		"10.2.0.1:9001": 0} {
-		if got := reachedFrom(listen, all); len(got) != want || isLoopback(listen) {
+		if got := reachableSubnets(listen, all); len(got) != want || isLoopback(listen) {
 			t.Errorf("%s: %v", listen, got)
 		}
 	}
 	for _, listen := range []string{"127.0.0.1:9001", "[::1]:9001", "localhost:0"} {
-		if !isLoopback(listen) || (len(reachedFrom(listen, all)) > 0 && listen != "localhost:0") {
+		if !isLoopback(listen) || (len(reachableSubnets(listen, all)) > 0 && listen != "localhost:0") {
 			t.Errorf("%s is announced", listen)
 		}
 	}

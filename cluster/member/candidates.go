@@ -42,11 +42,11 @@ func (e *LeaderEligibility) MayLead(id cluster.PeerID) bool {
 
 // isFitToLead reports whether a peer is well and will stay, also by its absence in the log.
 func isFitToLead(p *cluster.Peer, h roster.GossipedPeerStatus, a state.MemberDowntime, now time.Time) bool {
-	return isWellAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
+	return isHealthyAndStaying(p, h) && a.Since == 0 && a.Until <= now.UnixNano()
 }
 
-// isWellAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
-func isWellAndStaying(p *cluster.Peer, h roster.GossipedPeerStatus) bool {
+// isHealthyAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
+func isHealthyAndStaying(p *cluster.Peer, h roster.GossipedPeerStatus) bool {
 	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.NoLeader && h.Misses == 0
 	return well && p.State == cluster.Alive && !p.InMaintenance
 }

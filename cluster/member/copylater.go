@@ -15,15 +15,15 @@ func CheckCopyLater(ctx context.Context, levels *roster.FormatLevelNegotiator, z
 	if !awaitLevel(ctx, levels, level.Homes) && ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if why := whyNotFar(levels, levels.Roster.Self, zone); why != "" {
+	if why := copyLaterObstacle(levels, levels.Roster.Self, zone); why != "" {
 		return fault.Advise(fault.New("start", fault.Refused, "%s", why),
 			"change that, or do without: dfsd config set copy-later 0")
 	}
 	return nil
 }
 
-// whyNotFar says why a peer in a zone may not get its copies later, or returns "".
-func whyNotFar(levels *roster.FormatLevelNegotiator, id cluster.PeerID, zone string) string {
+// copyLaterObstacle says why a peer in a zone may not get its copies later, or returns "".
+func copyLaterObstacle(levels *roster.FormatLevelNegotiator, id cluster.PeerID, zone string) string {
 	if levels.Now.Level() < level.Homes {
 		return identity.CopyLaterNeedsUpdate + ": " + whyLevelHeldBack(levels)
 	}

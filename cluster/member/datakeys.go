@@ -32,7 +32,7 @@ func NewDataKey(id *identity.Identity, v state.View) (state.ClusterFactOp, error
 		return nil, err
 	}
 	if current >= level.Wrapping {
-		return rewrap(id, v, true)
+		return newRewrapFact(id, v, true)
 	}
 	keys, err := v.DataKeys()
 	next := uint32(len(keys)) + 1
@@ -40,8 +40,8 @@ func NewDataKey(id *identity.Identity, v state.View) (state.ClusterFactOp, error
 	return state.AddDataKey{DataKey: state.DataKey{Generation: next, Wrapped: wrapped}}, err
 }
 
-// rewrap returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
-func rewrap(id *identity.Identity, v state.View, add bool) (fact state.RewrapKeys, err error) {
+// newRewrapFact returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
+func newRewrapFact(id *identity.Identity, v state.View, add bool) (fact state.RewrapKeys, err error) {
 	keys, err := keyring.DataKeys(id, v)
 	if err != nil {
 		return fact, err
@@ -131,7 +131,7 @@ func dueKeysFact(id *identity.Identity, v state.View) (state.ClusterFactOp, erro
 	if all, err := v.DataKeys(); err != nil || len(all) == 0 {
 		return nil, err
 	}
-	return rewrap(id, v, false)
+	return newRewrapFact(id, v, false)
 }
 
 // InlinePolicy returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the

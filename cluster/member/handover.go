@@ -19,9 +19,9 @@ const (
 	handOverPoll    = 20 * time.Millisecond
 )
 
-// depart records that this peer stops or sleeps. In a cluster with a spare, it then waits until another member has the
-// only vote, unless none can take it. The leaders move the vote, in setVoters.
-func (a *AbsenceTracker) depart(ctx context.Context) {
+// announceDeparture records that this peer stops or sleeps. In a cluster with a spare, it then waits until another
+// member has the only vote, unless none can take it. The leaders move the vote, in setVoters.
+func (a *AbsenceTracker) announceDeparture(ctx context.Context) {
 	if !a.recordPlannedAbsence(ctx) || !a.mayMoveVote() {
 		return
 	}

@@ -19,8 +19,9 @@ const handOverAfter = time.Second
 // whatever the peers report.
 const handOverCooldown = 10 * time.Second
 
-// countMissed counts for countMisses, with a view and a test for silence. A firewall may let gossip pass but no links.
-func countMissed(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
+// countUnreachable counts for countMisses, with a view and a test for silence. A firewall may let gossip pass but no
+// links.
+func countUnreachable(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
 	for _, p := range v.Peers {
 		if p.ID != v.Self && (p.Seen == cluster.Suspect || (p.Seen == cluster.Alive && silent(p.ID))) {
 			count++

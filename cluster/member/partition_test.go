@@ -100,7 +100,9 @@ func TestMissedMembers(t *testing.T) {
 	}
 	v := cluster.NewView(pid(1), 1, peers)
 	for want, silent := range map[uint64][]cluster.PeerID{1: nil, 2: pids(1, 3, 4, 5), 3: pids(2, 3)} {
-		if got := countMissed(v, func(id cluster.PeerID) bool { return slices.Contains(silent, id) }); got != want {
+		if got := countUnreachable(v, func(id cluster.PeerID) bool {
+			return slices.Contains(silent, id)
+		}); got != want {
 			t.Errorf("%d are missed where %d are silent, not %d", got, len(silent), want)
 		}
 	}

@@ -117,7 +117,7 @@ func (g *StatusGossiper) Report() roster.GossipedPeerStatus {
 		DiskTrouble: own.DiskTrouble,
 		Waits:       own.Waits,
 		Volumes:     own.Volumes,
-		Laggard:     g.laggard(),
+		Laggard:     g.slowMountID(),
 	}
 
 	report.SetAddrs(g.Location.Addrs())
@@ -144,8 +144,8 @@ func (g *StatusGossiper) lacksLeader() bool {
 	return g.Started.Load() && lead != g.ID && (lead.IsZero() || roster.LacksDirectLink(g.Net, lead))
 }
 
-// laggard returns gossip.PeerSelfReport.Laggard.
-func (g *StatusGossiper) laggard() uint64 {
+// slowMountID returns gossip.PeerSelfReport.Laggard.
+func (g *StatusGossiper) slowMountID() uint64 {
 	id := g.State.Group.Status().Laggard
 	if id.IsZero() || g.State.Machine.Level() < level.Everyday {
 		return 0
@@ -158,7 +158,7 @@ func (g *StatusGossiper) laggard() uint64 {
 func (g *StatusGossiper) countMisses() uint64 {
 	v := g.Roster.View()
 	self := v.Find(v.Self)
-	return countMissed(v, func(id cluster.PeerID) bool {
+	return countUnreachable(v, func(id cluster.PeerID) bool {
 		if self != nil && self.Voter {
 			// An empty send opens the link, so that its silence is measured.
 			g.Net.Send(id)

@@ -110,7 +110,7 @@ func (l *LeaderDuties) pendingReadmissions(status raft.Status) (pending []cluste
 	return pending
 }
 
-// without returns ids except those in the second list.
-func without(ids, excluded []cluster.PeerID) []cluster.PeerID {
+// withoutPeers returns ids except those in the second list.
+func withoutPeers(ids, excluded []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return slices.Contains(excluded, id) })
 }

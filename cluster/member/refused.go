@@ -68,7 +68,7 @@ func (mb *Membership) RemovedError() error {
 // wrong, because a member that was away does not know who has joined meanwhile. So refusals count only while this peer
 // has no link to another member.
 func (mb *Membership) Refusers() []string {
-	return mb.matchingWhileIsolated(func(l peer.LinkState) bool { return l.Refused })
+	return mb.matchPeersIfIsolated(func(l peer.LinkState) bool { return l.Refused })
 }
 
 // DialAll opens a link to every member that has none, because only the caller learns of a refusal.
@@ -80,9 +80,9 @@ func (mb *Membership) DialAll() {
 	}
 }
 
-// matchingWhileIsolated returns the names of the members whose links satisfy the function match, if no leader is known
+// matchPeersIfIsolated returns the names of the members whose links satisfy the function match, if no leader is known
 // and no link is up.
-func (mb *Membership) matchingWhileIsolated(match func(peer.LinkState) bool) (names []string) {
+func (mb *Membership) matchPeersIfIsolated(match func(peer.LinkState) bool) (names []string) {
 	if !mb.State.Group.Status().Leader.IsZero() {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (mb *Membership) ExplainRefusal() string {
 	if who := mb.Refusers(); len(who) > 0 {
 		return RefusedText(who, mb.ID.Name, time.Now())
 	}
-	if who := mb.matchingWhileIsolated(func(l peer.LinkState) bool { return l.BadCertDates }); len(who) > 0 {
+	if who := mb.matchPeersIfIsolated(func(l peer.LinkState) bool { return l.BadCertDates }); len(who) > 0 {
 		return fmt.Sprintf("a clock is wrong: here it is %s, and the certificate of %s is not valid then",
 			formatTime(time.Now()), strings.Join(who, " and of "))
 	}

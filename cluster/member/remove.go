@@ -95,7 +95,7 @@ func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (remo
 			admin.StateText(removal.State)),
 			"dfsd leave, on %s; or dfsctl peer remove %s --yes", target.Name, target.Name)
 	case live:
-		err = mb.retire(ctx, target.ID, 0)
+		err = mb.drainAndRemove(ctx, target.ID, 0)
 	case len(survivors) > 0 && !req.ForceLost && (withPresent.Only.Extents > 0 || lacking != ""):
 		names := strings.Join(survivors, " and ")
 		return removal, fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
@@ -153,9 +153,9 @@ func absentHolders(v cluster.View, lost []cluster.PeerID) (names []string) {
 	return names
 }
 
-// lackingDisk names another member's disk that is out of use while the maps still count its copies, or returns "". The
-// maps then do not show which data would be lost with the member id, so it must stay if it holds any.
-func lackingDisk(
+// describeMissingDisk names another member's disk that is out of use while the maps still count its copies, or returns
+// "". The maps then do not show which data would be lost with the member id, so it must stay if it holds any.
+func describeMissingDisk(
 	v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus, id cluster.PeerID, effect RemovalDataRisk,
 ) string {
 	for _, p := range v.Peers {
@@ -178,10 +178,10 @@ func awaitsSurvey(
 	})
 }
 
-// refuseWithoutDisk returns an error if a living member must stay because of lackingDisk.
-func (mb *Membership) refuseWithoutDisk(id cluster.PeerID) error {
+// checkNoDiskMissing returns an error if a living member must stay because of describeMissingDisk.
+func (mb *Membership) checkNoDiskMissing(id cluster.PeerID) error {
 	effect, _, _ := mb.Holdings.EffectOfRemoval(id) // the leader checks again
-	lacking := lackingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, effect)
+	lacking := describeMissingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, effect)
 	if lacking == "" {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	members := mb.Roster.View()
 	if !roster.OthersAcceptData(&members, mb.ID.ID()) {
 		return fault.Advise(fault.New("leave", fault.Refused, "no other member is there to keep the data"),
-			"%s", noHeirAdvice(members, mb.Data.Path))
+			"%s", noSuccessorAdvice(members, mb.Data.Path))
 	}
 	if !mb.Redone() {
 		return fault.Advise(fault.New("leave", fault.Refused,
@@ -226,7 +226,7 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	mb.leaving.Store(true) // from now on no program can write data here that would be lost with the membership
 	err := mb.Flush(ctx)
 	if err == nil {
-		err = mb.retire(ctx, mb.ID.ID(), leaveIdleTimeout)
+		err = mb.drainAndRemove(ctx, mb.ID.ID(), leaveIdleTimeout)
 	}
 
 	// After a failure the peer stays a member, and its mount accepts changes again.
@@ -238,9 +238,9 @@ func (mb *Membership) Leave(ctx context.Context) error {
 	return err
 }
 
-// noHeirAdvice returns the next step for a peer whose data nobody takes. Only the last member may delete its data
+// noSuccessorAdvice returns the next step for a peer whose data nobody takes. Only the last member may delete its data
 // directory, because the others may need its vote and its copies.
-func noHeirAdvice(v cluster.View, data string) string {
+func noSuccessorAdvice(v cluster.View, data string) string {
 	if len(v.Peers) == 1 {
 		if datadir.HasOldDrives(data) {
 			return "start another peer; or " + datadir.PutAsideCommand(data)
@@ -312,10 +312,10 @@ func (mb *Membership) isLeaveStalled(
 	return detector.left == 0 || mb.State.Applied.CatchUp(ctx) != nil || timedOut()
 }
 
-// retire declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing was
-// copied for idleTimeout (0: no limit), the member stays.
-func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, idleTimeout time.Duration) error {
-	if err := mb.refuseWithoutDisk(id); err != nil {
+// drainAndRemove declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing
+// was copied for idleTimeout (0: no limit), the member stays.
+func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idleTimeout time.Duration) error {
+	if err := mb.checkNoDiskMissing(id); err != nil {
 		return err
 	}
 	if err := mb.ProposeState(ctx, id, cluster.Lost); err != nil {
@@ -363,7 +363,7 @@ func (mb *Membership) retire(ctx context.Context, id cluster.PeerID, idleTimeout
 			return errors.Join(err, undoErr)
 		}
 
-		if err := mb.refuseWithoutDisk(id); err != nil {
+		if err := mb.checkNoDiskMissing(id); err != nil {
 			return err
 		}
 		if awaitsSurvey(mb.Roster.View(), mb.Roster.AllHints(), id, effect) {
@@ -498,7 +498,7 @@ func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 		v := l.Roster.View()
 		hints := l.Roster.AllHints()
 		if !mayLeave(withAll, withPresent, l.leavingDuration(p.ID, time.Now())) ||
-			lackingDisk(v, hints, p.ID, withAll) != "" ||
+			describeMissingDisk(v, hints, p.ID, withAll) != "" ||
 			awaitsSurvey(v, hints, p.ID, withAll) || (!VerifiesItself(&p) && !l.Verifier.Verified(p.ID)) {
 			continue
 		}

@@ -25,7 +25,7 @@ func TestNoRemovalWhileADiskIsAwaited(t *testing.T) {
 		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, other, 0, false},
 		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
 	} {
-		got := lackingDisk(v, map[cluster.PeerID]roster.GossipedPeerStatus{nas: c.hints}, c.goes,
+		got := describeMissingDisk(v, map[cluster.PeerID]roster.GossipedPeerStatus{nas: c.hints}, c.goes,
 			RemovalDataRisk{Held: ExtentAndBlockCounts{Extents: c.held}})
 		if (got != "") != c.stays {
 			t.Errorf("%+v: %q", c, got)

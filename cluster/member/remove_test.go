@@ -77,7 +77,7 @@ func TestOnlyTheLastMemberIsToldToDeleteItsData(t *testing.T) {
 		"start nas, then try again":                                       {self, nas, laptop},
 		"add a machine that stores data: dfsctl token create":             {self, laptop},
 	} {
-		if got := noHeirAdvice(cluster.NewView(self.ID, 1, peers), "d"); got != want {
+		if got := noSuccessorAdvice(cluster.NewView(self.ID, 1, peers), "d"); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestTheLastMemberIsNotToldToDeleteOldDrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{1}}}
-	got := noHeirAdvice(cluster.NewView(self.ID, 1, []cluster.Peer{self}), data)
+	got := noSuccessorAdvice(cluster.NewView(self.ID, 1, []cluster.Peer{self}), data)
 	if strings.Contains(got, "rm -r") {
 		t.Error(got)
 	}

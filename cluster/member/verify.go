@@ -125,7 +125,7 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 	for {
 		v := mb.Roster.View()
 		hints, unverified := mb.freshHints(ctx)
-		if doubt = lackingDisk(v, hints, id, effect); doubt != "" || !awaitsSurvey(v, hints, id, effect) {
+		if doubt = describeMissingDisk(v, hints, id, effect); doubt != "" || !awaitsSurvey(v, hints, id, effect) {
 			return cmp.Or(doubt, unverified, describeUnhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
 		if !clock.Sleep(ctx, stage.CheckInterval) {

@@ -24,7 +24,7 @@ func (l *LeaderDuties) setVoters(ctx context.Context) error {
 	if out := l.pendingReadmissions(status); len(out) > 0 {
 		// The change may pass through a state with two voters. They tolerate no fewer failures than three voters of
 		// which one is silent.
-		return l.State.Group.SetMembers(ctx, without(status.Voters, out), without(status.Learners, out))
+		return l.State.Group.SetMembers(ctx, withoutPeers(status.Voters, out), withoutPeers(status.Learners, out))
 	}
 
 	l.mu.Lock()
@@ -34,12 +34,12 @@ func (l *LeaderDuties) setVoters(ctx context.Context) error {
 	l.mu.Unlock()
 	hints := l.Roster.AllHints()
 	situation.Well = func(p *cluster.Peer) bool {
-		return p.ID != status.Self && isWellAndStaying(p, hints[p.ID]) && !roster.LacksDirectLink(l.Net, p.ID)
+		return p.ID != status.Self && isHealthyAndStaying(p, hints[p.ID]) && !roster.LacksDirectLink(l.Net, p.ID)
 	}
 
 	nextVoters, nextLearners := l.voting.Plan(situation)
 	if len(nextVoters) == 0 { // nobody can take over yet, and a new member never could without the log
-		nextVoters, nextLearners = status.Voters, without(nextLearners, status.Voters)
+		nextVoters, nextLearners = status.Voters, withoutPeers(nextLearners, status.Voters)
 	}
 
 	if voters.SameSet(nextVoters, status.Voters) && voters.SameSet(nextLearners, status.Learners) {

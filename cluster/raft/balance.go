@@ -51,8 +51,8 @@ func newCatchUpChooser(log *wal.Log, snapshotCost int64) catchUpChooser {
 		sent: map[uint64]uint64{}}
 }
 
-// breakEven returns the index after which the log is cheaper for a follower than a snapshot.
-func (c *catchUpChooser) breakEven() uint64 {
+// breakEvenIndex returns the index after which the log is cheaper for a follower than a snapshot.
+func (c *catchUpChooser) breakEvenIndex() uint64 {
 	return c.log.OldestWithin(c.stateSize+c.snapshotCost, entryWeight)
 }
 
@@ -78,7 +78,7 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 		return 0
 	}
 
-	first := min(c.breakEven(), applied) + 1
+	first := min(c.breakEvenIndex(), applied) + 1
 	if !refused && c.match[id]+1 >= first {
 		return 0
 	}
@@ -114,9 +114,9 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 	return first
 }
 
-// withholds records outgoing messages. It reports whether m carries log entries for a follower that will get a
+// shouldWithhold records outgoing messages. It reports whether m carries log entries for a follower that will get a
 // snapshot instead. The core treats such a message as lost.
-func (c *catchUpChooser) withholds(m *pb.Message) bool {
+func (c *catchUpChooser) shouldWithhold(m *pb.Message) bool {
 	id := m.GetTo()
 	switch m.GetType() {
 	case pb.MsgApp:

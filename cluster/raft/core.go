@@ -319,7 +319,7 @@ func (c *Core) Tick(now time.Duration) {
 	c.holder.Tick(now)
 
 	c.forgetSilentLeader()
-	c.sendDue()
+	c.sendDueProposals()
 	c.retryRounds()
 	c.watchSnapshots()
 	c.watchDisk()
@@ -532,9 +532,9 @@ func (c *Core) deliverResponses(ms []*pb.Message) {
 }
 
 func (c *Core) send(m *pb.Message) {
-	c.unsavedConfChanges.conceal(m)
+	c.unsavedConfChanges.capCommitIndex(m)
 	to, ok := c.peerIDs[m.GetTo()]
-	if !ok || c.catchUps.withholds(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
+	if !ok || c.catchUps.shouldWithhold(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
 		return
 	}
 

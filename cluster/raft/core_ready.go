@@ -28,7 +28,7 @@ func (c *Core) Next() PendingIOActions {
 		c.exchangeLeases()
 	}
 
-	c.sendConditions()
+	c.sendRequiredAcks()
 	c.completeReleased()
 	c.prepareNext()
 	c.syncIfDue()
@@ -243,7 +243,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 			p.resendAt = c.now
 			p.retry = c.scaleTimeout(retryFirst)
 		}
-		c.sendDue()
+		c.sendDueProposals()
 		c.retryRounds()
 	}
 }

@@ -122,7 +122,7 @@ func (c *Core) isIdle() bool {
 // notices that it is cut off as early as a mount in use.
 func (c *Core) updateIdle() {
 	idle := c.isIdle()
-	if idle && !c.isInTouch() {
+	if idle && !c.canFollowLeader() {
 		c.holder.AbortIdle()
 		idle = false
 	}
@@ -131,8 +131,8 @@ func (c *Core) updateIdle() {
 	c.updateStandby()
 }
 
-// isInTouch reports whether the leader answers this peer's reports, and this peer can follow its log.
-func (c *Core) isInTouch() bool {
+// canFollowLeader reports whether the leader answers this peer's reports, and this peer can follow its log.
+func (c *Core) canFollowLeader() bool {
 	if c.leader.IsZero() || c.isInstalling() || (c.opts.Stalls != nil && c.opts.Stalls.LogStalled()) {
 		return false
 	}

@@ -103,8 +103,8 @@ func (c *Core) recordSaved(b *wal.Batch) {
 		}
 		late.begun = late.written
 		late.synced = late.written
-		c.sendHeld(&late.afterRunning)
-		c.sendHeld(&late.afterNext)
+		c.sendHeldAck(&late.afterRunning)
+		c.sendHeldAck(&late.afterNext)
 	}
 }
 
@@ -136,7 +136,7 @@ func (c *Core) holdUntilSynced(m *pb.Message) bool {
 	return true
 }
 
-func (c *Core) sendHeld(held **pb.Message) {
+func (c *Core) sendHeldAck(held **pb.Message) {
 	m := *held
 	*held = nil
 	if m != nil && m.GetTerm() == c.term {
@@ -166,18 +166,18 @@ func (c *Core) Synced(now time.Duration) {
 	c.now = now
 	c.lateSync.running = false
 	c.lateSync.synced = c.lateSync.begun
-	c.sendHeld(&c.lateSync.afterRunning)
+	c.sendHeldAck(&c.lateSync.afterRunning)
 }
 
-// hurrySync lets the late writes so far be synced at once. It returns a function that reports whether they are.
-func (c *Core) hurrySync() (synced func() bool) {
+// requestSyncNow lets the late writes so far be synced at once. It returns a function that reports whether they are.
+func (c *Core) requestSyncNow() (synced func() bool) {
 	newest := c.lateSync.issuedSeq
 	c.lateSync.wanted = newest
 	return func() bool { return c.lateSync.synced >= newest }
 }
 
-// syncLate is the goroutine that carries out PendingIOActions.Sync.
-func (g *Group) syncLate(ctx context.Context) error {
+// lateSyncLoop is the goroutine that carries out PendingIOActions.Sync.
+func (g *Group) lateSyncLoop(ctx context.Context) error {
 	for clock.Await(ctx, g.syncDue) {
 		if err := g.log.Sync(); err != nil {
 			return err

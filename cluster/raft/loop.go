@@ -38,7 +38,7 @@ func (g *Group) Run(ctx context.Context) error {
 		}
 
 		run(g.writeLoop)
-		run(g.syncLate)
+		run(g.lateSyncLoop)
 		run(g.applyLoop)
 		if g.flusher != nil {
 			run(g.flusher.run)

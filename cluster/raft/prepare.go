@@ -141,7 +141,7 @@ func (c *Core) sendPrepared() {
 		c.peerAckedPrepared(c.opts.Self, ack)
 	default:
 		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &ack})
-		c.copyPrepared(ack)
+		c.forwardPrepareAck(ack)
 	}
 }
 

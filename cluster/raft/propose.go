@@ -51,8 +51,9 @@ func (c *Core) Withdraw(seq uint64) bool {
 	return ok
 }
 
-// sendDue sends proposals to the leader: new ones, and those that were sent some time ago and are not applied yet.
-func (c *Core) sendDue() {
+// sendDueProposals sends proposals to the leader: new ones, and those that were sent some time ago and are not applied
+// yet.
+func (c *Core) sendDueProposals() {
 	if c.leader.IsZero() {
 		return
 	}
@@ -149,7 +150,7 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 // Proposals that do not fill an entry stay in the queue, where further proposals can join them. That adds no delay,
 // because the next write cannot begin before the current one ends.
 func (c *Core) flushQueue() {
-	c.sendDue()
+	c.sendDueProposals()
 	if !c.leading || c.proposalsRefused {
 		return
 	}

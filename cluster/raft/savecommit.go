@@ -19,7 +19,7 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 	w := &conditionWaiter{done: make(chan struct{})}
 	g.inbox.post(func() {
 		last := g.core.saveCommit()
-		synced := g.core.hurrySync()
+		synced := g.core.requestSyncNow()
 		w.isMet = func() bool { return synced() && !slices.Contains(g.core.pendingWrites, last) }
 		g.conditions = append(g.conditions, w)
 	})
@@ -73,8 +73,8 @@ func (u *unsavedConfChanges) append(entries []*pb.Entry) {
 // anyUpTo reports whether a commit index includes one of the changes.
 func (u unsavedConfChanges) anyUpTo(commit uint64) bool { return len(u) > 0 && u[0] <= commit }
 
-// conceal lowers the commit index of a message, so that it includes none of the changes.
-func (u unsavedConfChanges) conceal(m *pb.Message) {
+// capCommitIndex lowers the commit index of a message, so that it includes none of the changes.
+func (u unsavedConfChanges) capCommitIndex(m *pb.Message) {
 	if u.anyUpTo(m.GetCommit()) {
 		m.Commit = new(u[0] - 1)
 	}

@@ -83,11 +83,11 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 }
 
-// sendConditions sends the proposer the list of voters, once the leader has synced the offered entry. The same message
-// lists the holders of leases, if the leader's own kernel has acknowledged the entry by then. Otherwise the holders
-// follow in a second message. A holder that applies the entry before its kernel has acknowledged it reports only to the
-// leader. So a last message says when the release waits for the proposer alone.
-func (c *Core) sendConditions() {
+// sendRequiredAcks sends the proposer the list of voters, once the leader has synced the offered entry. The same
+// message lists the holders of leases, if the leader's own kernel has acknowledged the entry by then. Otherwise the
+// holders follow in a second message. A holder that applies the entry before its kernel has acknowledged it reports
+// only to the leader. So a last message says when the release waits for the proposer alone.
+func (c *Core) sendRequiredAcks() {
 	offer := c.shortcut.offered
 	if offer == nil {
 		return
@@ -132,8 +132,8 @@ func (c *Core) hasSynced(term, index uint64) bool {
 	return c.shortcut.synced.Term == term && c.shortcut.synced.Index >= index
 }
 
-// copyPrepared sends a follower's acknowledgement to the proposer, if the leader has asked for that.
-func (c *Core) copyPrepared(m lease.EarlyInvalidationAck) {
+// forwardPrepareAck sends a follower's acknowledgement to the proposer, if the leader has asked for that.
+func (c *Core) forwardPrepareAck(m lease.EarlyInvalidationAck) {
 	if to, ok := c.peerIDs[c.shortcut.copyTo.peer]; ok && c.shortcut.copyTo.index == m.Index {
 		c.out.Send = append(c.out.Send, OutgoingMessage{to, &m})
 	}

@@ -87,7 +87,7 @@ func (s *sim) loseMajority() *simReplica {
 		if err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
-		left := raft.SurvivorOf(log, r.ID)
+		left := raft.NewSurvivorLog(log, r.ID)
 		last, term := left.End()
 		if last.Index == 0 || left.Check(r.machine) != nil {
 			log.Close()

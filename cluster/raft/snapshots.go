@@ -55,7 +55,7 @@ func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *s
 	defer s.mu.Unlock()
 	for len(s.open) >= servedMax {
 		s.dropLocked(slices.MinFunc(s.open, func(a, b *servedSnapshot) int {
-			return cmp.Or(cmp.Compare(a.pullers(), b.pullers()), cmp.Compare(a.lastUsed, b.lastUsed))
+			return cmp.Or(cmp.Compare(a.pullerCount(), b.pullerCount()), cmp.Compare(a.lastUsed, b.lastUsed))
 		}))
 	}
 	s.lastID++
@@ -64,8 +64,8 @@ func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *s
 	return e
 }
 
-// pullers returns 1 if a peer has begun to pull the snapshot.
-func (e *servedSnapshot) pullers() int {
+// pullerCount returns 1 if a peer has begun to pull the snapshot.
+func (e *servedSnapshot) pullerCount() int {
 	if e.puller.IsZero() {
 		return 0
 	}

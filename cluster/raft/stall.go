@@ -28,7 +28,7 @@ func (c *Core) isStalled(id cluster.PeerID) bool {
 // peer would take over by itself. The lease goes first, or the next leader would wait for this peer's mount.
 func (c *Core) watchDisk() {
 	c.holder.Abstain(c.opts.Stalls != nil && c.opts.Stalls.LogStalled())
-	if !c.leading || (!c.isOvertaken() && !c.isStalled(c.opts.Self)) || c.IsTransferring() {
+	if !c.leading || (!c.isOwnWriteLagging() && !c.isStalled(c.opts.Self)) || c.IsTransferring() {
 		return
 	}
 	if c.Transfer(c.now, cluster.PeerID{}) == nil {
@@ -36,10 +36,10 @@ func (c *Core) watchDisk() {
 	}
 }
 
-// isOvertaken reports whether the leader still writes entries that the others have committed long ago. If all disks are
-// slow, another leader would be no better, and its election would wait for the disks too. Ticks do not count the time
-// for which this process was stopped.
-func (c *Core) isOvertaken() bool {
+// isOwnWriteLagging reports whether the leader still writes entries that the others have committed long ago. If all
+// disks are slow, another leader would be no better, and its election would wait for the disks too. Ticks do not count
+// the time for which this process was stopped.
+func (c *Core) isOwnWriteLagging() bool {
 	for _, w := range c.pendingWrites {
 		if len(w.Batch.Entries) == 0 {
 			continue

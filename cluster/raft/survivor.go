@@ -40,11 +40,11 @@ func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalC
 	if err != nil {
 		return nil, err
 	}
-	return SurvivorOf(log, self), nil
+	return NewSurvivorLog(log, self), nil
 }
 
-// SurvivorOf is OpenSurvivor for a log that is already open.
-func SurvivorOf(log *wal.Log, self cluster.PeerID) *QuorumLossSurvivorLog {
+// NewSurvivorLog is OpenSurvivor for a log that is already open.
+func NewSurvivorLog(log *wal.Log, self cluster.PeerID) *QuorumLossSurvivorLog {
 	return &QuorumLossSurvivorLog{log, self}
 }
 
@@ -96,13 +96,13 @@ func (s *QuorumLossSurvivorLog) Replay(m Machine) error {
 
 // Find reports whether the log has a proposal that matches.
 func (s *QuorumLossSurvivorLog) Find(match func(body []byte) bool) (bool, error) {
-	return findIn(s.log, match)
+	return findProposal(s.log, match)
 }
 
 // Find reports whether the log has a proposal that matches. It may be called at any time.
-func (g *Group) Find(match func(body []byte) bool) (bool, error) { return findIn(g.log, match) }
+func (g *Group) Find(match func(body []byte) bool) (bool, error) { return findProposal(g.log, match) }
 
-func findIn(log *wal.Log, match func(body []byte) bool) (bool, error) {
+func findProposal(log *wal.Log, match func(body []byte) bool) (bool, error) {
 	errFound := errors.New("found")
 	err := forEachEntry(log, 0, func(e *Entry) error {
 		if slices.ContainsFunc(e.Proposals, func(p Proposal) bool { return match(p.Body) }) {
@@ -165,9 +165,9 @@ type LastEntrySummary struct {
 const tailSearchMax = 4096
 
 // Tail describes the end of the log. It may be called at any time.
-func (g *Group) Tail() LastEntrySummary { return tailOf(g.log) }
+func (g *Group) Tail() LastEntrySummary { return summarizeTail(g.log) }
 
-func tailOf(log *wal.Log) (t LastEntrySummary) {
+func summarizeTail(log *wal.Log) (t LastEntrySummary) {
 	t.Last = log.Last()
 	t.Term, _ = log.Term(t.Last) // 0 if the entry has just been removed
 	for i := t.Last; i >= log.First() && t.Last-i < tailSearchMax; i-- {

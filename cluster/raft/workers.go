@@ -44,7 +44,7 @@ func (g *Group) compactLimit(applied uint64) uint64 {
 	if g.options.Keep > 0 {
 		return min(behind(g.options.Keep), needed)
 	}
-	return min(max(g.core.catchUps.breakEven(), behind(keepEntriesMax)), behind(keepEntriesMin), needed)
+	return min(max(g.core.catchUps.breakEvenIndex(), behind(keepEntriesMax)), behind(keepEntriesMin), needed)
 }
 
 // writeLoop is the goroutine that persists. It syncs all waiting writes together.

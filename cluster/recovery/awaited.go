@@ -16,8 +16,8 @@ const (
 // survivorsNotYetRejoined says since when each survivor is known not to have rejoined.
 type survivorsNotYetRejoined map[cluster.PeerID]time.Time
 
-// withhold removes the survivors within rejoinGrace from problems, and returns all that are awaited now.
-func (before survivorsNotYetRejoined) withhold(
+// filterGracePeriod removes the survivors within rejoinGrace from problems, and returns all that are awaited now.
+func (before survivorsNotYetRejoined) filterGracePeriod(
 	problems map[cluster.PeerID]string, now time.Time,
 ) survivorsNotYetRejoined {
 	current := survivorsNotYetRejoined{}

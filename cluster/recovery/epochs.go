@@ -70,11 +70,11 @@ type EpochManager struct {
 // OpenEpochs reads this peer's history. Call it before the log and the transport run.
 func OpenEpochs(deps Dependencies) (_ *EpochManager, err error) {
 	e := &EpochManager{Dependencies: deps, outdated: make(chan struct{}, 1)}
-	e.Histories, err = openHistories(e)
+	e.Histories, err = openSplitBrainGuard(e)
 	if err != nil {
 		return nil, err
 	}
-	e.readRecovered()
+	e.loadRecoveryRecord()
 	e.removal.load(e.Data.Path)
 	return e, nil
 }
@@ -147,7 +147,7 @@ func (e *EpochManager) Recover(ctx context.Context, yes bool) (report admin.Reco
 	}
 
 	report.Rival = e.RecoveredWithout()
-	report.Different = e.Histories.names(e.Histories.differentPeers())
+	report.Different = e.Histories.sortedNames(e.Histories.differentPeers())
 	report.Restored = e.Histories.restoredPeer()
 	if err := e.addLoss(&report, gone, stay); err != nil {
 		return report, err
@@ -319,7 +319,7 @@ func (e *EpochManager) reportOtherEpochs() {
 	problems := e.OtherEpochProblems()
 
 	e.mu.Lock()
-	e.awaited = e.awaited.withhold(problems, time.Now())
+	e.awaited = e.awaited.filterGracePeriod(problems, time.Now())
 	old := e.reported
 	e.reported = problems
 	e.mu.Unlock()

@@ -21,8 +21,8 @@ const (
 func (e *EpochManager) Follow(ctx context.Context) error {
 	for clock.Await(ctx, e.outdated) {
 		// The second check gives members that were not heard at the first one the time to answer.
-		if _, ok := e.mayFollow(ctx); ok && clock.Sleep(ctx, confirmAfter) {
-			if to, ok := e.mayFollow(ctx); ok {
+		if _, ok := e.epochToRejoin(ctx); ok && clock.Sleep(ctx, confirmAfter) {
+			if to, ok := e.epochToRejoin(ctx); ok {
 				err := e.restartAfter(func() error {
 					_, err := requestRejoin(e.Data.Path, e.ID.Epoch, to, true)
 					return err
@@ -38,8 +38,8 @@ func (e *EpochManager) Follow(ctx context.Context) error {
 	return nil
 }
 
-// mayFollow returns the epoch that this peer may rejoin by itself now. It reports an obstacle as an event.
-func (e *EpochManager) mayFollow(ctx context.Context) (_ cluster.Epoch, ok bool) {
+// epochToRejoin returns the epoch that this peer may rejoin by itself now. It reports an obstacle as an event.
+func (e *EpochManager) epochToRejoin(ctx context.Context) (_ cluster.Epoch, ok bool) {
 	r, to, err := e.previewRejoin(ctx, "")
 	if ctx.Err() != nil {
 		return to, false
@@ -60,10 +60,10 @@ func findInviter(later []peer.OtherEpochPeer) (by cluster.PeerID, invitation rej
 	return by, rejoinInvitation{}, false
 }
 
-// signOfMistake tells people why the recovery may be a mistake, or returns "". The members in others have just been
+// describeMistake tells people why the recovery may be a mistake, or returns "". The members in others have just been
 // asked in this peer's epoch.
-func (e *EpochManager) signOfMistake(others []surveyedMember) string {
-	if e.hasUndone() {
+func (e *EpochManager) describeMistake(others []surveyedMember) string {
+	if e.hasUndoneRejoin() {
 		return "an earlier rejoin was undone here"
 	}
 	_, invitation, _ := findInviter(e.laterEpochMembers())
@@ -75,8 +75,8 @@ func (e *EpochManager) signOfMistake(others []surveyedMember) string {
 	return ""
 }
 
-// doubtOfInviter tells people why the recovering peer is not known to be an admin, or returns "".
-func (e *EpochManager) doubtOfInviter() string {
+// whyInviterUntrusted tells people why the recovering peer is not known to be an admin, or returns "".
+func (e *EpochManager) whyInviterUntrusted() string {
 	by, _, ok := findInviter(e.laterEpochMembers())
 	switch {
 	case !ok:
@@ -107,22 +107,22 @@ func (e *EpochManager) rejoinObstacle(r admin.Rejoin, mistake string) string {
 	return ""
 }
 
-// historyInDoubt reports whether the recovering peer has answered, without confirming this peer's history. Terms and
-// indexes do not prove that, because a voter that was restored from a backup uses them again.
-func (e *EpochManager) historyInDoubt() bool {
+// isHistoryUnconfirmed reports whether the recovering peer has answered, without confirming this peer's history. Terms
+// and indexes do not prove that, because a voter that was restored from a backup uses them again.
+func (e *EpochManager) isHistoryUnconfirmed() bool {
 	_, invitation, ok := findInviter(e.laterEpochMembers())
 	tip, err := e.Histories.own.tip()
 	return ok && (err != nil || tip.First == 0 || invitation.contains != tip)
 }
 
-// hasUndone reports whether this peer has returned from a later epoch, or cannot tell.
-func (e *EpochManager) hasUndone() bool {
+// hasUndoneRejoin reports whether this peer has returned from a later epoch, or cannot tell.
+func (e *EpochManager) hasUndoneRejoin() bool {
 	var record rejoinRecord
 	return readJSONFile(e.Data.Path, rejoinedFile, &record) != nil || record.Highest > e.ID.Epoch.Number
 }
 
-// hasFollowed reports whether this peer has come to its epoch by itself, and has met no newer drive since.
-func (e *EpochManager) hasFollowed() bool {
+// hasAutoRejoined reports whether this peer has come to its epoch by itself, and has met no newer drive since.
+func (e *EpochManager) hasAutoRejoined() bool {
 	var record rejoinRecord
 	if readJSONFile(e.Data.Path, rejoinedFile, &record) != nil || !record.ByItself || !record.To.Same(e.ID.Epoch) {
 		return false

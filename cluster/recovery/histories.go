@@ -69,8 +69,8 @@ type peerDivergenceResult struct {
 
 var _ peer.CompatibilityChecker = (*SplitBrainGuard)(nil)
 
-// openHistories returns the history guard of epochs, which greets each new connection.
-func openHistories(epochs *EpochManager) (*SplitBrainGuard, error) {
+// openSplitBrainGuard returns the history guard of epochs, which greets each new connection.
+func openSplitBrainGuard(epochs *EpochManager) (*SplitBrainGuard, error) {
 	h := &SplitBrainGuard{epochs: epochs,
 		own:  ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},
 		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerDivergenceResult{}}
@@ -188,7 +188,7 @@ func (s *SplitBrainGuard) Run(ctx context.Context) error {
 	marked := false
 	var majority divergedMinorityAdmins
 	for {
-		longer := s.compareAgain()
+		longer := s.recheckPeersAhead()
 		others := s.differentPeers()
 		for _, id := range slices.Concat(longer, others) {
 			s.epochs.Net.Greet(id)
@@ -196,10 +196,10 @@ func (s *SplitBrainGuard) Run(ctx context.Context) error {
 
 		status := s.epochs.State.Group.Status()
 		switch {
-		case s.stopped && len(s.admins(others)) == 0:
+		case s.stopped && len(s.filterAdmins(others)) == 0:
 			s.epochs.Log.Info("the other peers have this peer's history again")
 			return s.epochs.restartAfter(func() error { return clearDivergence(s.epochs.Data) })
-		case !s.stopped && status.Applied >= status.Commit && majority.mustStop(status.Voters, s.admins(others)):
+		case !s.stopped && status.Applied >= status.Commit && majority.mustStop(status.Voters, s.filterAdmins(others)):
 			return s.epochs.restartAfter(func() error { return s.recordDivergence(others, status.Voters) })
 		}
 
@@ -215,8 +215,9 @@ func (s *SplitBrainGuard) Run(ctx context.Context) error {
 	}
 }
 
-// compareAgain judges the peers that were ahead, because this one may have caught up. It returns those that still are.
-func (s *SplitBrainGuard) compareAgain() (longer []cluster.PeerID) {
+// recheckPeersAhead judges the peers that were ahead, because this one may have caught up. It returns those that still
+// are.
+func (s *SplitBrainGuard) recheckPeersAhead() (longer []cluster.PeerID) {
 	for id, old := range s.peersWith(historyAhead) {
 		c := old
 		c.relation, _ = s.own.compare(c.logHistoryHandshake)
@@ -247,7 +248,7 @@ func (s *SplitBrainGuard) beginHistoryRange(ctx context.Context) bool {
 	return err == nil
 }
 
-func (s *SplitBrainGuard) admins(ids []cluster.PeerID) []cluster.PeerID {
+func (s *SplitBrainGuard) filterAdmins(ids []cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool {
 		m, ok := s.epochs.Roster.Member(id)
 		return (ok && m.Role != cluster.Admin) || (!ok && !s.stopped) // a stopped peer has not replayed its log
@@ -281,8 +282,9 @@ func (a *divergedMinorityAdmins) mustStop(voters, admins []cluster.PeerID) bool 
 }
 
 func (s *SplitBrainGuard) recordDivergence(others, voting []cluster.PeerID) error {
-	s.epochs.Log.Error("stopping: other peers have a different history", "peers", strings.Join(s.names(others), ", "))
-	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: s.admins(others), Voters: voting,
+	s.epochs.Log.Error("stopping: other peers have a different history", "peers",
+		strings.Join(s.sortedNames(others), ", "))
+	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: s.filterAdmins(others), Voters: voting,
 		Spare: voters.HasSpare(s.epochs.Roster.View().Peers)})
 	if err != nil {
 		return err
@@ -290,7 +292,7 @@ func (s *SplitBrainGuard) recordDivergence(others, voting []cluster.PeerID) erro
 	return disk.Replace(s.epochs.Data.Path, stopFile, append(text, '\n'))
 }
 
-func (s *SplitBrainGuard) names(ids []cluster.PeerID) (names []string) {
+func (s *SplitBrainGuard) sortedNames(ids []cluster.PeerID) (names []string) {
 	for _, id := range ids {
 		names = append(names, s.epochs.nameOf(id))
 	}
@@ -339,13 +341,13 @@ func (s *SplitBrainGuard) servingRivals() []string {
 	maps.DeleteFunc(others, func(_ cluster.PeerID, c peerDivergenceResult) bool {
 		return !c.serves || time.Since(c.receivedAt) > surveyTimeout
 	})
-	return s.names(s.admins(slices.Collect(maps.Keys(others))))
+	return s.sortedNames(s.filterAdmins(slices.Collect(maps.Keys(others))))
 }
 
-// problem explains why a different history keeps this peer from serving, and returns the command that helps. Both are
-// "" if there is no such problem.
-func (s *SplitBrainGuard) problem() (why, next string) {
-	others := s.admins(s.differentPeers())
+// describeProblem explains why a different history keeps this peer from serving, and returns the command that helps.
+// Both are "" if there is no such problem.
+func (s *SplitBrainGuard) describeProblem() (why, next string) {
+	others := s.filterAdmins(s.differentPeers())
 	if len(others) == 0 {
 		return "", ""
 	}
@@ -355,7 +357,7 @@ func (s *SplitBrainGuard) problem() (why, next string) {
 	}
 
 	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of %s from a backup",
-		strings.Join(s.names(others), ", "), cmp.Or(s.restoredPeer(), "a machine"))
+		strings.Join(s.sortedNames(others), ", "), cmp.Or(s.restoredPeer(), "a machine"))
 	if len(s.servingRivals()) > 0 {
 		return why + ": the others go on, and `" + adviceRejoin + "` puts this peer's history aside", adviceRejoin
 	}

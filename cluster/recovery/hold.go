@@ -25,7 +25,7 @@ const (
 
 // Rejoin implements admin.ManagedPeer.
 func (e *EpochManager) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
-	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasFollowed() {
+	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasAutoRejoined() {
 		return admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: own, To: own, By: []string{}, Already: true}, nil
 	}
 	preview, to, err := e.previewRejoin(ctx, epoch)
@@ -84,9 +84,9 @@ func (e *EpochManager) previewRejoin(
 	}
 
 	if preview.Recovered {
-		preview.More = preview.More || (preview.Entries == 0 && e.historyInDoubt())
-		mistake := e.signOfMistake(others)
-		preview.Doubt = cmp.Or(mistake, e.doubtOfInviter())
+		preview.More = preview.More || (preview.Entries == 0 && e.isHistoryUnconfirmed())
+		mistake := e.describeMistake(others)
+		preview.Doubt = cmp.Or(mistake, e.whyInviterUntrusted())
 		preview.Obstacle = e.rejoinObstacle(preview, mistake)
 	}
 	return preview, to, nil
@@ -108,7 +108,7 @@ func (e *EpochManager) linkedNames() (names []string) {
 func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to cluster.Epoch, by []string, err error) {
 	asked := time.Now()
 	e.callOtherEpochs(ctx, asked)
-	if why, _ := e.Histories.problem(); why != "" && len(e.otherEpochMembers()) == 0 {
+	if why, _ := e.Histories.describeProblem(); why != "" && len(e.otherEpochMembers()) == 0 {
 		if by = e.Histories.servingRivals(); len(by) == 0 {
 			return to, nil, fault.Advise(fault.New("rejoin", fault.Refused, "no peer serves the other history now"),
 				"start the other peers, run %s on one of them, and try again", adviceRecover)
@@ -118,14 +118,15 @@ func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to clu
 		}
 	}
 
-	others := otherEpochMembers{own: e.ID.Epoch, members: e.otherEpochMembers(), holders: e.holderNames(), asked: asked,
+	others := otherEpochMembers{own: e.ID.Epoch, members: e.otherEpochMembers(), holders: e.refuserNames(),
+		asked:     asked,
 		name:      e.nameOf,
 		startOver: e.adviceRemoved()}
-	return others.choose(prefix)
+	return others.chooseEpoch(prefix)
 }
 
-// holderNames returns the names of the members that keep this peer from serving.
-func (e *EpochManager) holderNames() (names []string) {
+// refuserNames returns the names of the members that keep this peer from serving.
+func (e *EpochManager) refuserNames() (names []string) {
 	e.mu.Lock()
 	held := slices.Clone(e.held)
 	e.mu.Unlock()
@@ -228,7 +229,7 @@ func (e *EpochManager) announceHold() {
 	if why == "" || e.announced.Swap(true) {
 		return
 	}
-	if len(e.leftBehindBy()) == 0 {
+	if len(e.blockingMembers()) == 0 {
 		event = "different history"
 	}
 	e.Log.Error("this peer serves nothing and deletes nothing", "why", why)
@@ -256,13 +257,13 @@ func (e *EpochManager) callAllOnce(ctx context.Context) {
 
 // HeldBack returns the reason why this peer does not serve although it could; otherwise "".
 func (e *EpochManager) HeldBack() string {
-	why, _ := e.Histories.problem()
+	why, _ := e.Histories.describeProblem()
 	return cmp.Or(e.RecoveredWithout(), why)
 }
 
-// leftBehindBy returns the members of later epochs that keep this peer from serving. A peer that ran during the
+// blockingMembers returns the members of later epochs that keep this peer from serving. A peer that ran during the
 // recovery is not held, but waits for a leader in vain.
-func (e *EpochManager) leftBehindBy() []peer.OtherEpochPeer {
+func (e *EpochManager) blockingMembers() []peer.OtherEpochPeer {
 	e.mu.Lock()
 	held := slices.Clone(e.held)
 	e.mu.Unlock()
@@ -274,14 +275,14 @@ func (e *EpochManager) leftBehindBy() []peer.OtherEpochPeer {
 
 // RecoveredWithout describes the recovery that has left this peer behind, or returns "".
 func (e *EpochManager) RecoveredWithout() string {
-	held := e.leftBehindBy()
+	held := e.blockingMembers()
 	if len(held) == 0 {
 		return ""
 	}
 	next := "`dfsd setup` or `" + adviceRejoin + "` makes it a member again"
 	if slices.ContainsFunc(held, hasRemoved) {
 		next = "it was removed, and may have files that the drive lacks"
-	} else if e.hasUndone() {
+	} else if e.hasUndoneRejoin() {
 		next = fmt.Sprintf("to keep the old drive, run `%s --epoch %s` there; otherwise %s",
 			adviceRejoin, e.ID.Epoch, next)
 	}

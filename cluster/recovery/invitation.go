@@ -39,19 +39,19 @@ func (i *rejoinInvitation) fields(f *wire.FieldCodec) {
 	wire.List(f, &i.givenUp, maxGivenUp, func(id *cluster.PeerID) { wire.Fixed(f, id[:]) })
 }
 
-// readRecovered lets this peer invite the survivors, if its epoch has begun here.
-func (e *EpochManager) readRecovered() {
+// loadRecoveryRecord lets this peer invite the survivors, if its epoch has begun here.
+func (e *EpochManager) loadRecoveryRecord() {
 	var record recoveryRecord
 	if err := readJSONFile(e.Data.Path, recoveredFile, &record); err != nil {
 		e.Log.Warn("no survivor will rejoin by itself", "err", err)
 	} else if !record.Epoch.IsZero() && record.Epoch.Same(e.ID.Epoch) {
 		e.recovered.Store(&record)
-		e.Net.OnOtherEpoch(e.invite)
+		e.Net.OnOtherEpoch(e.encodeInvitation)
 	}
 }
 
-// invite returns the encoded invitation for the sender of a greeting, or nil.
-func (e *EpochManager) invite(greeted []byte) []byte {
+// encodeInvitation returns the encoded invitation for the sender of a greeting, or nil.
+func (e *EpochManager) encodeInvitation(greeted []byte) []byte {
 	var g logHistoryHandshake
 	if wire.ReadKnownFields(greeted, g.fields) != nil {
 		return nil

@@ -76,7 +76,7 @@ func (e *EpochManager) Watch() {
 	e.majorityLongAway = e.away.hasLasted(time.Now(), after) && !takeTurns
 	e.mu.Unlock()
 
-	if report && len(e.leftBehindBy()) == 0 {
+	if report && len(e.blockingMembers()) == 0 {
 		why := member.ExplainNoQuorum(v)
 		e.Log.Error("most voters are away", "why", why, "if they are lost for good", adviceRecover)
 		e.Events.Add("majority away", why+"; "+outageAdvice(v, runtime.GOOS))
@@ -102,8 +102,8 @@ func (e *EpochManager) Advice() string {
 	if e.RemovedErr() != nil {
 		return e.adviceRemoved()
 	}
-	_, next := e.Histories.problem()
-	by := e.leftBehindBy()
+	_, next := e.Histories.describeProblem()
+	by := e.blockingMembers()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {

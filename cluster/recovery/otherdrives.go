@@ -20,9 +20,9 @@ type otherEpochMembers struct {
 	startOver string // the command for a removed peer
 }
 
-// choose returns the epoch that begins with prefix, and the names of its members. Exactly one epoch must match, and one
-// of its members must answer.
-func (o *otherEpochMembers) choose(prefix string) (to cluster.Epoch, by []string, err error) {
+// chooseEpoch returns the epoch that begins with prefix, and the names of its members. Exactly one epoch must match,
+// and one of its members must answer.
+func (o *otherEpochMembers) chooseEpoch(prefix string) (to cluster.Epoch, by []string, err error) {
 	const op = "rejoin"
 	var found []string
 	answers := false

@@ -41,7 +41,7 @@ func TestRejoinNeedsADriveThatAnswers(t *testing.T) {
 	} {
 		o := otherEpochMembers{members: c.apart, holders: c.holders, asked: asked,
 			name: func(id cluster.PeerID) string { return string(id[:1]) }}
-		to, by, err := o.choose(c.prefix)
+		to, by, err := o.chooseEpoch(c.prefix)
 		if c.refused != "" {
 			if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), c.refused) {
 				t.Errorf("%s: %v, want %q", c.what, err, c.refused)

@@ -54,12 +54,12 @@ type LogRepairer struct {
 // OpenLogRepairer finds out whether the log is lost. Call it before the log is opened.
 func OpenLogRepairer(local LocalPeer) (*LogRepairer, error) {
 	repairer := &LogRepairer{LocalPeer: local, nonce: statelog.Random()}
-	return repairer, repairer.readLost()
+	return repairer, repairer.putAsideIfLost()
 }
 
-// readLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with the
-// present log, which may be the rest of the old one or half of a new one.
-func (l *LogRepairer) readLost() error {
+// putAsideIfLost checks whether the log was put aside and this peer is not readmitted yet. Then it does the same with
+// the present log, which may be the rest of the old one or half of a new one.
+func (l *LogRepairer) putAsideIfLost() error {
 	_, err := os.Stat(l.Data.PartPath(datadir.LostFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -89,7 +89,7 @@ func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) erro
 	var alone bool
 	var others int
 	if err == nil {
-		alone, others, err = l.votesAlone(machine, remains)
+		alone, others, err = l.checkOnlyVoter(machine, remains)
 	}
 
 	var need uint64
@@ -106,7 +106,7 @@ func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) erro
 	}
 
 	if !alone {
-		return l.discard(cause)
+		return l.discardLog(cause)
 	}
 
 	if remains.Hole && others > 0 {
@@ -130,8 +130,8 @@ func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) erro
 	return nil
 }
 
-// votesAlone reports whether this peer is certainly the only voter, and returns the number of other members.
-func (l *LogRepairer) votesAlone(m *state.Machine, remains raft.SalvagedLog) (alone bool, others int, err error) {
+// checkOnlyVoter reports whether this peer is certainly the only voter, and returns the number of other members.
+func (l *LogRepairer) checkOnlyVoter(m *state.Machine, remains raft.SalvagedLog) (alone bool, others int, err error) {
 	r, index := m.At(0)
 	defer r.Close()
 	if index == 0 {
@@ -150,7 +150,7 @@ func (l *LogRepairer) votesAlone(m *state.Machine, remains raft.SalvagedLog) (al
 	return others == 0 || (len(members) <= 2 && slices.Equal(remains.Voters, []cluster.PeerID{l.ID.ID()})), others, err
 }
 
-func (l *LogRepairer) discard(cause error) error {
+func (l *LogRepairer) discardLog(cause error) error {
 	if err := l.Data.MarkLogLost(cause); err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (l *LogRepairer) discard(cause error) error {
 		"the log has rotted: it is put aside, and this peer neither votes nor answers until it is admitted again",
 		"err", cause)
 	l.Events.Add("log damaged", "it was put aside; this peer waits to be admitted again")
-	return l.readLost()
+	return l.putAsideIfLost()
 }
 
 // Run runs the log. A peer that was restored from a backup lacks entries that it had acknowledged. It must give up its

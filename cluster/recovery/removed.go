@@ -69,7 +69,7 @@ func (e *EpochManager) watchRemoval() {
 	before := removal.known
 	if removal.known == nil {
 		removal.known = e.reportedRemoval()
-	} else if e.isVoid(removal.known) {
+	} else if e.isRemovalOverruled(removal.known) {
 		removal.known = nil
 	}
 
@@ -116,8 +116,9 @@ func (e *EpochManager) reportedRemoval() *datadir.PeerEvictionNotice {
 	return nil
 }
 
-// isVoid reports whether a person has overruled a removal: one side has rejoined, or this one has removed the other.
-func (e *EpochManager) isVoid(r *datadir.PeerEvictionNotice) bool {
+// isRemovalOverruled reports whether a person has overruled a removal: one side has rejoined, or this one has removed
+// the other.
+func (e *EpochManager) isRemovalOverruled(r *datadir.PeerEvictionNotice) bool {
 	replayed := e.State.Machine.Applied() > r.Index // an earlier state may not know the admin yet
 	_, isMember, err := e.Members.LookupMember(r.By)
 	linked := slices.ContainsFunc(e.Net.Links(), func(l peer.LinkState) bool { return l.Peer == r.By && l.Up })

@@ -67,7 +67,7 @@ func (e *EpochManager) ownLogSummary() logSummary {
 	}
 
 	summary := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
-		held: len(e.holderNames()) > 0 || e.Histories.Stopped()}
+		held: len(e.refuserNames()) > 0 || e.Histories.Stopped()}
 	if summary.logless { // its state has all that it knows
 		summary.tail = raft.LastEntrySummary{Last: e.State.Machine.Applied()}
 	}

@@ -9,7 +9,7 @@ import (
 
 const walksMax = 8 // limit for one run
 
-func (w *simulation) newPlan() *balance.Plan {
+func (w *simulation) newBalancePlan() *balance.Plan {
 	distinct := int64(0)
 	for _, e := range w.extents {
 		distinct += e.bytesPerHolder()
@@ -20,7 +20,7 @@ func (w *simulation) newPlan() *balance.Plan {
 // checkFills starts balancing if the peers have been unequally full for long enough. It schedules the next check only
 // if that can matter.
 func (w *simulation) checkFills() {
-	p := w.newPlan()
+	p := w.newBalancePlan()
 	if w.balanceTrigger.Observe(w.time(), p.Spread(), w.residualSpread, balance.StartAfter) {
 		w.balanceTrigger.Reset()
 		w.walks = 0
@@ -82,7 +82,7 @@ func (w *simulation) planMove(e *simulatedExtent, item balance.MoveCandidate) (t
 // finishBalanceWalk is called after a walk. It starts another one, unless all peers are equally full or nothing has
 // moved.
 func (w *simulation) finishBalanceWalk() {
-	p := w.newPlan()
+	p := w.newBalancePlan()
 	if p.Spread() > max(balance.StopSpread, w.fillGranularity()) && w.moved > 0 && w.walks < walksMax {
 		w.startBalanceWalk(p)
 		return

@@ -17,13 +17,13 @@ func (w *simulation) scheduleConvert(d time.Duration) {
 	w.converting = true
 	w.schedule(w.now+d, func() {
 		w.converting = false
-		w.convert()
+		w.convertToStripes()
 	})
 }
 
-// convert walks over all extents, and makes stripes of those that have been quiet for long enough. It schedules the
-// next walk if some were too young, or could not be converted.
-func (w *simulation) convert() {
+// convertToStripes walks over all extents, and makes stripes of those that have been quiet for long enough. It
+// schedules the next walk if some were too young, or could not be converted.
+func (w *simulation) convertToStripes() {
 	if int(w.Layout.Data)+int(w.Layout.Parity) > w.countingMembers() {
 		return // listRepairs schedules a walk once there are enough members
 	}

@@ -131,9 +131,11 @@ func storageShape(layout placement.Layout, members int) (n int, bytesPerByte flo
 	return min(placement.TargetCopies(layout, members), members), 1
 }
 
-// idOf returns the identity of peer number n. Identities sort like the numbers.
-func idOf(n int) cluster.PeerID { return cluster.PeerID{0: byte(n >> 16), 1: byte(n >> 8), 2: byte(n)} }
+// peerIDOf returns the identity of peer number n. Identities sort like the numbers.
+func peerIDOf(n int) cluster.PeerID {
+	return cluster.PeerID{0: byte(n >> 16), 1: byte(n >> 8), 2: byte(n)}
+}
 
-func numberOf(id cluster.PeerID) int { return int(id[0])<<16 | int(id[1])<<8 | int(id[2]) }
+func peerNumberOf(id cluster.PeerID) int { return int(id[0])<<16 | int(id[1])<<8 | int(id[2]) }
 
 func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15)) }

@@ -52,7 +52,7 @@ func play(t *testing.T, c SimulationConfig) SimulationResult {
 			for i, id := range e.location.Peers {
 				held[id] += e.bytesPerHolder()
 				if slices.Contains(e.location.Peers[:i], id) {
-					t.Fatalf("%v: two parts of an extent are on p%d", w.now, numberOf(id))
+					t.Fatalf("%v: two parts of an extent are on p%d", w.now, peerNumberOf(id))
 				}
 			}
 		}
@@ -60,11 +60,11 @@ func play(t *testing.T, c SimulationConfig) SimulationResult {
 		var now []cluster.PeerID
 		for _, p := range w.members.Peers {
 			if p.Stored != held[p.ID] {
-				t.Fatalf("%v: p%d has %d bytes, the extents say %d", w.now, numberOf(p.ID), p.Stored, held[p.ID])
+				t.Fatalf("%v: p%d has %d bytes, the extents say %d", w.now, peerNumberOf(p.ID), p.Stored, held[p.ID])
 			}
 			if p.Stored > p.Capacity/10*9 {
 				if now = append(now, p.ID); w.now > w.began && !slices.Contains(full, p.ID) {
-					t.Fatalf("%v: p%d is %d %% full", w.now, numberOf(p.ID), 100*p.Stored/p.Capacity)
+					t.Fatalf("%v: p%d is %d %% full", w.now, peerNumberOf(p.ID), 100*p.Stored/p.Capacity)
 				}
 			}
 		}

@@ -169,7 +169,7 @@ func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, do func()) 
 
 	have, want, mustUnstripe := w.partCounts(e, w.countingMembers())
 	if mustUnstripe {
-		return w.unstripe(e)
+		return w.prepareUnstripe(e)
 	}
 
 	var stay []cluster.PeerID
@@ -219,8 +219,8 @@ func (w *simulation) replaceHolder(e *simulatedExtent, id cluster.PeerID) {
 	e.location.Peers[i] = id
 }
 
-// unstripe turns an extent into replicas if its stripe has more shards than there are members.
-func (w *simulation) unstripe(e *simulatedExtent) (bytes int64, do func()) {
+// prepareUnstripe turns an extent into replicas if its stripe has more shards than there are members.
+func (w *simulation) prepareUnstripe(e *simulatedExtent) (bytes int64, do func()) {
 	want := min(placement.TargetCopies(w.Layout, w.countingMembers()), w.countingMembers())
 	picked, _, err := w.policy(w.Layout, nil).Pick(placement.WithFreeReserve(w.members), want, blocksOf(e.bytes), nil)
 	if err != nil || len(picked) < want {

@@ -157,7 +157,7 @@ func (c *simulatedCluster) passTime(now, until float64) {
 
 		mask, lacks := c.nextToRepair(known)
 		if lacks == 0 { // nothing to do
-			c.addHazard(step-now, c.criticalShare(), c.criticalShare())
+			c.addExpectedLosses(step-now, c.criticalShare(), c.criticalShare())
 			now = step
 			continue
 		}
@@ -175,7 +175,7 @@ func (c *simulatedCluster) passTime(now, until float64) {
 		}
 
 		took := min(step-now, work)
-		c.addHazard(took, before, c.criticalShare())
+		c.addExpectedLosses(took, before, c.criticalShare())
 		now += took
 		if done < 1 {
 			now = step
@@ -208,8 +208,8 @@ func (c *simulatedCluster) criticalShare() (sum float64) {
 	return sum
 }
 
-// addHazard adds the expected losses for a time in which the critical share changes linearly.
-func (c *simulatedCluster) addHazard(took, before, after float64) {
+// addExpectedLosses adds the expected losses for a time in which the critical share changes linearly.
+func (c *simulatedCluster) addExpectedLosses(took, before, after float64) {
 	live := c.peers - float64(len(c.dead))
 	if (before == 0 && after == 0) || live < 1 {
 		return

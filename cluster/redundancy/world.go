@@ -155,7 +155,7 @@ func (w *simulation) scheduleDeath() {
 }
 
 func (w *simulation) applyEvent(event ScenarioEvent) {
-	p := w.peer(idOf(event.Peer))
+	p := w.peer(peerIDOf(event.Peer))
 	if p == nil && event.Verb != Join && event.Verb != Write && event.Verb != Delete {
 		w.logf("there is no p%d to %s", event.Peer, event.Verb)
 		return
@@ -169,7 +169,7 @@ func (w *simulation) applyEvent(event ScenarioEvent) {
 		w.killPeer(p)
 	case Away, Stop:
 		w.logf("p%d is away", event.Peer)
-		w.leave(p, event.Verb == Stop)
+		w.disconnectPeer(p, event.Verb == Stop)
 	case Back:
 		w.logf("p%d is back", event.Peer)
 		w.returnPeer(p)
@@ -191,7 +191,7 @@ func (w *simulation) applyEvent(event ScenarioEvent) {
 func (w *simulation) join(capacity int64) {
 	capacity = cmp.Or(capacity, w.Capacity)
 	w.lastNumber++
-	p := cluster.Peer{Member: cluster.Member{ID: idOf(w.lastNumber), Capacity: capacity,
+	p := cluster.Peer{Member: cluster.Member{ID: peerIDOf(w.lastNumber), Capacity: capacity,
 		Host: fmt.Sprint("host", w.lastNumber)},
 		Reserve: capacity / 100}
 	if w.Zones > 0 {
@@ -205,23 +205,23 @@ func (w *simulation) join(capacity int64) {
 func (w *simulation) reindexMembers() {
 	w.memberIndex = slices.Repeat([]int{-1}, w.lastNumber+1)
 	for i := range w.members.Peers {
-		w.memberIndex[numberOf(w.members.Peers[i].ID)] = i
+		w.memberIndex[peerNumberOf(w.members.Peers[i].ID)] = i
 	}
 }
 
 // peer returns a member, or nil.
 func (w *simulation) peer(id cluster.PeerID) *cluster.Peer {
-	if n := numberOf(id); n < len(w.memberIndex) && w.memberIndex[n] >= 0 {
+	if n := peerNumberOf(id); n < len(w.memberIndex) && w.memberIndex[n] >= 0 {
 		return &w.members.Peers[w.memberIndex[n]]
 	}
 	return nil
 }
 
-// leave makes a peer unreachable.
-func (w *simulation) leave(p *cluster.Peer, planned bool) {
+// disconnectPeer makes a peer unreachable.
+func (w *simulation) disconnectPeer(p *cluster.Peer, planned bool) {
 	p.Seen = cluster.Dead
 	if planned {
-		w.apply(absence.AbsenceFact(p.ID, w.time(), true))
+		w.applyFact(absence.AbsenceFact(p.ID, w.time(), true))
 	}
 	w.checkAbsences()
 }
@@ -236,7 +236,7 @@ func (w *simulation) checkAbsences() {
 	}
 
 	for _, f := range w.absenceTracker.Check(w.time(), away, w.Grace) {
-		w.apply(f)
+		w.applyFact(f)
 	}
 
 	next := time.Duration(0)
@@ -247,7 +247,7 @@ func (w *simulation) checkAbsences() {
 		}
 		due := w.now + 5*time.Second // until the log records its absence
 		if k := w.absences[a.ID]; k.Since != 0 {
-			due = max(w.Grace.Due(k).Sub(epoch), w.now+time.Minute)
+			due = max(w.Grace.RepairTime(k).Sub(epoch), w.now+time.Minute)
 		}
 		if next == 0 || due < next {
 			next = due
@@ -259,15 +259,15 @@ func (w *simulation) checkAbsences() {
 	}
 }
 
-// apply carries out a fact about a member that the leader has logged.
-func (w *simulation) apply(f state.ClusterFactOp) {
+// applyFact carries out a fact about a member that the leader has logged.
+func (w *simulation) applyFact(f state.ClusterFactOp) {
 	switch f := f.(type) {
 	case state.SetMemberDowntime:
 		w.absences[f.Peer] = f.MemberDowntime
 	case state.SetMember:
 		if p := w.peer(f.ID); p != nil && p.State != f.State {
 			p.State = f.State
-			w.logf("p%d has been away for long: its copies no longer count", numberOf(f.ID))
+			w.logf("p%d has been away for long: its copies no longer count", peerNumberOf(f.ID))
 			w.membersChanged()
 		}
 	}
@@ -293,7 +293,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 	w.gone[id] = true
 	w.outcome.Deaths++
 	w.deathTimes = append(w.deathTimes, w.now)
-	w.logf("p%d dies", numberOf(id))
+	w.logf("p%d dies", peerNumberOf(id))
 
 	lost := int64(0)
 	for _, e := range w.extents {
@@ -310,12 +310,12 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 		w.logf("%s are lost", formatSize(lost))
 	}
 
-	w.leave(p, false)
+	w.disconnectPeer(p, false)
 	if w.Replace > 0 {
 		w.schedule(w.now+w.Replace, func() {
-			w.expel(id)
+			w.removeMember(id)
 			w.join(0)
-			w.logf("p%d replaces p%d", w.lastNumber, numberOf(id))
+			w.logf("p%d replaces p%d", w.lastNumber, peerNumberOf(id))
 			w.membersChanged()
 		})
 	}
@@ -331,8 +331,8 @@ func (w *simulation) survivingDisks(e *simulatedExtent) (n int) {
 	return n
 }
 
-// expel ends the membership of a dead peer.
-func (w *simulation) expel(id cluster.PeerID) {
+// removeMember ends the membership of a dead peer.
+func (w *simulation) removeMember(id cluster.PeerID) {
 	w.members.Peers = slices.DeleteFunc(w.members.Peers, func(p cluster.Peer) bool { return p.ID == id })
 	delete(w.absences, id)
 	w.reindexMembers()

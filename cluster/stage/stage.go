@@ -26,8 +26,9 @@ type GoroutineGroup struct {
 	fail context.CancelCauseFunc
 }
 
-// New returns a stage whose goroutines get the values of ctx, but outlive it. The first one that fails calls fail.
-func New(ctx context.Context, fail context.CancelCauseFunc) *GoroutineGroup {
+// NewGoroutineGroup returns a stage whose goroutines get the values of ctx, but outlive it. The first one that fails
+// calls fail.
+func NewGoroutineGroup(ctx context.Context, fail context.CancelCauseFunc) *GoroutineGroup {
 	s := &GoroutineGroup{fail: fail}
 	s.ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return s

@@ -54,7 +54,7 @@ func (d *storedMemberDowntime) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (a *clusterOpApplier) setAbsence(fact SetMemberDowntime) error {
+func (a *clusterOpApplier) setMemberDowntime(fact SetMemberDowntime) error {
 	_, ok, err := a.member(fact.Peer)
 	if err != nil {
 		return err

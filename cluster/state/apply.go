@@ -41,7 +41,7 @@ func (m *Machine) Apply(index uint64, proposals []raft.Proposal) ([][]byte, erro
 	}
 
 	m.setApplied(index)
-	applied := prepared.applied()
+	applied := prepared.toAppliedEntry()
 	for _, c := range applied.Changes {
 		if f, ok := c.What.(*ClusterChangeSummary); ok && f.Level > 0 {
 			m.level.Store(f.Level)
@@ -69,7 +69,7 @@ func (e *speculativelyAppliedEntry) matches(index uint64, ps []raft.Proposal) bo
 	})
 }
 
-func (e *speculativelyAppliedEntry) applied() AppliedEntry {
+func (e *speculativelyAppliedEntry) toAppliedEntry() AppliedEntry {
 	return AppliedEntry{Index: e.entry.index, Changes: e.entry.changes, Keys: e.entry.keys,
 		ShowsEarlier: e.entry.showsEarlier,
 		Stamp:        e.entry.stamp}
@@ -113,7 +113,7 @@ func (m *Machine) Prepare(index uint64, ps []raft.Proposal) error {
 	}
 
 	m.prepared = p
-	a := p.applied()
+	a := p.toAppliedEntry()
 	for _, subscriber := range m.subscribers {
 		if f, ok := subscriber.(PreCommitSubscriber); ok {
 			f.Prepared(a)

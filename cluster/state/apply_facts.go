@@ -87,11 +87,11 @@ func (a *clusterOpApplier) apply(f ClusterFactOp) ([]byte, error) {
 	case RecordAcceptedDataLoss:
 		return nil, a.countLoss()
 	case RaiseFormatLevel:
-		return nil, a.setLevel(f)
+		return nil, a.raiseFormatLevel(f)
 	case AddNotice:
 		return nil, a.addNotice(f)
 	case SetMemberDowntime:
-		return nil, a.setAbsence(f)
+		return nil, a.setMemberDowntime(f)
 	case SetEncryptionProgress:
 		return nil, a.setEncryption(f)
 	case SetRebalanceStatus:

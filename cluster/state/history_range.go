@@ -50,7 +50,7 @@ func (r ChecksummedLogRange) Next(index uint64, ps []raft.Proposal) ChecksummedL
 	}
 	sum := sha256.Sum256(b)
 	r.LastSum = binary.BigEndian.Uint64(sum[:])
-	opens := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isSetLevel(p.Body) }
+	opens := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isRaiseFormatLevel(p.Body) }
 	if r.Ended-r.Began >= int64(rangeDuration) || slices.ContainsFunc(ps, opens) {
 		r.First = r.Last
 		r.FirstSum = r.LastSum
@@ -60,7 +60,7 @@ func (r ChecksummedLogRange) Next(index uint64, ps []raft.Proposal) ChecksummedL
 }
 
 func beginsHistory(p raft.Proposal) bool {
-	if !isSetLevel(p.Body) {
+	if !isRaiseFormatLevel(p.Body) {
 		return false
 	}
 	f, err := Decode(p.Body)

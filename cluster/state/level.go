@@ -27,7 +27,7 @@ func (s *RaiseFormatLevel) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (a *clusterOpApplier) setLevel(f RaiseFormatLevel) error {
+func (a *clusterOpApplier) raiseFormatLevel(f RaiseFormatLevel) error {
 	current, err := View{r: a.tx}.Level()
 	if err != nil || f.Level <= current {
 		return err
@@ -102,7 +102,7 @@ func (m *Machine) Admits(body []byte) error {
 	if m.members != nil {
 		lowest, behind = m.members.Understood()
 	}
-	if isSetLevel(body) && need <= lowest {
+	if isRaiseFormatLevel(body) && need <= lowest {
 		return nil
 	}
 
@@ -127,7 +127,7 @@ func (m *Machine) levelOf(body []byte) uint32 {
 	return level.First
 }
 
-// isSetLevel reports whether a body is a RaiseFormatLevel.
-func isSetLevel(body []byte) bool {
+// isRaiseFormatLevel reports whether a body is a RaiseFormatLevel.
+func isRaiseFormatLevel(body []byte) bool {
 	return len(body) > 1 && body[0] == TagFacts && body[1] == RaiseFormatLevel{}.factNumber()
 }

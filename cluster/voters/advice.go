@@ -16,15 +16,15 @@ func Advice(peers []cluster.Peer) string {
 	peers = slices.DeleteFunc(byAge(peers), func(p cluster.Peer) bool { return p.State == cluster.Lost })
 	switch _, want := voteCandidates(peers); {
 	case want == 1:
-		return soleAdvice(peers)
+		return soleVoterAdvice(peers)
 	case len(peers) > HomeMax:
-		return officeAdvice(peers)
+		return autoVotersAdvice(peers)
 	}
 	return ""
 }
 
-// officeAdvice warns if most voters have --vote auto, and so may be desktops that only happened to join early.
-func officeAdvice(peers []cluster.Peer) string {
+// autoVotersAdvice warns if most voters have --vote auto, and so may be desktops that only happened to join early.
+func autoVotersAdvice(peers []cluster.Peer) string {
 	var auto []string
 	votes := 0
 	for _, p := range peers {
@@ -44,8 +44,8 @@ func officeAdvice(peers []cluster.Peer) string {
 		(votes+1)/2, strings.Join(auto, ", "))
 }
 
-// soleAdvice is Advice for a cluster with one voter.
-func soleAdvice(peers []cluster.Peer) string {
+// soleVoterAdvice is Advice for a cluster with one voter.
+func soleVoterAdvice(peers []cluster.Peer) string {
 	holder := slices.IndexFunc(peers, func(p cluster.Peer) bool { return p.Voter })
 	if holder < 0 {
 		return ""

@@ -35,7 +35,7 @@ const LagMax = 1000
 func planVoters(
 	peers []cluster.Peer, status raft.Status, absent, steady []cluster.PeerID,
 ) (voters, learners []cluster.PeerID) {
-	chosen, want := voteCandidates(remaining(peers, status))
+	chosen, want := voteCandidates(remainingPeers(peers, status))
 	var staying, able []cluster.PeerID // oldest first
 	for _, p := range chosen {
 		staying = append(staying, p.ID)
@@ -57,7 +57,7 @@ func planVoters(
 	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
 	for _, candidates := range [][]cluster.PeerID{without(staying, able...), without(able, status.Self)} {
 		for ok := true; ok && len(voters) > want; {
-			voters, ok = dropBest(peers, voters, candidates)
+			voters, ok = dropBestVoter(peers, voters, candidates)
 		}
 	}
 
@@ -66,7 +66,7 @@ func planVoters(
 		if !slices.Contains(absent, id) || id == status.Self {
 			continue
 		}
-		if next, ok := addBest(peers, without(voters, id), without(able, absent...)); ok {
+		if next, ok := addBestVoter(peers, without(voters, id), without(able, absent...)); ok {
 			voters = next
 		}
 	}
@@ -74,7 +74,7 @@ func planVoters(
 	// Missing voters are added, as long as their number ends up odd.
 	full := voters
 	for ok := true; ok && len(full) < want; {
-		full, ok = addBest(peers, full, able)
+		full, ok = addBestVoter(peers, full, able)
 	}
 	if len(full)%2 == 1 {
 		voters = full
@@ -112,7 +112,7 @@ func neededStandIns(peers []cluster.Peer, status raft.Status, counted, able []cl
 	}
 
 	standIns := without(status.Voters, counted...)
-	for _, p := range remaining(peers, status) {
+	for _, p := range remainingPeers(peers, status) {
 		if slices.Contains(standIns, p.ID) && p.MayVote() && (p.ID == status.Self || canBecomeVoter(p, status)) {
 			ids = append(ids, p.ID)
 		}
@@ -127,9 +127,10 @@ func byAge(peers []cluster.Peer) []cluster.Peer {
 	return peers
 }
 
-// remaining returns the peers that are neither lost nor dead, oldest first. A dead voter remains until another member
-// can take its vote. With fewer voters the drive would stop at the next failure, although the dead one may come back.
-func remaining(peers []cluster.Peer, status raft.Status) []cluster.Peer {
+// remainingPeers returns the peers that are neither lost nor dead, oldest first. A dead voter remains until another
+// member can take its vote. With fewer voters the drive would stop at the next failure, although the dead one may come
+// back.
+func remainingPeers(peers []cluster.Peer, status raft.Status) []cluster.Peer {
 	return slices.DeleteFunc(byAge(peers), func(p cluster.Peer) bool {
 		return p.State == cluster.Lost || (p.State == cluster.Dead && !slices.Contains(status.Voters, p.ID))
 	})

@@ -12,7 +12,7 @@ func (v *LeaderView) followsRanks() bool {
 		!slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Vote != cluster.VoteAuto && p.MayVote() }) {
 		return false
 	}
-	_, want := voteCandidates(remaining(v.Peers, v.Log))
+	_, want := voteCandidates(remainingPeers(v.Peers, v.Log))
 	return want == 1
 }
 
@@ -24,7 +24,7 @@ func (v *LeaderView) Heir() *cluster.Peer {
 		return nil
 	}
 
-	peers := remaining(v.Peers, v.Log)
+	peers := remainingPeers(v.Peers, v.Log)
 	rankToBeat := rankNever
 	if i := slices.IndexFunc(peers, func(p cluster.Peer) bool { return p.ID == v.Log.Self }); i >= 0 {
 		rankToBeat = rankOf(&peers[i].Member)
@@ -38,7 +38,7 @@ func (v *LeaderView) Heir() *cluster.Peer {
 		p := &peers[i]
 		present := keepsUp(*p, v.Log) && !slices.Contains(v.Away, p.ID) // gossip hears of a return too late
 		if r := rankOf(&p.Member); r < rankToBeat && p.ID != v.Log.Self && present &&
-			v.absentStranger(p, v.Log.Self) == nil {
+			v.absentUnawareMember(p, v.Log.Self) == nil {
 			heir = p
 			rankToBeat = r
 		}
@@ -46,11 +46,11 @@ func (v *LeaderView) Heir() *cluster.Peer {
 	return heir
 }
 
-// absentStranger returns a member that has been away since before p joined, and so keeps the holder from giving p the
-// vote. After its return it would refuse p until another member introduces them, and that one may be off by then.
+// absentUnawareMember returns a member that has been away since before p joined, and so keeps the holder from giving p
+// the vote. After its return it would refuse p until another member introduces them, and that one may be off by then.
 //
 // Only a member with at least the holder's rank counts. A holder that is leaving or wants no vote waits for nobody.
-func (v *LeaderView) absentStranger(p *cluster.Peer, holder cluster.PeerID) *cluster.Peer {
+func (v *LeaderView) absentUnawareMember(p *cluster.Peer, holder cluster.PeerID) *cluster.Peer {
 	i := slices.IndexFunc(v.Peers, func(p cluster.Peer) bool { return p.ID == holder })
 	if i < 0 || v.Peers[i].State == cluster.Lost || !MayInherit(&v.Peers[i].Member) {
 		return nil
@@ -70,7 +70,8 @@ func (v *LeaderView) WhyWithheld() string {
 		return ""
 	}
 	for _, p := range v.Peers {
-		if a := v.absentStranger(&p, v.Log.Voters[0]); a != nil && p.ID != v.Log.Voters[0] && MayInherit(&p.Member) {
+		if a := v.absentUnawareMember(&p, v.Log.Voters[0]); a != nil && p.ID != v.Log.Voters[0] &&
+			MayInherit(&p.Member) {
 			return p.Name + " cannot take the vote until " + a.Name + " has been on once; if that machine is gone " +
 				"for good: dfsctl peer remove " + a.Name
 		}
@@ -78,8 +79,8 @@ func (v *LeaderView) WhyWithheld() string {
 	return ""
 }
 
-// planSole is planVoters for a cluster that followsRanks.
-func (v *LeaderView) planSole() (voters, learners []cluster.PeerID) {
+// planSoleVoter is planVoters for a cluster that followsRanks.
+func (v *LeaderView) planSoleVoter() (voters, learners []cluster.PeerID) {
 	holder := v.Log.Self
 	// The network may have gone just before the leader leaves. A move would then end half way, with two voters.
 	if heir := v.Heir(); heir != nil && v.Log.Match[heir.ID].Match >= v.Left {

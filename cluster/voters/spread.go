@@ -57,8 +57,8 @@ func leastCrowded(peers []cluster.Peer, choices []cluster.PeerID, votersFor func
 	return bestIndex
 }
 
-// addBest returns voters with the first of the candidates that spread them best, or false if all candidates vote.
-func addBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]cluster.PeerID, bool) {
+// addBestVoter returns voters with the first of the candidates that spread them best, or false if all candidates vote.
+func addBestVoter(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]cluster.PeerID, bool) {
 	candidates = without(candidates, voters...)
 	with := func(id cluster.PeerID) []cluster.PeerID { return append(slices.Clone(voters), id) }
 	if i := leastCrowded(peers, candidates, with); i >= 0 {
@@ -67,8 +67,8 @@ func addBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]clust
 	return voters, false
 }
 
-// dropBest returns voters without the last of the candidates whose loss spreads them best, or false if none votes.
-func dropBest(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]cluster.PeerID, bool) {
+// dropBestVoter returns voters without the last of the candidates whose loss spreads them best, or false if none votes.
+func dropBestVoter(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([]cluster.PeerID, bool) {
 	candidates = slices.DeleteFunc(slices.Clone(candidates), func(id cluster.PeerID) bool {
 		return !slices.Contains(voters, id)
 	})
@@ -92,7 +92,7 @@ func moveVoteToYes(
 			others = append(others, p.ID)
 		}
 	}
-	more, ok := addBest(peers, voters, without(able, others...))
+	more, ok := addBestVoter(peers, voters, without(able, others...))
 	if !ok {
 		return voters, false
 	}
@@ -102,7 +102,7 @@ func moveVoteToYes(
 		givers = append(givers, without(others, leader), others)
 	}
 	for _, candidates := range givers {
-		if next, ok := dropBest(peers, more, candidates); ok {
+		if next, ok := dropBestVoter(peers, more, candidates); ok {
 			return next, true
 		}
 	}
@@ -115,7 +115,7 @@ func swapForSpread(peers []cluster.Peer, voters, candidates []cluster.PeerID, le
 	result := voters
 	least := crowdingOf(peers, voters)
 	for _, out := range slices.Backward(without(voters, leader)) {
-		next, ok := addBest(peers, without(voters, out), without(candidates, out))
+		next, ok := addBestVoter(peers, without(voters, out), without(candidates, out))
 		if c := crowdingOf(peers, next); ok && c.less(least) {
 			result = next
 			least = c

@@ -86,7 +86,7 @@ func (planner *Planner) Plan(view LeaderView) (voters, learners []cluster.PeerID
 	planner.unreliable = unreliable
 
 	if view.followsRanks() {
-		return view.planSole()
+		return view.planSoleVoter()
 	}
 	return planVoters(view.Peers, view.Log, absent, steady)
 }

@@ -102,7 +102,7 @@ var _ disconnecter = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
 func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountLifecycle, error) {
-	mounting := &mountLifecycle{GoroutineGroup: stage.New(ctx, fail), keepMount: d.Config.KeepMount}
+	mounting := &mountLifecycle{GoroutineGroup: stage.NewGoroutineGroup(ctx, fail), keepMount: d.Config.KeepMount}
 	if d.FS == nil {
 		return mounting, nil
 	}

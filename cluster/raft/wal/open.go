@@ -337,7 +337,7 @@ func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 		if e.Index != l.last()+1 {
 			return fault.New("entry", fault.Corrupt, "%d after %d", e.Index, l.last())
 		}
-		seg.plain = seg.plain || l.isExposed(rec.kind, e)
+		seg.plain = seg.plain || l.isUnencryptedSecret(rec.kind, e)
 		data := append([]byte{}, e.Data...) // a copy, so that the whole segment does not stay in memory
 		l.push(entrySlot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
 

@@ -43,7 +43,7 @@ func (l *Log) save(batches []Batch) error {
 		if err := l.writeBuffer(); err != nil {
 			return err
 		}
-		l.publish()
+		l.publishBuffered()
 		return nil
 	}
 	return l.flush()
@@ -124,7 +124,7 @@ func (l *Log) addEntries(entries []Entry) error {
 			return err
 		}
 
-		seg.plain = seg.plain || l.isExposed(kind, e)
+		seg.plain = seg.plain || l.isUnencryptedSecret(kind, e)
 		data := e.Data
 		if data == nil {
 			data = []byte{} // nil means not cached
@@ -163,8 +163,8 @@ func (l *Log) nextSegment(need int64) error {
 	return l.beginSegment(base, false, need)
 }
 
-// isExposed reports whether an entry with data to encrypt is in a plain record.
-func (l *Log) isExposed(k recordKind, e Entry) bool {
+// isUnencryptedSecret reports whether an entry with data to encrypt is in a plain record.
+func (l *Log) isUnencryptedSecret(k recordKind, e Entry) bool {
 	return k == kindEntry && e.Kind == l.opts.Secret && len(e.Data) > 0
 }
 
@@ -189,7 +189,7 @@ func (l *Log) flush() error {
 		return err
 	}
 	l.updateSyncedOffset()
-	l.publish()
+	l.publishBuffered()
 	return nil
 }
 
@@ -209,8 +209,8 @@ func (l *Log) writeBuffer() error {
 	return nil
 }
 
-// publish empties the written buffer, and makes its entries readable.
-func (l *Log) publish() {
+// publishBuffered empties the written buffer, and makes its entries readable.
+func (l *Log) publishBuffered() {
 	l.buf = l.buf[:0]
 	if cap(l.buf) > 8<<20 {
 		l.buf = nil

@@ -68,12 +68,12 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	defer func() { lastStep() }()
 
 	// The stages end in the reverse order of their start, so each outlives those that need it.
-	guard := stage.New(ctx, fail)
+	guard := stage.NewGoroutineGroup(ctx, fail)
 	defer guard.End()
 	guard.Run("data directory", n.data.GuardParts)
 	guard.Run("membership", n.EndMembership)
 
-	links := stage.New(ctx, fail) // needs nothing
+	links := stage.NewGoroutineGroup(ctx, fail) // needs nothing
 	defer links.End()
 	links.Run("transport", n.net.Run)
 	links.Run("addresses", func(ctx context.Context) error { return n.ownAddrs.Run(ctx, n.cfg.Machine.FollowAddrs) })
@@ -82,7 +82,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	links.Run("block store", n.upkeep.Blocks.Run)
 	links.Run("pool", n.pool.Run)
 
-	log := stage.New(ctx, fail) // needs links
+	log := stage.NewGoroutineGroup(ctx, fail) // needs links
 	defer log.End()
 	log.Run("log", func(ctx context.Context) error {
 		defer n.store.CutOff.Close()
@@ -94,7 +94,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	log.Run("cache", n.mounted.Driver.Run)
 	log.Run("newcomers", n.newcomers.Run)
 
-	chores := stage.New(ctx, fail) // needs the log
+	chores := stage.NewGoroutineGroup(ctx, fail) // needs the log
 	defer chores.End()
 	chores.Run("presence", n.presence.Run)
 	chores.Run("records", n.records.Run)
@@ -139,19 +139,19 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	defer n.session.Begun.Store(false)
 	n.upkeep.CutLostEnds(ctx)
 
-	sidecar := stage.New(ctx, fail) // needs the log
+	sidecar := stage.NewGoroutineGroup(ctx, fail) // needs the log
 	defer sidecar.End()
 	sidecar.Run("control plane", func(ctx context.Context) error { return n.plane.Run(ctx, n.cfg.Machine.ListenLocal) })
 
 	if n.mounted.FS != nil {
-		delegations := stage.New(ctx, fail) // needs the log
+		delegations := stage.NewGoroutineGroup(ctx, fail) // needs the log
 		defer func() {
 			delegations.End()
 			n.mounted.EndJournal()
 		}()
 		delegations.Run("delegations", n.mounted.Delegations.Run)
 
-		files := stage.New(ctx, fail)
+		files := stage.NewGoroutineGroup(ctx, fail)
 		defer files.End()                  // flushes all changes
 		defer n.mounted.Ending.Store(true) // however this ends, the end does not wait for an absent cluster
 		files.Run("files", n.mounted.FS.Run)
@@ -162,11 +162,11 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		files.Run("marks", n.mounted.RunMarks)
 		files.Run("rescue", n.mounted.RunRescue)
 
-		echoes := stage.New(ctx, fail) // needs the mount
+		echoes := stage.NewGoroutineGroup(ctx, fail) // needs the mount
 		defer echoes.End()
 		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.FileAdminService) })
 	} else {
-		transfers := stage.New(ctx, fail) // needs the log
+		transfers := stage.NewGoroutineGroup(ctx, fail) // needs the log
 		defer transfers.End()
 		transfers.Run("transfers", n.FileService.Run)
 	}
