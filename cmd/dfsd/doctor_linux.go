@@ -143,7 +143,7 @@ func checkMounts(data string) doctorCheckResult {
 		}
 	}
 
-	if pid, point, found := mount.FindDead(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
+	if pid, point, found := mount.FindDeadMount(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
 		return failedCheck("mounts", "restart its container or service while the peer runs; see docs/containers.md",
 			"the volume %s of process %d (%s) belongs to a daemon that has ended", point, pid,
 			origin.Describe(uint32(pid)).Name)

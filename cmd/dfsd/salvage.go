@@ -80,7 +80,7 @@ that list in DIR. The exit code is then 6.`,
 		} else {
 			printSalvageReport(c.OutOrStdout(), report, *to)
 		}
-		if err == nil && !report.Whole() {
+		if err == nil && !report.IsComplete() {
 			err = cli.SilentExitCode(cli.Degraded)
 		}
 		return err
@@ -98,7 +98,7 @@ func printSalvageReport(w io.Writer, report salvage.Report, to string) {
 		result = "1 file is missing or partial"
 	case n > 1:
 		result = fmt.Sprintf("%d files are missing or partial", n)
-	case !report.Whole():
+	case !report.IsComplete():
 		result = "later changes may be missing"
 	}
 

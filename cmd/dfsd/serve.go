@@ -112,7 +112,7 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 	}
 	defer lock.Release()
 
-	if err := prepareMountPoint(cfg.Config, cfg.Holder.Holds(), log); err != nil {
+	if err := prepareMountPoint(cfg.Config, cfg.Holder.HoldsMount(), log); err != nil {
 		return err
 	}
 	key, err := httpKey(cfg.Config)

@@ -28,7 +28,7 @@ func (c Checker) Durable(
 	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
 ) (bool, error) {
 	if top.Ino == meta.Root {
-		return c.durableBy(ctx, v, top, pending, (*durabilityCheck).wholeDriveDurable)
+		return c.runDurabilityCheck(ctx, v, top, pending, (*durabilityCheck).wholeDriveDurable)
 	}
 	return c.DurableByWalk(ctx, v, top, pending)
 }
@@ -37,10 +37,10 @@ func (c Checker) Durable(
 func (c Checker) DurableByWalk(
 	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
 ) (bool, error) {
-	return c.durableBy(ctx, v, top, pending, (*durabilityCheck).treeDurable)
+	return c.runDurabilityCheck(ctx, v, top, pending, (*durabilityCheck).treeDurable)
 }
 
-func (c Checker) durableBy(
+func (c Checker) runDurabilityCheck(
 	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
 	judge func(*durabilityCheck, context.Context, meta.Inode) (bool, error),
 ) (bool, error) {
@@ -262,7 +262,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 			p := d.members.Find(e.Location.Peers[k])
 			return p != nil && p.Seen != cluster.Dead
 		}
-		if isStranded(e, answers) {
+		if tooFewPeersAnswer(e, answers) {
 			return false, nil
 		}
 		switch why := whyUnsafe(d.judge, i.Layout, e, func(k int) bool { return has[k] }); {
@@ -293,7 +293,7 @@ func (d *durabilityCheck) confirmsCopy(ctx context.Context, e extent.Extent, k i
 	if d.Upkeep.Pool.AwaitsLoggedExtent(span.Extent, id) {
 		if h.Seen != cluster.Dead && !slices.Contains(d.hurried, id) {
 			d.hurried = append(d.hurried, id)
-			d.Upkeep.Hurry(ctx, id, span.Extent)
+			d.Upkeep.RequestPromptStore(ctx, id, span.Extent)
 		}
 		return false
 	}
@@ -313,9 +313,9 @@ func (d *durabilityCheck) confirmsCopy(ctx context.Context, e extent.Extent, k i
 	return err == nil && len(lacks) == 0
 }
 
-// isStranded reports whether too few of an extent's peers answer to restore it. A peer that is away still counts for
-// the layout, but it may never come back. answers takes a place of the location.
-func isStranded(e extent.Extent, answers func(k int) bool) bool {
+// tooFewPeersAnswer reports whether too few of an extent's peers answer to restore it. A peer that is away still counts
+// for the layout, but it may never come back. answers takes a place of the location.
+func tooFewPeersAnswer(e extent.Extent, answers func(k int) bool) bool {
 	need := 1
 	if e.Location.IsStriped() {
 		need = int(e.Location.Data)

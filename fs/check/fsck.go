@@ -216,7 +216,7 @@ func (f *fsckRun) checkBatch(ctx context.Context) error {
 	})
 
 	for _, p := range f.pieces {
-		if err := cmp.Or(f.judgePiece(ctx, p, &members, catchUp, movesMax), ctx.Err()); err != nil {
+		if err := cmp.Or(f.recordPieceDamage(ctx, p, &members, catchUp, movesMax), ctx.Err()); err != nil {
 			return err
 		}
 	}
@@ -231,7 +231,7 @@ func (f *fsckRun) awaitAnswers(ctx context.Context) {
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
-		f.askPlanned(ctx)
+		f.runPlannedQueries(ctx)
 	}()
 	for {
 		select {
@@ -243,9 +243,10 @@ func (f *fsckRun) awaitAnswers(ctx context.Context) {
 	}
 }
 
-// judgePiece notes the lost ranges of piece that its file still has. Blocks that have left the map during the check
-// were deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged there.
-func (f *fsckRun) judgePiece(
+// recordPieceDamage notes the lost ranges of piece that its file still has. Blocks that have left the map during the
+// check were deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged
+// there.
+func (f *fsckRun) recordPieceDamage(
 	ctx context.Context, piece checkedFileExtent, members *cluster.View, catchUp func(), moves int,
 ) error {
 	var bad uint64
@@ -283,7 +284,7 @@ func (f *fsckRun) judgePiece(
 	}
 
 	for i := 0; i < len(moved) && err == nil; i++ {
-		err = f.judgePiece(ctx, checkedFileExtent{piece.checkedFile, moved[i]}, members, catchUp, moves-1)
+		err = f.recordPieceDamage(ctx, checkedFileExtent{piece.checkedFile, moved[i]}, members, catchUp, moves-1)
 	}
 	return err
 }

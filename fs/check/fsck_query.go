@@ -44,7 +44,7 @@ type replicaReader struct {
 	planned map[cluster.PeerID][]*replicaQuery // those of batch that are not asked yet
 }
 
-// planQuery notes a question for askPlanned.
+// planQuery notes a question for runPlannedQueries.
 func (rr *replicaReader) planQuery(peer cluster.PeerID, span blockstore.Span, bytes int64) {
 	r := replicaKey{peer, span.Extent}
 	q := rr.batch[r]
@@ -65,7 +65,7 @@ func (rr *replicaReader) planQuery(peer cluster.PeerID, span blockstore.Span, by
 	q.bytes += bytes
 }
 
-func (rr *replicaReader) askPlanned(ctx context.Context) {
+func (rr *replicaReader) runPlannedQueries(ctx context.Context) {
 	var wg sync.WaitGroup
 	for p, list := range rr.planned {
 		wg.Go(func() {

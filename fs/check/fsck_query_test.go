@@ -53,7 +53,7 @@ func TestEachDiskReadsOneStream(t *testing.T) {
 		for i := range byte(60) {
 			a.planQuery(pid(i%2), span(i), 1)
 		}
-		a.askPlanned(t.Context())
+		a.runPlannedQueries(t.Context())
 		for i := range byte(60) {
 			if lacks, ok := a.missingBlocks(t.Context(), pid(i%2), span(i)); !ok || len(lacks) > 0 != (i/2 == 7) {
 				t.Errorf("replica %d lacks %v (%v)", i, lacks, ok)

@@ -40,7 +40,7 @@ func (c Checker) UnsafeReasons(
 			}
 			return false
 		})
-		if why == "" && isStranded(e, func(k int) bool { return *state(n, k) == OK }) {
+		if why == "" && tooFewPeersAnswer(e, func(k int) bool { return *state(n, k) == OK }) {
 			why = "depends on peers that do not answer"
 		}
 		if why == "" && d.lacksFarShard(ctx, e) {

@@ -117,9 +117,9 @@ type dirLockAndCacheState struct {
 	dirBarrier
 }
 
-// NewInvalidationTracker returns the state of a mount with an empty kernel cache and a replica at index applied.
+// NewCore returns the state of a mount with an empty kernel cache and a replica at index applied.
 // session identifies the mount's own changes.
-func NewInvalidationTracker(session, applied uint64) *Core {
+func NewCore(session, applied uint64) *Core {
 	core := &Core{session: session, cacheEmpty: true, marks: new(LongTTLDentryTable),
 		requested: map[meta.Ino][]meta.NameChange{}}
 	core.Reset(applied)
@@ -143,7 +143,7 @@ func (m *Core) Reset(index uint64) {
 	}
 	for ino, d := range m.dirs {
 		d.pending = 0
-		m.prune(ino)
+		m.pruneDir(ino)
 	}
 	m.queued = nil
 }
@@ -205,7 +205,7 @@ func (m *Core) Unprepare() {
 			}
 			if n.Kind.needsDirLock() {
 				m.dirOf(n.Ino).pending--
-				m.prune(n.Ino)
+				m.pruneDir(n.Ino)
 			}
 		}
 	}

@@ -64,7 +64,7 @@ func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 	if d.sweeps > 0 {
 		d.lateUntil = now() + NameValidity
 	}
-	m.prune(dir)
+	m.pruneDir(dir)
 }
 
 // closeBarrier must precede the acknowledgement of a change whose names the kernel has not dropped.

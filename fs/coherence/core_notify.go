@@ -73,7 +73,7 @@ func (m *Core) completeNotify(n *pendingNotify) {
 	}
 	if n.Kind.needsDirLock() {
 		m.dirOf(n.Ino).pending--
-		m.prune(n.Ino)
+		m.pruneDir(n.Ino)
 	}
 
 	n.change.openNotifies--
@@ -123,7 +123,7 @@ func (m *Core) Hold(dirs ...meta.Ino) (work bool) {
 func (m *Core) Unhold(dirs ...meta.Ino) {
 	for _, ino := range dirs {
 		m.dirOf(ino).lockHolders--
-		m.prune(ino)
+		m.pruneDir(ino)
 	}
 }
 

@@ -83,7 +83,7 @@ func (m *Core) Answer(q *RetriableObjectRead) ReadDecision {
 			at := max(i-1, q.seen)
 			for _, later := range m.objects[obj][n:] {
 				if later > at {
-					m.dropAgain(m.changes[later], obj.ino)
+					m.dropPagesAgain(m.changes[later], obj.ino)
 				}
 			}
 			return ReadDecision{At: at}
@@ -104,9 +104,9 @@ func (m *Core) Answer(q *RetriableObjectRead) ReadDecision {
 	return ReadDecision{At: m.applied, Cache: true}
 }
 
-// dropAgain makes sure that a notify which drops the pages of ino starts after this call. The change is not
+// dropPagesAgain makes sure that a notify which drops the pages of ino starts after this call. The change is not
 // acknowledged until that notify is done.
-func (m *Core) dropAgain(pending *pendingChange, ino meta.Ino) {
+func (m *Core) dropPagesAgain(pending *pendingChange, ino meta.Ino) {
 	for _, n := range m.notifies {
 		if n.change == pending && n.Kind == InvalBytes && n.Ino == ino {
 			n.resend = n.begun
@@ -138,9 +138,9 @@ func (m *Core) dirOf(ino meta.Ino) *dirLockAndCacheState {
 	return d
 }
 
-// prune forgets a directory once no request locks it, no notify for it is pending, it is not contended, and none of its
-// names is recorded as cached. Sweep clears the last two when their time has passed.
-func (m *Core) prune(ino meta.Ino) {
+// pruneDir forgets a directory once no request locks it, no notify for it is pending, it is not contended, and none of
+// its names is recorded as cached. Sweep clears the last two when their time has passed.
+func (m *Core) pruneDir(ino meta.Ino) {
 	d := m.dirs[ino]
 	if d != nil && d.lockHolders+d.lookups == 0 && d.pending == 0 && d.validUntil == 0 && !d.isContended() &&
 		!d.hasLateNames() {
@@ -156,6 +156,6 @@ func (m *Core) Sweep(now time.Duration) {
 		}
 		d.ageContention(now)
 		d.sweep(now)
-		m.prune(ino)
+		m.pruneDir(ino)
 	}
 }

@@ -23,7 +23,7 @@ func create(index, session uint64, name string) meta.Change {
 
 // leased returns a mount that has a lease.
 func leased(session, applied uint64) *Core {
-	m := NewInvalidationTracker(session, applied)
+	m := NewCore(session, applied)
 	m.LeaseGranted()
 	return m
 }
@@ -269,7 +269,7 @@ func TestFloorIsTheLowestReadableIndex(t *testing.T) {
 }
 
 func TestNoNotifiesWithoutALease(t *testing.T) {
-	m := NewInvalidationTracker(me, 0)
+	m := NewCore(me, 0)
 	m.Apply(create(1, other, "a"))
 	if ns := m.TakeNotifies(); len(ns) > 0 || !m.Acked().Has(1) {
 		t.Fatalf("notifies %v before there is a lease; acknowledged %v", ns, m.Acked())

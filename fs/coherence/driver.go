@@ -28,14 +28,14 @@ type Kernel interface {
 	InvalInode(ino meta.Ino, off, n int64) error
 	InvalEntry(dir meta.Ino, name string) error
 	ExpireNames() error // fault.Unsupported before Linux 6.16
-	// Moved reports that another mount has renamed ino; ino 0 stands for any inode. It must not block.
+	// NoteRenamed reports that another mount has renamed ino; ino 0 stands for any inode. It must not block.
 	//
 	// For a rename the kernel looks up both names, one after the other, and does nothing if both are the same file.
 	// Between the two replies another mount may move the file from the first name to the second. Both mounts would then
 	// report a successful rename, though only one did it. To prevent that, fs/mount/fuse answers the look-up of a
 	// rename with a fake inode number if the inode has just moved. The kernel then sees two different files.
-	Moved(ino meta.Ino)
-	Remembered() []meta.Ino // the inodes that the kernel knows
+	NoteRenamed(ino meta.Ino)
+	KnownInodes() []meta.Ino // the inodes that the kernel knows
 }
 
 // CutOffPolicy says what a mount does once it has been without a lease for the time Options.CutOffAfter.
@@ -82,8 +82,8 @@ const (
 	suspendGap = time.Second
 )
 
-// Options.Views, Kernel.Has, Kernel.Moved and the LeaseExpiryWatchdog are called while Driver.mu is held, so they must
-// not call the driver. Options.Acked is called while Driver.reporting is held, so it must not wait for the driver.
+// Options.Views, Kernel.Has, Kernel.NoteRenamed and the LeaseExpiryWatchdog are called while Driver.mu is held, so they
+// must not call the driver. Options.Acked is called while Driver.reporting is held, so it must not wait for the driver.
 
 // Driver runs one Core. It passes applied changes to the Core, and sends the
 // Core's notifies to the kernel. It makes requests wait until they may be answered. It is safe for
@@ -149,7 +149,7 @@ func NewDriver(applied uint64, opts Options) *Driver {
 	return &Driver{
 		opts:   opts,
 		early:  opts.Early,
-		core:   NewInvalidationTracker(opts.Session, applied),
+		core:   NewCore(opts.Session, applied),
 		pushes: pushTable{},
 		idling: idleState{since: opts.Now()},
 		lostAt: opts.Now(),
@@ -189,7 +189,7 @@ func (d *Driver) Applied(changes ...meta.Change) {
 	d.mu.Lock()
 	prepared := d.core.prepared != nil
 	d.core.Apply(changes...)
-	d.pushes.changed(changes)
+	d.pushes.markChangedStale(changes)
 	if prepared {
 		d.wakeRequests() // the release may have arrived before the entry was applied
 	}
@@ -202,7 +202,7 @@ func (d *Driver) Applied(changes ...meta.Change) {
 func (d *Driver) Prepared(id uint64, changes ...meta.Change) {
 	d.mu.Lock()
 	d.core.Prepare(changes...)
-	d.pushes.changed(changes)
+	d.pushes.markChangedStale(changes)
 	d.preparedID = id
 	d.mu.Unlock()
 	d.dispatchNotifies()
@@ -240,7 +240,7 @@ func (d *Driver) notifyNow() (moreLeft bool) {
 			d.core.NotifyBegun(n.ID)
 			// Report the move even if the kernel does not know the inode yet, because a rename may be about to look the
 			// inode up.
-			kernel.Moved(n.Ino)
+			kernel.NoteRenamed(n.Ino)
 			d.core.NotifyDone(n.ID)
 		case kernel == nil || (!kernel.Has(n.Ino) && d.pushes[n.Ino] == nil):
 			d.core.NotifyBegun(n.ID)
@@ -293,7 +293,7 @@ func (d *Driver) Reset(index uint64) {
 	d.mu.Lock()
 	d.core.Reset(index)
 	if d.kernel != nil {
-		d.kernel.Moved(0)
+		d.kernel.NoteRenamed(0)
 	}
 	d.loseLease()
 	d.mu.Unlock()

@@ -107,9 +107,9 @@ func (d *Driver) IsWaking() bool {
 	return d.idling.phase > phaseIdle
 }
 
-// watchUse begins to empty the kernel's cache when the mount has been unused for long.
-func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
-	if d.idling.doublings > 0 && !d.anyOpen() {
+// startIdlingIfUnused begins to empty the kernel's cache when the mount has been unused for long.
+func (d *Driver) startIdlingIfUnused(ctx context.Context, senders *sync.WaitGroup) {
+	if d.idling.doublings > 0 && !d.hasOpenFiles() {
 		d.idling.doublings = 0
 	}
 
@@ -140,7 +140,7 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	kernel := d.kernel
 	senders.Go(func() {
 		unused := d.opts.Unused(ctx)
-		open := unused && d.anyOpen()
+		open := unused && d.hasOpenFiles()
 		ok := unused && d.emptyKernelCache(ctx, kernel)
 
 		d.mu.Lock()
@@ -158,7 +158,7 @@ func (d *Driver) watchUse(ctx context.Context, senders *sync.WaitGroup) {
 	})
 }
 
-func (d *Driver) anyOpen() bool { return d.opts.Open != nil && len(d.opts.Open()) > 0 }
+func (d *Driver) hasOpenFiles() bool { return d.opts.Open != nil && len(d.opts.Open()) > 0 }
 
 // mayGoIdle reports whether the mount has a lease, and nothing is on its way to the kernel. The caller holds mu.
 func (d *Driver) mayGoIdle(now time.Duration) bool {
@@ -176,11 +176,11 @@ func (d *Driver) mayGoIdle(now time.Duration) bool {
 // emptyKernelCache makes the kernel drop all attributes, pages and long names; the other names have timed out by now.
 // It stops at the first request, and reports whether it has finished.
 func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
-	for _, ino := range k.Remembered() {
+	for _, ino := range k.KnownInodes() {
 		d.mu.Lock()
 		used := d.idling.used
 		d.mu.Unlock()
-		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil || !d.prune(ino) {
+		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil || !d.pruneMarkedFile(ino) {
 			return false
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // updateGuard tells the guard when the lease ends. It must run before any reply under that lease. While another file
 // system is mounted inside the drive, names must not be expired, because the kernel would detach that mount. So the
-// guard is then switched off, see relieveGuard. The caller holds mu.
+// guard is then switched off, see dropGuardedAttrs. The caller holds mu.
 func (d *Driver) updateGuard() {
 	switch {
 	case d.guard == nil || !d.leaseHeld:
@@ -109,10 +109,10 @@ func (d *Driver) loseLease() {
 	d.pushes.markAllStale()
 }
 
-// dropUrgently makes the kernel forget names and attributes as soon as the lease is lost. This matters after the daemon
-// was frozen. On waking, it may send a reply that it had computed before. The kernel would treat that reply as fresh,
-// and use it until dropCaches runs.
-func (d *Driver) dropUrgently() {
+// dropAfterLeaseLoss makes the kernel forget names and attributes as soon as the lease is lost. This matters after the
+// daemon was frozen. On waking, it may send a reply that it had computed before. The kernel would treat that reply as
+// fresh, and use it until dropCaches runs.
+func (d *Driver) dropAfterLeaseLoss() {
 	d.mu.Lock()
 	kernel := d.kernel
 	urgent := d.dropNow
@@ -133,7 +133,7 @@ func (d *Driver) forgetAttrs(k Kernel, expireNames bool) []meta.Ino {
 		d.expireNames(k)
 	}
 
-	inos := k.Remembered()
+	inos := k.KnownInodes()
 	var inFlight []meta.Ino // inodes with a reply on its way; they come last, because their invalidation waits
 	for _, ino := range inos {
 		if !k.InvalAttrNow(ino) {
@@ -203,7 +203,7 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 		dropAttrs(d.opts.Open())
 	}
 	// There may be many inodes, and Run must not miss the end of the lease.
-	senders.Go(func() { dropAttrs(kernel.Remembered()) })
+	senders.Go(func() { dropAttrs(kernel.KnownInodes()) })
 }
 
 // checkGuard notices when the guard's process has died or has been restarted. Without a guard, nothing may be cached
@@ -262,7 +262,7 @@ func (d *Driver) CutOff() (since time.Duration, cut bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.opts.Now()
-	return d.lostAt, d.opts.WhenCutOff != Wait && !(d.leaseHeld && now < d.leaseEnd) && d.waitLeft(now) <= 0
+	return d.lostAt, d.opts.WhenCutOff != Wait && !(d.leaseHeld && now < d.leaseEnd) && d.leaseWaitLeft(now) <= 0
 }
 
 // CatchingUp reports that this peer is receiving a snapshot from another peer. So it is not cut off, although it has no
@@ -282,9 +282,9 @@ func (d *Driver) LeaseTimeout() time.Duration {
 	return d.opts.Stretch(cutOffAfter)
 }
 
-// waitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
+// leaseWaitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
 // machine suspended, does not count: the mount could not try to get a lease.
-func (d *Driver) waitLeft(now time.Duration) time.Duration {
+func (d *Driver) leaseWaitLeft(now time.Duration) time.Duration {
 	if d.idling.phase == phaseIdle {
 		return d.LeaseTimeout()
 	}
@@ -328,7 +328,7 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	}
 
 	expireNames := d.mayExpire()
-	if !expireNames && d.awaitsNames() {
+	if !expireNames && d.mustAwaitNameExpiry() {
 		return false
 	}
 	if kernel != nil {
@@ -352,9 +352,9 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	return true
 }
 
-// dropAgain drops names and attributes a second time, deliveryTimeMax after the first time. This removes replies that
-// took longer than DeliverySlack to reach the kernel.
-func (d *Driver) dropAgain() {
+// repeatCacheDrop drops names and attributes a second time, deliveryTimeMax after the first time. This removes replies
+// that took longer than DeliverySlack to reach the kernel.
+func (d *Driver) repeatCacheDrop() {
 	d.mu.Lock()
 	kernel := d.kernel
 	due := d.dropAgainAt > 0 && d.opts.Now() >= d.dropAgainAt

@@ -18,9 +18,9 @@ type PruningKernel interface {
 	// Prune drops the names of a file that no program uses. It locks no directory. Only LongTTLDentryTable.Forget
 	// proves success.
 	Prune(ino meta.Ino)
-	// Shorten ends the validity of a name and of its file's attributes, also if the file is in use. It waits for the
-	// lock of the directory.
-	Shorten(name meta.NameChange) (done bool)
+	// ShortenName ends the validity of a name and of its file's attributes, also if the file is in use. It waits for
+	// the lock of the directory.
+	ShortenName(name meta.NameChange) (done bool)
 }
 
 // LongTTLDentryGranter is the driver, as far as a PruningKernel uses it.
@@ -74,9 +74,9 @@ func (d *Driver) EndNameChange(names ...meta.NameInDir) {
 	d.core.EndNameChange(names...)
 }
 
-// prune makes the kernel forget a file if it is marked, and reports whether the mark is gone. It tries several times,
-// because a running call uses the file for a moment.
-func (d *Driver) prune(ino meta.Ino) (gone bool) {
+// pruneMarkedFile makes the kernel forget a file if it is marked, and reports whether the mark is gone. It tries
+// several times, because a running call uses the file for a moment.
+func (d *Driver) pruneMarkedFile(ino meta.Ino) (gone bool) {
 	pause := 50 * time.Microsecond
 	for waited := time.Duration(0); d.core.marks.Has(ino); waited += pause {
 		if waited >= EvictTimeout {
@@ -91,7 +91,7 @@ func (d *Driver) prune(ino meta.Ino) (gone bool) {
 
 // evict carries out a notify of the kind Evict.
 func (d *Driver) evict(k Kernel, n Notify) error {
-	if d.prune(n.Ino) {
+	if d.pruneMarkedFile(n.Ino) {
 		return nil
 	}
 
@@ -154,7 +154,7 @@ func (d *Driver) shortenEach(names []meta.NameChange) {
 		var ending sync.WaitGroup
 		for _, name := range batch {
 			ending.Go(func() {
-				if d.core.marks.Has(name.Child) && d.pruner.Shorten(name) {
+				if d.core.marks.Has(name.Child) && d.pruner.ShortenName(name) {
 					d.core.marks.finishEnding(name.Child)
 				}
 			})

@@ -15,8 +15,9 @@ import (
 
 // SubmountAwareKernel is a Kernel on whose names other file systems can depend.
 type SubmountAwareKernel interface {
-	// Nested reports whether a file system is mounted inside the drive, or has a layer there. It may take milliseconds.
-	Nested() bool
+	// HasNestedMounts reports whether a file system is mounted inside the drive, or has a layer there. It may take
+	// milliseconds.
+	HasNestedMounts() bool
 	// InvalOwnEntry is InvalEntry after a change by this mount. Under a delegation the change may be long done, so a
 	// file system that was mounted on the name since must stay.
 	InvalOwnEntry(dir meta.Ino, name string) error
@@ -47,16 +48,16 @@ func (d *Driver) mayExpire() bool {
 	k := d.kernel
 	ok := d.canExpire
 	d.mu.Unlock()
-	if n, is := k.(SubmountAwareKernel); is && ok && n.Nested() {
+	if n, is := k.(SubmountAwareKernel); is && ok && n.HasNestedMounts() {
 		d.SetCanExpire(false)
 		return false
 	}
 	return ok
 }
 
-// relieveGuard drops the attributes that were cached under the guard, once names may no longer be expired. The guard
-// has no work after that.
-func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
+// dropGuardedAttrs drops the attributes that were cached under the guard, once names may no longer be expired. The
+// guard has no work after that.
+func (d *Driver) dropGuardedAttrs(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	k := d.kernel
 	due := d.mustShorten
@@ -79,9 +80,9 @@ func (d *Driver) relieveGuard(senders *sync.WaitGroup) {
 	})
 }
 
-// awaitsNames reports whether a new lease must wait for names to time out. The mount is not cut off meanwhile,
+// mustAwaitNameExpiry reports whether a new lease must wait for names to time out. The mount is not cut off meanwhile,
 // unless it waits for long names: the requests that fail then may have locked their directories.
-func (d *Driver) awaitsNames() bool {
+func (d *Driver) mustAwaitNameExpiry() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.opts.Now()

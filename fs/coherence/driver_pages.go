@@ -88,9 +88,9 @@ func (d *Driver) hasOldPages(obj CachedObject) bool {
 		})
 }
 
-// awaitCache makes a RevalidatingGetattrContext wait until the old pages of its open file are gone, or the barrier of
-// its directory is open. Other requests must not wait: the drop and the barrier may wait for them.
-func (d *Driver) awaitCache(ctx context.Context, obj CachedObject) error {
+// awaitStaleCacheDrop makes a RevalidatingGetattrContext wait until the old pages of its open file are gone, or the
+// barrier of its directory is open. Other requests must not wait: the drop and the barrier may wait for them.
+func (d *Driver) awaitStaleCacheDrop(ctx context.Context, obj CachedObject) error {
 	if request, ok := ctx.(RevalidatingGetattrContext); !ok || !request.ChecksPages() {
 		return nil
 	}

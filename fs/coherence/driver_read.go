@@ -33,7 +33,7 @@ func (d *Driver) Read(
 		// If the lease has ended during the read, the answer may be old, and the loop reads again.
 		if valid, ok := d.validityAfterRead(q.object, cache); ok {
 			if valid == 0 && err == nil {
-				err = d.awaitCache(ctx, obj)
+				err = d.awaitStaleCacheDrop(ctx, obj)
 			}
 			return valid, err
 		}
@@ -74,7 +74,7 @@ func (d *Driver) ReadDelegated(
 
 		if leased {
 			if valid == 0 && err == nil {
-				err = d.awaitCache(ctx, obj)
+				err = d.awaitStaleCacheDrop(ctx, obj)
 			}
 			return valid, err
 		}
@@ -98,7 +98,7 @@ func (d *Driver) InvalidateAttrs(ino meta.Ino) {
 // Ready waits for a lease, which every change needs. It returns fault.Timeout when ctx ends, and fault.CutOff when the
 // mount is cut off. Options that allow reads without a lease do not prevent that error.
 func (d *Driver) Ready(ctx context.Context) error {
-	stale, err := d.awaitLease(ctx, d.waitLeft)
+	stale, err := d.awaitLease(ctx, d.leaseWaitLeft)
 	if err == nil && stale {
 		err = d.cutOffError()
 	}
@@ -149,12 +149,12 @@ func (d *Driver) SkipLeaseWait(duration time.Duration) {
 	}
 }
 
-// readWaitLeft is waitLeft for reads.
+// readWaitLeft is leaseWaitLeft for reads.
 func (d *Driver) readWaitLeft(now time.Duration) time.Duration {
 	if now < d.skipWaitUntil {
 		return d.lostAt - now // positive while a mount wakes from an idle period
 	}
-	return d.waitLeft(now)
+	return d.leaseWaitLeft(now)
 }
 
 func (d *Driver) cutOffError() error {

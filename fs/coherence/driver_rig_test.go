@@ -56,9 +56,9 @@ func (k *kernel) InvalAttrNow(ino meta.Ino) bool {
 	k.mu.Unlock()
 	return !waits && k.InvalInode(ino, -1, 0) == nil
 }
-func (k *kernel) ExpireNames() error     { return k.tell("expire") }
-func (k *kernel) Moved(ino meta.Ino)     { k.moved = append(k.moved, ino) }
-func (k *kernel) Remembered() []meta.Ino { return k.knows }
+func (k *kernel) ExpireNames() error       { return k.tell("expire") }
+func (k *kernel) NoteRenamed(ino meta.Ino) { k.moved = append(k.moved, ino) }
+func (k *kernel) KnownInodes() []meta.Ino  { return k.knows }
 
 // heard returns the notifies since the last call.
 func (k *kernel) heard() []string {

@@ -54,16 +54,16 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.checkLease()
 			d.checkGuard()
 			d.revokeBeforeLeaseEnd(&senders)
-			d.dropAgain()
+			d.repeatCacheDrop()
 			d.shortenNames(ctx, &senders)
-			d.watchUse(ctx, &senders)
+			d.startIdlingIfUnused(ctx, &senders)
 			tick.SetIdle(!worked && d.hasNoWork())
 			worked = false
 		}
 
 		tick.setPaused(ctx, d.advanceIdlePhase())
-		d.dropUrgently()
-		d.relieveGuard(&senders)
+		d.dropAfterLeaseLoss()
+		d.dropGuardedAttrs(&senders)
 
 		// The kernel has dropped everything, so the notifies of the lost lease are needless.
 		if d.dropCaches(&senders) {
@@ -71,7 +71,7 @@ func (d *Driver) Run(ctx context.Context) error {
 			quick = nil
 		}
 
-		for _, n := range d.takeDue() {
+		for _, n := range d.takeDueNotifies() {
 			if n.Kind == InvalAttr {
 				quick = append(quick, n)
 			} else {
@@ -118,8 +118,8 @@ func (d *Driver) startSender(fn func(), slots chan struct{}, senders *sync.WaitG
 	})
 }
 
-// takeDue returns the notifies that Run must send.
-func (d *Driver) takeDue() []Notify {
+// takeDueNotifies returns the notifies that Run must send.
+func (d *Driver) takeDueNotifies() []Notify {
 	d.notifyNow() // requests and ticks may have queued notifies as well
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -83,7 +83,7 @@ func TestServeEndsTheErrors(t *testing.T) {
 // A peer that has just joined has no state. It must not show an empty drive as the last known state.
 func TestPeerWithoutStateReadsNothing(t *testing.T) {
 	drive(t, Options{WhenCutOff: Read, CutOffAfter: time.Second, Early: true}, true, func(b *bench) {
-		b.Driver.core = NewInvalidationTracker(me, 0)
+		b.Driver.core = NewCore(me, 0)
 		ch := b.ask(Attr(meta.Root), 0)
 		time.Sleep(1100 * time.Millisecond)
 		if a := b.got(ch); !errors.Is(a.err, fault.CutOff) || a.runs != 0 {

@@ -104,7 +104,7 @@ type pruner struct {
 
 func (p *pruner) UseLongNames(LongTTLDentryGranter) *LongTTLDentryTable { return &p.marks }
 func (p *pruner) Prune(meta.Ino)                                        {}
-func (p *pruner) Shorten(meta.NameChange) bool                          { return !p.locked.Load() }
+func (p *pruner) ShortenName(meta.NameChange) bool                      { return !p.locked.Load() }
 
 // withLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
 func withLongName(t *testing.T, test func(*bench, *pruner, *guard)) {

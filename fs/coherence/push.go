@@ -55,8 +55,8 @@ func (t pushTable) end(ino meta.Ino, p *pagePush) {
 	}
 }
 
-// changed marks the pushes of files whose bytes have changed as stale.
-func (t pushTable) changed(cs []meta.Change) {
+// markChangedStale marks the pushes of files whose bytes have changed as stale.
+func (t pushTable) markChangedStale(cs []meta.Change) {
 	if len(t) == 0 {
 		return
 	}

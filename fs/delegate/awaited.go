@@ -105,14 +105,14 @@ func (m *Manager) appendToJournal(queued *queuedOp) (err error) {
 	return err
 }
 
-// inspectDecided is inspectOp, but first awaits the verdicts on op's inodes. The caller holds mu, which is unlocked
-// during the wait.
-func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes, error) {
+// inspectAfterVerdicts is inspectOp, but first awaits the verdicts on op's inodes. The caller holds mu, which is
+// unlocked during the wait.
+func (m *Manager) inspectAfterVerdicts(ctx context.Context, op meta.Op) (touchedInodes, error) {
 	for {
 		touched, err := m.inspectOp(op)
 		_, fills := m.numberOf(op) // then it comes before the undecided op, which waits for it
 		i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool {
-			return slices.ContainsFunc(touched.inos, u.changes)
+			return slices.ContainsFunc(touched.inos, u.changesInode)
 		})
 		if err != nil || fills || i < 0 {
 			return touched, err
@@ -127,7 +127,7 @@ func (m *Manager) inspectDecided(ctx context.Context, op meta.Op) (touchedInodes
 	}
 }
 
-func (u undecidedOp) changes(ino meta.Ino) bool { return slices.Contains(u.inos, ino) }
+func (u undecidedOp) changesInode(ino meta.Ino) bool { return slices.Contains(u.inos, ino) }
 
 // finishAwaited is called when the caller of an awaited op has stopped waiting, with the given error.
 func (m *Manager) finishAwaited(ctx context.Context, local *localOp, err error) {
@@ -143,10 +143,10 @@ func (m *Manager) finishAwaited(ctx context.Context, local *localOp, err error) 
 	m.invalidateAttrs(ctx, local.op, stale, err == nil)
 }
 
-// failedOn returns the number of the undecided op on ino whose call has failed, or 0. The caller holds mu.
-func (m *Manager) failedOn(ino meta.Ino) uint64 {
+// failedOpOn returns the number of the undecided op on ino whose call has failed, or 0. The caller holds mu.
+func (m *Manager) failedOpOn(ino meta.Ino) uint64 {
 	for _, u := range m.undecided {
-		if u.failed && u.changes(ino) {
+		if u.failed && u.changesInode(ino) {
 			return u.number
 		}
 	}
@@ -166,13 +166,13 @@ func (m *Manager) awaitVerdict(ctx context.Context, n uint64) error {
 	return err
 }
 
-// uncoverAccepted is called before the overlay is laid over r. The state has an undecided op a moment before the sender
-// hears of it, and the writes of earlier ops must not hide a part of it then. The caller holds mu.
-func (m *Manager) uncoverAccepted(r kv.Reader) {
+// dropAcceptedFromOverlay is called before the overlay is laid over r. The state has an undecided op a moment before
+// the sender hears of it, and the writes of earlier ops must not hide a part of it then. The caller holds mu.
+func (m *Manager) dropAcceptedFromOverlay(r kv.Reader) {
 	if len(m.undecided) == 0 || m.overlay.Len() == 0 {
 		return
 	}
-	logged, _, err := loggedOpsTest(r, m.opts.Session)
+	logged, _, err := newIsLoggedFunc(r, m.opts.Session)
 	if err != nil {
 		return // the reader of r meets the same error
 	}

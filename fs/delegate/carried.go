@@ -22,8 +22,8 @@ func (m *Manager) CarriedExtent(id blockstore.ID) *blockstore.Extent {
 	return nil
 }
 
-// offerCarried lets CarriedExtent find the bytes of the commits until end is called.
-func (m *Manager) offerCarried(commits []meta.Commit) (end func()) {
+// exposeCommitBytes lets CarriedExtent find the bytes of the commits until end is called.
+func (m *Manager) exposeCommitBytes(commits []meta.Commit) (end func()) {
 	m.lock()
 	defer m.mu.Unlock()
 	for _, c := range commits {
@@ -40,13 +40,13 @@ func (m *Manager) offerCarried(commits []meta.Commit) (end func()) {
 	}
 }
 
-// OfferStranded lets CarriedExtent find the bytes of the commits in s until end is called.
-func (m *Manager) OfferStranded(s UnsentFileFromEarlierBoot) (end func()) {
+// ExposeUnsentBytes lets CarriedExtent find the bytes of the commits in s until end is called.
+func (m *Manager) ExposeUnsentBytes(s UnsentFileFromEarlierBoot) (end func()) {
 	var commits []meta.Commit
 	for _, change := range s.Changes {
 		if c, is := change.Op.(meta.Commit); is {
 			commits = append(commits, c)
 		}
 	}
-	return m.offerCarried(commits)
+	return m.exposeCommitBytes(commits)
 }

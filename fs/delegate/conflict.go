@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// withRemoved returns the failures of a batch of count ops, and among them the commits that went into a file which
-// others had removed. The log accepts these while the file is in the trash or open.
-func (m *Manager) withRemoved(
+// addRemovedFileFailures returns the failures of a batch of count ops, and among them the commits that went into a file
+// which others had removed. The log accepts these while the file is in the trash or open.
+func (m *Manager) addRemovedFileFailures(
 	failures []meta.BatchFailure, count int, op func(int) meta.Op,
 ) (merged []meta.BatchFailure) {
 	m.lock()
@@ -71,7 +71,7 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 	}
 
 	for ino, commits := range rescue.commits {
-		m.copyOvertaken(ctx, m.Label(ino), commits, wait)
+		m.copyRefusedCommits(ctx, m.Label(ino), commits, wait)
 	}
 
 	for ino, name := range wanted {
@@ -85,7 +85,7 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 // rescueOp carries out a refused op in another place, or notes it for a copy.
 func (k *lateBatchFileRescuer) rescueOp(refusal refusedOp) (err error) {
 	commit, writes := refusal.op.(meta.Commit)
-	if refusal.awaited && !(writes && placeIsGone(refusal.err) && k.isRescued(commit.Ino)) {
+	if refusal.awaited && !(writes && isGoneOrForbidden(refusal.err) && k.isRescued(commit.Ino)) {
 		return nil // the caller is told, unless the file of a commit seems gone
 	}
 
@@ -105,7 +105,7 @@ func (k *lateBatchFileRescuer) rescueOp(refusal refusedOp) (err error) {
 		delete(k.wanted, o.Ino) // the new name may be taken too, so the copy must stay
 	}
 
-	if placeIsGone(refusal.err) && slices.ContainsFunc(meta.Touches(refusal.op).Inos, k.isRescued) {
+	if isGoneOrForbidden(refusal.err) && slices.ContainsFunc(meta.Touches(refusal.op).Inos, k.isRescued) {
 		_, refusal.err = k.apply(refusal.op)
 		err = refusal.err
 	}
@@ -120,8 +120,8 @@ func (k *lateBatchFileRescuer) isRescued(ino meta.Ino) bool {
 	return k.actual[ino].Dir != 0 && !k.manager.isNamelessInLog(ino)
 }
 
-// placeIsGone reports whether an op has failed because others have removed its inode, or closed it to this peer.
-func placeIsGone(err error) bool {
+// isGoneOrForbidden reports whether an op has failed because others have removed its inode, or closed it to this peer.
+func isGoneOrForbidden(err error) bool {
 	kind := fault.KindOf(err)
 	return kind == fault.NotExist || kind == fault.Stale || kind == fault.Permission
 }
@@ -136,7 +136,7 @@ func (k *lateBatchFileRescuer) create(op meta.Create, reason error) (err error) 
 		place.Name, _, err = meta.CreateConflictCopy(op, k.apply)
 	case k.isRescued(op.Dir):
 		_, err = k.apply(op)
-	case placeIsGone(reason):
+	case isGoneOrForbidden(reason):
 		place, _, err = meta.CreateInLostFound(op, k.manager, k.apply)
 	default:
 		return nil

@@ -37,7 +37,7 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 		return err
 	}
 
-	next := m.likelyNext(ino)
+	next := m.likelyNextRecalls(ino)
 	first := min(len(next), endFirstCount)
 
 	// The other mount waits only briefly for an answer, and then repeats its recall. The op must continue meanwhile.
@@ -131,11 +131,11 @@ func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 	return st.DelegatedTo == m.session, err
 }
 
-// likelyNext returns the delegated inodes that the recalling mount will probably look at after ino. For a directory,
-// these are the inodes below it, nearest first. For a file, they are its siblings. If there was another recall a moment
-// ago, the other mount is probably walking through a tree. Then likelyNext adds inodes that were created at about the
-// same time as ino.
-func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
+// likelyNextRecalls returns the delegated inodes that the recalling mount will probably look at after ino. For a
+// directory, these are the inodes below it, nearest first. For a file, they are its siblings. If there was another
+// recall a moment ago, the other mount is probably walking through a tree. Then likelyNextRecalls adds inodes that were
+// created at about the same time as ino.
+func (m *Manager) likelyNextRecalls(ino meta.Ino) []meta.Ino {
 	m.lock()
 	now := m.now()
 	walksTree := m.recalledAt != 0 && now-m.recalledAt < idleAfter
@@ -144,7 +144,7 @@ func (m *Manager) likelyNext(ino meta.Ino) []meta.Ino {
 
 	inos := m.neighbours(ino)
 	if walksTree && len(inos) < meta.ListMax {
-		inos = append(inos, m.nearNumbers(ino)...)
+		inos = append(inos, m.inodesWithNearNumbers(ino)...)
 	}
 	return inos
 }
@@ -197,9 +197,9 @@ func (m *Manager) siblings(ino, dir meta.Ino) (inos []meta.Ino) {
 	return inos
 }
 
-// nearNumbers returns delegated inodes with numbers close to ino, because a copy creates the inodes of a tree one after
-// the other. It leaves out those that were touched a moment ago.
-func (m *Manager) nearNumbers(ino meta.Ino) (inos []meta.Ino) {
+// inodesWithNearNumbers returns delegated inodes with numbers close to ino, because a copy creates the inodes of a tree
+// one after the other. It leaves out those that were touched a moment ago.
+func (m *Manager) inodesWithNearNumbers(ino meta.Ino) (inos []meta.Ino) {
 	m.lock()
 	defer m.mu.Unlock()
 	now := m.now()
@@ -281,9 +281,9 @@ func (m *Manager) endDelegations(ctx context.Context, inos []meta.Ino) error {
 	return err
 }
 
-// makeRoom ends the delegations of the inodes that were not touched for longest, until a quarter of DelegatedMax is
-// free.
-func (m *Manager) makeRoom(ctx context.Context) {
+// endOldestDelegations ends the delegations of the inodes that were not touched for longest, until a quarter of
+// DelegatedMax is free.
+func (m *Manager) endOldestDelegations(ctx context.Context) {
 	for part := range slices.Chunk(m.leastRecentlyUsed(), meta.ListMax-1) {
 		inos := m.claimForEnding(part, true)
 		if len(inos) == 0 {
@@ -297,7 +297,7 @@ func (m *Manager) makeRoom(ctx context.Context) {
 	}
 }
 
-// leastRecentlyUsed returns the inodes whose delegations makeRoom ends.
+// leastRecentlyUsed returns the inodes whose delegations endOldestDelegations ends.
 func (m *Manager) leastRecentlyUsed() []meta.Ino {
 	type lastUse struct {
 		ino    meta.Ino

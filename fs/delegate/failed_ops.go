@@ -10,9 +10,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// loggedOpsTest returns a test for whether r has an op of a journal that has not failed, and the number of its last op
-// there.
-func loggedOpsTest(r kv.Reader, session uint64) (logged func(op uint64) bool, upto uint64, err error) {
+// newIsLoggedFunc returns a test for whether r has an op of a journal that has not failed, and the number of its last
+// op there.
+func newIsLoggedFunc(r kv.Reader, session uint64) (logged func(op uint64) bool, upto uint64, err error) {
 	upto, err = meta.LastAppliedOp(r, session)
 	if err != nil {
 		return nil, 0, err
@@ -74,7 +74,7 @@ func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) er
 
 	if a.manager.opts.Overtaken != nil {
 		for ino, fileCommits := range commits {
-			a.manager.copyOvertaken(ctx, a.manager.Label(ino), fileCommits, true)
+			a.manager.copyRefusedCommits(ctx, a.manager.Label(ino), fileCommits, true)
 		}
 	}
 

@@ -66,7 +66,7 @@ func TestReplayWithoutRoomKeepsItsRecords(t *testing.T) {
 	must(t, next.j.Forget())
 	left, err := next.j.ReadUnsealed(r.log.Session())
 	must(t, err)
-	if files, err := next.m.StrandedIn(left, next.fs); err != nil || len(files) != 1 {
+	if files, err := next.m.UnsentFilesIn(left, next.fs); err != nil || len(files) != 1 {
 		t.Errorf("%d files wait for a rescue: %v", len(files), err)
 	}
 }

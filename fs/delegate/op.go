@@ -66,7 +66,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (
 			return m.proposeUninspected(ctx, op, below) // unlocks
 		}
 
-		touched, err := m.inspectDecided(ctx, op)
+		touched, err := m.inspectAfterVerdicts(ctx, op)
 		if err != nil || !touched.local {
 			return m.proposeThroughLog(ctx, op, touched, err, below) // unlocks
 		}
@@ -84,7 +84,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (
 				return meta.Result{}, err
 			}
 			m.lock()
-			if touched, err = m.inspectDecided(ctx, op); err != nil || !touched.local {
+			if touched, err = m.inspectAfterVerdicts(ctx, op); err != nil || !touched.local {
 				return m.proposeThroughLog(ctx, op, touched, err, below)
 			}
 		}
@@ -171,7 +171,7 @@ func isOvertaken(op meta.Op, err error) bool {
 // forceThroughLog sends op through the log, even if all its inodes are delegated.
 func (m *Manager) forceThroughLog(ctx context.Context, op meta.Op, below submitOpFunc) (meta.Result, error) {
 	m.lock()
-	t, err := m.inspectDecided(ctx, op)
+	t, err := m.inspectAfterVerdicts(ctx, op)
 	t.local = false
 	return m.proposeThroughLog(ctx, op, t, err, below)
 }
@@ -306,7 +306,7 @@ func (m *Manager) isDir(ino meta.Ino) bool {
 // view returns the newest state with the overlay. The caller holds mu.
 func (m *Manager) view() *meta.MaintenanceQueryView {
 	r, index := m.metadata.Newest()
-	m.uncoverAccepted(r)
+	m.dropAcceptedFromOverlay(r)
 	return m.overlay.View(r, index)
 }
 
@@ -418,7 +418,7 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fills bool) {
 	}
 
 	m.bytes += queued.bytes
-	m.fileBytes += committedBy(queued.op)
+	m.fileBytes += committedBytes(queued.op)
 
 	switch o := queued.op.(type) {
 	case meta.Create:

@@ -138,14 +138,14 @@ func (m *Manager) recallAll(ctx context.Context, recalls *recallAttempts, inos [
 	return nil
 }
 
-// recallLostTimeout limits the total time of the recalls in recallLost and recallLostFor. It is long enough for the
-// leader to end the delegations of a dead mount.
+// recallLostTimeout limits the total time of the recalls in recallLostInodes and recallLostForReplay. It is long enough
+// for the leader to end the delegations of a dead mount.
 const recallLostTimeout = 10 * time.Second
 
-// recallLost runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have lost
-// their delegations, too. Another mount may then have taken the inodes, and the log would refuse the ops. So recallLost
-// recalls each inode of the batch that is now delegated to another mount.
-func (m *Manager) recallLost(ctx context.Context, batch []queuedOp) {
+// recallLostInodes runs before a batch is sent. If this mount has lost its lease since it queued the ops, it may have
+// lost their delegations, too. Another mount may then have taken the inodes, and the log would refuse the ops. So
+// recallLostInodes recalls each inode of the batch that is now delegated to another mount.
+func (m *Manager) recallLostInodes(ctx context.Context, batch []queuedOp) {
 	if m.opts.Recall == nil {
 		return
 	}
@@ -168,8 +168,8 @@ func (m *Manager) recallLost(ctx context.Context, batch []queuedOp) {
 	}
 }
 
-// recallLostFor is like recallLost, for ops that are replayed from the journal of an earlier daemon.
-func (m *Manager) recallLostFor(ctx context.Context, ops []meta.Op) {
+// recallLostForReplay is like recallLostInodes, for ops that are replayed from the journal of an earlier daemon.
+func (m *Manager) recallLostForReplay(ctx context.Context, ops []meta.Op) {
 	if m.opts.Recall == nil {
 		return
 	}

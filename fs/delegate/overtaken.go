@@ -56,18 +56,20 @@ func (m *Manager) journalCopy(kind byte, minLevel uint32, body []byte) (done fun
 // OwesCopies reports whether the journal has the bytes of conflict copies that are not made yet.
 func (m *Manager) OwesCopies() bool { return m.owedCopyCount.Load() > 0 }
 
-// copyOvertaken journals the refused commits of one file, and passes them to Options.Overtaken.
-func (m *Manager) copyOvertaken(ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool) {
-	done := m.journalCopy(kindOvertaken, level.Homes, m.encodeOvertaken(file, commits))
-	end := m.offerCarried(commits)
+// copyRefusedCommits journals the refused commits of one file, and passes them to Options.Overtaken.
+func (m *Manager) copyRefusedCommits(
+	ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool,
+) {
+	done := m.journalCopy(kindOvertaken, level.Homes, m.encodeRefusedCommits(file, commits))
+	end := m.exposeCommitBytes(commits)
 	m.opts.Overtaken(ctx, file, commits, wait, func() {
 		end()
 		done()
 	})
 }
 
-// copyOutdated journals a record of an earlier daemon anew, because its copy may take longer than the replay.
-func (m *Manager) copyOutdated(ctx context.Context, files FileReplayer, body []byte, rights bool) {
+// copyConflictingRecord journals a record of an earlier daemon anew, because its copy may take longer than the replay.
+func (m *Manager) copyConflictingRecord(ctx context.Context, files FileReplayer, body []byte, rights bool) {
 	if c, ok := files.(ConflictCopier); ok {
 		done := m.journalCopy(kindOutdated, level.Programs, body)
 		if err := c.CopyRecord(ctx, body, rights, done); err != nil {
@@ -84,7 +86,7 @@ func readOutdated(rec journal.Record) journal.Record {
 	return journal.Record{Kind: writeback.KindChanges, Body: d.Rest()}
 }
 
-func (m *Manager) encodeOvertaken(file meta.LastKnownFileAttrs, commits []meta.Commit) []byte {
+func (m *Manager) encodeRefusedCommits(file meta.LastKnownFileAttrs, commits []meta.Commit) []byte {
 	var ops []meta.Op
 	if m.Level() >= level.Programs {
 		ops = append(ops, meta.Create{Name: file.Name, Type: meta.File, UID: file.UID, GID: file.GID})
@@ -101,7 +103,7 @@ func (m *Manager) encodeOvertaken(file meta.LastKnownFileAttrs, commits []meta.C
 	return b
 }
 
-func readOvertaken(rec journal.Record) (file meta.LastKnownFileAttrs, commits []meta.Commit, err error) {
+func decodeRefusedCommits(rec journal.Record) (file meta.LastKnownFileAttrs, commits []meta.Commit, err error) {
 	d := wire.NewReader(rec.Body)
 	d.Uint()
 	for range d.Count(meta.BatchMax + 1) {
@@ -122,8 +124,8 @@ func readOvertaken(rec journal.Record) (file meta.LastKnownFileAttrs, commits []
 	return file, commits, d.Done()
 }
 
-// owedCopies returns the records of copies that are still needed.
-func owedCopies(left journal.Leftover) (owed []journal.Record) {
+// pendingCopyRecords returns the records of copies that are still needed.
+func pendingCopyRecords(left journal.Leftover) (owed []journal.Record) {
 	number := func(rec journal.Record) uint64 { return wire.NewReader(rec.Body).Uint() }
 	copied := map[uint64]bool{}
 	for _, rec := range left.Records {
@@ -139,13 +141,14 @@ func owedCopies(left journal.Leftover) (owed []journal.Record) {
 
 // redoCopies makes the conflict copies that an earlier daemon has not finished.
 func (m *Manager) redoCopies(ctx context.Context, left journal.Leftover, files FileReplayer) {
-	for _, rec := range owedCopies(left) {
+	for _, rec := range pendingCopyRecords(left) {
 		if rec.Kind == kindOutdated {
-			m.copyOutdated(ctx, files, readOutdated(rec).Body, false) // this mount may have set other rights since
-		} else if file, commits, err := readOvertaken(rec); err != nil {
+			// This mount may have set other rights since.
+			m.copyConflictingRecord(ctx, files, readOutdated(rec).Body, false)
+		} else if file, commits, err := decodeRefusedCommits(rec); err != nil {
 			m.opts.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
 		} else if m.opts.Overtaken != nil && ctx.Err() == nil {
-			m.copyOvertaken(ctx, cmp.Or(file, m.Label(commits[0].Ino)), commits, true)
+			m.copyRefusedCommits(ctx, cmp.Or(file, m.Label(commits[0].Ino)), commits, true)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (m *Manager) Read(
 		m.lock()
 		delegated := m.isDelegatedLocked(obj.Ino())
 		after := m.lastOpOn[obj.Ino()]
-		failed := m.failedOn(obj.Ino())
+		failed := m.failedOpOn(obj.Ino())
 		m.mu.Unlock()
 
 		if !delegated {

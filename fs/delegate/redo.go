@@ -103,7 +103,7 @@ func (m *Manager) redoJournal(
 	left.Records = mergeSlots(left.Records)
 	m.restoreLastKnown(left, files, func(n uint64) bool { return n <= upto })
 	newest := newestRecords(left, files)
-	changed, marked, err := m.changedSince(left, sessions, files)
+	changed, marked, err := m.inodesChangedByOthers(left, sessions, files)
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (m *Manager) redoJournal(
 		switch err := files.Redo(ctx, sessions, rec.Body, changed[ino]); fault.KindOf(err) {
 		case fault.Stale:
 		case fault.Conflict:
-			m.copyOutdated(ctx, files, rec.Body, true)
+			m.copyConflictingRecord(ctx, files, rec.Body, true)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -199,7 +199,7 @@ func (m *Manager) reportRefused(op meta.Op, reason error) {
 	if rename, is := op.(meta.Rename); is && ino == meta.Nothing {
 		ino = rename.Ino
 	}
-	if ino != 0 && (errors.Is(reason, fault.Conflict) || placeIsGone(reason)) {
+	if ino != 0 && (errors.Is(reason, fault.Conflict) || isGoneOrForbidden(reason)) {
 		m.reportTooLate(ino)
 	} else {
 		m.reportNotRedone(ino)
@@ -224,9 +224,9 @@ func (m *Manager) reportNotRedone(ino meta.Ino) {
 // record. A margin is needed because the time of that record is the journal file's mtime, which lags a little.
 const otherChangeAfter = 100 * time.Millisecond
 
-// changedSince returns the inodes of a journal that another mount has changed since. For a journal from before
+// inodesChangedByOthers returns the inodes of a journal that another mount has changed since. For a journal from before
 // level.Homes it must also compare the clocks of the machines. Call it before anything is redone.
-func (m *Manager) changedSince(
+func (m *Manager) inodesChangedByOthers(
 	left journal.Leftover, sessions []uint64, files FileReplayer,
 ) (changed map[meta.Ino]bool, marked bool, err error) {
 	ended := meta.Time(left.Ended.Add(otherChangeAfter).UnixNano())
@@ -423,7 +423,7 @@ func (a *redoBatch) send(ctx context.Context) error {
 	if len(a.batch.Ops) == 0 {
 		return nil
 	}
-	a.manager.recallLostFor(ctx, a.batch.Ops)
+	a.manager.recallLostForReplay(ctx, a.batch.Ops)
 	b := a.batch
 	a.batch.Ops = nil
 	a.bytes = 0
@@ -447,7 +447,7 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 	}
 
 	var refused []refusedOp
-	for _, f := range a.manager.withRemoved(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
+	for _, f := range a.manager.addRemovedFileFailures(failures, len(b.Ops), func(i int) meta.Op { return b.Ops[i] }) {
 		refused = append(refused, a.refusalOf(b.Ops[f.At], f.Err))
 		conditional := meta.AsConditional(b.Ops[f.At])
 		if conditional.IsAwaited() {

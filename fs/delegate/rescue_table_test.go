@@ -182,7 +182,7 @@ func crashAfter(t *testing.T, r *rig, dir string, entries int) <-chan string {
 func rescueUnsealed(t *testing.T, r *rig, session uint64) error {
 	left, err := r.j.ReadUnsealed(session)
 	must(t, err)
-	files, err := r.m.StrandedIn(left, r.fs)
+	files, err := r.m.UnsentFilesIn(left, r.fs)
 	for _, s := range files {
 		err = cmp.Or(err, r.j.RescueOnce(session, s.Key, func() error {
 			_, _, err := r.fs.Rescue(t.Context(), s.Ino, s.Label, s.Changes)

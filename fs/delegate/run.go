@@ -42,7 +42,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	for {
 		if len(m.nearLimit) > 0 { // first, because new files get no delegation while select happens to prefer work
 			<-m.nearLimit
-			m.makeRoom(sendCtx)
+			m.endOldestDelegations(sendCtx)
 		}
 
 		select {
@@ -62,7 +62,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				applied, _ := m.opProgress()
 				rush = stopped && applied < awaited
 				if stopped {
-					m.stoppedAtSlot(rush)
+					m.scheduleSlotRecheck(rush)
 				}
 
 				if err != nil && !warned {
@@ -74,7 +74,7 @@ func (m *Manager) Run(ctx context.Context) error {
 				continue
 			}
 		case <-m.nearLimit:
-			m.makeRoom(sendCtx)
+			m.endOldestDelegations(sendCtx)
 			continue
 		case <-ctx.Done():
 		}
@@ -139,7 +139,7 @@ func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, 
 			return stopped, 0, nil
 		}
 
-		m.recallLost(ctx, batch)
+		m.recallLostInodes(ctx, batch)
 		ops := make([]meta.Op, len(batch))
 		for i := range batch {
 			ops[i] = batch[i].sent
@@ -236,7 +236,9 @@ func (m *Manager) nextBatch(limit int) (batch []queuedOp, stopped bool) {
 // error, and may try again. An error says that ctx or the log has ended.
 func (m *Manager) finishBatch(ctx context.Context, batch []queuedOp, failures []meta.BatchFailure) error {
 	refused := m.refusedOps(batch, failures)
-	late := m.refusedOps(batch, m.withRemoved(failures, len(batch), func(i int) meta.Op { return batch[i].op }))
+	late := m.refusedOps(batch, m.addRemovedFileFailures(failures, len(batch), func(i int) meta.Op {
+		return batch[i].op
+	}))
 	m.rescueRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
 	m.reportUndone(refused)
 
@@ -302,7 +304,7 @@ func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 
 	for _, q := range batch {
 		m.bytes -= q.bytes
-		m.fileBytes -= committedBy(q.op)
+		m.fileBytes -= committedBytes(q.op)
 		for _, k := range q.keys {
 			// A later op that is still queued may have written the key again, and its value must stay in the overlay.
 			if m.lastWriteOf[k] <= last {

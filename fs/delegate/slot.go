@@ -103,9 +103,10 @@ func (m *Manager) waitsForCommit(q queuedOp) bool {
 		m.opts.Now().Sub(q.queuedAt) < slotTimeout
 }
 
-// stoppedAtSlot is called when the sender has stopped at an empty slot. It makes the sender check the slot again soon.
-// If rush is true, a caller waits for ops behind the slot, and stoppedAtSlot also starts the delayed flushes.
-func (m *Manager) stoppedAtSlot(rush bool) {
+// scheduleSlotRecheck is called when the sender has stopped at an empty slot. It makes the sender check the slot again
+// soon. If rush is true, a caller waits for ops behind the slot, and scheduleSlotRecheck also starts the delayed
+// flushes.
+func (m *Manager) scheduleSlotRecheck(rush bool) {
 	if rush {
 		clock.Wake(m.slots.flushWanted)
 	}

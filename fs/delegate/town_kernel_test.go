@@ -69,8 +69,8 @@ func (k *kernel) Has(ino meta.Ino) bool {
 
 func (k *kernel) InvalAttrNow(meta.Ino) bool              { return true }
 func (k *kernel) InvalInode(meta.Ino, int64, int64) error { return nil }
-func (k *kernel) Moved(meta.Ino)                          {}
-func (k *kernel) Remembered() []meta.Ino                  { return nil }
+func (k *kernel) NoteRenamed(meta.Ino)                    {}
+func (k *kernel) KnownInodes() []meta.Ino                 { return nil }
 
 func (k *kernel) InvalEntry(dir meta.Ino, name string) error {
 	k.town.nap(50 * time.Millisecond)

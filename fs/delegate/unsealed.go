@@ -20,8 +20,8 @@ type UnsentFileFromEarlierBoot struct {
 	Changes []writeback.JournaledWriteOrOp // in order
 }
 
-// StrandedIn returns the changes in left that are not known to be committed or revoked.
-func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]UnsentFileFromEarlierBoot, error) {
+// UnsentFilesIn returns the changes in left that are not known to be committed or revoked.
+func (m *Manager) UnsentFilesIn(left journal.Leftover, files FileReplayer) ([]UnsentFileFromEarlierBoot, error) {
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
@@ -29,7 +29,7 @@ func (m *Manager) StrandedIn(left journal.Leftover, files FileReplayer) ([]Unsen
 		return nil, fault.New("rescue", fault.Busy, "there is no state")
 	}
 
-	logged, upto, err := loggedOpsTest(r, left.Session)
+	logged, upto, err := newIsLoggedFunc(r, left.Session)
 	if err != nil || upto == 0 { // 0: the session has ended cleanly, or its rescue is complete
 		return nil, err
 	}
@@ -118,13 +118,13 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stran
 
 // unfinishedCopies returns the conflict copies that were not finished.
 func unfinishedCopies(left journal.Leftover) (stranded []UnsentFileFromEarlierBoot) {
-	for i, rec := range owedCopies(left) {
+	for i, rec := range pendingCopyRecords(left) {
 		s := UnsentFileFromEarlierBoot{Key: len(left.Records) + i}
 		if rec.Kind == kindOutdated {
 			body := readOutdated(rec).Body
 			s.Ino, _, _ = writeback.ReadNumbers(body)
 			s.Changes = []writeback.JournaledWriteOrOp{{Record: body}}
-		} else if lastKnown, commits, err := readOvertaken(rec); err == nil {
+		} else if lastKnown, commits, err := decodeRefusedCommits(rec); err == nil {
 			s.Ino = commits[0].Ino
 			s.Label = lastKnown
 			for _, c := range commits {

@@ -34,14 +34,14 @@ func CountUnsent(
 
 		u.Ops += uint64(len(failedOps))
 		u.Unknown = u.Unknown || left.Gaps || (upto == 0 && len(left.Records) > 0)
-		u.Files += uint64(len(owedCopies(left)))
+		u.Files += uint64(len(pendingCopyRecords(left)))
 
 		last := newestRecords(left, files)
 		for at, rec := range left.Records {
 			if rec.Kind == KindOp {
 				if n, op, err := readOp(rec); err != nil || n > upto {
 					u.Ops++
-					u.Bytes += committedBy(op)
+					u.Bytes += committedBytes(op)
 				}
 			} else if ino, kept := files.FileOf(rec); kept && at >= last[ino] && !skip(rec) {
 				owed[ino] = true
@@ -54,8 +54,8 @@ func CountUnsent(
 	return u, nil
 }
 
-// committedBy returns the number of bytes that op puts into a file.
-func committedBy(op meta.Op) (bytes int64) {
+// committedBytes returns the number of bytes that op puts into a file.
+func committedBytes(op meta.Op) (bytes int64) {
 	c, _ := op.(meta.Commit)
 	for _, e := range c.Extents {
 		bytes += max(0, min(e.End(), c.End)-e.Off)

@@ -70,7 +70,7 @@ func (d BlockPoolAdapter) diskAway(l placement.ExtentLocation) bool {
 func (d BlockPoolAdapter) newRoomWaiter(ctx context.Context, layout placement.Layout, bytes int) *trash.RoomWaiter {
 	loan := blockstore.OverdraftOf(ctx)
 	coming := func() bool {
-		return d.Store.roomIsComing(placement.WithOverdraft(d.View(), loan), layout, int64(bytes))
+		return d.Store.deletionsWillMakeRoom(placement.WithOverdraft(d.View(), loan), layout, int64(bytes))
 	}
 	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
 		Layout: layout, Bytes: bytes, Loan: loan, Coming: coming}

@@ -33,7 +33,7 @@ func (*ForegroundActivityCounter) Reset(uint64) {}
 // Requests returns the count.
 func (f *ForegroundActivityCounter) Requests() uint64 {
 	n := f.changes.Load()
-	for _, kind := range f.Mount.Figures().Kinds {
+	for _, kind := range f.Mount.RequestStats().Kinds {
 		n += kind.Count()
 	}
 	return n

@@ -71,12 +71,14 @@ func (f *ClusterFlusher) Hold(ctx context.Context, fn func() error) (missed []st
 		return nil, err
 	}
 	err = fn()
-	return f.missedAfter(time.Since(began), peers, missed), err
+	return f.missedPeerNames(time.Since(began), peers, missed), err
 }
 
-// missedAfter returns the names of the peers that may not have held for the duration held. Each peer stretches
+// missedPeerNames returns the names of the peers that may not have held for the duration held. Each peer stretches
 // holdTimeout by its own measure, so only the plain limit is certain.
-func (f *ClusterFlusher) missedAfter(held time.Duration, peers []cluster.PeerID, unflushed []string) (missed []string) {
+func (f *ClusterFlusher) missedPeerNames(
+	held time.Duration, peers []cluster.PeerID, unflushed []string,
+) (missed []string) {
 	if held < holdTimeout {
 		return unflushed
 	}

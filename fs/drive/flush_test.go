@@ -12,10 +12,11 @@ func TestAHoldThatHasRunOutMissesAllPeers(t *testing.T) {
 	f := &ClusterFlusher{Roster: &roster.Roster{}}
 	peers := []cluster.PeerID{{1}, {2}}
 	names := []string{peers[0].Short(), peers[1].Short()}
-	if got := f.missedAfter(holdTimeout-1, peers, names[1:]); !slices.Equal(got, names[1:]) {
+	if got := f.missedPeerNames(holdTimeout-1, peers, names[1:]); !slices.Equal(got, names[1:]) {
 		t.Errorf("in time: %q", got)
 	}
-	if got := f.missedAfter(holdTimeout, peers, names[1:]); !slices.Equal(got, slices.Sorted(slices.Values(names))) {
+	if got := f.missedPeerNames(holdTimeout, peers, names[1:]); !slices.Equal(got,
+		slices.Sorted(slices.Values(names))) {
 		t.Errorf("too late: %q", got)
 	}
 }

@@ -21,9 +21,9 @@ type OSMountFrontend interface {
 	Run(ctx context.Context) error        // until ctx ends or somebody unmounts it
 	Unmount() error                       // ends Run
 	CanExpire() bool                      // ExpireNames works
-	NestedLately() bool                   // another file system builds on the drive, see coherence.SubmountAwareKernel
+	HadNestedMounts() bool                // another file system builds on the drive, see coherence.SubmountAwareKernel
 	Guard() coherence.LeaseExpiryWatchdog // nil: there is none
-	Figures() driver.Stats                // what programs have asked
+	RequestStats() driver.Stats           // what programs have asked
 }
 
 // changeNotifier is an OSMountFrontend that tells programs about the changes of other mounts.

@@ -39,7 +39,7 @@ func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog
 // connectFront gives the mount its file system.
 func (d *Mount) connectFront(context.Context) (OSMountFrontend, error) {
 	s := d.Early.server.(*fuse.Server)
-	s.Use(d.FS)
+	s.SetFS(d.FS)
 	s.UseEvents(d.echoes)
 	return s, nil
 }

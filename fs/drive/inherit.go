@@ -41,7 +41,7 @@ func (g *StartupWriteGate) ledger() *ledger.Ledger {
 // abandonMount ends the inherited mount. The daemon must end with the result.
 func (d *Mount) abandonMount(why string) error {
 	d.Log.Error("the mount of the last daemon ends; programs that were using it get errors", "why", why)
-	d.Early.ledger().Void()
+	d.Early.ledger().Invalidate()
 	d.awaitsSuccessor.Store(true)
 	return recovery.ErrRestart
 }

@@ -61,7 +61,7 @@ func (l *LeaderDuties) expiredDelegations() (expired []uint64, files []meta.EndD
 	lost := slices.DeleteFunc(l.leaselessSessions(sessions), func(id uint64) bool {
 		return !slices.Contains(holders, id)
 	})
-	begun, expired := l.noteLapses(lost)
+	begun, expired := l.trackLeaseLapses(lost)
 	for _, id := range begun {
 		inos, err := v.DelegatedUntilClose(id, meta.ListMax)
 		if err != nil {
@@ -80,8 +80,9 @@ func (l *LeaderDuties) expiredDelegations() (expired []uint64, files []meta.EndD
 	return expired, files, nil
 }
 
-// noteLapses takes the sessions without a lease. It returns those whose grace begins, and those whose grace is over.
-func (l *LeaderDuties) noteLapses(lost []uint64) (begun, expired []uint64) {
+// trackLeaseLapses takes the sessions without a lease. It returns those whose grace begins, and those whose grace is
+// over.
+func (l *LeaderDuties) trackLeaseLapses(lost []uint64) (begun, expired []uint64) {
 	now := time.Now()
 	silent := l.Stretch(silentGrace)
 	alive := l.Stretch(aliveGrace)

@@ -80,7 +80,7 @@ func (l *LogReplicaWaiter) await(
 
 	// A commit proves that some majority has the entry. If each majority is enough, no peer has to be asked.
 	if enough(have) ||
-		(!status.Joint && len(status.Voters)%2 == 1 && everyMajority(status.Self, status.Voters, enough)) {
+		(!status.Joint && len(status.Voters)%2 == 1 && everyMajoritySuffices(status.Self, status.Voters, enough)) {
 		return true, nil
 	}
 

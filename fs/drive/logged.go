@@ -74,16 +74,16 @@ func (wvlp WriteViaLogPolicy) logMeetsLayout(w placement.Layout) (meets, awaited
 		return false, false
 	}
 
-	if majoritiesMeet(placement.RedundancyCheckerFor(members), w.Goal(), s.Self, s.Voters) {
+	if majoritiesMeetGoal(placement.RedundancyCheckerFor(members), w.Goal(), s.Self, s.Voters) {
 		return true, false
 	}
 	sole := len(s.Voters) == 1 && wvlp.Store.Machine.Level() >= level.Programs
-	return sole && secondLogMeets(members, w, s.Voters[0]), true
+	return sole && twoLogsMeetLayout(members, w, s.Voters[0]), true
 }
 
-// secondLogMeets reports whether an fsync awaits a second log beside that of the only voter, and the two meet the
+// twoLogsMeetLayout reports whether an fsync awaits a second log beside that of the only voter, and the two meet the
 // layout w. Any other mount may call that fsync, and any storing peer may answer first.
-func secondLogMeets(members cluster.View, w placement.Layout, voter cluster.PeerID) bool {
+func twoLogsMeetLayout(members cluster.View, w placement.Layout, voter cluster.PeerID) bool {
 	j := placement.RedundancyCheckerFor(members)
 	return j.Counts(voter) && j.MemberCount() > 1 && j.TargetCopies(w) == 2 &&
 		!slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
@@ -91,15 +91,15 @@ func secondLogMeets(members cluster.View, w placement.Layout, voter cluster.Peer
 		})
 }
 
-// majoritiesMeet reports whether every majority of the voters, together with self, meets a goal.
-func majoritiesMeet(
+// majoritiesMeetGoal reports whether every majority of the voters, together with self, meets a goal.
+func majoritiesMeetGoal(
 	j *placement.RedundancyChecker, g placement.RedundancyGoal, self cluster.PeerID, voters []cluster.PeerID,
 ) bool {
-	return everyMajority(self, voters, func(have []cluster.PeerID) bool { return j.Verdict(g, have).Safe() })
+	return everyMajoritySuffices(self, voters, func(have []cluster.PeerID) bool { return j.Verdict(g, have).Safe() })
 }
 
-// everyMajority reports whether every majority of the voters, together with self, is enough.
-func everyMajority(self cluster.PeerID, voters []cluster.PeerID, enough func([]cluster.PeerID) bool) bool {
+// everyMajoritySuffices reports whether every majority of the voters, together with self, is enough.
+func everyMajoritySuffices(self cluster.PeerID, voters []cluster.PeerID, enough func([]cluster.PeerID) bool) bool {
 	if len(voters) == 0 || len(voters) > 8 { // more than five exist only while voters are exchanged
 		return false
 	}

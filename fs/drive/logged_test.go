@@ -34,7 +34,7 @@ func TestTheLogMeetsALayout(t *testing.T) {
 			ids = append(ids, cluster.PeerID{byte(i + 1)})
 			members = append(members, cluster.Member{ID: ids[i], Zone: c.zones[i : i+1], Host: c.hosts[i : i+1]})
 		}
-		if got := majoritiesMeet(placement.NewRedundancyChecker(members), c.goal, ids[c.self],
+		if got := majoritiesMeetGoal(placement.NewRedundancyChecker(members), c.goal, ids[c.self],
 			ids[:c.voters]); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
@@ -61,7 +61,7 @@ func TestASecondLogMeetsALayout(t *testing.T) {
 		}
 		voter := peers[0].ID
 		w := placement.Layout{Copies: c.copies}
-		if got := secondLogMeets(cluster.NewView(voter, 1, peers), w, voter); got != c.want {
+		if got := twoLogsMeetLayout(cluster.NewView(voter, 1, peers), w, voter); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

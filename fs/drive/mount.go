@@ -112,7 +112,7 @@ type Config struct {
 func (d *Mount) watchMounts() {
 	s := d.front()
 	if s != nil && s.CanExpire() && !d.Driver.IsIdle() {
-		d.Driver.SetCanExpire(!s.NestedLately())
+		d.Driver.SetCanExpire(!s.HadNestedMounts())
 	}
 }
 
@@ -136,11 +136,11 @@ func (d *Mount) openFiles() []meta.Ino {
 	return d.FS.OpenInodes()
 }
 
-// Figures tells what programs have asked of this mount.
-func (d *Mount) Figures() mount.Stats {
+// RequestStats tells what programs have asked of this mount.
+func (d *Mount) RequestStats() mount.Stats {
 	s := d.front()
 	if s == nil {
 		return mount.Stats{}
 	}
-	return s.Figures()
+	return s.RequestStats()
 }

@@ -36,7 +36,7 @@ type hiddenFileLister interface {
 
 var _ hiddenFileLister = (*fuse.Server)(nil)
 
-// HiddenFiles is mount.CoveredDir.Problem for the files that programs wrote below the mount.
+// HiddenFiles is mount.CoveredDir.HiddenFilesProblem for the files that programs wrote below the mount.
 func (d *Mount) HiddenFiles() (problem string, names []string) {
 	c, ok := d.front().(hiddenFileLister)
 	if !ok {

@@ -61,7 +61,7 @@ func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 	}
 
 	d.Journal, d.unreplayed, err = journal.Open(deps.Data.PartPath("journal"), deps.Store.Session.ID.Load(),
-		journal.Options{Cipher: deps.Data.Cipher, Disabling: deps.Early.ledger().Void})
+		journal.Options{Cipher: deps.Data.Cipher, Disabling: deps.Early.ledger().Invalidate})
 	if err != nil {
 		return nil, err
 	}

@@ -47,13 +47,13 @@ func (d *Mount) rescueSession(ctx context.Context, session uint64) error {
 		return err
 	}
 
-	files, err := d.Delegations.StrandedIn(leftover, d.FS)
+	files, err := d.Delegations.UnsentFilesIn(leftover, d.FS)
 	for _, s := range files { // after an error, another file may still fit
 		if err := cmp.Or(ctx.Err(), d.FS.Writable()); err != nil {
 			return err
 		}
 		err = cmp.Or(err, d.Journal.RescueOnce(session, s.Key, func() error {
-			defer d.Delegations.OfferStranded(s)()
+			defer d.Delegations.ExposeUnsentBytes(s)()
 			copyIno, partial, err := d.FS.Rescue(ctx, s.Ino, s.Label, s.Changes)
 			if err == nil && copyIno != 0 {
 				text := afterPowerCut + "its bytes are kept under another name, which dfsctl events shows there"

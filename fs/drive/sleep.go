@@ -41,7 +41,7 @@ type blockedRequestAborter interface {
 type SuspendHandler struct {
 	Mounted *Mount
 
-	stop   context.CancelFunc // ends endWaits; nil before the first Sleep
+	stop   context.CancelFunc // ends abortBlockedRequests; nil before the first Sleep
 	ending sync.WaitGroup
 }
 
@@ -65,7 +65,7 @@ func (s *SuspendHandler) Sleep(ctx context.Context) {
 	quiet := make(chan struct{})
 	if e, ok := front.(blockedRequestAborter); ok {
 		ctx, s.stop = context.WithTimeout(ctx, suspend.SleepTimeout)
-		s.ending.Go(func() { d.endWaits(ctx, e, flushed, sync.OnceFunc(func() { close(quiet) })) })
+		s.ending.Go(func() { d.abortBlockedRequests(ctx, e, flushed, sync.OnceFunc(func() { close(quiet) })) })
 	} else {
 		close(quiet)
 	}
@@ -130,9 +130,12 @@ func (s *MetaStore) setNoWriters(ctx context.Context, on bool) error {
 	return statelog.CutOffCause(ctx, err)
 }
 
-// endWaits ends waiting requests until ctx ends or the machine has slept. Programs run again before logind says so, and
-// must then wait for the network as usual. endWaits calls ready when the machine may be suspended.
-func (d *Mount) endWaits(ctx context.Context, front blockedRequestAborter, flushed <-chan struct{}, ready func()) {
+// abortBlockedRequests ends waiting requests until ctx ends or the machine has slept. Programs run again before logind
+// says so, and must then wait for the network as usual. abortBlockedRequests calls ready when the machine may be
+// suspended.
+func (d *Mount) abortBlockedRequests(
+	ctx context.Context, front blockedRequestAborter, flushed <-chan struct{}, ready func(),
+) {
 	defer ready()
 	defer d.Driver.SkipLeaseWait(0)
 	began := time.Now()

@@ -34,8 +34,8 @@ func (s *MetaStore) shownSpace(ctx context.Context, members cluster.View, w plac
 	return placement.SpaceOf(s.TrashSize.UpToDate(ctx, v).AsFree(members, v), w)
 }
 
-// roomIsComing reports whether deletions are under way, after which the members have room for a write.
-func (s *MetaStore) roomIsComing(members cluster.View, w placement.Layout, bytes int64) bool {
+// deletionsWillMakeRoom reports whether deletions are under way, after which the members have room for a write.
+func (s *MetaStore) deletionsWillMakeRoom(members cluster.View, w placement.Layout, bytes int64) bool {
 	v := s.FullView(0)
 	defer v.Close()
 	members, freeing := s.Forecast.Members(members, v)

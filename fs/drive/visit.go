@@ -40,7 +40,7 @@ func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS
 	opts.CutOff = func() error { return context.Cause(ctx) }
 	files := vfs.New(v, &d.Blocks.BlockPoolAdapter, v, opts)
 	running.Go(func() { end(files.Run(ctx)) })
-	running.Go(func() { end(d.watchVisit(ctx, opts.Session)) })
+	running.Go(func() { end(d.watchTempFS(ctx, opts.Session)) })
 
 	err := d.Store.CatchUp(ctx)
 	if err == nil {
@@ -54,8 +54,8 @@ func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS
 
 var errVisitOver = fault.New("visit", fault.Closed, "")
 
-// watchVisit returns when ctx ends, or with the reason why a visit cannot go on.
-func (d *Mount) watchVisit(ctx context.Context, session uint64) error {
+// watchTempFS returns when ctx ends, or with the reason why a visit cannot go on.
+func (d *Mount) watchTempFS(ctx context.Context, session uint64) error {
 	leaderSeen := clock.Boot()
 	for clock.Sleep(ctx, visitPoll) {
 		leader := d.Store.Group.Status().Leader

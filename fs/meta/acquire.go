@@ -27,7 +27,7 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 	if a.proposal.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}
-	marks, err := a.usesReplayMarks()
+	marks, err := a.tracksLastChangers()
 	if err != nil {
 		return err
 	}

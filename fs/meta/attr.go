@@ -27,7 +27,7 @@ func (a *opApplier) setAttr(op SetAttr) error {
 func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 	// Attributes that only follow from a write do not make the session the inode's setter.
 	if op.Mask&^writeAttrsMask != 0 {
-		if err := a.markSetter(n, op.Mask&SetRights != 0); err != nil {
+		if err := a.recordAttrSetter(n, op.Mask&SetRights != 0); err != nil {
 			return err
 		}
 	}
@@ -190,7 +190,7 @@ func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
 	n.DataGen = a.proposal.Index
 	n.Writer = a.proposal.Session
 	a.setDataTime(n, at)
-	n.replay.changedBy(a.proposal.Session)
+	n.replay.noteChangeBy(a.proposal.Session)
 	n.Aside.forgetFormerName()
 }
 

@@ -33,10 +33,10 @@ const (
 	roughMark  DirCursor = 1 << 63
 )
 
-func (l backlink) isRough() bool { return l.cursor&roughMark != 0 }
+func (l backlink) isTruncated() bool { return l.cursor&roughMark != 0 }
 
-// toRough returns the rough form of l, or l if its cursor does not fit.
-func (l backlink) toRough() backlink {
+// truncated returns the rough form of l, or l if its cursor does not fit.
+func (l backlink) truncated() backlink {
 	if l.cursor>>roughShift <= math.MaxUint16 {
 		l.cursor = l.cursor>>roughShift<<roughShift | roughMark
 	}
@@ -49,7 +49,7 @@ func (l backlink) appendDir(b []byte) []byte {
 }
 
 func (l backlink) appendCursor(b []byte) []byte {
-	if l.isRough() {
+	if l.isTruncated() {
 		return binary.BigEndian.AppendUint16(b, uint16(l.cursor>>roughShift))
 	}
 	return appendUint64(b, uint64(l.cursor))
@@ -62,7 +62,7 @@ func (l *backlink) readDir(d *wire.Reader) {
 }
 
 func (l *backlink) readCursor(d *wire.Reader) {
-	if l.isRough() {
+	if l.isTruncated() {
 		l.cursor |= DirCursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
 	} else {
 		l.cursor = DirCursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
@@ -73,7 +73,7 @@ func (l *backlink) readCursor(d *wire.Reader) {
 // because further names may be in the range of a rough one.
 func (l backlink) findDentry(r stateReader, ino Ino, known []backlink) (found storedDentry, err error) {
 	key := dentKey(l.dir, l.cursor&^roughMark)
-	if !l.isRough() {
+	if !l.isTruncated() {
 		b, _, err := r.Get(key)
 		if err == nil {
 			found, err = decodeDent(l.cursor, b)
@@ -144,7 +144,7 @@ func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 		return a.tx.Set(backlinkKey(n.Ino, l), nil)
 	}
 	if n.Type != Dir && n.Nlink == 1 { // so each other name will have a key, and cannot be taken for this one
-		l = l.toRough()
+		l = l.truncated()
 	}
 	n.backlink = l
 	n.dirty = true
@@ -153,13 +153,13 @@ func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 
 // dropBacklink removes the backlink of a name of n, if it has one. n.Nlink must still count that name.
 func (a *opApplier) dropBacklink(n *loadedInode, l backlink) error {
-	if n.backlink != l && !(n.backlink.isRough() && n.Nlink == 1) {
+	if n.backlink != l && !(n.backlink.isTruncated() && n.Nlink == 1) {
 		switch _, found, err := a.tx.Get(backlinkKey(n.Ino, l)); {
 		case err != nil:
 			return err
 		case found:
 			return a.tx.Delete(backlinkKey(n.Ino, l))
-		case n.backlink != l.toRough():
+		case n.backlink != l.truncated():
 			return nil
 		}
 	}

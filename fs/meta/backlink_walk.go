@@ -74,7 +74,7 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 		}
 
 		l := backlink{Ino(uint64At(k, 2)), DirCursor(uint64At(k, 10))}
-		if n == nil || n.backlink == l || n.backlink == l.toRough() {
+		if n == nil || n.backlink == l || n.backlink == l.truncated() {
 			continue
 		}
 

@@ -156,17 +156,17 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		Events: make([]FileChangeEvent, 0, len(b.Ops)),
 	}
 
-	if tx, err = prefetchInodes(tx, b.subjects()); err != nil {
+	if tx, err = prefetchInodes(tx, b.namedInodes()); err != nil {
 		return nil, nil, err
 	}
 	a := newOpApplier(tx, c)
 	writes := &opWriteBuffer{below: tx}
-	snapshots, err := readEra(tx) // no op of a batch changes it
+	snapshots, err := readSnapshotInfo(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
 	}
 
-	marks, err := a.usesReplayMarks()
+	marks, err := a.tracksLastChangers()
 	if err != nil {
 		return nil, nil, err
 	}

@@ -121,7 +121,7 @@ func (c *RedundancySummaryCache) isSafetyUnchanged(v *MaintenanceQueryView) (boo
 		return known, nil
 	}
 
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	return err == nil && !slices.ContainsFunc(keys, func(k string) bool {
 		goal, peers := splitBucketKey([]byte(k))
 		verdict := j.Verdict(goal, peers)

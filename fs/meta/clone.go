@@ -32,7 +32,7 @@ type CloneRange struct {
 const CloneMax = DropMax
 
 func (a *opApplier) clone(op CloneRange) error {
-	src, err := a.requireSource(op.Src)
+	src, err := a.requireReadOnlyInode(op.Src)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (a *opApplier) clone(op CloneRange) error {
 		return err
 	}
 
-	if err := a.retireClone(src, dst, copies, replaced); err != nil {
+	if err := a.freeReplacedByClone(src, dst, copies, replaced); err != nil {
 		return err
 	}
 	if err := a.settleLossIf(op.DstOff == 0 && op.N >= dst.Size, dst); err != nil {
@@ -218,9 +218,9 @@ func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, err
 	return a.removeRange(n, truncations, under, from, to)
 }
 
-// retireClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is
+// freeReplacedByClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is
 // unsynced, too, and the replaced pieces wait.
-func (a *opApplier) retireClone(src, dst *loadedInode, copies []storedFileExtent, replaced []FreedSpan) error {
+func (a *opApplier) freeReplacedByClone(src, dst *loadedInode, copies []storedFileExtent, replaced []FreedSpan) error {
 	var peers []cluster.PeerID
 	for _, rec := range copies {
 		for _, p := range rec.Location.Peers {

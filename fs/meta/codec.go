@@ -130,19 +130,19 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case field == fieldTree:
 			n.Tree = Ino(d.Uint())
 		case field == fieldTrash:
-			n.trash = readTrashMarks(d)
+			n.trash = readTrashFields(d)
 		case field == fieldReplay:
-			n.replay = readReplayMarks(d)
+			n.replay = readLastChangers(d)
 		case field == fieldLineage:
 			n.lineage = readLineage(d)
 		case field == fieldLoss:
-			n.Loss = readEndLoss(d)
+			n.Loss = readTailLossStamp(d)
 		case field == fieldShared:
 			n.Shared = Ino(d.Uint())
 		case field == fieldSaves:
-			n.saves = readSaveMarks(d)
+			n.saves = readSaveTracking(d)
 		case field == fieldAside:
-			n.Aside = readAside(d)
+			n.Aside = readRenameHistory(d)
 		case field == fieldDataTime:
 			n.DataTime = n.Ctime + Time(d.Int())
 		default:

@@ -293,23 +293,23 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 
 	n.Tree = Ino(getUint(hasTree, 0))
 	if fieldSet&hasTrash != 0 {
-		n.trash = readTrashMarks(d)
+		n.trash = readTrashFields(d)
 	}
 	if fieldSet&hasReplay != 0 {
-		n.replay = readReplayMarks(d)
+		n.replay = readLastChangers(d)
 	}
 	if fieldSet&hasLineage != 0 {
 		n.lineage = readLineage(d)
 	}
 	if fieldSet&hasLoss != 0 {
-		n.Loss = readEndLoss(d)
+		n.Loss = readTailLossStamp(d)
 	}
 	n.Shared = Ino(getUint(hasShared, 0))
 	if fieldSet&hasSaves != 0 {
-		n.saves = readSaveMarks(d)
+		n.saves = readSaveTracking(d)
 	}
 	if fieldSet&hasAside != 0 {
-		n.Aside = readAside(d)
+		n.Aside = readRenameHistory(d)
 	}
 	n.DataTime = n.impliedDataTime(format)
 	if fieldSet&hasDataTime != 0 {

@@ -33,10 +33,10 @@ func (a *opApplier) commit(op Commit) error {
 		return err
 	}
 
-	if err := a.keepLogged(op); err != nil {
+	if err := a.storeLoggedExtent(op); err != nil {
 		return err
 	}
-	if err := a.extendEnd(n, op); err != nil {
+	if err := a.extendUnsyncedEnd(n, op); err != nil {
 		return err
 	}
 
@@ -44,7 +44,7 @@ func (a *opApplier) commit(op Commit) error {
 	if err != nil {
 		return err
 	}
-	if err := a.retireReplaced(n, op, withoutReused(replaced, op.Extents)); err != nil {
+	if err := a.freeReplacedWhenSynced(n, op, withoutReused(replaced, op.Extents)); err != nil {
 		return err
 	}
 
@@ -71,7 +71,7 @@ func (a *opApplier) commit(op Commit) error {
 		}
 	}
 
-	a.markRecord(n, op)
+	a.noteJournalRecord(n, op)
 
 	// Another session may have the delegation by now, and keeps it.
 	if op.EndDelegation && n.DelegatedTo != 0 && n.DelegatedTo == a.proposal.Session {
@@ -303,11 +303,11 @@ func (a *opApplier) firstOverlapping(
 	return list, more, err
 }
 
-// retireReplaced frees the pieces that a commit replaced, if the new bytes are synced. Otherwise a power cut could
-// still lose the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes an op
-// (MarkCommitsDurable) that frees the old pieces. A commit whose bytes are all in the inode counts as synced, because
-// the log has these bytes on disk.
-func (a *opApplier) retireReplaced(n *loadedInode, op Commit, replaced []FreedSpan) error {
+// freeReplacedWhenSynced frees the pieces that a commit replaced, if the new bytes are synced. Otherwise a power cut
+// could still lose the new bytes, so the old pieces are kept. The leader later makes the peers sync, and then proposes
+// an op (MarkCommitsDurable) that frees the old pieces. A commit whose bytes are all in the inode counts as synced,
+// because the log has these bytes on disk.
+func (a *opApplier) freeReplacedWhenSynced(n *loadedInode, op Commit, replaced []FreedSpan) error {
 	if _, placed := splitInline(op.Extents); op.Synced || len(placed) == 0 {
 		return a.freeAllBlocks(replaced)
 	}

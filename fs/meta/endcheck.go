@@ -28,11 +28,11 @@ type PowerCutTailCheck struct {
 
 // covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces.
 func (c PowerCutTailCheck) covers(in Ino, rec storedFileExtent) bool {
-	return (in.IsShadow() || !c.fsynced) && c.spans(rec) && rec.bornAfter >= c.born &&
+	return (in.IsShadow() || !c.fsynced) && c.isInRange(rec) && rec.bornAfter >= c.born &&
 		bytes.Compare(rec.Span.Extent[:], c.newest[:]) <= 0
 }
 
-func (c PowerCutTailCheck) spans(rec storedFileExtent) bool {
+func (c PowerCutTailCheck) isInRange(rec storedFileExtent) bool {
 	return c.from <= rec.Off && rec.Off < c.to && rec.Inline == "" && !rec.striped() && !rec.isFarOnly()
 }
 
@@ -47,7 +47,7 @@ func (c PowerCutTailCheck) append(b []byte) []byte {
 	return append(appendPeers(wire.AppendBool(b, c.fsynced), c.Waiting), c.newest[:]...)
 }
 
-func readEndCheck(d *wire.Reader) PowerCutTailCheck {
+func readTailCheck(d *wire.Reader) PowerCutTailCheck {
 	c := PowerCutTailCheck{DataGen: d.Uint(), Writer: d.Uint(), born: d.Uint(), Lost: d.Int(), from: d.Int(),
 		to:      d.Int(),
 		fsynced: d.Bool(), Waiting: readPeers(d, peersMax)}
@@ -61,23 +61,23 @@ type PowerCutTailChecks []PowerCutTailCheck
 // endChecksMax limits the checks of a file. It is part of the format.
 const endChecksMax = 16
 
-func endChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
+func tailChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
 
-func getEndChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
-	b, found, err := r.Get(endChecksKey(ino))
+func getTailChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
+	b, found, err := r.Get(tailChecksKey(ino))
 	if err != nil || !found {
 		return nil, err
 	}
 
 	members, err := readMembers(r)
 	if err == nil {
-		members, err = withDead(r, members)
+		members, err = withDeadPeers(r, members)
 	}
 
 	d := wire.NewReader(b)
 	checks := make(PowerCutTailChecks, d.Count(endChecksMax))
 	for i := range checks {
-		c := readEndCheck(d)
+		c := readTailCheck(d)
 		// A removed peer will never report, so the check does not wait for it.
 		c.Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
 		checks[i] = c
@@ -85,18 +85,18 @@ func getEndChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
 	return checks, cmp.Or(err, wrapCorrupt("check of an end", d.Done()))
 }
 
-// putEndChecks stores the checks that wait for a peer.
-func (a *opApplier) putEndChecks(ino Ino, checks PowerCutTailChecks) error {
+// putTailChecks stores the checks that wait for a peer.
+func (a *opApplier) putTailChecks(ino Ino, checks PowerCutTailChecks) error {
 	if checks = slices.DeleteFunc(checks, func(c PowerCutTailCheck) bool {
 		return len(c.Waiting) == 0
 	}); len(checks) == 0 {
-		return a.tx.Delete(endChecksKey(ino))
+		return a.tx.Delete(tailChecksKey(ino))
 	}
 	b := wire.AppendUint(nil, uint64(len(checks)))
 	for _, c := range checks {
 		b = c.append(b)
 	}
-	return a.tx.Set(endChecksKey(ino), b)
+	return a.tx.Set(tailChecksKey(ino), b)
 }
 
 // byDataGen returns the check with the given DataGen, or nil.
@@ -126,7 +126,7 @@ func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTai
 
 	w := newSnapshotAwareReader(r)
 	err = w.eachLiveRecord(n, c.from, c.to, func(rec extentRecordWithOwner) bool {
-		if id := rec.Span.Extent; c.spans(rec.storedFileExtent) {
+		if id := rec.Span.Extent; c.isInRange(rec.storedFileExtent) {
 			c.born = min(c.born, rec.bornAfter)
 			if bytes.Compare(id[:], c.newest[:]) > 0 {
 				c.newest = id
@@ -137,25 +137,25 @@ func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTai
 	return c, err
 }
 
-// EndChecks returns the checks of a file, which may be gone.
-func (v *MaintenanceQueryView) EndChecks(ino Ino) (PowerCutTailChecks, error) {
-	return getEndChecks(v.r, ino)
+// TailChecks returns the checks of a file, which may be gone.
+func (v *MaintenanceQueryView) TailChecks(ino Ino) (PowerCutTailChecks, error) {
+	return getTailChecks(v.r, ino)
 }
 
-// NextEndCheck returns the check that a ReportMissingFileTail would add to those of a file.
-func (v *MaintenanceQueryView) NextEndCheck(st Inode, checks PowerCutTailChecks) (PowerCutTailCheck, error) {
+// NextTailCheck returns the check that a ReportMissingFileTail would add to those of a file.
+func (v *MaintenanceQueryView) NextTailCheck(st Inode, checks PowerCutTailChecks) (PowerCutTailCheck, error) {
 	return checks.nextCheck(v.r, &st)
 }
 
-// isCheckingEnd reports whether the peers are checking an end of st that no fsync has covered.
-func (v *MaintenanceQueryView) isCheckingEnd(st Inode) (bool, error) {
-	checks, err := getEndChecks(v.r, st.Ino)
+// isCheckingTail reports whether the peers are checking an end of st that no fsync has covered.
+func (v *MaintenanceQueryView) isCheckingTail(st Inode) (bool, error) {
+	checks, err := getTailChecks(v.r, st.Ino)
 	return slices.ContainsFunc(checks, func(c PowerCutTailCheck) bool { return !c.fsynced && c.from < st.Size }), err
 }
 
-// CheckedEnds returns, in order, up to limit inodes after the given one that have a PowerCutTailCheck.
-func (v *MaintenanceQueryView) CheckedEnds(after Ino, limit int) ([]Ino, error) {
-	return v.scanInos(keyPrefix('U'), endChecksKey(after+1), 2, limit)
+// FilesWithTailChecks returns, in order, up to limit inodes after the given one that have a PowerCutTailCheck.
+func (v *MaintenanceQueryView) FilesWithTailChecks(after Ino, limit int) ([]Ino, error) {
+	return v.scanInos(keyPrefix('U'), tailChecksKey(after+1), 2, limit)
 }
 
 // CheckedPieces returns the pieces of a check that a file and its shadows still have. more says that a truncation has

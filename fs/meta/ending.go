@@ -66,8 +66,8 @@ func (n *Inode) IsNewTmpfile() bool {
 	return n.Type == File && n.Nlink == 0 && n.Parent != 0 && n.DelegatedTo != 0
 }
 
-// reap drops as many orphans as one op may.
-func (a *opApplier) reap(op ReapOrphans) (r Result, err error) {
+// reapOrphans drops as many orphans as one op may.
+func (a *opApplier) reapOrphans(op ReapOrphans) (r Result, err error) {
 	budget, err := a.history.dropLimit()
 	if err != nil {
 		return Result{}, err
@@ -171,7 +171,7 @@ func (a *opApplier) membersChanged(members []cluster.Member) error {
 		}
 	}
 
-	if err := a.setDead(sortPeers(dead)); err != nil {
+	if err := a.setDeadPeers(sortPeers(dead)); err != nil {
 		return err
 	}
 
@@ -184,8 +184,8 @@ func (a *opApplier) membersChanged(members []cluster.Member) error {
 	return a.dropFreedOfNonMembers()
 }
 
-// setDead records the peers that are away for long or are being drained. Most states have no such key.
-func (a *opApplier) setDead(ids []cluster.PeerID) error {
+// setDeadPeers records the peers that are away for long or are being drained. Most states have no such key.
+func (a *opApplier) setDeadPeers(ids []cluster.PeerID) error {
 	_, found, err := a.tx.Get(deadKey)
 	switch {
 	case err != nil:
@@ -205,10 +205,10 @@ func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withDead(a.tx, members)
+	return withDeadPeers(a.tx, members)
 }
 
-func withDead(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error) {
+func withDeadPeers(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error) {
 	b, found, err := r.Get(deadKey)
 	if err != nil || !found {
 		return members, err

@@ -44,7 +44,7 @@ func (a *opApplier) exclude(op ExcludeFromSnapshots) error {
 	if op.Dir == Root {
 		return fault.New("exclude", fault.Invalid, "no schedule is above the root")
 	}
-	if _, err := a.snapshotTop(op.Dir); err != nil {
+	if _, err := a.requireSnapshotRoot(op.Dir); err != nil {
 		return err
 	}
 
@@ -102,7 +102,7 @@ type excludedDirList string
 
 const excludedDirBytes = 3 * 8
 
-func (list excludedDirList) with(excluded excludedDir) excludedDirList {
+func (list excludedDirList) withDir(excluded excludedDir) excludedDirList {
 	b := appendUint64(nil, uint64(excluded.dir))
 	b = appendUint64(b, uint64(excluded.entry.dir))
 	b = appendUint64(b, uint64(excluded.entry.cursor))
@@ -131,7 +131,7 @@ func excludedDirsBelow(r stateReader, top Ino) (list excludedDirList, err error)
 
 		// A directory inside another excluded one is left out with that one.
 		if len(links) > 0 && !slices.ContainsFunc(links, inExcluded) {
-			list = list.with(excludedDir{dir, links[0]})
+			list = list.withDir(excludedDir{dir, links[0]})
 		}
 	}
 	return list, err

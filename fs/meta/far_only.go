@@ -50,7 +50,7 @@ var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
 	apply: withoutResult((*opApplier).keepFarOnly),
 })
 
-func (a *opApplier) newJudge() (*placement.RedundancyChecker, error) {
+func (a *opApplier) newRedundancyChecker() (*placement.RedundancyChecker, error) {
 	members, err := state.NewView(a.tx).Members()
 	return placement.NewRedundancyChecker(members), err
 }
@@ -65,7 +65,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
 
-	j, err := a.newJudge()
+	j, err := a.newRedundancyChecker()
 	if err != nil {
 		return err
 	}
@@ -139,8 +139,8 @@ func (v *MaintenanceQueryView) OnlyInFarStates() (func(InodeExtentPair) bool, er
 	}, err
 }
 
-// ShadowPlaces returns the places of the next FarOnlyMax records of shadows.
-func (v *MaintenanceQueryView) ShadowPlaces(after ExtentScanCursor) (list []ExtentScanCursor, err error) {
+// ShadowRecordCursors returns the places of the next FarOnlyMax records of shadows.
+func (v *MaintenanceQueryView) ShadowRecordCursors(after ExtentScanCursor) (list []ExtentScanCursor, err error) {
 	from := extentKey(max(after.Ino, shadowSlot.inoOf(0)), after.End+1)
 	err = v.r.Scan(keyPrefix('x'), from, func(k, _ []byte) bool {
 		list = append(list, ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))})
@@ -152,8 +152,8 @@ func (v *MaintenanceQueryView) ShadowPlaces(after ExtentScanCursor) (list []Exte
 // PlanFarOnly returns the op for up to FarOnlyMax places in shadows, which are in order.
 func (v *MaintenanceQueryView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err error) {
 	states, farErr := v.FarStates()
-	j, judgeErr := v.Judge()
-	listed, err := v.reachExcluding(nil)
+	j, judgeErr := v.RedundancyChecker()
+	listed, err := v.membershipExcluding(nil)
 	if err = cmp.Or(err, farErr, judgeErr); err != nil {
 		return op, err
 	}

@@ -81,7 +81,7 @@ func onFarStates[T Op](fn func(*opApplier, *FarSiteSnapshotStatus, T) error) fun
 			return err
 		}
 
-		e, err := readEra(a.tx)
+		e, err := readSnapshotInfo(a.tx)
 		e.farCurrent = f.Current
 		return cmp.Or(err, a.tx.Set(eraKey, e.encode()), a.tx.Set(farKey, f.encode()))
 	})
@@ -91,7 +91,7 @@ func (a *opApplier) takeFarState(f *FarSiteSnapshotStatus, op TakeFarSiteSnapsho
 	if len(f.List) == farStatesMax {
 		return fault.New("far state", fault.Conflict, "the drive has %d", farStatesMax)
 	}
-	if _, err := a.snapshotTop(Root); err != nil {
+	if _, err := a.requireSnapshotRoot(Root); err != nil {
 		return err
 	}
 
@@ -99,7 +99,7 @@ func (a *opApplier) takeFarState(f *FarSiteSnapshotStatus, op TakeFarSiteSnapsho
 	if err != nil {
 		return err
 	}
-	s, err := a.beginEra(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
+	s, err := a.beginSnapshotHistory(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
 	*f = FarSiteSnapshotStatus{List: append(f.List, FarSiteSnapshot{Snapshot: s, Index: a.proposal.Index}),
 		Last: op.Time, Current: true}
 	return cmp.Or(err, a.tx.Set(snapshotKey(s.slot), s.encode()))
@@ -134,7 +134,7 @@ func (a *opApplier) advanceFarState(states *FarSiteSnapshotStatus, op AdvanceFar
 	case op.Step == FarYields && s != states.Unfinished():
 		err = fault.New("far state", fault.Conflict, "number %d has arrived", op.Number)
 	case op.Step == FarYields || op.Step == FarObsolete:
-		err = cmp.Or(a.tx.Delete(snapshotKey(s.slot)), a.leaveEra(s.Snapshot, snapshots))
+		err = cmp.Or(a.tx.Delete(snapshotKey(s.slot)), a.endSnapshotHistory(s.Snapshot, snapshots))
 	case op.Step == FarPublished:
 		err = a.publishFarState(s, snapshots)
 	default:
@@ -148,7 +148,7 @@ func (a *opApplier) advanceFarState(states *FarSiteSnapshotStatus, op AdvanceFar
 }
 
 func (a *opApplier) publishFarState(s *FarSiteSnapshot, snapshots []Snapshot) error {
-	root, err := a.snapshotTop(Root)
+	root, err := a.requireSnapshotRoot(Root)
 	if err != nil {
 		return err
 	}
@@ -169,16 +169,16 @@ func (a *opApplier) outdateFarState(by OpVisibilityToPrograms) error {
 	if by == Bookkeeping || by == AccessTime {
 		return nil
 	}
-	if e, err := a.history.currentEra(); err != nil || !e.farCurrent {
+	if e, err := a.history.loadSnapshotInfo(); err != nil || !e.farCurrent {
 		return err
 	}
 	a.history.era.farCurrent = false
 	return a.tx.Set(eraKey, a.history.era.encode())
 }
 
-// noteFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
+// markFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
 // then checks them again.
-func (a *opApplier) noteFarGaps(rec storedFileExtent, lacks func(cluster.PeerID) bool) error {
+func (a *opApplier) markFarGaps(rec storedFileExtent, lacks func(cluster.PeerID) bool) error {
 	if seen, err := a.isSeenBySnapshot(rec); err != nil || !seen {
 		return err
 	}
@@ -204,8 +204,8 @@ func (a *opApplier) noteFarGaps(rec storedFileExtent, lacks func(cluster.PeerID)
 	return a.tx.Set(farKey, states.encode())
 }
 
-// noteReplaced is noteFarGaps for the peers that have rec, but not all of the extents that replace it.
-func (a *opApplier) noteReplaced(rec storedFileExtent, by ReplaceExtents) error {
+// markGapsAfterReplace is markFarGaps for the peers that have rec, but not all of the extents that replace it.
+func (a *opApplier) markGapsAfterReplace(rec storedFileExtent, by ReplaceExtents) error {
 	had, err := a.wholeCopies(rec)
 	var lost []cluster.PeerID
 	for _, e := range by.New {
@@ -216,5 +216,5 @@ func (a *opApplier) noteReplaced(rec storedFileExtent, by ReplaceExtents) error 
 	if err != nil || len(lost) == 0 {
 		return err
 	}
-	return a.noteFarGaps(rec, func(id cluster.PeerID) bool { return slices.Contains(lost, id) })
+	return a.markFarGaps(rec, func(id cluster.PeerID) bool { return slices.Contains(lost, id) })
 }

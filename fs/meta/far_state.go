@@ -92,7 +92,7 @@ func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 		}
 	}
 
-	e, err := readEra(r)
+	e, err := readSnapshotInfo(r)
 	f.Current = e.farCurrent
 	return f, cmp.Or(err, wrapCorrupt("far states", d.Done()))
 }
@@ -168,7 +168,7 @@ func (v *MaintenanceQueryView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot
 		switch {
 		case err != nil || rec.bornAfter >= s.Number:
 		case !rec.isFarOnly():
-			lacks, err = v.waitsFor(id, rec)
+			lacks, err = v.awaitsFarCopy(id, rec)
 		case !rec.hasNoHolder() && (doubted || !slices.Contains(rec.Location.Peers, id)):
 			var seenUpto uint64
 			_, seenUpto, err = v.fileOfShadow(Ino(uint64At(k, 2)))
@@ -216,7 +216,7 @@ func (v *MaintenanceQueryView) LostForFar(survivors []cluster.PeerID) (lost bool
 // InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
 func (v *MaintenanceQueryView) InFarStates() func(Inode) bool {
 	snapshots, listErr := readSnapshots(v.r)
-	j, judgeErr := v.Judge()
+	j, judgeErr := v.RedundancyChecker()
 	membership := newSnapshotMembership(v.r, slices.DeleteFunc(snapshots, func(s Snapshot) bool {
 		return !s.isFarState()
 	}))

@@ -107,6 +107,6 @@ func (a *opApplier) farPeersWithoutCopy(s Stripe) ([]cluster.PeerID, error) {
 	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Programs {
 		return nil, err
 	}
-	j, err := a.newJudge()
+	j, err := a.newRedundancyChecker()
 	return withoutPeers(j.FarMembers(), s.Far), err
 }

@@ -39,7 +39,7 @@ var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
 	},
 	apply: withoutResult(func(a *opApplier, o KeepVersionsNear) error {
 		for _, r := range o.Records {
-			if err := a.keepNear(r); err != nil {
+			if err := a.keepVersionNear(r); err != nil {
 				return err
 			}
 		}
@@ -52,7 +52,7 @@ func (e *TrashEntry) isSoleHolder(n *Inode) bool {
 	return e.IsVersion() && n.InTrash() && n.trash.entries == 1
 }
 
-func (a *opApplier) keepNear(r TrashedVersionExtentRef) error {
+func (a *opApplier) keepVersionNear(r TrashedVersionExtentRef) error {
 	e, n, err := a.loadTrashEntry(r.Key)
 	if err != nil || n == nil || !e.isSoleHolder(&n.Inode) {
 		return err
@@ -97,7 +97,7 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 // a version needs them. Stripes are left out, because they travel as a whole.
 func (v *MaintenanceQueryView) VersionRecordLister() (func(TrashEntry) ([]TrashedVersionExtentRef, error), error) {
 	snapshots, listErr := readSnapshots(v.r)
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	forecast := &FreeingForecast{view: v, keptSnapshots: newSnapshotMembership(v.r, snapshots)} // with the far states
 	return func(e TrashEntry) (list []TrashedVersionExtentRef, err error) {
 		n, found, err := getInode(v.r, e.Ino)

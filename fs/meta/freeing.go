@@ -51,14 +51,14 @@ type peerExtent struct {
 
 // NewFreeingForecast begins a prediction in which the given snapshots are deleted.
 func (v *MaintenanceQueryView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
-	r, err := v.reachExcluding(without)
+	r, err := v.membershipExcluding(without)
 	return &FreeingForecast{view: v, keptSnapshots: r, Bytes: map[cluster.PeerID]int64{},
 		remainingRefs: map[peerExtent]refCounts{},
 		liveBlocks:    map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[peerExtent]bool{}}, err
 }
 
-// reachExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
-func (v *MaintenanceQueryView) reachExcluding(gone []Snapshot) (*snapshotMembership, error) {
+// membershipExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
+func (v *MaintenanceQueryView) membershipExcluding(gone []Snapshot) (*snapshotMembership, error) {
 	all, err := v.Snapshots()
 	return newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
 		return slices.ContainsFunc(gone, func(x Snapshot) bool { return x.Number == s.Number })

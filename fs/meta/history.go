@@ -87,10 +87,10 @@ type historyTx struct {
 
 var _ state.Tx = (*historyTx)(nil)
 
-// currentEra returns the era in which the op began.
-func (t *historyTx) currentEra() (_ latestSnapshotInfo, err error) {
+// loadSnapshotInfo returns the era in which the op began.
+func (t *historyTx) loadSnapshotInfo() (_ latestSnapshotInfo, err error) {
 	if !t.eraLoaded {
-		t.era, err = readEra(t.Tx)
+		t.era, err = readSnapshotInfo(t.Tx)
 		t.eraLoaded = err == nil
 	}
 	return t.era, err
@@ -116,7 +116,7 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 		return nil
 	}
 
-	e, err := t.currentEra()
+	e, err := t.loadSnapshotInfo()
 	if err != nil || e.newest == 0 {
 		return err
 	}
@@ -180,7 +180,7 @@ func (t *historyTx) isOverBudget() bool { return t.bytesWritten >= 256<<10 }
 
 // dropLimit returns how many records a bounded op may drop. Moving a record to a shadow writes more than dropping it.
 func (t *historyTx) dropLimit() (int, error) {
-	e, err := t.currentEra()
+	e, err := t.loadSnapshotInfo()
 	if e.newest != 0 {
 		return DropMax / 4, err
 	}

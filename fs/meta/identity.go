@@ -61,8 +61,8 @@ func readLineage(d *wire.Reader) fileLineage {
 	return fileLineage{d.Uint32(), readIdentity(d), d.String(64 * vacanciesMax), d.Bool()}
 }
 
-// recentVacancies returns the vacancies that can still be filled.
-func (l *fileLineage) recentVacancies(now Time) (list []vacatedName) {
+// recentVacatedNames returns the vacancies that can still be filled.
+func (l *fileLineage) recentVacatedNames(now Time) (list []vacatedName) {
 	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
 		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
 		if time.Duration(now-v.movedAt).Abs() <= refillWindow {
@@ -72,7 +72,7 @@ func (l *fileLineage) recentVacancies(now Time) (list []vacatedName) {
 	return list
 }
 
-func (l *fileLineage) setVacancies(list []vacatedName) {
+func (l *fileLineage) setVacatedNames(list []vacatedName) {
 	b := make([]byte, 0, 64*vacanciesMax)
 	for _, v := range list[max(0, len(list)-vacanciesMax):] {
 		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.movedAt))
@@ -136,7 +136,7 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, 
 	}
 
 	var filled vacatedName
-	dir.lineage.setVacancies(slices.DeleteFunc(dir.lineage.recentVacancies(at), func(v vacatedName) bool {
+	dir.lineage.setVacatedNames(slices.DeleteFunc(dir.lineage.recentVacatedNames(at), func(v vacatedName) bool {
 		fills := v.key == a.vacancyKey(entry, uid)
 		if fills {
 			filled = v
@@ -152,7 +152,7 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, 
 		return err
 	}
 	n.takeIdentity(filled.identity)
-	return a.setAside(&moved, n, NameInDir{dir.Ino, entry.name}, at)
+	return a.recordMovedAside(&moved, n, NameInDir{dir.Ino, entry.name}, at)
 }
 
 // renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,
@@ -195,17 +195,17 @@ func (a *opApplier) passIdentities(
 		if op.Flags == RenameExchange {
 			target.takeIdentity(oldIdentity)
 			target.Aside = SaveByRenameHistory{}
-			if err := a.releaseExchanged(target.Ino); err != nil {
+			if err := a.releaseAfterExchange(target.Ino); err != nil {
 				return err
 			}
-			return a.exchangeSaves(n, target, to, op.Time)
+			return a.recordExchangeAsSave(n, target, to, op.Time)
 		}
 	}
 
 	// The old name is free now. An editor may be about to fill it with the new version.
 	if op.Flags != RenameExchange {
 		vacated := vacatedName{a.vacancyKey(old, op.UID), op.Time, oldIdentity, n.Ino}
-		oldDir.lineage.setVacancies(append(oldDir.lineage.recentVacancies(op.Time), vacated))
+		oldDir.lineage.setVacatedNames(append(oldDir.lineage.recentVacatedNames(op.Time), vacated))
 	}
 	return nil
 }

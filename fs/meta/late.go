@@ -24,13 +24,13 @@ func (s storedFileExtent) wantedFarPeers(j *placement.RedundancyChecker) []clust
 	return j.FarMembersFor(s.goal)
 }
 
-// waitsFor reports whether a far member has yet to get the bytes of rec.
-func (v *MaintenanceQueryView) waitsFor(far cluster.PeerID, rec storedFileExtent) (bool, error) {
+// awaitsFarCopy reports whether a far member has yet to get the bytes of rec.
+func (v *MaintenanceQueryView) awaitsFarCopy(far cluster.PeerID, rec storedFileExtent) (bool, error) {
 	have, err := v.wholeCopies(rec)
 	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(have, far) {
 		return false, err
 	}
-	if j, err := v.Judge(); err != nil || !slices.Contains(rec.wantedFarPeers(j), far) {
+	if j, err := v.RedundancyChecker(); err != nil || !slices.Contains(rec.wantedFarPeers(j), far) {
 		return false, err
 	}
 	if rec.striped() {
@@ -39,8 +39,8 @@ func (v *MaintenanceQueryView) waitsFor(far cluster.PeerID, rec storedFileExtent
 	return true, nil
 }
 
-// addFar counts data that the members in far should have, and that the given peers have.
-func (s *SafetySummary) addFar(j *placement.RedundancyChecker, far, peers []cluster.PeerID, a DataAmount) {
+// addFarBacklog counts data that the members in far should have, and that the given peers have.
+func (s *SafetySummary) addFarBacklog(j *placement.RedundancyChecker, far, peers []cluster.PeerID, a DataAmount) {
 	if len(far) < len(j.FarMembers()) {
 		s.KeptNear.addAmount(a)
 	}
@@ -70,7 +70,7 @@ func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 func (v *MaintenanceQueryView) WaitingForFar(
 	far cluster.PeerID, after ExtentScanCursor, examine int,
 ) (waiting []UnderReplicated, next ExtentScanCursor, done bool, err error) {
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}
@@ -78,7 +78,7 @@ func (v *MaintenanceQueryView) WaitingForFar(
 	var found []repairCandidate
 	var failed error
 	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
-		waits, err := v.waitsFor(far, rec)
+		waits, err := v.awaitsFarCopy(far, rec)
 		failed = cmp.Or(failed, err)
 		if waits {
 			verdict := j.Verdict(rec.goal, rec.Location.Peers)

@@ -61,7 +61,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	}
 
 	// The inode is loaded only to check that it exists.
-	if _, err := a.requireSource(op.Ino); err != nil {
+	if _, err := a.requireReadOnlyInode(op.Ino); err != nil {
 		return Result{}, err
 	}
 	table, err := a.loadLockTable(op.Ino)
@@ -69,7 +69,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 		return Result{}, err
 	}
 
-	if err := table.checkRivals(l); err != nil {
+	if err := table.checkRivalLocks(l); err != nil {
 		return Result{}, err
 	}
 

@@ -46,8 +46,8 @@ func (m mmapDatabaseFilePattern) conflicts(a, b lock.Lock) bool {
 		min(a.End, b.End) == m.presenceEnd && max(a.From, b.From) < m.presenceEnd
 }
 
-// dataName returns the name of the data file, or the zero value if ino is no such map file.
-func (m mmapDatabaseFilePattern) dataName(v *MaintenanceQueryView, ino Ino) (NameInDir, error) {
+// dataFileName returns the name of the data file, or the zero value if ino is no such map file.
+func (m mmapDatabaseFilePattern) dataFileName(v *MaintenanceQueryView, ino Ino) (NameInDir, error) {
 	st, found, err := getInode(v.r, ino)
 	if err != nil || !found || (m.commonSuffix && st.Size == 0) {
 		return NameInDir{}, err
@@ -68,11 +68,12 @@ func (v *MaintenanceQueryView) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, err
 	if err != nil {
 		return lock.Lock{}, false, err
 	}
-	return rivalIn(v.r, ino, &t, l)
+	return findRivalLock(v.r, ino, &t, l)
 }
 
-// rivalIn is Rival for the given table. It reads names only if the ranges fit, so ordinary locks cost nothing more.
-func rivalIn(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, found bool, err error) {
+// findRivalLock is Rival for the given table. It reads names only if the ranges fit, so ordinary locks cost nothing
+// more.
+func findRivalLock(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, found bool, err error) {
 	others := slices.Clip(t.Held)
 	for _, w := range t.Waits {
 		if !w.Write { // the queue would grant it beside l
@@ -88,20 +89,20 @@ func rivalIn(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Loc
 		if formatLevel, err := state.NewView(r).Level(); err != nil || formatLevel < level.Programs {
 			return lock.Lock{}, false, err
 		}
-		if data, err := m.dataName(newMaintenanceQueryView(r, 0), ino); err != nil || data.Dir != 0 {
+		if data, err := m.dataFileName(newMaintenanceQueryView(r, 0), ino); err != nil || data.Dir != 0 {
 			return others[i], err == nil, err
 		}
 	}
 	return lock.Lock{}, false, nil
 }
 
-// checkRivals returns fault.Locked if l is shared and has a rival. Such a request must not wait: the program would
+// checkRivalLocks returns fault.Locked if l is shared and has a rival. Such a request must not wait: the program would
 // later take the map for one that is in use, and trust its contents.
-func (t *lockTable) checkRivals(l lock.Lock) error {
+func (t *lockTable) checkRivalLocks(l lock.Lock) error {
 	if l.Write {
 		return nil
 	}
-	_, found, err := rivalIn(t.applier.tx, t.ino, &t.Table, l)
+	_, found, err := findRivalLock(t.applier.tx, t.ino, &t.Table, l)
 	if found {
 		return fault.New("lock", fault.Locked, "another machine uses the database of inode %d", t.ino)
 	}
@@ -112,7 +113,7 @@ func (t *lockTable) checkRivals(l lock.Lock) error {
 func (v *MaintenanceQueryView) MappedData(ino Ino, written bool) (files []Ino, err error) {
 	for _, m := range mappedDBKinds {
 		m.commonSuffix = m.commonSuffix && !written
-		data, err := m.dataName(v, ino)
+		data, err := m.dataFileName(v, ino)
 		if err != nil {
 			return nil, err
 		}

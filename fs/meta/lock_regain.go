@@ -71,22 +71,22 @@ func (a *opApplier) regainLocks(op RegainLocks) error {
 		if bytes > opBytesMax {
 			return fault.New("regain locks", fault.TooManyLocks, "more than one op can hold")
 		}
-		if err := t.takeAll(file.Held); err != nil {
+		if err := t.grantAll(file.Held); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// takeAll gives the locks to the proposal's session, and saves the table.
-func (t *lockTable) takeAll(locks []lock.Lock) error {
+// grantAll gives the locks to the proposal's session, and saves the table.
+func (t *lockTable) grantAll(locks []lock.Lock) error {
 	woken := t.ExchangeReservation(t.applier.proposal.Session, locks[0].Whole, locks)
 	for _, l := range locks {
 		l.Owner.Session = t.applier.proposal.Session
 		if !l.Valid() {
 			return fault.New("regain locks", fault.Invalid, "bytes [%d, %d)", l.From, l.End)
 		}
-		if err := t.checkRivals(l); err != nil {
+		if err := t.checkRivalLocks(l); err != nil {
 			return err
 		}
 		ok, more := t.TryLock(l)
@@ -102,7 +102,7 @@ func (t *lockTable) takeAll(locks []lock.Lock) error {
 
 // checkUnused returns fault.Locked if another session has locked, written or removed a file after the index since.
 func (a *opApplier) checkUnused(file FileLocks, since uint64) error {
-	n, err := a.requireSource(file.Ino)
+	n, err := a.requireReadOnlyInode(file.Ino)
 	switch {
 	case errors.Is(err, fault.Stale) && len(file.Held) == 0:
 		return nil // a temporary file without a name is deleted when its session ends

@@ -47,7 +47,7 @@ func (a *opApplier) reserveLocks(op SwapLocksForReservation) error {
 	}
 
 	for _, m := range mappedDBKinds {
-		data, err := m.dataName(newMaintenanceQueryView(a.tx, 0), op.Ino)
+		data, err := m.dataFileName(newMaintenanceQueryView(a.tx, 0), op.Ino)
 		if err != nil {
 			return err
 		}

@@ -33,8 +33,10 @@ type LoggedExtentInfo struct {
 	Stored  bool             // another peer has
 }
 
-// weight returns the blocks that l counts for LoggedMax. Its minimum limits the number of logged extents.
-func (l *LoggedExtentInfo) weight() uint64 { return uint64(max(l.Span.Count, blockstore.RunBlocks)) }
+// chargedBlocks returns the blocks that l counts for LoggedMax. Its minimum limits the number of logged extents.
+func (l *LoggedExtentInfo) chargedBlocks() uint64 {
+	return uint64(max(l.Span.Count, blockstore.RunBlocks))
+}
 
 // ConfirmLoggedExtents says that a peer has synced logged extents to its store. The leader also proposes it for a
 // former member that need not be waited for.
@@ -95,8 +97,8 @@ func getLoggedInfo(r stateReader, id blockstore.ID) (info LoggedExtentInfo, foun
 	return info, err == nil, err
 }
 
-// keepLogged saves the bytes of a commit's logged extent.
-func (a *opApplier) keepLogged(op Commit) error {
+// storeLoggedExtent saves the bytes of a commit's logged extent.
+func (a *opApplier) storeLoggedExtent(op Commit) error {
 	logged := op.Logged
 	if logged == nil {
 		return nil
@@ -125,7 +127,7 @@ func (a *opApplier) keepLogged(op Commit) error {
 		return err
 	}
 
-	c.loggedBlocks += info.weight()
+	c.loggedBlocks += info.chargedBlocks()
 	if err := a.tx.Set(loggedInfoKey(logged.ID), wire.AppendFields(nil, info.fields)); err != nil {
 		return err
 	}
@@ -150,7 +152,7 @@ func (a *opApplier) confirmStored(op ConfirmLoggedExtents) error {
 		if len(info.Waiting) > 0 {
 			err = a.tx.Set(loggedInfoKey(id), wire.AppendFields(nil, info.fields))
 		} else {
-			err = a.dropLogged(info)
+			err = a.dropLoggedExtent(info)
 		}
 		if err != nil {
 			return err
@@ -159,12 +161,12 @@ func (a *opApplier) confirmStored(op ConfirmLoggedExtents) error {
 	return nil
 }
 
-func (a *opApplier) dropLogged(info LoggedExtentInfo) error {
+func (a *opApplier) dropLoggedExtent(info LoggedExtentInfo) error {
 	c, err := a.editCounters()
 	if err != nil {
 		return err
 	}
-	c.loggedBlocks -= info.weight()
+	c.loggedBlocks -= info.chargedBlocks()
 	return a.deleteAll([][]byte{loggedInfoKey(info.Span.Extent), loggedKey(info.Span.Extent)}, nil)
 }
 
@@ -202,7 +204,7 @@ func (v *MaintenanceQueryView) PeersThatFree() ([]cluster.PeerID, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withDead(v.r, members)
+	return withDeadPeers(v.r, members)
 }
 
 // AllLogged returns the logged extents, oldest first.

@@ -43,15 +43,15 @@ var reportMissingEndOp = registerOp(opSpec[ReportMissingFileTail]{
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 		wire.Bools(f, &o.Final)
 	},
-	apply: withoutResult((*opApplier).reportMissingEnd),
+	apply: withoutResult((*opApplier).reportMissingTail),
 })
 
-func (a *opApplier) reportMissingEnd(op ReportMissingFileTail) error {
+func (a *opApplier) reportMissingTail(op ReportMissingFileTail) error {
 	if len(op.Missing) > ReportMax {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
 	}
 
-	checks, err := a.endChecksWith(op.Ino, op.DataGen)
+	checks, err := a.loadOrBeginTailCheck(op.Ino, op.DataGen)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (a *opApplier) reportMissingEnd(op ReportMissingFileTail) error {
 	check := checks.byDataGen(op.DataGen)
 	reporter := []cluster.PeerID{op.Peer}
 	for _, e := range op.Missing {
-		n, rec, err := a.checkedPiece(op.Ino, check, InodeExtentPair{op.In, e}, op.Peer)
+		n, rec, err := a.loadCheckedPiece(op.Ino, check, InodeExtentPair{op.In, e}, op.Peer)
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (a *opApplier) reportMissingEnd(op ReportMissingFileTail) error {
 			err = a.replaceExtents(ReplaceExtents{Ino: n.Ino, Old: extent.Map{rec.Extent}, New: extent.Map{rest}},
 				a.addNewExtent, false)
 		case n.Ino.IsShadow():
-			err = a.dropLost(n, rec)
+			err = a.dropLostPiece(n, rec)
 		default:
 			check.Lost = min(check.Lost, rec.Off)
 			op.Final = false
@@ -85,12 +85,12 @@ func (a *opApplier) reportMissingEnd(op ReportMissingFileTail) error {
 	if op.Final {
 		check.Waiting = withoutPeers(check.Waiting, reporter)
 	}
-	return a.putEndChecks(op.Ino, checks)
+	return a.putTailChecks(op.Ino, checks)
 }
 
-// endChecksWith returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
-func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (PowerCutTailChecks, error) {
-	checks, err := getEndChecks(a.tx, ino)
+// loadOrBeginTailCheck returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
+func (a *opApplier) loadOrBeginTailCheck(ino Ino, dataGen uint64) (PowerCutTailChecks, error) {
+	checks, err := getTailChecks(a.tx, ino)
 	if err != nil || checks.byDataGen(dataGen) != nil {
 		return checks, err
 	}
@@ -102,8 +102,9 @@ func (a *opApplier) endChecksWith(ino Ino, dataGen uint64) (PowerCutTailChecks, 
 	return slices.Insert(checks, 0, c), err
 }
 
-// checkedPiece returns the record of m and the inode that has it, if a check of the file covers it and names the peer.
-func (a *opApplier) checkedPiece(
+// loadCheckedPiece returns the record of m and the inode that has it, if a check of the file covers it and names the
+// peer.
+func (a *opApplier) loadCheckedPiece(
 	file Ino, c *PowerCutTailCheck, m InodeExtentPair, holder cluster.PeerID,
 ) (*loadedInode, storedFileExtent, error) {
 	changed := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
@@ -124,8 +125,8 @@ func (a *opApplier) checkedPiece(
 	return n, rec, nil
 }
 
-// dropLost makes a hole of a lost piece, also in the snapshots that see it.
-func (a *opApplier) dropLost(n *loadedInode, rec storedFileExtent) error {
+// dropLostPiece makes a hole of a lost piece, also in the snapshots that see it.
+func (a *opApplier) dropLostPiece(n *loadedInode, rec storedFileExtent) error {
 	return cmp.Or(a.dropRecord(n, rec), a.freeBlocks(rec.toFreedSpan()))
 }
 
@@ -142,17 +143,17 @@ var cutLostEndOp = registerOp(opSpec[TruncateLostFileTail]{
 	sender: admins, readerMay: func(TruncateLostFileTail, state.ProposalContext) bool { return true },
 	touches: func(o TruncateLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
 	fields:  func(f *wire.FieldCodec, o *TruncateLostFileTail) { wire.Uints(f, &o.Ino) },
-	apply:   withoutResult((*opApplier).cutLostEnd),
+	apply:   withoutResult((*opApplier).truncateLostTail),
 })
 
-func (a *opApplier) cutLostEnd(op TruncateLostFileTail) error {
-	n, checks, err := a.checkedFile(op.Ino)
+func (a *opApplier) truncateLostTail(op TruncateLostFileTail) error {
+	n, checks, err := a.loadFileAndTailChecks(op.Ino)
 	if err != nil {
 		return err
 	}
 
 	check := checks.byDataGen(n.DataGen)
-	if err := a.checkAbandoned(n, check); err != nil {
+	if err := a.checkWriterGone(n, check); err != nil {
 		return err
 	}
 	if !check.CanCut(n.Inode) {
@@ -167,7 +168,7 @@ func (a *opApplier) cutLostEnd(op TruncateLostFileTail) error {
 	}
 
 	check.DataGen = n.DataGen // another holder may have lost an earlier piece
-	return a.putEndChecks(n.Ino, checks)
+	return a.putTailChecks(n.Ino, checks)
 }
 
 // PunchLostFileTail makes holes of pieces of a PowerCutTailCheck that Peer, their last holder, lacks. It takes the
@@ -194,29 +195,29 @@ var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
 		wire.Fixed(f, o.Peer[:])
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 	},
-	apply: withoutResult((*opApplier).punchLostEnd),
+	apply: withoutResult((*opApplier).punchLostTail),
 })
 
-func (a *opApplier) punchLostEnd(op PunchLostFileTail) error {
+func (a *opApplier) punchLostTail(op PunchLostFileTail) error {
 	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
 		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
 	}
 
-	n, checks, err := a.checkedFile(op.Ino)
+	n, checks, err := a.loadFileAndTailChecks(op.Ino)
 	if err != nil {
 		return err
 	}
 	check := checks.byDataGen(op.DataGen)
-	if err := a.checkAbandoned(n, check); err != nil {
+	if err := a.checkWriterGone(n, check); err != nil {
 		return err
 	}
 
 	for _, e := range op.Missing {
-		_, rec, err := a.checkedPiece(n.Ino, check, InodeExtentPair{n.Ino, e}, op.Peer)
+		_, rec, err := a.loadCheckedPiece(n.Ino, check, InodeExtentPair{n.Ino, e}, op.Peer)
 		if err != nil || len(rec.Location.Peers) > 1 {
 			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", e.Span.Extent))
 		}
-		if err := a.dropLost(n, rec); err != nil {
+		if err := a.dropLostPiece(n, rec); err != nil {
 			return err
 		}
 	}
@@ -224,19 +225,19 @@ func (a *opApplier) punchLostEnd(op PunchLostFileTail) error {
 	return a.markLoss(n, check)
 }
 
-// checkedFile returns the file that the op is about, and its checks.
-func (a *opApplier) checkedFile(ino Ino) (*loadedInode, PowerCutTailChecks, error) {
+// loadFileAndTailChecks returns the file that the op is about, and its checks.
+func (a *opApplier) loadFileAndTailChecks(ino Ino) (*loadedInode, PowerCutTailChecks, error) {
 	n, err := a.requireInode(ino)
 	if err != nil {
 		return nil, nil, err
 	}
 	a.subject = n
-	checks, err := getEndChecks(a.tx, ino)
+	checks, err := getTailChecks(a.tx, ino)
 	return n, checks, err
 }
 
-// checkAbandoned returns fault.Conflict if c is nil, or a program may count on its pieces.
-func (a *opApplier) checkAbandoned(n *loadedInode, c *PowerCutTailCheck) error {
+// checkWriterGone returns fault.Conflict if c is nil, or a program may count on its pieces.
+func (a *opApplier) checkWriterGone(n *loadedInode, c *PowerCutTailCheck) error {
 	if c != nil && n.DelegatedTo == 0 {
 		if ended, err := writerEnded(a.tx, *c); err != nil || ended {
 			return err
@@ -260,7 +261,7 @@ type FileStampAfterTailLoss struct{ Writer, DataGen uint64 }
 
 func (l FileStampAfterTailLoss) append(b []byte) []byte { return appendUints(b, l.Writer, l.DataGen) }
 
-func readEndLoss(d *wire.Reader) FileStampAfterTailLoss {
+func readTailLossStamp(d *wire.Reader) FileStampAfterTailLoss {
 	return FileStampAfterTailLoss{d.Uint(), d.Uint()}
 }
 

@@ -37,10 +37,10 @@ var noteLostEndsOp = registerOp(opSpec[RecordLostFileTails]{
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
 		wire.Uints(f, &o.Accept)
 	},
-	apply: withoutResult((*opApplier).noteLostEnds),
+	apply: withoutResult((*opApplier).recordLostTails),
 })
 
-func (a *opApplier) noteLostEnds(op RecordLostFileTails) error {
+func (a *opApplier) recordLostTails(op RecordLostFileTails) error {
 	for _, ino := range op.Inos {
 		n, open, err := hasOpenLoss(a.tx, ino)
 		switch {
@@ -98,9 +98,9 @@ func coverAll(list []extent.Extent, size int64) bool {
 	return end > 0 && end >= size
 }
 
-// CutFiles returns the files that have a name, and a lost end that nobody has dealt with. Of those without a key it
-// finds only the given ones.
-func (v *MaintenanceQueryView) CutFiles(unlisted []Ino) (files []Inode, _ error) {
+// FilesWithLostTail returns the files that have a name, and a lost end that nobody has dealt with. Of those without a
+// key it finds only the given ones.
+func (v *MaintenanceQueryView) FilesWithLostTail(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
 	err := v.r.Scan(keyPrefix('c'), lostEndKey(0), func(k, value []byte) bool {
 		if string(value) == lossOpen {
@@ -120,9 +120,9 @@ func (v *MaintenanceQueryView) CutFiles(unlisted []Ino) (files []Inode, _ error)
 	return files, err
 }
 
-// UnlistedCuts returns the files with a lost end and without a key, among limit inodes after the given one. next is 0
-// at the end.
-func (v *MaintenanceQueryView) UnlistedCuts(after Ino, limit int) (found []Ino, next Ino, err error) {
+// UnlistedLostTails returns the files with a lost end and without a key, among limit inodes after the given one. next
+// is 0 at the end.
+func (v *MaintenanceQueryView) UnlistedLostTails(after Ino, limit int) (found []Ino, next Ino, err error) {
 	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
 		ino := Ino(uint64At(k, 2))
 		if ino.slot() != liveSlot {

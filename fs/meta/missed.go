@@ -19,8 +19,8 @@ func syncedUpTo(p cluster.PeerID, marks map[cluster.PeerID]uint64, members []clu
 	return marks[p]
 }
 
-// recordMissed records a commit's file for the peers that had not synced when it became stable.
-func (a *opApplier) recordMissed(
+// recordMissedCommit records a commit's file for the peers that had not synced when it became stable.
+func (a *opApplier) recordMissedCommit(
 	commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID,
 ) error {
 	for _, p := range commit.peers {

@@ -40,8 +40,8 @@ func (v *MaintenanceQueryView) HasPendingMoves() (bool, error) {
 	return len(list) > 0, err
 }
 
-// followsMoves reports whether the cluster has reached the level for these rules.
-func (a *opApplier) followsMoves() (bool, error) {
+// layoutsFollowMoves reports whether the cluster has reached the level for these rules.
+func (a *opApplier) layoutsFollowMoves() (bool, error) {
 	formatLevel, err := state.NewView(a.tx).Level()
 	return formatLevel >= level.Safety, err
 }
@@ -53,7 +53,7 @@ func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 	if (n.Type != File && n.Type != Dir) || (own == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones) {
 		return nil
 	}
-	if ok, err := a.followsMoves(); err != nil || !ok {
+	if ok, err := a.layoutsFollowMoves(); err != nil || !ok {
 		return err
 	}
 
@@ -113,7 +113,7 @@ func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *i
 		}
 		return a.tx.Set(movedKey(MovedDirs, n.Ino), nil)
 	case budget != nil && *budget > 0:
-		_, err := a.raiseGoals(n, 0, budget)
+		_, err := a.raiseRedundancyGoals(n, 0, budget)
 		return err
 	}
 	return a.tx.Set(movedKey(MovedFiles, n.Ino), wire.AppendInt(nil, 0))
@@ -133,15 +133,15 @@ func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 		return Result{}, err
 	}
 
-	// raiseGoals lists the file again if extents remain.
+	// raiseRedundancyGoals lists the file again if extents remain.
 	budget := DropMax
-	more, err := a.raiseGoals(n, wire.NewReader(b).Int(), &budget)
+	more, err := a.raiseRedundancyGoals(n, wire.NewReader(b).Int(), &budget)
 	return Result{More: more}, err
 }
 
-// raiseGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks at up to
-// budget extents, and lists n in the stages that remain.
-func (a *opApplier) raiseGoals(n *loadedInode, off int64, budget *int) (more bool, err error) {
+// raiseRedundancyGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks
+// at up to budget extents, and lists n in the stages that remain.
+func (a *opApplier) raiseRedundancyGoals(n *loadedInode, off int64, budget *int) (more bool, err error) {
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return false, err
@@ -185,7 +185,7 @@ func (a *opApplier) keepsOwnLayout(n, dir *loadedInode) (bool, error) {
 		return false, nil
 	}
 	if n.isHardLinked() {
-		return a.followsMoves()
+		return a.layoutsFollowMoves()
 	}
 	_, arrived, err := a.tx.Get(arrivalKey(dir.Ino, n.Ino))
 	return arrived, err

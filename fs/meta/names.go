@@ -104,7 +104,7 @@ func (a *opApplier) create(op Create) error {
 	if err := a.inheritACL(dir, n, op.Mode); err != nil {
 		return err
 	}
-	if err := a.shareNew(n, dir, op.Name); err != nil {
+	if err := a.applySharingToNew(n, dir, op.Name); err != nil {
 		return err
 	}
 
@@ -245,7 +245,7 @@ func (a *opApplier) unlink(op Unlink) error {
 	if err := a.noteRemoval(dir, n, e, op); err != nil {
 		return err
 	}
-	save, err := a.endSave(n, dir, op.Time)
+	save, err := a.endMoveAsideSave(n, dir, op.Time)
 	if err != nil {
 		return err
 	}
@@ -343,7 +343,7 @@ func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, previous Ino
 		err = a.addBacklink(n, backlink{dir.Ino, e.cursor})
 	}
 	if err == nil {
-		err = a.joinTree(n, dir)
+		err = a.joinQuotaTree(n, dir)
 	}
 	if err != nil {
 		return err

@@ -250,7 +250,7 @@ func TestInodesReadBack(t *testing.T) {
 	if _, err := decodeInode(1, append(b, b[len(b)-8:]...)); !errors.Is(err, fault.Corrupt) {
 		t.Fatalf("a field twice: %v", err)
 	}
-	for _, n.backlink = range []backlink{{}, n.backlink, n.backlink.toRough()} {
+	for _, n.backlink = range []backlink{{}, n.backlink, n.backlink.truncated()} {
 		if got, err := decodeInode(1, appendCompactInode(nil, &n)); err != nil || got != n {
 			t.Fatalf("%+v %v", got, err)
 		}
@@ -271,7 +271,7 @@ func FuzzInode(f *testing.F) {
 	f.Add(appendCompactInode(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
 	f.Add(appendCompactInode(nil,
 		&Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7,
-			Writer: 9, backlink: backlink{1, 1 << 60}.toRough()}))
+			Writer: 9, backlink: backlink{1, 1 << 60}.truncated()}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := decodeInode(5, b)
 		if err != nil || b[0] == inodeFormat {

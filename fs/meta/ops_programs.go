@@ -348,7 +348,7 @@ var punchOp = registerOp(opSpec[PunchHole]{
 		wire.Ints(f, &o.Off, &o.N)
 		wire.Ints(f, &o.Mtime, &o.Time)
 	},
-	apply: (*opApplier).punch,
+	apply: (*opApplier).punchHole,
 })
 
 func (CloneRange) kind() *opDescriptor { return cloneOp }

@@ -15,12 +15,12 @@ func (AddDamagedExtentReplica) kind() *opDescriptor { return addRemainsHolderOp 
 var addRemainsHolderOp = registerOp(opSpec[AddDamagedExtentReplica]{
 	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AddDamagedExtentReplica) { replaceFields(f, &o.ReplaceExtents) },
-	apply:  withoutResult((*opApplier).addRemainsHolder),
+	apply:  withoutResult((*opApplier).addDamagedReplica),
 })
 
-// addRemainsHolder refuses pieces on which a PowerCutTailCheck awaits reports, because a new holder would hide their
+// addDamagedReplica refuses pieces on which a PowerCutTailCheck awaits reports, because a new holder would hide their
 // loss.
-func (a *opApplier) addRemainsHolder(op AddDamagedExtentReplica) error {
+func (a *opApplier) addDamagedReplica(op AddDamagedExtentReplica) error {
 	if err := a.replaceExtents(op.ReplaceExtents, a.addNewExtent, true); err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (a *opApplier) addRemainsHolder(op AddDamagedExtentReplica) error {
 	if file.IsShadow() {
 		file = a.subject.Parent
 	}
-	checks, err := getEndChecks(a.tx, file)
+	checks, err := getTailChecks(a.tx, file)
 	for _, c := range checks {
 		if err == nil && len(c.Waiting) > 0 && op.Old[len(op.Old)-1].Off >= c.from && op.Old[0].Off < c.to {
 			err = fault.New("replace", fault.Conflict, "the end of inode %d is being checked", file)

@@ -209,7 +209,7 @@ func (n *Inode) storedBytes() int {
 
 func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 	a.change.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
-	if err := a.readRestoredAhead(op.Names); err != nil {
+	if err := a.prefetchRestoreTargets(op.Names); err != nil {
 		return Result{}, err
 	}
 
@@ -256,8 +256,8 @@ func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
 	return result, nil
 }
 
-// readTrashedAhead reads entries of the trash ahead, and their inodes.
-func (a *opApplier) readTrashedAhead(entries []TrashKey) error {
+// prefetchTrashEntries reads entries of the trash ahead, and their inodes.
+func (a *opApplier) prefetchTrashEntries(entries []TrashKey) error {
 	keys := make([][]byte, len(entries))
 	for i, key := range entries {
 		keys[i] = key.encode()
@@ -278,8 +278,8 @@ func (a *opApplier) readTrashedAhead(entries []TrashKey) error {
 	return a.prefetch(keyPrefix('i'), keys)
 }
 
-// readRestoredAhead also reads the places of the new names ahead, in directories that are still small.
-func (a *opApplier) readRestoredAhead(names []RestoreTarget) error {
+// prefetchRestoreTargets also reads the places of the new names ahead, in directories that are still small.
+func (a *opApplier) prefetchRestoreTargets(names []RestoreTarget) error {
 	entries := make([]TrashKey, len(names))
 	byDir := map[Ino][]string{}
 	for i, r := range names {
@@ -303,7 +303,7 @@ func (a *opApplier) readRestoredAhead(names []RestoreTarget) error {
 			return err
 		}
 	}
-	return a.readTrashedAhead(entries)
+	return a.prefetchTrashEntries(entries)
 }
 
 func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Time) error {
@@ -346,11 +346,11 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 		return err
 	}
 	if e.isOverwritten() {
-		if err := a.closeToOthers(n, e, at); err != nil {
+		if err := a.restrictToOwner(n, e, at); err != nil {
 			return err
 		}
 	}
-	if err := a.followSharing(n, dir, at); err != nil {
+	if err := a.matchDirSharing(n, dir, at); err != nil {
 		return err
 	}
 
@@ -374,7 +374,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 	}
 
 	trash.Uptime = max(trash.Uptime, op.Uptime)
-	if err := a.readTrashedAhead(op.Keys); err != nil {
+	if err := a.prefetchTrashEntries(op.Keys); err != nil {
 		return Result{}, err
 	}
 
@@ -396,7 +396,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			return Result{More: true}, lost.write(a)
 		}
 
-		stays, cost, err := a.sparesFallback(e, op.Cause)
+		stays, cost, err := a.isKeptAsFallback(e, op.Cause)
 		if err != nil {
 			return Result{}, err
 		}

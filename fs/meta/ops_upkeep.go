@@ -32,7 +32,7 @@ func (ReapOrphans) kind() *opDescriptor { return reapOp }
 var reapOp = registerOp(opSpec[ReapOrphans]{
 	number: 9, name: "reap", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ReapOrphans) { inosFields(f, &o.Inos) },
-	apply:  (*opApplier).reap,
+	apply:  (*opApplier).reapOrphans,
 })
 
 func (TrimTruncated) kind() *opDescriptor { return trimOp }
@@ -40,7 +40,7 @@ func (TrimTruncated) kind() *opDescriptor { return trimOp }
 var trimOp = registerOp(opSpec[TrimTruncated]{
 	number: 10, name: "trim", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *TrimTruncated) { wire.Uints(f, &o.Ino) },
-	apply:  (*opApplier).trim,
+	apply:  (*opApplier).trimTruncated,
 })
 
 func (o MarkCommitsDurable) kind() *opDescriptor {
@@ -51,9 +51,9 @@ func (o MarkCommitsDurable) kind() *opDescriptor {
 }
 
 // MarkCommitsDurable had another number while only its reads were bounded.
-var legacyStableOp, stableOp = registerOp(stableSpec(11, true)), registerOp(stableSpec(25, false))
+var legacyStableOp, stableOp = registerOp(markDurableSpec(11, true)), registerOp(markDurableSpec(25, false))
 
-func stableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
+func markDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 	return opSpec[MarkCommitsDurable]{
 		number: number, name: "settle commits", level: level.First, OpTraits: upkeepTraits, sender: admins,
 		fields: func(f *wire.FieldCodec, o *MarkCommitsDurable) {
@@ -64,7 +64,7 @@ func stableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 			})
 			wire.List(f, &o.Absent, ListMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
 		},
-		apply: (*opApplier).markStable,
+		apply: (*opApplier).markCommitsDurable,
 	}
 }
 
@@ -219,7 +219,7 @@ func (PropagateLayout) kind() *opDescriptor { return relayoutOp }
 var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	number: 28, name: "pass on a layout", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
-	apply:  (*opApplier).relayout,
+	apply:  (*opApplier).propagateLayout,
 })
 
 func (UpdateReplicaGoals) kind() *opDescriptor { return recountOp }
@@ -253,7 +253,7 @@ var renewOp = registerOp(opSpec[ReplaceSharedExtents]{
 	},
 	apply: withoutResult(func(a *opApplier, o ReplaceSharedExtents) error {
 		return a.replaceExtents(o.ReplaceExtents, func(n *loadedInode, rec storedFileExtent) error {
-			return a.addShared(n, rec, o.Again)
+			return a.addSharedExtent(n, rec, o.Again)
 		}, false)
 	}),
 })

@@ -40,7 +40,7 @@ func (a *opApplier) packSmall(op PackSmallFiles) (r Result, err error) {
 	if op.Span.First != 0 {
 		return r, fault.New("pack", fault.Invalid, "%v is no whole extent", op.Span)
 	}
-	if err := checkPacked(op.Pieces, uint64(op.Span.Count)); err != nil {
+	if err := checkPackedPieces(op.Pieces, uint64(op.Span.Count)); err != nil {
 		return r, err
 	}
 	if shared, err := a.isShared(op.Span.Extent); err != nil {
@@ -98,7 +98,7 @@ func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, er
 	// the order of its peers stays
 	rec.Location.Key = op.Location.Key
 	rec.Location.Blocks = op.Location.Blocks
-	return true, a.addShared(n, rec, false)
+	return true, a.addSharedExtent(n, rec, false)
 }
 
 // PackCandidate is a piece that would take less room in a new pack.

@@ -104,7 +104,7 @@ func (FSStateMachine) Event(tx state.Tx, c state.ProposalContext, e state.Sessio
 			_, err = a.endLocks(ReleaseEndedSessionLocks{Session: e.Session})
 		}
 		if err == nil {
-			err = a.endNameless(e.Session)
+			err = a.unchargeSessionFiles(e.Session)
 		}
 	case state.MembersChanged:
 		err = a.membersChanged(e.Members)

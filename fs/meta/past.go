@@ -71,9 +71,9 @@ func inSlot(key []byte, s inodeNumberSnapshotBits) []byte {
 	return key
 }
 
-// shownValue returns the value of a key as s shows it. An entry of a directory names its inode in the slot of s. That
-// of an excluded directory looks like a removed one, which keeps its place for others with the same hash.
-func (s Snapshot) shownValue(key, value []byte) ([]byte, error) {
+// valueInSnapshot returns the value of a key as s shows it. An entry of a directory names its inode in the slot of s.
+// That of an excluded directory looks like a removed one, which keeps its place for others with the same hash.
+func (s Snapshot) valueInSnapshot(key, value []byte) ([]byte, error) {
 	if key[1] != 'd' || len(value) == 0 {
 		return value, nil
 	}
@@ -98,7 +98,7 @@ func (sar *snapshotAwareReader) Get(key []byte) ([]byte, bool, error) {
 	// The history has the keys under their live inode numbers.
 	value, found, err := snapshotReader{sar.logged, s.Number}.Get(inSlot(key, liveSlot))
 	if err == nil {
-		value, err = s.shownValue(key, value)
+		value, err = s.valueInSnapshot(key, value)
 	}
 	return value, found, err
 }
@@ -114,13 +114,13 @@ func (sar *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []b
 	}
 	return scan(snapshotReader{sar.logged, s.Number}, inSlot(prefix, liveSlot), inSlot(from, liveSlot),
 		func(k, v []byte) (bool, error) {
-			v, err := s.shownValue(k, v)
+			v, err := s.valueInSnapshot(k, v)
 			return err == nil && fn(inSlot(k, slot), v), err
 		})
 }
 
-// inode is getInode, also for an inode in a snapshot.
-func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
+// readInode is getInode, also for an inode in a snapshot.
+func (sar *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
 	n, found, err := getInode(sar, ino)
 	if err == nil && found && ino.slot() == snapshotDirSlot {
 		err = closeIfRemoved(sar, &n)
@@ -152,13 +152,14 @@ func (sar *snapshotAwareReader) inode(ino Ino) (Inode, bool, error) {
 	return n, true, nil
 }
 
-// requireSource is opApplier.requireInode for an inode that the op does not change, and that may be in a snapshot.
-func (a *opApplier) requireSource(ino Ino) (*loadedInode, error) {
+// requireReadOnlyInode is opApplier.requireInode for an inode that the op does not change, and that may be in a
+// snapshot.
+func (a *opApplier) requireReadOnlyInode(ino Ino) (*loadedInode, error) {
 	if !ino.InSnapshot() {
 		return a.requireInode(ino)
 	}
 	w := newSnapshotAwareReader(a.tx)
-	n, found, err := w.inode(ino)
+	n, found, err := w.readInode(ino)
 	if err == nil && !found {
 		err = fault.New("inode", fault.Stale, "%d is gone", ino)
 	}
@@ -251,7 +252,7 @@ func (v *MaintenanceQueryView) snapshotDirOf(dir Ino, name string) (Inode, error
 		return v.snapshotDirOfRemoved(name)
 	}
 	if name == SnapshotsName && dir.slot() == liveSlot {
-		if n, found, err := v.r.inode(snapshotDirSlot.inoOf(dir)); err != nil || found {
+		if n, found, err := v.r.readInode(snapshotDirSlot.inoOf(dir)); err != nil || found {
 			return n, err
 		}
 	}

@@ -48,10 +48,10 @@ var pruneOp = registerOp(opSpec[PruneHistory]{
 			wire.CheckedField(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
 		})
 	},
-	apply: (*opApplier).prune,
+	apply: (*opApplier).pruneHistory,
 })
 
-func (a *opApplier) prune(op PruneHistory) (Result, error) {
+func (a *opApplier) pruneHistory(op PruneHistory) (Result, error) {
 	for _, k := range op.Versions {
 		k = append(keyPrefix('H'), k...)
 

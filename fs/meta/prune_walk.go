@@ -74,11 +74,11 @@ func (p *HistoryPruner) Next(v *MaintenanceQueryView) (op PruneHistory, done boo
 	switch r := newSnapshotMembership(v.r, snapshots); {
 	case p.listed && len(gone) == 0:
 		p.currentPass.index = max(p.lastPass.index, p.upto)
-		op, err = p.judgeListed(r)
+		op, err = p.planPendingKeys(r)
 	case p.from[1] == 'Y':
-		op.Shadows, err = p.judgeShadows(r, stale)
+		op.Shadows, err = p.planShadowMerges(r, stale)
 	default:
-		op.Versions, err = p.judgeVersions(r, stale)
+		op.Versions, err = p.findUnneededVersions(r, stale)
 	}
 
 	if done = err == nil && p.from == nil; done {
@@ -100,13 +100,13 @@ func (p *HistoryPruner) Outdated(v *MaintenanceQueryView) (bool, error) {
 // snapshots with numbers in (after, upto].
 type pruneCandidateFilter func(index, after, upto uint64) bool
 
-// judgeListed judges the next of the listed keys.
-func (p *HistoryPruner) judgeListed(membership *snapshotMembership) (op PruneHistory, err error) {
+// planPendingKeys judges the next of the listed keys.
+func (p *HistoryPruner) planPendingKeys(membership *snapshotMembership) (op PruneHistory, err error) {
 	for n := 0; len(p.todo) > 0 && n < pruneStepMax && err == nil; n++ {
 		if len(op.Versions) == pruneVersionsMax || len(op.Shadows) == pruneShadowsMax {
 			break
 		}
-		err = membership.judgeKey([]byte(p.todo[0]), &op)
+		err = membership.planKey([]byte(p.todo[0]), &op)
 		p.todo = p.todo[1:]
 	}
 	if len(p.todo) == 0 {
@@ -115,8 +115,8 @@ func (p *HistoryPruner) judgeListed(membership *snapshotMembership) (op PruneHis
 	return op, err
 }
 
-// judgeKey adds the version or shadow under a key to op, if it is still there and needs an op.
-func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
+// planKey adds the version or shadow under a key to op, if it is still there and needs an op.
+func (sm *snapshotMembership) planKey(k []byte, op *PruneHistory) error {
 	b, found, err := sm.state.Get(k)
 	if err != nil || !found || bytes.HasPrefix(k, overflowKey(keyPrefix('H'))) {
 		return err
@@ -135,7 +135,7 @@ func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
 	}
 
 	versionedKey, n := splitVersionKey(k)
-	after, err := sm.changedBefore(slices.Concat([]byte{tag}, versionedKey), n)
+	after, err := sm.lastVersionBefore(slices.Concat([]byte{tag}, versionedKey), n)
 	if err != nil {
 		return err
 	}
@@ -147,8 +147,8 @@ func (sm *snapshotMembership) judgeKey(k []byte, op *PruneHistory) error {
 	return err
 }
 
-// judgeShadows judges the next shadows.
-func (p *HistoryPruner) judgeShadows(
+// planShadowMerges judges the next shadows.
+func (p *HistoryPruner) planShadowMerges(
 	membership *snapshotMembership, stale pruneCandidateFilter,
 ) (list []SnapshotShadowMergePlan, err error) {
 	// The first kind of versions.
@@ -174,9 +174,9 @@ func (p *HistoryPruner) judgeShadows(
 	return list, err
 }
 
-// judgeVersions judges the next versions. It stops only between two keys, because the snapshots that read a version
-// follow from the version before it.
-func (p *HistoryPruner) judgeVersions(
+// findUnneededVersions judges the next versions. It stops only between two keys, because the snapshots that read a
+// version follow from the version before it.
+func (p *HistoryPruner) findUnneededVersions(
 	membership *snapshotMembership, stale pruneCandidateFilter,
 ) (list [][]byte, err error) {
 	var next, key []byte
@@ -215,7 +215,7 @@ func (p *HistoryPruner) judgeVersions(
 // BytesHeldBy returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots
 // frees them, except for those that a copy within the drive shares.
 func (v *MaintenanceQueryView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
-	membership, err := v.reachExcluding(snapshots)
+	membership, err := v.membershipExcluding(snapshots)
 	if err != nil || len(snapshots) == 0 {
 		return 0, err
 	}

@@ -20,7 +20,7 @@ type PunchHole struct {
 	Time   Time
 }
 
-func (a *opApplier) punch(op PunchHole) (Result, error) {
+func (a *opApplier) punchHole(op PunchHole) (Result, error) {
 	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return Result{}, err

@@ -136,7 +136,7 @@ func (a *opApplier) moveUsage(from, to quotaUsage) error {
 func (a *opApplier) updateQuotaUsage() error {
 	for _, n := range a.inodes {
 		if n.wasNameless {
-			if err := a.recountNameless(n); err != nil {
+			if err := a.updateUnlinkedCharge(n); err != nil {
 				return err
 			}
 		}
@@ -147,7 +147,7 @@ func (a *opApplier) updateQuotaUsage() error {
 
 		// The file has lost one of several names, which may have been its only one in its tree.
 		if n.Type != Dir && 0 < n.Nlink && n.Nlink < n.nlinkBefore {
-			if err := a.chooseTreeOfLinked(n, 0); err != nil {
+			if err := a.chooseTreeForHardLinks(n, 0); err != nil {
 				return err
 			}
 		}

@@ -27,7 +27,7 @@ func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return countNamelessOp 
 
 var countNamelessOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeepTraits,
-	sender: users, userMay: (*opApplier).mayCountNameless,
+	sender: users, userMay: (*opApplier).mayChargeUnlinkedFiles,
 	fields: func(f *wire.FieldCodec, o *ChargeUnlinkedFilesToQuota) {
 		wire.List(f, &o.Open, NamelessMax, func(g *OpenUnlinkedFile) {
 			wire.Uints(f, &g.Ino)
@@ -35,7 +35,7 @@ var countNamelessOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 		})
 		wire.List(f, &o.Closed, NamelessMax, func(ino *Ino) { wire.Uints(f, ino) })
 	},
-	apply: withoutResult((*opApplier).countNameless),
+	apply: withoutResult((*opApplier).chargeUnlinkedFiles),
 })
 
 // unlinkedFileQuotaUsage is the stored record of an OpenUnlinkedFile.
@@ -44,10 +44,10 @@ type unlinkedFileQuotaUsage struct {
 	counted         quotaUsage
 }
 
-func namelessKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
+func unlinkedUsageKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
 
-func readNamelessUsage(r stateReader, ino Ino) (usage unlinkedFileQuotaUsage, found bool, err error) {
-	b, found, err := r.Get(namelessKey(ino))
+func readUnlinkedUsage(r stateReader, ino Ino) (usage unlinkedFileQuotaUsage, found bool, err error) {
+	b, found, err := r.Get(unlinkedUsageKey(ino))
 	if err != nil || !found {
 		return usage, false, err
 	}
@@ -56,29 +56,29 @@ func readNamelessUsage(r stateReader, ino Ino) (usage unlinkedFileQuotaUsage, fo
 	return usage, true, wrapCorrupt("file without a name", d.Done())
 }
 
-func (a *opApplier) countNameless(op ChargeUnlinkedFilesToQuota) error {
+func (a *opApplier) chargeUnlinkedFiles(op ChargeUnlinkedFilesToQuota) error {
 	for _, file := range op.Open {
 		n, err := a.peekInode(file.Ino)
 		if err != nil {
 			return err
 		}
-		_, found, err := readNamelessUsage(a.tx, file.Ino)
+		_, found, err := readUnlinkedUsage(a.tx, file.Ino)
 		if err == nil && !found && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.saveNamelessUsage(&n, unlinkedFileQuotaUsage{session: a.proposal.Session, exempt: file.Exempt})
+			err = a.saveUnlinkedUsage(&n, unlinkedFileQuotaUsage{session: a.proposal.Session, exempt: file.Exempt})
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return a.closeNameless(a.proposal.Session, op.Closed)
+	return a.unchargeUnlinkedFiles(a.proposal.Session, op.Closed)
 }
 
-// closeNameless ends the counting of those files for which a session has begun it.
-func (a *opApplier) closeNameless(session uint64, files []Ino) error {
+// unchargeUnlinkedFiles ends the counting of those files for which a session has begun it.
+func (a *opApplier) unchargeUnlinkedFiles(session uint64, files []Ino) error {
 	for _, ino := range files {
-		usage, found, err := readNamelessUsage(a.tx, ino)
+		usage, found, err := readUnlinkedUsage(a.tx, ino)
 		if err == nil && found && usage.session == session {
-			err = a.dropNamelessUsage(ino, usage)
+			err = a.dropUnlinkedUsage(ino, usage)
 		}
 		if err != nil {
 			return err
@@ -87,8 +87,8 @@ func (a *opApplier) closeNameless(session uint64, files []Ino) error {
 	return nil
 }
 
-// endNameless follows the end of a session. Files beyond NamelessMax count until they are reaped.
-func (a *opApplier) endNameless(session uint64) error {
+// unchargeSessionFiles follows the end of a session. Files beyond NamelessMax count until they are reaped.
+func (a *opApplier) unchargeSessionFiles(session uint64) error {
 	var files []Ino
 	err := a.tx.Scan(keyPrefix('G'), nil, func(k, b []byte) bool {
 		if wire.NewReader(b).Uint() == session {
@@ -99,39 +99,39 @@ func (a *opApplier) endNameless(session uint64) error {
 	if err != nil {
 		return err
 	}
-	return a.closeNameless(session, files)
+	return a.unchargeUnlinkedFiles(session, files)
 }
 
-// recountNameless updates the count of a file that had no name before the op.
-func (a *opApplier) recountNameless(n *loadedInode) error {
-	usage, found, err := readNamelessUsage(a.tx, n.Ino)
+// updateUnlinkedCharge updates the count of a file that had no name before the op.
+func (a *opApplier) updateUnlinkedCharge(n *loadedInode) error {
+	usage, found, err := readUnlinkedUsage(a.tx, n.Ino)
 	switch {
 	case err != nil || !found:
 		return err
 	case n.gone || n.Nlink > 0:
-		return a.dropNamelessUsage(n.Ino, usage)
+		return a.dropUnlinkedUsage(n.Ino, usage)
 	}
-	return a.saveNamelessUsage(&n.Inode, usage)
+	return a.saveUnlinkedUsage(&n.Inode, usage)
 }
 
-func (a *opApplier) saveNamelessUsage(n *Inode, usage unlinkedFileQuotaUsage) error {
+func (a *opApplier) saveUnlinkedUsage(n *Inode, usage unlinkedFileQuotaUsage) error {
 	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, usage.exempt))}
 	if err := a.moveUsage(usage.counted, current); err != nil || current == usage.counted {
 		return err
 	}
-	return a.tx.Set(namelessKey(n.Ino), appendUints(nil, usage.session, usage.exempt, uint64(current.tree),
+	return a.tx.Set(unlinkedUsageKey(n.Ino), appendUints(nil, usage.session, usage.exempt, uint64(current.tree),
 		uint64(current.blocks)))
 }
 
-func (a *opApplier) dropNamelessUsage(ino Ino, usage unlinkedFileQuotaUsage) error {
+func (a *opApplier) dropUnlinkedUsage(ino Ino, usage unlinkedFileQuotaUsage) error {
 	if err := a.moveUsage(usage.counted, quotaUsage{}); err != nil {
 		return err
 	}
-	return a.tx.Delete(namelessKey(ino))
+	return a.tx.Delete(unlinkedUsageKey(ino))
 }
 
-// mayCountNameless permits the counting of the files that the sender may write to.
-func (a *opApplier) mayCountNameless(op ChargeUnlinkedFilesToQuota) (bool, error) {
+// mayChargeUnlinkedFiles permits the counting of the files that the sender may write to.
+func (a *opApplier) mayChargeUnlinkedFiles(op ChargeUnlinkedFilesToQuota) (bool, error) {
 	for _, file := range op.Open {
 		if ok, err := a.nonRootMay(file.Ino, acl.MayWrite); err != nil || !ok {
 			return false, err

@@ -36,7 +36,7 @@ func (d *drive) uncounted() []Ino {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
-	list, err := v.Uncounted(0, ListMax)
+	list, err := v.DirsAwaitingCount(0, ListMax)
 	if err != nil {
 		d.t.Fatal(err)
 	}

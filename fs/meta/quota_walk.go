@@ -19,7 +19,8 @@ type SetQuota struct {
 	MaxBytes, MaxFiles int64 // or NoLimit, or SameLimit
 }
 
-// CountQuotaTrees takes the next step for directories that MaintenanceQueryView.Uncounted lists. Its work is bounded.
+// CountQuotaTrees takes the next step for directories that MaintenanceQueryView.DirsAwaitingCount lists. Its work is
+// bounded.
 type CountQuotaTrees struct{ Dirs []Ino }
 
 func (SetQuota) kind() *opDescriptor { return setQuotaOp }
@@ -38,7 +39,7 @@ func (CountQuotaTrees) kind() *opDescriptor { return countQuotaTreesOp }
 var countQuotaTreesOp = registerOp(opSpec[CountQuotaTrees]{
 	number: 81, name: "count for quotas", level: level.Safety, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *CountQuotaTrees) { inosFields(f, &o.Dirs) },
-	apply:  withoutResult((*opApplier).walkTrees),
+	apply:  withoutResult((*opApplier).countQuotaTrees),
 })
 
 // Limits of the walk. They are part of the format.
@@ -49,8 +50,8 @@ const (
 
 func treeWalkKey(dir Ino) []byte { return appendUint64(keyPrefix('y'), uint64(dir)) }
 
-// Uncounted returns, in order, up to limit directories after the given one that wait for CountQuotaTrees.
-func (v *MaintenanceQueryView) Uncounted(after Ino, limit int) ([]Ino, error) {
+// DirsAwaitingCount returns, in order, up to limit directories after the given one that wait for CountQuotaTrees.
+func (v *MaintenanceQueryView) DirsAwaitingCount(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('y'), treeWalkKey(after+1), 2, limit)
 }
 
@@ -83,18 +84,18 @@ func (a *opApplier) setQuota(op SetQuota) error {
 
 	next := dir.Ino
 	if !t.hasLimit() {
-		next, err = a.treeAbove(dir)
+		next, err = a.parentQuotaTree(dir)
 	} else {
-		err = a.nestAtParent(dir)
+		err = a.nestInParentTree(dir)
 	}
 	if err == nil {
-		err = a.setTree(dir, next)
+		err = a.setQuotaTree(dir, next)
 	}
 	if err != nil {
 		return err
 	}
 
-	return a.walkTrees(CountQuotaTrees{Dirs: []Ino{dir.Ino}})
+	return a.countQuotaTrees(CountQuotaTrees{Dirs: []Ino{dir.Ino}})
 }
 
 // peekInode returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
@@ -106,8 +107,8 @@ func (a *opApplier) peekInode(ino Ino) (Inode, error) {
 	return n, err
 }
 
-// treeAbove returns the tree number of dir's parent.
-func (a *opApplier) treeAbove(dir *loadedInode) (Ino, error) {
+// parentQuotaTree returns the tree number of dir's parent.
+func (a *opApplier) parentQuotaTree(dir *loadedInode) (Ino, error) {
 	if dir.Ino == Root {
 		return 0, nil
 	}
@@ -124,21 +125,21 @@ func (a *opApplier) hasQuota(n *Inode) (bool, error) {
 	return t.hasLimit(), err
 }
 
-// joinTree makes n count for the tree of dir, in which it has a name.
-func (a *opApplier) joinTree(n, dir *loadedInode) error {
+// joinQuotaTree makes n count for the tree of dir, in which it has a name.
+func (a *opApplier) joinQuotaTree(n, dir *loadedInode) error {
 	if top, err := a.hasQuota(&n.Inode); err != nil {
 		return err
 	} else if top {
-		return a.nestTree(n, dir.Tree)
+		return a.nestQuotaTree(n, dir.Tree)
 	}
 	if n.Type != Dir && n.Nlink > 1 && n.Tree != 0 && n.Tree != dir.Tree {
-		return a.chooseTreeOfLinked(n, dir.Ino)
+		return a.chooseTreeForHardLinks(n, dir.Ino)
 	}
-	return a.setTree(n, dir.Tree)
+	return a.setQuotaTree(n, dir.Tree)
 }
 
-// setTree gives n a tree number.
-func (a *opApplier) setTree(n *loadedInode, next Ino) error {
+// setQuotaTree gives n a tree number.
+func (a *opApplier) setQuotaTree(n *loadedInode, next Ino) error {
 	if n.Tree == next {
 		return nil
 	}
@@ -155,10 +156,10 @@ func (a *opApplier) setTree(n *loadedInode, next Ino) error {
 	return a.tx.Set(treeWalkKey(n.Ino), nil)
 }
 
-// chooseTreeOfLinked chooses the tree of a file that has, or has just had, several names. The file stays in its tree
-// while it has a name there. Otherwise it takes the first tree in which it has one. namedIn is a directory with a name
-// of the file, or 0 if the file has just lost a name.
-func (a *opApplier) chooseTreeOfLinked(n *loadedInode, namedIn Ino) error {
+// chooseTreeForHardLinks chooses the tree of a file that has, or has just had, several names. The file stays in its
+// tree while it has a name there. Otherwise it takes the first tree in which it has one. namedIn is a directory with a
+// name of the file, or 0 if the file has just lost a name.
+func (a *opApplier) chooseTreeForHardLinks(n *loadedInode, namedIn Ino) error {
 	var dirs []Ino
 	if n.backlink.dir != 0 {
 		dirs = append(dirs, n.backlink.dir)
@@ -190,12 +191,12 @@ func (a *opApplier) chooseTreeOfLinked(n *loadedInode, namedIn Ino) error {
 			next = dir.Tree
 		}
 	}
-	return a.setTree(n, next)
+	return a.setQuotaTree(n, next)
 }
 
-// nestTree puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say that
-// this outer tree lies inside top's. Then top is listed, and the end of its walk tries again.
-func (a *opApplier) nestTree(top *loadedInode, outer Ino) error {
+// nestQuotaTree puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say
+// that this outer tree lies inside top's. Then top is listed, and the end of its walk tries again.
+func (a *opApplier) nestQuotaTree(top *loadedInode, outer Ino) error {
 	t, err := a.loadTree(top.Ino)
 	if err != nil || t.parent == outer {
 		return err
@@ -219,15 +220,15 @@ func (a *opApplier) nestTree(top *loadedInode, outer Ino) error {
 	return a.moveUsage(from, quotaUsage{outer, t.blocks, t.files})
 }
 
-func (a *opApplier) nestAtParent(top *loadedInode) error {
-	outer, err := a.treeAbove(top)
+func (a *opApplier) nestInParentTree(top *loadedInode) error {
+	outer, err := a.parentQuotaTree(top)
 	if err != nil {
 		return err
 	}
-	return a.nestTree(top, outer)
+	return a.nestQuotaTree(top, outer)
 }
 
-func (a *opApplier) walkTrees(op CountQuotaTrees) error {
+func (a *opApplier) countQuotaTrees(op CountQuotaTrees) error {
 	budget := treeWalkBytes
 	for _, ino := range op.Dirs {
 		b, listed, err := a.tx.Get(treeWalkKey(ino))
@@ -236,7 +237,7 @@ func (a *opApplier) walkTrees(op CountQuotaTrees) error {
 			if len(b) > 0 {
 				after = DirCursor(wire.NewReader(b).Uint())
 			}
-			err = a.walkTree(ino, after, &budget)
+			err = a.propagateQuotaTree(ino, after, &budget)
 		}
 		if err != nil || budget <= 0 {
 			return err
@@ -245,8 +246,9 @@ func (a *opApplier) walkTrees(op CountQuotaTrees) error {
 	return nil
 }
 
-// walkTree passes a directory's number on to its entries after a cursor, as far as the bytes that are left allow.
-func (a *opApplier) walkTree(ino Ino, after DirCursor, budget *int) error {
+// propagateQuotaTree passes a directory's number on to its entries after a cursor, as far as the bytes that are left
+// allow.
+func (a *opApplier) propagateQuotaTree(ino Ino, after DirCursor, budget *int) error {
 	dir, err := a.loadInode(ino)
 	if err != nil {
 		return err
@@ -278,7 +280,7 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, budget *int) error {
 		}
 		n, err := a.requireInode(e.ino)
 		if err == nil {
-			err = a.joinTree(n, dir)
+			err = a.joinQuotaTree(n, dir)
 		}
 		if err != nil {
 			return err
@@ -297,7 +299,7 @@ func (a *opApplier) walkTree(ino Ino, after DirCursor, budget *int) error {
 	if top, err := a.hasQuota(&dir.Inode); err != nil || !top {
 		return err
 	}
-	return a.nestAtParent(dir)
+	return a.nestInParentTree(dir)
 }
 
 // checkQuotaBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
@@ -306,18 +308,18 @@ func (a *opApplier) checkQuotaBorder(n, from, to *loadedInode) error {
 	if a.inBatch || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
 		return nil
 	}
-	old, err := a.finalTree(from.Inode)
+	old, err := a.treeAfterWalks(from.Inode)
 	if err != nil {
 		return err
 	}
-	if next, err := a.finalTree(to.Inode); err != nil || next == old {
+	if next, err := a.treeAfterWalks(to.Inode); err != nil || next == old {
 		return err
 	}
 	return fault.New("rename", fault.Cross, "inode %d would count for another quota", n.Ino)
 }
 
-// finalTree returns the number that dir will have when all walks have ended.
-func (a *opApplier) finalTree(dir Inode) (Ino, error) {
+// treeAfterWalks returns the number that dir will have when all walks have ended.
+func (a *opApplier) treeAfterWalks(dir Inode) (Ino, error) {
 	for range depthMax {
 		if top, err := a.hasQuota(&dir); err != nil || top {
 			return dir.Ino, err

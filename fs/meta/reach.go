@@ -45,7 +45,7 @@ func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uin
 		var err error
 		if s.Number <= since {
 			if n, found, err = getInode(snapshotReader{sm.state, s.Number}, ino); err == nil {
-				since, err = sm.changedBefore(inodeKey(ino), s.Number)
+				since, err = sm.lastVersionBefore(inodeKey(ino), s.Number)
 			}
 		}
 
@@ -60,8 +60,8 @@ func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uin
 	return 0, nil
 }
 
-// changedBefore returns the number of the last version of a key before a snapshot, or 0.
-func (sm *snapshotMembership) changedBefore(key []byte, snapshot uint64) (last uint64, err error) {
+// lastVersionBefore returns the number of the last version of a key before a snapshot, or 0.
+func (sm *snapshotMembership) lastVersionBefore(key []byte, snapshot uint64) (last uint64, err error) {
 	err = sm.state.Scan(versionPrefix(key), nil, func(k, _ []byte) bool {
 		_, n := splitVersionKey(k)
 		if n < snapshot {

@@ -129,15 +129,15 @@ func findFolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool
 	}
 	fold := FoldCase(name)
 	if frozen.FoldsDiffer(name) {
-		if e, ok, err = findVariant(r, dir, oldReleaseFold(name), fold); ok || err != nil {
+		if e, ok, err = findCaseVariant(r, dir, oldReleaseFold(name), fold); ok || err != nil {
 			return e, ok, err
 		}
 	}
-	return findVariant(r, dir, fold, fold)
+	return findCaseVariant(r, dir, fold, fold)
 }
 
-// findVariant returns the first entry whose name has the given fold, among those whose keys were made from keyFold.
-func findVariant(r stateReader, dir *Inode, keyFold, fold string) (e storedDentry, ok bool, err error) {
+// findCaseVariant returns the first entry whose name has the given fold, among those whose keys were made from keyFold.
+func findCaseVariant(r stateReader, dir *Inode, keyFold, fold string) (e storedDentry, ok bool, err error) {
 	from, to := caseVariantRange(keyFold)
 	if !dir.folded { // older than folds: the names may be anywhere
 		from = 0

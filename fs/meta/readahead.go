@@ -60,8 +60,8 @@ func prefetchInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	return r, nil
 }
 
-// subjects returns the inodes that a batch creates, renames or removes.
-func (b Batch) subjects() []Ino {
+// namedInodes returns the inodes that a batch creates, renames or removes.
+func (b Batch) namedInodes() []Ino {
 	inos := make([]Ino, 0, len(b.Ops))
 	for _, op := range b.Ops {
 		switch o := AsConditional(op).Op.(type) {

@@ -53,7 +53,7 @@ func (a *opApplier) newRecord(n *loadedInode) (storedFileExtent, error) {
 	if err != nil {
 		return storedFileExtent{}, err
 	}
-	e, err := a.history.currentEra()
+	e, err := a.history.loadSnapshotInfo()
 	return storedFileExtent{truncGen: n.TruncGen, goal: goal, bornAfter: e.newest}, err
 }
 

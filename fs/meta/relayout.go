@@ -78,7 +78,7 @@ func (a *opApplier) scheduleRelayout(dir Ino, old placement.Redundancy) error {
 	return a.tx.Set(relayoutKey(dir), progress.encode())
 }
 
-func (a *opApplier) relayout(op PropagateLayout) (Result, error) {
+func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
 	progress, ok, err := readRelayoutProgress(a.tx, op.Dir)
 	if err != nil {
 		return Result{}, err
@@ -170,7 +170,7 @@ func (a *opApplier) protectChosenLayout(n *loadedInode) error {
 		return err
 	}
 
-	parent, err := a.spreadToParent(n)
+	parent, err := a.propagateToParent(n)
 	if err != nil || parent == nil {
 		return err
 	}
@@ -184,9 +184,9 @@ func (a *opApplier) protectChosenLayout(n *loadedInode) error {
 	return a.tx.Set(arrivalKey(parent.Ino, n.Ino), nil)
 }
 
-// spreadToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
+// propagateToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
 // directories stay out of a.inodes, because their delegations do not hinder a PropagateLayout either.
-func (a *opApplier) spreadToParent(n *loadedInode) (*loadedInode, error) {
+func (a *opApplier) propagateToParent(n *loadedInode) (*loadedInode, error) {
 	var above []*loadedInode
 	for at := n; at.Ino != Root && at.Nlink > 0 && len(above) < depthMax; {
 		up, ok, err := getInode(a.tx, at.Parent)
@@ -272,7 +272,7 @@ func (a *opApplier) setGoal(n *loadedInode, rec storedFileExtent, goal placement
 	}
 	if !rec.striped() && rec.goal.MayStayNear() { // far peers may be owed a copy now
 		lacks := func(id cluster.PeerID) bool { return !slices.Contains(rec.Location.Peers, id) }
-		if err := a.noteFarGaps(rec, lacks); err != nil {
+		if err := a.markFarGaps(rec, lacks); err != nil {
 			return err
 		}
 	}

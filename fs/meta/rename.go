@@ -120,7 +120,7 @@ func (a *opApplier) moveEntry(
 		if err := a.dropBacklink(target, backlink{newDir.Ino, newEntry.cursor}); err != nil {
 			return err
 		}
-		if err := a.supersede(target, n, newDir, newEntry.name, op); err != nil {
+		if err := a.trashRenameTarget(target, n, newDir, newEntry.name, op); err != nil {
 			return err
 		}
 	} else {

@@ -13,8 +13,8 @@ type ReplaceSharedExtents struct {
 	Again bool
 }
 
-// addShared adds an extent to n's map, and counts it. If again is set, another record must name all of it.
-func (a *opApplier) addShared(n *loadedInode, rec storedFileExtent, again bool) error {
+// addSharedExtent adds an extent to n's map, and counts it. If again is set, another record must name all of it.
+func (a *opApplier) addSharedExtent(n *loadedInode, rec storedFileExtent, again bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func (a *opApplier) replaceExtents(
 	if err := checkExtents(op.New); err != nil {
 		return err
 	}
-	if !sameCover(op.Old, op.New) {
+	if !coverSameBytes(op.Old, op.New) {
 		return fault.New("replace", fault.Invalid, "new records cover other bytes")
 	}
 
@@ -58,13 +58,13 @@ func (a *opApplier) replaceExtents(
 		old[i] = rec
 	}
 
-	if err := checkKept(op.New, old); err != nil {
+	if err := checkNoPartialReuse(op.New, old); err != nil {
 		return err
 	}
 
 	// An old record that stays in the map is freed only on the peers that it loses.
 	for _, rec := range old {
-		if err := cmp.Or(a.noteReplaced(rec, op), a.dropRecord(n, rec)); err != nil {
+		if err := cmp.Or(a.markGapsAfterReplace(rec, op), a.dropRecord(n, rec)); err != nil {
 			return err
 		}
 
@@ -176,8 +176,8 @@ func getRecord(r stateReader, ino Ino, end int64) (storedFileExtent, bool, error
 	return rec, err == nil, err
 }
 
-// sameCover reports whether two maps cover the same bytes, with tails in the same places.
-func sameCover(x, y extent.Map) bool { return slices.Equal(coveredRanges(x), coveredRanges(y)) }
+// coverSameBytes reports whether two maps cover the same bytes, with tails in the same places.
+func coverSameBytes(x, y extent.Map) bool { return slices.Equal(coveredRanges(x), coveredRanges(y)) }
 
 // contiguousByteRange is a range of bytes without a gap or tail inside.
 type contiguousByteRange struct {
@@ -202,8 +202,8 @@ func indexOfPiece(list []extent.Extent, e extent.Extent) int {
 	return slices.IndexFunc(list, func(x extent.Extent) bool { return x.Span == e.Span && x.Off == e.Off })
 }
 
-// checkKept refuses new records that keep a part of an old extent, or move it.
-func checkKept(list []extent.Extent, old []storedFileExtent) error {
+// checkNoPartialReuse refuses new records that keep a part of an old extent, or move it.
+func checkNoPartialReuse(list []extent.Extent, old []storedFileExtent) error {
 	spans := map[blockstore.ID][]extent.Extent{}
 	for _, rec := range old {
 		spans[rec.Span.Extent] = append(spans[rec.Span.Extent], rec.Extent)

@@ -22,7 +22,7 @@ const (
 func (v *MaintenanceQueryView) ObstacleWithout(
 	id cluster.PeerID, stay, full []cluster.PeerID,
 ) (worst RepairObstacle, err error) {
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return worst, err
 	}

@@ -23,7 +23,7 @@ func (s inodeLastChangerSessions) append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendBool(appendUints(b, s.setter, s.holder, s.record), s.partial), s.rights)
 }
 
-func readReplayMarks(d *wire.Reader) inodeLastChangerSessions {
+func readLastChangers(d *wire.Reader) inodeLastChangerSessions {
 	return inodeLastChangerSessions{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Uint()}
 }
 
@@ -110,23 +110,23 @@ func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	}
 }
 
-// usesReplayMarks reports whether inodes get inodeLastChangerSessions.
-func (a *opApplier) usesReplayMarks() (bool, error) {
+// tracksLastChangers reports whether inodes get inodeLastChangerSessions.
+func (a *opApplier) tracksLastChangers() (bool, error) {
 	formatLevel, err := a.encoder.levelIn(a.tx)
 	return formatLevel >= level.Homes, err
 }
 
-// changedBy notes that a session has changed the inode.
-func (s *inodeLastChangerSessions) changedBy(session uint64) {
+// noteChangeBy notes that a session has changed the inode.
+func (s *inodeLastChangerSessions) noteChangeBy(session uint64) {
 	if s.holder != session {
 		s.holder = 0
 	}
 }
 
-// markSetter notes that the op sets attributes of n.
-func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
+// recordAttrSetter notes that the op sets attributes of n.
+func (a *opApplier) recordAttrSetter(n *loadedInode, rights bool) error {
 	// While its creator has the delegation, no other mount knows the inode, so it needs no marks.
-	marks, err := a.usesReplayMarks()
+	marks, err := a.tracksLastChangers()
 	if creator := n.DelegatedTo == a.proposal.Session && n.replay.holder == 0; marks && !creator {
 		if rights {
 			n.replay.rights = a.proposal.Session
@@ -135,13 +135,13 @@ func (a *opApplier) markSetter(n *loadedInode, rights bool) error {
 		if !a.inBatch || !rights || n.replay.setter == 0 || n.replay.holder == a.proposal.Session {
 			n.replay.setter = a.proposal.Session
 		}
-		n.replay.changedBy(a.proposal.Session)
+		n.replay.noteChangeBy(a.proposal.Session)
 	}
 	return err
 }
 
-// markRecord notes the journal record that a commit names.
-func (a *opApplier) markRecord(n *loadedInode, op Commit) {
+// noteJournalRecord notes the journal record that a commit names.
+func (a *opApplier) noteJournalRecord(n *loadedInode, op Commit) {
 	batched := a.inBatch || a.isTry
 	if op.Record != 0 && ((op.Partial && n.replay.record != op.Record) || (!op.Partial && !batched)) {
 		n.replay.record = op.Record

@@ -8,8 +8,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Judge returns the judge of the members in this state.
-func (v *MaintenanceQueryView) Judge() (*placement.RedundancyChecker, error) {
+// RedundancyChecker returns the judge of the members in this state.
+func (v *MaintenanceQueryView) RedundancyChecker() (*placement.RedundancyChecker, error) {
 	if v.judge == nil {
 		members, err := state.NewView(v.r).Members()
 		if err != nil {
@@ -41,7 +41,7 @@ type SafetySummary struct {
 
 // Safety judges all data. It reads the histogram, not the extents.
 func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return s, err
 	}
@@ -49,7 +49,7 @@ func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
 	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		s.add(j.Verdict(b.goal, b.peers), b.peers, DataAmount{b.extents, b.blocks})
 		if !b.goal.Version {
-			s.addFar(j, j.FarMembersFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
+			s.addFarBacklog(j, j.FarMembersFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
 	if err != nil {
@@ -66,7 +66,7 @@ func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
 	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
-		s.addFar(j, far, b.far, b.shardsSize(int(b.data)))
+		s.addFarBacklog(j, far, b.far, b.shardsSize(int(b.data)))
 		s.add(verdict, b.peers, b.shardsSize(verdict.Want-verdict.Have+verdict.Crowded))
 	})
 

@@ -31,7 +31,7 @@ func (t editorSaveTracking) append(b []byte) []byte {
 	return wire.AppendInt(wire.AppendUint(b, t.removedHash), int64(t.removedAt))
 }
 
-func readSaveMarks(d *wire.Reader) editorSaveTracking {
+func readSaveTracking(d *wire.Reader) editorSaveTracking {
 	return editorSaveTracking{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool(), d.Uint(), Time(d.Int())}
 }
 
@@ -68,14 +68,14 @@ func (s TrashSuccessorLink) VersionOf(file Inode) bool {
 // isBrief reports whether less than BriefLife lies between two times.
 func isBrief(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
 
-// usesSaveMarks reports whether ops maintain the editorSaveTracking of n.
-func (a *opApplier) usesSaveMarks(n *Inode) (bool, error) {
+// tracksSaves reports whether ops maintain the editorSaveTracking of n.
+func (a *opApplier) tracksSaves(n *Inode) (bool, error) {
 	formatLevel, err := a.encoder.levelIn(a.tx)
 	return n.Type == File && formatLevel >= level.NoSurprises, err
 }
 
-// noteSucceeds notes that n has taken the name of old.
-func (n *Inode) noteSucceeds(old *Inode, at Time) {
+// markSuccessorOf notes that n has taken the name of old.
+func (n *Inode) markSuccessorOf(old *Inode, at Time) {
 	n.saves.replaces = true
 	n.saves.previousLasted = !isBrief(old.Btime, at)
 }
@@ -100,22 +100,22 @@ func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 	return err
 }
 
-// setAside notes that n has taken the name from which a file was just moved.
-func (a *opApplier) setAside(moved *Inode, n *loadedInode, name NameInDir, at Time) error {
-	marks, err := a.usesSaveMarks(moved)
+// recordMovedAside notes that n has taken the name from which a file was just moved.
+func (a *opApplier) recordMovedAside(moved *Inode, n *loadedInode, name NameInDir, at Time) error {
+	marks, err := a.tracksSaves(moved)
 	if !marks || moved.Ino == n.Ino {
 		return err
 	}
-	n.noteSucceeds(moved, at)
+	n.markSuccessorOf(moved, at)
 	if err := a.noteSuccessor(moved, &n.Inode, name, at); err != nil {
 		return err
 	}
-	return a.amendHiddenMarks(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
+	return a.updateHiddenFields(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
 }
 
 // noteRemoval remembers the name of an old file, because install, tar and git begin a save by removing it.
 func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) error {
-	marks, err := a.usesSaveMarks(&n.Inode)
+	marks, err := a.tracksSaves(&n.Inode)
 	if marks && !isBrief(n.Btime, op.Time) && !op.Origin.Temporary() {
 		dir.saves.removedHash = e.nameHash()
 		dir.saves.removedAt = op.Time
@@ -128,18 +128,18 @@ func (t editorSaveTracking) justRemoved(e storedDentry, at Time) bool {
 	return t.removedAt != 0 && t.removedHash == e.nameHash() && isBrief(t.removedAt, at)
 }
 
-// exchangeSaves notes that two files have exchanged their names. Programs usually name the new contents first.
+// recordExchangeAsSave notes that two files have exchanged their names. Programs usually name the new contents first.
 // name is the one that the second file has lost.
-func (a *opApplier) exchangeSaves(first, second *loadedInode, name NameInDir, at Time) (err error) {
-	second.saves.replaces, err = a.usesSaveMarks(&second.Inode)
+func (a *opApplier) recordExchangeAsSave(first, second *loadedInode, name NameInDir, at Time) (err error) {
+	second.saves.replaces, err = a.tracksSaves(&second.Inode)
 	if err != nil {
 		return err
 	}
-	return a.setAside(&second.Inode, first, name, at)
+	return a.recordMovedAside(&second.Inode, first, name, at)
 }
 
-// endSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
-func (a *opApplier) endSave(n, dir *loadedInode, at Time) (TrashSuccessorLink, error) {
+// endMoveAsideSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
+func (a *opApplier) endMoveAsideSave(n, dir *loadedInode, at Time) (TrashSuccessorLink, error) {
 	movedAt := cmp.Or(n.Aside.Succeeded, n.Ctime) // a write or a chmod also moves the ctime
 	if n.saves.successor == 0 || !isBrief(movedAt, at) {
 		return TrashSuccessorLink{}, nil
@@ -156,7 +156,7 @@ func (a *opApplier) endSave(n, dir *loadedInode, at Time) (TrashSuccessorLink, e
 
 	save := n.passDocument(&next)
 	save.SavedAs = name.Name
-	return save, a.amendHiddenMarks(next.Ino, func(m *Inode) { m.saves = next.saves })
+	return save, a.updateHiddenFields(next.Ino, func(m *Inode) { m.saves = next.saves })
 }
 
 // crossesMinute reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full
@@ -168,7 +168,7 @@ func (a *opApplier) crossesMinute(from, to Time) (bool, error) {
 
 // isShortLived reports whether the entry e of n in dir is kept for BriefRetention at most.
 func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, error) {
-	marks, err := a.usesSaveMarks(&n.Inode)
+	marks, err := a.tracksSaves(&n.Inode)
 	young := isBrief(n.Btime, e.Time)
 	if !marks || !young {
 		return young, err
@@ -183,9 +183,9 @@ func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, erro
 	return !n.saves.replaces && !sampled, err
 }
 
-// amendHiddenMarks changes marks that programs cannot see, in an inode that the op need not have loaded. That inode may
-// be delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
-func (a *opApplier) amendHiddenMarks(ino Ino, change func(*Inode)) error {
+// updateHiddenFields changes marks that programs cannot see, in an inode that the op need not have loaded. That inode
+// may be delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
+func (a *opApplier) updateHiddenFields(ino Ino, change func(*Inode)) error {
 	for _, n := range a.inodes {
 		if n.Ino == ino {
 			change(&n.Inode)

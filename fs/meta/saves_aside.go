@@ -32,7 +32,7 @@ func (h SaveByRenameHistory) append(b []byte) []byte {
 	return wire.AppendInt(b, int64(h.Arrived))
 }
 
-func readAside(d *wire.Reader) SaveByRenameHistory {
+func readRenameHistory(d *wire.Reader) SaveByRenameHistory {
 	return SaveByRenameHistory{Time(d.Int()), NameInDir{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int()), Time(d.Int())}
 }
 
@@ -47,7 +47,7 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time) error
 	if next.Btime < at && next.Aside.Former.Name == "" {
 		next.Aside.Arrived = at
 	}
-	return a.amendHiddenMarks(n.Ino, func(moved *Inode) {
+	return a.updateHiddenFields(n.Ino, func(moved *Inode) {
 		moved.Aside.Succeeded = at
 		moved.Aside.Arrived = 0 // it may date the backup's name, and the file is now a version of the former one
 		if moved.Aside.Former.Name == "" {

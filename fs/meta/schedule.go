@@ -159,7 +159,7 @@ func (a *opApplier) setSchedule(op SnapshotSchedule) error {
 	if op.Keep == (SnapshotRetention{}) {
 		return a.tx.Delete(scheduleKey(op.Dir))
 	}
-	if _, err := a.snapshotTop(op.Dir); err != nil {
+	if _, err := a.requireSnapshotRoot(op.Dir); err != nil {
 		return err
 	}
 

@@ -124,7 +124,7 @@ func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Lay
 
 // isSeenBySnapshot reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
 func (a *opApplier) isSeenBySnapshot(rec storedFileExtent) (bool, error) {
-	e, err := a.history.currentEra()
+	e, err := a.history.loadSnapshotInfo()
 	return rec.Inline == "" && rec.bornAfter < e.newest, err
 }
 
@@ -200,24 +200,24 @@ func (c *recordAgeComparer) differInAge(x, y storedFileExtent) (_ bool, err erro
 	}), err
 }
 
-// Seams returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it. A
-// ReplaceExtents divides the records of its new extents there.
-func (v *MaintenanceQueryView) Seams(ino Ino, off, n int64) ([]int64, error) {
-	return v.seams(recordAgeComparer{r: v.r, inShadow: ino.IsShadow()}, ino, off, n)
+// AgeBoundaries returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it.
+// A ReplaceExtents divides the records of its new extents there.
+func (v *MaintenanceQueryView) AgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
+	return v.ageBoundaries(recordAgeComparer{r: v.r, inShadow: ino.IsShadow()}, ino, off, n)
 }
 
-// FarSeams returns those of the Seams that far states cause.
-func (v *MaintenanceQueryView) FarSeams(ino Ino, off, n int64) ([]int64, error) {
+// FarAgeBoundaries returns those of the AgeBoundaries that far states cause.
+func (v *MaintenanceQueryView) FarAgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
 	farStates, err := readSnapshots(v.r)
 	if farStates = slices.DeleteFunc(farStates, func(s Snapshot) bool {
 		return !s.isFarState()
 	}); err != nil || len(farStates) == 0 {
 		return nil, err
 	}
-	return v.seams(recordAgeComparer{snapshots: farStates, loaded: true}, ino, off, n)
+	return v.ageBoundaries(recordAgeComparer{snapshots: farStates, loaded: true}, ino, off, n)
 }
 
-func (v *MaintenanceQueryView) seams(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
+func (v *MaintenanceQueryView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
 	var last *storedFileExtent
 	err = scan(v.r, extentPrefix(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)

@@ -114,7 +114,7 @@ func snapshotKey(s inodeNumberSnapshotBits) []byte {
 	return append(keyPrefix('S'), byte(s>>8), byte(s))
 }
 
-func readEra(r stateReader) (latestSnapshotInfo, error) {
+func readSnapshotInfo(r stateReader) (latestSnapshotInfo, error) {
 	b, ok, err := r.Get(eraKey)
 	if err != nil || !ok {
 		return latestSnapshotInfo{}, err
@@ -182,7 +182,7 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return err
 	}
 
-	dir, err := a.snapshotTop(op.Dir)
+	dir, err := a.requireSnapshotRoot(op.Dir)
 	if err != nil {
 		return err
 	}
@@ -195,8 +195,9 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		return err
 	}
 
-	s, err := a.beginEra(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time, Scheduled: op.Scheduled,
-		Owner: op.Owner}, snapshots)
+	s, err := a.beginSnapshotHistory(Snapshot{Dir: op.Dir, Name: op.Name, Path: op.Path, Time: op.Time,
+		Scheduled: op.Scheduled,
+		Owner:     op.Owner}, snapshots)
 	if err == nil && op.Scheduled {
 		s.omitted, err = excludedDirsBelow(a.tx, op.Dir)
 	}
@@ -223,9 +224,9 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 	return a.addToSnapshotDir(snapshotDir, s, op.Time)
 }
 
-// beginEra gives a new snapshot its number and its slot. Later ops save history for it.
-func (a *opApplier) beginEra(s Snapshot, snapshots []Snapshot) (Snapshot, error) {
-	era, err := readEra(a.tx)
+// beginSnapshotHistory gives a new snapshot its number and its slot. Later ops save history for it.
+func (a *opApplier) beginSnapshotHistory(s Snapshot, snapshots []Snapshot) (Snapshot, error) {
+	era, err := readSnapshotInfo(a.tx)
 	if err != nil {
 		return s, err
 	}
@@ -255,9 +256,9 @@ func (a *opApplier) addToSnapshotDir(snapshotDir *loadedInode, s Snapshot, now T
 		a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
-// snapshotTop returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op does not
-// change it, and must not end its delegation.
-func (a *opApplier) snapshotTop(ino Ino) (Inode, error) {
+// requireSnapshotRoot returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op
+// does not change it, and must not end its delegation.
+func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
 	c, err := readCounters(a.tx)
 	if err != nil {
 		return Inode{}, err
@@ -346,12 +347,12 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 	if snapshotDir.gone {
 		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: snapshotDir.Ino})
 	}
-	return a.leaveEra(snapshots[i], snapshots)
+	return a.endSnapshotHistory(snapshots[i], snapshots)
 }
 
-// leaveEra stops the saving of history for a dropped snapshot.
-func (a *opApplier) leaveEra(dropped Snapshot, snapshots []Snapshot) error {
-	era, err := readEra(a.tx)
+// endSnapshotHistory stops the saving of history for a dropped snapshot.
+func (a *opApplier) endSnapshotHistory(dropped Snapshot, snapshots []Snapshot) error {
+	era, err := readSnapshotInfo(a.tx)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,8 @@ func (v *MaintenanceQueryView) snapshotDirOfRemoved(name string) (Inode, error) 
 
 	// The comparison refuses a name that is no number, and other spellings of the number.
 	if RemovedSnapshotsName(Ino(dir)) == name {
-		if n, found, err := v.r.inode(snapshotDirSlot.inoOf(Ino(dir))); err != nil || (found && n.Parent != Ino(dir)) {
+		if n, found, err := v.r.readInode(snapshotDirSlot.inoOf(Ino(dir))); err != nil ||
+			(found && n.Parent != Ino(dir)) {
 			return n, err
 		}
 	}

@@ -122,13 +122,13 @@ const (
 	spanBytes = 26
 )
 
-func (a *opApplier) markStable(op MarkCommitsDurable) (Result, error) {
+func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
 	members, err := a.loadMembers()
 	if err != nil {
 		return Result{}, err
 	}
 
-	marks := op.highestMarks()
+	marks := op.syncedIndexByPeer()
 	var synced []unsyncedCommitPart
 	examined := 0
 	freed := 0
@@ -160,10 +160,10 @@ func (a *opApplier) markStable(op MarkCommitsDurable) (Result, error) {
 			more = true
 			break
 		}
-		if err := a.recordMissed(commit, marks, members); err != nil {
+		if err := a.recordMissedCommit(commit, marks, members); err != nil {
 			return Result{}, err
 		}
-		whole, err := a.retirePart(commit, room)
+		whole, err := a.freeReplacedPieces(commit, room)
 		if err != nil {
 			return Result{}, err
 		}
@@ -184,7 +184,7 @@ func (v *MaintenanceQueryView) WouldSettle(op MarkCommitsDurable) (settles bool,
 		return false, err
 	}
 
-	marks := op.highestMarks()
+	marks := op.syncedIndexByPeer()
 	examined := 0
 	err = scan(v.r, keyPrefix('v'), nil, func(k, b []byte) (more bool, err error) {
 		examined++
@@ -203,8 +203,8 @@ func (v *MaintenanceQueryView) WouldSettle(op MarkCommitsDurable) (settles bool,
 	return len(keys) > 0, err
 }
 
-// highestMarks returns the highest mark of each peer.
-func (o MarkCommitsDurable) highestMarks() map[cluster.PeerID]uint64 {
+// syncedIndexByPeer returns the highest mark of each peer.
+func (o MarkCommitsDurable) syncedIndexByPeer() map[cluster.PeerID]uint64 {
 	marks := map[cluster.PeerID]uint64{}
 	for _, m := range o.Marks {
 		marks[m.Peer] = max(marks[m.Peer], m.Index)
@@ -231,9 +231,9 @@ func isSynced(commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent
 	return synced || !alive
 }
 
-// retirePart frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If there is
-// not enough room for all of them, whole is false, and the rest waits for the next op.
-func (a *opApplier) retirePart(commit unsyncedCommitPart, room int) (whole bool, err error) {
+// freeReplacedPieces frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If
+// there is not enough room for all of them, whole is false, and the rest waits for the next op.
+func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, room int) (whole bool, err error) {
 	a.pendingBytes += (2 + len(commit.peers)) * keyBytes
 	for len(commit.replaced) > 0 && a.pendingBytes < room {
 		if err := a.freeBlocks(commit.replaced[0]); err != nil {

@@ -251,7 +251,7 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	if err := checkPacked(op.Pieces, uint64(s.Data)*uint64(s.Blocks)); err != nil {
+	if err := checkPackedPieces(op.Pieces, uint64(s.Data)*uint64(s.Blocks)); err != nil {
 		return err
 	}
 
@@ -273,7 +273,7 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 		return err
 	}
 	for _, p := range op.Pieces {
-		if err := a.stripePiece(s, p, leftOut); err != nil {
+		if err := a.movePieceToStripe(s, p, leftOut); err != nil {
 			return err
 		}
 	}
@@ -311,8 +311,8 @@ func (a *opApplier) checkMember(p cluster.PeerID) error {
 	return err
 }
 
-// checkPacked refuses invalid pieces, and pieces that would share blocks by mistake. room is in blocks.
-func checkPacked(pieces []PackedPiece, room uint64) error {
+// checkPackedPieces refuses invalid pieces, and pieces that would share blocks by mistake. room is in blocks.
+func checkPackedPieces(pieces []PackedPiece, room uint64) error {
 	end := uint64(0)
 	for i, p := range pieces {
 		m := extent.Map{{Off: p.Off, Span: p.Span, Tail: p.Tail}}
@@ -355,8 +355,8 @@ func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, storedFileE
 	return n, rec, nil
 }
 
-// stripePiece makes a file name s for one of its pieces, if it has not changed and no peer in leftOut has it.
-func (a *opApplier) stripePiece(s *loadedStripe, p PackedPiece, leftOut []cluster.PeerID) error {
+// movePieceToStripe makes a file name s for one of its pieces, if it has not changed and no peer in leftOut has it.
+func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, leftOut []cluster.PeerID) error {
 	n, rec, err := a.loadUnchangedPiece(p)
 	if err != nil || n == nil {
 		return err

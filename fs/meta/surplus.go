@@ -11,7 +11,7 @@ import (
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leaving where
 // the others are enough. It reads the histogram.
 func (v *MaintenanceQueryView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return a, err
 	}
@@ -44,7 +44,7 @@ func surplusCopies(
 func (v *MaintenanceQueryView) SurplusIn(
 	leaving []cluster.PeerID, after ExtentScanCursor, examine int,
 ) (list []UnderReplicated, next ExtentScanCursor, done bool, err error) {
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}
@@ -64,10 +64,10 @@ func (v *MaintenanceQueryView) SurplusIn(
 	return list, next, done, err
 }
 
-// CountsOf returns the extents of a file with more replicas than wanted, and the number of those that repair has yet to
-// make safe.
-func (v *MaintenanceQueryView) CountsOf(ino Ino) (extra []UnderReplicated, lacking int, err error) {
-	j, err := v.Judge()
+// ReplicaImbalance returns the extents of a file with more replicas than wanted, and the number of those that repair
+// has yet to make safe.
+func (v *MaintenanceQueryView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking int, err error) {
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, 0, err
 	}

@@ -40,7 +40,7 @@ func (f inodeTrashFields) append(b []byte) []byte {
 	return appendUints(b, uint64(f.entries), uint64(f.longestRetention), uint64(f.restores))
 }
 
-func readTrashMarks(d *wire.Reader) inodeTrashFields {
+func readTrashFields(d *wire.Reader) inodeTrashFields {
 	return inodeTrashFields{d.Uint32(), TrashRetention(d.Uint32()), d.Uint32()}
 }
 
@@ -340,7 +340,7 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 func (a *opApplier) storeTrashEntry(dir *Inode, e TrashEntry, blocks uint64) error {
 	// The directory must stay in the trash as long as its names do, so it remembers their longest retention.
 	if dir.trash.longestRetention < e.Key.Keep {
-		if err := a.amendHiddenMarks(dir.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep }); err != nil {
+		if err := a.updateHiddenFields(dir.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep }); err != nil {
 			return err
 		}
 	}
@@ -366,9 +366,9 @@ func (a *opApplier) takeFromTrash(n *loadedInode, e TrashEntry) error {
 
 // deleteTrashEntry deletes the keys of an entry.
 func (a *opApplier) deleteTrashEntry(e TrashEntry) error {
-	f, err := a.asFallback(e)
+	f, err := a.fallbackForEntry(e)
 	if f != nil {
-		err = a.loseFallback(f)
+		err = a.replaceOrDropFallback(f)
 	}
 	if err != nil {
 		return err

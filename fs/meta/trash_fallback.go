@@ -97,7 +97,7 @@ func (a *opApplier) putFallback(f *VersionBeforeUnfinishedSave) error {
 }
 
 func (a *opApplier) deleteFallback(f *VersionBeforeUnfinishedSave) error {
-	if err := a.releaseTexts(f); err != nil {
+	if err := a.releaseHeldVersions(f); err != nil {
 		return err
 	}
 	return a.tx.Delete(fallbackKey(f.File))
@@ -194,7 +194,7 @@ var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
 	},
 	apply: withoutResult(func(a *opApplier, o ReportFileSaveOutcomes) error {
 		for _, s := range o.Saves {
-			if err := a.settleFallback(s, o); err != nil {
+			if err := a.applySaveOutcome(s, o); err != nil {
 				return err
 			}
 		}
@@ -209,7 +209,7 @@ func levelOfEndSaves(o ReportFileSaveOutcomes) uint32 {
 	return level.Everyday
 }
 
-func (a *opApplier) settleFallback(s FileSaveOutcome, op ReportFileSaveOutcomes) error {
+func (a *opApplier) applySaveOutcome(s FileSaveOutcome, op ReportFileSaveOutcomes) error {
 	// The report is outdated if another save has begun since, or if the save has ended already.
 	fallback, err := getFallback(a.tx, s.File)
 	if err != nil || fallback == nil || fallback.State != SaveRuns || fallback.Peer != a.proposal.Peer ||
@@ -217,7 +217,7 @@ func (a *opApplier) settleFallback(s FileSaveOutcome, op ReportFileSaveOutcomes)
 		return err
 	}
 	if s.State == SaveRefused {
-		return a.holdTexts(fallback)
+		return a.holdVersions(fallback)
 	}
 
 	file, err := a.peekInode(s.File)
@@ -228,7 +228,7 @@ func (a *opApplier) settleFallback(s FileSaveOutcome, op ReportFileSaveOutcomes)
 		if file.Size >= fallback.Bytes {
 			return a.deleteFallback(fallback)
 		}
-		if err := a.releaseTexts(fallback); err != nil {
+		if err := a.releaseHeldVersions(fallback); err != nil {
 			return err
 		}
 	}
@@ -242,8 +242,8 @@ func (a *opApplier) settleFallback(s FileSaveOutcome, op ReportFileSaveOutcomes)
 	return a.putFallback(fallback)
 }
 
-// asFallback returns the fallback that an entry is, or nil.
-func (a *opApplier) asFallback(e TrashEntry) (*VersionBeforeUnfinishedSave, error) {
+// fallbackForEntry returns the fallback that an entry is, or nil.
+func (a *opApplier) fallbackForEntry(e TrashEntry) (*VersionBeforeUnfinishedSave, error) {
 	if !e.isOverwritten() {
 		return nil, nil
 	}
@@ -254,8 +254,8 @@ func (a *opApplier) asFallback(e TrashEntry) (*VersionBeforeUnfinishedSave, erro
 	return f, nil
 }
 
-// sparesFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
-func (a *opApplier) sparesFallback(e TrashEntry, cause TrashDropCause) (stays bool, bytes int, err error) {
+// isKeptAsFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
+func (a *opApplier) isKeptAsFallback(e TrashEntry, cause TrashDropCause) (stays bool, bytes int, err error) {
 	if !e.isOverwritten() {
 		return false, 0, nil
 	}
@@ -265,7 +265,7 @@ func (a *opApplier) sparesFallback(e TrashEntry, cause TrashDropCause) (stays bo
 	case f == nil || (f.Key != e.Key && !slices.Contains(f.Held, e.Key)):
 		return false, 0, err
 	case cause == Expired:
-		stays, err = a.prolong(&e)
+		stays, err = a.prolongEntry(&e)
 	case cause != Emptied && f.State == SaveRuns: // the save has begun since the leader's choice
 		return true, 0, nil
 	}

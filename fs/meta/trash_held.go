@@ -16,8 +16,8 @@ const heldMax = 4
 
 func heldKey(file Ino) []byte { return appendUint64(keyPrefix('P'), uint64(file)) }
 
-// holdTexts notes that the save of f had a refused write. If saves keep failing, the first texts stay, and the last.
-func (a *opApplier) holdTexts(f *VersionBeforeUnfinishedSave) error {
+// holdVersions notes that the save of f had a refused write. If saves keep failing, the first texts stay, and the last.
+func (a *opApplier) holdVersions(f *VersionBeforeUnfinishedSave) error {
 	keys := []TrashKey{f.Key}
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
 		keys = []TrashKey{f.Earlier, f.Key} // f.Key may be the fragment of a killed program
@@ -34,8 +34,8 @@ func (a *opApplier) holdTexts(f *VersionBeforeUnfinishedSave) error {
 	return a.putFallback(f)
 }
 
-// releaseTexts ends the hold of f. The caller stores or deletes f.
-func (a *opApplier) releaseTexts(f *VersionBeforeUnfinishedSave) error {
+// releaseHeldVersions ends the hold of f. The caller stores or deletes f.
+func (a *opApplier) releaseHeldVersions(f *VersionBeforeUnfinishedSave) error {
 	if len(f.Held) == 0 {
 		return nil
 	}
@@ -43,10 +43,11 @@ func (a *opApplier) releaseTexts(f *VersionBeforeUnfinishedSave) error {
 	return a.tx.Delete(heldKey(f.File))
 }
 
-// loseFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is one.
-func (a *opApplier) loseFallback(f *VersionBeforeUnfinishedSave) error {
+// replaceOrDropFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is
+// one.
+func (a *opApplier) replaceOrDropFallback(f *VersionBeforeUnfinishedSave) error {
 	for _, key := range f.Held {
-		text, found, err := getHeldText(a.tx, key)
+		text, found, err := getHeldVersion(a.tx, key)
 		if err != nil {
 			return err
 		}
@@ -61,9 +62,9 @@ func (a *opApplier) loseFallback(f *VersionBeforeUnfinishedSave) error {
 	return a.deleteFallback(f)
 }
 
-// releaseExchanged ends the hold of a file whose name another one has taken by an exchange. A restore on a full drive
-// replaces a file in that way.
-func (a *opApplier) releaseExchanged(file Ino) error {
+// releaseAfterExchange ends the hold of a file whose name another one has taken by an exchange. A restore on a full
+// drive replaces a file in that way.
+func (a *opApplier) releaseAfterExchange(file Ino) error {
 	if a.isTry {
 		return nil
 	}
@@ -87,7 +88,7 @@ type UnevictableTrashVersion struct {
 	size   int64
 }
 
-func getHeldText(r stateReader, key TrashKey) (UnevictableTrashVersion, bool, error) {
+func getHeldVersion(r stateReader, key TrashKey) (UnevictableTrashVersion, bool, error) {
 	e, found, err := getTrashEntry(r, key)
 	if err != nil || !found {
 		return UnevictableTrashVersion{}, false, err
@@ -96,9 +97,9 @@ func getHeldText(r stateReader, key TrashKey) (UnevictableTrashVersion, bool, er
 	return UnevictableTrashVersion{e, text.Blocks, text.Size}, err == nil, err
 }
 
-// HeldText returns the text that a VersionBeforeUnfinishedSave names, and whether the trash still has it.
-func (v *MaintenanceQueryView) HeldText(key TrashKey) (UnevictableTrashVersion, bool, error) {
-	return getHeldText(v.r, key)
+// HeldVersion returns the text that a VersionBeforeUnfinishedSave names, and whether the trash still has it.
+func (v *MaintenanceQueryView) HeldVersion(key TrashKey) (UnevictableTrashVersion, bool, error) {
+	return getHeldVersion(v.r, key)
 }
 
 // FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
@@ -140,7 +141,7 @@ func (v *MaintenanceQueryView) failedSave(ino Ino) (IncompletelySavedFile, error
 
 	s := IncompletelySavedFile{File: file}
 	for _, key := range f.Held {
-		text, found, err := getHeldText(v.r, key)
+		text, found, err := getHeldVersion(v.r, key)
 		if err != nil {
 			return IncompletelySavedFile{}, err
 		}

@@ -50,8 +50,8 @@ func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &o.Kind)
 }
 
-// supersede is dropNameToTrash for the target of the rename of next.
-func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename) error {
+// trashRenameTarget is dropNameToTrash for the target of the rename of next.
+func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op Rename) error {
 	formatLevel, err := a.encoder.levelIn(a.tx)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (a *opApplier) supersede(n, next, dir *loadedInode, name string, op Rename)
 		e.Origin.Kind = Superseded
 	}
 	if formatLevel >= level.NoSurprises && n.Type == File && next.Type == File {
-		next.noteSucceeds(&n.Inode, op.Time)
+		next.markSuccessorOf(&n.Inode, op.Time)
 		e.TrashSuccessorLink = n.passDocument(&next.Inode)
 	}
 
@@ -108,7 +108,7 @@ func (l *purgedTrashCountList) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (l purgedTrashCountList) with(loss PurgedTrashEntryCount) purgedTrashCountList {
+func (l purgedTrashCountList) mergeCount(loss PurgedTrashEntryCount) purgedTrashCountList {
 	if i := slices.IndexFunc(l, func(y PurgedTrashEntryCount) bool { return y.Removal == loss.Removal }); i >= 0 {
 		loss.Names += l[i].Names
 		loss.Born = min(loss.Born, l[i].Born)
@@ -190,7 +190,7 @@ func (d purgedTrashCountsByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes
 
 	list, err := d.load(a.tx, e.Dir)
 	for _, l := range losses {
-		list = list.with(l)
+		list = list.mergeCount(l)
 	}
 	d[e.Dir] = list
 	return (len(list) - before) * size, err

@@ -37,17 +37,17 @@ var prolongOp = registerOp(opSpec[ProlongTrash]{
 func (a *opApplier) prolongKey(key TrashKey) error {
 	e, found, err := getTrashEntry(a.tx, key)
 	if found && key.Keep == BriefRetention {
-		_, err = a.prolong(&e)
+		_, err = a.prolongEntry(&e)
 	}
 	if err != nil || !found || e.Type != Dir {
 		return err
 	}
 	// The names in a directory cannot find its entry, so its inode tells them how long they may stay.
-	return a.amendHiddenMarks(e.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep })
+	return a.updateHiddenFields(e.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep })
 }
 
-// prolong gives e the full time, and reports whether that is longer.
-func (a *opApplier) prolong(e *TrashEntry) (bool, error) {
+// prolongEntry gives e the full time, and reports whether that is longer.
+func (a *opApplier) prolongEntry(e *TrashEntry) (bool, error) {
 	dir, err := a.peekInode(e.Dir)
 	if err != nil || dir.IsOrphan() {
 		return false, err

@@ -22,8 +22,8 @@ const (
 // isOverwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
 func (e *TrashEntry) isOverwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
 
-// beforeEmptying keeps the contents of n as op asks.
-func (a *opApplier) beforeEmptying(n *loadedInode, op SetAttr) (err error) {
+// keepBeforeTruncate keeps the contents of n as op asks.
+func (a *opApplier) keepBeforeTruncate(n *loadedInode, op SetAttr) (err error) {
 	var version TrashKey
 	if op.Mask&KeepOld != 0 {
 		if version, err = a.keepOverwritten(n, op.Time); err != nil {
@@ -111,7 +111,7 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 	if err != nil {
 		return nil, err
 	}
-	return version, a.retireClone(n, version, copies, nil)
+	return version, a.freeReplacedByClone(n, version, copies, nil)
 }
 
 // clonableRecords returns all records of n, and whether a clone of them is sure to succeed.
@@ -139,9 +139,9 @@ func (a *opApplier) clonableRecords(n *loadedInode) (list []extentRecordWithOwne
 	return list, keys <= versionCloneKeysMax && a.pendingBytes <= versionCloneBytesMax, err
 }
 
-// closeToOthers leaves n, the restored contents of an overwritten file, only to its owner, unless that file still has
+// restrictToOwner leaves n, the restored contents of an overwritten file, only to its owner, unless that file still has
 // the same rights. Somebody may have made it private since.
-func (a *opApplier) closeToOthers(n *loadedInode, e TrashEntry, at Time) error {
+func (a *opApplier) restrictToOwner(n *loadedInode, e TrashEntry, at Time) error {
 	file, err := a.peekInode(e.Successor)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 	}
 
 	if op.Size == 0 {
-		if err := a.beforeEmptying(n, op); err != nil {
+		if err := a.keepBeforeTruncate(n, op); err != nil {
 			return err
 		}
 	}
@@ -223,8 +223,8 @@ func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, cut p
 	return a.tx.Set(cutKey(n.Ino, cut.gen), wire.AppendInt(nil, cut.from))
 }
 
-// trim applies a TrimTruncated.
-func (a *opApplier) trim(op TrimTruncated) (Result, error) {
+// trimTruncated applies a TrimTruncated.
+func (a *opApplier) trimTruncated(op TrimTruncated) (Result, error) {
 	n, err := a.loadInode(op.Ino)
 	if err != nil || n == nil || n.pendingCuts == 0 {
 		return Result{}, err

@@ -84,12 +84,12 @@ func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err 
 	return end, err
 }
 
-// extendMax limits the writes of extendEnd. It is part of the format.
+// extendMax limits the writes of extendUnsyncedEnd. It is part of the format.
 const extendMax = 32
 
-// extendEnd lets the unsynced end of n include the bytes that op is about to put behind it, or into its holes. The
-// mount has synced them, for example because they begin inside a block. But they go if earlier bytes are lost.
-func (a *opApplier) extendEnd(n *loadedInode, op Commit) error {
+// extendUnsyncedEnd lets the unsynced end of n include the bytes that op is about to put behind it, or into its holes.
+// The mount has synced them, for example because they begin inside a block. But they go if earlier bytes are lost.
+func (a *opApplier) extendUnsyncedEnd(n *loadedInode, op Commit) error {
 	onlyReplaces := op.End <= n.Size && int64(n.Blocks)*blockstore.Size >= n.Size
 	if op.Grows || onlyReplaces || n.Size == 0 || len(op.Extents) == 0 {
 		return nil
@@ -138,12 +138,12 @@ func (a *opApplier) recordFsync(op RecordFsync) (Result, error) {
 		}
 	}
 
-	checks, err := getEndChecks(a.tx, op.Ino)
+	checks, err := getTailChecks(a.tx, op.Ino)
 	if err == nil && len(checks) > 0 {
 		for i := range checks {
 			checks[i].fsynced = true
 		}
-		err = a.putEndChecks(op.Ino, checks)
+		err = a.putTailChecks(op.Ino, checks)
 	}
 	return Result{More: len(appends) > DropMax}, err
 }
@@ -159,7 +159,7 @@ const (
 
 // EndState implements View.
 func (v *MaintenanceQueryView) EndState(st Inode) (FileTailDurability, error) {
-	if checked, err := v.isCheckingEnd(st); err != nil || checked {
+	if checked, err := v.isCheckingTail(st); err != nil || checked {
 		return EndSuspect, err
 	}
 	appends, err := unsyncedAppendsOf(v.r, st.Ino)

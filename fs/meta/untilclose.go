@@ -10,7 +10,7 @@ var untilCloseMark = []byte{2}
 func (a *opApplier) delegateNew(ino Ino, op Create) error {
 	var mark []byte
 	if op.Type == File && op.Ino == 0 {
-		marks, err := a.usesReplayMarks()
+		marks, err := a.tracksLastChangers()
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ func (v *MaintenanceQueryView) Stat(ino Ino) (Inode, error) {
 	if ino != 0 && v.lastInode.Ino == ino {
 		return v.lastInode, nil
 	}
-	n, ok, err := v.r.inode(ino)
+	n, ok, err := v.r.readInode(ino)
 	switch {
 	case err != nil:
 	case !ok:

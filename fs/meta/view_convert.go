@@ -215,7 +215,7 @@ func (u *relayoutExtentScanner) fitsLayout(rec storedFileExtent) (bool, error) {
 		if err != nil || !ok {
 			return false, err
 		}
-		j, err := u.view.Judge()
+		j, err := u.view.RedundancyChecker()
 		if err != nil {
 			return false, err
 		}

@@ -14,7 +14,7 @@ func (v *MaintenanceQueryView) StatEach(inos []Ino, fn func(i int, n Inode)) err
 
 		if end-i < inodeScanGapMax || inos[i].InSnapshot() {
 			for ; i < end; i++ {
-				n, ok, err := v.r.inode(inos[i])
+				n, ok, err := v.r.readInode(inos[i])
 				if err != nil {
 					return err
 				}

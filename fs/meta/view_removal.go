@@ -35,7 +35,7 @@ type PeerRemovalDataImpact struct {
 // reads the histogram, not the extents.
 func (v *MaintenanceQueryView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect PeerRemovalDataImpact, err error) {
 	stay = sortPeers(slices.Clone(stay))
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return effect, err
 	}
@@ -196,9 +196,9 @@ func (v *MaintenanceQueryView) WithoutReplicaOn(stay []cluster.PeerID, after Ext
 	return inos, next, done, err
 }
 
-// Distinct returns the size of all extents and the largest share that one peer can have of all stripes: no peer can
-// hold more than that. It reads the histogram.
-func (v *MaintenanceQueryView) Distinct() (a DataAmount, err error) {
+// DistinctAmount returns the size of all extents and the largest share that one peer can have of all stripes: no peer
+// can hold more than that. It reads the histogram.
+func (v *MaintenanceQueryView) DistinctAmount() (a DataAmount, err error) {
 	if err = eachBucket(v.r, func(b extentCountByPeerSet) { a.addBucket(b) }); err != nil {
 		return a, err
 	}

@@ -32,7 +32,7 @@ type UnderReplicated struct {
 func (v *MaintenanceQueryView) Repairs(
 	after ExtentScanCursor, examine int,
 ) (below []UnderReplicated, next ExtentScanCursor, done bool, err error) {
-	j, err := v.Judge()
+	j, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}

@@ -28,7 +28,7 @@ const (
 	HasCapability
 )
 
-func specialOf(name string) XattrPresenceFlags {
+func presenceFlagOf(name string) XattrPresenceFlags {
 	switch name {
 	case AccessACL:
 		return HasAccessACL
@@ -49,15 +49,15 @@ func CheckXattr(name string) error {
 	space, rest, _ := strings.Cut(name, ".")
 	switch {
 	case name == "" || strings.IndexByte(name, 0) >= 0:
-		return badXattr(fault.Invalid, name)
+		return xattrError(fault.Invalid, name)
 	case len(name) > XattrNameMax:
-		return badXattr(fault.NameTooLong, name)
+		return xattrError(fault.NameTooLong, name)
 	case IsACL(name):
 		return nil
 	case space != "user" && space != "trusted" && space != "security":
-		return badXattr(fault.Unsupported, name)
+		return xattrError(fault.Unsupported, name)
 	case rest == "":
-		return badXattr(fault.Invalid, name)
+		return xattrError(fault.Invalid, name)
 	}
 	return nil
 }
@@ -69,14 +69,14 @@ func checkXattr(t InodeType, name string) error {
 	case err != nil:
 		return err
 	case IsACL(name) && t == Symlink:
-		return badXattr(fault.Unsupported, name)
+		return xattrError(fault.Unsupported, name)
 	case strings.HasPrefix(name, "user.") && t != File && t != Dir, strings.HasPrefix(name, ReservedXattrs):
-		return badXattr(fault.Refused, name)
+		return xattrError(fault.Refused, name)
 	}
 	return nil
 }
 
-func badXattr(k fault.Kind, name string) error {
+func xattrError(k fault.Kind, name string) error {
 	return fault.New("extended attribute", k, "%.300q", name)
 }
 
@@ -106,7 +106,7 @@ func (a *opApplier) setXattr(op SetXattr) error {
 
 	n.Ctime = a.nextCtime(n.Ctime, op.Time)
 	a.touch(n)
-	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
+	if err := a.recordAttrSetter(n, IsACL(op.Name)); err != nil {
 		return err
 	}
 
@@ -175,7 +175,7 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 
 	n.Ctime = a.nextCtime(n.Ctime, op.Time)
 	a.touch(n)
-	if err := a.markSetter(n, IsACL(op.Name)); err != nil {
+	if err := a.recordAttrSetter(n, IsACL(op.Name)); err != nil {
 		return err
 	}
 	return a.dropXattr(n, op.Name, len(old), exists)
@@ -188,7 +188,7 @@ func (a *opApplier) loadXattr(n *loadedInode, name string) (value []byte, exists
 
 // getXattr returns an extended attribute of n. If it does not exist, n usually shows that without a read.
 func getXattr(r stateReader, n *Inode, name string) (value []byte, exists bool, err error) {
-	if n.Xattrs == 0 || specialOf(name)&^n.Special != 0 {
+	if n.Xattrs == 0 || presenceFlagOf(name)&^n.Special != 0 {
 		return nil, false, nil
 	}
 	return r.Get(xattrKey(n.Ino, name))
@@ -205,7 +205,7 @@ func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, oldSize 
 		return fault.New("extended attribute", fault.NoSpace,
 			"inode %d: %d bytes of names, %d of values", n.Ino, n.Xattrs, n.xattrBytes)
 	}
-	n.Special |= specialOf(name)
+	n.Special |= presenceFlagOf(name)
 	n.dirty = true
 	return a.tx.Set(xattrKey(n.Ino, name), value)
 }
@@ -217,7 +217,7 @@ func (a *opApplier) dropXattr(n *loadedInode, name string, size int, exists bool
 	}
 	n.Xattrs -= uint32(len(name) + 1)
 	n.xattrBytes -= uint32(size)
-	n.Special &^= specialOf(name)
+	n.Special &^= presenceFlagOf(name)
 	n.dirty = true
 	return a.tx.Delete(xattrKey(n.Ino, name))
 }

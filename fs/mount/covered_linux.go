@@ -67,9 +67,9 @@ func (c *CoveredDir) clone() *CoveredDir {
 	return NewCoveredDir(fd, c.point)
 }
 
-// Problem tells everybody how to get the files in the directory, or returns "" if there are none. Their first names
-// are separate, because they may be private.
-func (c *CoveredDir) Problem() (text string, names []string) {
+// HiddenFilesProblem tells everybody how to get the files in the directory, or returns "" if there are none. Their
+// first names are separate, because they may be private.
+func (c *CoveredDir) HiddenFilesProblem() (text string, names []string) {
 	if c == nil {
 		return "", nil
 	}

@@ -68,15 +68,15 @@ func (f *NestedMountFinder) search() NestedMounts {
 	seen := map[string]bool{}
 	for _, p := range processes {
 		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
-			f.collect(&found, unseenTable(pid, seen))
+			f.collect(&found, readTableIfNew(pid, seen))
 		}
 	}
 	return found
 }
 
-// unseenTable returns the mounts of a process, unless it has ended or an earlier process had the same ones. The ID of
-// the first mount tells tables apart, because only root may ask for the namespaces of other users' processes.
-func unseenTable(pid string, seen map[string]bool) []mountinfo.Mount {
+// readTableIfNew returns the mounts of a process, unless it has ended or an earlier process had the same ones. The ID
+// of the first mount tells tables apart, because only root may ask for the namespaces of other users' processes.
+func readTableIfNew(pid string, seen map[string]bool) []mountinfo.Mount {
 	f, err := os.Open("/proc/" + pid + "/mountinfo")
 	if err != nil {
 		return nil

@@ -18,5 +18,5 @@ func (s *LongNameFileSet) Add(ino uint64) *atomic.Uint64 {
 	return addInode(s[:], (ino*golden)>>(64-markedBits), ino)
 }
 
-// ExpireMarked makes the kernel drop the attributes of the files in m. It does not wait.
-func (d Device) ExpireMarked(m *LongNameFileSet) error { return d.dropAttributes(m[:]) }
+// ExpireLongNameFiles makes the kernel drop the attributes of the files in m. It does not wait.
+func (d Device) ExpireLongNameFiles(m *LongNameFileSet) error { return d.dropAttributes(m[:]) }

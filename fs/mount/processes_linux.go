@@ -51,9 +51,9 @@ func infoField(text []byte, name string) string {
 	return value
 }
 
-// Started returns the time of CLOCK_BOOTTIME at which a process began, rounded down, or 0. The kernel does not answer
-// while that process is in execve, which may wait for this daemon. So Started gives up after a second.
-func (ProcessInspector) Started(process uint32) time.Duration {
+// StartTime returns the time of CLOCK_BOOTTIME at which a process began, rounded down, or 0. The kernel does not answer
+// while that process is in execve, which may wait for this daemon. So StartTime gives up after a second.
+func (ProcessInspector) StartTime(process uint32) time.Duration {
 	answer := make(chan time.Duration, 1)
 	go func() { answer <- readStartTime(process) }()
 	select {

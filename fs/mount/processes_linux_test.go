@@ -28,7 +28,7 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 	f.Close()
 	p := ProcessInspector{Point: "/proc"}
 	heir := uint32(child.Process.Pid)
-	if at := p.Started(heir); at < before-10*time.Millisecond || at > clock.Boot() {
+	if at := p.StartTime(heir); at < before-10*time.Millisecond || at > clock.Boot() {
 		t.Errorf("it began at %v, not just after %v", at, before)
 	}
 	if text, _ := os.ReadFile("/proc/self/fdinfo/0"); infoField(text, "ino") == "" {

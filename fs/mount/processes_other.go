@@ -7,5 +7,5 @@ import "time"
 // HasOpen knows nothing on this system.
 func (ProcessInspector) HasOpen(uint32, uint64) (open, known bool) { return false, false }
 
-// Started returns 0 on this system.
-func (ProcessInspector) Started(uint32) time.Duration { return 0 }
+// StartTime returns 0 on this system.
+func (ProcessInspector) StartTime(uint32) time.Duration { return 0 }

@@ -71,15 +71,15 @@ func TryMount(point string) error {
 		return err
 	}
 	unix.Close(fd) // first, so that no program waits for an answer
-	return endTrial(point)
+	return unmountTrial(point)
 }
 
 // tableTimeout is the time in which the kernel must list its mounts during a trial.
 const tableTimeout = 5 * time.Second
 
-// endTrial unmounts the trial at point, whose device is closed. For the table of mounts, older gVisors wait for ever
-// for an answer of that mount. It must go even then, because every program that reads the table would hang.
-func endTrial(point string) error {
+// unmountTrial unmounts the trial at point, whose device is closed. For the table of mounts, older gVisors wait for
+// ever for an answer of that mount. It must go even then, because every program that reads the table would hang.
+func unmountTrial(point string) error {
 	listed := make(chan struct{})
 	go func() {
 		defer close(listed)

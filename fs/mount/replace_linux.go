@@ -25,9 +25,9 @@ func IsDead(point, subtype string) (bool, error) {
 	return isDisconnected(point), nil
 }
 
-// FindDead searches the mount namespaces of all processes that the caller may inspect for an IsDead mount of source.
-// It returns a process that has one, and the mount point as that process sees it.
-func FindDead(source, subtype string) (pid int, point string, found bool) {
+// FindDeadMount searches the mount namespaces of all processes that the caller may inspect for an IsDead mount of
+// source. It returns a process that has one, and the mount point as that process sees it.
+func FindDeadMount(source, subtype string) (pid int, point string, found bool) {
 	processes, _ := os.ReadDir("/proc") // without it, there is nothing to find
 	seen := map[string]bool{}
 	for _, p := range processes {
@@ -35,7 +35,7 @@ func FindDead(source, subtype string) (pid int, point string, found bool) {
 		if err != nil {
 			continue
 		}
-		for _, m := range unseenTable(p.Name(), seen) {
+		for _, m := range readTableIfNew(p.Name(), seen) {
 			if m.Type == "fuse."+subtype && m.Source == source && isDisconnected("/proc/"+p.Name()+"/root"+m.Point) {
 				return pid, m.Point, true
 			}

@@ -16,11 +16,11 @@ import (
 // first. Meanwhile the directory below it has no permissions. If attachBeside is impossible, the directory is writable
 // while fusermount3 runs, and CoveredDir finds the files that programs put there.
 func replaceViaHelper(point string, covered *CoveredDir, opts AttachOptions) (fd int, below *CoveredDir, err error) {
-	mode, locked := covered.lockOut()
+	mode, locked := covered.removePermissions()
 	if err = detachViaHelper(point, true); err == nil && covered == nil {
-		covered = openCovered(point)
+		covered = openBeforeCovering(point)
 		defer covered.Close()
-		mode, locked = covered.lockOut()
+		mode, locked = covered.removePermissions()
 	}
 
 	if err == nil && locked {
@@ -42,7 +42,7 @@ func replaceViaHelper(point string, covered *CoveredDir, opts AttachOptions) (fd
 // root it does so unless it is empty: it has hidden files, or directories in which programs may go on working.
 func Cover(point string, opts AttachOptions) (fd int, below *CoveredDir, err error) {
 	if entries, _ := os.ReadDir(point); os.Geteuid() != 0 || len(entries) > 0 {
-		below = openCovered(point)
+		below = openBeforeCovering(point)
 	}
 	if fd, err = Attach(point, opts); err != nil {
 		below.Close()
@@ -51,8 +51,8 @@ func Cover(point string, opts AttachOptions) (fd int, below *CoveredDir, err err
 	return fd, below, nil
 }
 
-// openCovered opens a directory on which nothing is mounted yet, or returns nil.
-func openCovered(point string) *CoveredDir {
+// openBeforeCovering opens a directory on which nothing is mounted yet, or returns nil.
+func openBeforeCovering(point string) *CoveredDir {
 	dir, err := os.Open(point)
 	if err != nil {
 		return nil
@@ -60,9 +60,9 @@ func openCovered(point string) *CoveredDir {
 	return &CoveredDir{dir: dir, point: point}
 }
 
-// lockOut takes all permissions from the directory, and returns its former mode. It fails unless this user is the
-// owner.
-func (c *CoveredDir) lockOut() (mode fs.FileMode, ok bool) {
+// removePermissions takes all permissions from the directory, and returns its former mode. It fails unless this user is
+// the owner.
+func (c *CoveredDir) removePermissions() (mode fs.FileMode, ok bool) {
 	if c == nil {
 		return 0, false
 	}

@@ -41,7 +41,7 @@ func (set *Set) runFetcher(ctx context.Context) {
 
 	for ctx.Err() == nil {
 		attempts := set.nextAttempts(ctx)
-		set.fetch(ctx, attempts)
+		set.runAttempts(ctx, attempts)
 		n, err := set.recordResults(ctx, attempts)
 		failed += n
 		if err != nil && !warned && ctx.Err() == nil {
@@ -70,16 +70,16 @@ func (set *Set) runFetcher(ctx context.Context) {
 		case <-set.wanted:
 		case <-retryTimer:
 			retryTimer = nil
-			_ = set.withTrees(ctx, func() error { set.retry(false); return nil })
+			_ = set.withTrees(ctx, func() error { set.requeueFiles(false); return nil })
 		case <-set.opts.Cache.Unverified():
-			_ = set.withTrees(ctx, func() error { set.retry(true); return nil })
+			_ = set.withTrees(ctx, func() error { set.requeueFiles(true); return nil })
 		case <-ctx.Done():
 		}
 	}
 }
 
-// retry queues the files that are known to lack blocks, or looks at all files.
-func (set *Set) retry(all bool) {
+// requeueFiles queues the files that are known to lack blocks, or looks at all files.
+func (set *Set) requeueFiles(all bool) {
 	for _, t := range set.trees {
 		if all {
 			for ino := range t.nodes {
@@ -100,7 +100,7 @@ func (set *Set) forgetFailures() {
 			t.lacking[ino] = nil
 		}
 	}
-	set.retry(false)
+	set.requeueFiles(false)
 }
 
 // nextAttempts takes some wanted files of each tree. It takes none before the cache may evict, because room could be
@@ -121,8 +121,8 @@ func (set *Set) nextAttempts(ctx context.Context) (attempts []*fetchAttempt) {
 	return attempts
 }
 
-// fetch carries the attempts out. It reads the maps again, because replicas move without a change of the spans.
-func (set *Set) fetch(ctx context.Context, attempts []*fetchAttempt) {
+// runAttempts carries the attempts out. It reads the maps again, because replicas move without a change of the spans.
+func (set *Set) runAttempts(ctx context.Context, attempts []*fetchAttempt) {
 	var group errgroup.Group
 	group.SetLimit(fetchers)
 	var mu sync.Mutex // guards the errors of the tries
@@ -135,7 +135,7 @@ func (set *Set) fetch(ctx context.Context, attempts []*fetchAttempt) {
 		}
 
 		for from := int64(0); from >= 0 && ctx.Err() == nil; {
-			m, next, err := set.extents(attempt.ino, from)
+			m, next, err := set.readExtents(attempt.ino, from)
 			from = next
 
 			// A file that was deleted meanwhile needs no blocks.
@@ -157,7 +157,7 @@ func (set *Set) fetch(ctx context.Context, attempts []*fetchAttempt) {
 	group.Wait()
 }
 
-func (set *Set) extents(ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
+func (set *Set) readExtents(ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
 	v, err := set.opts.View()
 	if err != nil {
 		return nil, -1, err

@@ -91,9 +91,9 @@ func Open(opts Options) *Set {
 			set.loadErr)
 	}
 	for _, p := range pins {
-		set.trees = append(set.trees, set.newTree(p))
+		set.trees = append(set.trees, set.newPinnedTree(p))
 	}
-	set.listChanged()
+	set.notePinsChanged()
 	return set
 }
 
@@ -101,7 +101,7 @@ func Open(opts Options) *Set {
 func (set *Set) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { set.runFetcher(ctx) })
-	set.follow(ctx)
+	set.followChanges(ctx)
 	wg.Wait()
 	return nil
 }
@@ -136,18 +136,18 @@ func (set *Set) Add(ctx context.Context, p Pin) error {
 				"pin a directory instead of its files")
 		}
 
-		if err := set.save(append(set.pinsExcept(same), p)); err != nil {
+		if err := set.savePins(append(set.pinsExcept(same), p)); err != nil {
 			return err
 		}
 
 		if i < 0 {
-			set.trees = append(set.trees, set.newTree(p))
+			set.trees = append(set.trees, set.newPinnedTree(p))
 		} else {
 			set.trees[i].Pin, set.trees[i].rights = p, set.opts.RightsOf(p)
 			set.trees[i].markStale(nil, true)
 			set.forgetFailures()
 		}
-		set.listChanged()
+		set.notePinsChanged()
 		return nil
 	})
 }
@@ -159,7 +159,7 @@ func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, 
 		if removed = len(set.trees) - len(rest); removed == 0 {
 			return set.loadErr
 		}
-		if err := set.save(rest); err != nil {
+		if err := set.savePins(rest); err != nil {
 			return err
 		}
 
@@ -169,7 +169,7 @@ func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, 
 			}
 			return match(t.Pin)
 		})
-		set.listChanged()
+		set.notePinsChanged()
 		return nil
 	})
 	return removed, err
@@ -184,8 +184,8 @@ func (set *Set) pinsExcept(match func(Pin) bool) (rest []Pin) {
 	return rest
 }
 
-// save writes the list of pins. It replaces a damaged one, but none that may become readable again.
-func (set *Set) save(pins []Pin) error {
+// savePins writes the list of pins. It replaces a damaged one, but none that may become readable again.
+func (set *Set) savePins(pins []Pin) error {
 	if set.loadErr != nil && !errors.Is(set.loadErr, fault.Corrupt) {
 		return fault.Advise(set.loadErr, "make the file readable, then dfsd reload")
 	}
@@ -196,7 +196,7 @@ func (set *Set) save(pins []Pin) error {
 	return err
 }
 
-func (set *Set) listChanged() {
+func (set *Set) notePinsChanged() {
 	slices.SortFunc(set.trees, func(a, b *pinnedTree) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.UID, b.UID))
 	})
@@ -216,8 +216,8 @@ const (
 	failedPause      = time.Second
 )
 
-// follow keeps the trees equal to the state.
-func (set *Set) follow(ctx context.Context) {
+// followChanges keeps the trees equal to the state.
+func (set *Set) followChanges(ctx context.Context) {
 	for clock.Await(ctx, set.changed) {
 		began := time.Now()
 		var more, save bool
@@ -270,7 +270,7 @@ func (set *Set) updateTrees() (more bool, err error) {
 	}
 
 	if set.scanned || !more {
-		set.shareRoom()
+		set.allocateCacheRoom()
 	}
 	set.publishIndex()
 
@@ -285,7 +285,7 @@ func (set *Set) updateTrees() (more bool, err error) {
 	if !more && !set.scanned {
 		set.scanned = true
 		set.opts.Cache.BeginEvicting()
-		set.retry(true) // a smaller cache has lost held extents
+		set.requeueFiles(true) // a smaller cache has lost held extents
 	}
 	return more, nil
 }

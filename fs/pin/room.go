@@ -7,11 +7,11 @@ import (
 	"dfs/blockstore"
 )
 
-// shareRoom decides which trees fit into the cache together. The others use only the room that is left.
+// allocateCacheRoom decides which trees fit into the cache together. The others use only the room that is left.
 //
 // Trees that fitted before come first, so a new pin displaces none. Among them, the one that has grown most comes last.
 // After a start that history is unknown, and the trees that lack least come first.
-func (set *Set) shareRoom() {
+func (set *Set) allocateCacheRoom() {
 	if len(set.trees) == 0 {
 		return
 	}
@@ -85,8 +85,8 @@ func (t *pinnedTree) setFits(fits bool) {
 
 	// The new holds come before the release, so that no extent is evicted in between.
 	for _, n := range t.nodes {
-		t.hold(n.spans, fits)
-		t.release(n.spans)
+		t.holdSpans(n.spans, fits)
+		t.releaseSpans(n.spans)
 	}
 	t.fits = fits
 }

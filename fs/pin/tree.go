@@ -29,7 +29,7 @@ type pinnedTree struct {
 
 	fits     bool  // otherwise its holds are loose
 	need     int64 // room for all spans
-	lastNeed int64 // need at the last shareRoom
+	lastNeed int64 // need at the last allocateCacheRoom
 
 	stale   []meta.Ino         // inodes to read again
 	lacking map[meta.Ino]error // files that may lack blocks, with the error of the last try
@@ -49,7 +49,7 @@ type treeNode struct {
 	wanted    bool // it is in pinnedTree.wanted
 }
 
-func (set *Set) newTree(p Pin) *pinnedTree {
+func (set *Set) newPinnedTree(p Pin) *pinnedTree {
 	return &pinnedTree{Pin: p, set: set, rights: set.opts.RightsOf(p), nodes: map[meta.Ino]*treeNode{},
 		lacking: map[meta.Ino]error{}}
 }
@@ -221,8 +221,8 @@ func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, fresh treeNode, unna
 
 	// The new spans are held before the old ones are released, so that extents in both stay in the cache.
 	if !slices.Equal(old, n.spans) {
-		t.hold(n.spans, t.fits)
-		t.release(old)
+		t.holdSpans(n.spans, t.fits)
+		t.releaseSpans(old)
 		delete(t.lacking, ino)
 		t.queueFetch(ino)
 	}
@@ -252,7 +252,7 @@ func (t *pinnedTree) dropNames(inos []meta.Ino) {
 		}
 		n.names--
 		if n.names == 0 {
-			t.release(n.spans)
+			t.releaseSpans(n.spans)
 			delete(t.nodes, inos[0])
 			delete(t.lacking, inos[0])
 			t.set.inodes--
@@ -264,14 +264,14 @@ func (t *pinnedTree) dropNames(inos []meta.Ino) {
 // clear drops all inodes.
 func (t *pinnedTree) clear() {
 	for _, n := range t.nodes {
-		t.release(n.spans)
+		t.releaseSpans(n.spans)
 	}
 	t.set.inodes -= len(t.nodes)
 	t.nodes = nil
 	t.lacking = nil
 }
 
-func (t *pinnedTree) hold(spans []blockstore.Span, fits bool) {
+func (t *pinnedTree) holdSpans(spans []blockstore.Span, fits bool) {
 	for _, s := range spans {
 		t.need += cache.DiskBytes(s)
 		if fits {
@@ -282,7 +282,7 @@ func (t *pinnedTree) hold(spans []blockstore.Span, fits bool) {
 	}
 }
 
-func (t *pinnedTree) release(spans []blockstore.Span) {
+func (t *pinnedTree) releaseSpans(spans []blockstore.Span) {
 	for _, s := range spans {
 		t.need -= cache.DiskBytes(s)
 		if t.fits {

@@ -67,7 +67,7 @@ func (a *PreRemovalReplicaAudit) Run(ctx context.Context) error {
 	}
 
 	passed := map[string]bool{} // in the present part of the walk
-	err = a.walk(ctx, func(list []*DropRequest) error { return a.check(ctx, list, passed) })
+	err = a.walk(ctx, func(list []*DropRequest) error { return a.checkRequests(ctx, list, passed) })
 	a.updateProgress(func(p *AuditProgress) { p.Done = err == nil })
 	return err
 }
@@ -109,8 +109,9 @@ func (a *PreRemovalReplicaAudit) findRequests(
 	return a.Find(v, pos)
 }
 
-// check checks the requests that have not passed yet, and returns a refusal. If there is none, it clears passed.
-func (a *PreRemovalReplicaAudit) check(
+// checkRequests checks the requests that have not passed yet, and returns a refusal. If there is none, it clears
+// passed.
+func (a *PreRemovalReplicaAudit) checkRequests(
 	ctx context.Context, list []*DropRequest, passed map[string]bool,
 ) (refusal error) {
 	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Stay) }

@@ -53,7 +53,7 @@ func TestNewCommitsDoNotWaitForWithdrawals(t *testing.T) {
 	for _, e := range r.extents(ino) {
 		r.stores[0].Lose(e.Span.Extent)
 	}
-	r.claims[0].Survey()
+	r.claims[0].RequestSurvey()
 	for _, arrives := range []bool{true, false} {
 		fresh := r.file(fmt.Sprint(arrives), two)
 		if !arrives {

@@ -96,23 +96,23 @@ func (d *MissingReplicaDetector) Reset() {
 	d.overflowed = true
 }
 
-// Survey requests a check of all extents that this peer should hold. New commits do not wait for it.
-func (d *MissingReplicaDetector) Survey() {
+// RequestSurvey requests a check of all extents that this peer should hold. New commits do not wait for it.
+func (d *MissingReplicaDetector) RequestSurvey() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.surveyWanted = true
 	d.surveying = true
 }
 
-// Surveying reports whether the store may lack extents that nobody has been told of yet.
-func (d *MissingReplicaDetector) Surveying() bool {
+// IsSurveying reports whether the store may lack extents that nobody has been told of yet.
+func (d *MissingReplicaDetector) IsSurveying() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.surveying || d.spared || (d.Returning != nil && d.Returning())
 }
 
-// Walking reports whether a survey may still find extents that no other peer has.
-func (d *MissingReplicaDetector) Walking() bool {
+// IsWalking reports whether a survey may still find extents that no other peer has.
+func (d *MissingReplicaDetector) IsWalking() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.surveying

@@ -93,16 +93,16 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	c := r.claims[1]
 	elsewhere := false
 	c.Elsewhere = func(context.Context, extent.Extent) bool { return elsewhere }
-	c.Survey()
-	if !c.Surveying() {
+	c.RequestSurvey()
+	if !c.IsSurveying() {
 		t.Fatal("the store counts as checked before the survey")
 	}
-	if lost := r.claimed(1); lost != 0 || len(r.damaged) != 1 || r.below() != 0 || c.Surveying() {
+	if lost := r.claimed(1); lost != 0 || len(r.damaged) != 1 || r.below() != 0 || c.IsSurveying() {
 		t.Fatalf("without another replica: %d lost, damaged %v, %d below", lost, r.damaged, r.below())
 	}
 	elsewhere = true
-	c.Survey()
-	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.Surveying() {
+	c.RequestSurvey()
+	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.IsSurveying() {
 		t.Fatalf("with another replica: %d lost, %d below", lost, r.below())
 	}
 	r.quiet()
@@ -120,12 +120,12 @@ func TestSurveyWaitsForADisk(t *testing.T) {
 	c := r.claims[1]
 	waits := true
 	c.Wait = func() bool { return waits }
-	c.Survey()
-	if lost := r.claimed(1); lost != 0 || r.below() != 0 || !c.Surveying() || c.Walking() {
+	c.RequestSurvey()
+	if lost := r.claimed(1); lost != 0 || r.below() != 0 || !c.IsSurveying() || c.IsWalking() {
 		t.Fatalf("while it waits: %d lost, %d below", lost, r.below())
 	}
 	waits = false
-	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.Surveying() {
+	if lost := r.claimed(1); lost != 1 || r.below() != 1 || c.IsSurveying() {
 		t.Fatalf("afterwards: %d lost, %d below", lost, r.below())
 	}
 }

@@ -190,8 +190,8 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restore
 	ForEachSized(len(plans), size, func(i int) {
 		p := &plans[i]
 		p.Err = rp.copyReplicas(ctx, p, &taken)
-		if rp.metDamage(p.Extent, p.Err) && !p.Extent.Location.IsStriped() {
-			p.Err = rp.restoreRemains(ctx, p)
+		if rp.mayBeDamage(p.Extent, p.Err) && !p.Extent.Location.IsStriped() {
+			p.Err = rp.restoreDamagedPiece(ctx, p)
 		}
 	})
 
@@ -396,8 +396,8 @@ func (rp *Repairer) rewritePiece(
 	err := rp.opts.Pool.Read(ctx, e.Span, e.Location, data)
 
 	// If a stripe has lost blocks for good, its other blocks are still saved.
-	if rp.metDamage(e, err) && e.Location.IsStriped() {
-		lost, err = rp.opts.Gate.readRemains(ctx, e, data)
+	if rp.mayBeDamage(e, err) && e.Location.IsStriped() {
+		lost, err = rp.opts.Gate.readSurvivingBlocks(ctx, e, data)
 	}
 	if err != nil {
 		return err
@@ -413,7 +413,7 @@ func (rp *Repairer) rewritePiece(
 		}
 	}
 	for _, run := range lost {
-		plan.lost = append(plan.lost, neverStored(partOf(e, run), picked))
+		plan.lost = append(plan.lost, lostExtentPlaceholder(partOf(e, run), picked))
 	}
 	return nil
 }

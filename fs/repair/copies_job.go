@@ -15,8 +15,8 @@ func (j *Jobs) copiesJob() job.Job {
 		Early: true, Step: j.makeCopies}
 }
 
-// Copying reports whether this peer is making missing copies.
-func (j *Jobs) Copying() bool { return j.copying.Load() }
+// IsCopying reports whether this peer is making missing copies.
+func (j *Jobs) IsCopying() bool { return j.copying.Load() }
 
 // RepairDue reports whether copies are missing that can be made. Other work waits for them.
 func (j *Jobs) RepairDue() bool { return j.hooks.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
@@ -80,7 +80,7 @@ func (j *Jobs) reportStuck() {
 func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	members := j.hooks.Roster().Peers
 	j.mu.Lock()
-	n := j.episode.pollEnd(members, func() bool { return !j.Copying() && j.hooks.Safety().Repairable.Extents == 0 })
+	n := j.episode.pollEnd(members, func() bool { return !j.IsCopying() && j.hooks.Safety().Repairable.Extents == 0 })
 	j.mu.Unlock()
 	if n > 0 && j.hooks.Safety().Below.Extents > 0 {
 		j.reportStuck()

@@ -22,8 +22,8 @@ type PeerStores interface {
 	Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error)
 	// SuspectAt asks a peer to heal its copy.
 	SuspectAt(p cluster.PeerID, id blockstore.ID)
-	// AllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
-	AllDisks(ctx context.Context, p cluster.PeerID) error
+	// CheckAllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
+	CheckAllDisks(ctx context.Context, p cluster.PeerID) error
 	// Adopt makes a peer run LocalReplicaRepairer.Adopt.
 	Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error
 }
@@ -65,8 +65,8 @@ func AvailablePeers(members cluster.View, ids []cluster.PeerID) []cluster.PeerID
 	})
 }
 
-// heldBy returns what a peer holds for r: the extent itself, or another shard of its stripe.
-func (r *DropRequest) heldBy(p cluster.PeerID) extent.Extent {
+// extentHeldBy returns what a peer holds for r: the extent itself, or another shard of its stripe.
+func (r *DropRequest) extentHeldBy(p cluster.PeerID) extent.Extent {
 	e := r.Extent
 	if i := slices.Index(e.Location.Peers, p); i >= 0 && e.Location.IsStriped() {
 		e.Span.Extent = placement.ShardOf(e.Span.Extent, i)
@@ -74,9 +74,9 @@ func (r *DropRequest) heldBy(p cluster.PeerID) extent.Extent {
 	return e
 }
 
-// enoughStay reports whether the data can be read from the peers that stay, if their copies are good.
-func (r *DropRequest) enoughStay() bool {
-	same := func(p cluster.PeerID) bool { return r.heldBy(p).Span == r.Extent.Span }
+// hasEnoughRemaining reports whether the data can be read from the peers that stay, if their copies are good.
+func (r *DropRequest) hasEnoughRemaining() bool {
+	same := func(p cluster.PeerID) bool { return r.extentHeldBy(p).Span == r.Extent.Span }
 	return slices.ContainsFunc(r.Stay, same) || len(r.Stay) >= max(1, int(r.Extent.Location.Data))
 }
 
@@ -128,8 +128,8 @@ type dropCheckRound struct {
 	silent  sync.Map // the errors of peers that are not asked again
 }
 
-// intact is PeerStores.Intact, which it calls once for each peer and extent.
-func (c *dropCheckRound) intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+// intactBlocks is PeerStores.Intact, which it calls once for each peer and extent.
+func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	type answer struct {
 		ready chan struct{}
 		good  blockset.Set
@@ -152,7 +152,7 @@ func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e exte
 	}
 
 	id := e.Span.Extent
-	good, err := c.intact(ctx, p, id)
+	good, err := c.intactBlocks(ctx, p, id)
 	if err != nil {
 		err = fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.peerName(p), fault.Text(err))
 		c.silent.Store(p, err)
@@ -166,14 +166,14 @@ func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e exte
 }
 
 func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error {
-	if !r.enoughStay() {
+	if !r.hasEnoughRemaining() {
 		return fault.New("verify", fault.Unreachable, "some data is on no other peer that is present")
 	}
 
 	var bad blockset.Set // in some remaining copy
 	var unhealed error
 	for _, p := range r.Stay {
-		lacks, err := c.badBlocks(ctx, p, r.heldBy(p))
+		lacks, err := c.badBlocks(ctx, p, r.extentHeldBy(p))
 		if err != nil {
 			return err
 		}
@@ -206,7 +206,7 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 	peers := slices.DeleteFunc(slices.Concat(r.Going, r.Stay),
 		func(p cluster.PeerID) bool { return members.Find(p) == nil })
 	for _, p := range peers {
-		if lacks, err := c.badBlocks(ctx, p, r.heldBy(p)); err != nil || len(bad.Minus(lacks)) > 0 {
+		if lacks, err := c.badBlocks(ctx, p, r.extentHeldBy(p)); err != nil || len(bad.Minus(lacks)) > 0 {
 			return false, err
 		}
 	}
@@ -229,7 +229,7 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 
 func (d *ReplicaDropSafetyCheck) checkAllDisks(ctx context.Context, peers []cluster.PeerID) error {
 	for _, p := range peers {
-		if err := d.Holders.AllDisks(ctx, p); err != nil {
+		if err := d.Holders.CheckAllDisks(ctx, p); err != nil {
 			return err
 		}
 	}

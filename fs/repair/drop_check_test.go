@@ -35,7 +35,7 @@ func (h holders) own(p cluster.PeerID) repair.HealableStore {
 }
 
 func (h holders) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
-	if err := h.AllDisks(ctx, p); err != nil {
+	if err := h.CheckAllDisks(ctx, p); err != nil {
 		return nil, err
 	}
 	if h.pool.AwaitsLoggedExtent(id, p) {
@@ -52,7 +52,7 @@ func (h holders) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID)
 
 func (holders) SuspectAt(cluster.PeerID, blockstore.ID) {}
 
-func (h holders) AllDisks(_ context.Context, p cluster.PeerID) error {
+func (h holders) CheckAllDisks(_ context.Context, p cluster.PeerID) error {
 	if h.store(p) == nil {
 		return fault.New("ask", fault.Unreachable, "%s is away", p.Short())
 	}
@@ -60,7 +60,7 @@ func (h holders) AllDisks(_ context.Context, p cluster.PeerID) error {
 }
 
 func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error {
-	if err := h.AllDisks(ctx, p); err != nil {
+	if err := h.CheckAllDisks(ctx, p); err != nil {
 		return err
 	}
 	return (&repair.LocalReplicaRepairer{Self: p, Store: h.own(p), Read: h.pool.ReadStored, Intact: h.Intact}).Adopt(
@@ -70,7 +70,7 @@ func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtent
 // diskAway are holders that lack a disk.
 type diskAway struct{ holders }
 
-func (diskAway) AllDisks(context.Context, cluster.PeerID) error {
+func (diskAway) CheckAllDisks(context.Context, cluster.PeerID) error {
 	return fault.New("ask", fault.Unreachable, "a disk is missing")
 }
 

@@ -24,9 +24,9 @@ type LostFileTailChecker struct {
 	Recall  func(ctx context.Context, session uint64, ino meta.Ino) error
 }
 
-// Begin begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer reports
-// that it has synced anything. Afterwards the state no longer knows which bytes were unsynced.
-func (c *LostFileTailChecker) Begin(ctx context.Context) error {
+// BeginChecks begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer
+// reports that it has synced anything. Afterwards the state no longer knows which bytes were unsynced.
+func (c *LostFileTailChecker) BeginChecks(ctx context.Context) error {
 	_, err := c.filterFiles((*meta.MaintenanceQueryView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
 		_, err := c.proposePlanned(ctx, ino, c.firstReports)
 		if errors.Is(err, fault.Conflict) {
@@ -41,10 +41,10 @@ func (c *LostFileTailChecker) Begin(ctx context.Context) error {
 // cut has moved to a shadow, and to finish.
 const endSteps = 4
 
-// Continue answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
+// ContinueChecks answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
 // files, also after an error.
-func (c *LostFileTailChecker) Continue(ctx context.Context) (shortened []meta.Ino, err error) {
-	return c.filterFiles((*meta.MaintenanceQueryView).CheckedEnds, func(ino meta.Ino) (changed bool, _ error) {
+func (c *LostFileTailChecker) ContinueChecks(ctx context.Context) (shortened []meta.Ino, err error) {
+	return c.filterFiles((*meta.MaintenanceQueryView).FilesWithTailChecks, func(ino meta.Ino) (changed bool, _ error) {
 		for range endSteps {
 			done, err := c.proposePlanned(ctx, ino, c.nextOps)
 			changed = changed || slices.ContainsFunc(done, changesFile)
@@ -107,7 +107,7 @@ func (c *LostFileTailChecker) proposePlanned(
 	file.inode, err = file.view.Stat(ino)
 	if err == nil || errors.Is(err, fault.NotExist) {
 		file.inode.Ino = ino
-		file.checks, err = file.view.EndChecks(ino)
+		file.checks, err = file.view.TailChecks(ino)
 	}
 	if err == nil {
 		ops, err = plan(ctx, file)
@@ -132,7 +132,7 @@ func (c *LostFileTailChecker) proposePlanned(
 
 // firstReports returns the ops that begin a check, if the file needs one.
 func (c *LostFileTailChecker) firstReports(ctx context.Context, f fileUnderTailCheck) ([]meta.Op, error) {
-	check, err := f.view.NextEndCheck(f.inode, f.checks)
+	check, err := f.view.NextTailCheck(f.inode, f.checks)
 	if err != nil || !slices.Contains(check.Waiting, c.Self) {
 		return nil, err
 	}

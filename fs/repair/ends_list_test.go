@@ -23,14 +23,14 @@ func (r endRig) named(search bool) bool {
 	defer v.Close()
 	var unlisted []meta.Ino
 	for after := meta.Ino(0); search; search = after != 0 {
-		found, next, err := v.UnlistedCuts(after, 1)
+		found, next, err := v.UnlistedLostTails(after, 1)
 		if err != nil {
 			r.t.Fatal(err)
 		}
 		unlisted = append(unlisted, found...)
 		after = next
 	}
-	files, err := v.CutFiles(unlisted)
+	files, err := v.FilesWithLostTail(unlisted)
 	if err != nil {
 		r.t.Fatal(err)
 	}

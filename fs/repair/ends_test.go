@@ -59,8 +59,8 @@ func (r endRig) start(i int, whole bool) {
 	c := repair.LostFileTailChecker{Self: r.ids[i], View: r.newest, Store: r.stores[i], Propose: r.propose,
 		Recall: r.recall,
 		Whole:  func() bool { return whole }}
-	begun := c.Begin(ctx)
-	if _, err := c.Continue(ctx); begun != nil || err != nil {
+	begun := c.BeginChecks(ctx)
+	if _, err := c.ContinueChecks(ctx); begun != nil || err != nil {
 		r.t.Fatal(begun, err)
 	}
 }
@@ -70,7 +70,7 @@ func (r endRig) expect(commits int64, checks int) {
 	r.t.Helper()
 	v := r.image()
 	defer v.Close()
-	list, err := v.CheckedEnds(0, 9)
+	list, err := v.FilesWithTailChecks(0, 9)
 	if got := r.stat(r.ino).Size / blockstore.Size; got != commits*endBlocks || len(list) != checks || err != nil {
 		r.t.Errorf("%d blocks and %d checks, want %d and %d: %v", got, len(list), commits*endBlocks, checks, err)
 	}

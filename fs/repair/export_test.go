@@ -1,6 +1,6 @@
 package repair
 
 var (
-	NoteArrival     = (*Jobs).noteArrival
+	NoteArrival     = (*Jobs).recordFarStateArrival
 	RaiseUnlessFull = (*Jobs).restoreUnlessFull
 )

@@ -38,7 +38,7 @@ type farCopyThrottlesByPeer struct {
 	byPeer map[cluster.PeerID]*farCopyThrottle
 }
 
-func (f *farCopyThrottlesByPeer) linkTo(p *cluster.Peer) *farCopyThrottle {
+func (f *farCopyThrottlesByPeer) throttleFor(p *cluster.Peer) *farCopyThrottle {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byPeer == nil {
@@ -60,7 +60,7 @@ func (rp *Repairer) sendToFar(ctx context.Context, request pool.CopyRequest, to 
 		return awayOrFullError(to)
 	}
 
-	link := rp.farLinks.linkTo(p)
+	link := rp.farLinks.throttleFor(p)
 	weight := min(request.Span.Bytes(), link.window)
 	if err := link.sending.Acquire(ctx, weight); err != nil {
 		return err

@@ -25,7 +25,7 @@ func (j *Jobs) farOnlyJob() job.Job {
 }
 
 func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {
-	places, everything := changed.Take(comparePlaces)
+	places, everything := changed.Take(compareCursors)
 	for chunk := range slices.Chunk(places, meta.FarOnlyMax) {
 		if err := rp.proposeFarOnly(ctx, func(*meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
 			return chunk, nil
@@ -36,7 +36,7 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 	for pos := (meta.ExtentScanCursor{}); everything; {
 		everything = false
 		if err := rp.proposeFarOnly(ctx, func(v *meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
-			some, err := v.ShadowPlaces(pos)
+			some, err := v.ShadowRecordCursors(pos)
 			if len(some) > 0 {
 				pos = some[len(some)-1]
 				everything = true

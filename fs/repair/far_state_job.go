@@ -47,7 +47,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 	}
 
 	if s := obsoleteFarState(states, members); s != nil {
-		return j.settleFarState(ctx, s, meta.FarObsolete)
+		return j.advanceFarState(ctx, s, meta.FarObsolete)
 	}
 
 	if states.Current || (!states.Wanted && time.Since(time.Unix(0, int64(states.Last))).Abs() < farStateInterval) {
@@ -64,7 +64,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 			slices.ContainsFunc(lacking, progresses) {
 			return nil
 		}
-		return j.settleFarState(ctx, s, meta.FarYields)
+		return j.advanceFarState(ctx, s, meta.FarYields)
 	}
 
 	_, err = j.hooks.Hold(ctx, func() error {
@@ -112,13 +112,13 @@ func obsoleteFarState(f meta.FarSiteSnapshotStatus, members cluster.View) *meta.
 	return nil
 }
 
-func (j *Jobs) settleFarState(ctx context.Context, s *meta.FarSiteSnapshot, step meta.FarSnapshotLifecycleStep) error {
+func (j *Jobs) advanceFarState(ctx context.Context, s *meta.FarSiteSnapshot, step meta.FarSnapshotLifecycleStep) error {
 	_, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: step})
 	return err
 }
 
 func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarSiteSnapshot) error {
-	err := j.settleFarState(ctx, s, meta.FarPublished)
+	err := j.advanceFarState(ctx, s, meta.FarPublished)
 	if err == nil {
 		j.hooks.Event("far state offered",
 			fmt.Sprintf("the newest files may lack bytes; the far copy's earlier state of "+
@@ -127,8 +127,8 @@ func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarSiteSnapshot) err
 	return err
 }
 
-// awaitedState returns the number of the far state that a peer has yet to get, or 0.
-func (rp *Repairer) awaitedState(id cluster.PeerID) (uint64, error) {
+// awaitedFarState returns the number of the far state that a peer has yet to get, or 0.
+func (rp *Repairer) awaitedFarState(id cluster.PeerID) (uint64, error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return 0, err
@@ -141,8 +141,8 @@ func (rp *Repairer) awaitedState(id cluster.PeerID) (uint64, error) {
 	return 0, err
 }
 
-// storedState returns the number of the newest far state if a peer has all its bytes, or else 0, as of a log index.
-func (rp *Repairer) storedState(id cluster.PeerID) (number, index uint64, err error) {
+// storedFarState returns the number of the newest far state if a peer has all its bytes, or else 0, as of a log index.
+func (rp *Repairer) storedFarState(id cluster.PeerID) (number, index uint64, err error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return 0, 0, err
@@ -158,9 +158,10 @@ func (rp *Repairer) storedState(id cluster.PeerID) (number, index uint64, err er
 	return f.Newest().Number, v.Index(), nil
 }
 
-// noteArrival records that a peer has the newest far state, if it has all its bytes, and the log that names them.
-func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
-	number, index, err := j.repairer.storedState(id)
+// recordFarStateArrival records that a peer has the newest far state, if it has all its bytes, and the log that names
+// them.
+func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) error {
+	number, index, err := j.repairer.storedFarState(id)
 	if number == 0 {
 		return err
 	}
@@ -171,7 +172,7 @@ func (j *Jobs) noteArrival(ctx context.Context, id cluster.PeerID) error {
 			return err
 		}
 		if step == meta.FarArrived { // the log notes a lost copy only from FarStored on
-			if still, _, err := j.repairer.storedState(id); still != number {
+			if still, _, err := j.repairer.storedFarState(id); still != number {
 				return err
 			}
 		}

@@ -49,8 +49,8 @@ func (s *suspectExtent) noteRot(health blockstore.ExtentHealth) {
 	}
 }
 
-// report reports a bad replica once.
-func (lrr *LocalReplicaRepairer) report(
+// reportBadReplica reports a bad replica once.
+func (lrr *LocalReplicaRepairer) reportBadReplica(
 	s *suspectExtent, pieces []meta.InodeExtentPair, bad blockset.Set, health blockstore.ExtentHealth,
 ) {
 	lrr.mu.Lock()

@@ -184,7 +184,7 @@ func (lrr *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
 
 	// Missing extents may come in millions, so they leave room in the table for other reports.
 	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || lrr.overflow.marked.isCounted(s.id))) {
-		lrr.spillLocked(s)
+		lrr.moveToOverflowLocked(s)
 		return
 	}
 
@@ -227,7 +227,7 @@ func (lrr *LocalReplicaRepairer) Stats() HealStats {
 	c := lrr.counts
 	sum := lrr.overflow.count
 	for _, s := range lrr.suspects {
-		if !lrr.overflow.marked.has(s.id, s.mark()) {
+		if !lrr.overflow.marked.has(s.id, s.suspicionReason()) {
 			sum.add(s)
 		}
 	}
@@ -324,12 +324,12 @@ func (lrr *LocalReplicaRepairer) healSuspects(
 
 	for i, s := range list {
 		if errs[i] == nil {
-			lrr.noteCondition(s, healths[i])
+			lrr.recordHealth(s, healths[i])
 		}
 	}
 
 	lrr.findFiles(v, list, healths)
-	if err := lrr.locate(v, list, healths); err != nil {
+	if err := lrr.locatePieces(v, list, healths); err != nil {
 		return err
 	}
 
@@ -360,9 +360,9 @@ func (lrr *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) 
 	return lrr.Store.Examine(ctx, s.id)
 }
 
-// noteCondition records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
+// recordHealth records a check. It lets the table forget a missing extent that the overflow has: each scrub reports
 // all of these again.
-func (lrr *LocalReplicaRepairer) noteCondition(s *suspectExtent, health blockstore.ExtentHealth) {
+func (lrr *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstore.ExtentHealth) {
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	s.noteRot(health)
@@ -372,7 +372,7 @@ func (lrr *LocalReplicaRepairer) noteCondition(s *suspectExtent, health blocksto
 	if marked := lrr.overflow.marked; len(health.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
 		s.missing = true
 		s.ino = noFile
-		lrr.spillLocked(s)
+		lrr.moveToOverflowLocked(s)
 	} else if s.rotten && marked.has(s.id, markRotten) {
 		s.found = Rotten // it is not reported again
 	}
@@ -460,7 +460,7 @@ func (lrr *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOut
 	// A suspect that stays bad makes room for new reports. The recounts keep trying to heal it.
 	if (!s.rotten || s.tries > rottenTries) && unhealedMax.Full(len(lrr.suspects)-1) {
 		delete(lrr.suspects, s.id)
-		lrr.spillLocked(s)
+		lrr.moveToOverflowLocked(s)
 	}
 }
 

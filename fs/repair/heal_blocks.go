@@ -61,7 +61,7 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 		return lrr.dismiss(s), nil
 	}
 
-	lrr.report(s, pieces, bad, health)
+	lrr.reportBadReplica(s, pieces, bad, health)
 	if len(health.Live) == 0 && lrr.isRebuildUseless(ctx, pieces[0].Extent) {
 		lrr.noteUnreadable(s, pieces[0].Extent, bad, nil, nil)
 		return lrr.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
@@ -74,13 +74,13 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 	}
 
 	if len(got.set) > 0 {
-		mendErr := lrr.Store.Mend(ctx, got.patch(s, pieces, health))
+		mendErr := lrr.Store.Mend(ctx, got.repairPatch(s, pieces, health))
 
 		// This store takes no more bytes. Its replica is given up only if the others have every block.
 		switch fault.KindOf(mendErr) {
 		case fault.NoSpace, fault.ReadOnly:
 			if mendErr != nil && len(gone) == 0 && err == nil {
-				lrr.noteRefusal()
+				lrr.noteStoreFull()
 				return lrr.retireReplica(ctx, v, s, pieces)
 			}
 		}
@@ -236,7 +236,7 @@ func (lrr *LocalReplicaRepairer) ownPieces(
 		return nil, nil
 	}
 	return slices.DeleteFunc(slices.Clone(s.filePieces), func(k meta.InodeExtentPair) bool {
-		return !lrr.holds(k)
+		return !lrr.isHolderOf(k)
 	}), nil
 }
 
@@ -282,7 +282,7 @@ func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
 	g.set = g.set.Add(r)
 }
 
-func (g *fetchedBlocks) patch(
+func (g *fetchedBlocks) repairPatch(
 	s *suspectExtent, pieces []meta.InodeExtentPair, health blockstore.ExtentHealth,
 ) blockstore.RepairPatch {
 	l := pieces[0].Extent.Location
@@ -316,7 +316,7 @@ func (lrr *LocalReplicaRepairer) fetchBlocks(
 				gone = gone.Add(r)
 				continue
 			}
-			lost, fetchErr := lrr.fetchRemains(ctx, k.Extent, l, r, &fetched)
+			lost, fetchErr := lrr.fetchAroundGaps(ctx, k.Extent, l, r, &fetched)
 			gone = gone.Union(lost)
 			if fetchErr != nil {
 				err = fetchErr

@@ -16,14 +16,14 @@ const renewAfter = 5 * time.Second
 func (lrr *LocalReplicaRepairer) renewFarState(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) error {
-	due, err := lrr.spoilsFarState(v, s, pieces)
+	due, err := lrr.hasLostFarStateBlocks(v, s, pieces)
 	if due && err == nil {
 		_, err = lrr.Propose(ctx, meta.RequestFarSiteSnapshot{})
 	}
 	return err
 }
 
-func (lrr *LocalReplicaRepairer) spoilsFarState(
+func (lrr *LocalReplicaRepairer) hasLostFarStateBlocks(
 	v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (bool, error) {
 	lost := lrr.LostBlocks(s.id, renewAfter)

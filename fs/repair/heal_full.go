@@ -11,7 +11,7 @@ import (
 // fullDuration is how long a store counts as full after it has refused healed blocks.
 const fullDuration = 5 * time.Second
 
-func (lrr *LocalReplicaRepairer) noteRefusal() {
+func (lrr *LocalReplicaRepairer) noteStoreFull() {
 	now := lrr.now()
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()

@@ -25,11 +25,11 @@ func isWhole(k meta.InodeExtentPair) bool {
 	return k.Extent.Location.IsSealed() && k.Extent.Span.Count == k.Extent.Location.Blocks
 }
 
-// locate finds the pieces that suspects have in their files. It reads a file's map at most once for all of them.
+// locatePieces finds the pieces that suspects have in their files. It reads a file's map at most once for all of them.
 //
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
-func (lrr *LocalReplicaRepairer) locate(
+func (lrr *LocalReplicaRepairer) locatePieces(
 	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) error {
 	wanted := map[meta.Ino]map[blockstore.ID][]meta.InodeExtentPair{}
@@ -65,7 +65,7 @@ func (lrr *LocalReplicaRepairer) locate(
 	}
 
 	for s, ino := range live {
-		if slices.ContainsFunc(wanted[ino][s.id], lrr.holds) {
+		if slices.ContainsFunc(wanted[ino][s.id], lrr.isHolderOf) {
 			s.ino = ino
 		}
 		s.located = s.ino
@@ -74,7 +74,7 @@ func (lrr *LocalReplicaRepairer) locate(
 	return nil
 }
 
-func (lrr *LocalReplicaRepairer) holds(k meta.InodeExtentPair) bool {
+func (lrr *LocalReplicaRepairer) isHolderOf(k meta.InodeExtentPair) bool {
 	return slices.Contains(k.Extent.Location.Peers, lrr.Self)
 }
 

@@ -68,7 +68,7 @@ func (c badReplicaCounts) atLeast(u badReplicaCounts) badReplicaCounts {
 
 func (s *suspectExtent) isBad() bool { return s.found != "" || s.missing }
 
-func (s *suspectExtent) mark() extentSuspicionReason {
+func (s *suspectExtent) suspicionReason() extentSuspicionReason {
 	switch {
 	case !s.isBad():
 		return markReported
@@ -78,13 +78,13 @@ func (s *suspectExtent) mark() extentSuspicionReason {
 	return markMissing
 }
 
-// spillLocked leaves a suspect to the recounts.
-func (lrr *LocalReplicaRepairer) spillLocked(s *suspectExtent) {
+// moveToOverflowLocked leaves a suspect to the recounts.
+func (lrr *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 	overflow := &lrr.overflow
 	if overflow.walk != nil {
-		overflow.walk.late.add(s.id, s.mark())
+		overflow.walk.late.add(s.id, s.suspicionReason())
 	}
-	if overflow.marked.has(s.id, s.mark()) {
+	if overflow.marked.has(s.id, s.suspicionReason()) {
 		return
 	}
 
@@ -96,7 +96,7 @@ func (lrr *LocalReplicaRepairer) spillLocked(s *suspectExtent) {
 		overflow.count.add(s)
 	}
 
-	overflow.marked.add(s.id, s.mark())
+	overflow.marked.add(s.id, s.suspicionReason())
 	if !overflow.changed {
 		overflow.changed = true
 		clock.Wake(lrr.kick)
@@ -184,7 +184,7 @@ func (lrr *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHea
 		}
 	}
 
-	if err = lrr.locate(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
+	if err = lrr.locatePieces(v, queue, make([]blockstore.ExtentHealth, len(queue))); err == nil {
 		w.queue = queue
 		w.pos = next
 		w.done = done
@@ -264,7 +264,7 @@ func (lrr *LocalReplicaRepairer) recordRecountOutcome(w *overflowHealPass, s *su
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	if !lrr.countOutcomeLocked(o) {
-		w.bad.add(s.id, s.mark())
+		w.bad.add(s.id, s.suspicionReason())
 		w.count.add(s)
 		lrr.overflow.count = lrr.overflow.count.atLeast(w.count)
 	}

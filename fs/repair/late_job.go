@@ -110,16 +110,16 @@ func (f *FarBacklogs) forPeer(id cluster.PeerID) *farBacklog {
 	return f.byPeer[id]
 }
 
-// lateJob gives far peers their replicas. No other job waits for it.
-func (j *Jobs) lateJob() job.Job {
+// farCopiesJob gives far peers their replicas. No other job waits for it.
+func (j *Jobs) farCopiesJob() job.Job {
 	return job.Job{Name: "late copies", Failure: "a far peer does not get all its copies", Level: level.Homes,
 		Every: 2 * time.Second, Pause: 2 * time.Second, PauseMax: time.Minute,
-		Begin: func() { j.Late.keepOnly(nil) }, Step: j.copyLate}
+		Begin: func() { j.Late.keepOnly(nil) }, Step: j.copyToFarPeers}
 }
 
-func (j *Jobs) copyLate(ctx context.Context) (job.StepResult, error) {
+func (j *Jobs) copyToFarPeers(ctx context.Context) (job.StepResult, error) {
 	for {
-		switch more, err := j.lateRound(ctx); {
+		switch more, err := j.sendFarBatches(ctx); {
 		case more:
 		case err != nil:
 			return job.Retry, err
@@ -148,8 +148,8 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 	return trash.ProposeFunc(j.repairer.opts.Propose).Drop(ctx, lost, meta.Emptied, meta.Time(time.Now().UnixNano()))
 }
 
-// lateRound sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
-func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
+// sendFarBatches sends one batch to each far peer, so that the first terabyte for a new one holds no other up.
+func (j *Jobs) sendFarBatches(ctx context.Context) (more bool, err error) {
 	members := j.hooks.Roster()
 	far := placement.RedundancyCheckerFor(members).FarMembers()
 	awaited := 0
@@ -183,7 +183,7 @@ func (j *Jobs) lateRound(ctx context.Context) (more bool, err error) {
 
 // stepPeer takes one step for a far peer, and reports whether its pass goes on.
 func (j *Jobs) stepPeer(ctx context.Context, backlog *farBacklog, to *cluster.Peer) (more bool, err error) {
-	awaited, err := j.repairer.awaitedState(to.ID)
+	awaited, err := j.repairer.awaitedFarState(to.ID)
 	if awaited != backlog.state || !to.Available() {
 		backlog.state = awaited
 		backlog.noteProgress()
@@ -207,7 +207,7 @@ func (j *Jobs) stepPeer(ctx context.Context, backlog *farBacklog, to *cluster.Pe
 	}
 	// A check may walk over all maps. So the checks become rarer while nothing moves.
 	if time.Since(backlog.checked) >= min(time.Since(backlog.moved)/4, stallAfter) {
-		err = cmp.Or(j.noteArrival(ctx, to.ID), err)
+		err = cmp.Or(j.recordFarStateArrival(ctx, to.ID), err)
 		backlog.checked = time.Now()
 	}
 	return false, err
@@ -218,7 +218,7 @@ func (b *farBacklog) noteProgress() {
 	b.stalled.Store(0)
 }
 
-func comparePlaces(x, y meta.ExtentScanCursor) int {
+func compareCursors(x, y meta.ExtentScanCursor) int {
 	return cmp.Or(cmp.Compare(x.Ino, y.Ino), cmp.Compare(x.End, y.End))
 }
 
@@ -226,7 +226,7 @@ func comparePlaces(x, y meta.ExtentScanCursor) int {
 func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
 		b.pass = &farPeerCatchUpPass{Repairer: j.repairer, farBacklog: b, shadows: &j.Late.shadows, began: time.Now()}
-		b.pass.places, b.pass.everything = b.records.Take(comparePlaces)
+		b.pass.places, b.pass.everything = b.records.Take(compareCursors)
 	}
 
 	pass := b.pass
@@ -239,7 +239,7 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 		return err
 	}
 
-	if !pass.done() {
+	if !pass.isDone() {
 		return nil
 	}
 	b.pass = nil
@@ -265,13 +265,13 @@ type farPeerCatchUpPass struct {
 	found      []meta.UnderReplicated  // records that wait for their batch
 }
 
-func (f *farPeerCatchUpPass) done() bool { return !f.everything && len(f.places)+len(f.found) == 0 }
+func (f *farPeerCatchUpPass) isDone() bool { return !f.everything && len(f.places)+len(f.found) == 0 }
 
 // step copies one batch. It leaves young extents for a later pass, and those that are newer than the far state.
 func (f *farPeerCatchUpPass) step(ctx context.Context) error {
 	var batch []meta.ExtentScanCursor
 	for len(f.found) == 0 {
-		if f.done() {
+		if f.isDone() {
 			return nil
 		}
 		if err := cmp.Or(f.findWaiting(), ctx.Err()); err != nil {
@@ -282,11 +282,11 @@ func (f *farPeerCatchUpPass) step(ctx context.Context) error {
 	for bytes := int64(0); len(f.found) > 0 && len(batch) < BatchExtents && bytes/lateBatch < f.to.CopyLater; {
 		if s := f.found[0]; s.Born >= f.state && f.state != f.stalled.Load() {
 			f.deferred = true
-			f.records.Add(placeOf(s))
+			f.records.Add(cursorOf(s))
 		} else if time.Since(pool.WriteTimeOf(s.Extent.Span.Extent)).Abs() < lateAfter {
-			f.records.Add(placeOf(s))
+			f.records.Add(cursorOf(s))
 		} else {
-			batch = append(batch, placeOf(s))
+			batch = append(batch, cursorOf(s))
 			bytes += s.Extent.Span.Bytes()
 		}
 		f.found = f.found[1:]
@@ -317,7 +317,7 @@ func (f *farPeerCatchUpPass) findWaiting() error {
 	return err
 }
 
-func placeOf(s meta.UnderReplicated) meta.ExtentScanCursor {
+func cursorOf(s meta.UnderReplicated) meta.ExtentScanCursor {
 	return meta.ExtentScanCursor{Ino: s.Ino, End: s.Extent.End()}
 }
 
@@ -368,7 +368,7 @@ func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentS
 			f.noteProgress()
 		}
 		if p.Err != nil {
-			f.records.Add(placeOf(p.UnderReplicated))
+			f.records.Add(cursorOf(p.UnderReplicated))
 		}
 		if f.failed == nil && !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale) {
 			f.failed = p.Err
@@ -392,8 +392,8 @@ func (f *farPeerCatchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) 
 	}
 }
 
-// behindJob records since when data has waited for each far peer, so that all peers and later leaders know it.
-func (j *Jobs) behindJob() job.Job {
+// farLagJob records since when data has waited for each far peer, so that all peers and later leaders know it.
+func (j *Jobs) farLagJob() job.Job {
 	noticed := map[cluster.PeerID]int64{} // since when some data has always been waiting
 	step := func(ctx context.Context) (_ job.StepResult, err error) {
 		now := time.Now().UnixNano()

@@ -36,7 +36,7 @@ func (rp *Repairer) ReapOrphans(
 		return !hasMount(reports, a.Session)
 	})
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(reports, s) })
-	seen := seenByAll(reports, sessions, absent)
+	seen := indexSeenByAll(reports, sessions, absent)
 	rp.creations.prune(seen, len(absent) > 0)
 	silent, ready := silentSessions(reports, sessions, absent, rp.orphansAt)
 	rp.noteSilentMounts(silent, reports)
@@ -217,8 +217,8 @@ func openOrphans(reports []PeerSyncWatermarks, sessions []uint64) map[meta.Ino]b
 	return held
 }
 
-// seenByAll returns an index up to which every session may have seen all changes.
-func seenByAll(reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession) uint64 {
+// indexSeenByAll returns an index up to which every session may have seen all changes.
+func indexSeenByAll(reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession) uint64 {
 	least := uint64(math.MaxUint64)
 	for _, s := range sessions {
 		report, _ := reportOf(reports, s)

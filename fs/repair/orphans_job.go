@@ -14,11 +14,11 @@ const reapTimeout = 30 * time.Second // time limit of one pass over orphans
 
 // orphansJob deletes files without a name.
 func (j *Jobs) orphansJob() job.Job {
-	return job.Job{Name: "orphans", Every: job.ShortInterval, Early: true, Step: j.reap,
+	return job.Job{Name: "orphans", Every: job.ShortInterval, Early: true, Step: j.reapOrphansStep,
 		Failure: "orphans are not reaped"}
 }
 
-func (j *Jobs) reap(ctx context.Context) (job.StepResult, error) {
+func (j *Jobs) reapOrphansStep(ctx context.Context) (job.StepResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, reapTimeout)
 	defer cancel()
 

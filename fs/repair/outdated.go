@@ -34,7 +34,7 @@ var outdatedStep = caps.New("outdated copies in memory", 1<<14, 3)
 func (o *OutdatedCopyPruner) Prune(
 	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
-	if spans, err = o.withoutOwn(ctx, spans); err != nil {
+	if spans, err = o.withoutOwnSpans(ctx, spans); err != nil {
 		return false, err
 	}
 
@@ -55,9 +55,9 @@ func (o *OutdatedCopyPruner) Prune(
 	return done, nil
 }
 
-// withoutOwn removes the spans that a map places on this peer, which are nearly all after the
+// withoutOwnSpans removes the spans that a map places on this peer, which are nearly all after the
 // ReturnedReplicaRegistrar's work.
-func (o *OutdatedCopyPruner) withoutOwn(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
+func (o *OutdatedCopyPruner) withoutOwnSpans(ctx context.Context, spans []blockstore.Span) ([]blockstore.Span, error) {
 	v, err := o.Latest(ctx)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 	unnamed, named, err := FindUnreferenced(ctx, v, spans)
 	var plans []*CopyPlan
 	if err == nil {
-		plans, err = o.judgePieces(v, named)
+		plans, err = o.plansWithVerdicts(v, named)
 	}
 	v.Close()
 	if err != nil {
@@ -145,8 +145,8 @@ func (o *OutdatedCopyPruner) pruneBatch(
 	return done && ctx.Err() == nil, ctx.Err()
 }
 
-// judgePieces returns the pieces with their verdicts, ordered by extent.
-func (o *OutdatedCopyPruner) judgePieces(
+// plansWithVerdicts returns the pieces with their verdicts, ordered by extent.
+func (o *OutdatedCopyPruner) plansWithVerdicts(
 	v *meta.MaintenanceQueryView, named []meta.InodeExtentPair,
 ) (plans []*CopyPlan, err error) {
 	judge := placement.RedundancyCheckerFor(o.Gate.Members())

@@ -25,7 +25,7 @@ func (j *Jobs) countTrees(ctx context.Context) (job.StepResult, error) {
 			return job.Retry, err
 		}
 
-		list, err := v.Uncounted(after, uncountedBatch)
+		list, err := v.DirsAwaitingCount(after, uncountedBatch)
 		v.Close()
 		switch {
 		case err != nil:

@@ -44,7 +44,7 @@ func TestReturnedDiskHasTheLastCopy(t *testing.T) {
 		r.drops[0].Store = store
 		live := r.claims[0].Live
 		r.claims[0].Live = func(context.Context, blockstore.ID) (blockset.Set, error) { return nil, nil }
-		r.claims[0].Survey()
+		r.claims[0].RequestSurvey()
 		if n := r.claimed(0); n != 2 {
 			t.Fatalf("%d replicas were given up", n)
 		}

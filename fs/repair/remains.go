@@ -20,8 +20,8 @@ import (
 // leaving, and its other blocks from getting their copies. So the receiver stores what can still be read, and from then
 // on reports the rest as damaged, like the other holders.
 
-// metDamage reports whether a copy of e may have failed because of a bad block.
-func (rp *Repairer) metDamage(e extent.Extent, err error) bool {
+// mayBeDamage reports whether a copy of e may have failed because of a bad block.
+func (rp *Repairer) mayBeDamage(e extent.Extent, err error) bool {
 	switch {
 	case errors.Is(err, fault.Damaged), errors.Is(err, fault.Corrupt):
 		return true
@@ -39,8 +39,8 @@ func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []clu
 	return e, slices.DeleteFunc(slices.Clone(e.Location.Peers), cluster.PeerID.IsZero)
 }
 
-// copyRemains makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
-func (rp *Repairer) copyRemains(ctx context.Context, p *CopyPlan, to cluster.PeerID) error {
+// copyReadableBlocks makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
+func (rp *Repairer) copyReadableBlocks(ctx context.Context, p *CopyPlan, to cluster.PeerID) error {
 	e, peers := withoutRemoved(p.Extent, rp.opts.Members())
 	held := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
 	if !held && len(peers) < max(1, int(e.Location.Data)) {
@@ -52,8 +52,8 @@ func (rp *Repairer) copyRemains(ctx context.Context, p *CopyPlan, to cluster.Pee
 	return rp.opts.Gate.Holders.Adopt(ctx, to, meta.InodeExtentPair{Ino: p.Ino, Extent: p.Extent})
 }
 
-// restoreRemains gives a damaged piece one more replica.
-func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
+// restoreDamagedPiece gives a damaged piece one more replica.
+func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error {
 	v, err := rp.opts.View()
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (rp *Repairer) restoreRemains(ctx context.Context, p *CopyPlan) error {
 	}
 
 	if err == nil {
-		err = rp.copyRemains(ctx, p, picked[0])
+		err = rp.copyReadableBlocks(ctx, p, picked[0])
 	}
 	if err == nil {
 		p.New = picked
@@ -97,7 +97,7 @@ func (lrr *LocalReplicaRepairer) Adopt(ctx context.Context, k meta.InodeExtentPa
 
 	got, _, err := lrr.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
 	if err == nil && len(got.set) > 0 {
-		err = lrr.Store.Mend(ctx, got.patch(s, pieces, health))
+		err = lrr.Store.Mend(ctx, got.repairPatch(s, pieces, health))
 	}
 	if err != nil {
 		return err
@@ -131,8 +131,8 @@ func (lrr *LocalReplicaRepairer) splitAtGaps(
 	return splitByHolders(whole, gaps)
 }
 
-// fetchRemains is fetchRun for copies that may have gaps.
-func (lrr *LocalReplicaRepairer) fetchRemains(
+// fetchAroundGaps is fetchRun for copies that may have gaps.
+func (lrr *LocalReplicaRepairer) fetchAroundGaps(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, g *fetchedBlocks,
 ) (blockset.Set, error) {
 	gone, err := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, r, g)
@@ -150,9 +150,9 @@ func (lrr *LocalReplicaRepairer) fetchRemains(
 	return gone, err
 }
 
-// readRemains fills data with the readable blocks of a piece of a stripe, and returns the others. It fails unless
-// their loss is certain.
-func (d *ReplicaDropSafetyCheck) readRemains(
+// readSurvivingBlocks fills data with the readable blocks of a piece of a stripe, and returns the others. It fails
+// unless their loss is certain.
+func (d *ReplicaDropSafetyCheck) readSurvivingBlocks(
 	ctx context.Context, e extent.Extent, data []byte,
 ) (lost blockset.Set, err error) {
 	e, peers := withoutRemoved(e, d.Members())
@@ -203,9 +203,9 @@ func partOf(e extent.Extent, r blockset.Run) extent.Extent {
 	return part
 }
 
-// neverStored returns a record for the bytes of e that names a new extent, which no store has. Reads of it fail, and
-// the peers report it as damaged.
-func neverStored(e extent.Extent, peers []cluster.PeerID) extent.Extent {
+// lostExtentPlaceholder returns a record for the bytes of e that names a new extent, which no store has. Reads of it
+// fail, and the peers report it as damaged.
+func lostExtentPlaceholder(e extent.Extent, peers []cluster.PeerID) extent.Extent {
 	rand.Read(e.Span.Extent[6:]) // the bytes before are its time
 	e.Span.First = 0
 	e.Location = placement.ExtentLocation{Data: 1, Peers: peers, Key: e.Location.Key}

@@ -63,7 +63,7 @@ type Scrubber struct {
 	kick      chan struct{}
 	requested chan struct{} // closed and replaced by a request
 	rate      job.RateLimiter
-	checked   time.Time // see GiveWay
+	checked   time.Time // see NoteOtherCheck
 
 	// used only by Run
 	shared map[blockstore.ID]blockstore.ExtentHealth // shared extents that this pass has read since the last request
@@ -306,7 +306,7 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 			}
 			bad = len(lackingBlocks([]meta.InodeExtentPair{entry}, r.found)) > 0
 			if shared[id] {
-				s.cacheCondition(id, r.found)
+				s.cacheHealth(id, r.found)
 			}
 		}
 
@@ -365,8 +365,8 @@ func sharedExtents(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) ma
 	return shared
 }
 
-// cacheCondition keeps the condition of a shared extent for the other files that name it.
-func (s *Scrubber) cacheCondition(id blockstore.ID, c blockstore.ExtentHealth) {
+// cacheHealth keeps the condition of a shared extent for the other files that name it.
+func (s *Scrubber) cacheHealth(id blockstore.ID, c blockstore.ExtentHealth) {
 	if s.shared == nil || len(s.shared) == scrubSharedMax {
 		s.shared = map[blockstore.ID]blockstore.ExtentHealth{}
 	}

@@ -51,16 +51,16 @@ func (s *Scrubber) Forecast(st ScrubState) (rate int64, left time.Duration, resu
 	return rate, left, resumes
 }
 
-// GiveWay tells the scrub that another check reads the disks now.
-func (s *Scrubber) GiveWay() {
+// NoteOtherCheck tells the scrub that another check reads the disks now.
+func (s *Scrubber) NoteOtherCheck() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.checked = time.Now()
 }
 
-// pace keeps a pass to its rate after it has read n bytes from a disk, and leaves most of the time of a disk in use to
-// others.
-func (s *Scrubber) pace(ctx context.Context, disk int, n int64, took time.Duration) {
+// throttleAfterRead keeps a pass to its rate after it has read n bytes from a disk, and leaves most of the time of a
+// disk in use to others.
+func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, took time.Duration) {
 	inUse := s.Disks.InUse(disk)
 	inBurst := s.Burst.IsOpen()
 	s.mu.Lock()

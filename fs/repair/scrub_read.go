@@ -59,7 +59,7 @@ func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 		}
 		close(r.ended)
 		if r.done {
-			s.pace(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
+			s.throttleAfterRead(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
 		}
 	}
 }

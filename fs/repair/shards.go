@@ -86,8 +86,8 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
 	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
-	if err = rp.opts.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.metDamage(e, err) {
-		err = rp.copyRemains(ctx, p, to)
+	if err = rp.opts.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.mayBeDamage(e, err) {
+		err = rp.copyReadableBlocks(ctx, p, to)
 	}
 	if err != nil {
 		return err

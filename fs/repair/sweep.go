@@ -137,7 +137,7 @@ func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) er
 // sweepPart deletes the orphans in a part of a batch, and rests.
 func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swept int, err error) {
 	began := time.Now()
-	list, err := s.readNotes(ctx, part)
+	list, err := s.readOwners(ctx, part)
 	worked := time.Since(began)
 	if len(list) > 0 {
 		swept, err = s.deleteOrphans(ctx, list)
@@ -149,8 +149,8 @@ func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swe
 	return swept, s.Rest(ctx, worked)
 }
 
-// readNotes returns the extents that were not seen in a map, with their notes.
-func (s *OrphanSweeper) readNotes(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
+// readOwners returns the extents that were not seen in a map, with their notes.
+func (s *OrphanSweeper) readOwners(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
 	for _, stored := range part {
 		if stored.mapped {
 			continue

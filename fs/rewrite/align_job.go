@@ -30,8 +30,9 @@ func (c *leftoverReplicaCleaner) reset() {
 	c.next = time.Time{}
 }
 
-// pass walks if there may be such replicas. It does nothing while balancing runs, because its moves are incomplete.
-func (c *leftoverReplicaCleaner) pass(ctx context.Context, now time.Time) {
+// alignIfDue walks if there may be such replicas. It does nothing while balancing runs, because its moves are
+// incomplete.
+func (c *leftoverReplicaCleaner) alignIfDue(ctx context.Context, now time.Time) {
 	run, err := c.balancing()
 	if err != nil || run.IsRunning() || (c.done && c.ended == run.Ended) || now.Before(c.next) {
 		return

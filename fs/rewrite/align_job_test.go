@@ -32,7 +32,7 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	expect := func(what string, after time.Duration, want int) {
 		t.Helper()
 		now = now.Add(after)
-		a.pass(t.Context(), now)
+		a.alignIfDue(t.Context(), now)
 		if walks != want {
 			t.Fatalf("%s: %d walks, want %d", what, walks, want)
 		}

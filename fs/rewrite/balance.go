@@ -46,9 +46,9 @@ type MovedSharedExtents struct {
 // Unfinished reports whether some names have yet to follow.
 func (s *MovedSharedExtents) Unfinished() bool { return s.more }
 
-// begin notes that an extent is about to move. It returns false if it must stay: another name is about to move it
+// beginMove notes that an extent is about to move. It returns false if it must stay: another name is about to move it
 // elsewhere, or too many have moved.
-func (s *MovedSharedExtents) begin(id blockstore.ID) bool {
+func (s *MovedSharedExtents) beginMove(id blockstore.ID) bool {
 	if s.moved == nil {
 		s.moved = map[blockstore.ID]*replicaMove{}
 	}
@@ -59,8 +59,8 @@ func (s *MovedSharedExtents) begin(id blockstore.ID) bool {
 	return true
 }
 
-// end notes whether m has moved its extent.
-func (s *MovedSharedExtents) end(m *replicaMove) {
+// endMove notes whether m has moved its extent.
+func (s *MovedSharedExtents) endMove(m *replicaMove) {
 	if m.Err != nil {
 		delete(s.moved, m.Extent.Span.Extent)
 		return
@@ -99,8 +99,8 @@ type replicaMove struct {
 	file     meta.Inode // of a packed piece
 }
 
-// peers returns the peers of the replicas after the move.
-func (m *replicaMove) peers() []cluster.PeerID {
+// newHolders returns the peers of the replicas after the move.
+func (m *replicaMove) newHolders() []cluster.PeerID {
 	peers := slices.Clone(m.Extent.Location.Peers)
 	peers[slices.Index(peers, m.from)] = m.to
 	return peers
@@ -190,7 +190,7 @@ func (rw *Rewriter) chooseMoves(
 		if plan == nil {
 			continue
 		}
-		m.item, err = balanceExtentOf(v, record)
+		m.item, err = newMoveCandidate(v, record)
 		if err != nil {
 			return nil, pos, false, err
 		}
@@ -236,8 +236,8 @@ func (rw *Rewriter) chooseMoves(
 	return moves, next, done, nil
 }
 
-// balanceExtentOf returns an extent as a plan wants it.
-func balanceExtentOf(v *meta.MaintenanceQueryView, record meta.InodeExtentPair) (balance.MoveCandidate, error) {
+// newMoveCandidate returns an extent as a plan wants it.
+func newMoveCandidate(v *meta.MaintenanceQueryView, record meta.InodeExtentPair) (balance.MoveCandidate, error) {
 	e := record.Extent
 	item := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if record.Ino == meta.Striped {
@@ -280,7 +280,7 @@ func (rw *Rewriter) canMove(
 	if err != nil || !m.CopyPlan.CoversExtent(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
 		return false, err
 	}
-	return !m.shared || opts.Shared.begin(m.Extent.Span.Extent), nil
+	return !m.shared || opts.Shared.beginMove(m.Extent.Span.Extent), nil
 }
 
 // noteDropping notes which of the peers that are to get an extent must still delete parts of it.
@@ -330,7 +330,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 
 	for _, m := range moves {
 		if m.shared {
-			opts.Shared.end(m)
+			opts.Shared.endMove(m)
 		}
 		if m.Err == nil && !m.follows {
 			opts.Moved(m.from, m.to, m.item.Bytes)
@@ -376,7 +376,7 @@ func (rw *Rewriter) commitMove(ctx context.Context, m *replicaMove) error {
 		return err
 	}
 	next := e
-	next.Location.Peers = m.peers()
+	next.Location.Peers = m.newHolders()
 	_, err := rw.repairOpts.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e},
 		New: []extent.Extent{next}})
 	return err

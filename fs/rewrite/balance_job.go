@@ -76,19 +76,19 @@ func (j *Jobs) StartBalancing(ctx context.Context) error {
 	if err != nil || (status.IsRunning() && !status.Held) {
 		return err
 	}
-	return j.record(ctx, state.SetRebalanceStatus{Mask: state.SetWanted,
+	return j.recordFact(ctx, state.SetRebalanceStatus{Mask: state.SetWanted,
 		BalanceStatus: state.BalanceStatus{Wanted: true}})
 }
 
 // StopBalancing ends the run, and keeps others from beginning.
 func (j *Jobs) StopBalancing(ctx context.Context) error {
-	return j.record(ctx, state.SetRebalanceStatus{Mask: state.SetWanted,
+	return j.recordFact(ctx, state.SetRebalanceStatus{Mask: state.SetWanted,
 		BalanceStatus: state.BalanceStatus{Held: true}})
 }
 
 // recordRun records the leader's progress in the log.
 func (b *balancer) recordRun(ctx context.Context, run state.BalanceStatus) error {
-	return b.record(ctx, state.SetRebalanceStatus{Mask: state.SetRun, BalanceStatus: run})
+	return b.recordFact(ctx, state.SetRebalanceStatus{Mask: state.SetRun, BalanceStatus: run})
 }
 
 // BalancePlan creates a plan for the present state of the peers.
@@ -98,7 +98,7 @@ func (j *Jobs) BalancePlan() (*balance.Plan, error) {
 		return nil, err
 	}
 	defer v.Close()
-	distinct, err := v.Distinct()
+	distinct, err := v.DistinctAmount()
 	if err != nil {
 		return nil, err
 	}

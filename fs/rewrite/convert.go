@@ -157,20 +157,20 @@ func (c *conversionRun) convertFiles(ctx context.Context) error {
 		if err := c.convertFound(ctx, found); err != nil {
 			return err
 		}
-		if err := c.thinFile(ctx, ino); err != nil {
+		if err := c.dropSurplusOfFile(ctx, ino); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// thinFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
-func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
+// dropSurplusOfFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
+func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) error {
 	v, err := c.Rewriter.repairOpts.View()
 	if err != nil {
 		return err
 	}
-	surplus, lacking, err := v.CountsOf(ino)
+	surplus, lacking, err := v.ReplicaImbalance(ino)
 	file, statErr := v.Stat(ino)
 	v.Close()
 	if err = errors.Join(err, statErr); errors.Is(err, fault.NotExist) {
@@ -181,7 +181,7 @@ func (c *conversionRun) thinFile(ctx context.Context, ino meta.Ino) error {
 	members := c.Rewriter.repairOpts.Members()
 	var plans []repair.CopyPlan
 	for _, s := range surplus {
-		plans = append(plans, c.planThinning(members, s, file))
+		plans = append(plans, c.planSurplusDrop(members, s, file))
 	}
 	c.switchHolders(ctx, plans, "surplus copies are left to the leader")
 	return cmp.Or(err, ctx.Err())
@@ -225,14 +225,15 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 	if err := c.replicate(ctx, replicate); err != nil || !c.opts.Pack {
 		return err
 	}
-	return c.addSmall(ctx, found)
+	return c.collectSmallPieces(ctx, found)
 }
 
 // collectSharers returns piece and all other pieces that name the same blocks, once all of them were seen. Then they
 // can name the same blocks of a stripe. If they have different layouts, they are not converted.
 func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.ExtentNeedingRelayout {
 	// The table is full. The last quarter of its spans is left to the next walk.
-	if c.shared[piece.Extent.Span] == nil && c.covers(piece.Extent.Span) && sharedPiecesMax.Full(len(c.shared)) {
+	if c.shared[piece.Extent.Span] == nil && c.isSpanInThisWalk(piece.Extent.Span) &&
+		sharedPiecesMax.Full(len(c.shared)) {
 		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
 		for _, s := range later {
 			delete(c.shared, s)
@@ -240,7 +241,7 @@ func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.
 		c.result.Next = later[0]
 	}
 
-	if !c.covers(piece.Extent.Span) {
+	if !c.isSpanInThisWalk(piece.Extent.Span) {
 		return nil
 	}
 	list := append(c.shared[piece.Extent.Span], piece)
@@ -260,9 +261,9 @@ func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.
 	return list
 }
 
-// covers reports whether this walk collects the names of a shared span. Walks take the spans in turns, because those
-// that can never be converted would fill the table each time.
-func (c *conversionRun) covers(s blockstore.Span) bool {
+// isSpanInThisWalk reports whether this walk collects the names of a shared span. Walks take the spans in turns,
+// because those that can never be converted would fill the table each time.
+func (c *conversionRun) isSpanInThisWalk(s blockstore.Span) bool {
 	return compareSpans(s, c.opts.From) >= 0 && (!c.result.Partial() || compareSpans(s, c.result.Next) < 0)
 }
 
@@ -341,7 +342,7 @@ func (rw *Rewriter) makeStripe(
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
 
 	// Reading took time, so another conversion may have taken the pieces. That is cheaper to find before the write.
-	if err := rw.checkRivals(pieces); err != nil {
+	if err := rw.checkNotYetStriped(pieces); err != nil {
 		return 0, err
 	}
 	if len(op.Pieces) == 0 {
@@ -360,7 +361,7 @@ func (rw *Rewriter) makeStripe(
 	err = rw.repairer.SendStripe(ctx, &op.Stripe, note, far...)
 	op.Stripe.Far = far
 	if err != nil {
-		rw.forgetStripe(&op.Stripe)
+		rw.deleteShardsLater(&op.Stripe)
 		return 0, err
 	}
 	if err := rw.commitStripe(ctx, session, op, pieces); err != nil {
@@ -434,7 +435,7 @@ func (rw *Rewriter) readPieces(
 	return list
 }
 
-func (rw *Rewriter) forgetStripe(s *meta.Stripe) {
+func (rw *Rewriter) deleteShardsLater(s *meta.Stripe) {
 	for i, p := range s.Peers {
 		rw.repairOpts.Pool.DeleteLater(s.Shard(i).Span, append(slices.Clone(s.Far), p)...)
 	}

@@ -70,7 +70,7 @@ func (c *conversionRun) beginStripe(
 	if err := c.awaitStripes(ctx, 0); err != nil {
 		return err
 	}
-	return c.yield(ctx, began)
+	return c.pauseForPrograms(ctx, began)
 }
 
 // awaitStripes waits until another stripe may begin, and those in flight have at most maxBytes.
@@ -101,9 +101,9 @@ func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
 	return nil
 }
 
-// yield lets a walk pause for programs, after work that began at the given time. Listed files are awaited by somebody,
-// or lack parity.
-func (c *conversionRun) yield(ctx context.Context, began time.Time) error {
+// pauseForPrograms lets a walk pause for programs, after work that began at the given time. Listed files are awaited by
+// somebody, or lack parity.
+func (c *conversionRun) pauseForPrograms(ctx context.Context, began time.Time) error {
 	if c.opts.Files != nil {
 		return ctx.Err()
 	}

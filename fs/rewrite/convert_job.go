@@ -65,7 +65,7 @@ func (j *Jobs) convertAll(
 
 	*from = result.Next
 	if result.Plain {
-		j.FoundPlain(ctx)
+		j.ReportPlainData(ctx)
 	}
 	if result.Bytes > 0 {
 		took := time.Since(began).Round(time.Millisecond)

@@ -13,8 +13,8 @@ import (
 
 var errOvertaken = fault.New("convert", fault.Conflict, "another conversion has taken some of the pieces")
 
-// checkRivals fails if one of the pieces has gone into another stripe since it was found.
-func (rw *Rewriter) checkRivals(pieces []meta.ExtentNeedingRelayout) error {
+// checkNotYetStriped fails if one of the pieces has gone into another stripe since it was found.
+func (rw *Rewriter) checkNotYetStriped(pieces []meta.ExtentNeedingRelayout) error {
 	v, err := rw.repairOpts.View()
 	if err != nil {
 		return err
@@ -39,13 +39,13 @@ func (rw *Rewriter) commitStripe(
 	// The check and the op share a lock, so that two conversions of this peer cannot both pass.
 	rw.committing.Lock()
 	defer rw.committing.Unlock()
-	if err := rw.checkRivals(pieces); err != nil {
-		rw.forgetStripe(&op.Stripe)
+	if err := rw.checkNotYetStriped(pieces); err != nil {
+		rw.deleteShardsLater(&op.Stripe)
 		return err
 	}
 	_, err := rw.repairOpts.ProposeUnder(ctx, session, op)
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
-		rw.forgetStripe(&op.Stripe)
+		rw.deleteShardsLater(&op.Stripe)
 	}
 	return err // after other errors the outcome is unknown, and the sweep deletes the stripe if no map names it
 }

@@ -61,7 +61,7 @@ func (rw *Rewriter) Defragment(
 
 	err = walkExtents(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, window := range list {
-			if rw.setAside(changes, window.Ino) {
+			if rw.deferIfRemoved(changes, window.Ino) {
 				continue
 			}
 			if window.Pieces <= fragmentsMax && time.Since(window.Newest) < quietPeriod {
@@ -71,7 +71,7 @@ func (rw *Rewriter) Defragment(
 			}
 
 			n, tried, err := rw.defragWindow(ctx, window.Ino, window.Off)
-			if err != nil || tried > 0 || rw.mayGain(window.Ino, window.Off) {
+			if err != nil || tried > 0 || rw.mayBenefitFromDefrag(window.Ino, window.Off) {
 				changes.windows.Add(fileWindow{window.Ino, window.Off})
 			}
 			if err != nil && ctx.Err() == nil {
@@ -91,8 +91,8 @@ func (rw *Rewriter) Defragment(
 	return bytes, young, err
 }
 
-// setAside reports whether a file is removed, and then remembers it for noteRestored.
-func (rw *Rewriter) setAside(changes *DirtyFileTracker, ino meta.Ino) bool {
+// deferIfRemoved reports whether a file is removed, and then remembers it for noteRestored.
+func (rw *Rewriter) deferIfRemoved(changes *DirtyFileTracker, ino meta.Ino) bool {
 	if file, err := rw.stat(ino); err != nil || !isRemoved(&file) {
 		return false
 	}
@@ -165,7 +165,7 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 		case errors.Is(stretchErr, fault.Conflict) && len(s.old) >= fragmentsMin*retryParts:
 			// Another writer is active here, but perhaps not in the whole stretch.
 			for part := range slices.Chunk(s.old, (len(s.old)+retryParts-1)/retryParts) {
-				for _, run := range window.stretches(part) {
+				for _, run := range window.rewritableStretches(part) {
 					todo = append(todo, defragStretch{run, s.cost})
 				}
 			}
@@ -189,7 +189,8 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 		return w, nil, err
 	}
 
-	cuts, err := v.FarSeams(ino, off, meta.WindowBytes) // so older bytes cross the line only once for each far state
+	// So older bytes cross the line only once for each far state.
+	cuts, err := v.FarAgeBoundaries(ino, off, meta.WindowBytes)
 	if err != nil {
 		return w, nil, err
 	}
@@ -214,16 +215,16 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 	return w, todo, nil
 }
 
-// mayGain reports whether a window would be rewritten if no removal, far state, absent peer or lack of room prevented
-// that. A layout with a small unit keeps its windows fragmented for ever.
-func (rw *Rewriter) mayGain(ino meta.Ino, off int64) bool {
+// mayBenefitFromDefrag reports whether a window would be rewritten if no removal, far state, absent peer or lack of
+// room prevented that. A layout with a small unit keeps its windows fragmented for ever.
+func (rw *Rewriter) mayBenefitFromDefrag(ino meta.Ino, off int64) bool {
 	v, err := rw.repairOpts.View()
 	if err != nil {
 		return true
 	}
 	defer v.Close()
 	w, err := readWindow(v, ino, off)
-	return err != nil || isRemoved(&w.file) || len(w.stretches(w.pieces)) > 0
+	return err != nil || isRemoved(&w.file) || len(w.rewritableStretches(w.pieces)) > 0
 }
 
 // rewriteStretch rewrites one stretch.

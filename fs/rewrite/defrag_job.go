@@ -34,8 +34,8 @@ func (j *Jobs) defragJob() job.Job {
 		Failure: "the walk for defragmentation ended early"}
 }
 
-// Defragmented returns the number of bytes that this peer has defragmented.
-func (j *Jobs) Defragmented() int64 { return j.defragmented.Load() }
+// DefragmentedBytes returns the number of bytes that this peer has defragmented.
+func (j *Jobs) DefragmentedBytes() int64 { return j.defragmented.Load() }
 
 // QueueFragmented queues a window that this peer's mount has written in many pieces. It never blocks.
 func (j *Jobs) QueueFragmented(ino meta.Ino, off int64) {

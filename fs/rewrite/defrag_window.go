@@ -21,7 +21,7 @@ const (
 type defragWindow struct {
 	file   meta.Inode
 	pieces extent.Map // that lie completely in it, and have replicas
-	seams  []int64    // see meta.MaintenanceQueryView.Seams
+	seams  []int64    // see meta.MaintenanceQueryView.AgeBoundaries
 }
 
 // readWindow returns the window at off. That of a removed file has no pieces.
@@ -37,7 +37,7 @@ func readWindow(v *meta.MaintenanceQueryView, ino meta.Ino, off int64) (w defrag
 	w.pieces = slices.DeleteFunc(all, func(e extent.Extent) bool {
 		return e.Off < off || e.End() > off+meta.WindowBytes || e.Location.IsStriped() || e.Inline != ""
 	})
-	w.seams, err = v.Seams(ino, off, meta.WindowBytes)
+	w.seams, err = v.AgeBoundaries(ino, off, meta.WindowBytes)
 	return w, err
 }
 
@@ -49,10 +49,10 @@ func (w *defragWindow) hasSeamAt(off int64) bool {
 	return is
 }
 
-// stretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail inside and at
-// most opPiecesMax records, and its number of pieces must fall by the factor defragGain. Records that only a seam
-// divides are one piece, because a rewrite would leave them as they are.
-func (w *defragWindow) stretches(m extent.Map) (list []extent.Map) {
+// rewritableStretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail
+// inside and at most opPiecesMax records, and its number of pieces must fall by the factor defragGain. Records that
+// only a seam divides are one piece, because a rewrite would leave them as they are.
+func (w *defragWindow) rewritableStretches(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
 	for len(m) > 0 {
 		n := 1
@@ -75,10 +75,10 @@ func (w *defragWindow) stretchesBetween(cuts []int64) (list []extent.Map) {
 	m := w.pieces
 	for _, cut := range cuts {
 		k, _ := slices.BinarySearchFunc(m, cut, func(e extent.Extent, at int64) int { return cmp.Compare(e.Off, at) })
-		list = append(list, w.stretches(m[:k])...)
+		list = append(list, w.rewritableStretches(m[:k])...)
 		m = m[k:]
 	}
-	return append(list, w.stretches(m)...)
+	return append(list, w.rewritableStretches(m)...)
 }
 
 // freeSpaceRequirement says how much free space the rewrite of a stretch asks of its receivers.

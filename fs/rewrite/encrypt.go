@@ -37,7 +37,7 @@ type EncryptResult struct {
 
 // PlainBytes returns the number of bytes of files that are not encrypted.
 func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
-	err = rw.eachPlain(ctx, func(list []meta.ExtentNeedingRelayout) error {
+	err = rw.forEachPlainBatch(ctx, func(list []meta.ExtentNeedingRelayout) error {
 		for _, u := range list {
 			bytes += u.Extent.Span.Bytes()
 		}
@@ -46,7 +46,7 @@ func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
 	return bytes, err
 }
 
-func (rw *Rewriter) eachPlain(ctx context.Context, fn func([]meta.ExtentNeedingRelayout) error) error {
+func (rw *Rewriter) forEachPlainBatch(ctx context.Context, fn func([]meta.ExtentNeedingRelayout) error) error {
 	return walkExtents(ctx, rw,
 		func(
 			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
@@ -60,7 +60,7 @@ func (rw *Rewriter) Encrypt(ctx context.Context, opts EncryptOptions) (result En
 	e := encryptionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]extent.Extent{}}
 	e.stripes = conversionRun{Rewriter: rw, opts: ConvertOptions{Files: []meta.Ino{}}}
 	e.stripes.rate.Limit = rw.repairOpts.Rate
-	if err = rw.eachPlain(ctx, func(list []meta.ExtentNeedingRelayout) error {
+	if err = rw.forEachPlainBatch(ctx, func(list []meta.ExtentNeedingRelayout) error {
 		return e.encryptPieces(ctx, list)
 	}); err == nil {
 		err = e.packStripes(ctx, nil)
@@ -154,7 +154,7 @@ func (e *encryptionRun) encryptBatch(
 		piece.Extent = u.Extent
 		if next, known := e.shared[span]; known {
 			piece.reused = true
-			piece.Next = placeAt(next, u.Extent)
+			piece.Next = shiftExtentsTo(next, u.Extent)
 		} else if piece.shared && begun[span] {
 			later = append(later, u)
 			continue
@@ -168,7 +168,7 @@ func (e *encryptionRun) encryptBatch(
 
 	since := e.Rewriter.repairOpts.Pool.RestartMark()
 	size := func(i int) int64 { return batch[i].Extent.Span.Bytes() }
-	repair.ForEachSized(len(batch), size, func(i int) { batch[i].Err = e.write(ctx, batch[i]) })
+	repair.ForEachSized(len(batch), size, func(i int) { batch[i].Err = e.writeEncrypted(ctx, batch[i]) })
 	var plans []repair.CopyPlan
 	for _, r := range batch {
 		plans = append(plans, r.CopyPlan)
@@ -205,8 +205,8 @@ func (e *encryptionRun) encryptBatch(
 	return later
 }
 
-// placeAt returns the extents in list for a record with the same blocks in another place.
-func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
+// shiftExtentsTo returns the extents in list for a record with the same blocks in another place.
+func shiftExtentsTo(list []extent.Extent, old extent.Extent) []extent.Extent {
 	list = slices.Clone(list)
 	shift := old.Off - list[0].Off
 	for i := range list {
@@ -216,8 +216,8 @@ func placeAt(list []extent.Extent, old extent.Extent) []extent.Extent {
 	return list
 }
 
-// write writes the new extents of a piece, unless another record has them already.
-func (e *encryptionRun) write(ctx context.Context, r *extentEncryptionPlan) error {
+// writeEncrypted writes the new extents of a piece, unless another record has them already.
+func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionPlan) error {
 	v, err := e.Rewriter.repairOpts.View()
 	if err != nil {
 		return err

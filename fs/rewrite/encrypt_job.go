@@ -37,13 +37,13 @@ func (j *Jobs) Encryption() (run state.EncryptionProgress, keys int, err error) 
 
 // BeginEncryption begins a run.
 func (j *Jobs) BeginEncryption(ctx context.Context) error {
-	return j.record(ctx,
+	return j.recordFact(ctx,
 		state.SetEncryptionProgress{EncryptionProgress: state.EncryptionProgress{Began: time.Now().UnixNano(),
 			Left: -1}})
 }
 
-// FoundPlain begins a run if a peer stored plain data after the last one: it did not know of the key yet.
-func (j *Jobs) FoundPlain(ctx context.Context) {
+// ReportPlainData begins a run if a peer stored plain data after the last one: it did not know of the key yet.
+func (j *Jobs) ReportPlainData(ctx context.Context) {
 	run, keys, err := j.Encryption()
 	if err == nil && keys > 0 && !run.IsRunning() && j.opts.Levels.Level() >= level.Encryption {
 		err = j.BeginEncryption(ctx)
@@ -59,7 +59,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	if err != nil || !run.IsRunning() {
 		return job.Done, err
 	}
-	record := func() error { return j.record(ctx, state.SetEncryptionProgress{EncryptionProgress: run}) }
+	record := func() error { return j.recordFact(ctx, state.SetEncryptionProgress{EncryptionProgress: run}) }
 	run.Left, err = j.rewriter.PlainBytes(ctx)
 	if err != nil {
 		return job.Retry, err

@@ -77,8 +77,8 @@ func readFact[T any](j *Jobs, read func(state.View) (T, error)) (known T, err er
 
 const recordTimeout = 5 * time.Second
 
-// record proposes a fact about a run. A new leader continues the run from it, and all peers show its progress.
-func (j *Jobs) record(ctx context.Context, f state.ClusterFactOp) error {
+// recordFact proposes a fact about a run. A new leader continues the run from it, and all peers show its progress.
+func (j *Jobs) recordFact(ctx context.Context, f state.ClusterFactOp) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	_, err := j.opts.Propose(ctx, f)

@@ -44,8 +44,8 @@ func peersKey(peers []cluster.PeerID) string {
 	return string(key)
 }
 
-// addSmall collects the small pieces that were found in a view, and makes the packs that are full.
-func (c *conversionRun) addSmall(ctx context.Context, found meta.RelayoutScanResult) error {
+// collectSmallPieces collects the small pieces that were found in a view, and makes the packs that are full.
+func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.Unripe = c.result.Unripe || found.Unripe
 	judge := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
 	for _, s := range found.Small {
@@ -125,7 +125,7 @@ func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error 
 	if err != nil && ctx.Err() == nil {
 		c.Rewriter.repairOpts.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
 	}
-	return c.yield(ctx, began)
+	return c.pauseForPrograms(ctx, began)
 }
 
 // writePack makes one pack, and returns the number of pieces that are in it now.
@@ -237,7 +237,7 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 
 	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(),
 		Time: time.Now().UnixNano()}
-	x, err := rw.writeAndVerify(ctx, data, note, m.peers())
+	x, err := rw.writeAndVerify(ctx, data, note, m.newHolders())
 	if err != nil {
 		return err
 	}

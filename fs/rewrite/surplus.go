@@ -74,7 +74,7 @@ func (rw *Rewriter) dropSurplusWhere(
 		var plans []repair.CopyPlan
 		for i, s := range list {
 			if mayThin(&members, s, files[i]) {
-				plans = append(plans, rw.planThinning(members, s, files[i]))
+				plans = append(plans, rw.planSurplusDrop(members, s, files[i]))
 			}
 		}
 
@@ -86,8 +86,8 @@ func (rw *Rewriter) dropSurplusWhere(
 	return thinned, nil
 }
 
-// planThinning returns the plan that drops the surplus replicas of s.
-func (rw *Rewriter) planThinning(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
+// planSurplusDrop returns the plan that drops the surplus replicas of s.
+func (rw *Rewriter) planSurplusDrop(members cluster.View, s meta.UnderReplicated, file meta.Inode) repair.CopyPlan {
 	next := s.Extent
 	keep, err := placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), placement.WithoutFar(members),
 		next.Location.Peers, s.Want)

@@ -78,7 +78,7 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 		}
 		return s.recordWalk(n)
 	case calm:
-		s.aligner.pass(ctx, time.Now())
+		s.aligner.alignIfDue(ctx, time.Now())
 	}
 	return job.More
 }

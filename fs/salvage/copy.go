@@ -115,7 +115,7 @@ func (c *treeCopier) recordFailure(l LostFile, err error) error {
 func (c *treeCopier) copyFile(ctx context.Context, attrs fileAttributes, from string, entry targetEntry) (err error) {
 	staged := c.links[attrs.Ino]
 	if staged == nil {
-		if staged, err = c.stage(ctx, attrs); err != nil {
+		if staged, err = c.stageFile(ctx, attrs); err != nil {
 			return errors.Join(c.recordFailure(LostFile{Path: c.displayPath(from), Size: attrs.Size}, err), ctx.Err())
 		}
 	}
@@ -151,8 +151,8 @@ func (c *treeCopier) copyFile(ctx context.Context, attrs fileAttributes, from st
 	return nil
 }
 
-// stage makes a file in the scratch directory.
-func (c *treeCopier) stage(ctx context.Context, attrs fileAttributes) (staged *stagedFile, err error) {
+// stageFile makes a file in the scratch directory.
+func (c *treeCopier) stageFile(ctx context.Context, attrs fileAttributes) (staged *stagedFile, err error) {
 	staged = &stagedFile{path: c.target.scratchPath(), names: attrs.Nlink}
 	before := c.report.Bytes
 	switch attrs.Type {
@@ -224,7 +224,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stage
 
 	for off, more := int64(0), true; more; {
 		var list extent.Map
-		if c.drive.gaps.touchedDuring(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, pageSize) }) {
+		if c.drive.gaps.hitsGapDuring(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, pageSize) }) {
 			c.drive.doubtful[st.Ino] = inGap
 		}
 		if err != nil {

@@ -38,9 +38,9 @@ func (r *salvageRun) storeDirs() (dirs []string) {
 	return append(dirs, r.furtherDirs...)
 }
 
-// furtherStores returns the folders of the disks in the lists of the data directories, and of the disks that the user
-// has named. It notes the listed disks that it does not find.
-func (r *salvageRun) furtherStores() (dirs []string) {
+// findFurtherStores returns the folders of the disks in the lists of the data directories, and of the disks that the
+// user has named. It notes the listed disks that it does not find.
+func (r *salvageRun) findFurtherStores() (dirs []string) {
 	var seen []fs.FileInfo
 	found := map[string]bool{}
 	add := func(path string) {

@@ -37,7 +37,7 @@ const pageSize = 256
 
 // findDirectory returns the directory at a path of the drive.
 func (m *recoveredMetadata) findDirectory(path string) (meta.Inode, error) {
-	start, rest := m.startOf(path)
+	start, rest := m.resolvePathStart(path)
 	st := m.stat(start, meta.Dir)
 	err := error(nil)
 	for name := range strings.SplitSeq(rest, "/") {
@@ -55,7 +55,7 @@ func (m *recoveredMetadata) findDirectory(path string) (meta.Inode, error) {
 // stat returns an inode. If that is lost, the result has no type, or is a private directory if typ asks for one.
 func (m *recoveredMetadata) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inode) {
 	var err error
-	if m.gaps.touchedDuring(func() { st, err = m.view.Stat(ino) }) {
+	if m.gaps.hitsGapDuring(func() { st, err = m.view.Stat(ino) }) {
 		m.doubtful[ino] = inGap
 	}
 	switch {
@@ -81,7 +81,7 @@ func (m *recoveredMetadata) forEachEntry(
 	whole = true
 	for after := meta.DirCursor(0); ; {
 		var list []meta.Dentry
-		if m.gaps.touchedDuring(func() { list, err = m.view.Entries(dir, after, pageSize) }) {
+		if m.gaps.hitsGapDuring(func() { list, err = m.view.Entries(dir, after, pageSize) }) {
 			whole = false
 		}
 
@@ -107,14 +107,14 @@ func (m *recoveredMetadata) forEachEntry(
 	}
 }
 
-// measure returns the bytes of the files below dir, without holes. linked collects the files with several names.
-func (m *recoveredMetadata) measure(
+// treeBytes returns the bytes of the files below dir, without holes. linked collects the files with several names.
+func (m *recoveredMetadata) treeBytes(
 	ctx context.Context, dir meta.Ino, linked map[meta.Ino]bool,
 ) (sum int64, err error) {
 	_, err = m.forEachEntry(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {
-			n, err := m.measure(ctx, st.Ino, linked)
+			n, err := m.treeBytes(ctx, st.Ino, linked)
 			sum += n
 			return err
 		}

@@ -39,8 +39,8 @@ func (k *kvStoreWithLostKeys) Begin(version uint64) kv.Txn {
 	return lostKeyRefusingTxn{x, lostKeyDetectingReader{x, k, errGap}}
 }
 
-// touchedDuring reports whether fn has touched a gap. k may be nil.
-func (k *kvStoreWithLostKeys) touchedDuring(fn func()) bool {
+// hitsGapDuring reports whether fn has touched a gap. k may be nil.
+func (k *kvStoreWithLostKeys) hitsGapDuring(fn func()) bool {
 	if k == nil {
 		fn()
 		return false
@@ -122,7 +122,7 @@ func (c *treeCopier) copyNameless(ctx context.Context) error {
 					if st.Type == 0 || st.Nlink == 0 || (st.Type == meta.Dir) != dirs {
 						break
 					}
-					err = errors.Join(rescue(d.topOf(st)), ctx.Err())
+					err = errors.Join(rescue(d.topUnvisitedAncestor(st)), ctx.Err())
 				}
 			}
 			if err != nil {
@@ -136,8 +136,8 @@ func (c *treeCopier) copyNameless(ctx context.Context) error {
 	return nil
 }
 
-// topOf returns the highest directory above st that the walk has not reached, or else st.
-func (m *recoveredMetadata) topOf(st meta.Inode) meta.Inode {
+// topUnvisitedAncestor returns the highest directory above st that the walk has not reached, or else st.
+func (m *recoveredMetadata) topUnvisitedAncestor(st meta.Inode) meta.Inode {
 	above := map[meta.Ino]bool{}
 	for st.Type == meta.Dir && st.Parent != 0 && !m.seen[st.Parent] && !above[st.Parent] {
 		above[st.Parent] = true

@@ -73,7 +73,7 @@ func (r *salvageRun) historiesDiffer(ctx context.Context, a, b *peerHistoryCandi
 	}
 
 	for _, s := range []*peerHistoryCandidate{a, b} {
-		if err := r.loadSide(ctx, s); err != nil || s.state == nil {
+		if err := r.loadCandidateState(ctx, s); err != nil || s.state == nil {
 			return false, err
 		}
 	}
@@ -97,8 +97,8 @@ func (r *salvageRun) historiesDiffer(ctx context.Context, a, b *peerHistoryCandi
 	return false, nil
 }
 
-// loadSide sets s.state, once. metadataOf tells of damage.
-func (r *salvageRun) loadSide(ctx context.Context, s *peerHistoryCandidate) error {
+// loadCandidateState sets s.state, once. metadataOf tells of damage.
+func (r *salvageRun) loadCandidateState(ctx context.Context, s *peerHistoryCandidate) error {
 	if s.loaded {
 		return nil
 	}

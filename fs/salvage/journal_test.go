@@ -86,7 +86,7 @@ func (c *crashed) expect(want map[string]string) Report {
 	c.Helper()
 	r := &salvageRun{opts: Options{Progress: func(Progress) {}}}
 	var err error
-	r.target, err = newTarget(c.TempDir(), nil)
+	r.target, err = newTargetDir(c.TempDir(), nil)
 	must(c.T, err)
 	defer r.target.root.Close()
 	d, err := r.applyJournals(c.Context(),
@@ -117,7 +117,7 @@ func TestFilesThatOnlyAJournalHas(t *testing.T) {
 	old := c.logged(file("old", 0))
 	c.committed(old, "some bytes", c.now.Add(-time.Second))
 	c.closed(old, 5, "more bytes")
-	if r := c.expect(map[string]string{"renamed": "\x00\x00new", "old": "some more bytes"}); !r.Whole() {
+	if r := c.expect(map[string]string{"renamed": "\x00\x00new", "old": "some more bytes"}); !r.IsComplete() {
 		t.Errorf("%+v", r)
 	}
 }

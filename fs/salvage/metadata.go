@@ -62,7 +62,7 @@ type replayBase struct {
 
 // newestMetadata returns the newest state of the newest epoch that has any.
 func (r *salvageRun) newestMetadata(ctx context.Context) (*tempMetadataStore, error) {
-	groups, err := r.epochs()
+	groups, err := r.sourcesByEpoch()
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (r *salvageRun) newestMetadata(ctx context.Context) (*tempMetadataStore, er
 				"the cluster was recovered in %s, which has no usable metadata: all changes since then are "+
 					"missing", groups[0][0].path)
 		}
-		r.noteOthers(m, slices.Concat(groups[i+1:]...))
+		r.noteUnusedMetadata(m, slices.Concat(groups[i+1:]...))
 		return m, nil
 	}
 
@@ -96,8 +96,8 @@ func (r *salvageRun) newestMetadata(ctx context.Context) (*tempMetadataStore, er
 const otherMetadata = "%s is from another epoch, or was put aside. Files that only it has are not copied; " +
 	"for them, run again with --metadata-from %[1]s"
 
-// noteOthers tells of metadata that was not used, and may have other files.
-func (r *salvageRun) noteOthers(m *tempMetadataStore, older []*sourceDir) {
+// noteUnusedMetadata tells of metadata that was not used, and may have other files.
+func (r *salvageRun) noteUnusedMetadata(m *tempMetadataStore, older []*sourceDir) {
 	if r.opts.MetadataFrom != "" {
 		return
 	}

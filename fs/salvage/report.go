@@ -54,8 +54,8 @@ type Range struct {
 	Length int64 `json:"length"`
 }
 
-// Whole reports whether nothing is missing, and nothing is in doubt.
-func (r Report) Whole() bool { return len(r.Missing) == 0 && len(r.Doubts) == 0 }
+// IsComplete reports whether nothing is missing, and nothing is in doubt.
+func (r Report) IsComplete() bool { return len(r.Missing) == 0 && len(r.Doubts) == 0 }
 
 // WriteList writes the doubts and the losses for people. It shows at most maxRanges ranges of a file.
 func (r Report) WriteList(w io.Writer, maxRanges int) {

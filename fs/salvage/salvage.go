@@ -90,12 +90,12 @@ func Run(ctx context.Context, opts Options) (_ Report, err error) {
 	}
 	r := &salvageRun{opts: opts,
 		report: Report{Schema: 1, Missing: []LostFile{}, Doubts: []string{}, Notes: []string{}}}
-	defer r.release()
+	defer r.releaseLocks()
 	if err := r.findSources(); err != nil {
 		return Report{}, err
 	}
 
-	r.target, err = newTarget(opts.To, append(opts.Data[:len(opts.Data):len(opts.Data)], opts.MetadataFrom))
+	r.target, err = newTargetDir(opts.To, append(opts.Data[:len(opts.Data):len(opts.Data)], opts.MetadataFrom))
 	if err != nil {
 		return Report{}, err
 	}
@@ -105,13 +105,13 @@ func Run(ctx context.Context, opts Options) (_ Report, err error) {
 		err = r.finish(root)
 	}
 	if err = errors.Join(err, r.target.close()); err != nil {
-		return r.report, r.explain(ctx, err)
+		return r.report, r.addAdvice(ctx, err)
 	}
 	return r.report, nil
 }
 
-// release lets the peers start again.
-func (r *salvageRun) release() {
+// releaseLocks lets the peers start again.
+func (r *salvageRun) releaseLocks() {
 	for _, p := range r.peers {
 		p.release()
 	}
@@ -123,7 +123,7 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 		return root, err
 	}
 
-	r.furtherDirs = r.furtherStores()
+	r.furtherDirs = r.findFurtherStores()
 	metadata, err := r.newestMetadata(ctx)
 	if err != nil {
 		return root, err
@@ -143,11 +143,11 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 	if top.Ino == meta.Root {
 		r.noteSnapshots(drive)
 	}
-	r.offerFarStates(drive)
+	r.reportFarStates(drive)
 
 	copier := &treeCopier{salvageRun: r, drive: drive, links: map[meta.Ino]*stagedFile{}}
 	drive.beginWalk(top.Ino)
-	copier.total, err = drive.measure(ctx, top.Ino, map[meta.Ino]bool{})
+	copier.total, err = drive.treeBytes(ctx, top.Ino, map[meta.Ino]bool{})
 	if err != nil {
 		return root, err
 	}
@@ -188,19 +188,19 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 
 // finish completes the target. Its files are on the disk before the mark of an unfinished run goes.
 func (r *salvageRun) finish(root fileAttributes) (err error) {
-	if !r.report.Whole() {
+	if !r.report.IsComplete() {
 		r.report.List, err = r.target.writeList(r.report)
 		if err != nil {
 			return err
 		}
 	}
 	err = r.target.finish(root)
-	r.report.Notes = append(r.report.Notes, r.target.unsetNotes()...)
+	r.report.Notes = append(r.report.Notes, r.target.attrFailureNotes()...)
 	return err
 }
 
-// explain gives the next step for an error that has ended the run.
-func (r *salvageRun) explain(ctx context.Context, err error) error {
+// addAdvice gives the next step for an error that has ended the run.
+func (r *salvageRun) addAdvice(ctx context.Context, err error) error {
 	again := "run it again"
 	if r.target.begun {
 		again = "remove " + r.target.path + ", which has only some of the files, and " + again

@@ -13,9 +13,9 @@ const snapshotsNamed = 3
 
 func snapshotPath(s meta.Snapshot) string { return path.Join("/", s.Path, meta.SnapshotsName, s.Name) }
 
-// startOf returns the inode from which a path is followed, and the rest of the path. A snapshot is found by the path
-// that its directory had, because the directory may be gone.
-func (m *recoveredMetadata) startOf(drivePath string) (meta.Ino, string) {
+// resolvePathStart returns the inode from which a path is followed, and the rest of the path. A snapshot is found by
+// the path that its directory had, because the directory may be gone.
+func (m *recoveredMetadata) resolvePathStart(drivePath string) (meta.Ino, string) {
 	all, _ := m.view.Snapshots() // if they are lost, the live tree may still have the path
 	far, _ := m.view.FarStates()
 	for _, s := range far.List {
@@ -48,8 +48,8 @@ func asSnapshot(s meta.FarSiteSnapshot) meta.Snapshot {
 	return s.Snapshot
 }
 
-// offerFarStates tells of the earlier states that have reached far peers, and that have the wanted directory.
-func (r *salvageRun) offerFarStates(d *recoveredMetadata) {
+// reportFarStates tells of the earlier states that have reached far peers, and that have the wanted directory.
+func (r *salvageRun) reportFarStates(d *recoveredMetadata) {
 	far, _ := d.view.FarStates()
 	for _, s := range slices.Backward(far.List) {
 		at := path.Join(snapshotPath(asSnapshot(s)), r.opts.Only)

@@ -26,7 +26,7 @@ func TestASnapshotOfARemovedDirectoryIsSalvaged(t *testing.T) {
 	c.journaled(meta.Rmdir{Dir: meta.Root, Name: "work"})
 
 	r := &salvageRun{opts: Options{Progress: func(Progress) {}}}
-	r.target, err = newTarget(t.TempDir(), nil)
+	r.target, err = newTargetDir(t.TempDir(), nil)
 	must(t, err)
 	defer r.target.root.Close()
 	d, err := r.applyJournals(t.Context(),

@@ -87,7 +87,7 @@ func (r *salvageRun) findSources() error {
 			}
 		}
 
-		s, err := newSource(path)
+		s, err := newSourceDir(path)
 		if err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func (r *salvageRun) localMember() string {
 	return local.path
 }
 
-func newSource(path string) (*sourceDir, error) {
+func newSourceDir(path string) (*sourceDir, error) {
 	s := &sourceDir{path: path, damaged: map[string]bool{}}
 	entries, err := disk.ReadOnlyDir(path).Entries()
 	if err == nil {
@@ -228,9 +228,9 @@ func (r *salvageRun) loadKeys() error {
 	return nil
 }
 
-// epochs returns the sources of the metadata, grouped by epoch, the newest first. A source of unknown epoch is in every
-// group. That does no harm, because the log indexes of two epochs are far apart.
-func (r *salvageRun) epochs() ([][]*sourceDir, error) {
+// sourcesByEpoch returns the sources of the metadata, grouped by epoch, the newest first. A source of unknown epoch is
+// in every group. That does no harm, because the log indexes of two epochs are far apart.
+func (r *salvageRun) sourcesByEpoch() ([][]*sourceDir, error) {
 	if r.opts.MetadataFrom != "" {
 		s, err := r.chosenSource()
 		return [][]*sourceDir{{s}}, err
@@ -277,7 +277,7 @@ func (r *salvageRun) chosenSource() (*sourceDir, error) {
 		}
 	}
 
-	s, err := newSource(r.opts.MetadataFrom)
+	s, err := newSourceDir(r.opts.MetadataFrom)
 	if err != nil {
 		return nil, err
 	}

@@ -44,8 +44,8 @@ type targetDir struct {
 	syncEach bool // syncAll does not reach it, so each file and directory is synced
 }
 
-// newTarget opens or creates the target. It must be empty, and outside of the sources.
-func newTarget(path string, sources []string) (*targetDir, error) {
+// newTargetDir opens or creates the target. It must be empty, and outside of the sources.
+func newTargetDir(path string, sources []string) (*targetDir, error) {
 	for _, dir := range sources {
 		if info, err := os.Stat(dir); err == nil && isInside(path, info) {
 			return nil, fault.Advise(fault.New(op, fault.Invalid, "%s is inside the data directory %s, which must "+
@@ -257,7 +257,7 @@ func (t *targetDir) setAttributes(target attrTarget, attrs fileAttributes) (fata
 	return fatal
 }
 
-func (t *targetDir) unsetNotes() (notes []string) {
+func (t *targetDir) attrFailureNotes() (notes []string) {
 	for _, what := range slices.Sorted(maps.Keys(t.unset)) {
 		notes = append(notes, fmt.Sprintf("%d %s could not be set", t.unset[what], what))
 	}

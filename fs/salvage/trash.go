@@ -14,15 +14,15 @@ import (
 // trashName is the directory of the target that has the files of the trash.
 const trashName = "dfs-salvage.trash"
 
-// eachInTrash calls fn for everything but directories that was removed below Options.Only, and is not in the tree under
-// another name. The path is relative to that directory.
-func (c *treeCopier) eachInTrash(
+// forEachTrashFile calls fn for everything but directories that was removed below Options.Only, and is not in the tree
+// under another name. The path is relative to that directory.
+func (c *treeCopier) forEachTrashFile(
 	ctx context.Context, fn func(entry trash.PathEntry, path string, st meta.Inode) error,
 ) error {
 	v := c.drive.view
 	top := path.Join("/", c.opts.Only)
 	var err error
-	if c.drive.gaps.touchedDuring(func() {
+	if c.drive.gaps.hitsGapDuring(func() {
 		var view *trash.UserView
 		if view, err = trash.Open(ctx, v, acl.Subject{}); err != nil {
 			return
@@ -44,7 +44,7 @@ func (c *treeCopier) eachInTrash(
 func (c *treeCopier) measureTrash(ctx context.Context) error {
 	files := 0
 	bytes := int64(0)
-	err := c.eachInTrash(ctx, func(_ trash.PathEntry, _ string, st meta.Inode) error {
+	err := c.forEachTrashFile(ctx, func(_ trash.PathEntry, _ string, st meta.Inode) error {
 		files++
 		bytes += min(int64(st.Blocks)*blockstore.Size, st.Size)
 		return nil
@@ -80,7 +80,7 @@ func (c *treeCopier) copyTrash(ctx context.Context) error {
 		return created[rel], err
 	}
 
-	return c.eachInTrash(ctx, func(entry trash.PathEntry, rel string, st meta.Inode) error {
+	return c.forEachTrashFile(ctx, func(entry trash.PathEntry, rel string, st meta.Inode) error {
 		dir, err := directory(path.Dir(rel), entry.Dir)
 		if err != nil {
 			return c.recordFailure(LostFile{Path: printable(entry.Path) + " (in the trash)"}, err)

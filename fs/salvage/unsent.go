@@ -26,7 +26,7 @@ type UnsentFiles struct {
 func UnsentOfStopped(ctx context.Context, opts Options) (u UnsentFiles, err error) {
 	opts.Progress = func(Progress) {}
 	r := &salvageRun{opts: opts}
-	defer r.release()
+	defer r.releaseLocks()
 	if err := r.findSources(); err != nil {
 		return u, err
 	}
@@ -34,7 +34,7 @@ func UnsentOfStopped(ctx context.Context, opts Options) (u UnsentFiles, err erro
 		return u, err
 	}
 
-	r.target, err = newTarget(opts.To, opts.Data)
+	r.target, err = newTargetDir(opts.To, opts.Data)
 	if err != nil {
 		return u, err
 	}

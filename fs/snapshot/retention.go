@@ -53,10 +53,10 @@ func nextPeriod(keep meta.SnapshotRetention, now meta.Time) meta.Time {
 	return next
 }
 
-// expired returns the snapshots that are not kept. Kept are the newest one, and the first one of each of the last
-// periods. A clock that has jumped may visit a period several times. Then two rules apply, and either keeps a snapshot:
-// one counts each visit as a period, the other only different periods.
-func expired(keep meta.SnapshotRetention, taken []meta.Snapshot) (drop []meta.Snapshot) {
+// expiredSnapshots returns the snapshots that are not kept. Kept are the newest one, and the first one of each of the
+// last periods. A clock that has jumped may visit a period several times. Then two rules apply, and either keeps a
+// snapshot: one counts each visit as a period, the other only different periods.
+func expiredSnapshots(keep meta.SnapshotRetention, taken []meta.Snapshot) (drop []meta.Snapshot) {
 	kept := make([]bool, len(taken))
 	for p, n := range keep {
 		periodAt := func(i int) int64 { return periodOf(meta.SchedulePeriod(p), taken[i].Time) }

@@ -144,7 +144,7 @@ func (s *scheduleState) isOverdue(now time.Time) bool {
 // applySchedule drops the snapshots that a schedule no longer keeps, and takes the one that is due. The next step drops
 // the one that it replaces.
 func (s *Scheduler) applySchedule(ctx context.Context, schedule scheduleState) error {
-	if err := s.drop(ctx, expired(schedule.Keep, schedule.taken)); err != nil {
+	if err := s.drop(ctx, expiredSnapshots(schedule.Keep, schedule.taken)); err != nil {
 		return err
 	}
 

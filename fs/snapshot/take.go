@@ -96,12 +96,12 @@ func (t *Taker) take(
 		}
 
 		if err == nil {
-			s.Snapshot, err = t.find(op)
+			s.Snapshot, err = t.findSnapshot(op)
 		}
 		if err != nil {
 			return s, err
 		}
-		s.Stable = t.stabilize(ctx, index)
+		s.Stable = t.awaitDurable(ctx, index)
 		return s, nil
 	}
 }
@@ -121,8 +121,8 @@ func (t *Taker) withView(fn func(*meta.MaintenanceQueryView) error) error {
 	return fn(v)
 }
 
-// find returns the snapshot that op has taken, or one that has replaced it since.
-func (t *Taker) find(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
+// findSnapshot returns the snapshot that op has taken, or one that has replaced it since.
+func (t *Taker) findSnapshot(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
 	err = t.withView(func(v *meta.MaintenanceQueryView) error {
 		all, err := v.Snapshots()
 		i := slices.IndexFunc(all, func(s meta.Snapshot) bool { return s.Dir == op.Dir && s.Name == op.Name })
@@ -143,9 +143,9 @@ func (t *Taker) syncPeers(ctx context.Context) bool {
 	})...) == nil
 }
 
-// stabilize reports whether the bytes of all commits up to an index are on disk. The peers would sync them within a
+// awaitDurable reports whether the bytes of all commits up to an index are on disk. The peers would sync them within a
 // second by themselves, but a request is faster.
-func (t *Taker) stabilize(ctx context.Context, index uint64) bool {
+func (t *Taker) awaitDurable(ctx context.Context, index uint64) bool {
 	isStable := func() (yes bool) {
 		err := t.withView(func(v *meta.MaintenanceQueryView) error {
 			lowest, found, err := v.UnsyncedCommits()

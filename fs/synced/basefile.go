@@ -115,7 +115,7 @@ func (l *lastSyncedTree) applyRecord(r baselineLogRecord) {
 
 // readBase returns errDamaged only for bytes that it could read.
 func readBase(file io.Reader) (*lastSyncedTree, error) {
-	b := newBase([2]FileInfo{}, "")
+	b := newLastSyncedTree([2]FileInfo{}, "")
 	in := bufio.NewReader(file)
 	var next bytes.Buffer
 	for {

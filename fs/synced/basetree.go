@@ -73,13 +73,13 @@ type lastSyncedTree struct {
 	files     int
 	nodes     int
 	conflicts map[string]bool // paths that are named like conflict copies
-	closed    map[string]bool // see closedOnlyHere
+	closed    map[string]bool // see isPrivateOnlyLocally
 	versioned bool            // see addMissingVersions
 
 	file baselineLogFile
 }
 
-func newBase(roots [2]FileInfo, era string) *lastSyncedTree {
+func newLastSyncedTree(roots [2]FileInfo, era string) *lastSyncedTree {
 	return &lastSyncedTree{top: &lastSyncedTreeNode{lastSyncedFileState: lastSyncedFileState{info: roots}}, era: era,
 		intents: map[string]baselinePathUpdate{}, conflicts: map[string]bool{}, closed: map[string]bool{}}
 }
@@ -107,7 +107,7 @@ func (l *lastSyncedTree) apply(c baselinePathUpdate) {
 
 	if old := l.find(c.path); old == l.top || (c.from == "" && old.kind() == Dir && c.kind() == Dir) {
 		old.lastSyncedFileState = c.lastSyncedFileState
-		l.noteClosed(c.path, old != l.top && closedOnlyHere(c.info))
+		l.notePrivate(c.path, old != l.top && isPrivateOnlyLocally(c.info))
 		return
 	}
 
@@ -140,7 +140,7 @@ func (l *lastSyncedTree) detach(p string) *lastSyncedTreeNode {
 func (l *lastSyncedTree) countSubtree(top string, n *lastSyncedTreeNode, sign int) {
 	n.walk(top, func(p string, n *lastSyncedTreeNode) {
 		l.nodes += sign
-		l.noteClosed(p, sign > 0 && closedOnlyHere(n.info))
+		l.notePrivate(p, sign > 0 && isPrivateOnlyLocally(n.info))
 		if n.kind() != Dir {
 			l.files += sign
 		}
@@ -152,7 +152,7 @@ func (l *lastSyncedTree) countSubtree(top string, n *lastSyncedTreeNode, sign in
 	})
 }
 
-func (l *lastSyncedTree) noteClosed(path string, closed bool) {
+func (l *lastSyncedTree) notePrivate(path string, closed bool) {
 	delete(l.closed, path)
 	if closed {
 		l.closed[path] = true

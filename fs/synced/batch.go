@@ -18,14 +18,14 @@ func (r *syncRound) execute(plan *syncPlan) error {
 	var total FileCount
 	for _, steps := range plan {
 		for _, s := range steps {
-			total.add(s.amount())
+			total.add(s.copySize())
 		}
 	}
-	r.count(&r.counts.Total, total)
+	r.addToCount(&r.counts.Total, total)
 
 	// Documents do not wait for the videos of the same round.
 	slices.SortStableFunc(plan[copying], func(a, b planStep) int {
-		return cmp.Compare(a.amount().Bytes/(16*largeBytes), b.amount().Bytes/(16*largeBytes))
+		return cmp.Compare(a.copySize().Bytes/(16*largeBytes), b.copySize().Bytes/(16*largeBytes))
 	})
 
 	for stage, steps := range plan {
@@ -37,7 +37,7 @@ func (r *syncRound) execute(plan *syncPlan) error {
 				r.batchBytes = max(r.batchBytes/4, batchBytesMin)
 				return err
 			}
-			r.boundOld()
+			r.enforceOldVersionsLimit()
 			r.batchBytes = min(r.batchBytes+b.bytes, batchBytesMax)
 		}
 	}
@@ -55,11 +55,11 @@ type stepBatch struct {
 func (r *syncRound) newBatch(stage planStage, steps []planStep) *stepBatch {
 	b := &stepBatch{syncRound: r, stage: stage}
 	for _, s := range steps[:min(len(steps), batchFiles)] {
-		if len(b.jobs) > 0 && b.bytes+s.amount().Bytes > r.batchBytes {
+		if len(b.jobs) > 0 && b.bytes+s.copySize().Bytes > r.batchBytes {
 			break
 		}
-		b.jobs = append(b.jobs, newJob(r, s))
-		b.bytes += s.amount().Bytes
+		b.jobs = append(b.jobs, newRunningSyncStep(r, s))
+		b.bytes += s.copySize().Bytes
 	}
 	if !stage.isOrdered() {
 		b.interleave()
@@ -84,29 +84,29 @@ func (b *stepBatch) interleave() {
 // run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to
 // syncRound.settleIntents.
 func (b *stepBatch) run() error {
-	b.versionCopies(local)
-	b.forEachJob((*runningSyncStep).prepare)
-	b.forEachJob((*runningSyncStep).checkDocument)
+	b.fetchCopyVersions(local)
+	b.forEachStep((*runningSyncStep).writeDraft)
+	b.forEachStep((*runningSyncStep).checkDocument)
 	if b.stage != makingDirs {
 		b.awaitQuiet()
 	}
 
-	b.query((*runningSyncStep).syncBefore, Tree.Sync)
-	b.versionCopies(drive)
+	b.checkPaths((*runningSyncStep).syncBefore, Tree.Sync)
+	b.fetchCopyVersions(drive)
 	if err := b.saveChanges((*runningSyncStep).intent); err != nil {
 		return err
 	}
 
-	b.query((*runningSyncStep).findWriters, Tree.Writers)
+	b.checkPaths((*runningSyncStep).findWriters, Tree.Writers)
 	b.checkRepositories()
-	b.forEachJob((*runningSyncStep).apply)
+	b.forEachStep((*runningSyncStep).apply)
 	b.examineDisplaced()
-	b.query((*runningSyncStep).syncAfter, Tree.Sync)
+	b.checkPaths((*runningSyncStep).syncAfter, Tree.Sync)
 	return b.saveChanges((*runningSyncStep).result)
 }
 
-// liveJobs yields the jobs that have not failed.
-func (b *stepBatch) liveJobs(yield func(*runningSyncStep) bool) {
+// liveSteps yields the jobs that have not failed.
+func (b *stepBatch) liveSteps(yield func(*runningSyncStep) bool) {
 	for _, j := range b.jobs {
 		if j.err == nil && !yield(j) {
 			return
@@ -114,7 +114,7 @@ func (b *stepBatch) liveJobs(yield func(*runningSyncStep) bool) {
 	}
 }
 
-func (b *stepBatch) forEachJob(work func(*runningSyncStep) error) {
+func (b *stepBatch) forEachStep(work func(*runningSyncStep) error) {
 	b.noteFailures()
 	workers := b.opts.Workers
 	ordered := b.stage.isOrdered()
@@ -140,9 +140,9 @@ func (b *stepBatch) noteFailures() {
 	}
 }
 
-func (b *stepBatch) query(gather func(*runningSyncStep, *pathCheckBatch), call func(Tree, []string) []error) {
+func (b *stepBatch) checkPaths(gather func(*runningSyncStep, *pathCheckBatch), call func(Tree, []string) []error) {
 	var q pathCheckBatch
-	for j := range b.liveJobs {
+	for j := range b.liveSteps {
 		gather(j, &q)
 	}
 	q.run(b.syncRound, call)
@@ -156,7 +156,7 @@ func (b *stepBatch) saveChanges(changeOf func(*runningSyncStep) (c *baselinePath
 	var changes []baselinePathUpdate
 	newSerial := false
 	b.noteFailures()
-	for j := range b.liveJobs {
+	for j := range b.liveSteps {
 		j.err = j.checkDependencies()
 		if j.err != nil { // the base takes no entry without its directory
 			continue
@@ -172,7 +172,7 @@ func (b *stepBatch) saveChanges(changeOf func(*runningSyncStep) (c *baselinePath
 // checkRepositories stops the jobs in repositories that have changed. Further objects can do no harm.
 func (b *stepBatch) checkRepositories() {
 	results := map[*gitRepo]error{}
-	for j := range b.liveJobs {
+	for j := range b.liveSteps {
 		if j.repo == nil || b.stage < copying {
 			continue
 		}
@@ -186,13 +186,13 @@ func (b *stepBatch) checkRepositories() {
 // examineDisplaced finds the files that a program has reached between their last check and their displacement.
 func (b *stepBatch) examineDisplaced() {
 	var displaced []*tempFile
-	for j := range b.liveJobs {
+	for j := range b.liveSteps {
 		if j.staged != nil {
 			displaced = append(displaced, j.staged)
 		}
 	}
 	b.examineStaged(displaced)
-	for j := range b.liveJobs {
+	for j := range b.liveSteps {
 		if j.staged != nil {
 			j.err = j.putBackIfNeeded()
 		}
@@ -214,10 +214,10 @@ func (b *stepBatch) finish(err error) error {
 		j.err = cmp.Or(j.err, err)
 		switch {
 		case j.err == nil:
-			j.followUp()
+			j.hintRemainingWork()
 		case j.op == move && delayMaxOfFile(j.err) == failureDelayMax:
 			b.unmovable[j.change.from] = true
-			j.followUp()
+			j.hintRemainingWork()
 		case j.op == move:
 			b.stuck[j.path] = j.err
 			b.stuck[j.change.from] = j.err

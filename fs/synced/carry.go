@@ -57,7 +57,7 @@ func (r *syncRound) rulesIn(dir string) (rules ignoreRules) {
 			rules = append(rules, ignoreRule{Given: rule.Given, Dir: []byte(between), Parts: rule.Parts,
 				Unsure: rule.Unsure})
 		}
-		for _, used := range rule.progress(dir) {
+		for _, used := range rule.matchedPartCounts(dir) {
 			if used < len(rule.Parts) {
 				rules = append(rules, ignoreRule{Given: rule.Given, Parts: rule.Parts[used:], Unsure: rule.Unsure})
 			}
@@ -171,8 +171,8 @@ func (r *runningSyncStep) carryToConflictCopy(s pairSide, original, name string)
 	return r.round.saveNotes(r.round.trees[local])
 }
 
-// pruneCarried drops the rules of directories that are gone, unless a problem may hide their new names.
-func (r *syncRound) pruneCarried() {
+// pruneCarriedRules drops the rules of directories that are gone, unless a problem may hide their new names.
+func (r *syncRound) pruneCarriedRules() {
 	for _, problem := range r.problems {
 		if mayHideChanges(problem.err) && !isSkipped(problem.err) && !errors.Is(problem.err, errMaybeCarried) {
 			return

@@ -19,10 +19,10 @@ type tempFile struct {
 	inGit bool
 	known FileInfo // a state in which it is known to have nothing new
 	tag   string   // of its hash in that state, if it was read
-	err   error    // nil if it has nothing new; see needsName; after other errors that is unknown
+	err   error    // nil if it has nothing new; see mustBePreserved; after other errors that is unknown
 }
 
-func (f *tempFile) needsName() bool {
+func (f *tempFile) mustBePreserved() bool {
 	return errors.Is(f.err, ErrWriter) || errors.Is(f.err, errChanged) || errors.Is(f.err, errStrayJournal)
 }
 
@@ -48,7 +48,7 @@ func (r *syncRound) examineStaged(list []*tempFile) {
 	InParallel(r.opts.Workers, len(staged), func(i int) {
 		if temp := staged[i]; temp.err == nil {
 			temp.err = onSide(temp.side, r.checkUnchanged(temp))
-			if temp.err == nil || temp.needsName() {
+			if temp.err == nil || temp.mustBePreserved() {
 				temp.err = cmp.Or(onSide(temp.side, absentAsWait(r.findStrayJournal(temp))), temp.err)
 			}
 		}
@@ -91,12 +91,12 @@ func (r *syncRound) clearTempFiles(list []*tempFile) {
 	for list := range slices.Chunk(list, batchFiles) {
 		r.examineStaged(list)
 		for _, temp := range list {
-			if err := r.putBackLate(temp); err != nil {
+			if err := r.putBackAfterFailure(temp); err != nil {
 				temp.err = absentAsWait(err)
 			}
 		}
 		InParallel(r.opts.Workers, len(list), func(i int) {
-			list[i].err = r.stopIfOffline(ignoreAbsent(r.dispose(list[i])))
+			list[i].err = r.stopIfOffline(ignoreAbsent(r.disposeTempFile(list[i])))
 		})
 		for _, temp := range list {
 			if temp.err != nil {
@@ -106,18 +106,18 @@ func (r *syncRound) clearTempFiles(list []*tempFile) {
 	}
 }
 
-func (r *syncRound) dispose(temp *tempFile) error {
+func (r *syncRound) disposeTempFile(temp *tempFile) error {
 	switch original, tags := parseStaged(temp.path); {
 	case r.ctx.Err() != nil:
 		return context.Cause(r.ctx)
 	case errors.Is(temp.err, errStrayJournal):
 		return r.makeConflictCopyAfter(temp.side, temp.path, original, r.copyJournals)
-	case temp.needsName():
+	case temp.mustBePreserved():
 		return r.makeConflictCopy(temp.side, temp.path, original)
 	case temp.err != nil:
 		return temp.err
 	case temp.side == local && tags != nil:
-		return r.keepOld(temp, original, cmp.Or(temp.tag, tags[0]))
+		return r.keepOldVersion(temp, original, cmp.Or(temp.tag, tags[0]))
 	}
 	return r.trees[temp.side].Unlink(temp.path) // the drive has its trash
 }

@@ -17,8 +17,8 @@ var documentName = regexp.MustCompile(`(?i)\.(o[dt][tspgfm]|(do[ct]|xl[st]|p[po]
 // unpackedMax bounds the work of checking a document. A larger one waits until it is closed.
 const unpackedMax = 2 << 30
 
-// admitDocuments releases the documents that are open on only one side.
-func (r *syncRound) admitDocuments(top *diffItem) {
+// releaseOpenDocuments releases the documents that are open on only one side.
+func (r *syncRound) releaseOpenDocuments(top *diffItem) {
 	var q pathCheckBatch
 	for it := range top.subtree() {
 		sideErr, ok := errors.AsType[*sideError](it.held)

@@ -61,7 +61,7 @@ func (it *diffItem) anyGitPart(test func(*diffItem) bool) bool {
 // inGitDir judges by the path alone, so it misses bare repositories with unusual names.
 func inGitDir(path string) bool { return strings.Contains(path, gitDir+"/") }
 
-func gitLocked(lock string) error { return fmt.Errorf("%w (%s)", errGitLocked, lock) }
+func gitLockedError(lock string) error { return fmt.Errorf("%w (%s)", errGitLocked, lock) }
 
 // gitRepo is a git directory with differences.
 type gitRepo struct {
@@ -106,11 +106,11 @@ func holdRepositories(top *diffItem) {
 	}
 }
 
-// judgeRepositories decides on the repositories that both sides have changed.
-func (p *planner) judgeRepositories(top *diffItem) error {
+// decideRepoConflicts decides on the repositories that both sides have changed.
+func (p *planner) decideRepoConflicts(top *diffItem) error {
 	for it := range top.subtree() {
 		git := gitDirOf(it)
-		if git == nil || it.held != nil || !git.hasOwnFiles(local) || !git.hasOwnFiles(drive) {
+		if git == nil || it.held != nil || !git.hasOwnChanges(local) || !git.hasOwnChanges(drive) {
 			continue
 		}
 		lacks := func(it *diffItem) bool { return it.current[local].Kind == Absent || it.current[drive].Kind == Absent }
@@ -132,12 +132,12 @@ func (p *planner) judgeRepositories(top *diffItem) error {
 	return nil
 }
 
-// hasOwnFiles reports whether a side has changed a file of a git directory in a way that the other side has not.
-func (it *diffItem) hasOwnFiles(s pairSide) bool {
-	return it.anyGitPart(func(it *diffItem) bool { return it.isOwnFile(s) })
+// hasOwnChanges reports whether a side has changed a file of a git directory in a way that the other side has not.
+func (it *diffItem) hasOwnChanges(s pairSide) bool {
+	return it.anyGitPart(func(it *diffItem) bool { return it.isOwnChange(s) })
 }
 
-func (it *diffItem) isOwnFile(s pairSide) bool {
+func (it *diffItem) isOwnChange(s pairSide) bool {
 	return it.held == nil && it.hasBytes() && it.changed(s) && !it.sidesEqual()
 }
 
@@ -172,7 +172,7 @@ func (r *syncRound) checkRepository(repo *gitRepo) (err error) {
 		}
 	}
 
-	if err := r.newScanner(r.base).scanDir(rescanned, path, nil); err != nil {
+	if err := r.newDiffScanner(r.base).scanDir(rescanned, path, nil); err != nil {
 		return err
 	}
 	return checkNoNewFiles(rescanned, repo.dir)
@@ -183,7 +183,7 @@ func (r *syncRound) checkRepository(repo *gitRepo) (err error) {
 func (r *syncRound) checkUnlocked(s pairSide, path string) error {
 	lock, err := r.stat(s, path+".lock")
 	if lock.Kind == File {
-		return onSide(s, gitLocked(path+".lock"))
+		return onSide(s, gitLockedError(path+".lock"))
 	}
 	return err
 }

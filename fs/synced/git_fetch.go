@@ -35,10 +35,11 @@ func (it *diffItem) recordsRemote() bool {
 // changes of the other side.
 func (it *diffItem) hasOnlyFetched(s pairSide) bool {
 	pruned := it.anyGitPart(func(it *diffItem) bool {
-		return it.isOwnFile(s.other()) && it.current[s.other()].Kind == Absent && gitObject.MatchString(it.pathInGit())
+		return it.isOwnChange(s.other()) && it.current[s.other()].Kind == Absent &&
+			gitObject.MatchString(it.pathInGit())
 	})
 	return !it.anyGitPart(func(it *diffItem) bool {
-		if !it.isOwnFile(s) {
+		if !it.isOwnChange(s) {
 			return false
 		}
 		path := it.pathInGit()

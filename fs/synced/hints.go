@@ -14,7 +14,7 @@ type subtreesToRescan struct {
 func (r *subtreesToRescan) coversAll() bool { return r == nil || r.all }
 func (r *subtreesToRescan) isEmpty() bool   { return !r.all && len(r.children) == 0 }
 
-func (r *subtreesToRescan) widen() {
+func (r *subtreesToRescan) markAll() {
 	if r != nil {
 		*r = subtreesToRescan{all: true}
 	}
@@ -27,7 +27,7 @@ func (r *subtreesToRescan) add(path string) {
 		}
 		r = r.child(name)
 	}
-	r.widen()
+	r.markAll()
 }
 
 // child returns the hints below a name, and adds the name if it is missing.
@@ -46,7 +46,7 @@ func (r *subtreesToRescan) child(name string) *subtreesToRescan {
 
 func (r *subtreesToRescan) merge(o *subtreesToRescan) {
 	if o.all {
-		r.widen()
+		r.markAll()
 	}
 	for name, child := range o.children {
 		r.child(name).merge(child)

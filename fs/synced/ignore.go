@@ -25,24 +25,24 @@ func (p *FolderPair) DropPatterns(ctx context.Context, next []string) error {
 	return p.saveNotes(t)
 }
 
-// dropCarried ends the carried rules whose pattern has left the list.
-func (p *FolderPair) dropCarried() {
+// dropUnlistedCarried ends the carried rules whose pattern has left the list.
+func (p *FolderPair) dropUnlistedCarried() {
 	kept, dropped := p.notes.Carried.split(p.opts.Ignore)
 	p.notes.Carried = kept
 	p.notes.Dropped = append(p.notes.Dropped, dropped...)
 }
 
-// spareUnignored returns the changes of the base by which a removal of an ignored file never travels. The other
+// protectUnignoredFiles returns the changes of the base by which a removal of an ignored file never travels. The other
 // entries stay, so an edit of that time makes no conflict.
-func (r *syncRound) spareUnignored(top *diffItem) []baselinePathUpdate {
+func (r *syncRound) protectUnignoredFiles(top *diffItem) []baselinePathUpdate {
 	if len(r.notes.Dropped) == 0 {
 		return nil
 	}
-	return spareRemoved(top, r.notes.Dropped.covers, false)
+	return protectRemovedFiles(top, r.notes.Dropped.covers, false)
 }
 
-// endSparing forgets the dropped rules once a scan has seen all of their files.
-func (r *syncRound) endSparing() {
+// forgetDroppedRules forgets the dropped rules once a scan has seen all of their files.
+func (r *syncRound) forgetDroppedRules() {
 	unseen := false
 	for path, problem := range r.problems {
 		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != absentNode && mayHideChanges(problem.err) {
@@ -75,7 +75,7 @@ func (p *FolderPair) PreviewChange(ctx context.Context, earlier []string) (previ
 			return err
 		}
 		r.notes.Dropped = append(r.notes.Dropped, before...)
-		for _, c := range r.spareUnignored(r.newScanner(b).scan(nil)) {
+		for _, c := range r.protectUnignoredFiles(r.newDiffScanner(b).scan(nil)) {
 			b.apply(c)
 		}
 		preview, err = r.preview(b)

@@ -26,19 +26,19 @@ type runningSyncStep struct {
 	err      error
 }
 
-func newJob(r *syncRound, s planStep) *runningSyncStep {
+func newRunningSyncStep(r *syncRound, s planStep) *runningSyncStep {
 	j := &runningSyncStep{planStep: s, round: r, path: s.item.path()}
 	c := baselinePathUpdate{path: j.path, target: s.target}
 	switch s.op {
 	case agree:
-		c.lastSyncedFileState = s.item.entry(s.source())
+		c.lastSyncedFileState = s.item.syncedState(s.source())
 	case copyFile:
 		c.lastSyncedFileState = lastSyncedFileState{info: s.item.current, hash: s.item.hash(s.source())}
 	case makeDir:
 		c.info[s.source()] = s.item.current[s.source()]
 		c.info[s.target] = FileInfo{Kind: Dir}
 	case setAttrs:
-		c.lastSyncedFileState = s.item.entry(s.source())
+		c.lastSyncedFileState = s.item.syncedState(s.source())
 		c.info[s.target] = s.item.wantedAttrs(s.target)
 		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
 	case move:
@@ -73,11 +73,11 @@ func (r *runningSyncStep) noteFailure() {
 	}
 }
 
-// prepare writes the draft of a copy.
-func (r *runningSyncStep) prepare() error {
+// writeDraft writes the draft of a copy.
+func (r *runningSyncStep) writeDraft() error {
 	source := r.item.current[r.source()]
 	if r.op == setAside || r.conflict {
-		if err := r.closeConflict(); err != nil {
+		if err := r.restrictConflictCopy(); err != nil {
 			return err
 		}
 	}
@@ -106,7 +106,7 @@ func (r *runningSyncStep) prepare() error {
 	var writeErr error
 	readErr := r.round.trees[r.source()].Read(r.path, func(in io.Reader) error {
 		h := newHashingReader(r.round.ctx, r.path, io.LimitReader(in, source.Size+1))
-		h.progress = func(n int) { r.round.count(&r.round.counts.Done, FileCount{Bytes: int64(n)}) }
+		h.progress = func(n int) { r.round.addToCount(&r.round.counts.Done, FileCount{Bytes: int64(n)}) }
 		r.draft = r.round.draftPath(r.path)
 		writeErr = r.tree().Create(r.draft, as, replaces, h)
 		r.change.hash = h.digest()
@@ -124,7 +124,7 @@ func (r *runningSyncStep) prepare() error {
 	}
 	draft.Ctime = 0
 	r.change.info[r.target] = draft
-	r.round.count(&r.round.counts.Done, FileCount{Files: 1})
+	r.round.addToCount(&r.round.counts.Done, FileCount{Files: 1})
 	return onSide(r.target, err)
 }
 
@@ -223,7 +223,7 @@ func (r *runningSyncStep) apply() (err error) {
 	case setAttrs:
 		err = t.SetAttrs(r.path, want.Perm, want.Mtime)
 	case remove:
-		err = t.Rename(r.path, r.stageName(), NoReplace)
+		err = t.Rename(r.path, r.newStagedPath(), NoReplace)
 	case removeDir:
 		err = r.removeDir()
 	}
@@ -261,7 +261,7 @@ func (r *runningSyncStep) noteTarget(want *FileInfo) (err error) {
 	return nil
 }
 
-func (r *runningSyncStep) stageName() string {
+func (r *runningSyncStep) newStagedPath() string {
 	r.staged = &tempFile{side: r.target, inGit: r.item.inGit}
 	var old fileHash
 	if !r.conflict { // or else the displaced file counts as unknown, and so gets a name
@@ -281,7 +281,7 @@ func (r *runningSyncStep) publish() error {
 
 	name := r.path
 	if r.item.current[r.target].Kind != Absent {
-		name = r.stageName()
+		name = r.newStagedPath()
 	}
 	if err := r.tree().Rename(r.draft, name, NoReplace); err != nil {
 		return err
@@ -328,8 +328,8 @@ func (r *runningSyncStep) result() (c *baselinePathUpdate, newSerial bool) {
 	return &r.change, r.target == drive || r.op == agree
 }
 
-// followUp hints the work that the step has left to the next pass.
-func (r *runningSyncStep) followUp() {
+// hintRemainingWork hints the work that the step has left to the next pass.
+func (r *runningSyncStep) hintRemainingWork() {
 	if r.op == move {
 		r.round.revisit(r.change.from)
 	}

@@ -44,11 +44,11 @@ func NewID() string {
 	return hex.EncodeToString(id[:])
 }
 
-func (p *FolderPair) marker() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.opts.ID) }
+func (p *FolderPair) markerName() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.opts.ID) }
 
 // draftPath returns a new name beside a file.
 func (p *FolderPair) draftPath(original string) string {
-	return join(path.Dir(original), fmt.Sprintf("%s%08x", p.marker(), p.nonce.Add(1)))
+	return join(path.Dir(original), fmt.Sprintf("%s%08x", p.markerName(), p.nonce.Add(1)))
 }
 
 // stagedPath returns a new name beside a file, which tells the two contents that need no conflict copy.
@@ -56,9 +56,9 @@ func (p *FolderPair) stagedPath(original string, old, next fileHash) string {
 	return appendShortened(p.draftPath(original)+old.tag()+next.tag()+".", path.Base(original))
 }
 
-// owns reports whether a name is a draft or a staged file of this pair.
-func (p *FolderPair) owns(name string) bool {
-	return strings.HasPrefix(name, p.marker()) && (leftoverName.MatchString(name) || rescuedDraft.MatchString(name))
+// ownsTempFile reports whether a name is a draft or a staged file of this pair.
+func (p *FolderPair) ownsTempFile(name string) bool {
+	return strings.HasPrefix(name, p.markerName()) && (leftoverName.MatchString(name) || rescuedDraft.MatchString(name))
 }
 
 // parseStaged undoes stagedPath. A draft has no tags.

@@ -21,7 +21,7 @@ type persistedPairState struct {
 	Paused bool   `json:"paused,omitempty"` // removals wait for a decision
 	// set by 0.6.0, and kept for it until both sides are united
 	Uniting bool                    `json:"uniting,omitempty"`
-	Dropped ignoreRules             `json:"dropped,omitempty"` // see spareUnignored
+	Dropped ignoreRules             `json:"dropped,omitempty"` // see protectUnignoredFiles
 	Carried ignoreRules             `json:"carried,omitempty"` // see carry.go
 	Seen    []ignoreRuleDirLocation `json:"seen,omitempty"`    // likewise
 
@@ -51,7 +51,7 @@ func (p *FolderPair) loadNotes(t Tree) error {
 	}
 	n.stored = n.text()
 	p.notes = n
-	p.dropCarried()
+	p.dropUnlistedCarried()
 	return nil
 }
 
@@ -77,12 +77,12 @@ func (p *FolderPair) saveNotes(t Tree) error {
 	return onSide(local, err)
 }
 
-// tidyNotes drops the notes that have done their work. It follows the last pass of a round.
-func (r *syncRound) tidyNotes() error {
-	r.endSparing()
+// pruneNotes drops the notes that have done their work. It follows the last pass of a round.
+func (r *syncRound) pruneNotes() error {
+	r.forgetDroppedRules()
 	if !r.hasNewHints() {
 		r.endPause()
-		r.pruneCarried()
+		r.pruneCarriedRules()
 		if r.counts.StuckCount == 0 {
 			r.notes.Precedence = nil
 			r.notes.Uniting = false

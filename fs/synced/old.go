@@ -22,7 +22,7 @@ func stampOf(i FileInfo) string {
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, i.Size, i.Mtime)))
 }
 
-func (r *syncRound) keepOld(temp *tempFile, original, tag string) error {
+func (r *syncRound) keepOldVersion(temp *tempFile, original, tag string) error {
 	dir := path.Join(oldDir, r.today(), path.Dir(original))
 	if err := r.makeOldDir(dir); err != nil {
 		return err
@@ -54,8 +54,8 @@ type oldVersionSweep struct {
 	kept []oldVersion // the unchanged ones that have not expired
 }
 
-// sweepOld deletes the old versions that have expired or exceed the bound, and rescues late writes.
-func (r *syncRound) sweepOld() {
+// sweepOldVersions deletes the old versions that have expired or exceed the bound, and rescues late writes.
+func (r *syncRound) sweepOldVersions() {
 	s := oldVersionSweep{syncRound: r}
 	r.oldBytes.Store(0)
 	days, err := r.trees[local].List(oldDir)
@@ -64,7 +64,7 @@ func (r *syncRound) sweepOld() {
 			err = cmp.Or(err, s.sweepDir(name, ".", r.opts.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor))
 		}
 	}
-	if err = ignoreAbsent(cmp.Or(err, s.trim())); err != nil {
+	if err = ignoreAbsent(cmp.Or(err, s.trimToLimit())); err != nil {
 		r.stuck[oldDir] = onSide(local, err)
 	}
 
@@ -113,7 +113,7 @@ func (s *oldVersionSweep) sweepFile(v oldVersion, expired bool) (err error) {
 
 	switch {
 	case changed && v.info.Kind == File && v.ino == fmt.Sprintf("%x", v.info.Ino):
-		err = s.rescue(v)
+		err = s.rescueAsConflictCopy(v)
 	case changed: // a program such as sed has replaced it, so it is no late write
 		if len(s.Changed) < listedMax {
 			s.Changed = append(s.Changed, v.file)
@@ -145,8 +145,9 @@ func (s *oldVersionSweep) drop(v oldVersion) (gone bool, err error) {
 	return err == nil, err
 }
 
-// rescue makes a version a conflict copy. That is private, because the directories that guarded it may be gone.
-func (s *oldVersionSweep) rescue(v oldVersion) error {
+// rescueAsConflictCopy makes a version a conflict copy. That is private, because the directories that guarded it may be
+// gone.
+func (s *oldVersionSweep) rescueAsConflictCopy(v oldVersion) error {
 	if err := s.trees[local].SetAttrs(v.file, v.info.Perm&0o700, v.info.Mtime); err != nil {
 		return err
 	}

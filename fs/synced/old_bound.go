@@ -14,8 +14,8 @@ const (
 	trimmedName = StateDir + "-trimmed"
 )
 
-// oldLimit returns the bytes that the old versions may take, and whether they take more.
-func (r *syncRound) oldLimit() (limit int64, exceeded bool) {
+// oldVersionsLimit returns the bytes that the old versions may take, and whether they take more.
+func (r *syncRound) oldVersionsLimit() (limit int64, exceeded bool) {
 	used := r.oldBytes.Load()
 	if used == 0 {
 		return 0, false
@@ -25,16 +25,16 @@ func (r *syncRound) oldLimit() (limit int64, exceeded bool) {
 	return limit, err == nil && used > limit
 }
 
-// boundOld lists the old versions only if they have outgrown their bound.
-func (r *syncRound) boundOld() {
-	if _, exceeded := r.oldLimit(); exceeded {
-		r.sweepOld()
+// enforceOldVersionsLimit lists the old versions only if they have outgrown their bound.
+func (r *syncRound) enforceOldVersionsLimit() {
+	if _, exceeded := r.oldVersionsLimit(); exceeded {
+		r.sweepOldVersions()
 	}
 }
 
-// trim drops versions if they exceed their bound. It frees a quarter more, so that not each save causes a sweep.
-func (s *oldVersionSweep) trim() (err error) {
-	limit, exceeded := s.oldLimit()
+// trimToLimit drops versions if they exceed their bound. It frees a quarter more, so that not each save causes a sweep.
+func (s *oldVersionSweep) trimToLimit() (err error) {
+	limit, exceeded := s.oldVersionsLimit()
 	if !exceeded {
 		return nil
 	}

@@ -8,8 +8,9 @@ import "slices"
 // outlineItemsMin is the number of items from which on a scan does so.
 const outlineItemsMin = 20_000
 
-// abridge drops the files of a scanned directory that cannot stop its rename, except for one by which to know it.
-func (s *diffScanner) abridge(dir *diffItem) {
+// reduceToOutline drops the files of a scanned directory that cannot stop its rename, except for one by which to know
+// it.
+func (s *diffScanner) reduceToOutline(dir *diffItem) {
 	present := local
 	if dir.current[local].Kind == Absent {
 		present = drive

@@ -66,8 +66,8 @@ func (r ignoreRule) matchesAnywhere() bool {
 	return len(r.Dir) == 0 && len(r.Parts) == 2 && r.Parts[0] == anyDirs
 }
 
-// progress returns each number of parts that a path can use up.
-func (r ignoreRule) progress(p string) (used []int) {
+// matchedPartCounts returns each number of parts that a path can use up.
+func (r ignoreRule) matchedPartCounts(p string) (used []int) {
 	below, inside := strings.CutPrefix(p+"/", string(r.Dir))
 	if !inside {
 		return nil
@@ -96,7 +96,7 @@ func (r ignoreRule) match(p string) bool {
 	if len(r.Dir) == 0 && strings.Contains(r.Given, "/") && matches(strings.Join(r.Parts, "/"), p) {
 		return true // a class may match a slash, or have one
 	}
-	return !r.matchesAnywhere() && slices.Contains(r.progress(p), len(r.Parts))
+	return !r.matchesAnywhere() && slices.Contains(r.matchedPartCounts(p), len(r.Parts))
 }
 
 func matches(pattern, name string) bool {

@@ -60,8 +60,8 @@ func (s planStep) stage() planStage {
 	return copying
 }
 
-// amount returns what the step has to copy.
-func (s planStep) amount() FileCount {
+// copySize returns what the step has to copy.
+func (s planStep) copySize() FileCount {
 	if s.op != copyFile {
 		return FileCount{}
 	}
@@ -81,11 +81,11 @@ type planner struct {
 func makePlan(top *diffItem, unmovable map[string]bool) (*syncPlan, error) {
 	p := planner{decided: map[*diffItem]planStep{}, leaving: map[*diffItem]bool{}}
 	holdRepositories(top)
-	if err := p.judgeRepositories(top); err != nil {
+	if err := p.decideRepoConflicts(top); err != nil {
 		return nil, err
 	}
 	p.findMoves(top, unmovable)
-	p.decide(top, nil)
+	p.planItem(top, nil)
 	p.holdStrandedMoves()
 	return new(p.syncPlan), nil
 }
@@ -99,7 +99,7 @@ func (p *planner) add(s planStep) {
 	p.syncPlan[stage] = append(p.syncPlan[stage], s)
 }
 
-func (p *planner) decide(it *diffItem, repo *gitRepo) {
+func (p *planner) planItem(it *diffItem, repo *gitRepo) {
 	if it.held != nil || p.leaving[it] {
 		return
 	}
@@ -113,7 +113,7 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 		repo = &gitRepo{dir: git}
 	}
 	s := planStep{item: it, repo: repo}
-	s.op, s.target = p.choose(it)
+	s.op, s.target = p.chooseOp(it)
 	if s.op == setAside && it.current[local].hasBytes() && it.current[drive].hasBytes() {
 		// so the name is never missing
 		s.op = copyFile
@@ -126,7 +126,7 @@ func (p *planner) decide(it *diffItem, repo *gitRepo) {
 
 	if s.op == agree || s.op == setAttrs || s.op == makeDir || s.op == removeDir {
 		for _, child := range it.children {
-			p.decide(child, repo)
+			p.planItem(child, repo)
 		}
 	}
 
@@ -141,8 +141,8 @@ func (p *planner) isDecided(it *diffItem) bool {
 	return is
 }
 
-// choose returns the action for the item itself, and its target.
-func (p *planner) choose(it *diffItem) (stepOp, pairSide) {
+// chooseOp returns the action for the item itself, and its target.
+func (p *planner) chooseOp(it *diffItem) (stepOp, pairSide) {
 	if it.sidesEqual() {
 		return chooseAttrs(it)
 	}

@@ -26,10 +26,10 @@ func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 		if from == nil || it.base != absentNode {
 			return
 		}
-		if !resembles(it, from.base, source) { // it may have been renamed and edited
+		if !isSameEntry(it, from.base, source) { // it may have been renamed and edited
 			was := from.current
 			was[source] = from.base.info[source]
-			it.withheld = closedOnlyOn(target, was)
+			it.withheld = permsDeniedOnlyOn(target, was)
 			return
 		}
 
@@ -68,12 +68,12 @@ func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking p
 	}
 }
 
-// resembles reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they alone
-// prove nothing: a directory must still have one of its files.
-func resembles(it *diffItem, n *lastSyncedTreeNode, s pairSide) bool {
+// isSameEntry reports whether an item is the file or directory of a node. Numbers of inodes are used again, so they
+// alone prove nothing: a directory must still have one of its files.
+func isSameEntry(it *diffItem, n *lastSyncedTreeNode, s pairSide) bool {
 	return n != absentNode && it.current[s].sameButMode(n.info[s]) &&
 		(n.kind() != Dir || slices.ContainsFunc(it.children, func(k *diffItem) bool {
-			return resembles(k, n.child(k.name), s)
+			return isSameEntry(k, n.child(k.name), s)
 		}))
 }
 

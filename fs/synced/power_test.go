@@ -13,7 +13,7 @@ func (w *world) requireDurable() {
 		all := map[string]string{}
 		for _, p := range []*place{w.a.place, w.drive} {
 			p.root.walk(".", func(name string, n *inode) {
-				if name == basePath || name == w.a.pair.marker() || !strings.Contains(name, StateDir) {
+				if name == basePath || name == w.a.pair.markerName() || !strings.Contains(name, StateDir) {
 					all[join(p.name, name)] = n.data
 				}
 			})

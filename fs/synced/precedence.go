@@ -28,7 +28,7 @@ type driveRollback struct {
 // findPrecedence gets a scan of everything, and the serial number of the marker. The local folder must be the one that
 // was synced. It returns nil if nothing shows that the drive went back.
 func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*rolledBackDriveFiles, error) {
-	marker, err := r.stat(drive, r.marker())
+	marker, err := r.stat(drive, r.markerName())
 	if err != nil || (marker.Kind == Absent && r.trees[drive].Era() == r.base.era) {
 		return nil, err
 	}
@@ -103,9 +103,9 @@ func (f *rolledBackDriveFiles) apply(plan *syncPlan) {
 		}
 	}
 	stays := func(it *diffItem) bool {
-		return f.keepsName(it) || it.isBlocked() || closedOnlyOn(drive, it.current) != 0
+		return f.keepsName(it) || it.isBlocked() || permsDeniedOnlyOn(drive, it.current) != 0
 	}
-	exposed := func(it *diffItem) bool { return closedOnlyOn(local, it.current) != 0 }
+	exposed := func(it *diffItem) bool { return permsDeniedOnlyOn(local, it.current) != 0 }
 	for i, s := range plan[moving] {
 		if s.op == setAside && s.item.base == absentNode && !s.item.anyBelow(stays) {
 			plan[moving][i].target = drive

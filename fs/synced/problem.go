@@ -72,8 +72,8 @@ func onSide(s pairSide, err error) error {
 	return &sideError{s, err}
 }
 
-// cureOf returns "" for an error of unknown cause.
-func cureOf(err error) string {
+// adviceFor returns "" for an error of unknown cause.
+func adviceFor(err error) string {
 	sideErr, _ := errors.AsType[*sideError](err)
 	onDrive := sideErr != nil && sideErr.side == drive
 	switch {
@@ -161,5 +161,5 @@ func (p syncProblem) afterFailure(err error, now time.Time, delayMax time.Durati
 
 func (p syncProblem) describe(path string) StuckPath {
 	return StuckPath{Path: path, Reason: p.err.Error(), Since: p.since, Skipped: isSkipped(p.err),
-		Cure: cmp.Or(cureOf(p.err), "it is tried again; if it stays, check the disk and dfsctl status")}
+		Cure: cmp.Or(adviceFor(p.err), "it is tried again; if it stays, check the disk and dfsctl status")}
 }

@@ -25,14 +25,14 @@ func (r *syncRound) findStrayJournal(temp *tempFile) error {
 	if err := r.checkJournals(temp.side, original); !errors.Is(err, errJournal) {
 		return err
 	}
-	if unused, err := r.successorUnused(temp); !unused {
+	if unused, err := r.isSuccessorUnused(temp); !unused {
 		return err
 	}
 	return errStrayJournal
 }
 
-// successorUnused reports whether the old name of a staged file is as the displacement has left it.
-func (r *syncRound) successorUnused(temp *tempFile) (bool, error) {
+// isSuccessorUnused reports whether the old name of a staged file is as the displacement has left it.
+func (r *syncRound) isSuccessorUnused(temp *tempFile) (bool, error) {
 	original, tags := parseStaged(temp.path)
 	var hash fileHash
 	now, err := r.stat(temp.side, original)
@@ -46,9 +46,9 @@ func (r *syncRound) successorUnused(temp *tempFile) (bool, error) {
 	return err == nil && (now.Kind == File || now.Kind == Absent) && hash.tag() == tags[1], err
 }
 
-// belongsBack reports whether an examined file is such a part.
-func (r *syncRound) belongsBack(temp *tempFile) (bool, error) {
-	if !temp.needsName() {
+// needsPutBack reports whether an examined file is such a part.
+func (r *syncRound) needsPutBack(temp *tempFile) (bool, error) {
+	if !temp.mustBePreserved() {
 		return false, nil
 	}
 	original, tags := parseStaged(temp.path)
@@ -77,16 +77,16 @@ func (r *syncRound) putBack(temp *tempFile) error {
 
 // putBackIfNeeded fails if it undoes the step. So soon, a stray journal is taken for that of the displaced file.
 func (r *runningSyncStep) putBackIfNeeded() error {
-	if back, err := r.round.belongsBack(r.staged); !back {
+	if back, err := r.round.needsPutBack(r.staged); !back {
 		return err
 	}
 	return cmp.Or(r.round.putBack(r.staged), r.staged.err)
 }
 
-// putBackLate does that after a crash or an error. The base may have advanced, so it first forgets the name: both sides
-// then count as changed. So the other side keeps its version, also if this file must become a conflict copy.
-func (r *syncRound) putBackLate(temp *tempFile) error {
-	if back, err := r.belongsBack(temp); !back {
+// putBackAfterFailure does that after a crash or an error. The base may have advanced, so it first forgets the name:
+// both sides then count as changed. So the other side keeps its version, also if this file must become a conflict copy.
+func (r *syncRound) putBackAfterFailure(temp *tempFile) error {
+	if back, err := r.needsPutBack(temp); !back {
 		return err
 	}
 
@@ -98,7 +98,7 @@ func (r *syncRound) putBackLate(temp *tempFile) error {
 		}
 	}
 
-	if unused, err := r.successorUnused(temp); !unused || errors.Is(temp.err, errStrayJournal) {
+	if unused, err := r.isSuccessorUnused(temp); !unused || errors.Is(temp.err, errStrayJournal) {
 		return err
 	}
 	if err := r.putBack(temp); err != nil {

@@ -73,19 +73,19 @@ func (r *syncRound) guardRemovals(plan *syncPlan) {
 		(streak.growing || more >= guardedFilesMin || r.hasNewHints())
 
 	if streak.growing || r.notes.Paused {
-		r.withhold(plan)
+		r.withholdRemovals(plan)
 	}
 }
 
-// withhold drops the steps that take files, and the removals of directories. A git directory waits as a whole or not at
-// all, because a reference that stayed would hide its packed successor.
-func (r *syncRound) withhold(plan *syncPlan) {
+// withholdRemovals drops the steps that take files, and the removals of directories. A git directory waits as a whole
+// or not at all, because a reference that stayed would hide its packed successor.
+func (r *syncRound) withholdRemovals(plan *syncPlan) {
 	waits := map[*gitRepo]bool{}
 	anyWithheld := false
 	for _, steps := range plan {
 		for _, s := range steps {
 			if _, known := waits[s.repo]; s.losesFile() && s.item.inGit && !known {
-				waits[s.repo] = r.streak.growing || s.repo.isGutted()
+				waits[s.repo] = r.streak.growing || s.repo.hasLostEssentialFiles()
 			}
 			anyWithheld = anyWithheld || (s.losesFile() && (!s.item.inGit || waits[s.repo]))
 		}
@@ -106,8 +106,8 @@ func (r *syncRound) withhold(plan *syncPlan) {
 	}
 }
 
-// isGutted reports whether a side has lost files that git itself would not have removed.
-func (r *gitRepo) isGutted() bool {
+// hasLostEssentialFiles reports whether a side has lost files that git itself would not have removed.
+func (r *gitRepo) hasLostEssentialFiles() bool {
 	return slices.ContainsFunc(sides[:], func(s pairSide) bool {
 		packed := r.hasPacks(s)
 		return r.dir.anyBelow(func(it *diffItem) bool {

@@ -105,7 +105,7 @@ type OldVersionsReport struct {
 
 const listedMax = 1000
 
-func (p *FolderPair) count(sum *FileCount, more FileCount) {
+func (p *FolderPair) addToCount(sum *FileCount, more FileCount) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sum.add(more)
@@ -129,7 +129,7 @@ func (p *FolderPair) Report() PairReport {
 	case p.failure.err != nil:
 		r.State = Offline
 		r.Reason = p.failure.err.Error()
-		r.Cure = cureOf(p.failure.err)
+		r.Cure = adviceFor(p.failure.err)
 	case p.running || !p.hints.isEmpty():
 		r.State = Copying
 	case r.StuckCount > 0:
@@ -140,8 +140,8 @@ func (p *FolderPair) Report() PairReport {
 	return r
 }
 
-// listStuck prepares that part of the report, after a change of the problems. The caller holds p.mu.
-func (p *FolderPair) listStuck() {
+// updateStuckList prepares that part of the report, after a change of the problems. The caller holds p.mu.
+func (p *FolderPair) updateStuckList() {
 	var unsent, others []string
 	for _, path := range sortedKeys(p.problems) {
 		if isSkipped(p.problems[path].err) {

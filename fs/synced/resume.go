@@ -32,7 +32,7 @@ func (p *FolderPair) Keep(ctx context.Context) error {
 
 func (p *FolderPair) afterDecision() {
 	p.Hint(".")
-	p.resume()
+	p.clearRoundFailure()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.pause = nil
@@ -45,7 +45,7 @@ func (r *syncRound) keepBothSides() error {
 	}
 
 	if _, paused := errors.AsType[*PauseError](err); paused {
-		return r.reunite()
+		return r.resetPair()
 	}
 	if err != nil || !r.notes.Paused {
 		return err
@@ -54,11 +54,11 @@ func (r *syncRound) keepBothSides() error {
 	if _, err := r.settleIntents(); err != nil {
 		return err
 	}
-	top := r.newScanner(r.base).scan(nil)
+	top := r.newDiffScanner(r.base).scan(nil)
 	if err := errors.Join(top.held, context.Cause(r.ctx), r.saveNotes(r.trees[local])); err != nil {
 		return err
 	}
-	return r.saveInBatches(spareRemoved(top, func(string) bool { return true }, true))
+	return r.saveInBatches(protectRemovedFiles(top, func(string) bool { return true }, true))
 }
 
 func (r *syncRound) saveInBatches(changes []baselinePathUpdate) error {
@@ -75,9 +75,9 @@ func mayHideChanges(err error) bool {
 	return err != nil && !isInUse(err) && !errors.Is(err, errWithheld)
 }
 
-// spareRemoved returns the changes of the base after which the chosen files that one side has removed look new on the
-// other. With refill, a file that one side has emptied looks as if the other had filled it.
-func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (changes []baselinePathUpdate) {
+// protectRemovedFiles returns the changes of the base after which the chosen files that one side has removed look new
+// on the other. With refill, a file that one side has emptied looks as if the other had filled it.
+func protectRemovedFiles(it *diffItem, chosen func(path string) bool, refill bool) (changes []baselinePathUpdate) {
 	if it.base == absentNode || mayHideChanges(it.held) {
 		return nil
 	}
@@ -102,11 +102,11 @@ func spareRemoved(it *diffItem, chosen func(path string) bool, refill bool) (cha
 		}
 	}
 
-	if it.git && !(&gitRepo{dir: it}).isGutted() {
+	if it.git && !(&gitRepo{dir: it}).hasLostEssentialFiles() {
 		return nil
 	}
 	for _, child := range it.children {
-		changes = append(changes, spareRemoved(child, chosen, refill)...)
+		changes = append(changes, protectRemovedFiles(child, chosen, refill)...)
 	}
 	return changes
 }
@@ -119,13 +119,13 @@ func (it *diffItem) needsModesOn(s pairSide) bool {
 		return false
 	}
 	returns := func(kid *diffItem) bool { return kid.held == nil && kid.current[s.other()].Kind != Absent }
-	return (closedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.children, returns))) ||
+	return (permsDeniedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.children, returns))) ||
 		slices.ContainsFunc(it.children, func(kid *diffItem) bool { return kid.needsModesOn(s) })
 }
 
-// reunite gives up a base that no longer describes both sides. The local folder may be a copy of one that is still
+// resetPair gives up a base that no longer describes both sides. The local folder may be a copy of one that is still
 // synced. Then the pair takes another id, so that the two do not share a marker.
-func (r *syncRound) reunite() error {
+func (r *syncRound) resetPair() error {
 	serial, err := r.readMarker()
 	if _, missing := errors.AsType[*PauseError](err); err != nil && !missing {
 		return err
@@ -138,13 +138,13 @@ func (r *syncRound) reunite() error {
 	}
 
 	if r.base == nil {
-		r.base = newBase(r.roots, "")
+		r.base = newLastSyncedTree(r.roots, "")
 	}
-	if err := r.closeNewTop(); err != nil {
+	if err := r.restrictNewTop(); err != nil {
 		return err
 	}
 
-	s := r.newScanner(r.base)
+	s := r.newDiffScanner(r.base)
 	top := s.scan(nil) // it also notes the directories that have carried patterns away
 	r.notes.Precedence = nil
 	if original {
@@ -166,5 +166,5 @@ func (r *syncRound) reunite() error {
 	if err := r.saveNotes(r.trees[local]); err != nil {
 		return err
 	}
-	return r.unite()
+	return r.resetBase()
 }

@@ -30,8 +30,8 @@ func (it *diffItem) madeWritable(s pairSide) bool {
 	return now.Kind == File && now.Perm&^was.Perm&0o200 != 0
 }
 
-// followingExecutable returns the target's mode after it has followed a change of the other side's executable bit.
-func (it *diffItem) followingExecutable(target pairSide) uint16 {
+// permAfterExecChange returns the target's mode after it has followed a change of the other side's executable bit.
+func (it *diffItem) permAfterExecChange(target pairSide) uint16 {
 	now := it.current[target.other()]
 	was := it.base.info[target.other()]
 	if now.Kind == File && now.executable() != was.executable() {
@@ -40,9 +40,10 @@ func (it *diffItem) followingExecutable(target pairSide) uint16 {
 	return it.current[target].Perm
 }
 
-// passOnModes lets each side follow the other's chmod. It comes before the plan, so that no new bytes arrive under the
-// old rights. It needs no intent: the base keeps the old modes until the item's step, and a repetition changes nothing.
-func (r *syncRound) passOnModes(top *diffItem) {
+// propagateModes lets each side follow the other's chmod. It comes before the plan, so that no new bytes arrive under
+// the old rights. It needs no intent: the base keeps the old modes until the item's step, and a repetition changes
+// nothing.
+func (r *syncRound) propagateModes(top *diffItem) {
 	var items []*diffItem
 	for it := range top.subtree() {
 		if it.held == nil && it.current[local].Kind == it.current[drive].Kind &&
@@ -54,7 +55,7 @@ func (r *syncRound) passOnModes(top *diffItem) {
 	InParallel(r.opts.Workers, len(items), func(i int) {
 		for _, target := range sides {
 			if it := items[i]; it.held == nil && !it.current[target].Foreign {
-				it.held = r.stopIfOffline(r.passOnMode(it, target))
+				it.held = r.stopIfOffline(r.propagateMode(it, target))
 			}
 		}
 	})
@@ -65,10 +66,10 @@ func (r *syncRound) passOnModes(top *diffItem) {
 	}
 }
 
-func (r *syncRound) passOnMode(it *diffItem, target pairSide) error {
+func (r *syncRound) propagateMode(it *diffItem, target pairSide) error {
 	name := it.path()
 	want := it.current[target]
-	want.Perm = it.followingExecutable(target)
+	want.Perm = it.permAfterExecChange(target)
 	if it.madeWritable(target.other()) {
 		want.Perm |= 0o200
 	}
@@ -139,14 +140,14 @@ func (it *diffItem) blockedBits(s pairSide) (bits uint16) {
 func (r *runningSyncStep) createArgs() (as FileInfo, replaces string, err error) {
 	it := r.item
 	if as = it.current[r.source()]; as.Kind == File && it.current[r.target].Kind == File && it.base.kind() == File {
-		as.Perm = it.followingExecutable(r.target)
+		as.Perm = it.permAfterExecChange(r.target)
 		return as, r.path, nil
 	}
 	if it.current[r.target].Kind == File { // a conflict without a base opens neither the name nor the bytes
 		as.Perm &= it.current[r.target].Perm | 0o700
 	}
 
-	as.Perm &^= it.blockedBits(r.source())&^it.blockedBits(r.target) | it.withheld | closedOnlyOn(r.target,
+	as.Perm &^= it.blockedBits(r.source())&^it.blockedBits(r.target) | it.withheld | permsDeniedOnlyOn(r.target,
 		it.base.info)
 	if as.Kind == Symlink || as.private() {
 		return as, "", nil
@@ -156,8 +157,8 @@ func (r *runningSyncStep) createArgs() (as FileInfo, replaces string, err error)
 	return as, "", onSide(r.source(), err)
 }
 
-// closedOnlyOn returns the bits of the classes of users who may read on the other side, but not on this one.
-func closedOnlyOn(s pairSide, info [2]FileInfo) uint16 {
+// permsDeniedOnlyOn returns the bits of the classes of users who may read on the other side, but not on this one.
+func permsDeniedOnlyOn(s pairSide, info [2]FileInfo) uint16 {
 	if info[local].Kind != info[drive].Kind || info[s].Kind == Symlink {
 		return 0
 	}
@@ -165,14 +166,14 @@ func closedOnlyOn(s pairSide, info [2]FileInfo) uint16 {
 	return (read | read>>1 | read>>2) &^ info[s].Perm
 }
 
-// closeConflict comes before the local version of a synced name becomes a conflict copy. That copy travels as a new
-// name, and would show much of the drive's version to users who cannot read it.
-func (r *runningSyncStep) closeConflict() error {
+// restrictConflictCopy comes before the local version of a synced name becomes a conflict copy. That copy travels as a
+// new name, and would show much of the drive's version to users who cannot read it.
+func (r *runningSyncStep) restrictConflictCopy() error {
 	if r.target == drive {
-		return r.closeOldVersion()
+		return r.restrictOldVersion()
 	}
 	it := r.item
-	bits := closedOnlyOn(drive, it.current)
+	bits := permsDeniedOnlyOn(drive, it.current)
 	if bits == 0 || it.base == absentNode || it.current[local].Foreign || it.current[drive].Foreign {
 		return nil
 	}
@@ -185,9 +186,9 @@ func (r *runningSyncStep) closeConflict() error {
 	return r.round.setMode(it, local, want)
 }
 
-// closeOldVersion comes before the drive's side of an item becomes a conflict copy. The drive went back, and may have
-// lost a chmod. So that copy keeps no more readers than the local version has.
-func (r *runningSyncStep) closeOldVersion() error {
+// restrictOldVersion comes before the drive's side of an item becomes a conflict copy. The drive went back, and may
+// have lost a chmod. So that copy keeps no more readers than the local version has.
+func (r *runningSyncStep) restrictOldVersion() error {
 	it := r.item
 	want := it.current[drive]
 	if want.Kind != it.current[local].Kind || want.Kind == Symlink {
@@ -198,7 +199,8 @@ func (r *runningSyncStep) closeOldVersion() error {
 	if err != nil {
 		return onSide(local, err)
 	}
-	want.Perm &^= closedOnlyOn(local, it.current) | (it.blockedBits(local) &^ it.blockedBits(drive)) | it.withheld |
+	want.Perm &^= permsDeniedOnlyOn(local, it.current) | (it.blockedBits(local) &^ it.blockedBits(drive)) |
+		it.withheld |
 		denied
 	if want == it.current[drive] {
 		return nil
@@ -209,8 +211,9 @@ func (r *runningSyncStep) closeOldVersion() error {
 	return r.round.setMode(it, drive, want)
 }
 
-// closedOnlyHere reports whether a file, or a directory of the user, is private on this machine but not on the drive.
-func closedOnlyHere(info [2]FileInfo) bool {
+// isPrivateOnlyLocally reports whether a file, or a directory of the user, is private on this machine but not on the
+// drive.
+func isPrivateOnlyLocally(info [2]FileInfo) bool {
 	onLocal := info[local]
 	onDrive := info[drive]
 	if onLocal.Kind == File {
@@ -219,22 +222,22 @@ func closedOnlyHere(info [2]FileInfo) bool {
 	return onLocal.Kind == Dir && onDrive.Kind == Dir && onLocal.private() && !onDrive.private() && !onDrive.Foreign
 }
 
-// listClosed returns the paths for PairReport.ClosedHere and PairReport.PrivateFiles.
-func (l *lastSyncedTree) listClosed() (dirs, files []string) {
+// listPrivatePaths returns the paths for PairReport.ClosedHere and PairReport.PrivateFiles.
+func (l *lastSyncedTree) listPrivatePaths() (dirs, files []string) {
 	for _, name := range sortedKeys(l.closed) {
 		if l.find(name).kind() == Dir {
 			dirs = append(dirs, name)
-		} else if len(files) < listedMax && !l.guardedOnDrive(name) {
+		} else if len(files) < listedMax && !l.isBelowPrivateDir(name) {
 			files = append(files, name)
 		}
 	}
 	return dirs[:min(len(dirs), listedMax)], files
 }
 
-// guardedOnDrive reports whether an inner directory above a path is private on the drive.
-func (l *lastSyncedTree) guardedOnDrive(name string) bool {
+// isBelowPrivateDir reports whether an inner directory above a path is private on the drive.
+func (l *lastSyncedTree) isBelowPrivateDir(name string) bool {
 	dir := path.Dir(name)
-	return dir != "." && (l.find(dir).info[drive].private() || l.guardedOnDrive(dir))
+	return dir != "." && (l.find(dir).info[drive].private() || l.isBelowPrivateDir(dir))
 }
 
 // noteTopMode lets the base know whether the drive's folder is private.
@@ -245,8 +248,8 @@ func (r *syncRound) noteTopMode() error {
 	return r.save([]baselinePathUpdate{{path: ".", lastSyncedFileState: lastSyncedFileState{info: r.roots}}}, false)
 }
 
-// closeNewTop closes an empty folder on the drive that has taken the place of a private one.
-func (r *syncRound) closeNewTop() error {
+// restrictNewTop closes an empty folder on the drive that has taken the place of a private one.
+func (r *syncRound) restrictNewTop() error {
 	t := r.trees[drive]
 	now := r.roots[drive]
 	was := r.base.top.info[drive]

@@ -80,7 +80,7 @@ func (r *syncRound) loadBase() error {
 	if _, err := r.readMarker(); err != nil {
 		return err
 	}
-	return r.unite()
+	return r.resetBase()
 }
 
 func (r *syncRound) readBase() (b *lastSyncedTree, err error) {
@@ -123,7 +123,7 @@ func (r *syncRound) checkSerial() error {
 
 // readMarker returns 0 if the marker has no number.
 func (r *syncRound) readMarker() (serial uint64, err error) {
-	head, err := readHead(r.trees[drive], r.marker(), 20)
+	head, err := readHead(r.trees[drive], r.markerName(), 20)
 	if isAbsent(err) {
 		return 0, rootReplacedError(drive)
 	}
@@ -135,10 +135,10 @@ func (r *syncRound) readMarker() (serial uint64, err error) {
 
 // writeMarker overwrites the number in place. That is atomic on the drive, and leaves nothing in its trash.
 func (r *syncRound) writeMarker(serial uint64) error {
-	if err := r.trees[drive].WriteAt(r.marker(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
+	if err := r.trees[drive].WriteAt(r.markerName(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
 		return onSide(drive, err)
 	}
-	return onSide(drive, syncPaths(r.trees[drive], r.marker()))
+	return onSide(drive, syncPaths(r.trees[drive], r.markerName()))
 }
 
 // save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
@@ -160,8 +160,8 @@ func (r *syncRound) save(changes []baselinePathUpdate, newSerial bool) error {
 	return r.base.appendChanges(r.trees[local], r.base.serial+1, changes)
 }
 
-// unite replaces the base by an empty one.
-func (r *syncRound) unite() error {
+// resetBase replaces the base by an empty one.
+func (r *syncRound) resetBase() error {
 	r.base = nil
 	r.revisit(".")
 	now := r.opts.Now()
@@ -171,7 +171,7 @@ func (r *syncRound) unite() error {
 
 	file := FileInfo{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}
 	r.trees[local].Create(gitIgnorePath, file, "", strings.NewReader("*\n")) // a courtesy, and may exist
-	if err := ensureExists(r.trees[drive], r.marker(), file); err != nil {
+	if err := ensureExists(r.trees[drive], r.markerName(), file); err != nil {
 		return onSide(drive, err)
 	}
 
@@ -181,7 +181,7 @@ func (r *syncRound) unite() error {
 	}
 
 	// The new number is far from all that a backup of either side may have, and from that of the old base.
-	b := newBase(r.roots, r.trees[drive].Era())
+	b := newLastSyncedTree(r.roots, r.trees[drive].Era())
 	b.serial = max(serial+2, uint64(max(now.UnixMicro(), 0)))
 	err = errors.Join(r.writeMarker(b.serial), syncPaths(r.trees[drive], "."), syncPaths(r.trees[local], "."))
 	if err != nil {

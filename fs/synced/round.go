@@ -58,13 +58,13 @@ func (r *syncRound) run() error {
 
 		r.again.Store(false)
 		hints := r.takeHints()
-		err = r.pass(hints, unsettled)
+		err = r.runPass(hints, unsettled)
 		r.endPass(hints, err)
 		if err != nil {
 			return err
 		}
 		if !r.again.Load() {
-			return r.tidyNotes()
+			return r.pruneNotes()
 		}
 	}
 	return nil
@@ -87,13 +87,13 @@ func (r *syncRound) revisit(path string) {
 	r.again.Store(true)
 }
 
-// pass scans the hinted paths, plans, and runs the steps.
-func (r *syncRound) pass(hints *subtreesToRescan, unsettled map[string]error) error {
+// runPass scans the hinted paths, plans, and runs the steps.
+func (r *syncRound) runPass(hints *subtreesToRescan, unsettled map[string]error) error {
 	if hints.all {
-		r.sweepOld()
+		r.sweepOldVersions()
 	}
 
-	scanner := r.newScanner(r.base)
+	scanner := r.newDiffScanner(r.base)
 	scanner.unsettled = unsettled
 	scanner.mayAbridge = !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
 	top := scanner.scan(hints)
@@ -105,7 +105,7 @@ func (r *syncRound) pass(hints *subtreesToRescan, unsettled map[string]error) er
 	}
 
 	// The base has changed, so this scan is outdated, and the next pass repeats it.
-	if spared := r.spareUnignored(top); len(spared) > 0 {
+	if spared := r.protectUnignoredFiles(top); len(spared) > 0 {
 		r.revisit(".")
 		return r.saveInBatches(spared)
 	}
@@ -114,7 +114,7 @@ func (r *syncRound) pass(hints *subtreesToRescan, unsettled map[string]error) er
 	r.outlineOnly = scanner.abridged
 	r.clearTempFiles(scanner.leftovers)
 	r.holdOpenFiles(top)
-	r.admitDocuments(top)
+	r.releaseOpenDocuments(top)
 	holdRepositories(top)
 	if top.anyBelow(func(it *diffItem) bool { return it.held == nil && !it.isUntouched() }) {
 		r.quietAt = scanned.Add(quietTime)
@@ -125,7 +125,7 @@ func (r *syncRound) pass(hints *subtreesToRescan, unsettled map[string]error) er
 		}
 	}
 
-	r.passOnModes(top)
+	r.propagateModes(top)
 	plan, err := r.hashAndPlan(top)
 	if err == nil && scanner.abridged {
 		return r.passOverOutline(plan, hints)
@@ -141,7 +141,7 @@ func (r *syncRound) pass(hints *subtreesToRescan, unsettled map[string]error) er
 		return err
 	}
 
-	r.resume()
+	r.clearRoundFailure()
 	releaseItems(top)
 	return r.execute(plan)
 }
@@ -185,7 +185,7 @@ func (r *syncRound) endPass(hints *subtreesToRescan, err error) {
 	for path, err := range r.stuck {
 		r.problems[path] = r.problems[path].afterFailure(err, r.opts.Now(), delayMaxOfFile(err))
 	}
-	r.listStuck()
+	r.updateStuckList()
 }
 
 func (r *syncRound) holdOpenFiles(top *diffItem) {
@@ -260,7 +260,7 @@ func releaseItems(it *diffItem) {
 }
 
 func (r *syncRound) preview(b *lastSyncedTree) (result SyncPreview, err error) {
-	scanner := r.newScanner(b)
+	scanner := r.newDiffScanner(b)
 	plan, err := r.hashAndPlan(scanner.scan(nil))
 	if err != nil {
 		return result, err
@@ -275,12 +275,12 @@ func (r *syncRound) preview(b *lastSyncedTree) (result SyncPreview, err error) {
 		case s.op == setAside, s.conflict:
 			result.Conflicts = append(result.Conflicts, s.item.path())
 		case s.op == copyFile && s.target == drive:
-			result.Upload.add(s.amount())
+			result.Upload.add(s.copySize())
 		case s.op == copyFile:
-			result.Download.add(s.amount())
+			result.Download.add(s.copySize())
 		case s.item.hasBytes():
 			result.Equal++
-		case closedOnlyHere(s.item.current):
+		case isPrivateOnlyLocally(s.item.current):
 			result.ClosedHere = append(result.ClosedHere, s.item.path())
 		}
 	}
@@ -312,7 +312,7 @@ func (r *syncRound) expectUnchanged(s pairSide, path string, was FileInfo) error
 // stopIfOffline returns err, and ends the round if the drive has gone offline. Otherwise each further file would wait
 // for its own failure.
 func (r *syncRound) stopIfOffline(err error) error {
-	if err != nil && r.ctx.Err() == nil && cureOf(err) == "" {
+	if err != nil && r.ctx.Err() == nil && adviceFor(err) == "" {
 		if t, offline := r.opts.Drive(r.ctx); offline != nil {
 			r.stop(offline)
 		} else {

@@ -98,7 +98,7 @@ func TestDetachLeavesTheFiles(t *testing.T) {
 	w.must(w.a.pair.Detach(t.Context()))
 	w.drive.has("f", "1")
 	w.a.has("f", "1", "g", "2")
-	w.require(w.drive.find(w.a.pair.marker()) == nil && len(w.a.find(StateDir).kids) == 0, "its own files are left")
+	w.require(w.drive.find(w.a.pair.markerName()) == nil && len(w.a.find(StateDir).kids) == 0, "its own files are left")
 }
 
 // A mount that was cut off saves its late bytes in conflict copies, also those of a draft.
@@ -114,7 +114,7 @@ func TestRenamedFolderMovesNoBytes(t *testing.T) {
 	w.a.make("new", Dir)
 	w.a.move("d", "new/name")
 	w.a.move("new/name/e", "e")
-	w.hook = func(c *call) { w.require(c.op != "read" || c.path == c.by.pair.marker(), "it reads %s", c.path) }
+	w.hook = func(c *call) { w.require(c.op != "read" || c.path == c.by.pair.markerName(), "it reads %s", c.path) }
 	w.settle()
 	w.require(len(w.converge()) == 31, "files are missing")
 }
@@ -448,7 +448,7 @@ func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 	w := worldWith(t, manyFiles("d", 30)...)
 	w.b.move("d", "e")
 	w.must(w.b.pair.withTrees(t.Context(), func(r *syncRound) error {
-		s := r.newScanner(r.base)
+		s := r.newDiffScanner(r.base)
 		s.mayAbridge = true
 		top := s.scan(nil)
 		p, err := makePlan(top, nil)

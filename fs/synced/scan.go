@@ -21,7 +21,7 @@ type diffScanner struct {
 	mayAbridge, abridged bool
 }
 
-func (r *syncRound) newScanner(b *lastSyncedTree) *diffScanner {
+func (r *syncRound) newDiffScanner(b *lastSyncedTree) *diffScanner {
 	return &diffScanner{round: r, base: b}
 }
 
@@ -40,7 +40,7 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToResca
 	if err := context.Cause(s.round.ctx); err != nil {
 		return err
 	}
-	s.widen(dir, path, hints)
+	s.widenHints(dir, path, hints)
 	list, names, err := s.list(dir, path, hints)
 	if err != nil {
 		return s.round.stopIfOffline(err)
@@ -49,7 +49,7 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToResca
 	dir.inGit = dir.inGit && !dir.isWorkTree(list)
 	dir.git = dir.git || (!dir.inGit && (list.isGitDir(local) || list.isGitDir(drive)))
 	held := map[string]error{}
-	names = slices.DeleteFunc(names, func(name string) bool { return !s.travels(dir, path, name, list, held) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !s.isSyncedName(dir, path, name, list, held) })
 	names = slices.AppendSeq(names, maps.Keys(held))
 	slices.Sort(names)
 
@@ -61,7 +61,7 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToResca
 		if it.held == nil && (it.current[local].Kind == Dir || it.current[drive].Kind == Dir) {
 			it.held = s.scanDir(it, join(path, name), hints.child(name))
 		} else {
-			hints.child(name).widen()
+			hints.child(name).markAll()
 		}
 
 		// Only differences stay in memory, with the directories above them.
@@ -69,18 +69,18 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToResca
 			dir.children = append(dir.children, it)
 		}
 	}
-	s.abridge(dir)
+	s.reduceToOutline(dir)
 	return nil
 }
 
-// widen adds the paths without which the hinted ones cannot be judged.
-func (s *diffScanner) widen(dir *diffItem, path string, hints *subtreesToRescan) {
+// widenHints adds the paths without which the hinted ones cannot be judged.
+func (s *diffScanner) widenHints(dir *diffItem, path string, hints *subtreesToRescan) {
 	dir.git = !dir.inGit && (dir.name == gitDir || dir.base.isGitDir())
 	if hints.coversAll() {
 		return
 	}
 	if _, stuck := s.round.problems[path]; stuck || dir.git || !dir.isUntouched() || hints.children[gitHead] != nil {
-		hints.widen()
+		hints.markAll()
 		return
 	}
 	for _, name := range sortedKeys(hints.children) {
@@ -89,7 +89,7 @@ func (s *diffScanner) widen(dir *diffItem, path string, hints *subtreesToRescan)
 		}
 	}
 	if dir.base.child(gitDir) != absentNode {
-		hints.child(gitDir).widen()
+		hints.child(gitDir).markAll()
 	}
 }
 
@@ -123,14 +123,14 @@ func (s *diffScanner) list(
 	return list, slices.Compact(names), err
 }
 
-// travels completes the listing for a name, and reports whether the name is one that is synced. It enters the names
-// that must be left alone for now in held.
-func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListing, held map[string]error) bool {
+// isSyncedName completes the listing for a name, and reports whether the name is one that is synced. It enters the
+// names that must be left alone for now in held.
+func (s *diffScanner) isSyncedName(dir *diffItem, dirPath, name string, list dirListing, held map[string]error) bool {
 	path := join(dirPath, name)
 	inGit := dir.git || dir.inGit
 	if strings.HasPrefix(name, StateDir) {
 		for _, side := range sides {
-			if list[side][name].Kind != Absent && s.round.owns(name) {
+			if list[side][name].Kind != Absent && s.round.ownsTempFile(name) {
 				s.leftovers = append(s.leftovers, &tempFile{side: side, path: path, inGit: inGit})
 			}
 		}
@@ -176,7 +176,7 @@ func (s *diffScanner) travels(dir *diffItem, dirPath, name string, list dirListi
 		case info.Kind == Mount:
 			held[name] = onSide(side, errMount)
 		case info.Kind == File && inGit && strings.HasSuffix(name, ".lock"):
-			held[name] = onSide(side, gitLocked(path))
+			held[name] = onSide(side, gitLockedError(path))
 		}
 	}
 	return travels

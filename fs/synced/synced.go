@@ -182,7 +182,7 @@ func (p *FolderPair) beginRound() bool {
 func (p *FolderPair) endRound(err error) {
 	p.mayRemove = false
 	if err == nil {
-		p.resume()
+		p.clearRoundFailure()
 	}
 
 	p.mu.Lock()
@@ -194,13 +194,13 @@ func (p *FolderPair) endRound(err error) {
 	if p.base != nil {
 		p.counts.Files = p.base.files
 		p.counts.Conflicts = sortedKeys(p.base.conflicts)
-		p.counts.ClosedHere, p.counts.PrivateFiles = p.base.listClosed()
+		p.counts.ClosedHere, p.counts.PrivateFiles = p.base.listPrivatePaths()
 	}
 	p.pause = p.pauseForRemovals()
 }
 
-// resume ends the state of being offline or paused. That time does not count for the age of stuck files.
-func (p *FolderPair) resume() {
+// clearRoundFailure ends the state of being offline or paused. That time does not count for the age of stuck files.
+func (p *FolderPair) clearRoundFailure() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.failure.err == nil {
@@ -211,15 +211,15 @@ func (p *FolderPair) resume() {
 		problem.since = p.opts.Now()
 		p.problems[name] = problem
 	}
-	p.listStuck()
+	p.updateStuckList()
 }
 
 // Unite starts with an empty base, so that the next round gives each side the files of the other and removes nothing.
 // A new pair needs it once.
 func (p *FolderPair) Unite(ctx context.Context) error {
-	err := p.withTrees(ctx, (*syncRound).unite)
+	err := p.withTrees(ctx, (*syncRound).resetBase)
 	if err == nil {
-		p.resume()
+		p.clearRoundFailure()
 	}
 	return err
 }
@@ -227,7 +227,7 @@ func (p *FolderPair) Unite(ctx context.Context) error {
 // Preview returns the work that would follow Unite. It changes nothing.
 func (p *FolderPair) Preview(ctx context.Context) (v SyncPreview, err error) {
 	err = p.withTrees(ctx, func(r *syncRound) (err error) {
-		v, err = r.preview(newBase(r.roots, ""))
+		v, err = r.preview(newLastSyncedTree(r.roots, ""))
 		return err
 	})
 	return v, err
@@ -240,9 +240,9 @@ func (p *FolderPair) Detach(ctx context.Context) error {
 			return err
 		}
 
-		p.base = newBase(r.roots, "")
+		p.base = newLastSyncedTree(r.roots, "")
 		defer func() { p.base = nil }()
-		s := r.newScanner(p.base)
+		s := r.newDiffScanner(p.base)
 		if top := s.scan(nil); top.held != nil {
 			return top.held
 		}
@@ -256,7 +256,7 @@ func (p *FolderPair) Detach(ctx context.Context) error {
 		}
 		return errors.Join(ignoreAbsent(r.trees[local].Unlink(basePath)),
 			ignoreAbsent(r.trees[local].Unlink(notesPath)),
-			ignoreAbsent(r.trees[drive].Unlink(r.marker())))
+			ignoreAbsent(r.trees[drive].Unlink(r.markerName())))
 	})
 }
 

@@ -33,8 +33,8 @@ func (it *diffItem) hasBaseVersion() bool {
 	return it.version != 0 && it.version == it.base.version && now.Ino == was.Ino && now.Size == was.Size
 }
 
-// entry returns the item's entry for the case that both sides have the bytes of the source.
-func (it *diffItem) entry(source pairSide) lastSyncedFileState {
+// syncedState returns the item's entry for the case that both sides have the bytes of the source.
+func (it *diffItem) syncedState(source pairSide) lastSyncedFileState {
 	e := lastSyncedFileState{info: it.current, hash: it.hash(source), version: it.version}
 	if it.untouchedOn(drive) {
 		e.version = it.base.version
@@ -42,10 +42,10 @@ func (it *diffItem) entry(source pairSide) lastSyncedFileState {
 	return e
 }
 
-// versionCopies gives versions to the copies with a target: those of their sources, or of their synced drafts.
-func (b *stepBatch) versionCopies(target pairSide) {
+// fetchCopyVersions gives versions to the copies with a target: those of their sources, or of their synced drafts.
+func (b *stepBatch) fetchCopyVersions(target pairSide) {
 	places := map[string]*uint64{}
-	for j := range b.liveJobs {
+	for j := range b.liveSteps {
 		if j.op == copyFile && j.target == target && j.item.current[j.source()].Kind == File {
 			places[[...]string{local: j.path, drive: j.draft}[target]] = &j.change.version
 		}

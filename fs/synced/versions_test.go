@@ -9,7 +9,7 @@ func (t watched) Versions(paths []string) (versions []uint64) {
 
 func (w *world) settleWithoutTransfers() {
 	w.hook = func(c *call) {
-		moves := c.op == "create" || (c.op == "read" && c.side == drive && c.path != c.by.pair.marker())
+		moves := c.op == "create" || (c.op == "read" && c.side == drive && c.path != c.by.pair.markerName())
 		w.require(!moves, "%s calls %s %s", c.by.name, c.op, c.path)
 	}
 	w.settle()

@@ -178,7 +178,7 @@ func (w *world) converge() map[string]string {
 		w.require(slices.Contains(named, data), "%q is lost", data)
 	}
 	w.hook = func(c *call) {
-		w.require(!c.changes() || c.path == c.by.pair.marker() || strings.HasPrefix(c.path, basePath),
+		w.require(!c.changes() || c.path == c.by.pair.markerName() || strings.HasPrefix(c.path, basePath),
 			"a further round of %s calls %s %s", c.by.name, c.op, c.path)
 	}
 	for _, l := range w.laptops() {
@@ -210,7 +210,7 @@ func (p *place) has(pairs ...string) {
 func (p *place) files() map[string]string {
 	files := map[string]string{}
 	for top, n := range p.root.kids {
-		if top == StateDir || (strings.HasPrefix(top, StateDir) && len(top) == len(p.w.a.pair.marker())) {
+		if top == StateDir || (strings.HasPrefix(top, StateDir) && len(top) == len(p.w.a.pair.markerName())) {
 			continue
 		}
 		n.walk(top, func(name string, n *inode) {

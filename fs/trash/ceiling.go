@@ -26,8 +26,9 @@ type versionSpaceLimitState struct {
 	quietLimit  int64
 }
 
-// space returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as free.
-func (s *SizeEstimator) space(
+// driveSpace returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as
+// free.
+func (s *SizeEstimator) driveSpace(
 	v *meta.MaintenanceQueryView, members cluster.View, freed map[cluster.PeerID]int64,
 ) (placement.DriveSpace, error) {
 	root, err := v.Stat(meta.Root)
@@ -86,7 +87,7 @@ func (pg *Purger) versionsOverCeiling(
 	}
 	defer v.Close()
 
-	space, err := pg.Size.space(v, members, nil)
+	space, err := pg.Size.driveSpace(v, members, nil)
 	limit = limitOfVersions(space)
 	unchanged := trash.Blocks == ceiling.quietBlocks &&
 		max(ceiling.quietLimit-limit, limit-ceiling.quietLimit) <= limit/driftShare
@@ -95,7 +96,7 @@ func (pg *Purger) versionsOverCeiling(
 	}
 
 	chooser := &evictionChooser{view: v, members: members, order: &evictionOrder{view: v}, open: pg.filesInUse()}
-	coming, err := chooser.countComingRoom(nil)
+	coming, err := chooser.countPendingFreed(nil)
 	if err == nil {
 		err = chooser.order.findFallbacks(now, trash.WantedAt)
 	}
@@ -106,7 +107,7 @@ func (pg *Purger) versionsOverCeiling(
 		size, err = size.recounted(ctx, v)
 	}
 	if err == nil {
-		space, err = size.space(v, members, coming)
+		space, err = size.driveSpace(v, members, coming)
 	}
 	if err != nil {
 		return nil, 0, err

@@ -75,8 +75,8 @@ func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 	}
 }
 
-// countComingRoom counts the room that is being freed, and returns it. At least the room in earlier is assumed.
-func (c *evictionChooser) countComingRoom(
+// countPendingFreed counts the room that is being freed, and returns it. At least the room in earlier is assumed.
+func (c *evictionChooser) countPendingFreed(
 	earlier map[cluster.PeerID]int64,
 ) (coming map[cluster.PeerID]int64, err error) {
 	c.unmapped = map[cluster.PeerID]int64{}
@@ -132,7 +132,7 @@ func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ eviction
 	goals := append(need.ample, need.goal)
 	trial, err := c.firstReachable(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
 	if trial != nil && need.metadata {
-		generous := func(o predictedFreedSpace) bool { return lackOfState(c.members, o.freed) <= -excessSlack }
+		generous := func(o predictedFreedSpace) bool { return metadataShortfall(c.members, o.freed) <= -excessSlack }
 		trial, err = c.runTrial(ctx, generous, nil, onlyExcess)
 	}
 
@@ -198,7 +198,7 @@ func (c *evictionChooser) firstReachable(
 ) (*evictionTrial, error) {
 	scope := evictionTrialLimits{len(snapshots), depth}
 	for _, g := range goals {
-		g = g.without(c.barren)
+		g = g.ignoringPeers(c.barren)
 		if o, known := c.bestOutcome[scope]; known && !g(o) {
 			continue
 		}

@@ -83,7 +83,7 @@ func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now tim
 		return false, err
 	}
 	if choice.farState != 0 {
-		return true, pg.dropFarState(ctx, choice.farState)
+		return true, pg.dropFarSnapshot(ctx, choice.farState)
 	}
 
 	if len(choice.entries) > 0 && cause == meta.GaveWay {
@@ -109,7 +109,7 @@ func (pg *Purger) chooseEviction(
 	ctx context.Context, chooser *evictionChooser, needs []roomNeed, trash meta.TrashState,
 ) (_ evictionChoice, fruitless bool, err error) {
 	earlier := pg.coming
-	farState, err := costlyFarState(chooser.view)
+	farState, err := costlyFarSnapshot(chooser.view)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
@@ -121,7 +121,7 @@ func (pg *Purger) chooseEviction(
 		return evictionChoice{}, false, err
 	}
 
-	pg.coming, err = chooser.countComingRoom(earlier)
+	pg.coming, err = chooser.countPendingFreed(earlier)
 	if err != nil || earlier == nil {
 		return evictionChoice{}, false, err
 	}
@@ -131,7 +131,7 @@ func (pg *Purger) chooseEviction(
 		return evictionChoice{}, false, err
 	}
 
-	space, err := pg.Size.space(chooser.view, chooser.members, nil)
+	space, err := pg.Size.driveSpace(chooser.view, chooser.members, nil)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
@@ -195,7 +195,7 @@ func (pg *Purger) chooseEviction(
 func (pg *Purger) chooseForMetadata(
 	ctx context.Context, c *evictionChooser, byBlocks evictionChoice, enough bool, t meta.TrashState,
 ) (evictionChoice, error) {
-	lack := lackOfState(c.members, c.baseline.freed)
+	lack := metadataShortfall(c.members, c.baseline.freed)
 	n := int(lack/entryBytes + 1)
 	if (enough && lack <= 0) || n > int(t.Entries) {
 		return byBlocks, nil

@@ -78,7 +78,7 @@ func (f *UsageForecast) Applied(e state.AppliedEntry) {
 	}
 	f.deleted = f.deleted[max(0, len(f.deleted)-promptFiles):]
 
-	f.turnPeriod(now)
+	f.rotatePeriod(now)
 	for _, c := range e.Changes {
 		if change, is := c.What.(*meta.Change); is {
 			for _, freed := range change.Freed {
@@ -93,8 +93,8 @@ func (f *UsageForecast) Applied(e state.AppliedEntry) {
 // Reset implements state.Subscriber. The reports correct the forecast.
 func (*UsageForecast) Reset(uint64) {}
 
-// turnPeriod forgets freed bytes that the reports show by now. The caller holds mu.
-func (f *UsageForecast) turnPeriod(now time.Time) {
+// rotatePeriod forgets freed bytes that the reports show by now. The caller holds mu.
+func (f *UsageForecast) rotatePeriod(now time.Time) {
 	switch age := now.Sub(f.freedAt); {
 	case age >= 2*freedPeriod:
 		f.freed = [2]bytesByPeer{{}, nil}
@@ -115,7 +115,7 @@ func (f *UsageForecast) Members(members cluster.View, v *meta.MaintenanceQueryVi
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.turnPeriod(time.Now())
+	f.rotatePeriod(time.Now())
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		p := &members.Peers[i]

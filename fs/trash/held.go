@@ -69,14 +69,14 @@ func (c *evictionChooser) chooseWithHeld(
 	if err != nil {
 		return nil, err
 	}
-	if err := eachKept(ctx, c.view, 0, nil, present.DeleteFile); err != nil {
+	if err := forEachTrashedFile(ctx, c.view, 0, nil, present.DeleteFile); err != nil {
 		return nil, err
 	}
 
 	forPresent := enoughSpacePredicate(func(o predictedFreedSpace) bool {
 		return n.goal(predictedFreedSpace{o.freed, present.Missing})
 	})
-	t, err := c.runTrial(ctx, forPresent.without(c.barren), snapshots, withHeld)
+	t, err := c.runTrial(ctx, forPresent.ignoringPeers(c.barren), snapshots, withHeld)
 	if err != nil || !t.reached {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func (v *UserView) isDisposable(it PathEntry) (bool, error) {
 	if st, err := v.view.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= tempFileAgeMax) {
 		return false, err
 	}
-	doubtful, err := v.isDoubtful(it)
+	doubtful, err := v.mayBeUserWork(it)
 	return !doubtful, err
 }
 

@@ -22,7 +22,7 @@ func (fcve *FarCopyVersionExcluder) Mark(
 	if err != nil {
 		return err
 	}
-	records, after, err := fcve.find(ctx, v)
+	records, after, err := fcve.findNewRecords(ctx, v)
 	v.Close()
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (fcve *FarCopyVersionExcluder) Mark(
 	return nil
 }
 
-func (fcve *FarCopyVersionExcluder) find(
+func (fcve *FarCopyVersionExcluder) findNewRecords(
 	ctx context.Context, v *meta.MaintenanceQueryView,
 ) (records []meta.TrashedVersionExtentRef, after FarCopyVersionExcluder, err error) {
 	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < fcve.next {
@@ -71,7 +71,7 @@ func (fcve *FarCopyVersionExcluder) find(
 			return nil, *fcve, err
 		}
 	}
-	err = oldestFirst(ctx, v, fcve.next, judge)
+	err = forEachOldestFirst(ctx, v, fcve.next, judge)
 	return records, after, err
 }
 

@@ -47,8 +47,8 @@ type predictedFreedSpace struct {
 	missing []placement.RepairSpaceDemand
 }
 
-// repaired returns the members once repair has used the freed room, and the data for which it had none.
-func (s predictedFreedSpace) repaired(members cluster.View) (cluster.View, []placement.RepairSpaceDemand) {
+// afterRepair returns the members once repair has used the freed room, and the data for which it had none.
+func (s predictedFreedSpace) afterRepair(members cluster.View) (cluster.View, []placement.RepairSpaceDemand) {
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		members.Peers[i].Stored -= s.freed[members.Peers[i].ID]
@@ -72,9 +72,9 @@ type roomNeed struct {
 // pendingNeeds returns all that waits for room, the most urgent first. A full peer alone is no need.
 func (pg *Purger) pendingNeeds(members cluster.View) (list []roomNeed) {
 	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
-	if pg.isCramped() && slices.ContainsFunc(members.Peers, refused) {
+	if pg.needsMetadataRoom() && slices.ContainsFunc(members.Peers, refused) {
 		list = append(list, roomNeed{metadata: true, goal: func(o predictedFreedSpace) bool {
-			return lackOfState(members, o.freed) <= 0
+			return metadataShortfall(members, o.freed) <= 0
 		}})
 	}
 
@@ -121,10 +121,10 @@ func isFull(members cluster.View, w placement.Layout, room func(*cluster.Peer) i
 	})
 }
 
-// roomFor is the goal that the drive is not full. Room that repair would take at once does not count.
-func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) enoughSpacePredicate {
+// notFullGoal is the goal that the drive is not full. Room that repair would take at once does not count.
+func notFullGoal(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) enoughSpacePredicate {
 	return func(o predictedFreedSpace) bool {
-		after, _ := o.repaired(members)
+		after, _ := o.afterRepair(members)
 		return !isFull(after, w, room)
 	}
 }
@@ -134,7 +134,7 @@ func roomFor(members cluster.View, w placement.Layout, room func(*cluster.Peer) 
 func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed {
 	bytes := int64(w.Unit()) * blockstore.Size
 	upTo := func(limit int64) enoughSpacePredicate {
-		return roomFor(members, w, func(p *cluster.Peer) int64 {
+		return notFullGoal(members, w, func(p *cluster.Peer) int64 {
 			if placement.Room(members.Find(p.ID)) >= bytes {
 				return bytes
 			}
@@ -152,7 +152,7 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed 
 // needOfRepair is that of a repair or a drain. All missing copies must fit. Moves that only spread copies can wait.
 func needOfRepair(members cluster.View) roomNeed {
 	return roomNeed{copies: true, goal: func(o predictedFreedSpace) bool {
-		_, left := o.repaired(members)
+		_, left := o.afterRepair(members)
 		return !slices.ContainsFunc(left, func(m placement.RepairSpaceDemand) bool { return !m.Crowded })
 	}}
 }
@@ -192,11 +192,13 @@ func (pg *Purger) checkMetadataPause(v *meta.MaintenanceQueryView, t meta.TrashS
 	return nil
 }
 
-func (pg *Purger) isCramped() bool { return pg.Cramped() && pg.running >= pg.metadataPause.until }
+func (pg *Purger) needsMetadataRoom() bool {
+	return pg.Cramped() && pg.running >= pg.metadataPause.until
+}
 
-// lackOfState returns how many bytes a majority of the voters lacks on the disks of their metadata, after they have
-// freed some blocks.
-func lackOfState(members cluster.View, freed map[cluster.PeerID]int64) int64 {
+// metadataShortfall returns how many bytes a majority of the voters lacks on the disks of their metadata, after they
+// have freed some blocks.
+func metadataShortfall(members cluster.View, freed map[cluster.PeerID]int64) int64 {
 	var lacks []int64
 	for _, p := range members.Peers {
 		lack := datadir.GrowReserve + crampedSlack - p.StateFree
@@ -214,8 +216,8 @@ func lackOfState(members cluster.View, freed map[cluster.PeerID]int64) int64 {
 	return append(lacks, 0)[len(lacks)/2]
 }
 
-// noteWants follows the RequestTrashEviction ops.
-func (pg *Purger) noteWants(t meta.TrashState, now time.Time) {
+// trackEvictionRequests follows the RequestTrashEviction ops.
+func (pg *Purger) trackEvictionRequests(t meta.TrashState, now time.Time) {
 	// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
 	recent := pg.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
 	if pg.wanted == nil {

@@ -81,15 +81,15 @@ func (o *evictionOrder) holdUnmarked(f *meta.VersionBeforeUnfinishedSave) (bool,
 		return false, err
 	}
 
-	text, found, err := o.view.HeldText(f.Key)
+	text, found, err := o.view.HeldVersion(f.Key)
 	if found {
 		o.held[f.Key] = text
 	}
 	return found, err
 }
 
-// findFirst completes o.first, unless that was done.
-func (o *evictionOrder) findFirst(ctx context.Context) error {
+// findPriorityEntries completes o.first, unless that was done.
+func (o *evictionOrder) findPriorityEntries(ctx context.Context) error {
 	if o.early != nil {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (o *evictionOrder) forEach(
 func (o *evictionOrder) forEachAfter(
 	ctx context.Context, excess []entryRef, fn func(entryRef) (more bool, err error),
 ) error {
-	if err := o.findFirst(ctx); err != nil {
+	if err := o.findPriorityEntries(ctx); err != nil {
 		return err
 	}
 
@@ -159,7 +159,7 @@ func (o *evictionOrder) forEachAfter(
 		}
 		return fn(e)
 	}
-	return oldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
+	return forEachOldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
 		if o.deferred[e.Key] {
 			return true, nil
 		}
@@ -183,7 +183,7 @@ func (o *evictionOrder) takeFirst(
 		return len(due) < n, nil
 	}
 
-	excess, err := o.beyondEntries(ctx)
+	excess, err := o.versionsOverEntryShare(ctx)
 	for i := 0; err == nil && i < len(excess) && len(due) < n; i++ {
 		_, err = add(excess[i])
 	}
@@ -216,7 +216,7 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 	}
 	var files []file
 	above := map[meta.Ino][]meta.Quota{}
-	err = oldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
+	err = forEachOldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir || o.early[e.Key] { // a directory must outlive its entries
 			return true, nil
 		}

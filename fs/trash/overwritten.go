@@ -46,7 +46,7 @@ func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error)
 
 	if v.latest == nil {
 		latest := map[meta.Ino]meta.Ino{}
-		err := oldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
+		err := forEachOldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
 			latest[e.Document] = e.Successor
 			return true, nil
 		})
@@ -97,7 +97,7 @@ func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
 
 // ownsOrMayTake keeps mere readers out: an entry may be from a time when they could not reach its directory.
 func (v *UserView) ownsOrMayTake(it PathEntry) (bool, error) {
-	if ok, err := v.mayTake(it); err != nil || ok {
+	if ok, err := v.mayRename(it); err != nil || ok {
 		return ok, err
 	}
 	return v.owns(it)

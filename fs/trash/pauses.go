@@ -84,7 +84,7 @@ func lastBeforePauses(
 	}
 
 	open := map[meta.Ino]meta.TrashEntry{} // by document
-	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
+	err = forEachOldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
 		if before, follows := open[e.Document]; follows && e.IsVersion() {
 			delete(open, e.Document)
 			if time.Duration(e.Time-before.Time).Abs() >= savePause {

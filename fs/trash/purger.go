@@ -93,7 +93,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	}
 
 	pg.countUptime(trash)
-	pg.noteWants(trash, now)
+	pg.trackEvictionRequests(trash, now)
 	var due []meta.TrashEntry
 	if trash.Entries > 0 && now.Sub(pg.expired).Abs() >= expireInterval {
 		if due, err = expiredEntries(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {

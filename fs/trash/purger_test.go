@@ -200,7 +200,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 
 		ino := files[max(0, len(files)-1-rng.IntN(6))]
 		var entry *meta.TrashEntry
-		r.must(oldestFirst(t.Context(), r.view(), 0, func(e meta.TrashEntry) (bool, error) {
+		r.must(forEachOldestFirst(t.Context(), r.view(), 0, func(e meta.TrashEntry) (bool, error) {
 			if e.Ino == ino && entry == nil {
 				entry = &e
 			}

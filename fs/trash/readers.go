@@ -25,8 +25,8 @@ func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
 		return err
 	}
 
-	before := acl.FileAndAncestorPerms{File: file, Way: append(p.accessOnWay(it.parentDir), it.DirAccess())}
-	after := acl.FileAndAncestorPerms{IsDir: it.Type == meta.Dir, Way: p.accessOnWay(p.dirs[into])}
+	before := acl.FileAndAncestorPerms{File: file, Way: append(p.ancestorPerms(it.parentDir), it.DirAccess())}
+	after := acl.FileAndAncestorPerms{IsDir: it.Type == meta.Dir, Way: p.ancestorPerms(p.dirs[into])}
 	withdrawals := acl.Withdrawals[:]
 	if st.Nlink > 0 || (p.who.UID != 0 && p.who.UID != st.UID) { // the mode is also that of its other names
 		withdrawals = withdrawals[:1]
@@ -77,8 +77,9 @@ func moreReadersError(at string) error {
 		"the same command with --to in a private folder; to share it, move it from there")
 }
 
-// accessOnWay returns the rights to a directory and to those above it, also as they were when one of them was removed.
-func (v *UserView) accessOnWay(d *ancestorPathAndAccess) []acl.FilePerms {
+// ancestorPerms returns the rights to a directory and to those above it, also as they were when one of them was
+// removed.
+func (v *UserView) ancestorPerms(d *ancestorPathAndAccess) []acl.FilePerms {
 	var way []acl.FilePerms
 	for ; d != nil && len(way) < pathMax; d = d.parent { // damage may have made a circle
 		way = append(way, d.access)

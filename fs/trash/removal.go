@@ -28,9 +28,9 @@ type treeUndeleteCandidates struct {
 	first  meta.TrashEntry // their oldest entry
 }
 
-// historyOf returns the history of the removed directory top, or if top is empty that of the live one at req.Path.
-// items are the entries below that path.
-func (v *UserView) historyOf(
+// undeleteCandidates returns the history of the removed directory top, or if top is empty that of the live one at
+// req.Path. items are the entries below that path.
+func (v *UserView) undeleteCandidates(
 	top PathEntry, req RestoreRequest, items []PathEntry,
 ) (h *treeUndeleteCandidates, err error) {
 	h = &treeUndeleteCandidates{UserView: v, chosen: map[uint32]bool{}}
@@ -89,9 +89,9 @@ func isDeliberate(it PathEntry) bool {
 	return it.Origin.Kind == meta.Deliberate || it.Origin.Kind == meta.Unrecorded
 }
 
-// isDoubtful reports whether a program has removed a file of its own that may still be somebody's work: unlike most
+// mayBeUserWork reports whether a program has removed a file of its own that may still be somebody's work: unlike most
 // locks, it has bytes and no other name.
-func (v *UserView) isDoubtful(it PathEntry) (bool, error) {
+func (v *UserView) mayBeUserWork(it PathEntry) (bool, error) {
 	if it.Origin.Kind != meta.OwnFile {
 		return false, nil
 	}
@@ -137,9 +137,9 @@ func (c *treeUndeleteCandidates) chooseFrom(e meta.TrashEntry) {
 	}
 }
 
-// newest returns the newest entry that meets a condition and whose name is free, or an empty one. It prefers deliberate
-// removals to doubtful ones.
-func (c *treeUndeleteCandidates) newest(meets func(PathEntry) bool) (found meta.TrashEntry, err error) {
+// newestMatching returns the newest entry that meets a condition and whose name is free, or an empty one. It prefers
+// deliberate removals to doubtful ones.
+func (c *treeUndeleteCandidates) newestMatching(meets func(PathEntry) bool) (found meta.TrashEntry, err error) {
 	for _, it := range slices.Backward(c.entries) {
 		if !meets(it) {
 			continue
@@ -147,7 +147,7 @@ func (c *treeUndeleteCandidates) newest(meets func(PathEntry) bool) (found meta.
 		ok := isDeliberate(it)
 		taken := false
 		if !ok && found.Ino == 0 {
-			ok, err = c.isDoubtful(it)
+			ok, err = c.mayBeUserWork(it)
 		}
 		if ok {
 			taken, err = c.isNameTaken(it)
@@ -166,7 +166,7 @@ func (c *treeUndeleteCandidates) newest(meets func(PathEntry) bool) (found meta.
 func (c *treeUndeleteCandidates) chooseLast(top PathEntry) (err error) {
 	last := top.TrashEntry
 	if last.Ino == 0 {
-		last, err = c.newest(func(it PathEntry) bool { return it.parentDir.live })
+		last, err = c.newestMatching(func(it PathEntry) bool { return it.parentDir.live })
 	}
 	if err != nil || last.Ino == 0 {
 		return err
@@ -187,7 +187,9 @@ func (c *treeUndeleteCandidates) chooseLast(top PathEntry) (err error) {
 
 	// The removal took only directories, so another command has emptied them.
 	since := c.first.Time - sequelWithin
-	last, err = c.newest(func(it PathEntry) bool { return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir] })
+	last, err = c.newestMatching(func(it PathEntry) bool {
+		return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir]
+	})
 	if n := len(c.losses) - 1; n >= 0 && c.losses[n].Time >= since && c.losses[n].Last.Compare(last.Key) > 0 {
 		c.chooseFrom(meta.TrashEntry{Key: c.losses[n].Last, Origin: meta.RemovalOrigin{Removal: c.losses[n].Removal}})
 	} else if last.Ino != 0 {
@@ -207,7 +209,7 @@ func (v *UserView) RemovalBegan(ctx context.Context, top PathEntry) (meta.Time, 
 		return 0, err
 	}
 
-	h, err := v.historyOf(top, RestoreRequest{Path: top.Path}, items)
+	h, err := v.undeleteCandidates(top, RestoreRequest{Path: top.Path}, items)
 	if err == nil {
 		err = h.chooseLast(top)
 	}
@@ -242,12 +244,12 @@ func (c *treeUndeleteCandidates) isWanted(it PathEntry, req RestoreRequest) (boo
 	case isDeliberate(it):
 		return true, nil
 	}
-	return c.isDoubtful(it)
+	return c.mayBeUserWork(it)
 }
 
 // chooseEntries fills p.below with the entries that shall come back, and counts the others.
 func (p *restorePlanner) chooseEntries(top PathEntry, req RestoreRequest, items []PathEntry) error {
-	h, err := p.historyOf(top, req, items)
+	h, err := p.undeleteCandidates(top, req, items)
 	if err == nil {
 		err = h.chooseLast(top)
 	}

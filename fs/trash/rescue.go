@@ -36,7 +36,7 @@ func isDisplaced(e meta.TrashEntry) bool { return e.Type == meta.File && undispl
 // writtenSince returns the file of an entry, and whether only the trash has bytes from after its displacement.
 func (d *displacedNameIndexes) writtenSince(v *meta.MaintenanceQueryView, e meta.TrashEntry) (meta.Inode, bool, error) {
 	st, kept, err := statKept(v, e.Ino)
-	return st, kept && st.DataGen > d.hiddenAt(e), err
+	return st, kept && st.DataGen > d.displacedAtIndex(e), err
 }
 
 func (l *lateWriteFinder) readAll(
@@ -45,7 +45,7 @@ func (l *lateWriteFinder) readAll(
 	l.files = map[meta.Ino]meta.TrashEntry{}
 	l.ordinary = map[meta.Ino]bool{}
 	l.refused = map[meta.Ino]time.Duration{}
-	return oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
+	return forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		delete(l.files, e.Ino) // the last name of a file decides
 		if !isDisplaced(e) {
 			return true, nil
@@ -144,7 +144,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, 
 
 	r := restoreOnCreateStore{pg, e}
 	apply := func(op meta.Op) (meta.Result, error) { return r.Apply(ctx, op) }
-	file := meta.Create{Dir: e.Dir, Name: asKnown(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
+	file := meta.Create{Dir: e.Dir, Name: withUserVisibleName(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
 		Time: meta.Time(pg.Now().UnixNano())}
 	if dir.Nlink > 0 && dir.UID == e.DirUID && dir.GID == e.DirGID && dir.Mode == e.DirMode && dir.Shared == st.Shared {
 		_, _, err = meta.CreateConflictCopy(file, apply)

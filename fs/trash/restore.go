@@ -208,7 +208,7 @@ func (p *restorePlanner) planPathTo(dir meta.Ino) (meta.Ino, error) {
 		return 0, err
 	}
 	if st, err := p.view.Lookup(parent, e.Name); err == nil && st.Type == meta.Dir {
-		if ok, err := p.mayStandIn(st.Ino, dir); err != nil || ok {
+		if ok, err := p.canSubstituteDir(st.Ino, dir); err != nil || ok {
 			return st.Ino, err
 		}
 	}
@@ -220,8 +220,8 @@ func (p *restorePlanner) planPathTo(dir meta.Ino) (meta.Ino, error) {
 	return dir, p.addStep(it, meta.NameInDir{Dir: parent, Name: e.Name}, it.Path)
 }
 
-// mayStandIn reports whether a new directory has the owner of a removed one, and gives nobody else more rights.
-func (p *restorePlanner) mayStandIn(created, removed meta.Ino) (bool, error) {
+// canSubstituteDir reports whether a new directory has the owner of a removed one, and gives nobody else more rights.
+func (p *restorePlanner) canSubstituteDir(created, removed meta.Ino) (bool, error) {
 	a, err := p.lookupDir(created)
 	if err != nil {
 		return false, err
@@ -274,7 +274,7 @@ func (p *restorePlanner) addStep(it PathEntry, to meta.NameInDir, at string) err
 		return err
 	}
 
-	ok, err := p.mayTake(it)
+	ok, err := p.mayRename(it)
 	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
 		var own *ancestorPathAndAccess
 		own, err = p.lookupDir(it.Ino)
@@ -298,15 +298,15 @@ func (p *restorePlanner) addStep(it PathEntry, to meta.NameInDir, at string) err
 		}
 	}
 
-	if err := p.checkBorder(it, to.Dir, at); err != nil {
+	if err := p.checkSharedFolderEntry(it, to.Dir, at); err != nil {
 		return err
 	}
 	p.Steps = append(p.Steps, RestoreStep{it, to})
 	return nil
 }
 
-// checkBorder lets an entry into a shared folder only if the user could also copy it there.
-func (p *restorePlanner) checkBorder(it PathEntry, dir meta.Ino, at string) error {
+// checkSharedFolderEntry lets an entry into a shared folder only if the user could also copy it there.
+func (p *restorePlanner) checkSharedFolderEntry(it PathEntry, dir meta.Ino, at string) error {
 	folder, planned := p.shared[dir]
 	if !planned {
 		folder = p.dirs[dir].shared

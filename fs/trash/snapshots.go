@@ -35,6 +35,6 @@ func freeWithout(
 		return 0, 0, err
 	}
 	inShadows := f.Size
-	err = eachKept(ctx, v, 0, held, f.DeleteFile)
+	err = forEachTrashedFile(ctx, v, 0, held, f.DeleteFile)
 	return f.Size, f.Size - inShadows, err
 }

@@ -99,7 +99,7 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.MaintenanceQueryVie
 		if last.totals == totals {
 			return nil
 		}
-		c, err = last.extended(ctx, v, totals)
+		c, err = last.withNewEntries(ctx, v, totals)
 	}
 	if err == nil && (c == nil || c.drift > t.Bytes()/driftShare) {
 		c, _, err = countFrom(ctx, v, totals, 0)
@@ -135,7 +135,7 @@ func countFrom(
 	}
 
 	shared := meta.SharedBlocks{}
-	err = eachKept(ctx, v, from, held, func(st meta.Inode) error {
+	err = forEachTrashedFile(ctx, v, from, held, func(st meta.Inode) error {
 		duplicated, err := shared.Add(v, st)
 		c.duplicated += duplicated
 		bytes += bytesOf(st)
@@ -149,15 +149,15 @@ func countFrom(
 	return c, bytes, err
 }
 
-// eachKept calls fn once for each file with blocks that has entered the trash at a log index or later, except for
-// some texts.
-func eachKept(
+// forEachTrashedFile calls fn once for each file with blocks that has entered the trash at a log index or later, except
+// for some texts.
+func forEachTrashedFile(
 	ctx context.Context, v *meta.MaintenanceQueryView, from uint64,
 	except map[meta.TrashKey]meta.UnevictableTrashVersion,
 	fn func(meta.Inode) error,
 ) error {
 	linked := map[meta.Ino]bool{}
-	return oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
+	return forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 		if _, is := except[e.Key]; is {
 			return true, nil
 		}
@@ -172,8 +172,8 @@ func eachKept(
 	})
 }
 
-// extended returns s with the entries that are new in v. Files that have left are assumed to be like all others.
-func (s *trashSizeScan) extended(
+// withNewEntries returns s with the entries that are new in v. Files that have left are assumed to be like all others.
+func (s *trashSizeScan) withNewEntries(
 	ctx context.Context, v *meta.MaintenanceQueryView, sums sizeScanFingerprint,
 ) (*trashSizeScan, error) {
 	next, added, err := countFrom(ctx, v, sums, s.index+1)
@@ -208,8 +208,8 @@ func (s *trashSizeScan) extended(
 
 func inBytes(blocks uint64) int64 { return int64(blocks) * blockstore.Size }
 
-// counted returns the last count, and the part of it that is left in t.
-func (s *SizeEstimator) counted(t meta.TrashState) (c *trashSizeScan, part float64) {
+// lastScanAndFraction returns the last count, and the part of it that is left in t.
+func (s *SizeEstimator) lastScanAndFraction(t meta.TrashState) (c *trashSizeScan, part float64) {
 	if c = s.last.Load(); c == nil {
 		return &trashSizeScan{}, 0
 	}
@@ -238,7 +238,7 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryVi
 	if c.totals.trash == 0 {
 		c, _, err = countFrom(ctx, v, totals, 0)
 	} else if totals != c.totals && v.Index() > c.index {
-		c, err = c.extended(ctx, v, totals)
+		c, err = c.withNewEntries(ctx, v, totals)
 	}
 	if err != nil {
 		return s
@@ -255,7 +255,7 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryVi
 
 // Bytes returns the size of the files in the trash. Blocks that they share count once.
 func (s *SizeEstimator) Bytes(t meta.TrashState) int64 {
-	c, part := s.counted(t)
+	c, part := s.lastScanAndFraction(t)
 	return max(0, t.Bytes()-int64(part*float64(c.duplicated)))
 }
 
@@ -276,7 +276,7 @@ func (s *SizeEstimator) AsFree(members cluster.View, v *meta.MaintenanceQueryVie
 	if err != nil || usageErr != nil || t.Blocks == 0 {
 		return members
 	}
-	c, part := s.counted(t)
+	c, part := s.lastScanAndFraction(t)
 	uncounted := float64(t.Blocks-min(t.Blocks, c.totals.trash)) / float64(usage.Blocks)
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {

@@ -73,7 +73,7 @@ func (o *evictionOrder) countExcess(ctx context.Context, list []meta.Snapshot, r
 
 // freedBy returns the bytes, without copies, that nothing needs once some snapshots and the first entries are deleted.
 func (o *evictionOrder) freedBy(ctx context.Context, snapshots []meta.Snapshot) (int64, error) {
-	if err := cmp.Or(ctx.Err(), o.findFirst(ctx)); err != nil {
+	if err := cmp.Or(ctx.Err(), o.findPriorityEntries(ctx)); err != nil {
 		return 0, err
 	}
 	files := map[meta.Ino]bool{}

@@ -16,8 +16,9 @@ const syncPrefix = ".dfs-sync-"
 
 var displacedName = regexp.MustCompile(`(?s)^\.dfs-sync-[0-9a-f]{28}([0-9a-f]{12})\.(.+)$`)
 
-// asKnown returns an entry under the name that the user knew, if an editor or a synced folder had moved its file aside.
-func asKnown(e meta.TrashEntry) meta.TrashEntry {
+// withUserVisibleName returns an entry under the name that the user knew, if an editor or a synced folder had moved its
+// file aside.
+func withUserVisibleName(e meta.TrashEntry) meta.TrashEntry {
 	if e.SavedAs == "" || isDisplaced(e) {
 		return undisplaced(e)
 	}
@@ -56,8 +57,8 @@ type displacedNameIndexes struct {
 	newer, older map[meta.NameInDir]uint64
 }
 
-// note reports whether any of the changed names is such a name.
-func (d *displacedNameIndexes) note(names []meta.NameChange, index uint64) (found bool) {
+// recordNames reports whether any of the changed names is such a name.
+func (d *displacedNameIndexes) recordNames(names []meta.NameChange, index uint64) (found bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range names {
@@ -74,8 +75,8 @@ func (d *displacedNameIndexes) note(names []meta.NameChange, index uint64) (foun
 	return found
 }
 
-// hiddenAt returns the log index at which the file of an entry was displaced, or else that of the entry.
-func (d *displacedNameIndexes) hiddenAt(e meta.TrashEntry) uint64 {
+// displacedAtIndex returns the log index at which the file of an entry was displaced, or else that of the entry.
+func (d *displacedNameIndexes) displacedAtIndex(e meta.TrashEntry) uint64 {
 	if d == nil {
 		return e.Key.Index
 	}

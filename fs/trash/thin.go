@@ -90,8 +90,8 @@ func weightOf(list []rankedVersion) (sum int64) {
 // their bytes.
 type startFreeingForecastFunc func(without []meta.Snapshot) (*meta.FreeingForecast, error)
 
-// measure takes the bytes that files and snapshots need anyway out of the weights.
-func (o *evictionOrder) measure(list []rankedVersion, base startFreeingForecastFunc) error {
+// measureFreeableBytes takes the bytes that files and snapshots need anyway out of the weights.
+func (o *evictionOrder) measureFreeableBytes(list []rankedVersion, base startFreeingForecastFunc) error {
 	largest := make([]*rankedVersion, len(list))
 	for i := range list {
 		largest[i] = &list[i]
@@ -164,15 +164,15 @@ func (o *evictionOrder) rankedByBytes(
 	if err != nil || weightOf(list) <= limit {
 		return nil, err
 	}
-	if err := o.measure(list, base); err != nil {
+	if err := o.measureFreeableBytes(list, base); err != nil {
 		return nil, err
 	}
 	rankVersions(list)
 	return list, nil
 }
 
-// beyondEntries returns the versions that exceed their share of the trash's entries.
-func (o *evictionOrder) beyondEntries(ctx context.Context) ([]entryRef, error) {
+// versionsOverEntryShare returns the versions that exceed their share of the trash's entries.
+func (o *evictionOrder) versionsOverEntryShare(ctx context.Context) ([]entryRef, error) {
 	t, trashErr := o.view.Trash()
 	list, err := o.readVersions(ctx)
 	for i := range list {

@@ -91,7 +91,7 @@ func ParseID(id string) (meta.TrashKey, error) {
 func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*UserView, error) {
 	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{},
 		dirs: map[meta.Ino]*ancestorPathAndAccess{}}
-	return view, oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
+	return view, forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			view.removed[e.Ino] = e
 		}
@@ -99,9 +99,9 @@ func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*
 	})
 }
 
-// oldestFirst calls fn for the entries of the trash from a log index on, in the order of their removal, until it
+// forEachOldestFirst calls fn for the entries of the trash from a log index on, in the order of their removal, until it
 // returns false.
-func oldestFirst(
+func forEachOldestFirst(
 	ctx context.Context, v *meta.MaintenanceQueryView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
 ) error {
 	retentions, err := v.TrashRetentions()
@@ -160,7 +160,7 @@ func (v *UserView) forEachAll(
 	ctx context.Context, path string, files []meta.Inode, fn func(it PathEntry, visible bool) error,
 ) error {
 	path = strings.TrimSuffix(path, "/")
-	return oldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
+	return forEachOldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
 		it, err := v.newEntry(e)
 		if !it.isWithin(path) {
 			it = it.asRemoved()
@@ -181,7 +181,7 @@ func (v *UserView) forEachAll(
 }
 
 func (v *UserView) newEntry(e meta.TrashEntry) (PathEntry, error) {
-	known := asKnown(e)
+	known := withUserVisibleName(e)
 	in, err := v.lookupDir(e.Dir)
 	it := PathEntry{TrashEntry: known, Path: in.path + "/" + known.Name, parentDir: in}
 	if e.SavedAs != "" && !isDisplaced(e) {
@@ -324,8 +324,8 @@ func (v *UserView) maySee(it PathEntry) (bool, error) {
 	return v.owns(it)
 }
 
-// mayTake reports whether the user could have renamed the file.
-func (v *UserView) mayTake(it PathEntry) (bool, error) {
+// mayRename reports whether the user could have renamed the file.
+func (v *UserView) mayRename(it PathEntry) (bool, error) {
 	ok := v.allowedSinceRemoval(it, acl.MayWrite|acl.MaySearch)
 	if !ok || (it.DirMode|it.parentDir.access.Mode)&acl.Sticky == 0 {
 		return ok, nil

@@ -31,7 +31,7 @@ func youngInOldTrees(ctx context.Context, v *meta.MaintenanceQueryView, after ui
 
 	var young []meta.TrashEntry
 	dirs := map[meta.Ino]meta.TrashEntry{}
-	err = oldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
+	err = forEachOldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			dirs[e.Ino] = e
 		}
@@ -60,7 +60,7 @@ func oldDirectories(
 	ctx context.Context, v *meta.MaintenanceQueryView, from uint64,
 ) (map[uint32]map[meta.Ino]bool, error) {
 	old := map[uint32]map[meta.Ino]bool{}
-	return old, oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
+	return old, forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.Dir || e.Key.Keep <= meta.BriefRetention || !partOfRemoval(e) {
 			return true, nil
 		}

@@ -81,7 +81,7 @@ func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err err
 
 	snapshots, err := expendableSnapshots(v)
 	listed, listErr := v.Snapshots()
-	farState, farErr := unfinishedFarState(v)
+	farState, farErr := unfinishedFarSnapshot(v)
 	s = (evictableSupply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)})
 	if farState != 0 {
 		s.snapshots++
@@ -147,7 +147,7 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 
 	if now.Sub(w.asked) >= wantInterval { // also if nothing is left, for the denial
 		w.asked = now
-		want := w.want().Layout
+		want := w.demand().Layout
 		asked := trash.Wanted == want && trash.WantedLoan == w.Loan // perhaps by another write
 		if !asked || time.Duration(at-trash.WantedAt).Abs() >= wantInterval {
 			if _, err := w.Propose(ctx, meta.RequestTrashEviction{Layout: want, Time: at, Loan: w.Loan}); err != nil {
@@ -158,8 +158,8 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 	return !w.OnlyAsks && clock.Sleep(ctx, awaitPoll)
 }
 
-// want returns what w asks for. The unit of its layout tells the size of the write; 0 is the largest.
-func (w *RoomWaiter) want() meta.WriteSpaceDemand {
+// demand returns what w asks for. The unit of its layout tells the size of the write; 0 is the largest.
+func (w *RoomWaiter) demand() meta.WriteSpaceDemand {
 	layout := w.Layout
 	layout.UnitBlocks = uint32(min((w.Bytes-1)/blockstore.Size+1, blockstore.MaxBlocks) % blockstore.MaxBlocks)
 	return meta.WriteSpaceDemand{Layout: layout, Loan: w.Loan}
@@ -174,7 +174,7 @@ func (w *RoomWaiter) isDenied() bool {
 	defer v.Close()
 	w.settled = cmp.Or(w.settled, v.Index())
 	denial, err := v.LastDenial()
-	return err == nil && denial.Seen >= w.settled && slices.Contains(denial.Wants, w.want())
+	return err == nil && denial.Seen >= w.settled && slices.Contains(denial.Wants, w.demand())
 }
 
 // giveUp lets like writes fail at once until some time, and returns false.

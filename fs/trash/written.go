@@ -32,7 +32,7 @@ func (c *LateWriteCandidates) Applied(e state.AppliedEntry) {
 				c.files.Add(d.Ino)
 				c.written.Add(d.Ino)
 			}
-			anyStaged := c.staged.note(what.Names, e.Index)
+			anyStaged := c.staged.recordNames(what.Names, e.Index)
 			for _, ino := range what.Trashed {
 				c.files.Add(ino)
 				if anyStaged {
@@ -90,9 +90,9 @@ func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder
 	return &evictionOrder{view: v, first: written.largestFirst()}, nil
 }
 
-// judge notes whether a file was written after its removal. entries are its newest ones, the oldest first.
-func (f *writtenAfterUnlinkFiles) judge(st meta.Inode, entries []meta.TrashEntry) bool {
-	if st.DataGen <= f.staged.hiddenAt(entries[len(entries)-1]) {
+// recordIfWritten notes whether a file was written after its removal. entries are its newest ones, the oldest first.
+func (f *writtenAfterUnlinkFiles) recordIfWritten(st meta.Inode, entries []meta.TrashEntry) bool {
+	if st.DataGen <= f.staged.displacedAtIndex(entries[len(entries)-1]) {
 		delete(f.files, st.Ino)
 		return false
 	}
@@ -101,13 +101,13 @@ func (f *writtenAfterUnlinkFiles) judge(st meta.Inode, entries []meta.TrashEntry
 }
 
 func (f *writtenAfterUnlinkFiles) readAll(ctx context.Context, v *meta.MaintenanceQueryView) error {
-	return oldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
+	return forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.File {
 			return true, nil
 		}
 		st, kept, err := statKept(v, e.Ino)
 		if kept {
-			f.judge(st, append(f.files[e.Ino].entries, e))
+			f.recordIfWritten(st, append(f.files[e.Ino].entries, e))
 		}
 		return true, err
 	})
@@ -147,7 +147,7 @@ func (f *writtenAfterUnlinkFiles) searchEntries(
 	for n := end - min(f.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {
 		from := end - min(n, end)
 		found := map[meta.Ino][]meta.TrashEntry{}
-		err := oldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
+		err := forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 			if _, is := sought[e.Ino]; is && e.Key.Index < end {
 				found[e.Ino] = append(found[e.Ino], e)
 			}
@@ -159,7 +159,7 @@ func (f *writtenAfterUnlinkFiles) searchEntries(
 
 		for ino, entries := range found {
 			st, entries := sought[ino], append(entries, f.files[ino].entries...)
-			if !f.judge(st, entries) || len(entries) == int(st.TrashEntries()) {
+			if !f.recordIfWritten(st, entries) || len(entries) == int(st.TrashEntries()) {
 				delete(sought, ino)
 			}
 		}

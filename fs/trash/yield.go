@@ -36,7 +36,7 @@ type recentMinPeerCapacities struct {
 	began   time.Duration
 }
 
-func (c *recentMinPeerCapacities) note(members cluster.View, now time.Duration) {
+func (c *recentMinPeerCapacities) record(members cluster.View, now time.Duration) {
 	if c.periods[0] == nil || now-c.began > yieldLate {
 		c.periods = [2]map[cluster.PeerID]int64{{}, c.periods[0]}
 		c.began = now
@@ -53,16 +53,16 @@ func (c *recentMinPeerCapacities) lowest(p *cluster.Peer) int64 {
 	return min(cmp.Or(c.periods[0][p.ID], now), cmp.Or(c.periods[1][p.ID], now))
 }
 
-// isPoor reports whether p has got little of the freed bytes. Room that was used again counts.
-func (y *deletionYield) isPoor(p *cluster.Peer) bool {
+// isLowYield reports whether p has got little of the freed bytes. Room that was used again counts.
+func (y *deletionYield) isLowYield(p *cluster.Peer) bool {
 	lost := y.before.Capacity - y.before.Reserve - (p.Capacity - p.Reserve)
 	return max(y.freed-lost, p.StateFree-y.before.StateFree) < y.freed/4
 }
 
-// isBarren reports whether p is still full, because the freed bytes have left its store but not its file system. While
-// they wait for a compaction, the yield is poor too, but the capacity stays.
-func (y *deletionYield) isBarren(p *cluster.Peer) bool {
-	return placement.Room(p) < extentBytes && y.isPoor(p) && y.capacity-capacityOf(p) >= max(y.freed/2, yieldNoise)
+// bringsNoRoom reports whether p is still full, because the freed bytes have left its store but not its file system.
+// While they wait for a compaction, the yield is poor too, but the capacity stays.
+func (y *deletionYield) bringsNoRoom(p *cluster.Peer) bool {
+	return placement.Room(p) < extentBytes && y.isLowYield(p) && y.capacity-capacityOf(p) >= max(y.freed/2, yieldNoise)
 }
 
 // expectYield notes that a deletion will free bytes on p.
@@ -71,7 +71,7 @@ func (pg *Purger) expectYield(p *cluster.Peer, bytes int64) {
 		pg.yields = map[cluster.PeerID]*deletionYield{}
 	}
 	y := pg.yields[p.ID]
-	if y == nil || !y.isPoor(p) {
+	if y == nil || !y.isLowYield(p) {
 		y = &deletionYield{before: *p, capacity: pg.lows.lowest(p)}
 		pg.yields[p.ID] = y
 	}
@@ -81,13 +81,13 @@ func (pg *Purger) expectYield(p *cluster.Peer, bytes int64) {
 
 // checkYields returns the peers on which deletions bring no room, and reports each of them once.
 func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
-	pg.lows.note(members, pg.running)
+	pg.lows.record(members, pg.running)
 	for id, y := range pg.yields {
 		switch p, age := members.Find(id), pg.running-y.at; {
 		case p == nil || age > barrenFor:
 			delete(pg.yields, id)
 		case !placement.IsRoomKnown(p):
-		case y.isBarren(p):
+		case y.bringsNoRoom(p):
 			barren = append(barren, id)
 			if age >= yieldLate && !y.reported {
 				y.reported = true
@@ -103,8 +103,8 @@ func (pg *Purger) checkYields(members cluster.View) (barren []cluster.PeerID) {
 	return barren
 }
 
-// without returns p for a drive on which some peers get no room from deletions.
-func (p enoughSpacePredicate) without(barren []cluster.PeerID) enoughSpacePredicate {
+// ignoringPeers returns p for a drive on which some peers get no room from deletions.
+func (p enoughSpacePredicate) ignoringPeers(barren []cluster.PeerID) enoughSpacePredicate {
 	if len(barren) == 0 {
 		return p
 	}

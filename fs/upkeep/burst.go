@@ -21,7 +21,7 @@ const (
 	saveBurstInterval = 10 * time.Minute
 )
 
-func (sm *StoreMaintainer) newBurst() *job.DailyMaintenanceWindow {
+func (sm *StoreMaintainer) newMaintenanceWindow() *job.DailyMaintenanceWindow {
 	b := &job.DailyMaintenanceWindow{Hours: cmp.Or(sm.Hours, DefaultHours), Now: sm.Now}
 	if st := new(job.MaintenanceWindowProgress); sm.loadProgress(burstFile, st) {
 		b.Resume(*st)
@@ -29,8 +29,8 @@ func (sm *StoreMaintainer) newBurst() *job.DailyMaintenanceWindow {
 	return b
 }
 
-// followBurst counts and saves the time that this peer has run in the day's burst, until ctx ends.
-func (sm *StoreMaintainer) followBurst(ctx context.Context) error {
+// trackWindowProgress counts and saves the time that this peer has run in the day's burst, until ctx ends.
+func (sm *StoreMaintainer) trackWindowProgress(ctx context.Context) error {
 	saved := sm.Burst.State()
 	for running := true; running; {
 		running = clock.Sleep(ctx, job.BurstPollInterval)

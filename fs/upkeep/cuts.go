@@ -32,12 +32,12 @@ func (f *legacyTruncatedFiles) get() []meta.Ino {
 
 // CutFiles returns the files with a lost end that nobody has dealt with.
 func (sm *StoreMaintainer) CutFiles(v *meta.MaintenanceQueryView) ([]meta.Inode, error) {
-	return v.CutFiles(sm.olderCuts.get())
+	return v.FilesWithLostTail(sm.olderCuts.get())
 }
 
-// followOlderCuts finds these files, and enters them in the state once it can. A search reads all inodes, so it follows
-// only the event, which released versions share too, and which each start receives again.
-func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
+// recordLegacyTruncations finds these files, and enters them in the state once it can. A search reads all inodes, so it
+// follows only the event, which released versions share too, and which each start receives again.
+func (sm *StoreMaintainer) recordLegacyTruncations(ctx context.Context) error {
 	c := &sm.olderCuts
 	recent := sm.Events.Since(c.lastEvent)
 	due := false
@@ -46,7 +46,7 @@ func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
 	}
 
 	if due {
-		inos, err := sm.findOlderCuts(ctx)
+		inos, err := sm.findLegacyTruncations(ctx)
 		if err != nil {
 			return err
 		}
@@ -70,13 +70,13 @@ func (sm *StoreMaintainer) followOlderCuts(ctx context.Context) error {
 	return nil
 }
 
-func (sm *StoreMaintainer) findOlderCuts(ctx context.Context) (all []meta.Ino, _ error) {
+func (sm *StoreMaintainer) findLegacyTruncations(ctx context.Context) (all []meta.Ino, _ error) {
 	for after := meta.Ino(0); ; {
 		v, err := sm.Store.NewestFullView()
 		if err != nil {
 			return nil, err
 		}
-		found, next, err := v.UnlistedCuts(after, cutsPage)
+		found, next, err := v.UnlistedLostTails(after, cutsPage)
 		v.Close()
 		if all, after, err = append(all, found...), next, cmp.Or(err, ctx.Err()); err != nil || next == 0 {
 			return all, err

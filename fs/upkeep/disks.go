@@ -22,7 +22,7 @@ import (
 // disksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
 func (sm *StoreMaintainer) disksChanged(losses uint64) {
 	sm.Pool.RecordStart(sm.ID.ID(), losses)
-	sm.Claims.Survey()
+	sm.Claims.RequestSurvey()
 	sm.changed.Store(true)
 	sm.changes.Add(1)
 }
@@ -39,7 +39,7 @@ func (sm *StoreMaintainer) pruneOutdated(
 		return false, nil
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()
-	pruner := repair.OutdatedCopyPruner{ReturnedReplicaRegistrar: sm.newReclaimer(), Gate: sm.Gate,
+	pruner := repair.OutdatedCopyPruner{ReturnedReplicaRegistrar: sm.newReplicaRegistrar(), Gate: sm.Gate,
 		Latest: sm.settledView}
 	return pruner.Prune(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
 }
@@ -74,7 +74,7 @@ func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
 	return sm.Healer.LostBlocks(id, confirmLossAfter)
 }
 
-func (sm *StoreMaintainer) newReclaimer() repair.ReturnedReplicaRegistrar {
+func (sm *StoreMaintainer) newReplicaRegistrar() repair.ReturnedReplicaRegistrar {
 	return repair.ReturnedReplicaRegistrar{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Members: sm.Roster.View,
 		Store:   sm.Blocks,
 		Propose: sm.Store.Apply}
@@ -83,9 +83,9 @@ func (sm *StoreMaintainer) newReclaimer() repair.ReturnedReplicaRegistrar {
 // reclaimInterval is the time between two checks for data that no present peer is known to have.
 const reclaimInterval = 5 * time.Second
 
-// runReclaimer runs the ReturnedReplicaRegistrar on a peer with further disks, whenever the unreadable data or the
-// disks have changed.
-func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
+// runReplicaRegistrar runs the ReturnedReplicaRegistrar on a peer with further disks, whenever the unreadable data or
+// the disks have changed.
+func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
 	type situation struct {
 		unreadable meta.DataAmount
 		changes    uint64
@@ -96,12 +96,12 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 			continue
 		}
 
-		sm.takeBackDisks(ctx)
-		if err := errors.Join(sm.Blocks.RecordLostDisks(), sm.verifyReturned()); err != nil {
+		sm.reclaimReturnedDisks(ctx)
+		if err := errors.Join(sm.Blocks.RecordLostDisks(), sm.scrubReturnedDisks()); err != nil {
 			sm.Log.Warn("cannot note whether a returned disk is verified", "err", err)
 		}
 		if !sm.Unverified() && sm.Healer.Stats().Waiting == 0 {
-			sm.verified.forget()
+			sm.verified.reset()
 		}
 
 		if len(sm.Blocks.Disks()) == 1 {
@@ -125,7 +125,7 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 
 		var reclaimed, later int
 		if current.unreadable.Blocks > 0 {
-			reclaimed, later, err = sm.reclaimUnread(ctx)
+			reclaimed, later, err = sm.reclaimWithoutVerify(ctx)
 		}
 		if reclaimed > 0 || (err != nil && ctx.Err() == nil) {
 			sm.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
@@ -141,9 +141,9 @@ func (sm *StoreMaintainer) runReclaimer(ctx context.Context) error {
 // takeBackTimeout is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
 const takeBackTimeout = time.Minute
 
-// takeBackDisks enters the copies on returning disks in the maps. Claims may give up further ones until its survey has
-// ended, so only a later pass that finds nothing ends the return.
-func (sm *StoreMaintainer) takeBackDisks(ctx context.Context) {
+// reclaimReturnedDisks enters the copies on returning disks in the maps. Claims may give up further ones until its
+// survey has ended, so only a later pass that finds nothing ends the return.
+func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 	total := 0
 	for moved := time.Now(); ; {
 		end := sm.Blocks.BeginReclaim()
@@ -151,8 +151,8 @@ func (sm *StoreMaintainer) takeBackDisks(ctx context.Context) {
 			return
 		}
 		began := time.Now()
-		surveyed := !sm.Claims.Walking()
-		n, later, err := sm.reclaimUnread(ctx)
+		surveyed := !sm.Claims.IsWalking()
+		n, later, err := sm.reclaimWithoutVerify(ctx)
 		total += n
 		if n > 0 || (err != nil && sm.Blocks.Failed() == nil) {
 			moved = time.Now()

@@ -18,37 +18,37 @@ const (
 	endsNamedMax   = 3                // files that an event names
 )
 
-func (sm *StoreMaintainer) endChecker() *repair.LostFileTailChecker {
+func (sm *StoreMaintainer) newTailChecker() *repair.LostFileTailChecker {
 	return &repair.LostFileTailChecker{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks,
 		Propose: sm.Store.Apply,
 		Recall:  sm.Recall, Whole: func() bool { return sm.Blocks.AllDisksInUse() && sm.Blocks.UnreadPages() == 0 }}
 }
 
-// CutLostEnds shortens the files whose ends a power cut has taken. It is called before this peer serves, so that these
-// files can be read as soon as all their holders serve. Unfinished work continues in the background.
-func (sm *StoreMaintainer) CutLostEnds(ctx context.Context) {
+// TruncateLostTails shortens the files whose ends a power cut has taken. It is called before this peer serves, so that
+// these files can be read as soon as all their holders serve. Unfinished work continues in the background.
+func (sm *StoreMaintainer) TruncateLostTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
-	sm.endsBegun.Store(sm.endChecker().Begin(ctx) == nil)
-	sm.continueEnds(ctx)
+	sm.endsBegun.Store(sm.newTailChecker().BeginChecks(ctx) == nil)
+	sm.continueTailCheck(ctx)
 }
 
-// beginEnds finishes the first part of CutLostEnds.
-func (sm *StoreMaintainer) beginEnds(ctx context.Context) (err error) {
+// beginTailCheck finishes the first part of TruncateLostTails.
+func (sm *StoreMaintainer) beginTailCheck(ctx context.Context) (err error) {
 	if !sm.endsBegun.Load() {
-		err = sm.endChecker().Begin(ctx)
+		err = sm.newTailChecker().BeginChecks(ctx)
 		sm.endsBegun.Store(err == nil)
 	}
 	return err
 }
 
-// followEnds continues the checks of ends until ctx ends. Thousands of them may wait for a peer that is off.
-func (sm *StoreMaintainer) followEnds(ctx context.Context) error {
+// runTailChecks continues the checks of ends until ctx ends. Thousands of them may wait for a peer that is off.
+func (sm *StoreMaintainer) runTailChecks(ctx context.Context) error {
 	for pause := time.Second; clock.Sleep(ctx, pause); {
 		began := time.Now()
 		if sm.Started.Load() {
-			sm.continueEnds(ctx)
-			if err := sm.followOlderCuts(ctx); err != nil {
+			sm.continueTailCheck(ctx)
+			if err := sm.recordLegacyTruncations(ctx); err != nil {
 				sm.Log.Debug("the list of shortened files is unfinished", "err", err)
 			}
 		}
@@ -57,8 +57,8 @@ func (sm *StoreMaintainer) followEnds(ctx context.Context) error {
 	return nil
 }
 
-func (sm *StoreMaintainer) continueEnds(ctx context.Context) {
-	shortened, err := sm.endChecker().Continue(ctx)
+func (sm *StoreMaintainer) continueTailCheck(ctx context.Context) {
+	shortened, err := sm.newTailChecker().ContinueChecks(ctx)
 	if err != nil {
 		sm.Log.Debug("the check of unsynced ends is unfinished", "err", err)
 	}

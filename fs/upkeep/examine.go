@@ -70,12 +70,12 @@ func (sm *StoreMaintainer) ServeExamine(
 	if err := body.DecodeInto(&request); err != nil {
 		return nil, err
 	}
-	return sm.examineHere(ctx, request)
+	return sm.examineLocal(ctx, request)
 }
 
-func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExtentHealthRequest) (*ExamineReply, error) {
+func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealthRequest) (*ExamineReply, error) {
 	if sm.Started.Load() && sm.Pool.AwaitsLoggedExtent(request.Extent, sm.ID.ID()) {
-		sm.storing.inARow.Store(0) // see Hurry
+		sm.storing.inARow.Store(0) // see RequestPromptStore
 	}
 
 	changes := sm.changes.Load()
@@ -90,7 +90,7 @@ func (sm *StoreMaintainer) examineHere(ctx context.Context, request ExtentHealth
 		return &ExamineReply{live, bad}, err
 	}
 
-	sm.Scrubber.GiveWay()
+	sm.Scrubber.NoteOtherCheck()
 	health, err := sm.Blocks.Examine(ctx, request.Extent)
 	if health.Bad.Len() > 0 {
 		sm.Healer.Suspect(request.Extent, 0) // that read may have used checksums in memory and missed the damage
@@ -106,18 +106,18 @@ func (sm *StoreMaintainer) ExamineAt(
 	ctx context.Context, p cluster.PeerID, request ExtentHealthRequest,
 ) (*ExamineReply, error) {
 	waits := sm.Pool.AwaitsLoggedExtent(request.Extent, p)
-	reply, err := sm.askStore(ctx, p, request)
+	reply, err := sm.sendExamine(ctx, p, request)
 	if _, member := sm.Roster.Member(p); err == nil && waits && member && len(reply.Live) == 0 {
 		reply.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
 	}
 	return reply, err
 }
 
-func (sm *StoreMaintainer) askStore(
+func (sm *StoreMaintainer) sendExamine(
 	ctx context.Context, p cluster.PeerID, request ExtentHealthRequest,
 ) (*ExamineReply, error) {
 	if p == sm.ID.ID() {
-		return sm.examineHere(ctx, request)
+		return sm.examineLocal(ctx, request)
 	}
 	if _, ok := sm.Roster.Member(p); !ok {
 		return &ExamineReply{}, nil // the replicas of a former member are gone

@@ -77,11 +77,11 @@ func (sm *StoreMaintainer) ServeExamineMany(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	return &examineManyReply{examineFirst(ctx, m.extents, sm.examineHere)}, ctx.Err()
+	return &examineManyReply{examineUntilLimit(ctx, m.extents, sm.examineLocal)}, ctx.Err()
 }
 
-// examineFirst examines extents until the answer is full or due.
-func examineFirst(
+// examineUntilLimit examines extents until the answer is full or due.
+func examineUntilLimit(
 	ctx context.Context, ids []blockstore.ID, examine func(context.Context, ExtentHealthRequest) (*ExamineReply, error),
 ) (answers []*ExamineReply) {
 	began := time.Now()
@@ -116,7 +116,7 @@ func (sm *StoreMaintainer) ExamineManyAt(
 		waits[i] = sm.Pool.AwaitsLoggedExtent(id, p)
 	}
 
-	answers, err := sm.askStoreMany(ctx, p, ids)
+	answers, err := sm.sendExamineMany(ctx, p, ids)
 	for i, has := range answers {
 		if waits[i] && has != nil && len(has.Live) == 0 {
 			has.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
@@ -125,11 +125,11 @@ func (sm *StoreMaintainer) ExamineManyAt(
 	return answers, err
 }
 
-func (sm *StoreMaintainer) askStoreMany(
+func (sm *StoreMaintainer) sendExamineMany(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
 ) ([]*ExamineReply, error) {
 	if p == sm.ID.ID() {
-		return examineFirst(ctx, ids, sm.examineHere), nil
+		return examineUntilLimit(ctx, ids, sm.examineLocal), nil
 	}
 	var reply examineManyReply
 	if err := sm.callWhileAlive(ctx, p, &examineManyRequest{ids}, &reply); err != nil {

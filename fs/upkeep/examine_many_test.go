@@ -21,7 +21,7 @@ func TestAnErrorSpoilsOnlyItsOwnAnswer(t *testing.T) {
 		}
 		return rotten, nil
 	}
-	sent := examineManyReply{examineFirst(t.Context(), []blockstore.ID{{1}, {2}, {3}}, examine)}
+	sent := examineManyReply{examineUntilLimit(t.Context(), []blockstore.ID{{1}, {2}, {3}}, examine)}
 	var got examineManyReply
 	b := sent.Append(nil)
 	if err := got.Decode(b); err != nil || !reflect.DeepEqual(got.answers, []*ExamineReply{rotten, nil, rotten}) {
@@ -41,7 +41,7 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 		ask := &examineManyRequest{make([]blockstore.ID, manyExtentsMax)}
 		for delay, live := range map[time.Duration]blockset.Set{0: comb, time.Second: nil} {
 			began := time.Now()
-			answers := examineFirst(t.Context(), ask.extents,
+			answers := examineUntilLimit(t.Context(), ask.extents,
 				func(context.Context, ExtentHealthRequest) (*ExamineReply, error) {
 					time.Sleep(delay)
 					return &ExamineReply{Live: live}, nil

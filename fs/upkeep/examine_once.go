@@ -36,7 +36,7 @@ func (e *verifiedExtents) add(id blockstore.ID, changes uint64) {
 	}
 }
 
-func (e *verifiedExtents) forget() {
+func (e *verifiedExtents) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.ids = nil

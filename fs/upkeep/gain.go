@@ -18,7 +18,7 @@ const KindGain = wire.KindAdmin + 68
 // gainTimeout limits that question, because a write waits for it.
 const gainTimeout = 2 * time.Second
 
-// freeableSpaceRequest is the request, and freeableSpaceReply has the results of GainOn.
+// freeableSpaceRequest is the request, and freeableSpaceReply has the results of FreeableSpaceOn.
 type (
 	freeableSpaceRequest struct{ spans []blockstore.Span }
 	freeableSpaceReply   struct {
@@ -49,8 +49,8 @@ func (*freeableSpaceReply) Kind() wire.Kind          { return KindGain }
 func (m *freeableSpaceReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *freeableSpaceReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-// ServeGain answers GainOn.
-func (sm *StoreMaintainer) ServeGain(
+// ServeFreeableSpace answers FreeableSpaceOn.
+func (sm *StoreMaintainer) ServeFreeableSpace(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	var m freeableSpaceRequest
@@ -61,8 +61,8 @@ func (sm *StoreMaintainer) ServeGain(
 	return &freeableSpaceReply{bytes, useful}, err
 }
 
-// GainOn is disks.Store.PredictGain on a member, for up to meta.FreedSpansMax spans.
-func (sm *StoreMaintainer) GainOn(
+// FreeableSpaceOn is disks.Store.PredictGain on a member, for up to meta.FreedSpansMax spans.
+func (sm *StoreMaintainer) FreeableSpaceOn(
 	ctx context.Context, p cluster.PeerID, spans []blockstore.Span,
 ) (bytes int64, useful []bool, err error) {
 	if sm.Store.Machine.Level() < level.WayBack {

@@ -67,9 +67,9 @@ func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
 		Propose:   sm.Store.Apply,
 		MoveShard: sm.MoveShard,
 		Elsewhere: sm.Claims.Elsewhere,
-		Survey:    sm.Claims.Survey,
+		Survey:    sm.Claims.RequestSurvey,
 		Log:       sm.Log,
-		Told:      sm.reportFinding,
+		Told:      sm.reportBadReplica,
 	}
 }
 
@@ -92,9 +92,9 @@ func (sm *StoreMaintainer) readFromMembers(
 	return sm.Pool.ReadStored(ctx, s, l, p)
 }
 
-// reportFinding records an event about one of this peer's replicas.
-func (sm *StoreMaintainer) reportFinding(f repair.BadReplicaEvent) {
-	if sm.held.hold(f) {
+// reportBadReplica records an event about one of this peer's replicas.
+func (sm *StoreMaintainer) reportBadReplica(f repair.BadReplicaEvent) {
+	if sm.held.tryDelay(f) {
 		return
 	}
 	text := fmt.Sprintf("%d blocks of inode %d at %d", f.Blocks, f.Ino, f.Off)

@@ -47,15 +47,15 @@ func (sm *StoreMaintainer) Intact(ctx context.Context, p cluster.PeerID, id bloc
 
 // indexedBlocks is repair.ReplicaDropSafetyCheck.Indexed.
 func (sm *StoreMaintainer) indexedBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
-	has, err := sm.askStore(ctx, p, ExtentHealthRequest{Extent: id, Quick: true})
+	has, err := sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true})
 	if err != nil {
 		return nil
 	}
 	return has.Live.Minus(has.Bad)
 }
 
-// AllDisks implements repair.PeerStores.
-func (sm *StoreMaintainer) AllDisks(ctx context.Context, p cluster.PeerID) error {
+// CheckAllDisks implements repair.PeerStores.
+func (sm *StoreMaintainer) CheckAllDisks(ctx context.Context, p cluster.PeerID) error {
 	s, err := sm.StoreCondition(ctx, p)
 	if errors.Is(err, fault.Unsupported) {
 		s.DiskTrouble = sm.Roster.AllHints()[p].DiskTrouble
@@ -78,7 +78,7 @@ func (m *storeConditionMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f,
 // StoreCondition implements member.CopyVerifier.
 func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID) (s member.StoreCondition, err error) {
 	if p == sm.ID.ID() {
-		return sm.standingHere(), nil
+		return sm.localStoreCondition(), nil
 	}
 	if sm.Store.Machine.Level() < level.Homes {
 		return s, errOldPeers
@@ -90,19 +90,19 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 	return s, err
 }
 
-// ServeStanding answers KindStanding.
-func (sm *StoreMaintainer) ServeStanding(
+// ServeStoreCondition answers KindStanding.
+func (sm *StoreMaintainer) ServeStoreCondition(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
 	if err := body.DecodeInto(&storeConditionMessage{}); err != nil {
 		return nil, err
 	}
-	doc, err := json.Marshal(sm.standingHere())
+	doc, err := json.Marshal(sm.localStoreCondition())
 	return &storeConditionMessage{doc}, err
 }
 
-func (sm *StoreMaintainer) standingHere() member.StoreCondition {
-	s := member.StoreCondition{Surveying: sm.Claims.Surveying(), DiskTrouble: sm.DiskTrouble(), Copying: sm.Copying(),
+func (sm *StoreMaintainer) localStoreCondition() member.StoreCondition {
+	s := member.StoreCondition{Surveying: sm.Claims.IsSurveying(), DiskTrouble: sm.DiskTrouble(), Copying: sm.Copying(),
 		Leaving: sm.Verification(sm.ID.ID().String())}
 	s.Unverified = sm.Unverified()
 	h := sm.Healer.Stats() // includes the findings of a survey that had ended

@@ -17,8 +17,8 @@ type delayedReplicaLossEvents struct {
 	list    []repair.BadReplicaEvent // at most two for each suspect in the healer's table
 }
 
-// hold reports whether the event about f is delayed.
-func (d *delayedReplicaLossEvents) hold(f repair.BadReplicaEvent) bool {
+// tryDelay reports whether the event about f is delayed.
+func (d *delayedReplicaLossEvents) tryDelay(f repair.BadReplicaEvent) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	held := d.holding && (f.State == repair.Missing || f.State == repair.Damaged)
@@ -28,8 +28,8 @@ func (d *delayedReplicaLossEvents) hold(f repair.BadReplicaEvent) bool {
 	return held
 }
 
-// releaseFindings ends the delay after disks.MountTimeout, and reports the replicas that are still bad.
-func (sm *StoreMaintainer) releaseFindings(ctx context.Context) error {
+// releaseDelayedEvents ends the delay after disks.MountTimeout, and reports the replicas that are still bad.
+func (sm *StoreMaintainer) releaseDelayedEvents(ctx context.Context) error {
 	if !clock.Sleep(ctx, disks.MountTimeout) {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (sm *StoreMaintainer) releaseFindings(ctx context.Context) error {
 	sm.held.mu.Unlock()
 	for _, f := range list {
 		if sm.Healer.IsSuspect(f.Extent) {
-			sm.reportFinding(f)
+			sm.reportBadReplica(f)
 		}
 	}
 	return nil

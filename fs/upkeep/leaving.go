@@ -16,9 +16,9 @@ import (
 	"dfs/net/fault"
 )
 
-// auditLeavers has the data of leaving members verified on the remaining ones, once it is copied. Each member does that
-// for itself, so that the work survives a change of the leader. The leader does it for those that cannot.
-func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
+// auditLeavingMembers has the data of leaving members verified on the remaining ones, once it is copied. Each member
+// does that for itself, so that the work survives a change of the leader. The leader does it for those that cannot.
+func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
 	stops := map[cluster.PeerID]func(){}
 	defer func() {
 		for _, stop := range stops {
@@ -45,7 +45,7 @@ func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
 			if p := &members.Peers[i]; concerns(p) && stops[p.ID] == nil {
 				if all, present, err := holdings.EffectOfRemoval(p.ID); err == nil &&
 					member.IsFullyCopied(all, present) {
-					stops[p.ID] = sm.auditLeaver(ctx, p.ID)
+					stops[p.ID] = sm.startMemberAudit(ctx, p.ID)
 				}
 			}
 		}
@@ -53,8 +53,8 @@ func (sm *StoreMaintainer) auditLeavers(ctx context.Context) error {
 	return nil
 }
 
-// auditLeaver begins the audit of a member. The result ends it, and forgets it.
-func (sm *StoreMaintainer) auditLeaver(ctx context.Context, id cluster.PeerID) (stop func()) {
+// startMemberAudit begins the audit of a member. The result ends it, and forgets it.
+func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.PeerID) (stop func()) {
 	a := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
 	a.Find =
 		func(

@@ -144,7 +144,7 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 		return err
 	}
 
-	for !sm.isStable(index) { // replaced blocks stay until the new ones are on disk
+	for !sm.isSyncedUpTo(index) { // replaced blocks stay until the new ones are on disk
 		if !clock.Sleep(ctx, leftoversInterval) {
 			return ctx.Err()
 		}
@@ -163,8 +163,8 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 	return nil
 }
 
-// isStable reports whether all commits up to an index are on disk.
-func (sm *StoreMaintainer) isStable(index uint64) bool {
+// isSyncedUpTo reports whether all commits up to an index are on disk.
+func (sm *StoreMaintainer) isSyncedUpTo(index uint64) bool {
 	v, err := sm.Store.NewestFullView()
 	if err != nil {
 		return false

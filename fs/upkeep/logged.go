@@ -29,16 +29,16 @@ const (
 	hurryTimeout = time.Second
 )
 
-// logToStoreCopyProgress is the progress of storeLogged.
+// logToStoreCopyProgress is the progress of storeLoggedExtents.
 type logToStoreCopyProgress struct {
 	deletable uint64
 	confirmed time.Time
-	inARow    atomic.Int64 // confirmations since the last lull or Hurry
+	inARow    atomic.Int64 // confirmations since the last lull or RequestPromptStore
 }
 
-// storeLogged stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
-// deleted.
-func (sm *StoreMaintainer) storeLogged(ctx context.Context) (deletable uint64) {
+// storeLoggedExtents stores the logged extents that wait for this peer. It returns the index up to which freed blocks
+// may be deleted.
+func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable uint64) {
 	if !sm.Started.Load() { // an old state lists extents that were stored and deleted long ago
 		v := sm.Store.FullView(0)
 		defer v.Close()
@@ -64,7 +64,8 @@ func (sm *StoreMaintainer) storeLogged(ctx context.Context) (deletable uint64) {
 
 // isTrickling reports whether small writes keep coming, and little waits for the next pass.
 func (sm *StoreMaintainer) isTrickling() bool {
-	if sm.storing.inARow.Load() < trickleAfter || sm.Store.Machine.Level() < level.OnlyCopy { // older peers never Hurry
+	// older peers never RequestPromptStore
+	if sm.storing.inARow.Load() < trickleAfter || sm.Store.Machine.Level() < level.OnlyCopy {
 		return false
 	}
 	v := sm.Store.FullView(0)
@@ -79,11 +80,12 @@ func (sm *StoreMaintainer) isTrickling() bool {
 	return err == nil && freedErr == nil && blocks < trickleBlocks
 }
 
-// Hurry asks a member to store a logged extent soon, because a caller waits for that. Any Examine has this effect.
-func (sm *StoreMaintainer) Hurry(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
+// RequestPromptStore asks a member to store a logged extent soon, because a caller waits for that. Any Examine has this
+// effect.
+func (sm *StoreMaintainer) RequestPromptStore(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
 	ctx, cancel := context.WithTimeout(ctx, hurryTimeout)
 	defer cancel()
-	_, _ = sm.askStore(ctx, p, ExtentHealthRequest{Extent: id, Quick: true}) // its pause ends anyway
+	_, _ = sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true}) // its pause ends anyway
 }
 
 func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {

@@ -38,7 +38,7 @@ func TestCommitReportedAsSyncedOutlastsAPowerCut(t *testing.T) {
 	must(t, err)
 	state := &drive.MetaStore{Client: &statelog.Client{Machine: log.Machine()}}
 	u := &StoreMaintainer{Dependencies: Dependencies{ID: id, Store: state}, Blocks: store}
-	if !u.syncOwn(ctx, log.Index()) || u.Synced.Load() != log.Index() {
+	if !u.syncLocalExtents(ctx, log.Index()) || u.Synced.Load() != log.Index() {
 		t.Errorf("commits up to %d are reported as synced, want %d", u.Synced.Load(), log.Index())
 	}
 

@@ -11,22 +11,22 @@ import (
 // sessionsAndViewFunc is the type of repair.OrphanSweeper.Latest.
 type sessionsAndViewFunc = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error)
 
-// sparingOtherHistories stops the sweep while this peer may have been restored from a backup. The extents of later
+// blockSweepIfRestored stops the sweep while this peer may have been restored from a backup. The extents of later
 // files, on a disk that was not restored, then look like orphans.
-func (sm *StoreMaintainer) sparingOtherHistories(latest sessionsAndViewFunc) sessionsAndViewFunc {
+func (sm *StoreMaintainer) blockSweepIfRestored(latest sessionsAndViewFunc) sessionsAndViewFunc {
 	return func(ctx context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
 		if !sm.Confirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
 		}
-		if err := sm.checkNoAside(ctx); err != nil {
+		if err := sm.checkNoQuarantine(ctx); err != nil {
 			return nil, nil, err
 		}
 		return latest(ctx)
 	}
 }
 
-// checkNoAside returns an error if a further disk keeps a checkpoint that was newer than the state.
-func (sm *StoreMaintainer) checkNoAside(ctx context.Context) error {
+// checkNoQuarantine returns an error if a further disk keeps a checkpoint that was newer than the state.
+func (sm *StoreMaintainer) checkNoQuarantine(ctx context.Context) error {
 	for _, d := range sm.Blocks.ExtraDisks() {
 		if err := d.Use(ctx, func() error {
 			if aside := disk.QuarantineDirs(d.Dir()); len(aside) > 0 {

@@ -30,7 +30,7 @@ func TestSweepSparesOtherHistories(t *testing.T) {
 	goesOn := errors.New("the sweep looks for orphans")
 	u := &StoreMaintainer{Dependencies: Dependencies{Confirmed: func() bool { return confirmed }}, Blocks: store}
 	u.sweeper.Store = store
-	u.sweeper.Latest = u.sparingOtherHistories(
+	u.sweeper.Latest = u.blockSweepIfRestored(
 		func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, goesOn })
 	expect := func(when string, want error) {
 		if _, err := u.sweeper.Pass(t.Context()); !errors.Is(err, want) {

@@ -94,8 +94,8 @@ func (sm *StoreMaintainer) saveUnverified(record pendingScrubMarker) error {
 	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, record.passes, record.settled))
 }
 
-// noteUnverified records that only a scrub which begins from now on reads all copies.
-func (sm *StoreMaintainer) noteUnverified() error {
+// requireFullScrub records that only a scrub which begins from now on reads all copies.
+func (sm *StoreMaintainer) requireFullScrub() error {
 	sm.scrubOwed.Store(true)
 	st := sm.Scrubber.State()
 	sm.scrubPace.passes.Store(afterWholePass(st))
@@ -110,10 +110,10 @@ func afterWholePass(st repair.ScrubState) uint64 {
 	return st.Passes + 1
 }
 
-// verifyReturned has the store scrubbed while unverifiedFile asks for it, unless a person has paused the scrub. The
+// scrubReturnedDisks has the store scrubbed while unverifiedFile asks for it, unless a person has paused the scrub. The
 // healer forgets findings at a restart, and dismisses them unread when a disk is back. The scrub is then repeated.
-func (sm *StoreMaintainer) verifyReturned() error {
-	if err := sm.Blocks.OrderScrub(sm.noteUnverified); err != nil {
+func (sm *StoreMaintainer) scrubReturnedDisks() error {
+	if err := sm.Blocks.OrderScrub(sm.requireFullScrub); err != nil {
 		return err
 	}
 
@@ -124,7 +124,7 @@ func (sm *StoreMaintainer) verifyReturned() error {
 	changes := sm.changes.Load() + 1
 	damaged := record.passes == 0 || record.passes > st.Passes+2 // this or scrubFile
 	if exists && (damaged || (changes != sm.steadyAt && st.Ever != record.settled)) {
-		return sm.noteUnverified()
+		return sm.requireFullScrub()
 	}
 
 	sm.steadyAt = changes
@@ -159,15 +159,15 @@ type skipVerifyReclaimStore struct {
 
 // CancelDeletes implements repair.ReturnedDiskStore.
 func (s skipVerifyReclaimStore) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
-	return errors.Join(s.maintainer.noteUnverified(), s.Store.CancelDeletes(ctx, ids...))
+	return errors.Join(s.maintainer.requireFullScrub(), s.Store.CancelDeletes(ctx, ids...))
 }
 
-// reclaimUnread runs one pass of the ReturnedReplicaRegistrar. It must not overlap with verifyReturned.
-func (sm *StoreMaintainer) reclaimUnread(ctx context.Context) (reclaimed, later int, err error) {
-	r := sm.newReclaimer()
+// reclaimWithoutVerify runs one pass of the ReturnedReplicaRegistrar. It must not overlap with scrubReturnedDisks.
+func (sm *StoreMaintainer) reclaimWithoutVerify(ctx context.Context) (reclaimed, later int, err error) {
+	r := sm.newReplicaRegistrar()
 	r.Store = skipVerifyReclaimStore{sm.Blocks, sm}
 	if reclaimed, later, err = r.Pass(ctx); reclaimed > 0 {
-		err = errors.Join(err, sm.noteUnverified()) // a scrub may have begun before the last op
+		err = errors.Join(err, sm.requireFullScrub()) // a scrub may have begun before the last op
 	}
 	return reclaimed, later, err
 }

@@ -50,7 +50,7 @@ func unverifiedAt(t *testing.T, u *StoreMaintainer, st repair.ScrubState) bool {
 	u.Scrubber = &repair.Scrubber{Disks: u.Blocks, Stored: func() int64 { return u.Blocks.Usage().Live },
 		Load: func() (repair.ScrubState, error) { return st, nil },
 		Save: func(repair.ScrubState) error { return nil }}
-	must(t, u.verifyReturned())
+	must(t, u.scrubReturnedDisks())
 	return u.Unverified()
 }
 

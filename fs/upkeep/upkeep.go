@@ -82,7 +82,7 @@ type StoreMaintainer struct {
 	dropper    repair.FreedBlockDeleter
 	sweeper    repair.OrphanSweeper
 	sweepSaved time.Time
-	checking   atomic.Bool // checkHoldings runs
+	checking   atomic.Bool // checkNewExtents runs
 	badReports *badReplicaReports
 
 	Synced          atomic.Uint64 // all data stored for commits up to this index is on disk
@@ -90,7 +90,7 @@ type StoreMaintainer struct {
 	OnlyHere        atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
 	Encrypted       atomic.Bool   // the disk has no plain data of users
 	olderCuts       legacyTruncatedFiles
-	endsBegun       atomic.Bool            // repair.LostFileTailChecker.Begin has succeeded
+	endsBegun       atomic.Bool            // repair.LostFileTailChecker.BeginChecks has succeeded
 	storing         logToStoreCopyProgress // used only by run, except for inARow
 	scrubbedStopped bool                   // used only by run: a stopped block store is being read completely
 
@@ -100,7 +100,7 @@ type StoreMaintainer struct {
 
 	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
 	changes    atomic.Uint64 // counts the calls of disksChanged
-	steadyAt   uint64        // changes + 1 at the last verifyReturned, which alone uses it
+	steadyAt   uint64        // changes + 1 at the last scrubReturnedDisks, which alone uses it
 	held       delayedReplicaLossEvents
 	disksAdded sync.Once
 	// the *repair.PreRemovalReplicaAudit of each member or disk that is about to go, by its ID as text
@@ -116,9 +116,9 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	sm.scrubPace.passes.Store(owed.passes)
 	sm.scrubOwed.Store(unverified)
 
-	sm.Burst = sm.newBurst()
-	sm.Claims = sm.newClaims() // first, because the store reports its disks while it opens
-	sm.Claims.Survey()
+	sm.Burst = sm.newMaintenanceWindow()
+	sm.Claims = sm.newMissingDetector() // first, because the store reports its disks while it opens
+	sm.Claims.RequestSurvey()
 
 	opts.Outdated = sm.pruneOutdated
 	opts.Lost = sm.lostBlocks
@@ -145,12 +145,12 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	sm.storer.Store = sm.Blocks
 	sm.storer.Propose = sm.confirmLogged
 	sm.dropper = repair.FreedBlockDeleter{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks}
-	sm.sweeper = repair.OrphanSweeper{Store: sm.Blocks, Latest: sm.sparingOtherHistories(sm.latestView),
+	sm.sweeper = repair.OrphanSweeper{Store: sm.Blocks, Latest: sm.blockSweepIfRestored(sm.latestView),
 		Released: sm.Store.AwaitReleasedUpTo, Rest: sm.pauseSweep}
 	return sm, nil
 }
 
-func (sm *StoreMaintainer) newClaims() *repair.MissingReplicaDetector {
+func (sm *StoreMaintainer) newMissingDetector() *repair.MissingReplicaDetector {
 	return &repair.MissingReplicaDetector{
 		Self:    sm.ID.ID(),
 		View:    sm.Store.NewestFullView,
@@ -170,14 +170,14 @@ func (sm *StoreMaintainer) newClaims() *repair.MissingReplicaDetector {
 // Start runs the upkeep as a part of s. It also purges plain remains from the journal of the mount.
 func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) {
 	s.Run("own replicas", sm.run)
-	s.Run("unsynced ends", sm.followEnds)
-	s.Run("daily burst", sm.followBurst)
+	s.Run("unsynced ends", sm.runTailChecks)
+	s.Run("daily burst", sm.trackWindowProgress)
 	s.Run("sweep", sm.runSweeper)
-	s.Run("data of leaving members", sm.auditLeavers)
+	s.Run("data of leaving members", sm.auditLeavingMembers)
 	s.Run("leftovers", sm.Leftovers.run)
-	s.Run("last copies", sm.runReclaimer)
+	s.Run("last copies", sm.runReplicaRegistrar)
 	s.Run("plain remains", (&plaintextPurger{StoreMaintainer: sm, mounted: mounted}).run)
-	s.Run("late disks", sm.releaseFindings)
+	s.Run("late disks", sm.releaseDelayedEvents)
 	s.Run("checkpoints", sm.Checkpoints.Run)
 	s.Run("healer", sm.Healer.Run)
 	s.Run("scrub", sm.Scrubber.Run)
@@ -211,13 +211,13 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 		}
 		present = len(answering)
 
-		deletable := sm.storeLogged(ctx)
+		deletable := sm.storeLoggedExtents(ctx)
 
 		// The index is taken before the check, so that the sync reports only commits whose extents were checked.
 		index := sm.Store.Applied.Index()
-		if verified && sm.checkHoldings(ctx) {
+		if verified && sm.checkNewExtents(ctx) {
 			sm.Checked(ctx)
-			if time.Now().After(nextSync) && !sm.syncOwn(ctx, index) {
+			if time.Now().After(nextSync) && !sm.syncLocalExtents(ctx, index) {
 				nextSync = time.Now().Add(disownRetryPause)
 			}
 		}
@@ -238,7 +238,7 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 	if !sm.Started.Load() { // the state is not up to date yet
 		return false
 	}
-	if err := sm.beginEnds(ctx); err != nil {
+	if err := sm.beginTailCheck(ctx); err != nil {
 		sm.Log.Warn("cannot check the unsynced ends of files", "err", err)
 		return false
 	}
@@ -274,12 +274,12 @@ const surveySlice = 100 * time.Millisecond
 func (sm *StoreMaintainer) SurveyBriefly(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	sm.checkHoldings(ctx)
+	sm.checkNewExtents(ctx)
 }
 
-// checkHoldings checks that the store has the extents that new commits name, and continues the survey. It reports
+// checkNewExtents checks that the store has the extents that new commits name, and continues the survey. It reports
 // whether all new ones were checked.
-func (sm *StoreMaintainer) checkHoldings(ctx context.Context) (done bool) {
+func (sm *StoreMaintainer) checkNewExtents(ctx context.Context) (done bool) {
 	if sm.checking.Swap(true) { // SurveyBriefly runs beside the regular calls
 		return false
 	}
@@ -291,7 +291,7 @@ func (sm *StoreMaintainer) checkHoldings(ctx context.Context) (done bool) {
 		var n int
 		n, done, err = sm.Claims.CheckPending(ctx)
 		lost += n
-		if err != nil || !sm.Claims.Walking() || time.Now().After(end) {
+		if err != nil || !sm.Claims.IsWalking() || time.Now().After(end) {
 			break
 		}
 	}
@@ -305,9 +305,9 @@ func (sm *StoreMaintainer) checkHoldings(ctx context.Context) (done bool) {
 	return done
 }
 
-// syncOwn syncs the extents that were stored for commits up to the given index, if a commit is not known to be on disk.
-// It returns false if the block store has stopped and no other peer has some unsynced extents.
-func (sm *StoreMaintainer) syncOwn(ctx context.Context, index uint64) bool {
+// syncLocalExtents syncs the extents that were stored for commits up to the given index, if a commit is not known to be
+// on disk. It returns false if the block store has stopped and no other peer has some unsynced extents.
+func (sm *StoreMaintainer) syncLocalExtents(ctx context.Context, index uint64) bool {
 	v := sm.Store.FullView(0)
 	_, waiting, err := v.UnsyncedCommits()
 	missed, missedErr := v.Missed(sm.ID.ID(), 0, 1)

@@ -38,8 +38,8 @@ var unitMarkers = []struct {
 	{Database, []string{"appendonly.aof.manifest"}},
 }
 
-// detectUnit returns why the files of a directory belong together, or "".
-func (h *FileHistory) detectUnit(dir pathHistory) (SkipCause, error) {
+// detectRepoOrDatabase returns why the files of a directory belong together, or "".
+func (h *FileHistory) detectRepoOrDatabase(dir pathHistory) (SkipCause, error) {
 	if path.Base(dir.path) == ".git" {
 		return Repository, nil
 	}
@@ -62,8 +62,8 @@ func (h *FileHistory) detectUnit(dir pathHistory) (SkipCause, error) {
 	return "", nil
 }
 
-// beginsWith reports whether one of the files that the user may read begins with magic.
-func (h *FileHistory) beginsWith(ctx context.Context, magic string, files ...Version) (bool, error) {
+// anyBeginsWith reports whether one of the files that the user may read begins with magic.
+func (h *FileHistory) anyBeginsWith(ctx context.Context, magic string, files ...Version) (bool, error) {
 	for _, file := range files {
 		if file.Type != meta.File || file.Size < 512 { // the smallest page
 			continue
@@ -92,7 +92,7 @@ func (h *FileHistory) isDatabase(ctx context.Context, name string, files ...Vers
 		return true, nil
 	}
 	files = slices.DeleteFunc(files, func(v Version) bool { return v.Size%512 != 0 })
-	return h.beginsWith(ctx, sqliteMagic, files...)
+	return h.anyBeginsWith(ctx, sqliteMagic, files...)
 }
 
 // findCompanion returns the name of a database's journal, or of a journal's database, if that lies beside the present
@@ -120,7 +120,7 @@ func (h *FileHistory) findCompanion(ctx context.Context, dir, p pathHistory, v V
 		}
 
 		files := append(partners, p.now, v)
-		found, err := h.beginsWith(ctx, journalMagic, files...)
+		found, err := h.anyBeginsWith(ctx, journalMagic, files...)
 		if err == nil && !found {
 			found, err = h.isDatabase(ctx, strings.TrimSuffix(name, suffix), files...)
 		}

@@ -23,7 +23,7 @@ func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 
 	// v is an entry, or stands in for one that the user may not read.
 	mayBeNewer := func(entry Version) bool {
-		return saveIDOf(entry) == saveIDOf(v) && entry.DataTime == v.DataTime && !pl.writtenInTime(p, entry)
+		return saveIDOf(entry) == saveIDOf(v) && entry.DataTime == v.DataTime && !pl.writtenByRestorePoint(p, entry)
 	}
 	return slices.ContainsFunc(p.trashed, mayBeNewer), nil
 }
@@ -44,8 +44,9 @@ func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), lasted), nil
 }
 
-// writtenInTime reports whether something shows that the last write to an entry was not after the time of the plan.
-func (pl *restorePlanner) writtenInTime(p pathHistory, v Version) bool {
+// writtenByRestorePoint reports whether something shows that the last write to an entry was not after the time of the
+// plan.
+func (pl *restorePlanner) writtenByRestorePoint(p pathHistory, v Version) bool {
 	if v.DataTime != 0 {
 		return v.DataTime <= pl.At
 	}

@@ -23,7 +23,7 @@ type pathTenure struct {
 
 // tenuresOf returns the tenures of an entry that concern p.
 func (h *FileHistory) tenuresOf(p *pathHistory, it trash.PathEntry) ([]pathTenure, error) {
-	aside, err := h.asideOf(p, it)
+	aside, err := h.saveHistoryOf(p, it)
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +64,8 @@ func replacedAt(it trash.PathEntry, aside meta.SaveByRenameHistory) meta.Time {
 	return min(it.Time, aside.Succeeded)
 }
 
-// asideOf returns the marks of an entry's file. It reads no inode for an entry that cannot concern p.
-func (h *FileHistory) asideOf(p *pathHistory, it trash.PathEntry) (meta.SaveByRenameHistory, error) {
+// saveHistoryOf returns the marks of an entry's file. It reads no inode for an entry that cannot concern p.
+func (h *FileHistory) saveHistoryOf(p *pathHistory, it trash.PathEntry) (meta.SaveByRenameHistory, error) {
 	if it.Type != meta.File || it.Origin.Kind == meta.Overwritten {
 		return meta.SaveByRenameHistory{}, nil
 	}

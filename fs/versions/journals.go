@@ -79,8 +79,8 @@ func (pl *restorePlanner) missingJournals(
 	return list, nil
 }
 
-// withJournals plans a missing database and its journals as a unit at the place to.
-func (pl *restorePlanner) withJournals(
+// planWithJournals plans a missing database and its journals as a unit at the place to.
+func (pl *restorePlanner) planWithJournals(
 	ctx context.Context, to pathHistory, database repoOrDatabaseMember, journals []repoOrDatabaseMember,
 ) error {
 	alone := Version{Inode: database.Inode} // so only present journals are in the way

@@ -26,7 +26,7 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 	if err != nil {
 		return now, nil, err
 	}
-	if err := p.needFile(); err != nil {
+	if err := p.requireFile(); err != nil {
 		return now, nil, err
 	}
 
@@ -48,7 +48,7 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 
 		i, known := bySave[saveIDOf(v)]
 		if !known || v.Snapshot == nil {
-			sum, err := h.hashMap(v)
+			sum, err := h.hashExtentMap(v)
 			if err != nil {
 				return now, nil, err
 			}
@@ -63,7 +63,7 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 		}
 
 		snapshot := cmp.Or(list[i].Snapshot, v.Snapshot)
-		if v.outlasts(list[i]) {
+		if v.expiresLater(list[i]) {
 			list[i] = v
 		}
 		list[i].Snapshot = snapshot
@@ -77,8 +77,8 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 	return now, list, nil
 }
 
-// outlasts reports whether v is an entry of the trash that should stand for another version with the same contents.
-func (v Version) outlasts(other Version) bool {
+// expiresLater reports whether v is an entry of the trash that should stand for another version with the same contents.
+func (v Version) expiresLater(other Version) bool {
 	return v.Entry != nil && (other.Entry == nil || v.Entry.Expires() > other.Entry.Expires())
 }
 
@@ -95,15 +95,15 @@ func (v Version) lastSeen() meta.Time {
 
 // isFolder reports whether a command means the path as a directory.
 func (p pathHistory) isFolder() bool {
-	return p.now.Type == meta.Dir || (p.now.Ino == 0 && p.had(meta.Dir) && !p.had(meta.File))
+	return p.now.Type == meta.Dir || (p.now.Ino == 0 && p.hadType(meta.Dir) && !p.hadType(meta.File))
 }
 
-func (p pathHistory) needFile() error {
+func (p pathHistory) requireFile() error {
 	switch {
 	case p.isFolder():
 		return fault.Advise(fault.New("versions", fault.IsDir, "%q is a folder; only files have versions", p.path),
 			"dfsctl restore DIR")
-	case p.had(meta.File):
+	case p.hadType(meta.File):
 		return nil
 	case p.now.Ino != 0:
 		return fault.Advise(fault.New("versions", fault.Invalid, "%q is no regular file", p.path),
@@ -152,7 +152,7 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 	}
 
 	if p.isFolder() {
-		return p, v, p.needFile()
+		return p, v, p.requireFile()
 	}
 
 	for _, v := range slices.Concat(p.trashed, p.snapshots) {
@@ -181,7 +181,7 @@ func saveIDOf(v Version) saveID { return saveID{v.Btime, v.DataGen, v.Size} }
 // extentMapHash is the hash of a file's map. Clones have the same one until their blocks are rewritten.
 type extentMapHash [sha256.Size]byte
 
-func (h *FileHistory) hashMap(v Version) (extentMapHash, error) {
+func (h *FileHistory) hashExtentMap(v Version) (extentMapHash, error) {
 	sum := sha256.New()
 	fmt.Fprintln(sum, v.Size)
 	var run extent.Extent // a later write in place splits the pieces that a snapshot shows, so they are joined
@@ -198,7 +198,7 @@ func (h *FileHistory) hashMap(v Version) (extentMapHash, error) {
 			if off > v.Size && int64(e.Tail) == v.Size%blockstore.Size { // a clone states the end of the file again
 				e.Tail = 0
 			}
-			if continues(run, e) {
+			if isContiguous(run, e) {
 				run.Span.Count += e.Span.Count
 				run.Tail = e.Tail
 				continue
@@ -213,8 +213,8 @@ func (h *FileHistory) hashMap(v Version) (extentMapHash, error) {
 	}
 }
 
-// continues reports whether b follows a, both in the file and in their extent.
-func continues(a, b extent.Extent) bool {
+// isContiguous reports whether b follows a, both in the file and in their extent.
+func isContiguous(a, b extent.Extent) bool {
 	return a.Tail == 0 && a.End() == b.Off &&
 		a.Span.Extent == b.Span.Extent && a.Span.First+a.Span.Count == b.Span.First
 }
@@ -229,10 +229,10 @@ func (h *FileHistory) sameContents(a, b Version) (bool, error) {
 	case a.Ino == b.Ino, saveIDOf(a) == saveIDOf(b) && (a.Snapshot != nil || b.Snapshot != nil):
 		return true, nil
 	}
-	first, err := h.hashMap(a)
+	first, err := h.hashExtentMap(a)
 	if err != nil {
 		return false, err
 	}
-	second, err := h.hashMap(b)
+	second, err := h.hashExtentMap(b)
 	return first == second, err
 }

@@ -172,8 +172,8 @@ func (h *FileHistory) omittedFrom(dir Version) (names []string, _ error) {
 	return names, err
 }
 
-// droppedFrom returns how many of the names that a directory may have had at a time have left the trash.
-func (pl *restorePlanner) droppedFrom(dir meta.Ino, at meta.Time) (names int) {
+// countDroppedNames returns how many of the names that a directory may have had at a time have left the trash.
+func (pl *restorePlanner) countDroppedNames(dir meta.Ino, at meta.Time) (names int) {
 	for _, dropped := range pl.losses[dir] {
 		if dropped.Born <= at && at < dropped.Time {
 			names += int(dropped.Names)
@@ -195,7 +195,7 @@ func (p pathHistory) onlyInSnapshots(at meta.Time) bool {
 func (pl *restorePlanner) noteDropped(dir pathHistory, before int) error {
 	dropped := 0
 	for _, v := range append([]Version{dir.now}, dir.trashed...) {
-		dropped += pl.droppedFrom(v.Ino, pl.At)
+		dropped += pl.countDroppedNames(v.Ino, pl.At)
 	}
 	lacking := dropped - (pl.madeUp - before)
 	if dir.lastDirectory() != 0 { // otherwise its losses have passed to its parent

@@ -48,7 +48,7 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 		if covers && meta.LiveIno(p.snapshots[i].Ino) == dir {
 			continue
 		}
-		v, err := h.inSnapshot(s, dir)
+		v, err := h.dirInSnapshot(s, dir)
 		switch {
 		case err != nil:
 			return err
@@ -70,8 +70,8 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 	return nil
 }
 
-// inSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
-func (h *FileHistory) inSnapshot(s *SnapshotAtPath, dir meta.Ino) (v Version, _ error) {
+// dirInSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
+func (h *FileHistory) dirInSnapshot(s *SnapshotAtPath, dir meta.Ino) (v Version, _ error) {
 	below, found, err := h.View.PathIn(s.Snapshot, dir)
 	if err != nil || !found || !isWithin(h.Within, path.Join(s.Top, below)) {
 		return v, err
@@ -86,8 +86,8 @@ func (h *FileHistory) inSnapshot(s *SnapshotAtPath, dir meta.Ino) (v Version, _ 
 	return v, err
 }
 
-// lookupThen is lookup in one of dir.snapshots, and then in the followed directory that this one hides.
-func (h *FileHistory) lookupThen(dir pathHistory, then Version, name string) (Version, error) {
+// lookupInSnapshot is lookup in one of dir.snapshots, and then in the followed directory that this one hides.
+func (h *FileHistory) lookupInSnapshot(dir pathHistory, then Version, name string) (Version, error) {
 	v, err := h.lookup(then, name)
 	if err != nil || v.Ino != 0 {
 		return v, err
@@ -150,8 +150,8 @@ func (m *MovedError) Error() string {
 	return fmt.Sprintf("it was moved to %q", m.To)
 }
 
-// moveOf returns where an inode of the tree or of the trash is.
-func (h *FileHistory) moveOf(ctx context.Context, n meta.Inode) (*MovedError, error) {
+// locateMoved returns where an inode of the tree or of the trash is.
+func (h *FileHistory) locateMoved(ctx context.Context, n meta.Inode) (*MovedError, error) {
 	m := &MovedError{Removed: n.Nlink == 0}
 	if m.Removed {
 		return m, h.trashView.Each(ctx, h.Within, func(it trash.PathEntry) error {
@@ -197,7 +197,7 @@ func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (away boo
 		return away, nil
 	}
 
-	m, err := pl.moveOf(ctx, n)
+	m, err := pl.locateMoved(ctx, n)
 	if err != nil {
 		return away, err
 	}

@@ -54,7 +54,7 @@ func (p *RestorePlan) Shortfalls() []SkippedPath {
 	list := slices.Clone(p.Skips)
 	for _, s := range p.Steps {
 		if s.doubtful {
-			list = append(list, skipFor(s.Path, otherTimeError(s.From.when())))
+			list = append(list, skipFor(s.Path, otherTimeError(s.From.describeTime())))
 		}
 	}
 	return list
@@ -145,7 +145,7 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 	if req.OnlyMissing {
 		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
 	}
-	if err := p.needFile(); err != nil {
+	if err := p.requireFile(); err != nil {
 		return nil, err
 	}
 
@@ -193,7 +193,7 @@ func (pl *restorePlanner) planSingleFile(ctx context.Context, p pathHistory, v V
 		return err
 	}
 	if len(journals) > 0 {
-		return pl.withJournals(ctx, to, repoOrDatabaseMember{p, v}, journals)
+		return pl.planWithJournals(ctx, to, repoOrDatabaseMember{p, v}, journals)
 	}
 
 	if err := pl.checkNoJournal(ctx, to, v); err != nil {
@@ -252,7 +252,7 @@ func (pl *restorePlanner) staysUnchanged(ctx context.Context, p pathHistory, v V
 
 	doubtful, err := pl.mayDiffer(p, v)
 	if doubtful {
-		return true, pl.skip(p.path, otherTimeError(v.when()))
+		return true, pl.skip(p.path, otherTimeError(v.describeTime()))
 	}
 	pl.plan.Unchanged++
 	return true, err
@@ -296,7 +296,7 @@ func (pl *restorePlanner) planFolder(ctx context.Context, dir pathHistory) error
 	if err != nil {
 		return err
 	}
-	unit, err := pl.detectUnit(dir)
+	unit, err := pl.detectRepoOrDatabase(dir)
 	if err != nil {
 		return err
 	}
@@ -403,7 +403,7 @@ func (pl *restorePlanner) planName(ctx context.Context, dir pathHistory, name st
 		pl.madeUp++
 	}
 
-	if p.had(meta.Dir) {
+	if p.hadType(meta.Dir) {
 		if err := pl.planFolder(ctx, p); err != nil {
 			return err
 		}
@@ -476,7 +476,7 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 	step := &RestoreStep{Path: p.path, From: v, Over: p.now.Inode}
 	isCopy := pl.To != ""
 	if isCopy {
-		step.Path = pl.copyOf(p.path)
+		step.Path = pl.copyPathFor(p.path)
 		step.Over = meta.Inode{}
 	}
 
@@ -535,8 +535,8 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 
 func (v Version) hasOtherNames() bool { return v.Type == meta.File && v.Nlink+v.TrashEntries() > 1 }
 
-// copyOf returns the path of the copy of a file, of its journal, or of a file in a folder.
-func (pl *restorePlanner) copyOf(at string) string {
+// copyPathFor returns the path of the copy of a file, of its journal, or of a file in a folder.
+func (pl *restorePlanner) copyPathFor(at string) string {
 	return pl.To + strings.TrimPrefix(at, strings.TrimSuffix(pl.Path, "/"))
 }
 

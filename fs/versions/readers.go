@@ -10,7 +10,7 @@ import (
 
 // narrowRights takes rights from the file of a step, or returns Readers if that does not help.
 func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *RestoreStep) error {
-	dirs, err := h.accessOnWay(s.dir.existing.Ino, nil)
+	dirs, err := h.ancestorPerms(s.dir.existing.Ino, nil)
 	if err != nil {
 		return err
 	}
@@ -18,13 +18,13 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 		dirs = append(dirs, s.dir.existing.AccessInside(d.attributes.FilePerms, meta.Dir))
 	}
 
-	guards, err := h.guardsOf(ctx, p, s.From)
+	guards, err := h.protectingFiles(ctx, p, s.From)
 	if err != nil {
 		return err
 	}
 	var before []acl.FileAndAncestorPerms
 	for _, guard := range guards {
-		was, err := h.exposureOf(guard)
+		was, err := h.effectivePerms(guard)
 		if err != nil {
 			return err
 		}
@@ -50,9 +50,9 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	return Readers
 }
 
-// guardsOf returns the files whose rights protect a version: itself, the last file at its path, and the file that it
-// has become. Somebody may have made that one private since.
-func (h *FileHistory) guardsOf(ctx context.Context, p pathHistory, v Version) ([]Version, error) {
+// protectingFiles returns the files whose rights protect a version: itself, the last file at its path, and the file
+// that it has become. Somebody may have made that one private since.
+func (h *FileHistory) protectingFiles(ctx context.Context, p pathHistory, v Version) ([]Version, error) {
 	guards := []Version{v, p.now}
 	if p.now.Ino == 0 && len(p.trashed) > 0 {
 		guards = append(guards, p.trashed[len(p.trashed)-1])
@@ -69,7 +69,7 @@ func (h *FileHistory) guardsOf(ctx context.Context, p pathHistory, v Version) ([
 	return slices.DeleteFunc(guards, func(g Version) bool { return g.Type != v.Type }), nil
 }
 
-func (h *FileHistory) accessOnWay(dir meta.Ino, in *SnapshotAtPath) (list []acl.FilePerms, _ error) {
+func (h *FileHistory) ancestorPerms(dir meta.Ino, in *SnapshotAtPath) (list []acl.FilePerms, _ error) {
 	way, err := h.ancestorsOf(dir, in)
 	for _, n := range way {
 		f, err := h.View.Access(n)
@@ -81,12 +81,12 @@ func (h *FileHistory) accessOnWay(dir meta.Ino, in *SnapshotAtPath) (list []acl.
 	return list, err
 }
 
-func (h *FileHistory) exposureOf(v Version) (e acl.FileAndAncestorPerms, err error) {
+func (h *FileHistory) effectivePerms(v Version) (e acl.FileAndAncestorPerms, err error) {
 	e.File, err = h.View.Access(v.Inode)
 	if err != nil {
 		return e, err
 	}
-	e.Way, err = h.accessOnWay(v.dir, v.Snapshot)
+	e.Way, err = h.ancestorPerms(v.dir, v.Snapshot)
 	if v.Entry != nil {
 		e.Way = append(e.Way, v.Entry.DirAccess())
 	}

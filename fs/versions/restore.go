@@ -75,8 +75,8 @@ func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
 				return err
 			}
 		}
-		if !trashes[s.dir].keeps(s.Over) || s.movedHere {
-			s.Aside = asideName(v, s)
+		if !trashes[s.dir].canKeep(s.Over) || s.movedHere {
+			s.Aside = backupName(v, s)
 		}
 	}
 	return nil
@@ -88,8 +88,10 @@ type trashAvailability struct {
 	hasRoom bool // the next writes will leave it the files that the plan replaces
 }
 
-// keeps reports whether a replaced file may go to the trash. A refused save leaves an empty one, which needs no room.
-func (t trashAvailability) keeps(file meta.Inode) bool { return t.on && (t.hasRoom || file.Size == 0) }
+// canKeep reports whether a replaced file may go to the trash. A refused save leaves an empty one, which needs no room.
+func (t trashAvailability) canKeep(file meta.Inode) bool {
+	return t.on && (t.hasRoom || file.Size == 0)
+}
 
 func (r *Restorer) trashStateOf(v *meta.MaintenanceQueryView, dir meta.Inode, bytes int64) (trashAvailability, error) {
 	keep, _, err := v.TrashRule(dir)
@@ -97,8 +99,8 @@ func (r *Restorer) trashStateOf(v *meta.MaintenanceQueryView, dir meta.Inode, by
 	return trashAvailability{on: keep > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
 }
 
-// asideName returns the first free name like "letter.before-restore-2".
-func asideName(v *meta.MaintenanceQueryView, s *RestoreStep) string {
+// backupName returns the first free name like "letter.before-restore-2".
+func backupName(v *meta.MaintenanceQueryView, s *RestoreStep) string {
 	for n, suffix := 2, asideSuffix; ; n++ {
 		name := path.Base(s.Path)
 		if room := meta.NameMax - len(suffix); len(name) > room {

@@ -56,11 +56,11 @@ func (c SkipCause) Error() string { return reasons[c] }
 // otherTimeError returns OtherTime with the state that a file or a unit gets instead.
 func otherTimeError(when string) error { return fmt.Errorf("%w: it is as it was %s", OtherTime, when) }
 
-func (s *SnapshotAtPath) when() string { return fmt.Sprintf("in the snapshot %q", s.Name) }
+func (s *SnapshotAtPath) describeTime() string { return fmt.Sprintf("in the snapshot %q", s.Name) }
 
-func (v Version) when() string {
+func (v Version) describeTime() string {
 	if v.Snapshot != nil {
-		return v.Snapshot.when()
+		return v.Snapshot.describeTime()
 	}
 	return "just before it was replaced or removed"
 }

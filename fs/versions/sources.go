@@ -126,7 +126,7 @@ func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ 
 	if err != nil || n.IsOrphan() {
 		return nil, err
 	}
-	m, err := h.moveOf(ctx, n)
+	m, err := h.locateMoved(ctx, n)
 	if m.To == at || (m.Removed && m.To == "") {
 		return nil, err
 	}

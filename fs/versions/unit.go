@@ -95,7 +95,7 @@ func (pl *restorePlanner) statesOf(tops []pathHistory) (states []repoOrDatabaseS
 			continue
 		}
 		s := top.Snapshot
-		state := repoOrDatabaseState{when: s.when()}
+		state := repoOrDatabaseState{when: s.describeTime()}
 		err := pl.addFromSnapshot(&state, top, tops)
 		if errors.Is(err, fault.Permission) || errors.Is(err, NoVersion) {
 			continue
@@ -266,7 +266,7 @@ func (d *trashedRepoOrDatabase) changedBetween(from, to meta.Time) bool {
 // state returns the unit after its last write. It has no members if the trash lacks some, or if the removal had begun
 // by then.
 func (d *trashedRepoOrDatabase) state() (none repoOrDatabaseState) {
-	lacks := func(dir meta.Ino) bool { return d.droppedFrom(dir, d.quiet) > 0 }
+	lacks := func(dir meta.Ino) bool { return d.countDroppedNames(dir, d.quiet) > 0 }
 	if len(d.last) == 0 || d.unknown || slices.ContainsFunc(d.dirs, lacks) {
 		return none
 	}
@@ -294,7 +294,7 @@ func (pl *restorePlanner) databaseAt(
 	if err != nil && !errors.Is(err, NoVersion) {
 		return nil, err
 	}
-	if v.Type != meta.File || p.had(meta.Dir) {
+	if v.Type != meta.File || p.hadType(meta.Dir) {
 		return nil, nil
 	}
 
@@ -327,7 +327,7 @@ func (pl *restorePlanner) checkInNoUnit(p pathHistory) error {
 		if err != nil {
 			return err
 		}
-		if unit, err := pl.detectUnit(above); err != nil || unit != "" {
+		if unit, err := pl.detectRepoOrDatabase(above); err != nil || unit != "" {
 			return cmp.Or[error](err, unit)
 		}
 	}

@@ -101,8 +101,8 @@ func (p pathHistory) all() []Version {
 	return slices.DeleteFunc(all, func(v Version) bool { return v.Ino == 0 })
 }
 
-// had reports whether the path has or had an inode of this type.
-func (p pathHistory) had(t meta.InodeType) bool {
+// hadType reports whether the path has or had an inode of this type.
+func (p pathHistory) hadType(t meta.InodeType) bool {
 	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
 }
 
@@ -194,7 +194,7 @@ func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err er
 		if p.now.Type == meta.Dir && then.Snapshot.Omits(p.now.Ino) { // it says nothing about the files there
 			continue
 		}
-		v, err := h.lookupThen(dir, then, name)
+		v, err := h.lookupInSnapshot(dir, then, name)
 		if err != nil {
 			return p, err
 		}

@@ -79,7 +79,7 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 		return 0
 	}
 
-	s.until = s.next + min(2*s.length, s.pace.distance())
+	s.until = s.next + min(2*s.length, s.pace.readAheadBytes())
 
 	// The program may still want only the file's header.
 	if s.next-s.start <= headerBytes+2*s.largest {

@@ -274,10 +274,10 @@ func (f *FS) resize(ctx context.Context, n *node, h *openHandle, s *meta.SetAttr
 
 // resizeUnreleased is resize without the wait for the release. It returns the index of the op, or 0 if there is none.
 func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *meta.SetAttr) (index uint64, err error) {
-	if err := n.takeTurnAndDrain(ctx); err != nil {
+	if err := n.lockFlushAndDrain(ctx); err != nil {
 		return 0, err
 	}
-	defer n.endTurn()
+	defer n.unlockFlush()
 
 	if s.Size == 0 {
 		n.emptying.Add(1)

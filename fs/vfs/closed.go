@@ -20,7 +20,8 @@ func (f *FS) LogClosed(ctx context.Context) error {
 
 	var owing []*node
 	for _, n := range f.files.pinAll() {
-		if n.owesFlush() { // it takes the node's lock, so a close that has missed WriteThrough has its slot by now
+		// It takes the node's lock, so a close that has missed WriteThrough has its slot by now.
+		if n.hasAckedUnflushed() {
 			owing = append(owing, n)
 		} else {
 			f.files.unpin(n)
@@ -30,7 +31,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 	f.FlushClosed()
 	err := f.delegations.WaitLogged(ctx) // this waits for most delayed flushes, which store many files together
 	for _, n := range owing {
-		if ctx.Err() == nil && n.owesFlush() {
+		if ctx.Err() == nil && n.hasAckedUnflushed() {
 			err = cmp.Or(err, f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}
 		f.files.unpin(n)
@@ -40,8 +41,8 @@ func (f *FS) LogClosed(ctx context.Context) error {
 	return cmp.Or(err, ctx.Err(), f.delegations.WaitLogged(ctx))
 }
 
-// owesFlush reports whether n has uncommitted changes for which a close or another call has reported success.
-func (n *node) owesFlush() bool {
+// hasAckedUnflushed reports whether n has uncommitted changes for which a close or another call has reported success.
+func (n *node) hasAckedUnflushed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.file.Unflushed() && (n.file.Recorded() || (n.writers == 0 && !n.file.Failing()))
@@ -52,7 +53,7 @@ func (f *FS) LogAll(ctx context.Context) error {
 	flushes := []func() error{func() error { return f.LogClosed(ctx) }}
 	for _, n := range f.files.pinAll() {
 		defer f.files.unpin(n)
-		if n.hasUnflushed() && !n.owesFlush() {
+		if n.hasUnflushed() && !n.hasAckedUnflushed() {
 			flushes = append(flushes, func() error {
 				_ = f.flushNode(ctx, n, flushOptions{}) // the next close or fsync reports an error
 				return ctx.Err()

@@ -203,9 +203,9 @@ func (f *FS) copyNowOrLater(ctx context.Context, c *conflictCopy) {
 }
 
 // copyLater makes a conflict copy in the background, and retries until Run ends.
-func (f *FS) copyLater(c *conflictCopy) { f.retryCopy(c, conflictPauseMin) }
+func (f *FS) copyLater(c *conflictCopy) { f.retryConflictCopy(c, conflictPauseMin) }
 
-func (f *FS) retryCopy(c *conflictCopy, pause time.Duration) {
+func (f *FS) retryConflictCopy(c *conflictCopy, pause time.Duration) {
 	started := f.tasks.start(func() {
 		next := conflictPauseMin
 		if f.opts.CutOff() == nil {
@@ -217,7 +217,7 @@ func (f *FS) retryCopy(c *conflictCopy, pause time.Duration) {
 			f.opts.Log.Warn("cannot make a conflict copy yet", "ino", c.ino, "cause", fault.KindOf(err))
 			next = min(2*pause, conflictPauseMax)
 		}
-		time.AfterFunc(pause, func() { f.retryCopy(c, next) })
+		time.AfterFunc(pause, func() { f.retryConflictCopy(c, next) })
 	})
 	if !started {
 		f.opts.Log.Error("a conflict copy is unfinished at the stop", "ino", c.ino)

@@ -158,7 +158,7 @@ func (d *delayedFlushes) runWorker() {
 			return
 		}
 
-		d.fs.flushTogether(context.Background(), files) // FS.Run retries the flushes that fail
+		d.fs.flushBatch(context.Background(), files) // FS.Run retries the flushes that fail
 		for _, c := range files {
 			d.fs.delegations.FreeSlot(c.ino, c.slot)
 			c.mu.Lock()

@@ -219,8 +219,8 @@ func (f *FS) Parent(ctx context.Context, ino meta.Ino) (meta.Ino, error) {
 	return a.Inode.Parent, nil
 }
 
-// Shown returns the number that programs see for ino: see meta.Inode.ShownIno.
-func (f *FS) Shown(ctx context.Context, ino meta.Ino) uint64 {
+// ShownIno returns the number that programs see for ino: see meta.Inode.ShownIno.
+func (f *FS) ShownIno(ctx context.Context, ino meta.Ino) uint64 {
 	if ino.InSnapshot() {
 		if a, err := f.Getattr(ctx, ino); err == nil {
 			return a.Inode.ShownIno()

@@ -38,14 +38,14 @@ func lostFiles(l *ledger.Ledger) (lost, late []uint64) {
 
 // NoteRefusal is NoteLoss for a change that came after that of another mount. Its bytes, if any, are in a copy.
 func NoteRefusal(l *ledger.Ledger, ino meta.Ino) {
-	l.Void()
+	l.Invalidate()
 	l.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported | flagTooLate})
 }
 
 // NoteLoss records that a change of ino was lost between two daemons, so that the mount must end. 0 stands for all
 // files that are open for writing.
 func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
-	l.Void()
+	l.Invalidate()
 	if ino != 0 {
 		l.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported})
 		return

@@ -58,15 +58,15 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 
 	// One flush may take only a part of the changes.
 	for more := true; more; {
-		if err := n.takeTurn(ctx); err != nil {
+		if err := n.lockFlush(ctx); err != nil {
 			return err
 		}
 		f.lockNode(n)
 		flush := n.file.TakeFlush(writeback.FlushOptions{Sync: opts.sync, EndDelegation: opts.endDelegation})
-		newestFlush := n.hurryLocked()
+		newestFlush := n.expediteFlushLocked()
 		more = flush != nil && n.file.Pending()
 		f.unlockNode(n)
-		n.endTurn()
+		n.unlockFlush()
 
 		var err error
 
@@ -74,7 +74,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 		if flush != nil {
 			err = f.runFlush(ctx, n, flush)
 		} else if newestFlush != nil {
-			err = n.waitEnded(ctx, newestFlush)
+			err = n.waitForFlush(ctx, newestFlush)
 		}
 		if err != nil {
 			return err
@@ -87,14 +87,14 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 	return f.waitReleased(ctx, n)
 }
 
-// hurryLocked returns the newest flush of n, or nil, and keeps it from waiting for later ones.
-func (n *node) hurryLocked() *writeback.Flush {
+// expediteFlushLocked returns the newest flush of n, or nil, and keeps it from waiting for later ones.
+func (n *node) expediteFlushLocked() *writeback.Flush {
 	n.progress.Send()
-	return n.file.Hurry()
+	return n.file.ExpediteLastFlush()
 }
 
-// waitEnded waits until a flush that another caller carries out has ended, and returns its error.
-func (n *node) waitEnded(ctx context.Context, fl *writeback.Flush) (err error) {
+// waitForFlush waits until a flush that another caller carries out has ended, and returns its error.
+func (n *node) waitForFlush(ctx context.Context, fl *writeback.Flush) (err error) {
 	waitErr := n.waitUntil(ctx, func() (ended bool) {
 		ended, err = fl.Ended()
 		return ended
@@ -147,14 +147,14 @@ func (f *FS) flushFullWindows(n *node) {
 		return
 	}
 
-	for n.tryTurn() {
+	for n.tryLockFlush() {
 		f.lockNode(n)
 		fl := n.file.TakeFullWindow(f.opts.FileBytes)
 		if fl != nil && !f.tasks.isRunning() { // the writer itself carries the flush out, so no later one can come
-			n.hurryLocked()
+			n.expediteFlushLocked()
 		}
 		f.unlockNode(n)
-		n.endTurn()
+		n.unlockFlush()
 
 		if fl == nil {
 			return
@@ -215,9 +215,9 @@ func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool,
 			n.mu.Unlock()
 			return fits, nil
 		}
-		last := n.hurryLocked()
+		last := n.expediteFlushLocked()
 		n.mu.Unlock()
-		if err := n.waitEnded(ctx, last); err != nil {
+		if err := n.waitForFlush(ctx, last); err != nil {
 			return false, err
 		}
 	}

@@ -9,10 +9,10 @@ import (
 	"dfs/fs/writeback"
 )
 
-// flushTogether flushes closed files, and does not wait until other mounts see them. The bytes of a small file are
+// flushBatch flushes closed files, and does not wait until other mounts see them. The bytes of a small file are
 // usually a single writeback.Payload. All such files are stored together, with few requests to each peer. All
 // files share one sync.
-func (f *FS) flushTogether(ctx context.Context, files []closedFileAwaitingFlush) {
+func (f *FS) flushBatch(ctx context.Context, files []closedFileAwaitingFlush) {
 	var runs []*flushRun
 	var slowFlushes []func() error
 	for _, c := range files {
@@ -20,7 +20,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFileAwaitingFlush)
 		if f.discardIfRemoved(n) {
 			continue
 		}
-		if !n.tryTurn() { // another caller has just begun to flush or truncate the file
+		if !n.tryLockFlush() { // another caller has just begun to flush or truncate the file
 			slowFlushes = append(slowFlushes, func() error {
 				_ = f.flushNode(ctx, n, flushOptions{skipRelease: true})
 				return nil
@@ -31,7 +31,7 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFileAwaitingFlush)
 		f.lockNode(n)
 		fl := n.file.TakeFlush(writeback.FlushOptions{Together: true})
 		f.unlockNode(n)
-		n.endTurn()
+		n.unlockFlush()
 		if fl == nil {
 			continue
 		}
@@ -49,8 +49,8 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFileAwaitingFlush)
 		runs = append(runs, &run)
 	}
 
-	f.placeTogether(ctx, runs)
-	f.syncTogether(ctx, runs)
+	f.placeBatch(ctx, runs)
+	f.syncBatch(ctx, runs)
 
 	for _, run := range runs {
 		finish := func() error {
@@ -70,8 +70,8 @@ func (f *FS) flushTogether(ctx context.Context, files []closedFileAwaitingFlush)
 // batchRequestMax limits the bytes of the files that share one request.
 const batchRequestMax = 1 << 20
 
-// placeTogether stores the bytes of all flushes that are ready for that.
-func (f *FS) placeTogether(ctx context.Context, runs []*flushRun) {
+// placeBatch stores the bytes of all flushes that are ready for that.
+func (f *FS) placeBatch(ctx context.Context, runs []*flushRun) {
 	type request struct {
 		flushes []*flushRun
 		bytes   int64
@@ -131,8 +131,8 @@ func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout pla
 	}
 }
 
-// syncTogether answers the Sync actions of all flushes with one sync. If that fails, each flush later syncs alone.
-func (f *FS) syncTogether(ctx context.Context, runs []*flushRun) {
+// syncBatch answers the Sync actions of all flushes with one sync. If that fails, each flush later syncs alone.
+func (f *FS) syncBatch(ctx context.Context, runs []*flushRun) {
 	var waiting []*flushRun
 	var sum writeback.SyncExtents
 	for _, run := range runs {

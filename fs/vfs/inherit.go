@@ -73,8 +73,8 @@ func (f *FS) updateLedgerRecord(n *node) {
 	if n.record == nil && flags != 0 {
 		n.record = f.opts.Ledger.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(n.ino)})
 	}
-	n.record.Mark(flags, true)
-	n.record.Mark(^flags, false) // last, so that the record never promises too much
+	n.record.SetFlags(flags, true)
+	n.record.SetFlags(^flags, false) // last, so that the record never promises too much
 }
 
 // restoreFromLedger restores the state that the ledger describes. A crash in between loses nothing.
@@ -148,7 +148,7 @@ func (f *FS) Resume(ctx context.Context) error {
 		_ = f.inheritLoggedSaves() // Run looks again
 	}
 	f.saves.inherits.Store(f.delegations != nil)
-	f.repeatSpools(ctx)
+	f.replaySpools(ctx)
 	return f.locks.Resume(ctx)
 }
 

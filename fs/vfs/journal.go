@@ -166,10 +166,10 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 
 // replayIntoBuffer writes r to the buffer of n, and reports whether the journal has it.
 func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.JournaledWrites) (journaled bool, err error) {
-	if err := n.takeTurnAndDrain(ctx); err != nil {
+	if err := n.lockFlushAndDrain(ctx); err != nil {
 		return false, err
 	}
-	defer n.endTurn()
+	defer n.unlockFlush()
 	at := f.lockNode(n)
 	defer f.unlockNode(n)
 	return n.file.Replay(at, r) && f.writeJournalRecords(n), nil

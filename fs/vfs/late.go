@@ -127,7 +127,7 @@ func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	c.grows = n.file.FollowRefused(target, end)
+	c.grows = n.file.DivertAfterRefusal(target, end)
 }
 
 // divertToCopy carries out the action DivertToConflictCopy.

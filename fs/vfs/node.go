@@ -23,7 +23,7 @@ import (
 // use by a request. Other inodes have no node; all their state is in the metadata.
 type node struct {
 	ino  meta.Ino
-	turn chan struct{} // a lock that orders the file's flushes and truncations; see takeTurn
+	turn chan struct{} // a lock that orders the file's flushes and truncations; see lockFlush
 	refs int           // number of handles, requests and flushes that use the node; guarded by openFileTable.mu
 
 	private bool // it belongs to a rescue, and neither openFileTable, the ledger nor the counters of FS know it
@@ -188,8 +188,8 @@ func (n *node) wasEdited() bool {
 	return n.file.Edits() > 0
 }
 
-// takeTurn locks n.turn. The caller needs that lock to begin a flush or to truncate the file. endTurn must follow.
-func (n *node) takeTurn(ctx context.Context) error {
+// lockFlush locks n.turn. The caller needs that lock to begin a flush or to truncate the file. unlockFlush must follow.
+func (n *node) lockFlush(ctx context.Context) error {
 	select {
 	case n.turn <- struct{}{}:
 		return nil
@@ -198,8 +198,8 @@ func (n *node) takeTurn(ctx context.Context) error {
 	}
 }
 
-// tryTurn locks n.turn if that needs no waiting, and reports whether it did.
-func (n *node) tryTurn() bool {
+// tryLockFlush locks n.turn if that needs no waiting, and reports whether it did.
+func (n *node) tryLockFlush() bool {
 	select {
 	case n.turn <- struct{}{}:
 		return true
@@ -208,21 +208,21 @@ func (n *node) tryTurn() bool {
 	}
 }
 
-func (n *node) endTurn() { <-n.turn }
+func (n *node) unlockFlush() { <-n.turn }
 
-// takeTurnAndDrain locks n.turn, and waits until no flush is in progress. No new flush begins until endTurn.
-func (n *node) takeTurnAndDrain(ctx context.Context) error {
-	if err := n.takeTurn(ctx); err != nil {
+// lockFlushAndDrain locks n.turn, and waits until no flush is in progress. No new flush begins until unlockFlush.
+func (n *node) lockFlushAndDrain(ctx context.Context) error {
+	if err := n.lockFlush(ctx); err != nil {
 		return err
 	}
 
 	// A flush that waits for later ones would wait in vain while the caller holds the turn.
 	n.mu.Lock()
-	n.hurryLocked()
+	n.expediteFlushLocked()
 	n.mu.Unlock()
 	err := n.waitUntil(ctx, func() bool { return !n.file.Flushing() })
 	if err != nil {
-		n.endTurn()
+		n.unlockFlush()
 	}
 	return err
 }

@@ -15,7 +15,7 @@ type noWritersPromise struct {
 	opening atomic.Int64  // opens for writing that may have no handle yet
 }
 
-func (p *noWritersPromise) withTurn(ctx context.Context, fn func() error) error {
+func (p *noWritersPromise) withLock(ctx context.Context, fn func() error) error {
 	select {
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
@@ -28,7 +28,7 @@ func (p *noWritersPromise) withTurn(ctx context.Context, fn func() error) error 
 // PromiseNoWriters gives that promise, unless a file is open for writing or hasUnlogged reports unlogged changes.
 func (f *FS) PromiseNoWriters(ctx context.Context, hasUnlogged func() bool) error {
 	p := &f.noWriters
-	return p.withTurn(ctx, func() error {
+	return p.withLock(ctx, func() error {
 		wasGiven := p.given.Swap(true) // first, so that each open either sees it or is seen here
 		if p.opening.Load() > 0 || f.hasWriter() || hasUnlogged() {
 			p.given.Store(wasGiven)
@@ -56,7 +56,7 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 	}
 
 	f.coherence.Wake(ctx)
-	err := p.withTurn(ctx, func() (err error) {
+	err := p.withLock(ctx, func() (err error) {
 		// Another open may have taken the promise back while this one waited for the turn.
 		if p.given.Load() {
 			err = f.opts.SetNoWriters(ctx, false)

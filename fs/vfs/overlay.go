@@ -41,7 +41,7 @@ func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, overlay writeback.R
 func (f *FS) overlayAttrs(ctx context.Context, a Attr, viewIndex uint64) (Attr, error) {
 	if n := f.files.pinExisting(a.Inode.Ino); n != nil {
 		defer f.files.unpin(n)
-		if err := n.waitUntil(ctx, func() bool { return f.addChanges(n, &a, viewIndex) }); err != nil {
+		if err := n.waitUntil(ctx, func() bool { return f.addUncommitted(n, &a, viewIndex) }); err != nil {
 			return a, err
 		}
 	}
@@ -55,7 +55,7 @@ func (f *FS) tryOverlayAttrs(a Attr, viewIndex uint64) (result Attr, ok bool) {
 		defer f.files.unpin(n)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !f.addChanges(n, &a, viewIndex) {
+		if !f.addUncommitted(n, &a, viewIndex) {
 			return a, false
 		}
 	}
@@ -63,9 +63,9 @@ func (f *FS) tryOverlayAttrs(a Attr, viewIndex uint64) (result Attr, ok bool) {
 	return a, true
 }
 
-// addChanges adds the file's uncommitted changes to the attributes. It returns false if a commit is in flight, and it
-// is not known yet whether the view that supplied the attributes contains that commit.
-func (f *FS) addChanges(n *node, a *Attr, viewIndex uint64) bool {
+// addUncommitted adds the file's uncommitted changes to the attributes. It returns false if a commit is in flight, and
+// it is not known yet whether the view that supplied the attributes contains that commit.
+func (f *FS) addUncommitted(n *node, a *Attr, viewIndex uint64) bool {
 	if !n.file.Unambiguous(a.Inode.Changed) {
 		return false
 	}

@@ -28,8 +28,8 @@ func (p *readPace) add(now time.Time, n int64) {
 	p.last = now
 }
 
-// distance returns how far to read ahead: as far as the reader gets in aheadTime.
-func (p *readPace) distance() int64 {
+// readAheadBytes returns how far to read ahead: as far as the reader gets in aheadTime.
+func (p *readPace) readAheadBytes() int64 {
 	if p.seconds <= 0 {
 		return aheadMax
 	}

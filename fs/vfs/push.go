@@ -70,8 +70,8 @@ func (k *kernelCachePreloader) putBuffer(b []byte) {
 	}
 }
 
-// noteScattered counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
-func (k *kernelCachePreloader) noteScattered(h *openHandle, off int64, size int) {
+// noteRandomRead counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
+func (k *kernelCachePreloader) noteRandomRead(h *openHandle, off int64, size int) {
 	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.seq.isSequential() {
 		return
 	}

@@ -52,7 +52,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 		return len(p), err
 	}
 
-	f.pusher.noteScattered(h, off, len(p))
+	f.pusher.noteRandomRead(h, off, len(p))
 	return f.readMapped(ctx, h, off, p, loan)
 }
 
@@ -247,7 +247,7 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 		}
 		filledTo = to
 		dst := p[from-off : to-off]
-		reads = append(reads, func() error { return f.lendExtent(ctx, h.node.ino, e, from, dst, loan) })
+		reads = append(reads, func() error { return f.readOrLendExtent(ctx, h.node.ino, e, from, dst, loan) })
 		if to < e.End() {
 			readAhead(e)
 		}
@@ -290,11 +290,13 @@ func clearBeyondTail(e extent.Extent, off int64, p []byte) {
 
 // readExtent reads e from file offset off into p.
 func (f *FS) readExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte) error {
-	return f.lendExtent(ctx, ino, e, off, p, nil)
+	return f.readOrLendExtent(ctx, ino, e, off, p, nil)
 }
 
-// lendExtent is readExtent with a loan, which may be nil.
-func (f *FS) lendExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *ReadLoan) error {
+// readOrLendExtent is readExtent with a loan, which may be nil.
+func (f *FS) readOrLendExtent(
+	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *ReadLoan,
+) error {
 	if e.Inline != "" {
 		e.CopyInline(off, p)
 		return nil

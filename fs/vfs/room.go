@@ -84,7 +84,7 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 	if save != nil {
 		// Stores lend only after their other room, on which accepted bytes may count.
 		f.flushOthers(ctx, func(o *node) bool { return f.saves.get(o.ino) == nil })
-		loanCtx = blockstore.WithOverdraft(ctx, save.loan(end))
+		loanCtx = blockstore.WithOverdraft(ctx, save.overdraftBytes(end))
 	}
 	fits := func() bool { return hasRoom(loanCtx) || f.trashMakesRoom(loanCtx, layout, f.claimedBytes()) }
 	if refused || !f.claims.grantIf(need, fits) {
@@ -197,6 +197,6 @@ type spaceProbeContextKey struct{}
 // must not wait for room, because a recall, a snapshot or a stop may be waiting for it.
 func IsProbe(ctx context.Context) bool { return ctx.Value(spaceProbeContextKey{}) != nil }
 
-func asProbe(ctx context.Context) context.Context {
+func withProbe(ctx context.Context) context.Context {
 	return context.WithValue(ctx, spaceProbeContextKey{}, true)
 }

@@ -71,7 +71,7 @@ func (f *FS) flushIdle(now time.Time) {
 		stuck := n.file.Stuck()
 		n.mu.Unlock()
 		switch {
-		case (failing || stuck) && f.discardAndGiveUp(n):
+		case (failing || stuck) && f.discardAndUndelegate(n):
 		case failing && !f.worthRetrying(n, now):
 		case due:
 			f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
@@ -94,7 +94,7 @@ func (f *FS) FlushAll(ctx context.Context) {
 	var wg sync.WaitGroup
 	var others []*node
 	for _, n := range f.files.pinAll() {
-		if n.hasUnflushed() && !n.owesFlush() { // no journal has its bytes, and a stop has little time
+		if n.hasUnflushed() && !n.hasAckedUnflushed() { // no journal has its bytes, and a stop has little time
 			wg.Go(func() { flush(n) })
 		} else {
 			others = append(others, n)

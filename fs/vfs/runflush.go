@@ -34,7 +34,7 @@ type flushRun struct {
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
 func (f *FS) runFlush(ctx context.Context, n *node, flush *writeback.Flush) error {
 	if f.stillLacksRoom(n) {
-		ctx = asProbe(ctx)
+		ctx = withProbe(ctx)
 	}
 	run := f.startFlush(n, flush)
 	return f.finishFlush(ctx, &run)

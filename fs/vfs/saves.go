@@ -83,8 +83,9 @@ func (s *truncateAndRewriteSave) oldSizeCovers(end int64) bool {
 	return s != nil && end <= roundToDiskBlocks(max(s.oldSize.Load(), 1))
 }
 
-// loan returns the loan for a write that ends at end. A longer file must find room as if the old contents were gone.
-func (s *truncateAndRewriteSave) loan(end int64) int64 {
+// overdraftBytes returns the loan for a write that ends at end. A longer file must find room as if the old contents
+// were gone.
+func (s *truncateAndRewriteSave) overdraftBytes(end int64) int64 {
 	if s.oldSizeCovers(end) {
 		return placement.WholeAllowance
 	}
@@ -185,7 +186,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		if !borrows {
 			return 0, nil
 		}
-		return 0, f.saveAgain(ctx, n, h)
+		return 0, f.beginRepeatedSave(ctx, n, h)
 	}
 
 	if f.keepsVersion(ctx, n) {
@@ -199,7 +200,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 
 	previous := f.saves.get(n.ino)
 	if mask != 0 && (previous == nil || !previous.failed.Load()) {
-		if err := f.storeStuckText(ctx, n); err != nil {
+		if err := f.flushStuckBytes(ctx, n); err != nil {
 			return 0, err
 		}
 	}
@@ -244,9 +245,9 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 	return mask, nil
 }
 
-// saveAgain is beginSave for a handle that has written already. The program may be reusing a journal or a scratch file,
-// so the contents leave no version. But it may also be saving a document again, so it borrows.
-func (f *FS) saveAgain(ctx context.Context, n *node, h *openHandle) error {
+// beginRepeatedSave is beginSave for a handle that has written already. The program may be reusing a journal or a
+// scratch file, so the contents leave no version. But it may also be saving a document again, so it borrows.
+func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) error {
 	st, err := f.localAttrs(ctx, n)
 	if err != nil {
 		return asStale(err)
@@ -286,9 +287,9 @@ func (s *truncateAndRewriteSave) successor() *truncateAndRewriteSave {
 	return next
 }
 
-// storeStuckText flushes into the allowance the bytes of n that wait for room although their close has succeeded. After
-// an error the file must not be emptied, because no version has its text. The caller holds node.turn.
-func (f *FS) storeStuckText(ctx context.Context, n *node) error {
+// flushStuckBytes flushes into the allowance the bytes of n that wait for room although their close has succeeded.
+// After an error the file must not be emptied, because no version has its text. The caller holds node.turn.
+func (f *FS) flushStuckBytes(ctx context.Context, n *node) error {
 	if !n.waitsForRoom() {
 		return nil
 	}

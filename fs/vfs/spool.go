@@ -67,7 +67,7 @@ func (f *FS) addToSpool(n *node, off int64, p []byte) {
 }
 
 func (f *FS) clearSpool(n *node) {
-	n.record.Mark(flagSpooled, false) // first, so that nobody repeats a part
+	n.record.SetFlags(flagSpooled, false) // first, so that nobody repeats a part
 	f.opts.Ledger.Clear(&n.spool.FileByteBuffer)
 	n.spool.incomplete = true
 }
@@ -101,8 +101,8 @@ func (f *FS) checkSpool(n *node) bool {
 // HasSpools reports whether writes of the last daemon wait for Resume.
 func (f *FS) HasSpools() bool { return len(f.inherited.spools) > 0 && !f.spooling.Load() }
 
-// repeatSpools repeats the writes of the last daemon. If that fails, or this daemon dies meanwhile, the mount ends.
-func (f *FS) repeatSpools(ctx context.Context) {
+// replaySpools repeats the writes of the last daemon. If that fails, or this daemon dies meanwhile, the mount ends.
+func (f *FS) replaySpools(ctx context.Context) {
 	l := f.opts.Ledger
 	if !l.Valid() { // the writes may build on a lost change
 		return
@@ -110,23 +110,23 @@ func (f *FS) repeatSpools(ctx context.Context) {
 
 	// Without this flag, a crash during the repetition counts as a loss of the writes.
 	for _, r := range f.inherited.spools {
-		r.Mark(flagSpooled, false)
+		r.SetFlags(flagSpooled, false)
 	}
 
 	spools := l.TakeSpools()
 	f.spooling.Store(true)
 	for ino, r := range f.inherited.spools {
-		if err := f.repeatSpool(ctx, ino, spools[uint64(ino)]); err != nil {
+		if err := f.replaySpool(ctx, ino, spools[uint64(ino)]); err != nil {
 			f.opts.Log.Error("cannot repeat the unflushed writes of the last daemon", "ino", ino, "err", err)
-			l.Void()
+			l.Invalidate()
 		} else {
 			l.Remove(r)
 		}
 	}
 }
 
-// repeatSpool repeats the writes in a spool. They are late, so they never replace newer bytes of another mount.
-func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error {
+// replaySpool repeats the writes in a spool. They are late, so they never replace newer bytes of another mount.
+func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error {
 	if len(spool) < pairBytes {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
-	droppedBefore := f.losses.Owes(ino)
+	droppedBefore := f.losses.HasUnreportedLoss(ino)
 
 	var st meta.Inode
 	var index uint64
@@ -174,7 +174,7 @@ func (f *FS) repeatSpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // Run retries it, and the handles get the error
 	}
 
-	if f.losses.Owes(ino) && !droppedBefore {
+	if f.losses.HasUnreportedLoss(ino) && !droppedBefore {
 		return loss.LostBytesError(ino)
 	}
 	return err

@@ -91,7 +91,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 				memory = slices.Clone(memory)
 				if l = ledger.Open(memory); vfs.HasLostWrites(l) {
 					losses++
-					l.Void()
+					l.Invalidate()
 				} else {
 					start()
 					if !l.Valid() || !bytes.Equal(whole(t, d.FS, ino, len(want)+1), want) {

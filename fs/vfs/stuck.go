@@ -60,8 +60,8 @@ func (f *FS) bufferedBytes() int64 {
 	return f.dirty.Load() - min(f.roomless.Load(), stuckShare*f.opts.DirtyBytes)
 }
 
-// mayJoinStuck reports whether n waits for room, and the memory for such bytes can take more.
-func (f *FS) mayJoinStuck(n *node) bool {
+// canBufferMoreStuck reports whether n waits for room, and the memory for such bytes can take more.
+func (f *FS) canBufferMoreStuck(n *node) bool {
 	return n.waitsForRoom() && f.roomless.Load() < stuckShare*f.opts.DirtyBytes
 }
 
@@ -84,12 +84,12 @@ func (f *FS) noteRemovedHere(ino meta.Ino) {
 	defer f.files.unpin(n)
 	n.lastName.Store(nil)
 	if n.isStuck() {
-		f.discardAndGiveUp(n)
+		f.discardAndUndelegate(n)
 	}
 }
 
-// discardAndGiveUp is discardIfRemoved, and then also gives up the file's delegation.
-func (f *FS) discardAndGiveUp(n *node) bool {
+// discardAndUndelegate is discardIfRemoved, and then also gives up the file's delegation.
+func (f *FS) discardAndUndelegate(n *node) bool {
 	discarded := f.discardIfRemoved(n)
 	if discarded && !f.inNewDir(n) && !f.inOldDir(n) {
 		f.queueDelegationEnd(n)
@@ -133,10 +133,10 @@ func (f *FS) discardIfRemoved(n *node) bool {
 
 // dropIfClosed drops the changes of n if only the caller uses n, and reports whether it did.
 func (f *FS) dropIfClosed(n *node) bool {
-	if !n.tryTurn() {
+	if !n.tryLockFlush() {
 		return false
 	}
-	defer n.endTurn()
+	defer n.unlockFlush()
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
 	f.lockNode(n)

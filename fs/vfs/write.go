@@ -165,7 +165,7 @@ func (f *FS) checkAndWrite(
 // writePart makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
 func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
 	n := h.node
-	joinsStuck := func() bool { return mapped && f.mayJoinStuck(n) } // the kernel would drop refused pages
+	joinsStuck := func() bool { return mapped && f.canBufferMoreStuck(n) } // the kernel would drop refused pages
 	if !joinsStuck() {
 		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !joinsStuck() {
 			return err

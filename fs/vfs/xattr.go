@@ -187,7 +187,7 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 
 // commitPendingAttrs commits the attributes that wait for the file's next commit.
 func (f *FS) commitPendingAttrs(ctx context.Context, n *node) error {
-	if err := n.takeTurnAndDrain(ctx); err != nil {
+	if err := n.lockFlushAndDrain(ctx); err != nil {
 		return err
 	}
 
@@ -196,11 +196,11 @@ func (f *FS) commitPendingAttrs(ctx context.Context, n *node) error {
 	needsFlush := s.Mask != 0 && n.file.Recorded() && !n.file.Recordable()
 	n.mu.Unlock()
 	if needsFlush { // the journal record has these attributes and cannot be rewritten, so only a flush can revoke it
-		n.endTurn()
+		n.unlockFlush()
 		return f.flushNode(ctx, n, flushOptions{skipRelease: true})
 	}
 
-	defer n.endTurn()
+	defer n.unlockFlush()
 	if s.Mask == 0 {
 		return nil
 	}

@@ -96,7 +96,7 @@ func (f *File) buildCommit(
 		op.Append = op.AppendAt == 0
 	}
 
-	f.setYield(fl, op)
+	f.setConflictCheck(fl, op)
 	fl.listWritten(op, from)
 	if last {
 		op.Mtime = fl.mtime

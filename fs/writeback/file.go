@@ -175,7 +175,7 @@ func (f *File) Write(ev TimeAndLogPosition, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.stampAge(ev)
+	f.recordBaseState(ev)
 	f.buffered.bytes.write(off, p)
 	f.touch(ev)
 	return true
@@ -187,7 +187,7 @@ func (f *File) Write(ev TimeAndLogPosition, off int64, p []byte) bool {
 // tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
 // try again.
 func (f *File) Append(ev TimeAndLogPosition, p []byte) bool {
-	f.stampAge(ev)
+	f.recordBaseState(ev)
 	c := &f.buffered
 	switch offset := f.AppendOffset(); {
 	case offset != AtEnd:
@@ -209,7 +209,7 @@ func (f *File) Grow(ev TimeAndLogPosition, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.stampAge(ev)
+	f.recordBaseState(ev)
 	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
 		f.buffered.extend = max(f.buffered.extend, end)
 	}
@@ -352,7 +352,7 @@ func (f *File) Truncate(ev TimeAndLogPosition, size int64) bool {
 	}
 
 	f.truncateBuffer(size)
-	f.stampAge(ev)
+	f.recordBaseState(ev)
 	if size > max(f.committedSize, f.uncommittedEnd()) {
 		f.buffered.extend = size
 	}

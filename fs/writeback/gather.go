@@ -12,9 +12,9 @@ import (
 // gatherMax is the longest time for which placed bytes wait for later ones.
 const gatherMax = time.Second
 
-// Hurry returns the newest flush in progress, or nil, for a caller that will wait for its end. That flush stops
-// gathering, so the caller must wake it.
-func (f *File) Hurry() *Flush {
+// ExpediteLastFlush returns the newest flush in progress, or nil, for a caller that will wait for its end. That flush
+// stops gathering, so the caller must wake it.
+func (f *File) ExpediteLastFlush() *Flush {
 	if len(f.flushes) == 0 {
 		return nil
 	}
@@ -38,9 +38,9 @@ func (f *File) storingFlushes() int {
 	return len(f.flushes)
 }
 
-// gather returns the next action of the oldest flush, which is ready for its commit. It returns nil if the flush must
-// propose that commit now.
-func (f *File) gather(ev TimeAndLogPosition, fl *Flush) FlushAction {
+// awaitOrMergeNext returns the next action of the oldest flush, which is ready for its commit. It returns nil if the
+// flush must propose that commit now.
+func (f *File) awaitOrMergeNext(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	if !fl.gathers || !fl.isJoinable() {
 		return nil
 	}

@@ -77,7 +77,7 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 
 func TestGatheringEnds(t *testing.T) {
 	for name, event := range map[string]func(*lab){
-		"a caller waits": func(l *lab) { l.f.Hurry() },
+		"a caller waits": func(l *lab) { l.f.ExpediteLastFlush() },
 		"time passes":    func(l *lab) { l.at.Now = l.at.Now.Add(gatherMax) },
 		"an overwrite":   func(l *lab) { l.reach(l.window(0), AwaitFlush{}) },
 		"a new session":  func(l *lab) { l.at.Session++; l.reach(l.window(2), AwaitFlush{}) },

@@ -62,8 +62,8 @@ func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	}
 }
 
-// stampAge is called before bytes or a size go into the buffer.
-func (f *File) stampAge(ev TimeAndLogPosition) {
+// recordBaseState is called before bytes or a size go into the buffer.
+func (f *File) recordBaseState(ev TimeAndLogPosition) {
 	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.hasUnknownCommit() {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}
@@ -154,9 +154,9 @@ func (f *File) MayCommit(fl *Flush) bool {
 	return fl.lostErr == nil && fl.conflictCopy == nil && !f.hasConflict()
 }
 
-// FollowRefused is called when the log has refused queued commits, which fill a conflict copy up to the offset end. If
-// the uncommitted changes are late, they belong to the same version, and go there too.
-func (f *File) FollowRefused(to *ConflictCopy, end int64) (follows bool) {
+// DivertAfterRefusal is called when the log has refused queued commits, which fill a conflict copy up to the offset
+// end. If the uncommitted changes are late, they belong to the same version, and go there too.
+func (f *File) DivertAfterRefusal(to *ConflictCopy, end int64) (follows bool) {
 	for c := range f.uncommitted() {
 		if c.isLate() {
 			to.size = end
@@ -231,16 +231,16 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.
 	return under, err
 }
 
-// setYield makes the log refuse op after a write that the flush has not seen. Every commit may become late on its way.
-// But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit passes over
-// the writes that race with it. An older log can only count them in entries, which double with each try.
-func (f *File) setYield(fl *Flush, op *meta.Commit) {
+// setConflictCheck makes the log refuse op after a write that the flush has not seen. Every commit may become late on
+// its way. But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit
+// passes over the writes that race with it. An older log can only count them in entries, which double with each try.
+func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 	try := &fl.try
 	if len(op.Extents) == 0 {
 		return
 	}
 	if try.base.level < level.Programs {
-		f.setYieldAtOldLevel(fl, op)
+		f.setLegacyConflictCheck(fl, op)
 		return
 	}
 
@@ -261,8 +261,8 @@ func (f *File) setYield(fl *Flush, op *meta.Commit) {
 	}
 }
 
-// setYieldAtOldLevel is setYield for a log that can only compare the size and single blocks.
-func (f *File) setYieldAtOldLevel(fl *Flush, op *meta.Commit) {
+// setLegacyConflictCheck is setConflictCheck for a log that can only compare the size and single blocks.
+func (f *File) setLegacyConflictCheck(fl *Flush, op *meta.Commit) {
 	switch st := fl.try.base.inode; {
 	case !fl.isLate() || !fl.try.first || op.Appends() || fl.committedTo > 0 || fl.end <= st.Size:
 	case st.DelegatedTo == 0:

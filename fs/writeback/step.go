@@ -284,7 +284,7 @@ func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
 		if previous != nil {
 			return AwaitFlush{}
 		}
-		if a := f.gather(ev, fl); a != nil {
+		if a := f.awaitOrMergeNext(ev, fl); a != nil {
 			return a
 		}
 		fl.gathers = false
@@ -473,7 +473,7 @@ func (fl *Flush) locations() (list []placement.ExtentLocation) {
 func (fl *Flush) earliestPlaced() (since uint64) {
 	for _, part := range fl.parts {
 		if len(part.extents) > 0 {
-			since = earlierMoment(since, part.placedSince)
+			since = earlierMark(since, part.placedSince)
 		}
 	}
 	return since

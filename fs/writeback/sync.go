@@ -7,9 +7,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// earlierMoment returns the earlier of two timestamps (see vfs.PeerExtentSyncer.RestartMark). It ignores an argument
+// earlierMark returns the earlier of two timestamps (see vfs.PeerExtentSyncer.RestartMark). It ignores an argument
 // that is 0.
-func earlierMoment(a, b uint64) uint64 {
+func earlierMark(a, b uint64) uint64 {
 	if a == 0 || b == 0 {
 		return a + b
 	}
@@ -34,7 +34,7 @@ func (o SyncOutcome) covers(l placement.ExtentLocation) bool {
 
 // With returns one action for the extents of s and other.
 func (s SyncExtents) With(other SyncExtents) SyncExtents {
-	sum := SyncExtents{slices.Clone(s.At), earlierMoment(s.Since, other.Since)}
+	sum := SyncExtents{slices.Clone(s.At), earlierMark(s.Since, other.Since)}
 	for _, l := range other.At {
 		sum.At = appendLocation(sum.At, l)
 	}

@@ -61,7 +61,7 @@ func (k *kernel) count(ino meta.Ino, delta int) int {
 	return k.refs[ino]
 }
 
-func (k *kernel) Remembered() []meta.Ino {
+func (k *kernel) KnownInodes() []meta.Ino {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Collect(maps.Keys(k.refs))
@@ -76,10 +76,10 @@ func (k *kernel) InvalAttrNow(ino meta.Ino) bool            { k.attrs.drop(ino);
 func (k *kernel) InvalInode(ino meta.Ino, _, _ int64) error { k.attrs.drop(ino); return nil }
 func (k *kernel) ExpireNames() error                        { k.names.dropAll(); return nil }
 func (k *kernel) CanExpire() bool                           { return true }
-func (k *kernel) Moved(meta.Ino)                            {}
-func (k *kernel) NestedLately() bool                        { return false }
+func (k *kernel) NoteRenamed(meta.Ino)                      {}
+func (k *kernel) HadNestedMounts() bool                     { return false }
 func (k *kernel) Guard() coherence.LeaseExpiryWatchdog      { return nil }
-func (k *kernel) Figures() mount.Stats                      { return mount.Stats{} }
+func (k *kernel) RequestStats() mount.Stats                 { return mount.Stats{} }
 
 // answerCache keeps answers of the daemon. An answer that was on its way during a drop is not kept.
 type answerCache[K comparable, V any] struct {

@@ -220,10 +220,10 @@ func (s *stack) verify(ctx context.Context) error {
 	for _, h := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
 		ends := repair.LostFileTailChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
 			Whole: func() bool { return true }}
-		if err := ends.Begin(ctx); err != nil {
+		if err := ends.BeginChecks(ctx); err != nil {
 			return err
 		}
-		if _, err := ends.Continue(ctx); err != nil {
+		if _, err := ends.ContinueChecks(ctx); err != nil {
 			return err
 		}
 	}

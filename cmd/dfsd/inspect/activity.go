@@ -37,7 +37,7 @@ func (csr *ClusterStatusReporter) RecordActivity(ctx context.Context) error {
 type ioTrafficCounters struct{ read, written, sent, received, operations uint64 }
 
 func (csr *ClusterStatusReporter) readCounters() ioTrafficCounters {
-	stats := csr.Mounted.Figures()
+	stats := csr.Mounted.RequestStats()
 	counters := ioTrafficCounters{read: stats.Read, written: stats.Wrote}
 	for _, k := range stats.Kinds {
 		counters.operations += k.Count()

@@ -32,7 +32,7 @@ func (csr *ClusterStatusReporter) Metrics() []admin.Metric {
 		{Name: "dfs_below_target_bytes", Help: "Another name for dfs_bytes_below_target; prefer that one.",
 			Value: float64(csr.Store.UnderReplicatedBytes())},
 		{Name: "dfs_defragmented_bytes_total", Help: "Bytes this peer has rewritten as fewer, larger extents.",
-			Counter: true, Value: float64(csr.Rewrites.Defragmented())},
+			Counter: true, Value: float64(csr.Rewrites.DefragmentedBytes())},
 		{Name: "dfs_store_live_bytes", Help: "Bytes of live blocks in this peer's store.",
 			Value: float64(storeUsage.Live)},
 		{Name: "dfs_store_disk_bytes", Help: "Bytes the store's files take.", Value: float64(storeUsage.Disk)},
@@ -44,7 +44,7 @@ func (csr *ClusterStatusReporter) Metrics() []admin.Metric {
 	out = append(out, csr.Pinner.metrics()...)
 	out = append(out, csr.Plane.Metrics()...)
 	out = append(out, snapshotMetrics(csr.Snapshotter.SnapshotStatus())...)
-	out = append(out, mountMetrics(csr.Mounted.Figures())...)
+	out = append(out, mountMetrics(csr.Mounted.RequestStats())...)
 
 	if csr.Mounted.FS != nil {
 		delegations := csr.Mounted.Delegations.Status()

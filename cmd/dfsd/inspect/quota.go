@@ -52,7 +52,7 @@ func describeQuotas(v *meta.MaintenanceQueryView, list []meta.Quota) (doc admin.
 		doc.Directories[i] = admin.DirQuota{Path: admin.Path(paths[i]), Ino: uint64(q.Dir), Bytes: q.Bytes,
 			Files: q.Files, MaxBytes: quotaLimit(q.MaxBytes), MaxFiles: quotaLimit(q.MaxFiles), Full: isQuotaFull(q)}
 	}
-	uncounted, err := v.Uncounted(0, 1)
+	uncounted, err := v.DirsAwaitingCount(0, 1)
 	doc.Counting = len(uncounted) > 0
 	return doc, err
 }

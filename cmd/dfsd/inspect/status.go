@@ -122,7 +122,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 			ExtentsBelowTarget: safety.Below.Extents,
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
-			Running:            csr.Repairs.Copying(),
+			Running:            csr.Repairs.IsCopying(),
 			Here:               scrubService{csr.Upkeep}.healthOfReplicas(),
 		},
 	}
@@ -136,7 +136,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 	status.Repair.DamagedReplicas = int(damaged)
 
 	if csr.Mounted.FS != nil {
-		f := csr.Mounted.Figures()
+		f := csr.Mounted.RequestStats()
 		status.Self.ReadBytes = f.Read
 		status.Self.WrittenBytes = f.Wrote
 		status.PendingBytes = csr.Mounted.FS.DirtyBytes()

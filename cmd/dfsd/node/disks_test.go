@@ -62,7 +62,7 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 		b.until("it has second copies", func() bool { return status(b).Cluster.Health == admin.Healthy && b.durable() })
 		must(t, os.Rename(store, away))
 		b.until("it knows of the disk", func() bool {
-			return strings.Contains(status(b).Cluster.Reason, "a: disk ") && !a.upkeep.Claims.Walking()
+			return strings.Contains(status(b).Cluster.Reason, "a: disk ") && !a.upkeep.Claims.IsWalking()
 		})
 		if a.durable() && !holdsAll() { // the scrub may have found and healed them
 			t.Error("files with a copy on the missing disk count as durable")

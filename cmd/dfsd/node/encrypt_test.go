@@ -80,7 +80,7 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 		}
 
 		began := time.Now()
-		a.rewrites.FoundPlain(t.Context())
+		a.rewrites.ReportPlainData(t.Context())
 		if e := a.EncryptionAdminService.Progress(); e.Began.Before(began.Add(-time.Second)) {
 			t.Errorf("later plain data begins no run: %+v", e)
 		}

@@ -331,7 +331,7 @@ func TestRemovalOfADeadPeerAwaitsSurveysAndReadsNothing(t *testing.T) {
 		p.keeper.until("it is seen as dead", p.keeper.sees(p.goer, cluster.Dead))
 		p.silent.Store(true)
 		faultsOfTheOtherCopy["missing"](p)
-		p.keeper.upkeep.Claims.Survey()
+		p.keeper.upkeep.Claims.RequestSurvey()
 		if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the survey will find that it has the last copies: %v", err)
 		}

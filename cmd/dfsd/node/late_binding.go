@@ -138,7 +138,7 @@ func (c cyclicDependencyProxy) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (b
 
 // The upkeep and the mount pass work to the jobs, which use the upkeep's gate and give way to the mount.
 
-func (c cyclicDependencyProxy) copying() bool { return c.node.repairs.Copying() }
+func (c cyclicDependencyProxy) copying() bool { return c.node.repairs.IsCopying() }
 func (c cyclicDependencyProxy) fragmented(ino meta.Ino, off int64) {
 	c.node.rewrites.QueueFragmented(ino, off)
 }

@@ -34,7 +34,7 @@ func (n *Node) openJobs() {
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.SnapshotAdminService.Flushes.Hold,
 		Logged:   n.logs.Await,
 		Sessions: n.store.Sessions, Reports: n.leader.mounts.ReportsOnOpenFiles, Unseen: n.leader.mounts.Unseen,
-		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.GainOn}
+		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.FreeableSpaceOn}
 	n.repairs = repair.NewJobs(repairer, hooks)
 
 	n.demand = &drive.ForegroundActivityCounter{Mount: n.mounted}

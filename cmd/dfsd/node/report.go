@@ -27,8 +27,8 @@ func (n *Node) secrecy() cluster.Secrecy {
 func (n *Node) measure() roster.GossipedPeerStatus {
 	diskTrouble := n.upkeep.DiskTrouble() // also before the measurement, which may lack a disk that is just coming back
 	stored, capacity, reserve := n.upkeep.Blocks.Measure()
-	surveying := n.upkeep.Claims.Surveying() // before the healer, which gets what the survey finds
-	unverified := n.upkeep.Unverified()      // after the survey, whose end may set it
+	surveying := n.upkeep.Claims.IsSurveying() // before the healer, which gets what the survey finds
+	unverified := n.upkeep.Unverified()        // after the survey, whose end may set it
 	health := n.upkeep.Healer.Stats()
 	return roster.GossipedPeerStatus{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,

@@ -137,7 +137,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	n.session.Begun.Store(true)
 	defer n.session.Begun.Store(false)
-	n.upkeep.CutLostEnds(ctx)
+	n.upkeep.TruncateLostTails(ctx)
 
 	sidecar := stage.NewGoroutineGroup(ctx, fail) // needs the log
 	defer sidecar.End()

@@ -36,7 +36,7 @@ func (c *change) entries() []meta.NameInDir {
 	return nil
 }
 
-// prune is Driver.prune.
+// prune is Driver.pruneMarkedFile.
 func (p *peer) prune(ino meta.Ino) (gone bool) {
 	for end := p.clock() + coherence.EvictTimeout; p.marks.Has(ino) && p.clock() < end; {
 		p.s.sleepInTransit()

@@ -73,7 +73,7 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 		sent: map[uint64]coherence.Notify{},
 	}
 	if mounted {
-		p.mount = coherence.NewInvalidationTracker(p.session, 0)
+		p.mount = coherence.NewCore(p.session, 0)
 		p.mount.UseMarks(&p.marks)
 		p.kernel = newKernel(p)
 	}

@@ -39,9 +39,9 @@ func (r *Replayer) replayChanges(ctx context.Context, events []eventSnapshot) {
 		switch change := (inodeChange{event, n.DataGen, CanReplayClose(&n), names}); {
 		case !r.isReady(ctx, event, status):
 		case event.writer == FileWriterSessions{} || n.Type != meta.File:
-			r.finishOrRetry(event, r.touch(ctx, change))
+			r.finishOrRetry(event, r.replayAttrib(ctx, change))
 		case n.Size == 0 && time.Since(event.at) < lateAfter: // no gap yet, because its bytes may follow
-			_ = r.touch(ctx, change) // the next try repeats it
+			_ = r.replayAttrib(ctx, change) // the next try repeats it
 			r.postpone(event)
 		default:
 			written[event.writer] = append(written[event.writer], change)
@@ -77,7 +77,7 @@ func (r *Replayer) watchedNames(
 	event eventSnapshot, names []meta.NameInDir,
 ) (selected []meta.NameInDir, status eventWatchVerdict) {
 	for _, name := range names {
-		parentStatus := r.judgeParent(name.Dir, event)
+		parentStatus := r.parentWatchStatus(name.Dir, event)
 		status = max(status, parentStatus)
 		if parentStatus == watched {
 			selected = append(selected, name)
@@ -100,28 +100,28 @@ func (r *Replayer) replayCloses(ctx context.Context, writer FileWriterSessions, 
 	for _, change := range files {
 		switch {
 		case errors.Is(closedErr, fault.Ended), change.wrote && change.dataGen <= redone:
-			r.finishOrRetry(change.eventSnapshot, cmp.Or[error](r.touch(ctx, change), InUse))
+			r.finishOrRetry(change.eventSnapshot, cmp.Or[error](r.replayAttrib(ctx, change), InUse))
 		case closedErr == nil && slices.Contains(closed, change.ino) &&
 			r.Queue.stateOf(change.queuedEvent) == change.latestInodeChange:
 			err := error(InUse)
 			if change.closable {
-				err = r.repeatAll(ctx, Close, change)
+				err = r.repeatForAllNames(ctx, Close, change)
 			}
 			if needsTouch(err) {
-				err = cmp.Or(r.touch(ctx, change), err)
+				err = cmp.Or(r.replayAttrib(ctx, change), err)
 			}
 			r.finishOrRetry(change.eventSnapshot, err)
 		default:
-			_ = r.touch(ctx, change) // the next try repeats it
+			_ = r.replayAttrib(ctx, change) // the next try repeats it
 			r.postpone(change.eventSnapshot)
 		}
 	}
 }
 
-// touch gives an inode ATTRIB, if it has changed since the last one.
-func (r *Replayer) touch(ctx context.Context, c inodeChange) (err error) {
+// replayAttrib gives an inode ATTRIB, if it has changed since the last one.
+func (r *Replayer) replayAttrib(ctx context.Context, c inodeChange) (err error) {
 	if c.notifiedChanges != c.changes {
-		err = r.repeatAll(ctx, Touch, c)
+		err = r.repeatForAllNames(ctx, Touch, c)
 	}
 	if err == nil {
 		c.notifiedChanges = c.changes
@@ -129,9 +129,9 @@ func (r *Replayer) touch(ctx context.Context, c inodeChange) (err error) {
 	return err
 }
 
-func (r *Replayer) repeatAll(ctx context.Context, call CallKind, c inodeChange) (err error) {
+func (r *Replayer) repeatForAllNames(ctx context.Context, call CallKind, c inodeChange) (err error) {
 	for _, name := range c.names {
-		if stepErr := r.repeat(ctx, call, c.queuedEvent, meta.NameInDir{}, name, c.dataGen); stepErr != nil &&
+		if stepErr := r.runStep(ctx, call, c.queuedEvent, meta.NameInDir{}, name, c.dataGen); stepErr != nil &&
 			!isTransient(err) {
 			err = stepErr
 		}

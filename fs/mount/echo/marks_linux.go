@@ -30,7 +30,7 @@ func FindWatches(device string) (map[meta.Ino]bool, time.Duration) {
 		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
 			for _, fd := range inotifyFDs(pid) {
 				info, _ := os.ReadFile("/proc/" + pid + "/fdinfo/" + fd) // it may have been closed
-				addMarks(marks, string(info), major<<20|minor)
+				addWatchedInodes(marks, string(info), major<<20|minor)
 			}
 		}
 	}
@@ -56,8 +56,8 @@ func inotifyFDs(pid string) (instances []string) {
 
 const inotifyLinkTarget = "anon_inode:inotify"
 
-// addMarks reads a proc_pid_fdinfo(5), whose lines begin like "inotify wd:2 ino:7ef82a sdev:800001 mask:".
-func addMarks(marks map[meta.Ino]bool, info string, device uint64) {
+// addWatchedInodes reads a proc_pid_fdinfo(5), whose lines begin like "inotify wd:2 ino:7ef82a sdev:800001 mask:".
+func addWatchedInodes(marks map[meta.Ino]bool, info string, device uint64) {
 	ours := fmt.Sprintf(" sdev:%x ", device)
 	for line := range strings.Lines(info) {
 		start, _, found := strings.Cut(line, ours)

@@ -20,7 +20,7 @@ inotify wd:5 ino:7 sdev:2f`
 
 func TestMarksOfOtherDevicesAndCutLinesAreLeftOut(t *testing.T) {
 	marks := map[meta.Ino]bool{1: true}
-	addMarks(marks, fdinfo, 0x2f)
+	addWatchedInodes(marks, fdinfo, 0x2f)
 	if !maps.Equal(marks, map[meta.Ino]bool{1: true, 0x7ef82a: true, 1<<64 - 1: true}) {
 		t.Error(marks)
 	}
@@ -32,8 +32,8 @@ func FuzzAddMarks(f *testing.F) {
 	f.Add(" sdev:0  ino:1\n ino: sdev:0 ", uint64(0), uint64(0))
 	f.Fuzz(func(t *testing.T, text string, ino, device uint64) {
 		got, want := map[meta.Ino]bool{}, map[meta.Ino]bool{meta.Ino(ino): true}
-		addMarks(want, text, device)
-		addMarks(got, fmt.Sprintf("%s\ninotify wd:1 ino:%x sdev:%x mask:2\n%[1]s", text, ino, device), device)
+		addWatchedInodes(want, text, device)
+		addWatchedInodes(got, fmt.Sprintf("%s\ninotify wd:1 ino:%x sdev:%x mask:2\n%[1]s", text, ino, device), device)
 		if !maps.Equal(got, want) {
 			t.Errorf("%v, want %v", got, want)
 		}

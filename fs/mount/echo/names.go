@@ -16,7 +16,7 @@ const (
 // replayNames repeats creates, removals and renames.
 func (r *Replayer) replayNames(ctx context.Context, events []eventSnapshot) {
 	for _, event := range events {
-		from, to := r.judgeParent(event.from.Dir, event), r.judgeParent(event.to.Dir, event)
+		from, to := r.parentWatchStatus(event.from.Dir, event), r.parentWatchStatus(event.to.Dir, event)
 		if event.typ == meta.Dir && to == unknown {
 			r.undecided[event.ino] = true
 		}
@@ -60,7 +60,7 @@ func (r *Replayer) replaceWithAttrib(ctx context.Context, event eventSnapshot) (
 		err = r.touchDir(ctx, event.from.Dir)
 	}
 	if event.to.Dir != 0 {
-		err = r.repeat(ctx, Touch, event.queuedEvent, meta.NameInDir{}, event.to, 0)
+		err = r.runStep(ctx, Touch, event.queuedEvent, meta.NameInDir{}, event.to, 0)
 	}
 	if !isTransient(err) {
 		return nil
@@ -68,8 +68,8 @@ func (r *Replayer) replaceWithAttrib(ctx context.Context, event eventSnapshot) (
 	return err
 }
 
-// judgeParent lets an event wait for the earlier event of its directory, after which that may be watched.
-func (r *Replayer) judgeParent(dir meta.Ino, event eventSnapshot) eventWatchVerdict {
+// parentWatchStatus lets an event wait for the earlier event of its directory, after which that may be watched.
+func (r *Replayer) parentWatchStatus(dir meta.Ino, event eventSnapshot) eventWatchVerdict {
 	v := r.watches.statusOf(dir, event.at)
 	if v == unwatched && r.undecided[dir] {
 		return unknown
@@ -89,7 +89,7 @@ func (r *Replayer) replayName(ctx context.Context, event eventSnapshot) (err err
 
 	// A rename that is no longer true is repeated as a removal and a creation, as far as each of them still is.
 	if event.from.Dir != 0 {
-		if err = r.repeat(ctx, Remove, event.queuedEvent, event.from, meta.NameInDir{}, 0); needsTouch(err) {
+		if err = r.runStep(ctx, Remove, event.queuedEvent, event.from, meta.NameInDir{}, 0); needsTouch(err) {
 			return r.replaceWithAttrib(ctx, event)
 		}
 	}
@@ -97,7 +97,7 @@ func (r *Replayer) replayName(ctx context.Context, event eventSnapshot) (err err
 		return err
 	}
 
-	if err = r.repeat(ctx, Create, event.queuedEvent, meta.NameInDir{}, event.to, 0); needsTouch(err) {
+	if err = r.runStep(ctx, Create, event.queuedEvent, meta.NameInDir{}, event.to, 0); needsTouch(err) {
 		err = r.replaceWithAttrib(ctx, event)
 	}
 	if err == nil && event.typ == meta.File {
@@ -108,17 +108,18 @@ func (r *Replayer) replayName(ctx context.Context, event eventSnapshot) (err err
 
 // replayMove repeats a rename. If a further one has followed, it leads to the present name.
 func (r *Replayer) replayMove(ctx context.Context, event eventSnapshot) error {
-	if err := r.repeat(ctx, Move, event.queuedEvent, event.from, event.to, 0); err != Outdated {
+	if err := r.runStep(ctx, Move, event.queuedEvent, event.from, event.to, 0); err != Outdated {
 		return err
 	}
 	_, names, err := r.statWithNames(event.ino)
 	if err != nil {
 		return err
 	}
-	if waits, _ := r.Queue.Has(names[0]); !waits || len(names) > 1 || names[0] == event.from || names[0] == event.to {
+	if waits, _ := r.Queue.IsNamePending(names[0]); !waits || len(names) > 1 || names[0] == event.from ||
+		names[0] == event.to {
 		return Outdated
 	}
-	return r.repeat(ctx, Move, event.queuedEvent, event.from, names[0], 0)
+	return r.runStep(ctx, Move, event.queuedEvent, event.from, names[0], 0)
 }
 
 // needsTouch reports whether a failed step must be replaced by ATTRIB.

@@ -89,7 +89,7 @@ func (q *Queue) Add(c *meta.Change) {
 	for _, e := range c.Events {
 		switch e.Kind {
 		case meta.EventChange:
-			q.changeLocked(e.Ino, e.Type, c.Index, now).changes++
+			q.inodeChangeLocked(e.Ino, e.Type, c.Index, now).changes++
 		case meta.EventReplace: // the rename that follows tells of it
 		default:
 			q.appendLocked(&queuedEvent{ino: e.Ino, typ: e.Type, from: e.From, to: e.To,
@@ -110,8 +110,8 @@ func (c *latestInodeChange) noteWrite(session uint64) {
 	c.wrote = true
 }
 
-// changeLocked returns the event state of an inode, for the caller to add to.
-func (q *Queue) changeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now time.Time) *latestInodeChange {
+// inodeChangeLocked returns the event state of an inode, for the caller to add to.
+func (q *Queue) inodeChangeLocked(ino meta.Ino, typ meta.InodeType, index uint64, now time.Time) *latestInodeChange {
 	e := q.byInode[ino]
 	if e == nil {
 		e = &queuedEvent{ino: ino, typ: typ}
@@ -136,13 +136,13 @@ func (q *Queue) appendLocked(e *queuedEvent) {
 
 	q.events = append(q.events, e)
 	if e.isNameEvent() {
-		q.countLocked(e, 1)
+		q.countNameEventLocked(e, 1)
 	} else {
 		q.byInode[e.ino] = e
 	}
 }
 
-func (q *Queue) countLocked(e *queuedEvent, delta int) {
+func (q *Queue) countNameEventLocked(e *queuedEvent, delta int) {
 	q.nameEventCounts[e.ino] += delta
 	if q.nameEventCounts[e.ino] == 0 {
 		delete(q.nameEventCounts, e.ino)
@@ -165,7 +165,7 @@ func (q *Queue) noteCreated(ino meta.Ino, by latestInodeChange) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.byInode[ino] == nil {
-		q.changeLocked(ino, meta.File, by.index, by.at)
+		q.inodeChangeLocked(ino, meta.File, by.index, by.at)
 	}
 	if e := q.byInode[ino]; e != nil && !e.latest.wrote {
 		e.latest.writer = by.writer
@@ -183,8 +183,8 @@ func (q *Queue) NoteLoss() {
 	clock.Wake(q.wake)
 }
 
-// Has reports whether a name waits for an event, and whether the kernel has looked it up meanwhile.
-func (q *Queue) Has(entry meta.NameInDir) (waits, seen bool) {
+// IsNamePending reports whether a name waits for an event, and whether the kernel has looked it up meanwhile.
+func (q *Queue) IsNamePending(entry meta.NameInDir) (waits, seen bool) {
 	if q == nil {
 		return false, false
 	}
@@ -208,7 +208,7 @@ func (q *Queue) NoteLookup(entry meta.NameInDir) (waits bool) {
 	return waits
 }
 
-func (q *Queue) begin(lost bool) {
+func (q *Queue) startAccepting(lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.open = true
@@ -252,7 +252,7 @@ func (q *Queue) finish(e *queuedEvent, handled latestInodeChange) {
 	switch {
 	case !e.done:
 	case e.isNameEvent():
-		q.countLocked(e, -1)
+		q.countNameEventLocked(e, -1)
 	default:
 		delete(q.byInode, e.ino)
 	}

@@ -13,7 +13,7 @@ func writeOf(ino meta.Ino, index, session uint64) *meta.Change {
 
 func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 	q := NewQueue()
-	q.begin(false)
+	q.startAccepting(false)
 	chmod := writeOf(7, 3, 2)
 	chmod.Data = nil
 	var handled latestInodeChange
@@ -43,11 +43,11 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 	entry := meta.NameInDir{Dir: meta.Root, Name: "f"}
 	expect := func(wantWaits, wantSeen bool) {
 		t.Helper()
-		if waits, seen := q.Has(entry); waits != wantWaits || seen != wantSeen {
+		if waits, seen := q.IsNamePending(entry); waits != wantWaits || seen != wantSeen {
 			t.Errorf("waits: %v, seen: %v", waits, seen)
 		}
 	}
-	q.begin(false)
+	q.startAccepting(false)
 	q.NoteLookup(entry)
 	q.Add(&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventRemove, Ino: 7, From: entry}}})
 	expect(true, false)
@@ -74,7 +74,7 @@ func TestQueueReportsEachLossOnce(t *testing.T) {
 	q.Add(writeOf(1, 1, 1))
 	q.NoteLoss()
 	expect(0, false)
-	q.begin(true)
+	q.startAccepting(true)
 	expect(0, true)
 	for ino := range meta.Ino(queueMax) {
 		q.Add(writeOf(ino, 1, 1))

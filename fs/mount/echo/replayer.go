@@ -23,8 +23,8 @@ const (
 
 // WatchedMount is the kernel's side of a Replayer.
 type WatchedMount interface {
-	Has(meta.Ino) bool      // the kernel knows the inode
-	Remembered() []meta.Ino // all such inodes
+	Has(meta.Ino) bool       // the kernel knows the inode
+	KnownInodes() []meta.Ino // all such inodes
 	// Watches returns the inodes that inotify watches, and the processor time of that search.
 	Watches() (map[meta.Ino]bool, time.Duration)
 	Repeat(context.Context, Step) error // see HelperRunner.Repeat
@@ -84,7 +84,7 @@ type eventSnapshot struct {
 // Run repeats events until ctx ends.
 func (r *Replayer) Run(ctx context.Context) error {
 	r.watches = watchTracker{mount: r.Mount, all: r.All, announced: map[meta.Ino]time.Time{}}
-	r.Queue.begin(r.Inherited)
+	r.Queue.startAccepting(r.Inherited)
 	for r.runPass(ctx); clock.Sleep(ctx, passIntervalMin); r.runPass(ctx) {
 		var due <-chan time.Time
 		if !r.nextPass.IsZero() {
@@ -109,7 +109,7 @@ func (r *Replayer) runPass(ctx context.Context) {
 		r.gapSince = time.Now()
 	}
 	if len(r.watches.announced) > 0 {
-		r.watches.search()
+		r.watches.refreshWatches()
 	}
 
 	for chunk := range slices.Chunk(events, chunkSize) {
@@ -118,7 +118,7 @@ func (r *Replayer) runPass(ctx context.Context) {
 		r.replayNames(ctx, r.dueEvents(chunk, true))
 		r.replayChanges(ctx, r.dueEvents(chunk, false))
 		if r.Counts.Repeated.Load() > repeated {
-			r.yield(ctx, began)
+			r.pauseDuringFlood(ctx, began)
 		}
 		if ctx.Err() != nil {
 			return
@@ -130,8 +130,9 @@ func (r *Replayer) runPass(ctx context.Context) {
 	}
 }
 
-// yield pauses after some work during a flood, because a watcher that follows a copy closely ends its delegations.
-func (r *Replayer) yield(ctx context.Context, began time.Time) {
+// pauseDuringFlood pauses after some work during a flood, because a watcher that follows a copy closely ends its
+// delegations.
+func (r *Replayer) pauseDuringFlood(ctx context.Context, began time.Time) {
 	for end := began.Add(floodTimeDivisor * time.Since(began)); ; {
 		if wait := min(time.Until(end), time.Until(r.Queue.floodEnd())); wait <= 0 || !clock.Sleep(ctx, wait) {
 			return
@@ -217,8 +218,8 @@ func isTransient(err error) bool {
 // errForbidden means that the kernel will never accept a step of this daemon's user.
 var errForbidden = errors.New("the kernel refuses the call")
 
-// repeat finds the paths of a step, and runs it.
-func (r *Replayer) repeat(
+// runStep finds the paths of a step, and runs it.
+func (r *Replayer) runStep(
 	ctx context.Context, call CallKind, e *queuedEvent, from, to meta.NameInDir, dataGen uint64,
 ) error {
 	s := Step{Call: call, Ino: e.ino, Dir: e.typ == meta.Dir, From: StepLocation{NameInDir: from},
@@ -258,7 +259,7 @@ func (r *Replayer) resolvePaths(places ...*StepLocation) error {
 
 // reportGap gives ATTRIB to the watched directories.
 func (r *Replayer) reportGap(ctx context.Context) {
-	r.watches.search()
+	r.watches.refreshWatches()
 
 	// Only a search from after the loss finds all watchers that have missed events.
 	if r.watches.searchedAt.Before(r.gapSince) {
@@ -268,7 +269,7 @@ func (r *Replayer) reportGap(ctx context.Context) {
 
 	inos := slices.Collect(maps.Keys(r.watches.marks))
 	if r.All {
-		inos = r.Mount.Remembered()
+		inos = r.Mount.KnownInodes()
 	}
 	r.gapSince = (time.Time{})
 	if len(inos) > 0 {
@@ -283,7 +284,7 @@ func (r *Replayer) reportGap(ctx context.Context) {
 }
 
 func (r *Replayer) touchDir(ctx context.Context, dir meta.Ino) error {
-	return r.repeat(ctx, Touch, &queuedEvent{ino: dir, typ: meta.Dir}, meta.NameInDir{}, dotEntry(dir), 0)
+	return r.runStep(ctx, Touch, &queuedEvent{ino: dir, typ: meta.Dir}, meta.NameInDir{}, dotEntry(dir), 0)
 }
 
 // dotEntry is a name that every directory has, even the root.

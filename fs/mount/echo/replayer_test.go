@@ -66,7 +66,7 @@ func (r *rig) lock() (unlock func()) {
 func (r *rig) Applied(a state.AppliedEntry) { r.replayer.Queue.Add(new(meta.ChangeOf(a))) }
 func (r *rig) Reset(uint64)                 {}
 func (r *rig) Has(meta.Ino) bool            { defer r.lock()(); return true }
-func (r *rig) Remembered() []meta.Ino       { return nil }
+func (r *rig) KnownInodes() []meta.Ino      { return nil }
 
 func (r *rig) Released(context.Context, uint64) error { defer r.lock()(); return r.unreleased }
 

@@ -35,8 +35,9 @@ type echoThreadID struct {
 	record *ledger.Record
 }
 
-// Use takes the threads from a ledger, and records further ones there. Call it before the first request is read.
-func (h *HelperThreads) Use(l *ledger.Ledger) {
+// AttachLedger takes the threads from a ledger, and records further ones there. Call it before the first request is
+// read.
+func (h *HelperThreads) AttachLedger(l *ledger.Ledger) {
 	h.ledger = l
 	for record, e := range l.All(ledger.Echo) {
 		h.inherited = append(h.inherited, echoThreadID{e.PID, e.Count, record})

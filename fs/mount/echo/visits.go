@@ -23,7 +23,7 @@ func (q *Queue) NoteDirLookup(entry meta.NameInDir, thread uint32, stranger bool
 	if !waits {
 		return
 	}
-	n.visits = DirLookupTimesByThread{n.visits.recent(), n.visits.Stranger || stranger}
+	n.visits = DirLookupTimesByThread{n.visits.recentLookups(), n.visits.Stranger || stranger}
 	n.visits.Recent[thread] = time.Now()
 	q.names[entry] = n
 }
@@ -33,10 +33,10 @@ func (q *Queue) DirLookups(entry meta.NameInDir) DirLookupTimesByThread {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	v := q.names[entry].visits
-	return DirLookupTimesByThread{v.recent(), v.Stranger}
+	return DirLookupTimesByThread{v.recentLookups(), v.Stranger}
 }
 
-func (l DirLookupTimesByThread) recent() map[uint32]time.Time {
+func (l DirLookupTimesByThread) recentLookups() map[uint32]time.Time {
 	recent := map[uint32]time.Time{}
 	for thread, at := range l.Recent {
 		if time.Since(at) < lookupLifetime {

@@ -38,7 +38,7 @@ type watchTracker struct {
 func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) eventWatchVerdict {
 	known := ino != 0 && w.mount.Has(ino) // a watch keeps its inode in the kernel
 	if known && w.searchedAt.Before(queued) {
-		w.search()
+		w.refreshWatches()
 	}
 	if known && (w.all || w.marks[ino]) {
 		return watched
@@ -50,8 +50,8 @@ func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) eventWatchVerdic
 	return unwatched
 }
 
-// search finds the present watches, if its share of time allows that.
-func (w *watchTracker) search() {
+// refreshWatches finds the present watches, if its share of time allows that.
+func (w *watchTracker) refreshWatches() {
 	now := time.Now()
 	if w.budgetUsedUntil.Sub(now) > searchTimeDivisor*searchBurst {
 		return

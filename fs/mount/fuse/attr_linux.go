@@ -72,9 +72,9 @@ func splitTime(t meta.Time) (sec uint64, nsec uint32) {
 // joinTime is the inverse of splitTime.
 func joinTime(sec uint64, nsec uint32) meta.Time { return meta.TimeAt(int64(sec), int64(nsec)) }
 
-// remaining returns how long the kernel may cache an answer that is valid until the given time. Call it last, just
+// remainingTTL returns how long the kernel may cache an answer that is valid until the given time. Call it last, just
 // before the reply.
-func (r *rawFS) remaining(until time.Duration) time.Duration {
+func (r *rawFS) remainingTTL(until time.Duration) time.Duration {
 	if r.isEnding.Load() {
 		return 0
 	}
@@ -93,7 +93,7 @@ func (r *rawFS) fillEntry(stamp requestThreadAndTime, out *fuse.EntryOut, e *vfs
 	}
 
 	r.ledger.NoteNameCached(e.EntryUntil)
-	out.SetEntryTimeout(r.remaining(e.EntryUntil))
+	out.SetEntryTimeout(r.remainingTTL(e.EntryUntil))
 	if e.Inode.Ino != 0 {
 		r.fillAttr(&out.Attr, &e.Inode)
 		out.SetAttrTimeout(r.attrValidity(stamp, &e.Inode, e.AttrUntil))

@@ -97,8 +97,8 @@ func (c *requestCtx) Done() <-chan struct{} {
 	return c.ctx.Done()
 }
 
-// inner returns the context behind c. Before the first Done that is one that never ends.
-func (c *requestCtx) inner() context.Context {
+// innerContext returns the context behind c. Before the first Done that is one that never ends.
+func (c *requestCtx) innerContext() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx == nil {
@@ -108,10 +108,10 @@ func (c *requestCtx) inner() context.Context {
 }
 
 // Err implements context.Context.
-func (c *requestCtx) Err() error { return c.inner().Err() }
+func (c *requestCtx) Err() error { return c.innerContext().Err() }
 
 // Value implements context.Context.
-func (c *requestCtx) Value(key any) any { return c.inner().Value(key) }
+func (c *requestCtx) Value(key any) any { return c.innerContext().Value(key) }
 
 // Deadline implements context.Context.
 func (c *requestCtx) Deadline() (time.Time, bool) { return time.Time{}, false }

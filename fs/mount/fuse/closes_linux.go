@@ -24,10 +24,10 @@ func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
 		}
 	}
 
-	before := l.workers.total()
+	before := l.workers.requestCount()
 	waitWhile(func() (queued bool) {
-		_ = l.control(func(int) error { queued = l.hasPending(); return nil }) // fails if the loop has ended
-		return queued && l.workers.total()-before < queuedMax
+		_ = l.withDevice(func(int) error { queued = l.hasPending(); return nil }) // fails if the loop has ended
+		return queued && l.workers.requestCount()-before < queuedMax
 	})
 
 	if l.ledger == nil {
@@ -50,8 +50,8 @@ func (l *requestLoop) pendingReleases(ino meta.Ino) (uniques []uint64) {
 	return uniques
 }
 
-// total returns the number of requests so far.
-func (w *workerScheduler) total() uint64 {
+// requestCount returns the number of requests so far.
+func (w *workerScheduler) requestCount() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.requests

@@ -53,8 +53,8 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 			return false
 		}
 		// A listing must not count as a look-up of a name that waits for an event. It would also shorten a long name.
-		waits, _ := r.events.Has(meta.NameInDir{Dir: ctx.node, Name: l.Name})
-		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino) || r.longLeft(l.Inode.Ino) > 0) {
+		waits, _ := r.events.IsNamePending(meta.NameInDir{Dir: ctx.node, Name: l.Name})
+		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino) || r.longNameTTL(l.Inode.Ino) > 0) {
 			r.refs.Drop(l.Inode.Ino)
 		} else if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
 			r.fillEntry(ctx.requestThreadAndTime, entryOut, &l.Entry)
@@ -77,7 +77,7 @@ func (r *rawFS) listCached(
 		if fits {
 			listing.noteSent(e)
 			if e.Mode != typeBits[meta.Dir] {
-				listing.noteSentFile(r.longUntil(meta.Ino(e.Ino)))
+				listing.noteSentFile(r.longNameExpiry(meta.Ino(e.Ino)))
 			}
 		}
 		return fits
@@ -102,7 +102,7 @@ func (r *rawFS) fillListing(
 	dir := meta.Ino(in.NodeId)
 	cursor := in.Offset
 	addDot := func(name string, ino meta.Ino, off uint64) bool {
-		return dot(fuse.DirEntry{Name: name, Ino: r.fs.Shown(ctx, ino), Mode: typeBits[meta.Dir], Off: off})
+		return dot(fuse.DirEntry{Name: name, Ino: r.fs.ShownIno(ctx, ino), Mode: typeBits[meta.Dir], Off: off})
 	}
 
 	if cursor < afterDot && !addDot(".", dir, afterDot) {

@@ -123,7 +123,7 @@ func (l echoLife) live(r *echoRig) {
 	}
 	d := r.drive
 	d.FS = d.Bare(vfs.Options{Ledger: r.Ledger()})
-	r.Use(d.FS)
+	r.SetFS(d.FS)
 	r.setHook(func(x *requestBuffer) []byte {
 		if h := requestAs[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {
 			fmt.Printf(orphansLine, h.Opcode)

@@ -115,10 +115,10 @@ func (r stepResponder) answer(req *requestBuffer) ([]byte, error) {
 	case op == opLookup:
 		return r.answerEventLookup(entryOf(req))
 	case r.Call == echo.Create && (op == opMknod || op == opMkdir) && r.Absent:
-		return r.succeed(r.newGhostEntry())
+		return r.finishCall(r.newGhostEntry())
 	case r.Call == echo.Remove && (op == opUnlink || op == opRmdir) && r.Ghost,
 		r.Call == echo.Move && op == opRename2 && r.Ghost && r.Absent:
-		return r.succeed(nil)
+		return r.finishCall(nil)
 	case node != r.Ino:
 	case op == opRemovexattr && entryOf(req).Name == echo.Attribute,
 		r.Call == echo.Close && (op == opFallocate || op == opFlush):
@@ -138,7 +138,7 @@ func entryOf(req *requestBuffer) meta.NameInDir {
 
 // answerPathLookup answers a look-up on the way to a place, truthfully.
 func (r stepResponder) answerPathLookup(h *fuse.InHeader, e meta.NameInDir) ([]byte, error) {
-	if waits, seen := r.s.raw.events.Has(e); waits && !seen && !r.Insist && e != r.To.NameInDir {
+	if waits, seen := r.s.raw.events.IsNamePending(e); waits && !seen && !r.Insist && e != r.To.NameInDir {
 		return nil, echo.Early // the name would count as seen, which may cost its own event
 	}
 
@@ -163,7 +163,7 @@ func (r stepResponder) answerStatfs(opened meta.Ino) ([]byte, error) {
 	}
 
 	if r.Call == echo.Close || (r.Call != echo.Touch && r.To.Dir != 0 && r.s.raw.fs.InUse(r.Ino)) {
-		if err := r.examineHead(); err != nil {
+		if err := r.readMagicBytes(); err != nil {
 			return nil, err
 		}
 	}
@@ -192,7 +192,7 @@ func (r stepResponder) checkClosed() error {
 		return err
 	case n.DataGen != r.DataGen:
 		return echo.Outdated
-	case !echo.CanReplayClose(&n) || r.mayRun(&n) || len(open) > 0:
+	case !echo.CanReplayClose(&n) || r.mayBeProgram(&n) || len(open) > 0:
 		return echo.InUse
 	}
 	return nil
@@ -223,20 +223,20 @@ func (r stepResponder) answerEventLookup(e meta.NameInDir) ([]byte, error) {
 	return bytesOf(&fuse.EntryOut{}), nil
 }
 
-// succeed notes the last request of a call. Further look-ups may hold the directory's lock, so they must not wait.
-func (r stepResponder) succeed(body []byte) ([]byte, error) {
+// finishCall notes the last request of a call. Further look-ups may hold the directory's lock, so they must not wait.
+func (r stepResponder) finishCall(body []byte) ([]byte, error) {
 	r.Made = true
 	r.s.raw.dirUsers.barred.CompareAndSwap(r.ActiveStep, nil)
 	return body, nil
 }
 
-// mayRun reports whether a file may be a program.
-func (r stepResponder) mayRun(n *meta.Inode) bool {
+// mayBeProgram reports whether a file may be a program.
+func (r stepResponder) mayBeProgram(n *meta.Inode) bool {
 	return echo.IsExecutable(n) && r.NoProgram != n.DataGen+1
 }
 
-// examineHead reads the first bytes of an executable file, without a trace.
-func (r stepResponder) examineHead() error {
+// readMagicBytes reads the first bytes of an executable file, without a trace.
+func (r stepResponder) readMagicBytes() error {
 	fs := r.s.raw.fs
 	n, _, err := fs.Access(r.ctx, r.Ino)
 	if err != nil || !echo.IsExecutable(&n) {

@@ -74,14 +74,14 @@ func (u *dirUseTracker) hasOpen(ino meta.Ino) bool {
 
 // checkUnused fails if a program may depend on the kernel's entry for the new name.
 func (r stepResponder) checkUnused(n *meta.Inode) error {
-	waits, seen := r.s.raw.events.Has(r.To.NameInDir)
+	waits, seen := r.s.raw.events.IsNamePending(r.To.NameInDir)
 	switch {
 	case r.Absent, waits && !seen, !r.s.Has(n.Ino):
 		return nil
-	case n.Type == meta.Dir && !waits, r.mayRun(n) && r.s.raw.fs.InUse(n.Ino):
+	case n.Type == meta.Dir && !waits, r.mayBeProgram(n) && r.s.raw.fs.InUse(n.Ino):
 		return echo.InUse
 	case n.Type == meta.Dir:
-		if err := r.checkVacant(); err != nil {
+		if err := r.checkDirUnused(); err != nil {
 			return err
 		}
 	}
@@ -91,14 +91,14 @@ func (r stepResponder) checkUnused(n *meta.Inode) error {
 	return nil
 }
 
-// checkVacant keeps further programs out of the directory, and fails if one is in it, or may be about to enter it.
-func (r stepResponder) checkVacant() error {
+// checkDirUnused keeps further programs out of the directory, and fails if one is in it, or may be about to enter it.
+func (r stepResponder) checkDirUnused() error {
 	r.s.raw.dirUsers.barred.Store(r.ActiveStep)
 	visits := r.s.raw.events.DirLookups(r.To.NameInDir)
 	if visits.Stranger {
 		return echo.InUse
 	}
-	if r.isOccupied() { // without the wait below, which would slow that program at each try
+	if r.isDirInUse() { // without the wait below, which would slow that program at each try
 		return echo.Busy
 	}
 
@@ -108,7 +108,7 @@ func (r stepResponder) checkVacant() error {
 			return echo.Busy
 		}
 	}
-	if anyProcess(r.hasDescriptorOf) || r.isOccupied() || r.s.raw.dirUsers.barred.Load() != r.ActiveStep {
+	if anyProcess(r.hasDescriptorOf) || r.isDirInUse() || r.s.raw.dirUsers.barred.Load() != r.ActiveStep {
 		return echo.Busy
 	}
 
@@ -116,8 +116,8 @@ func (r stepResponder) checkVacant() error {
 	return nil
 }
 
-// isOccupied reports whether the directory is open, or a process works in or below it.
-func (r stepResponder) isOccupied() bool {
+// isDirInUse reports whether the directory is open, or a process works in or below it.
+func (r stepResponder) isDirInUse() bool {
 	return r.s.raw.dirUsers.hasOpen(r.Ino) || anyProcess(r.hasCwdOf)
 }
 

@@ -33,7 +33,7 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 		}
 	}
 	l = ledger.Open(memory)
-	recordUndoneInboxes(l)
+	recordUnfinishedInboxes(l)
 	var closed []uint64
 	for _, e := range l.All(ledger.Closed) {
 		closed = append(closed, e.ID)
@@ -81,7 +81,7 @@ func TestRequestsWhoseLossEndsTheMount(t *testing.T) {
 
 		ledger.Open(memory) // by a daemon that dies at once
 		l = ledger.Open(memory)
-		recordUndoneInboxes(l)
+		recordUnfinishedInboxes(l)
 		if l.Valid() == c.ends {
 			t.Errorf("%s: the mount goes on: %v", name, l.Valid())
 		}
@@ -111,7 +111,7 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 		}
 	}
 	l = ledger.Open(memory)
-	recordUndoneInboxes(l)
+	recordUnfinishedInboxes(l)
 	var failing []uint64
 	for _, e := range l.All(ledger.Closed) {
 		if e.Flags == unlockOnly {

@@ -82,9 +82,9 @@ func (r *requestBuffer) release() { requestBuffers.Put(r) }
 func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
 	b := largeBuffers.Get().(*[largeBytes]byte)
 	inbox, loan := l.BorrowInbox()
-	n, err := readThrough(device, inbox, b[:])
+	n, err := readViaInbox(device, inbox, b[:])
 	for err == unix.EINTR || err == unix.ENOENT { // ENOENT: the request's program was killed
-		n, err = readThrough(device, inbox, b[:])
+		n, err = readViaInbox(device, inbox, b[:])
 	}
 
 	// The kernel would not repeat these requests after a crash, so they stay in the ledger until they are carried out.
@@ -107,8 +107,8 @@ func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
 	return err
 }
 
-// readThrough reads a request into p. The kernel itself puts the beginning into inbox, unless that is nil.
-func readThrough(device int, inbox *ledger.RequestInbox, p []byte) (int, error) {
+// readViaInbox reads a request into p. The kernel itself puts the beginning into inbox, unless that is nil.
+func readViaInbox(device int, inbox *ledger.RequestInbox, p []byte) (int, error) {
 	if inbox == nil {
 		return unix.Read(device, p)
 	}
@@ -183,7 +183,7 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 
 	var lent *borrowedReadBytes
 	if requestAs[fuse.InHeader](r).Opcode == opRead {
-		lent = takeLoan(out)
+		lent = takeBorrowedBytes(out)
 	}
 
 	if isSetLock(r.request) { // until its reply, an unlock can still fail in a crash

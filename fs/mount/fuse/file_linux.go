@@ -56,7 +56,7 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	mode.KillPriv = in.Mode&fuse.OPEN_KILL_SUIDGID != 0
 	mode.PID = in.Pid
 	if r.mapsDirect {
-		ago := r.refs.changedAgo(meta.Ino(in.NodeId))
+		ago := r.refs.sinceRemoteChange(meta.Ino(in.NodeId))
 		mode.RecentlyChanged = ago < busyDuration
 		mode.Changing = ago < changingDuration
 	}
@@ -74,7 +74,7 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 // append first, and the daemon then puts the bytes at a later offset.
 func (r *rawFS) fillOpen(out *fuse.OpenOut, opened vfs.OpenResult, mode vfs.OpenMode, flags uint32) {
 	out.Fh = uint64(opened.Handle)
-	r.readahead.prepare(opened.Distant)
+	r.readahead.setWindowForOpen(opened.Distant)
 	if opened.Direct || (mode.Write && flags&syscall.O_APPEND != 0) {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
 		r.direct.Store(out.Fh, r.ledger.Add(ledger.RecordContent{Kind: ledger.Direct, ID: out.Fh}))

@@ -36,7 +36,7 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 		if err = s.quiesce(ctx, halt, timeout, settle); err == nil {
 			s.handedOver.Store(true)
 			// Only waits for locks are open. Before Linux 6.9 they fail when this process ends.
-			_ = s.loop.control(func(device int) error { return mount.Device(device).Resend() })
+			_ = s.loop.withDevice(func(device int) error { return mount.Device(device).Resend() })
 			return nil
 		}
 
@@ -94,7 +94,7 @@ type workerPauseGate struct {
 func (l *requestLoop) halt() (*workerPauseGate, error) {
 	h := &workerPauseGate{resumed: make(chan struct{})}
 	l.halted.Store(h)
-	err := l.control(func(device int) error { return unix.SetNonblock(device, true) })
+	err := l.withDevice(func(device int) error { return unix.SetNonblock(device, true) })
 	if err == nil {
 		err = interruptThreads()
 	}
@@ -106,13 +106,13 @@ func (l *requestLoop) halt() (*workerPauseGate, error) {
 
 // resume undoes halt.
 func (l *requestLoop) resume(h *workerPauseGate) {
-	_ = l.control(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
+	_ = l.withDevice(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
 	l.halted.Store(nil)
 	close(h.resumed)
 }
 
-// park waits while the loop is halted.
-func (l *requestLoop) park() {
+// waitWhileHalted waits while the loop is halted.
+func (l *requestLoop) waitWhileHalted() {
 	for h := l.halted.Load(); h != nil; h = l.halted.Load() {
 		h.parked.Add(1)
 		<-h.resumed

@@ -62,7 +62,7 @@ func (s *Server) useLedger(l *ledger.Ledger) {
 	s.raw.ledger = l
 	s.raw.refs.ledger = l
 	s.loop.ledger = l
-	s.echoRunner.Threads.Use(l)
+	s.echoRunner.Threads.AttachLedger(l)
 	s.raw.moves.lastFakeIno.Store(l.FirstNumber())
 }
 
@@ -97,7 +97,7 @@ func findPreviousMount(point string, opts Options) (previous previousMount) {
 
 	previous.ledger = ledger.Open(previous.memory)
 	if previous.ledger != nil {
-		recordUndoneInboxes(previous.ledger)
+		recordUnfinishedInboxes(previous.ledger)
 	}
 	return previous
 }
@@ -118,7 +118,7 @@ func (p previousMount) takeOver(point string, fs *vfs.FS, opts Options) *Server 
 	err := s.inherit(p.ledger)
 	if err == nil {
 		s.coveredDir = p.below
-		opts.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.Inodes())
+		opts.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.InodeCount())
 		return s
 	}
 
@@ -165,22 +165,23 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	s.raw.overlays.inherit(&s.raw.refs)
 
 	// Other mounts may have renamed any file between the two daemons.
-	s.Moved(0)
+	s.NoteRenamed(0)
 	if clock.Boot() < l.NamesUntil() || l.Any(ledger.Mark) {
-		s.expireInherited()
+		s.expireInheritedNames()
 	}
 	s.dropAttributes()
 	return nil
 }
 
-// expireInherited expires the names that the last daemon has let the kernel cache, if that is possible and harmless.
-func (s *Server) expireInherited() {
-	s.namesExpired = s.canExpire && !s.Nested() && s.ExpireNames() == nil
+// expireInheritedNames expires the names that the last daemon has let the kernel cache, if that is possible and
+// harmless.
+func (s *Server) expireInheritedNames() {
+	s.namesExpired = s.canExpire && !s.HasNestedMounts() && s.ExpireNames() == nil
 }
 
 // dropAttributes makes the kernel ask before it uses any inode, and so before it uses any name.
 func (s *Server) dropAttributes() {
-	for _, ino := range s.Remembered() {
+	for _, ino := range s.KnownInodes() {
 		s.dropInode(ino, -1)
 	}
 }
@@ -193,9 +194,9 @@ func (s *Server) dropInode(ino meta.Ino, off int64) {
 	}
 }
 
-// resume prepares an inherited mount for its first request. The kernel has got no notifies between the daemons, so it
-// must drop all its pages. That goes on in the background.
-func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
+// resumeInheritedMount prepares an inherited mount for its first request. The kernel has got no notifies between the
+// daemons, so it must drop all its pages. That goes on in the background.
+func (s *Server) resumeInheritedMount(ctx context.Context, background *sync.WaitGroup) {
 	r := s.raw
 	open := r.inheritHandles()
 	if r.barriers != nil {
@@ -203,7 +204,7 @@ func (s *Server) resume(ctx context.Context, background *sync.WaitGroup) {
 	}
 
 	dropped := make(chan struct{})
-	remembered := s.Remembered()
+	remembered := s.KnownInodes()
 	background.Go(func() {
 		s.dropPages(ctx, open, dropWorkers)
 		close(dropped)

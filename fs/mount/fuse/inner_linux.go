@@ -10,11 +10,13 @@ import (
 
 var _ coherence.SubmountAwareKernel = (*Server)(nil)
 
-// Nested implements coherence.SubmountAwareKernel.
-func (s *Server) Nested() bool { return s.IsOverlayUpper() || s.raw.nested.SearchThrottled().Any }
+// HasNestedMounts implements coherence.SubmountAwareKernel.
+func (s *Server) HasNestedMounts() bool {
+	return s.IsOverlayUpper() || s.raw.nested.SearchThrottled().Any
+}
 
-// NestedLately is Nested for regular checks. It may be some seconds behind.
-func (s *Server) NestedLately() bool { return s.IsOverlayUpper() || s.raw.nested.SearchLazily().Any }
+// HadNestedMounts is HasNestedMounts for regular checks. It may be some seconds behind.
+func (s *Server) HadNestedMounts() bool { return s.IsOverlayUpper() || s.raw.nested.SearchLazily().Any }
 
 // InvalOwnEntry implements coherence.SubmountAwareKernel.
 func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {

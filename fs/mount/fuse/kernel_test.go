@@ -266,14 +266,14 @@ func TestOldKernel(t *testing.T) {
 // FORGET requests shrink the inode table.
 func TestReferencesForgotten(t *testing.T) {
 	s, _ := mounted(t, Options{})
-	before := s.Inodes()
+	before := s.InodeCount()
 	for i := range 50 {
 		path := filepath.Join(s.Point(), "f"+string(rune('A'+i)))
 		if err := os.WriteFile(path, nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := s.Inodes(); n < before+50 {
+	if n := s.InodeCount(); n < before+50 {
 		t.Fatalf("%d inodes after creating 50", n)
 	}
 	names, err := os.ReadDir(s.Point())
@@ -291,7 +291,7 @@ func TestReferencesForgotten(t *testing.T) {
 // A listing counts one reference for each entry that the kernel got, and none for entries that did not fit.
 func TestListedInodesAreForgotten(t *testing.T) {
 	s, other := cached(t, Options{})
-	before := s.Inodes()
+	before := s.InodeCount()
 	for i := range 300 {
 		writeFile(t, other, fmt.Sprintf("%03d%s", i, strings.Repeat("x", i%60)), "")
 	}
@@ -307,7 +307,7 @@ func TestListedInodesAreForgotten(t *testing.T) {
 			}
 		}
 	}
-	if n := s.Inodes(); n > before+300 {
+	if n := s.InodeCount(); n > before+300 {
 		t.Errorf("%d inodes after listing 300, %d before", n, before)
 	}
 	for _, e := range names {
@@ -327,11 +327,11 @@ func forgotten(t *testing.T, s *Server, before int) {
 		if err := unix.Statfs(s.Point(), &st); err != nil {
 			t.Fatal(err)
 		}
-		if s.Inodes() <= before {
+		if s.InodeCount() <= before {
 			return
 		}
 	}
-	t.Fatalf("%d inodes are left, want %d", s.Inodes(), before)
+	t.Fatalf("%d inodes are left, want %d", s.InodeCount(), before)
 }
 
 // A point that is mounted already is refused.
@@ -383,7 +383,7 @@ func TestDeadMount(t *testing.T) {
 	replace := func(point string, opts mount.AttachOptions) (fd int, err error) {
 		fd, below, err := mount.Replace(point, nil, opts)
 		defer below.Close()
-		landed, _ = below.Problem()
+		landed, _ = below.HiddenFilesProblem()
 		return fd, err
 	}
 	for range 100 {
@@ -448,7 +448,7 @@ func TestRenameThatAnotherMountHasDone(t *testing.T) {
 		if err := fstest.Paths(other).Rename("job", "taken"); err != nil {
 			t.Fatal(err)
 		}
-		s.Moved(ino)
+		s.NoteRenamed(ino)
 		if err := unix.Rename(at("job"), at("taken")); err != unix.ENOENT { // os.Rename looks at the target first
 			t.Errorf("replace=%v: renamed a second time: %v", over, err)
 		}
@@ -472,7 +472,7 @@ func TestRenameAfterRenamesByOthers(t *testing.T) {
 		if err := tree.Rename(kind, kind+"1"); err != nil {
 			t.Fatal(err)
 		}
-		s.Moved(ino)
+		s.NoteRenamed(ino)
 		f, err := os.Open(at(kind + "1"))
 		if err != nil {
 			t.Fatal(err)
@@ -549,7 +549,7 @@ func TestRenameBelowRenamedDirectories(t *testing.T) {
 	if err := tree.Rename("d", "e"); err != nil {
 		t.Fatal(err)
 	}
-	s.Moved(0)
+	s.NoteRenamed(0)
 	if err := unix.Rename(at("e/f"), at("e/g")); err != nil {
 		t.Error(err)
 	}
@@ -566,7 +566,7 @@ func TestRenameBetweenLinksDoesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	inoOf(t, at("a"))
-	s.Moved(ino)
+	s.NoteRenamed(ino)
 	if err := unix.Rename(at("a"), at("c")); err != nil {
 		t.Fatal(err)
 	}
@@ -603,9 +603,9 @@ func TestLookupOfAFullyRenamedPath(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.Moved(a)
-	s.Moved(b)
-	s.Moved(f)
+	s.NoteRenamed(a)
+	s.NoteRenamed(b)
+	s.NoteRenamed(f)
 	if got := inoOf(t, at("d/c/g")); got != f {
 		t.Errorf("inode %d, not %d", got, f)
 	}

@@ -150,7 +150,7 @@ func (r *rawFS) endListing(l *cachedListing, dir meta.Ino) error {
 	if l.End() || l.bytes < 0 || l.bytes%os.Getpagesize() == 0 {
 		return r.forgetPages(dir)
 	}
-	if l.hasFiles && r.remaining(l.longUntil) > 0 {
+	if l.hasFiles && r.remainingTTL(l.longUntil) > 0 {
 		l.Keep(l.longUntil)
 	}
 	return nil

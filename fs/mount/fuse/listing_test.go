@@ -99,7 +99,7 @@ func (l *listed) close(f *os.File) {
 }
 
 func (l *listed) requests(kind string) (n uint64) {
-	for _, k := range l.s.Figures().Kinds {
+	for _, k := range l.s.RequestStats().Kinds {
 		if k.Name == kind {
 			n += k.Count()
 		}

@@ -26,8 +26,8 @@ type borrowedReadBytes struct {
 
 const outHeaderBytes = int(unsafe.Sizeof(fuse.OutHeader{}))
 
-// takeLoan returns the loan of the READ that was answered into out, or nil. The caller must return it.
-func takeLoan(out []byte) *borrowedReadBytes {
+// takeBorrowedBytes returns the loan of the READ that was answered into out, or nil. The caller must return it.
+func takeBorrowedBytes(out []byte) *borrowedReadBytes {
 	if l, ok := readLoans.LoadAndDelete(&out[outHeaderBytes]); ok {
 		return l.(*borrowedReadBytes)
 	}

@@ -28,14 +28,14 @@ func (s *Server) UseLongNames(names coherence.LongTTLDentryGranter) *coherence.L
 	r := s.raw
 	if s.Guard() != nil && r.events == nil && mount.Device(s.deviceFD).CanPrune() {
 		r.longNames = names
-		r.refs.marks.Record = s.recordMark
+		r.refs.marks.Record = s.recordLongName
 	}
 	return &r.refs.marks
 }
 
-// recordMark notes a mark for the guard and for the next daemon.
-func (s *Server) recordMark(ino meta.Ino) (erase func()) {
-	element := s.guard.Marked().Add(uint64(ino))
+// recordLongName notes a mark for the guard and for the next daemon.
+func (s *Server) recordLongName(ino meta.Ino) (erase func()) {
+	element := s.guard.LongNameFiles().Add(uint64(ino))
 	if element == nil {
 		return nil
 	}
@@ -46,8 +46,8 @@ func (s *Server) recordMark(ino meta.Ino) (erase func()) {
 	}
 }
 
-// isQuiet reports whether st is a regular file that has one name, is old, and is not in use.
-func (r *rawFS) isQuiet(st *meta.Inode) bool {
+// isOldAndUnused reports whether st is a regular file that has one name, is old, and is not in use.
+func (r *rawFS) isOldAndUnused(st *meta.Inode) bool {
 	if st.Type != meta.File || st.Nlink != 1 || st.Ino.InSnapshot() {
 		return false
 	}
@@ -55,8 +55,8 @@ func (r *rawFS) isQuiet(st *meta.Inode) bool {
 	return old && !r.fs.InUse(st.Ino)
 }
 
-// nameChanges must precede the look-up of a name that may become long.
-func (r *rawFS) nameChanges() uint64 {
+// nameChangeCount must precede the look-up of a name that may become long.
+func (r *rawFS) nameChangeCount() uint64 {
 	if r.longNames == nil {
 		return 0
 	}
@@ -65,26 +65,26 @@ func (r *rawFS) nameChanges() uint64 {
 
 // tryLongName reports whether the result of a look-up gets a long name, and then marks its file.
 func (r *rawFS) tryLongName(name meta.NameInDir, e *vfs.Entry, changes uint64, user *accessChecker) bool {
-	if r.longNames == nil || !r.isQuiet(&e.Inode) || user.isPrivateDir(uint64(name.Dir)) {
+	if r.longNames == nil || !r.isOldAndUnused(&e.Inode) || user.isPrivateDir(uint64(name.Dir)) {
 		return false
 	}
-	return r.remaining(e.EntryUntil) > 0 && r.longNames.GrantLongName(e.Inode.Ino, name, changes)
+	return r.remainingTTL(e.EntryUntil) > 0 && r.longNames.GrantLongName(e.Inode.Ino, name, changes)
 }
 
-// longUntil returns the end of the validity of a file's long name, or 0.
-func (r *rawFS) longUntil(ino meta.Ino) time.Duration {
+// longNameExpiry returns the end of the validity of a file's long name, or 0.
+func (r *rawFS) longNameExpiry(ino meta.Ino) time.Duration {
 	if r.longNames == nil {
 		return 0
 	}
 	return r.refs.marks.Until(ino)
 }
 
-// longLeft returns how long a file's long name is still valid.
-func (r *rawFS) longLeft(ino meta.Ino) time.Duration { return r.remaining(r.longUntil(ino)) }
+// longNameTTL returns how long a file's long name is still valid.
+func (r *rawFS) longNameTTL(ino meta.Ino) time.Duration { return r.remainingTTL(r.longNameExpiry(ino)) }
 
-// lengthenAttrs lets attributes that may be cached for the time left last as long as their file's long name.
-func (r *rawFS) lengthenAttrs(st *meta.Inode, left time.Duration) time.Duration {
-	if long := r.longLeft(st.Ino); long > left && r.isQuiet(st) && r.longNames.MayGrantLongName() {
+// extendAttrTTL lets attributes that may be cached for the time left last as long as their file's long name.
+func (r *rawFS) extendAttrTTL(st *meta.Inode, left time.Duration) time.Duration {
+	if long := r.longNameTTL(st.Ino); long > left && r.isOldAndUnused(st) && r.longNames.MayGrantLongName() {
 		return long
 	}
 	return left
@@ -119,9 +119,9 @@ func (n *kernelNotifier) prune(ino meta.Ino) {
 // Prune implements coherence.PruningKernel.
 func (s *Server) Prune(ino meta.Ino) { s.notifier.prune(ino) }
 
-// Shorten implements coherence.PruningKernel. It fails while a read or write of the file is stuck. The reply with the
-// long name may then wait for a page (mayWaitForPages), and would make the name long again.
-func (s *Server) Shorten(name meta.NameChange) (done bool) {
+// ShortenName implements coherence.PruningKernel. It fails while a read or write of the file is stuck. The reply with
+// the long name may then wait for a page (mayWaitForPages), and would make the name long again.
+func (s *Server) ShortenName(name meta.NameChange) (done bool) {
 	stuck := func(c *requestCtx) bool {
 		return c.node == name.Child && (c.opcode == opRead || c.opcode == opWrite) && time.Since(c.began) > settleTime/2
 	}
@@ -139,7 +139,7 @@ func (s *Server) endLongNames() error {
 		return nil
 	}
 
-	if s.Nested() { // the driver ends them one by one
+	if s.HasNestedMounts() { // the driver ends them one by one
 		return fault.New("mount", fault.Busy, "a file system has just been mounted inside the drive")
 	}
 	if err := s.ExpireNames(); err != nil {
@@ -162,7 +162,7 @@ func (s *Server) awaitLongNames(ctx context.Context) {
 			if !clock.Sleep(ctx, dropWait) {
 				return
 			}
-			s.expireInherited()
+			s.expireInheritedNames()
 		}
 		l.Remove(record)
 	}

@@ -157,7 +157,7 @@ func (m *longMount) lengthen() {
 // requests counts the requests of one kind that use causes, after the short names have timed out.
 func (m *longMount) requests(kind string, use func()) uint64 {
 	count := func() uint64 {
-		for _, k := range m.s.Figures().Kinds {
+		for _, k := range m.s.RequestStats().Kinds {
 			if k.Name == kind {
 				return k.Count()
 			}
@@ -287,7 +287,7 @@ func TestStuckReadKeepsTheMark(t *testing.T) {
 	defer finish()
 	until(t, "the read", func() bool { return len(m.s.raw.calls.all()) > 0 })
 	time.Sleep(settleTime)
-	if m.s.Shorten(meta.NameChange{Dir: meta.Root, Name: "a", Child: m.a}) {
+	if m.s.ShortenName(meta.NameChange{Dir: meta.Root, Name: "a", Child: m.a}) {
 		t.Error("the name counts as ended")
 	}
 }

@@ -52,8 +52,8 @@ func (l *requestLoop) run() {
 	l.closed = true
 }
 
-// control calls fn with the device, for callers other than the workers.
-func (l *requestLoop) control(fn func(device int) error) error {
+// withDevice calls fn with the device, for callers other than the workers.
+func (l *requestLoop) withDevice(fn func(device int) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -81,7 +81,7 @@ func (l *requestLoop) runWorker() {
 			l.workers.notePoll(l.poll())
 		}
 
-		l.park()
+		l.waitWhileHalted()
 		if err := req.read(l.device, l.ledger); err == unix.EAGAIN { // halted
 			continue
 		} else if err != nil {
@@ -90,7 +90,7 @@ func (l *requestLoop) runWorker() {
 		}
 
 		if l.isCutOff.Load() {
-			noteUndone(l.ledger, req.request)
+			recordUnfinished(l.ledger, req.request)
 			_ = req.refuse(l.device) // it fails if the connection has ended, and then so does the next read
 			continue
 		}

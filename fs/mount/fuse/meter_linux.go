@@ -17,8 +17,8 @@ var requestNames = [64]string{
 	47: "copy_file_range", 51: "tmpfile", 52: "statx",
 } // 33, SETLKW, is left out: it takes as long as others hold the lock
 
-// Figures returns what programs have asked of this mount.
-func (s *Server) Figures() mount.Stats { return s.raw.meter.Stats() }
+// RequestStats returns what programs have asked of this mount.
+func (s *Server) RequestStats() mount.Stats { return s.raw.meter.Stats() }
 
 // status converts the error of a request to the status of its reply, and counts it.
 func (r *rawFS) status(err error) fuse.Status {

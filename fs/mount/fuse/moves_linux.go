@@ -44,8 +44,8 @@ type recentRenames struct {
 	byInode  map[meta.Ino]time.Time // until when each of these counts as renamed
 }
 
-// Moved implements coherence.Kernel.
-func (s *Server) Moved(ino meta.Ino) {
+// NoteRenamed implements coherence.Kernel.
+func (s *Server) NoteRenamed(ino meta.Ino) {
 	m := &s.raw.moves
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -24,15 +24,15 @@ type kernelNotifier struct {
 
 // send runs a notify. It does nothing after the device was closed, or after stop.
 func (n *kernelNotifier) send(notify func(mount.Device) error) (err error) {
-	if !n.addSending(1) {
+	if !n.addInFlight(1) {
 		return nil
 	}
-	defer n.addSending(-1)
+	defer n.addInFlight(-1)
 	_ = n.device.Control(func(fd uintptr) { err = notify(mount.Device(fd)) })
 	return err
 }
 
-func (n *kernelNotifier) addSending(delta int) (allowed bool) {
+func (n *kernelNotifier) addInFlight(delta int) (allowed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.stopped {
@@ -64,7 +64,7 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 		return !listed
 	}
 
-	counted := s.raw.refs.isExpected(ino)
+	counted := s.raw.refs.kernelShouldKnow(ino)
 
 	// ENOENT for a counted inode means that a reply with it is still on its way, so the work is not done.
 	switch err := s.notifier.invalInode(ino, -1, 0); err {
@@ -112,12 +112,12 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 	for {
 		// Check this before the notify. If the inode is counted only later, its state is also read later, after the
 		// change.
-		counted := s.raw.refs.isExpected(ino)
+		counted := s.raw.refs.kernelShouldKnow(ino)
 		if err := s.notifier.invalInode(ino, off, n); err != unix.ENOENT {
 			return s.wrapNotifyErr("invalidate inode", err)
 		}
 
-		if !counted || (waited >= inheritedTimeout && s.raw.refs.doubtCount(ino)) {
+		if !counted || (waited >= inheritedTimeout && s.raw.refs.writeOffIfInherited(ino)) {
 			return nil
 		}
 		if waited >= installTimeout {

@@ -27,7 +27,7 @@ type overlayWorkDirs struct {
 
 // add records dir. It prunes whenever the set has doubled, because nobody calls IsOverlayUpper on old kernels.
 func (o *overlayWorkDirs) add(dir meta.Ino, known *kernelRefs) {
-	known.update(dir, func(c *inodeRef) { c.record.Mark(overlayDirFlag, true) })
+	known.update(dir, func(c *inodeRef) { c.record.SetFlags(overlayDirFlag, true) })
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.dirs == nil {

@@ -8,8 +8,8 @@ import (
 
 // Requests and replies have this machine's numbers of users and groups, and package vfs has those of the drive.
 
-// renumbered returns the value of an extended attribute with other numbers, if it is an ACL.
-func (r *rawFS) renumbered(name string, value []byte, translate func(*people.Map, uint32) uint32) []byte {
+// translateACL returns the value of an extended attribute with other numbers, if it is an ACL.
+func (r *rawFS) translateACL(name string, value []byte, translate func(*people.Map, uint32) uint32) []byte {
 	if r.ids == (people.IDs{}) || !meta.IsACL(name) {
 		return value
 	}

@@ -27,7 +27,7 @@ func Protocol() string {
 	var s Server
 	s.opts.setDefaults()
 	reply := make([]byte, smallBytes)
-	fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), s.options()).HandleRequest(
+	fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), s.mountOptions()).HandleRequest(
 		[][]byte{bytesOf(&in)}, [][]byte{reply})
 
 	var out fuse.InitOut

@@ -19,7 +19,7 @@ func TestOnlyTheProtocolMustStayForAMount(t *testing.T) {
 		in.Opcode, in.Length = opInit, uint32(len(bytesOf(&in)))
 		var s Server
 		s.opts.setDefaults()
-		opts := s.options()
+		opts := s.mountOptions()
 		reply := make([]byte, smallBytes)
 		change(opts)
 		server := fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), opts)

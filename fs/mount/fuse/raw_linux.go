@@ -130,7 +130,7 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *
 	}
 
 	entry := meta.NameInDir{Dir: dir, Name: name}
-	changes := r.nameChanges()
+	changes := r.nameChangeCount()
 	e, err := r.lookupName(ctx, entry)
 	if err != nil {
 		return r.lookupStatus(name, err)
@@ -140,7 +140,7 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *
 	long := r.tryLongName(entry, &e, changes, user)
 	r.fillEntry(ctx.requestThreadAndTime, out, &e)
 	if long && out.EntryTimeout() > 0 {
-		out.SetEntryTimeout(r.longLeft(e.Inode.Ino))
+		out.SetEntryTimeout(r.longNameTTL(e.Inode.Ino))
 	}
 
 	if faked {

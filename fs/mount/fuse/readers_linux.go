@@ -160,7 +160,7 @@ func (w *workerScheduler) noteAnswered(from requestOrigin, began, now time.Time)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.measure(from, now.Sub(began), now)
+	w.recordAnswerTime(from, now.Sub(began), now)
 	if w.reading >= w.readersMax || (w.reading > 0 && w.serial) {
 		w.workers-- // not the last one, because another worker reads
 		return stepEnd
@@ -177,8 +177,8 @@ func (w *workerScheduler) noteAnswered(from requestOrigin, began, now time.Time)
 	return stepPoll
 }
 
-// measure adds an answer to the streak of its thread and to the load.
-func (w *workerScheduler) measure(from requestOrigin, took time.Duration, now time.Time) {
+// recordAnswerTime adds an answer to the streak of its thread and to the load.
+func (w *workerScheduler) recordAnswerTime(from requestOrigin, took time.Duration, now time.Time) {
 	if from.thread != 0 {
 		s := w.streakOf(from.thread)
 		switch {

@@ -112,8 +112,8 @@ func (r *kernelRefs) update(ino meta.Ino, fn func(*inodeRef)) {
 	}
 }
 
-// isExpected is has without the references that are surplus.
-func (r *kernelRefs) isExpected(ino meta.Ino) bool {
+// kernelShouldKnow is has without the references that are surplus.
+func (r *kernelRefs) kernelShouldKnow(ino meta.Ino) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,8 +121,9 @@ func (r *kernelRefs) isExpected(ino meta.Ino) bool {
 	return ino == meta.Root || c.count > c.surplus
 }
 
-// doubtCount notes that the kernel has long not known a counted inode. It reports whether the count can be the reason.
-func (r *kernelRefs) doubtCount(ino meta.Ino) (inherited bool) {
+// writeOffIfInherited notes that the kernel has long not known a counted inode. It reports whether the count can be the
+// reason.
+func (r *kernelRefs) writeOffIfInherited(ino meta.Ino) (inherited bool) {
 	r.update(ino, func(c *inodeRef) {
 		if inherited = c.inherited; inherited {
 			c.surplus = c.count
@@ -166,9 +167,9 @@ const (
 	changingDuration = time.Second      // for this time after a change, another change is expected
 )
 
-// changedAgo returns the time since others changed the bytes of ino. If the kernel never got a notify about that, it is
-// the largest duration.
-func (r *kernelRefs) changedAgo(ino meta.Ino) time.Duration {
+// sinceRemoteChange returns the time since others changed the bytes of ino. If the kernel never got a notify about
+// that, it is the largest duration.
+func (r *kernelRefs) sinceRemoteChange(ino meta.Ino) time.Duration {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()

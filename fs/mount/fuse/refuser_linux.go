@@ -24,8 +24,8 @@ type startupRefuser struct {
 	done chan struct{} // closed when the refuser has stopped reading
 }
 
-// newRefuser returns a refuser that begins after the given time.
-func newRefuser(device int, after time.Duration, l *ledger.Ledger, log *slog.Logger) *startupRefuser {
+// newStartupRefuser returns a refuser that begins after the given time.
+func newStartupRefuser(device int, after time.Duration, l *ledger.Ledger, log *slog.Logger) *startupRefuser {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &startupRefuser{stop: stop, done: make(chan struct{})}
 	go func() { // ends with end
@@ -62,7 +62,7 @@ func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 	for ctx.Err() == nil {
 		switch err := req.read(device, l); err {
 		case nil:
-			noteUndone(l, req.request)
+			recordUnfinished(l, req.request)
 			if err := req.refuse(device); err != nil {
 				return err
 			}

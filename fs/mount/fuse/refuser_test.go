@@ -50,7 +50,7 @@ func TestMountBeforeItsFileSystem(t *testing.T) {
 	}
 
 	d := fstest.NewDrive(t, vfs.Options{})
-	s.Use(d.FS)
+	s.SetFS(d.FS)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()

@@ -109,11 +109,11 @@ func (r *kernelRefs) markSizeSettled(ino meta.Ino) {
 
 // attrValidity is like remaining, for the attributes in a reply. It returns 0 while the file is unsettled.
 func (r *rawFS) attrValidity(request requestThreadAndTime, st *meta.Inode, until time.Duration) time.Duration {
-	left := r.remaining(until)
+	left := r.remainingTTL(until)
 	if st.Type == meta.Dir {
 		r.hideLongNames(st)
 		if r.barriers != nil {
-			left = min(left, r.remaining(r.barriers.DirsUntil()))
+			left = min(left, r.remainingTTL(r.barriers.DirsUntil()))
 		}
 		r.refs.withDirTracker(st.Ino, func(p *dirReplyTracker) {
 			if !p.noteReply(request, time.Now()) {
@@ -126,7 +126,7 @@ func (r *rawFS) attrValidity(request requestThreadAndTime, st *meta.Inode, until
 		return 0
 	}
 
-	left = r.lengthenAttrs(st, left)
+	left = r.extendAttrTTL(st, left)
 	r.refs.withSizeTracker(st.Ino, func(z *kernelFileSizeTracker) {
 		if st.Type != meta.File {
 			z.phase = sizeSettled

@@ -61,7 +61,7 @@ var (
 )
 
 // Mount mounts fs at point. The point must pass mount.CheckPointOver, or have the mount of an earlier daemon, which is
-// taken over or replaced. Requests wait until Run is called. If fs is nil, call Use before Run.
+// taken over or replaced. Requests wait until Run is called. If fs is nil, call SetFS before Run.
 func Mount(ctx context.Context, point string, fs *vfs.FS, opts Options) (_ *Server, err error) {
 	opts.setDefaults()
 	previous := findPreviousMount(point, opts)
@@ -76,14 +76,14 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, opts Options) (_ *Serv
 	}
 
 	if os.Geteuid() == 0 && s.device != "" {
-		if err := s.raw.readahead.begin(s.device, opts.Readahead); err != nil {
+		if err := s.raw.readahead.setUsualWindow(s.device, opts.Readahead); err != nil {
 			opts.Log.Warn("the kernel reads ahead only 128 KiB", "err", err)
 		}
 	}
 
 	s.startGuard(ctx)
 	if opts.Patience > 0 {
-		s.refuser = newRefuser(s.loop.device, opts.Patience-waited, s.raw.ledger, opts.Log)
+		s.refuser = newStartupRefuser(s.loop.device, opts.Patience-waited, s.raw.ledger, opts.Log)
 	}
 	return s, nil
 }
@@ -178,7 +178,7 @@ func (s *Server) openLoop() error {
 		handler = &rootSquashFS{s.raw, s.opts.Squash}
 	}
 	ended := sync.OnceFunc(func() { close(s.raw.disconnected) })
-	s.loop = newRequestLoop(device, fuse.NewProtocolServer(handler, s.options()), s.opts.Log, ended)
+	s.loop = newRequestLoop(device, fuse.NewProtocolServer(handler, s.mountOptions()), s.opts.Log, ended)
 	s.loop.intercept = s.intercept
 	return nil
 }
@@ -232,14 +232,16 @@ func attach(
 	}
 	log.Info("replacing the mount of a dead daemon", "point", point)
 	fd, below, err = mount.Replace(point, covered, opts)
-	if problem, names := below.Problem(); problem != "" {
+	if problem, names := below.HiddenFilesProblem(); problem != "" {
 		log.Error(problem, "files", names)
 	}
 	return fd, below, err
 }
 
-// HiddenFiles is mount.CoveredDir.Problem for the directory below this mount.
-func (s *Server) HiddenFiles() (problem string, names []string) { return s.coveredDir.Problem() }
+// HiddenFiles is mount.CoveredDir.HiddenFilesProblem for the directory below this mount.
+func (s *Server) HiddenFiles() (problem string, names []string) {
+	return s.coveredDir.HiddenFilesProblem()
+}
 
 // startGuard starts the mount's guard. Without a guard, the kernel caches names and attributes only for the length of a
 // lease.
@@ -254,20 +256,20 @@ func (s *Server) startGuard(ctx context.Context) {
 		s.opts.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
 		return
 	}
-	if err := g.Begin(ctx); err != nil {
+	if err := g.StartProcess(ctx); err != nil {
 		s.opts.Log.Warn("the mount has no guard yet; trying again", "mount", s.point, "err", err)
 	}
 	s.guard = g
-	s.raw.listed = g.Listed()
+	s.raw.listed = g.CachedDirs()
 }
 
-// Use sets the file system that answers requests.
-func (s *Server) Use(fs *vfs.FS) { s.raw.fs = fs }
+// SetFS sets the file system that answers requests.
+func (s *Server) SetFS(fs *vfs.FS) { s.raw.fs = fs }
 
 // UseBarriers implements coherence.BarrierKernel. Call it before Run.
 func (s *Server) UseBarriers(g coherence.DirBarrierController) { s.raw.barriers = g }
 
-func (s *Server) options() *fuse.MountOptions {
+func (s *Server) mountOptions() *fuse.MountOptions {
 	return &fuse.MountOptions{
 		Name:              Subtype,
 		FsName:            s.opts.Source,
@@ -306,7 +308,7 @@ func (s *Server) Run(ctx context.Context) error {
 	watchCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var watchers sync.WaitGroup
 	if s.raw.ledger.Inherited() {
-		s.resume(watchCtx, &s.raw.invalidations)
+		s.resumeInheritedMount(watchCtx, &s.raw.invalidations)
 	}
 	s.raw.fs.Locks().SetCloseDrain(s.loop.drainCloses)
 
@@ -315,7 +317,7 @@ func (s *Server) Run(ctx context.Context) error {
 		defer close(served)
 		s.loop.run()
 	}()
-	s.opts.Holder.Serving()
+	s.opts.Holder.ReportServing()
 	watchers.Go(func() { s.raw.calls.run(watchCtx) })
 	watchers.Go(func() { s.echoRunner.Threads.Run(watchCtx) })
 	defer s.echoRunner.Close()
@@ -334,7 +336,7 @@ func (s *Server) Run(ctx context.Context) error {
 		switch {
 		case s.handedOver.Load():
 		case s.disconnected.Load(): // the next daemon needs the mount
-			err = s.awaitServed(served)
+			err = s.awaitLoopDone(served)
 		default:
 			err = s.unmountOrAbort(served)
 		}
@@ -348,8 +350,8 @@ func (s *Server) Run(ctx context.Context) error {
 
 	if !s.handedOver.Load() {
 		// Expire the names even if another process has ended the connection. That works on kernels before Linux 7.
-		s.forgetNames()
-		s.raw.ledger.Void()
+		s.expireKernelCaches()
+		s.raw.ledger.Invalidate()
 		s.opts.Holder.Drop()
 	}
 
@@ -402,7 +404,7 @@ func (s *Server) unmountOrAbort(served <-chan struct{}) error {
 		s.prepareEnd()
 		s.abort()
 	}
-	return s.awaitServed(served)
+	return s.awaitLoopDone(served)
 }
 
 // abort ends a connection that has outlived its mount, so that it accepts no writes after the last flush. Bind mounts
@@ -412,15 +414,15 @@ func (s *Server) abort() {
 	s.loop.cutOff()
 }
 
-// awaitServed returns when the last request has been answered. The connection must have been cut before.
-func (s *Server) awaitServed(served <-chan struct{}) error {
+// awaitLoopDone returns when the last request has been answered. The connection must have been cut before.
+func (s *Server) awaitLoopDone(served <-chan struct{}) error {
 	t := time.NewTimer(abortTimeout)
 	defer t.Stop()
 	select {
 	case <-served:
 		return nil
 	case <-t.C:
-		s.forgetNames() // the connection still exists, and ends with this process
+		s.expireKernelCaches() // the connection still exists, and ends with this process
 		return fault.New("unmount "+s.point, fault.Busy,
 			"a program is still inside, or a container has a copy of the mount; it ends with this process")
 	}
@@ -437,15 +439,15 @@ func (s *Server) Unmount() error {
 
 // prepareEnd makes the kernel forget all names and cache no new ones. Call it before the connection ends.
 func (s *Server) prepareEnd() {
-	s.raw.ledger.Void()
+	s.raw.ledger.Invalidate()
 	s.raw.isEnding.Store(true)
 	time.Sleep(coherence.DeliverySlack) // replies with a validity may be in flight
-	s.forgetNames()
+	s.expireKernelCaches()
 }
 
-// forgetNames expires the kernel's listings and the attributes of marked files at the end of a mount. It also expires
-// the names if the kernel supports that.
-func (s *Server) forgetNames() {
+// expireKernelCaches expires the kernel's listings and the attributes of marked files at the end of a mount. It also
+// expires the names if the kernel supports that.
+func (s *Server) expireKernelCaches() {
 	for _, ino := range s.raw.refs.marks.All() {
 		s.dropInode(ino, -1)
 	}
@@ -483,11 +485,11 @@ func (s *Server) Guard() coherence.LeaseExpiryWatchdog {
 	return s.guard
 }
 
-// Inodes returns the number of inodes that the kernel has references to, without the root.
-func (s *Server) Inodes() int { return s.raw.refs.len() }
+// InodeCount returns the number of inodes that the kernel has references to, without the root.
+func (s *Server) InodeCount() int { return s.raw.refs.len() }
 
-// Remembered returns the inodes that the kernel has references to, so that all of them can be invalidated.
-func (s *Server) Remembered() []meta.Ino { return s.raw.refs.all() }
+// KnownInodes returns the inodes that the kernel has references to, so that all of them can be invalidated.
+func (s *Server) KnownInodes() []meta.Ino { return s.raw.refs.all() }
 
 // Has implements coherence.Kernel.
 func (s *Server) Has(ino meta.Ino) bool { return s.raw.refs.has(ino) }

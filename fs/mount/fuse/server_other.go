@@ -23,22 +23,22 @@ func Mount(context.Context, string, *vfs.FS, Options) (*Server, error) { return 
 
 func unsupported() error { return fault.New("mount", fault.Unsupported, "FUSE mounts need Linux") }
 
-func (*Server) Use(*vfs.FS)                             {}
+func (*Server) SetFS(*vfs.FS)                           {}
 func (*Server) UseEvents(*echo.Queue)                   {}
 func (*Server) Run(context.Context) error               { return unsupported() }
 func (*Server) Unmount() error                          { return unsupported() }
 func (*Server) Disconnect() error                       { return unsupported() }
 func (*Server) Point() string                           { return "" }
 func (*Server) HiddenFiles() (string, []string)         { return "", nil }
-func (*Server) NestedLately() bool                      { return false }
+func (*Server) HadNestedMounts() bool                   { return false }
 func (*Server) CanExpire() bool                         { return false }
 func (*Server) Guard() coherence.LeaseExpiryWatchdog    { return nil }
 func (*Server) Inodes() int                             { return 0 }
-func (*Server) Figures() mount.Stats                    { return mount.Stats{} }
+func (*Server) RequestStats() mount.Stats               { return mount.Stats{} }
 func (*Server) Has(meta.Ino) bool                       { return false }
 func (*Server) InvalAttrNow(meta.Ino) bool              { return false }
-func (*Server) Moved(meta.Ino)                          {}
-func (*Server) Remembered() []meta.Ino                  { return nil }
+func (*Server) NoteRenamed(meta.Ino)                    {}
+func (*Server) KnownInodes() []meta.Ino                 { return nil }
 func (*Server) InvalInode(meta.Ino, int64, int64) error { return unsupported() }
 func (*Server) InvalEntry(meta.Ino, string) error       { return unsupported() }
 func (*Server) ExpireNames() error                      { return unsupported() }

@@ -47,8 +47,8 @@ type accessChecker struct {
 	groupsRead bool
 }
 
-// newChecker begins the checks of a request, and makes its root nobody. It returns nil if nothing is squashed.
-func (s *rootSquashFS) newChecker(h *fuse.InHeader) *accessChecker {
+// newAccessChecker begins the checks of a request, and makes its root nobody. It returns nil if nothing is squashed.
+func (s *rootSquashFS) newAccessChecker(h *fuse.InHeader) *accessChecker {
 	unaliasRoot(h)
 	if !s.enabled() {
 		return nil
@@ -188,7 +188,7 @@ func (c *accessChecker) uncacheIfPrivate(dir uint64, out *fuse.EntryOut, st fuse
 }
 
 func (s *rootSquashFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	checker := s.newChecker(h)
+	checker := s.newAccessChecker(h)
 	defer checker.end()
 	if checker != nil && (name == "." || name == "..") {
 		return fuse.EACCES // a handle leads past the directories above
@@ -200,7 +200,7 @@ func (s *rootSquashFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, 
 }
 
 func (s *rootSquashFS) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if st := checker.checkRights(in.NodeId, rightsForOpen(in.Flags)); !st.Ok() {
 		return st
@@ -224,7 +224,7 @@ func rightsForOpen(flags uint32) (want uint32) {
 }
 
 func (s *rootSquashFS) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if st := checker.checkRights(in.NodeId, mayRead); !st.Ok() {
 		return st
@@ -234,7 +234,7 @@ func (s *rootSquashFS) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fus
 
 // ReadDirPlus gives the kernel no attributes with the names of a private directory, because it would cache the names.
 func (s *rootSquashFS) ReadDirPlus(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if !checker.isPrivateDir(in.NodeId) {
 		return s.rawFS.ReadDirPlus(cancel, in, out)
@@ -248,7 +248,7 @@ func (s *rootSquashFS) ReadDirPlus(cancel <-chan struct{}, in *fuse.ReadIn, out 
 }
 
 func (s *rootSquashFS) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if st := checker.checkCreate(in.NodeId); !st.Ok() {
 		return st
@@ -257,7 +257,7 @@ func (s *rootSquashFS) Create(cancel <-chan struct{}, in *fuse.CreateIn, name st
 }
 
 func (s *rootSquashFS) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if st := checker.checkCreate(in.NodeId); !st.Ok() {
 		return st
@@ -266,7 +266,7 @@ func (s *rootSquashFS) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *f
 }
 
 func (s *rootSquashFS) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if t := typeOf(in.Mode); checker != nil && (t == meta.CharDev || t == meta.BlockDev) &&
 		!meta.IsWhiteout(t, in.Rdev) {
@@ -279,7 +279,7 @@ func (s *rootSquashFS) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name stri
 }
 
 func (s *rootSquashFS) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if st := checker.checkCreate(in.NodeId); !st.Ok() {
 		return st
@@ -290,7 +290,7 @@ func (s *rootSquashFS) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name stri
 func (s *rootSquashFS) Symlink(
 	cancel <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut,
 ) fuse.Status {
-	checker := s.newChecker(h)
+	checker := s.newAccessChecker(h)
 	defer checker.end()
 	if st := checker.checkCreate(h.NodeId); !st.Ok() {
 		return st
@@ -300,7 +300,7 @@ func (s *rootSquashFS) Symlink(
 
 // Link lets nobody link the files of others that he could not change.
 func (s *rootSquashFS) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	st := checker.checkCreate(in.NodeId)
 	if st.Ok() && !checker.checkOwner(in.Oldnodeid).Ok() && !checker.checkRights(in.Oldnodeid, mayRead|mayWrite).Ok() {
@@ -313,7 +313,7 @@ func (s *rootSquashFS) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string
 }
 
 func (s *rootSquashFS) Unlink(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	checker := s.newChecker(h)
+	checker := s.newAccessChecker(h)
 	defer checker.end()
 	if st := checker.checkRemove(h.NodeId, name, false); !st.Ok() {
 		return st
@@ -322,7 +322,7 @@ func (s *rootSquashFS) Unlink(cancel <-chan struct{}, h *fuse.InHeader, name str
 }
 
 func (s *rootSquashFS) Rmdir(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	checker := s.newChecker(h)
+	checker := s.newAccessChecker(h)
 	defer checker.end()
 	if st := checker.checkRemove(h.NodeId, name, false); !st.Ok() {
 		return st
@@ -331,7 +331,7 @@ func (s *rootSquashFS) Rmdir(cancel <-chan struct{}, h *fuse.InHeader, name stri
 }
 
 func (s *rootSquashFS) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	moves := in.NodeId != in.Newdir
 	st := checker.checkRemove(in.NodeId, oldName, moves)
@@ -345,7 +345,7 @@ func (s *rootSquashFS) Rename(cancel <-chan struct{}, in *fuse.RenameIn, oldName
 }
 
 func (s *rootSquashFS) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if st := checker.checkSetAttr(in); !st.Ok() {
 		return st
@@ -425,7 +425,7 @@ func (c *accessChecker) checkXattr(ino uint64, name string, write bool) fuse.Sta
 func (s *rootSquashFS) GetXAttr(
 	cancel <-chan struct{}, h *fuse.InHeader, name string, dest []byte,
 ) (uint32, fuse.Status) {
-	checker := s.newChecker(h)
+	checker := s.newAccessChecker(h)
 	defer checker.end()
 	if st := checker.checkXattr(h.NodeId, name, false); !st.Ok() {
 		return 0, st
@@ -434,13 +434,13 @@ func (s *rootSquashFS) GetXAttr(
 }
 
 func (s *rootSquashFS) ListXAttr(cancel <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
-	// The list needs no rights, but newChecker makes root nobody in the request.
-	s.newChecker(h).end()
+	// The list needs no rights, but newAccessChecker makes root nobody in the request.
+	s.newAccessChecker(h).end()
 	return s.rawFS.ListXAttr(cancel, h, dest)
 }
 
 func (s *rootSquashFS) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
-	checker := s.newChecker(&in.InHeader)
+	checker := s.newAccessChecker(&in.InHeader)
 	defer checker.end()
 	if st := checker.checkXattr(in.NodeId, name, true); !st.Ok() {
 		return st
@@ -449,7 +449,7 @@ func (s *rootSquashFS) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, nam
 }
 
 func (s *rootSquashFS) RemoveXAttr(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	checker := s.newChecker(h)
+	checker := s.newAccessChecker(h)
 	defer checker.end()
 	st := fuse.OK
 	if name == meta.Capability { // the kernel removes them when the user changes the file

@@ -46,8 +46,8 @@ const (
 	unlockOnly
 )
 
-// noteUndone records a request that may not have been carried out.
-func noteUndone(l *ledger.Ledger, request []byte) {
+// recordUnfinished records a request that may not have been carried out.
+func recordUnfinished(l *ledger.Ledger, request []byte) {
 	switch native := binary.NativeEndian; {
 	case isClose(request):
 		l.Add(ledger.RecordContent{Kind: ledger.Closed, ID: native.Uint64(request[40:]),
@@ -60,12 +60,12 @@ func noteUndone(l *ledger.Ledger, request []byte) {
 	}
 }
 
-// recordUndoneInboxes records the requests that the last daemon has left undone.
-func recordUndoneInboxes(l *ledger.Ledger) {
-	undone := l.UndoneRequests()
+// recordUnfinishedInboxes records the requests that the last daemon has left undone.
+func recordUnfinishedInboxes(l *ledger.Ledger) {
+	undone := l.UnfinishedRequests()
 	for _, request := range undone.Inboxes {
 		if !undone.Stale || isClose(request[:]) {
-			noteUndone(l, request[:])
+			recordUnfinished(l, request[:])
 		}
 	}
 	if undone.Untraced {

@@ -19,8 +19,8 @@ type kernelReadaheadTuner struct {
 	distant    bool // the setting is distantReadahead
 }
 
-// begin sets the usual window. Only root may.
-func (t *kernelReadaheadTuner) begin(device string, usual int) error {
+// setUsualWindow sets the usual window. Only root may.
+func (t *kernelReadaheadTuner) setUsualWindow(device string, usual int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	err := mount.SetReadahead(device, usual)
@@ -31,8 +31,8 @@ func (t *kernelReadaheadTuner) begin(device string, usual int) error {
 	return err
 }
 
-// prepare must come before the reply to an open.
-func (t *kernelReadaheadTuner) prepare(distant bool) {
+// setWindowForOpen must come before the reply to an open.
+func (t *kernelReadaheadTuner) setWindowForOpen(distant bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.device == "" || distant == t.distant {

@@ -57,7 +57,7 @@ func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest 
 	if err != nil {
 		return 0, xattrStatus(err)
 	}
-	return fillXattrReply(dest, r.renumbered(name, value, (*people.Map).Here))
+	return fillXattrReply(dest, r.translateACL(name, value, (*people.Map).Here))
 }
 
 func (r *rawFS) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
@@ -80,7 +80,7 @@ func (r *rawFS) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, va
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	kill := r.setxattrExt && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0
-	value = r.renumbered(name, value[:min(len(value), int(in.Size))], (*people.Map).Drive)
+	value = r.translateACL(name, value[:min(len(value), int(in.Size))], (*people.Map).Drive)
 	err := r.fs.Setxattr(ctx, r.callerOf(&in.InHeader), meta.Ino(in.NodeId), meta.SetXattr{
 		Name: name, Value: value, Flags: in.Flags, KillSetgid: kill,
 	})

@@ -64,7 +64,7 @@ type guardProcess struct {
 	lastMessage string        // its last message; read it only after gone is closed
 }
 
-// New returns a guard of m without a process. program is the command that calls Main. Call Begin, then Run.
+// New returns a guard of m without a process. program is the command that calls Main. Call StartProcess, then Run.
 func New(m GuardedMount, log *slog.Logger, program ...string) (*Guard, error) {
 	description, err := json.Marshal(guardedDaemon{os.Getpid(), m})
 	if err != nil {
@@ -84,7 +84,7 @@ func New(m GuardedMount, log *slog.Logger, program ...string) (*Guard, error) {
 	copy(page[daemonOffset:listedOffset], description)
 	return &Guard{
 		mount: m, program: program, log: log, shared: shared,
-		lease: leaseIn(page), listed: listedIn(page), marked: markedIn(page),
+		lease: leaseEndInPage(page), listed: cachedDirsInPage(page), marked: longNameFilesInPage(page),
 	}, nil
 }
 
@@ -96,24 +96,24 @@ func mapPage(shared *os.File) ([]byte, error) {
 	return unix.Mmap(int(shared.Fd()), 0, pageBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 }
 
-func leaseIn(page []byte) *atomic.Int64 {
+func leaseEndInPage(page []byte) *atomic.Int64 {
 	// A mapping begins at a page boundary, so the value is aligned.
 	return (*atomic.Int64)(unsafe.Pointer(unsafe.SliceData(page)))
 }
 
-func listedIn(page []byte) *mount.KernelCachedDirSet {
+func cachedDirsInPage(page []byte) *mount.KernelCachedDirSet {
 	return (*mount.KernelCachedDirSet)(unsafe.Pointer(&page[listedOffset]))
 }
 
-func markedIn(page []byte) *mount.LongNameFileSet {
+func longNameFilesInPage(page []byte) *mount.LongNameFileSet {
 	return (*mount.LongNameFileSet)(unsafe.Pointer(&page[markedOffset]))
 }
 
-// Marked returns the set of files whose attributes the guard drops.
-func (g *Guard) Marked() *mount.LongNameFileSet { return g.marked }
+// LongNameFiles returns the set of files whose attributes the guard drops.
+func (g *Guard) LongNameFiles() *mount.LongNameFileSet { return g.marked }
 
-// Listed returns the set of open directories whose listings the guard expires.
-func (g *Guard) Listed() *mount.KernelCachedDirSet { return g.listed }
+// CachedDirs returns the set of open directories whose listings the guard expires.
+func (g *Guard) CachedDirs() *mount.KernelCachedDirSet { return g.listed }
 
 // Watch implements coherence.LeaseExpiryWatchdog.
 func (g *Guard) Watch(lease time.Duration) {
@@ -137,8 +137,8 @@ func wake(life *os.File) {
 // Working implements coherence.LeaseExpiryWatchdog.
 func (g *Guard) Working() bool { return g.pid.Load() != 0 }
 
-// Begin starts the process and returns when it works. After an error Run tries again.
-func (g *Guard) Begin(ctx context.Context) error {
+// StartProcess starts the process and returns when it works. After an error Run tries again.
+func (g *Guard) StartProcess(ctx context.Context) error {
 	p, err := g.launch(ctx)
 	if err != nil {
 		return fault.Wrap("start guard", err)
@@ -181,7 +181,7 @@ func (g *Guard) Run(ctx context.Context) {
 		}
 		pause = min(2*pause, pauseMax)
 
-		switch err := g.Begin(ctx); {
+		switch err := g.StartProcess(ctx); {
 		case err == nil:
 			g.log.Info("the mount has a guard again", "mount", g.mount.Point, "pid", g.process.pid)
 			warned = false

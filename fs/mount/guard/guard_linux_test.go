@@ -87,7 +87,7 @@ func start(t *testing.T, m GuardedMount, args ...string) (g *Guard, stop func())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := g.Begin(t.Context()); err != nil {
+	if err := g.StartProcess(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -155,7 +155,7 @@ func TestBeginRefusesAProgramThatIsNoGuard(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := g.Begin(t.Context()); err == nil || g.Working() {
+		if err := g.StartProcess(t.Context()); err == nil || g.Working() {
 			t.Errorf("%s was accepted as a guard", program)
 		}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -50,9 +50,9 @@ type guardedDaemon struct {
 // fuseConn is the mount's FUSE connection.
 type fuseConn interface {
 	ExpireNames() error // mount.ErrEnded if the connection has ended
-	ExpireMarked()
+	ExpireLongNames()
 	Abort() error
-	Nested(within time.Duration) bool // another file system builds on the drive
+	HasNestedMounts(within time.Duration) bool // another file system builds on the drive
 }
 
 // kernelFUSEConn is the connection of a real mount.
@@ -71,13 +71,13 @@ func (f kernelFUSEConn) ExpireNames() error {
 	return f.Device.ExpireListings(f.listed)
 }
 
-// ExpireMarked drops the attributes of the files with long names. That fails only if the connection has ended.
-func (f kernelFUSEConn) ExpireMarked() { _ = f.Device.ExpireMarked(f.marked) }
+// ExpireLongNames drops the attributes of the files with long names. That fails only if the connection has ended.
+func (f kernelFUSEConn) ExpireLongNames() { _ = f.Device.ExpireLongNameFiles(f.marked) }
 
 func (f kernelFUSEConn) Abort() error { return mount.Abort(f.Point, f.Number) }
 
-// Nested answers false if the search outlasts timeout, because the names would then expire too late.
-func (f kernelFUSEConn) Nested(timeout time.Duration) bool {
+// HasNestedMounts answers false if the search outlasts timeout, because the names would then expire too late.
+func (f kernelFUSEConn) HasNestedMounts(timeout time.Duration) bool {
 	found := make(chan bool, 1)
 	go func() { found <- mount.NewNestedMountFinder(f.Point, f.Number).SearchThrottled().Any }() // ends with the search
 	select {
@@ -127,20 +127,20 @@ func runGuard() error {
 		return fmt.Errorf("report to the daemon: %w", err)
 	}
 
-	return watch(leaseIn(page), daemon, lifeFD,
-		kernelFUSEConn{deviceFD, daemon.GuardedMount, listedIn(page), markedIn(page)})
+	return watchLease(leaseEndInPage(page), daemon, lifeFD,
+		kernelFUSEConn{deviceFD, daemon.GuardedMount, cachedDirsInPage(page), longNameFilesInPage(page)})
 }
 
-// watch expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended. It
-// also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering names
-// from its cache, and may refuse to expire them later.
-func watch(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) error {
+// watchLease expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended.
+// It also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering
+// names from its cache, and may refuse to expire them later.
+func watchLease(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) error {
 	// The daemon may not have noticed a new mount inside the drive. The last moment is too short for a search on a busy
 	// machine, so a first one begins when a renewal is overdue.
 	// The leases for which the two searches ran, and for which one found a mount.
 	var earlySearchFor, lastSearchFor, nestedFor time.Duration
 	var killedAt time.Duration        // when the daemon was first seen dying
-	var marksExpiredFor time.Duration // the last lease after which ExpireMarked ran
+	var marksExpiredFor time.Duration // the last lease after which ExpireLongNames ran
 	for idle := false; ; {
 		now, err := boottime()
 		if err != nil {
@@ -155,7 +155,7 @@ func watch(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) e
 			if !expire && now < end && earlySearchFor != end {
 				if wait <= searchLead {
 					earlySearchFor = end
-					if conn.Nested(wait) {
+					if conn.HasNestedMounts(wait) {
 						nestedFor = end
 					}
 					continue
@@ -173,7 +173,7 @@ func watch(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) e
 
 			if expire && nestedFor != end && lastSearchFor != end {
 				lastSearchFor = end
-				if conn.Nested(coherence.GuardMargin / 3) {
+				if conn.HasNestedMounts(coherence.GuardMargin / 3) {
 					nestedFor = end
 				}
 			}
@@ -197,7 +197,7 @@ func watch(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) e
 
 		if end := time.Duration(lease.Load()); marksExpiredFor != end && (stuck || coherence.MustDropMarks(now, end)) {
 			marksExpiredFor = end
-			conn.ExpireMarked()
+			conn.ExpireLongNames()
 		}
 		if stuck {
 			_ = conn.Abort() // if this is not permitted, the users of the mount must end the connection
@@ -210,10 +210,10 @@ func watch(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) e
 		idle = !woken
 		if ended {
 			// A held mount lives on, and so must the mounts inside it. Without a lease no name is cached for long.
-			if daemon.Names && (!daemon.Held || (lease.Load() != 0 && !conn.Nested(coherence.GuardMargin))) {
+			if daemon.Names && (!daemon.Held || (lease.Load() != 0 && !conn.HasNestedMounts(coherence.GuardMargin))) {
 				_ = conn.ExpireNames() // nobody is left to get an error
 			}
-			conn.ExpireMarked()
+			conn.ExpireLongNames()
 			return nil
 		}
 	}

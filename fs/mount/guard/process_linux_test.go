@@ -29,9 +29,9 @@ func (s *strict) ExpireNames() error {
 	return nil
 }
 
-func (*strict) ExpireMarked() {}
+func (*strict) ExpireLongNames() {}
 
-func (*strict) Nested(time.Duration) bool { return false }
+func (*strict) HasNestedMounts(time.Duration) bool { return false }
 
 func (s *strict) Abort() error {
 	if !s.ended {
@@ -67,7 +67,7 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 	daemon, guard := life(t)
 	defer unix.Close(daemon)
 	var k strict
-	if err := watch(new(atomic.Int64), guardedDaemon{cmd.Process.Pid, GuardedMount{Names: true}}, guard,
+	if err := watchLease(new(atomic.Int64), guardedDaemon{cmd.Process.Pid, GuardedMount{Names: true}}, guard,
 		&k); err != nil {
 		t.Error(err)
 	}
@@ -81,7 +81,8 @@ func TestNamesExpireWhenTheDaemonHasEnded(t *testing.T) {
 	daemon, guard := life(t)
 	unix.Close(daemon)
 	var k strict
-	if err := watch(new(atomic.Int64), guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &k); err != nil {
+	if err := watchLease(new(atomic.Int64), guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard,
+		&k); err != nil {
 		t.Error(err)
 	}
 	if !slices.Equal(k.did, []string{"expire"}) {
@@ -100,7 +101,7 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	lease.Store(int64(now))
-	if err := watch(&lease, guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &k); err != nil {
+	if err := watchLease(&lease, guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &k); err != nil {
 		t.Error(err)
 	}
 }
@@ -134,8 +135,8 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 	defer kernel.Close()
 	g, stop := start(t, GuardedMount{Device: pair[0], Names: true})
 	const open = mount.ListedDirsMax - 1
-	closed := g.Listed().Add(open + mount.ListedDirsMax)
-	g.Listed().Add(open)
+	closed := g.CachedDirs().Add(open + mount.ListedDirsMax)
+	g.CachedDirs().Add(open)
 	closed.Store(0)
 	stop()
 	if err := kernel.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {

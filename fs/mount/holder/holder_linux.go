@@ -38,7 +38,7 @@ func New(timeout time.Duration, log *slog.Logger) *Holder {
 
 // Connect gives a daemon its control socket. The caller must call ended when cmd has ended or has failed to start.
 func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
-	conn, theirs, err := newPair()
+	conn, theirs, err := newSocketPair()
 	if err != nil {
 		h.log.Warn("the mount will end with its daemon", "err", err)
 		h.Drop()
@@ -67,7 +67,7 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 	}
 }
 
-func newPair() (ours *controlConn, theirs *os.File, err error) {
+func newSocketPair() (ours *controlConn, theirs *os.File, err error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, err

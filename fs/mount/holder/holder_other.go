@@ -23,5 +23,5 @@ type DaemonLink struct{}
 // Dial returns nil.
 func Dial() *DaemonLink { return nil }
 
-func (*DaemonLink) Holds() bool                   { return false }
+func (*DaemonLink) HoldsMount() bool              { return false }
 func (*DaemonLink) SetDaemon(MountHandOverSource) {}

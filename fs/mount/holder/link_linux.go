@@ -64,8 +64,8 @@ func (l *DaemonLink) request(kind string, m *HeldMount) (reply message) {
 	return reply
 }
 
-// Holds reports whether the holder has a mount.
-func (l *DaemonLink) Holds() bool { return l.request(requestHello, nil).Holds }
+// HoldsMount reports whether the holder has a mount.
+func (l *DaemonLink) HoldsMount() bool { return l.request(requestHello, nil).Holds }
 
 // Take returns copies of the held descriptors, or nil, and how long requests have been waiting.
 func (l *DaemonLink) Take() (m *HeldMount, waited time.Duration) {
@@ -82,5 +82,5 @@ func (l *DaemonLink) Hold(m HeldMount) bool { return l.request(requestHold, &m).
 // Drop makes the holder close the device.
 func (l *DaemonLink) Drop() { l.request(requestDrop, nil) }
 
-// Serving reports that requests are answered.
-func (l *DaemonLink) Serving() { l.request(requestServing, nil) }
+// ReportServing reports that requests are answered.
+func (l *DaemonLink) ReportServing() { l.request(requestServing, nil) }

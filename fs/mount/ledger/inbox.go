@@ -47,8 +47,8 @@ type UnfinishedRequests struct {
 	Untraced bool           // further requests had no inbox
 }
 
-// UndoneRequests returns the content of the inboxes.
-func (l *Ledger) UndoneRequests() UnfinishedRequests {
+// UnfinishedRequests returns the content of the inboxes.
+func (l *Ledger) UnfinishedRequests() UnfinishedRequests {
 	m := UnfinishedRequests{Inboxes: l.inboxes[:], Stale: true}
 	for _, e := range l.All(Reader) {
 		m.Stale = m.Stale && e.ID < l.FirstNumber()
@@ -57,7 +57,7 @@ func (l *Ledger) UndoneRequests() UnfinishedRequests {
 	return m
 }
 
-// BeginReading discards the UndoneRequests. Call it before BorrowInbox.
+// BeginReading discards the UnfinishedRequests. Call it before BorrowInbox.
 func (l *Ledger) BeginReading() {
 	clear(l.inboxes[:])
 	for r := range l.All(Reader) {

@@ -23,8 +23,8 @@ const Format = 1
 // formatEchoes is Format while there are records of the kind Echo. 0.4.0 would take those calls for real.
 const formatEchoes = 2
 
-// Readable reports whether this version can continue a ledger of a format.
-func Readable(format int) bool { return format == Format || format == formatEchoes }
+// CanReadFormat reports whether this version can continue a ledger of a format.
+func CanReadFormat(format int) bool { return format == Format || format == formatEchoes }
 
 // voidBit is set in the stored format when the mount must end.
 const voidBit = 1 << 63
@@ -92,8 +92,8 @@ type Record struct {
 	ino, id, end uint64
 }
 
-// Mark sets or clears flags.
-func (r *Record) Mark(f RecordFlags, on bool) {
+// SetFlags sets or clears flags.
+func (r *Record) SetFlags(f RecordFlags, on bool) {
 	switch {
 	case r == nil:
 	case on:
@@ -179,7 +179,7 @@ func Open(memory []byte) *Ledger {
 	}
 
 	l := ledgerIn(memory)
-	if !Readable(int(l.format.Load()&^voidBit)) || l.used.Load() > uint64(len(l.records)) {
+	if !CanReadFormat(int(l.format.Load()&^voidBit)) || l.used.Load() > uint64(len(l.records)) {
 		return nil
 	}
 
@@ -202,8 +202,8 @@ func Open(memory []byte) *Ledger {
 // Terms returns the terms of the mount.
 func (l *Ledger) Terms() MountTerms { return l.terms }
 
-// Void keeps later daemons from taking the mount over.
-func (l *Ledger) Void() {
+// Invalidate keeps later daemons from taking the mount over.
+func (l *Ledger) Invalidate() {
 	if l != nil {
 		l.format.Or(voidBit)
 	}
@@ -254,7 +254,7 @@ func (l *Ledger) Add(e RecordContent) *Record {
 	case l.used.Load() < uint64(len(l.records)):
 		r = &l.records[l.used.Add(1)-1]
 	default:
-		l.Void()
+		l.Invalidate()
 		return nil
 	}
 

@@ -24,8 +24,8 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 			}
 			on, off := RecordFlags(rng.Uint32()), RecordFlags(rng.Uint32())
 			r.SetCount(e.Count)
-			r.Mark(on, true)
-			r.Mark(off, false)
+			r.SetFlags(on, true)
+			r.SetFlags(off, false)
 			e.Flags = (e.Flags | on) &^ off
 			want[r] = e
 		}

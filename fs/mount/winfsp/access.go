@@ -51,7 +51,7 @@ func (pf *pathFS) isSquashed() bool { return pf.windows && pf.squash != nil && p
 // say, if this peer's role lacks the rights of root.
 func (pf *pathFS) checkAccess(st *meta.Inode, need uint32) error {
 	if pf.person != nil {
-		return pf.checkPerson(st, need)
+		return pf.checkUserRights(st, need)
 	}
 
 	have := st.Mode
@@ -138,8 +138,8 @@ func isWriteProtected(st *meta.Inode) bool {
 	return st.Type == meta.File && st.Mode&(ownerWrites|othersWrite) == 0
 }
 
-// flags returns the attributes that this mount shows for a file.
-func (pf *pathFS) flags(st *meta.Inode) meta.WindowsFlags {
+// shownFlags returns the attributes that this mount shows for a file.
+func (pf *pathFS) shownFlags(st *meta.Inode) meta.WindowsFlags {
 	return pf.flagsOnDrive(st) &^ pf.locallyClearedFlags(st)
 }
 

@@ -56,12 +56,13 @@ func TestProtectedFilesAreReadOnly(t *testing.T) {
 	f := newForest(t, true)
 	f.write("/f", "")
 	f.chmod("/f", 0o444)
-	f.ok("hide", f.setFlags("/f", f.flags(f.attrs("/f"))|meta.Hidden))
-	if st := f.attrs("/f"); f.flags(st) != meta.ReadOnly|meta.Hidden || st.Flags != meta.Hidden || st.Mode != 0o444 {
+	f.ok("hide", f.setFlags("/f", f.shownFlags(f.attrs("/f"))|meta.Hidden))
+	if st := f.attrs("/f"); f.shownFlags(st) != meta.ReadOnly|meta.Hidden || st.Flags != meta.Hidden ||
+		st.Mode != 0o444 {
 		t.Errorf("hidden: %+v", st)
 	}
 	f.ok("clear", f.setFlags("/f", 0))
-	if st := f.attrs("/f"); f.flags(st) != 0 || st.Mode != 0o644 {
+	if st := f.attrs("/f"); f.shownFlags(st) != 0 || st.Mode != 0o644 {
 		t.Errorf("cleared: %+v", st)
 	}
 }

@@ -342,7 +342,7 @@ func (h *cgofuseHost) fillStat(out *fuse.Stat_t, st *meta.Inode) {
 	}
 
 	for _, f := range dosFlags {
-		if h.flags(st)&f.flag != 0 {
+		if h.shownFlags(st)&f.flag != 0 {
 			out.Flags |= f.bit
 		}
 	}

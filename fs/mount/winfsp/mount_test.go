@@ -227,7 +227,7 @@ func TestLibfuseFigures(t *testing.T) {
 	if text, err := os.ReadFile(f); err != nil || string(text) != "hello" {
 		t.Fatalf("%q, %v", text, err)
 	}
-	got := s.Figures()
+	got := s.RequestStats()
 	if got.Wrote != 5 || got.Read != 5 || got.Failed != [len(got.Failed)]uint64{} {
 		t.Errorf("%+v", got)
 	}

@@ -83,7 +83,7 @@ func (pf *pathFS) noteRenamed(path string, ino meta.Ino, p resolvedPath) {
 // resolveOpenFile returns the file that a request without a handle is about. If path no longer leads to a file that was
 // opened under it, moved is true, and p has only the numbers and the last known name of the open file.
 func (pf *pathFS) resolveOpenFile(path string) (p resolvedPath, moved bool, err error) {
-	open := pf.openedAs(path)
+	open := pf.filesOpenedAs(path)
 	isOpen := func(p resolvedPath) bool {
 		return slices.ContainsFunc(open, func(f openFile) bool { return f.ino == p.node.Ino })
 	}
@@ -114,8 +114,8 @@ func (pf *pathFS) resolveOpenFile(path string) (p resolvedPath, moved bool, err 
 	return resolvedPath{dir: meta.Inode{Ino: f.dir}, name: f.name, node: meta.Inode{Ino: f.ino}}, true, nil
 }
 
-// openedAs returns copies of the open files that were asked for as path.
-func (pf *pathFS) openedAs(path string) (open []openFile) {
+// filesOpenedAs returns copies of the open files that were asked for as path.
+func (pf *pathFS) filesOpenedAs(path string) (open []openFile) {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
 	for _, f := range pf.byPath[path] {

@@ -25,8 +25,8 @@ func (pf *pathFS) rightsOf(st *meta.Inode) (acl.FilePerms, error) {
 	return acl.FilePerms{UID: newest.UID, GID: newest.GID, Mode: newest.Mode, List: list}, err
 }
 
-// checkPerson checks that the person has all rights of need.
-func (pf *pathFS) checkPerson(st *meta.Inode, need uint32) error {
+// checkUserRights checks that the person has all rights of need.
+func (pf *pathFS) checkUserRights(st *meta.Inode, need uint32) error {
 	if pf.person == nil {
 		return nil
 	}
@@ -42,8 +42,8 @@ func (pf *pathFS) checkPerson(st *meta.Inode, need uint32) error {
 	return err
 }
 
-// checkPersonByIno is checkPerson for the number of an inode.
-func (pf *pathFS) checkPersonByIno(ino meta.Ino, need uint32) error {
+// checkUserRightsByIno is checkUserRights for the number of an inode.
+func (pf *pathFS) checkUserRightsByIno(ino meta.Ino, need uint32) error {
 	if pf.person == nil {
 		return nil
 	}
@@ -51,18 +51,18 @@ func (pf *pathFS) checkPersonByIno(ino meta.Ino, need uint32) error {
 	if err != nil {
 		return err
 	}
-	return pf.checkPerson(&a.Inode, need)
+	return pf.checkUserRights(&a.Inode, need)
 }
 
 // checkList checks that the person may reach a directory where it lies now, and read it.
 func (pf *pathFS) checkList(dir meta.Ino) error {
-	err := pf.checkPersonByIno(dir, mayRead)
+	err := pf.checkUserRightsByIno(dir, mayRead)
 	for pf.person != nil && err == nil && dir != meta.Root {
 		above, parentErr := pf.fs.Parent(pf.ctx, dir)
 		if parentErr != nil || above == dir {
 			return errDenied
 		}
-		dir, err = above, pf.checkPersonByIno(above, mayEnter)
+		dir, err = above, pf.checkUserRightsByIno(above, mayEnter)
 	}
 	return err
 }
@@ -71,7 +71,7 @@ func (pf *pathFS) owns(st *meta.Inode) bool { return pf.person == nil || st.UID 
 
 // checkNameChange checks that the person may create, remove or replace the name of p.
 func (pf *pathFS) checkNameChange(p resolvedPath) error {
-	err := pf.checkPerson(&p.dir, mayWrite|mayEnter)
+	err := pf.checkUserRights(&p.dir, mayWrite|mayEnter)
 	if err == nil && p.node.Ino != 0 && p.dir.Mode&sticky != 0 && !pf.owns(&p.dir) && !pf.owns(&p.node) {
 		return errNotOwner
 	}
@@ -85,7 +85,7 @@ func (pf *pathFS) checkMove(from, to resolvedPath) error {
 		err = pf.checkNameChange(to)
 	}
 	if err == nil && from.node.Type == meta.Dir && from.dir.Ino != to.dir.Ino { // its ".." changes
-		err = pf.checkPerson(&from.node, mayWrite)
+		err = pf.checkUserRights(&from.node, mayWrite)
 	}
 	return err
 }
@@ -103,7 +103,7 @@ func (pf *pathFS) checkSetAttr(ino meta.Ino, s meta.SetAttr) error {
 	case s.Mask&meta.SetMode != 0:
 		return errNotOwner
 	}
-	return pf.checkPerson(&a.Inode, mayWrite)
+	return pf.checkUserRights(&a.Inode, mayWrite)
 }
 
 // suppressedFileAttributes are attributes of a file that this mount does not show, as long as the file has this ctime.

@@ -122,11 +122,11 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 			f.plant("/d/f", meta.File, owned(bob, family, c.mode))
 			f.ok("Bob's attributes", f.linux().setFlags("/d/f", c.flags))
 			f.person = annsMount
-			before := f.flags(f.attrs("/d/f"))
+			before := f.shownFlags(f.attrs("/d/f"))
 			for _, want := range []meta.WindowsFlags{0, before, 0} {
 				f.ok("set attributes", f.setFlags("/d/f", want))
-				if st := f.attrs("/d/f"); f.flags(st) != want || st.Flags != c.flags || st.Mode != c.mode {
-					t.Errorf("shown with %v, want %v; on the drive: %+v", f.flags(st), want, st)
+				if st := f.attrs("/d/f"); f.shownFlags(st) != want || st.Flags != c.flags || st.Mode != c.mode {
+					t.Errorf("shown with %v, want %v; on the drive: %+v", f.shownFlags(st), want, st)
 				}
 			}
 			f.want("add an attribute", f.setFlags("/d/f", before|meta.System), fault.Permission)
@@ -134,7 +134,7 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 			f.want("write", err, fault.Permission)
 
 			f.linux().chmod("/d/f", c.mode&^mayRead)
-			if got := f.flags(f.attrs("/d/f")); got != before {
+			if got := f.shownFlags(f.attrs("/d/f")); got != before {
 				t.Errorf("after Bob's change: %v, want %v", got, before)
 			}
 		})

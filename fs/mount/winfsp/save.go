@@ -91,14 +91,14 @@ func (pf *pathFS) vacateName(p resolvedPath, renamed bool, remove func() error) 
 		err = remove()
 	}
 	if err == nil {
-		pf.noteTwin(p)
-		pf.vacated.put(pf.vacancyKey(p), formerFilePerms{rights, time.Now(), renamed, p.node.Ino})
+		pf.noteCaseConflict(p)
+		pf.vacated.put(pf.formerFileKey(p), formerFilePerms{rights, time.Now(), renamed, p.node.Ino})
 	}
 	return err
 }
 
-// noteTwin records that the name of p, whose file has left, may now lead to another file.
-func (pf *pathFS) noteTwin(p resolvedPath) {
+// noteCaseConflict records that the name of p, whose file has left, may now lead to another file.
+func (pf *pathFS) noteCaseConflict(p resolvedPath) {
 	if !pf.windows || p.node.Type == meta.Dir {
 		return
 	}
@@ -108,30 +108,30 @@ func (pf *pathFS) noteTwin(p resolvedPath) {
 	}
 }
 
-func (pf *pathFS) hadTwin(p resolvedPath) bool {
+func (pf *pathFS) hadCaseConflict(p resolvedPath) bool {
 	_, had := pf.twins.Load(p.folded())
 	return had
 }
 
-// avoidTwin makes p vacant if it has found a file in another spelling, and may mean one that has left.
-func (pf *pathFS) avoidTwin(p *resolvedPath) {
-	if p.name != p.requestedName && p.node.Type != meta.Dir && pf.hadTwin(*p) {
+// avoidCaseConflict makes p vacant if it has found a file in another spelling, and may mean one that has left.
+func (pf *pathFS) avoidCaseConflict(p *resolvedPath) {
+	if p.name != p.requestedName && p.node.Type != meta.Dir && pf.hadCaseConflict(*p) {
 		p.name = p.requestedName
 		p.node = meta.Inode{}
 	}
 }
 
-// vacancyKey ignores case, unless that tells two files apart.
-func (pf *pathFS) vacancyKey(p resolvedPath) foldedName {
-	if pf.hadTwin(p) {
+// formerFileKey ignores case, unless that tells two files apart.
+func (pf *pathFS) formerFileKey(p resolvedPath) foldedName {
+	if pf.hadCaseConflict(p) {
 		return foldedName{p.dir.Ino, p.name}
 	}
 	return p.folded()
 }
 
-// vacancyAt returns the zero value unless a file has left the name of p shortly before born, or since then.
-func (pf *pathFS) vacancyAt(p resolvedPath, born time.Time) formerFilePerms {
-	if v := pf.vacated.get(pf.vacancyKey(p)); born.Sub(v.since) < saveWindow {
+// formerFileAt returns the zero value unless a file has left the name of p shortly before born, or since then.
+func (pf *pathFS) formerFileAt(p resolvedPath, born time.Time) formerFilePerms {
+	if v := pf.vacated.get(pf.formerFileKey(p)); born.Sub(v.since) < saveWindow {
 		return v
 	}
 	return formerFilePerms{}
@@ -146,7 +146,7 @@ func (pf *pathFS) noteCreated(p resolvedPath, born time.Time) error {
 	}
 
 	file := &newFileInitialPerms{first, p.dir.Ino, born}
-	vacancy := pf.vacancyAt(p, born)
+	vacancy := pf.formerFileAt(p, born)
 	follows := vacancy.renamed && vacancy.rights != nil
 	if follows && !sameRights(first, *vacancy.rights) {
 		if err := pf.setRights(p.node.Ino, first, *vacancy.rights); err != nil {
@@ -176,7 +176,7 @@ func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error
 	}
 
 	present, err := pf.rightsOf(&from.node)
-	vacancy := pf.vacancyAt(to, first.born)
+	vacancy := pf.formerFileAt(to, first.born)
 	document := vacancy.ino
 	wanted := vacancy.rights
 	if err == nil && to.node.Ino != 0 {
@@ -247,7 +247,7 @@ func (pf *pathFS) restoreRights(p resolvedPath, first acl.FilePerms) {
 // mayAddReaders reports whether a change of rights could let somebody read a file who cannot read it yet.
 func mayAddReaders(present, wanted acl.FilePerms) bool {
 	denies := func(e acl.Entry) bool { return e.Perm&mayRead == 0 }
-	public := !slices.ContainsFunc(listOf(present), denies)
+	public := !slices.ContainsFunc(aclOf(present), denies)
 	return !public && (wanted.UID != present.UID || wanted.Mode&0o044 != 0)
 }
 
@@ -272,11 +272,11 @@ func (pf *pathFS) setRights(ino meta.Ino, present, wanted acl.FilePerms) error {
 		return err
 	}
 	return pf.fs.Setxattr(pf.ctx, vfs.Caller{}, ino,
-		meta.SetXattr{Name: meta.AccessACL, Value: listOf(wanted).Append(nil)})
+		meta.SetXattr{Name: meta.AccessACL, Value: aclOf(wanted).Append(nil)})
 }
 
-// listOf returns the ACL of f, or the one that equals its mode.
-func listOf(f acl.FilePerms) acl.ACL {
+// aclOf returns the ACL of f, or the one that equals its mode.
+func aclOf(f acl.FilePerms) acl.ACL {
 	if f.List != nil {
 		return f.List
 	}
@@ -295,7 +295,7 @@ func withoutRoot(present, wanted acl.FilePerms) acl.FilePerms {
 
 	owner, mask, others := uint16(wanted.Mode>>6&7), uint16(wanted.Mode>>3&7), uint16(wanted.Mode&7)
 	got.List = acl.ACL{{Tag: acl.User, ID: wanted.UID, Perm: owner}, {Tag: acl.Mask, ID: acl.NoID, Perm: mask | owner}}
-	for _, e := range listOf(wanted) {
+	for _, e := range aclOf(wanted) {
 		switch {
 		case e.Tag == acl.Mask, e.Tag == acl.User && e.ID == wanted.UID:
 			continue

@@ -46,7 +46,7 @@ func TestMoveFromAnotherDirectoryAddsNoReaders(t *testing.T) {
 		f.chmod("/", 0o777)
 		f.plant("/doc", meta.File, c.before)
 		f.plant("/ann", meta.Dir, owned(ann, ann, 0o700))
-		f.setList("/ann", meta.DefaultACL, listOf(acl.FilePerms{Mode: c.defaults}))
+		f.setList("/ann", meta.DefaultACL, aclOf(acl.FilePerms{Mode: c.defaults}))
 		f.person = annsMount
 		f.write("/ann/diary", "")
 		f.move("/ann/diary", "/doc")

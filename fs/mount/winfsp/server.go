@@ -74,10 +74,10 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, opts Optio
 	s.host = &meteredHost{meter: mount.RequestMeter{Names: requestNames}, cgofuseHost: &cgofuseHost{
 		pathFS: s.tree,
 		onInit: func() {
-			s.setLive(true)
+			s.setMounted(true)
 			close(up)
 		},
-		onDestroy: func() { s.setLive(false) },
+		onDestroy: func() { s.setMounted(false) },
 	}}
 
 	s.fuse = fuse.NewFileSystemHost(crashOnPanicHost{s.host, opts.Log})
@@ -135,7 +135,7 @@ func (s *Server) serve(spelling string) {
 	}
 }
 
-func (s *Server) setLive(live bool) {
+func (s *Server) setMounted(live bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.live = live
@@ -190,8 +190,8 @@ func (s *Server) Unmount() error {
 	return nil
 }
 
-// Figures returns what programs have asked of this mount.
-func (s *Server) Figures() mount.Stats { return s.host.meter.Stats() }
+// RequestStats returns what programs have asked of this mount.
+func (s *Server) RequestStats() mount.Stats { return s.host.meter.Stats() }
 
 // Point returns the mount point.
 func (s *Server) Point() string { return s.point }
@@ -199,14 +199,14 @@ func (s *Server) Point() string { return s.point }
 // CanExpire returns true: the Windows kernel caches no names, so all of them are always expired.
 func (s *Server) CanExpire() bool { return true }
 
-// NestedLately returns false: on Windows no file system depends on cached names.
-func (s *Server) NestedLately() bool { return false }
+// HadNestedMounts returns false: on Windows no file system depends on cached names.
+func (s *Server) HadNestedMounts() bool { return false }
 
 // Guard returns nil. The kernel caches nothing that could outlast a lease.
 func (s *Server) Guard() coherence.LeaseExpiryWatchdog { return nil }
 
-// Inodes returns the number of inodes with a known path.
-func (s *Server) Inodes() int { return s.tree.paths.len() }
+// InodeCount returns the number of inodes with a known path.
+func (s *Server) InodeCount() int { return s.tree.paths.len() }
 
 // Changed queues notifications about a change that another mount has made. It never blocks.
 func (s *Server) Changed(c *meta.Change) { s.notifier.enqueueChange(c) }
@@ -226,11 +226,11 @@ func (s *Server) InvalEntry(meta.Ino, string) error { return nil }
 // ExpireNames implements coherence.Kernel.
 func (s *Server) ExpireNames() error { return nil }
 
-// Moved implements coherence.Kernel. WinFsp requests every rename, so there is nothing to remember.
-func (s *Server) Moved(meta.Ino) {}
+// NoteRenamed implements coherence.Kernel. WinFsp requests every rename, so there is nothing to remember.
+func (s *Server) NoteRenamed(meta.Ino) {}
 
-// Remembered implements coherence.Kernel. The kernel caches no inodes.
-func (s *Server) Remembered() []meta.Ino { return nil }
+// KnownInodes implements coherence.Kernel. The kernel caches no inodes.
+func (s *Server) KnownInodes() []meta.Ino { return nil }
 
 // actions maps kinds of events to notifications.
 var actions = map[eventKind]uint32{

@@ -31,7 +31,7 @@ type pathFS struct {
 	written recentMap[meta.Ino, bool] // files that were opened for writing
 	cleared recentMap[meta.Ino, suppressedFileAttributes]
 	vacated recentMap[foldedName, formerFilePerms]
-	twins   sync.Map // see noteTwin; at most one foldedName for each pair of files, and never forgotten
+	twins   sync.Map // see noteCaseConflict; at most one foldedName for each pair of files, and never forgotten
 
 	mu     sync.Mutex           // taken before paths.mu
 	opens  map[uint64]*openFile // by handle
@@ -112,7 +112,7 @@ func (pf *pathFS) resolveChild(p resolvedPath, name string) (resolvedPath, error
 	}
 
 	err := pf.findChild(&next)
-	pf.avoidTwin(&next)
+	pf.avoidCaseConflict(&next)
 	next.shownPath = p.shownPath + "/" + pf.shownName(next.name)
 	return next, err
 }
@@ -158,8 +158,8 @@ func (pf *pathFS) walkExisting(path string) (resolvedPath, error) {
 	return p, err
 }
 
-// walkVacant is walk for a new name. If the name exists it returns fault.Exist, if it is invalid fault.Invalid.
-func (pf *pathFS) walkVacant(path string) (resolvedPath, error) {
+// walkNewName is walk for a new name. If the name exists it returns fault.Exist, if it is invalid fault.Invalid.
+func (pf *pathFS) walkNewName(path string) (resolvedPath, error) {
 	p, err := pf.walk(path)
 	switch {
 	case err != nil:
@@ -188,7 +188,7 @@ func (pf *pathFS) stat(path string, fh uint64) (meta.Inode, error) {
 }
 
 func (pf *pathFS) mknod(c vfs.Caller, path string, typ meta.InodeType, mode, rdev uint32) error {
-	p, err := pf.walkVacant(path)
+	p, err := pf.walkNewName(path)
 	if err == nil && pf.person != nil && (typ == meta.CharDev || typ == meta.BlockDev) {
 		err = fault.New("mknod", fault.Refused, "only root may create a device")
 	}
@@ -200,7 +200,7 @@ func (pf *pathFS) mknod(c vfs.Caller, path string, typ meta.InodeType, mode, rde
 }
 
 func (pf *pathFS) mkdir(c vfs.Caller, path string, mode uint32) error {
-	p, err := pf.walkVacant(path)
+	p, err := pf.walkNewName(path)
 	if err == nil {
 		_, err = pf.fs.Mkdir(pf.ctx, pf.newFileOwner(c, p), p.dir.Ino, p.name, pf.newFileMode(p, mode, 0o755), nil)
 	}
@@ -287,9 +287,9 @@ func (pf *pathFS) link(old, path string) error {
 	if err != nil {
 		return err
 	}
-	p, err := pf.walkVacant(path)
+	p, err := pf.walkNewName(path)
 	if err == nil && !pf.owns(&source.node) {
-		err = pf.checkPerson(&source.node, mayRead|mayWrite)
+		err = pf.checkUserRights(&source.node, mayRead|mayWrite)
 	}
 	if err == nil {
 		_, err = pf.fs.Link(pf.ctx, source.node.Ino, p.dir.Ino, p.name, nil)
@@ -298,7 +298,7 @@ func (pf *pathFS) link(old, path string) error {
 }
 
 func (pf *pathFS) symlink(c vfs.Caller, target, path string) error {
-	p, err := pf.walkVacant(path)
+	p, err := pf.walkNewName(path)
 	if err != nil {
 		return err
 	}
@@ -399,7 +399,7 @@ func (pf *pathFS) truncate(path string, fh uint64, size int64, killPriv bool) er
 	if f := pf.fileOfHandle(fh); f == nil || f.readOnly { // WinFsp overwrites a file through any handle
 		ino, err := pf.targetInode(path, fh)
 		if err == nil {
-			err = pf.checkPersonByIno(ino, mayWrite)
+			err = pf.checkUserRightsByIno(ino, mayWrite)
 		}
 		if err != nil {
 			return err
@@ -485,7 +485,7 @@ func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
 func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
 	h := vfs.Handle(fh)
 	if f := pf.fileOfHandle(fh); pf.windows && f != nil && f.readOnly {
-		if err := pf.checkPersonByIno(f.ino, mayWrite); err != nil && !pf.written.get(f.ino) {
+		if err := pf.checkUserRightsByIno(f.ino, mayWrite); err != nil && !pf.written.get(f.ino) {
 			return 0, err
 		}
 		o, err := pf.fs.Open(pf.ctx, f.ino, vfs.OpenMode{Read: true, Write: true})
@@ -535,7 +535,7 @@ func (pf *pathFS) list(
 		return errDenied
 	}
 
-	err := pf.checkPersonByIno(dir.ino, mayEnter)
+	err := pf.checkUserRightsByIno(dir.ino, mayEnter)
 	onlyNames := errors.Is(err, fault.Permission)
 	if err != nil && !onlyNames {
 		return err

@@ -28,8 +28,8 @@ func xattrErrc(err error) int {
 	return errc(err)
 }
 
-// onXattrs calls fn with the inode of a path. It fails on systems without extended attributes.
-func (h *cgofuseHost) onXattrs(path string, fn func(ino meta.Ino) error) int {
+// withXattrInode calls fn with the inode of a path. It fails on systems without extended attributes.
+func (h *cgofuseHost) withXattrInode(path string, fn func(ino meta.Ino) error) int {
 	if h.windows {
 		return -fuse.ENOSYS
 	}
@@ -41,7 +41,7 @@ func (h *cgofuseHost) onXattrs(path string, fn func(ino meta.Ino) error) int {
 }
 
 func (h *cgofuseHost) Getxattr(path, name string) (errc int, value []byte) {
-	errc = h.onXattrs(path, func(ino meta.Ino) (err error) {
+	errc = h.withXattrInode(path, func(ino meta.Ino) (err error) {
 		value, err = h.fs.Getxattr(h.ctx, ino, name)
 		return err
 	})
@@ -49,19 +49,19 @@ func (h *cgofuseHost) Getxattr(path, name string) (errc int, value []byte) {
 }
 
 func (h *cgofuseHost) Setxattr(path, name string, value []byte, flags int) int {
-	return h.onXattrs(path, func(ino meta.Ino) error {
+	return h.withXattrInode(path, func(ino meta.Ino) error {
 		return h.fs.Setxattr(h.ctx, caller(), ino,
 			meta.SetXattr{Name: name, Value: bytes.Clone(value), Flags: uint32(flags)})
 	})
 }
 
 func (h *cgofuseHost) Removexattr(path, name string) int {
-	return h.onXattrs(path, func(ino meta.Ino) error { return h.fs.Removexattr(h.ctx, ino, name) })
+	return h.withXattrInode(path, func(ino meta.Ino) error { return h.fs.Removexattr(h.ctx, ino, name) })
 }
 
 func (h *cgofuseHost) Listxattr(path string, add func(name string) bool) int {
 	full := false
-	result := h.onXattrs(path, func(ino meta.Ino) error {
+	result := h.withXattrInode(path, func(ino meta.Ino) error {
 		names, err := h.fs.Listxattr(h.ctx, caller(), ino)
 		for _, name := range names {
 			full = full || !add(name)

@@ -18,7 +18,7 @@ var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
 func (t *syscallDirTree) Create(name string, as synced.FileInfo, replaces string, content io.Reader) error {
 	return t.withParent("create", name, func(dir int, base string) error {
-		rights, err := t.rightsIn(dir, as)
+		rights, err := t.chooseRights(dir, as)
 		if err != nil {
 			return err
 		}

@@ -15,8 +15,8 @@ type newFileModeAndGroup struct {
 	later uint32 // bits that it gets only with that group
 }
 
-// rightsIn decides on them. If the source's group has more rights than everybody, no other group may get these.
-func (t *syscallDirTree) rightsIn(dir int, as synced.FileInfo) (newFileModeAndGroup, error) {
+// chooseRights decides on them. If the source's group has more rights than everybody, no other group may get these.
+func (t *syscallDirTree) chooseRights(dir int, as synced.FileInfo) (newFileModeAndGroup, error) {
 	var st unix.Statx_t
 	err := ignoringEINTR(func() error {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)

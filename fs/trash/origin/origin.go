@@ -70,7 +70,7 @@ func New(now func() time.Time, describe func(thread uint32) Process) *RemovalTra
 		handles:   map[uint64]openHandle{}}
 }
 
-func (t *RemovalTracker) open(id uint64, h openHandle, now time.Time) {
+func (t *RemovalTracker) registerHandle(id uint64, h openHandle, now time.Time) {
 	h.before = h.use.last
 	h.use.last = now
 	h.use.open++
@@ -84,7 +84,7 @@ func (t *RemovalTracker) NoteWriteOpen(thread uint32, id uint64, ino, dir meta.I
 	defer t.mu.Unlock()
 	u := p.written.add(ino, now)
 	u.dir = dir
-	t.open(id, openHandle{owner: p, use: u}, now)
+	t.registerHandle(id, openHandle{owner: p, use: u}, now)
 	if !created {
 		return
 	}
@@ -92,7 +92,8 @@ func (t *RemovalTracker) NoteWriteOpen(thread uint32, id uint64, ino, dir meta.I
 	for _, r := range t.recent {
 		next := len(r.lineage) > 1 &&
 			(r.lineage[1].ID == p.id || (r.lineage[1].ID == p.parent && p.first.After(r.last)))
-		if (r == p.removal || next) && r.has(dir) && r.dirs[dir].direct { // the remover, its shell or its next command
+			// The remover, its shell or its next command.
+		if (r == p.removal || next) && r.hasDir(dir) && r.dirs[dir].direct {
 			r.interrupt(dir, now)
 		}
 	}
@@ -106,8 +107,8 @@ func (t *RemovalTracker) NoteDirOpen(thread uint32, id uint64, dir meta.Ino, emp
 	if empty && u.last.IsZero() {
 		u.first = time.Time{} // it has found nothing to begin a removal with
 	}
-	t.open(id, openHandle{owner: p, use: u, listed: dir}, now)
-	if r := p.removal; r != nil && p.refused == dir && r.has(dir) {
+	t.registerHandle(id, openHandle{owner: p, use: u, listed: dir}, now)
+	if r := p.removal; r != nil && p.refused == dir && r.hasDir(dir) {
 		r.interrupt(dir, now)
 	}
 }
@@ -204,12 +205,12 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 			way = n.Way()
 			line = t.lineage(p.id)
 		})
-	} else if !r.has(n.Dir) || !r.isBusy(now) {
+	} else if !r.hasDir(n.Dir) || !r.isBusy(now) {
 		unlocked(func() { way = n.Way() })
 	}
 
 	if p.removal == nil || !p.removal.continuesAfterPause(p, way, p.removal.names >= seriesMin, now) {
-		p.removal = t.join(line, way, n.IsDir, now)
+		p.removal = t.joinOrStartRemoval(line, way, n.IsDir, now)
 	}
 
 	r := p.removal
@@ -226,8 +227,10 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 	}
 }
 
-// join returns the removal that a new process continues, as under find -exec, or else a new one.
-func (t *RemovalTracker) join(line []Process, way []meta.Ino, rmdir bool, now time.Time) *bulkDeleteOperation {
+// joinOrStartRemoval returns the removal that a new process continues, as under find -exec, or else a new one.
+func (t *RemovalTracker) joinOrStartRemoval(
+	line []Process, way []meta.Ino, rmdir bool, now time.Time,
+) *bulkDeleteOperation {
 	r := &bulkDeleteOperation{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*dirDeletionTally{}}
 	for i, other := range slices.Backward(t.recent) {
 		if t.continues(other, line, way, rmdir, now) {
@@ -261,7 +264,7 @@ func (t *RemovalTracker) continues(
 			continue
 		}
 		for _, dir := range way {
-			if u := p.listed.byIno[dir]; u != nil && r.has(dir) && u.first.After(r.dirs[dir].firstRemoved) {
+			if u := p.listed.byIno[dir]; u != nil && r.hasDir(dir) && u.first.After(r.dirs[dir].firstRemoved) {
 				return false // it works from a listing that lacks the names of r
 			}
 		}
@@ -271,11 +274,11 @@ func (t *RemovalTracker) continues(
 	}
 
 	list := driver.listed.byIno[way[0]]
-	loop := list != nil && list.within(shortPause, r.began)
+	loop := list != nil && list.usedWithin(shortPause, r.began)
 	return r.continuesAfterPause(driver, way, loop || r.processes >= seriesMin, now)
 }
 
-func (o *bulkDeleteOperation) has(dir meta.Ino) bool { return o.dirs[dir] != nil }
+func (o *bulkDeleteOperation) hasDir(dir meta.Ino) bool { return o.dirs[dir] != nil }
 
 func (o *bulkDeleteOperation) isBusy(now time.Time) bool {
 	return !o.ended && now.Sub(o.last) <= shortPause
@@ -292,7 +295,7 @@ func (o *bulkDeleteOperation) continuesAfterPause(
 		return true
 	}
 	for _, dir := range way {
-		if u := driver.listed.byIno[dir]; u != nil && o.has(dir) {
+		if u := driver.listed.byIno[dir]; u != nil && o.hasDir(dir) {
 			if u.last.Sub(o.last) > shortPause { // a server has a new request
 				return false
 			}
@@ -320,7 +323,7 @@ func (o *bulkDeleteOperation) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 
 	var up *dirDeletionTally
 	for _, ino := range slices.Backward(way) {
-		if !o.has(ino) {
+		if !o.hasDir(ino) {
 			o.dirs[ino] = &dirDeletionTally{firstRemoved: now, parent: up}
 		}
 		up = o.dirs[ino]

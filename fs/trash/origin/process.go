@@ -138,11 +138,11 @@ func commonAncestor(a, b []Process) int {
 func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.RemovalCause {
 	file := p.written.byIno[ino]
 	list := p.listed.byIno[dir]
-	if file == nil || !file.within(memoryDuration, now) ||
-		(list != nil && list.last.After(file.last) && list.within(longPause, now)) {
+	if file == nil || !file.usedWithin(memoryDuration, now) ||
+		(list != nil && list.last.After(file.last) && list.usedWithin(longPause, now)) {
 		return meta.Deliberate
 	}
-	if file.within(shortPause, now) {
+	if file.usedWithin(shortPause, now) {
 		for other := range p.open {
 			if other.dir == dir && other.first.Before(file.first) {
 				return meta.SideFile
@@ -155,6 +155,6 @@ func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.RemovalCa
 	return meta.Deliberate
 }
 
-func (u *inodeUse) within(d time.Duration, now time.Time) bool {
+func (u *inodeUse) usedWithin(d time.Duration, now time.Time) bool {
 	return u.open > 0 || now.Sub(u.last) <= d
 }

@@ -120,8 +120,8 @@ func (p *lockedFileParents) markRenamed(c meta.Change) {
 	}
 }
 
-// markAll marks all files.
-func (p *lockedFileParents) markAll() {
+// markAllStale marks all files.
+func (p *lockedFileParents) markAllStale() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for ino := range p.files {

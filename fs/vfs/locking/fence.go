@@ -120,9 +120,9 @@ func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
 	return set.candidates[id]
 }
 
-// raise gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least until
-// the given index. The caller holds lockRegistry.mu, unless lockRegistry.files lacks the owner.
-func (set *fenceSet) raise(ino meta.Ino, owner *ownerState, index uint64) (raised []*lostLockFence) {
+// addFences gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least
+// until the given index. The caller holds lockRegistry.mu, unless lockRegistry.files lacks the owner.
+func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (raised []*lostLockFence) {
 	i := slices.IndexFunc(owner.table.Held, func(l lock.Lock) bool { return l.Write && l.PID != 0 })
 	if i < 0 {
 		return nil
@@ -151,7 +151,7 @@ func (m *Manager) fenceHolders(ino meta.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, owner := range m.files[ino] {
-		m.fences.raise(ino, owner, index)
+		m.fences.addFences(ino, owner, index)
 	}
 }
 
@@ -159,7 +159,7 @@ func (m *Manager) fenceHolders(ino meta.Ino) {
 func (m *Manager) failOwner(h holderKey) {
 	m.mu.Lock()
 	if owner := m.files[h.ino][h.ownerKey]; owner != nil {
-		m.fences.raise(h.ino, owner, 0)
+		m.fences.addFences(h.ino, owner, 0)
 	}
 	m.mu.Unlock()
 	m.data.FailHandles(m.handlesOf(h.ino, h.ownerKey))
@@ -177,7 +177,7 @@ func (set *fenceSet) stopWriters(raised []*lostLockFence) {
 			removed := m.mount.NamelessInLog(h.Ino) || m.firstDirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.data.FailFile(h.Ino)
-			} else if verdict, err := set.judge(f, fenceCheckedChange{ino: h.Ino}); err != nil || verdict.refused {
+			} else if verdict, err := set.evaluate(f, fenceCheckedChange{ino: h.Ino}); err != nil || verdict.refused {
 				m.data.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
 				set.noteChanged(f, verdict.below)

@@ -16,7 +16,7 @@ func (x *lostLockFence) writeToLedger(l *ledger.Ledger) {
 		Count: x.since.index, End: uint64(x.since.time)})
 }
 
-func (set *fenceSet) setNote(f *lostLockFence, kind ledger.RecordFlags, id, value uint64) {
+func (set *fenceSet) setFact(f *lostLockFence, kind ledger.RecordFlags, id, value uint64) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	note, found := f.notes[fenceLedgerFactKey{kind, id}]
@@ -33,7 +33,7 @@ func (set *fenceSet) setNote(f *lostLockFence, kind ledger.RecordFlags, id, valu
 	f.notes[fenceLedgerFactKey{kind, id}] = fenceLedgerFact{value, note.record}
 }
 
-func (set *fenceSet) lookupNote(f *lostLockFence, kind ledger.RecordFlags, id uint64) (value uint64, found bool) {
+func (set *fenceSet) lookupFact(f *lostLockFence, kind ledger.RecordFlags, id uint64) (value uint64, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	note, found := f.notes[fenceLedgerFactKey{kind, id}]

@@ -12,7 +12,7 @@ import (
 // ProcessInspector answers questions about the processes of this machine. mount.ProcessInspector describes the methods.
 type ProcessInspector interface {
 	HasOpen(thread uint32, ino uint64) (open, known bool)
-	Started(process uint32) time.Duration
+	StartTime(process uint32) time.Duration
 }
 
 const (
@@ -60,7 +60,7 @@ func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache b
 		visited = append(visited, thread)
 		p := origin.Describe(thread)
 		process := cmp.Or(p.ID, thread)
-		if relockedAt, found := set.lookupNote(f, notedRelocked, uint64(process)); found &&
+		if relockedAt, found := set.lookupFact(f, notedRelocked, uint64(process)); found &&
 			set.wasRunningAt(process, time.Duration(relockedAt)) {
 			break
 		}
@@ -102,7 +102,7 @@ func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 		}
 		for _, process := range []uint32{locker, set.candidateOf(id).opener} {
 			if !set.openedOrLocked(f, process) && set.coveringProcess(f, process, false) != 0 {
-				set.setNote(f, notedRelocked, uint64(process), uint64(set.mount.Boot()))
+				set.setFact(f, notedRelocked, uint64(process), uint64(set.mount.Boot()))
 				set.mu.Lock()
 				clear(f.coverCache)
 				set.mu.Unlock()
@@ -113,7 +113,7 @@ func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 
 // wasRunningAt reports whether a process had its number already at a time of the clock MountDependencies.Boot.
 func (set *fenceSet) wasRunningAt(process uint32, at time.Duration) bool {
-	return set.manager.opts.Processes == nil || set.manager.opts.Processes.Started(process) <= at
+	return set.manager.opts.Processes == nil || set.manager.opts.Processes.StartTime(process) <= at
 }
 
 // openedOrLocked reports whether a process has opened or locked the handle of f.

@@ -85,7 +85,7 @@ type fenceVerdict struct {
 	below   []meta.Ino // the edit's inodes further down that others have not changed
 }
 
-func (set *fenceSet) judge(f *lostLockFence, e fenceCheckedChange) (verdict fenceVerdict, err error) {
+func (set *fenceSet) evaluate(f *lostLockFence, e fenceCheckedChange) (verdict fenceVerdict, err error) {
 	if e.opens && e.ino == f.ino { // the program may want to read, or to ask for the lock
 		return verdict, nil
 	}
@@ -93,12 +93,12 @@ func (set *fenceSet) judge(f *lostLockFence, e fenceCheckedChange) (verdict fenc
 	err = set.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := e.inodes(v)
 		exempt := e.exclusive || (len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
-			_, created := set.lookupNote(f, notedCreated, uint64(st.Ino))
+			_, created := set.lookupFact(f, notedCreated, uint64(st.Ino))
 			return !created
 		}))
 
 		for _, st := range append(subjects, dirs...) {
-			inside, below, failed := locate(v, st, f.dir)
+			inside, below, failed := locateInTree(v, st, f.dir)
 			err = cmp.Or(err, failed)
 			if inside || (below && set.changedByOthers(f, st)) {
 				verdict.refused = !exempt
@@ -111,8 +111,8 @@ func (set *fenceSet) judge(f *lostLockFence, e fenceCheckedChange) (verdict fenc
 	return verdict, err
 }
 
-// locate reports whether st is the directory top or one of its files, or else lies further down.
-func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err error) {
+// locateInTree reports whether st is the directory top or one of its files, or else lies further down.
+func locateInTree(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err error) {
 	names := []meta.NameInDir{{Dir: st.FirstDir()}}
 	switch {
 	case st.Nlink == 0 || top == 0:
@@ -136,8 +136,8 @@ func locate(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err e
 
 // changedByOthers reports whether a process that f does not cover has changed st since the loss of the lock.
 func (set *fenceSet) changedByOthers(f *lostLockFence, st meta.Inode) bool {
-	ctime, own := set.lookupNote(f, notedChanged, uint64(st.Ino))
-	_, writtenHere := set.lookupNote(f, notedSession, st.Writer)
+	ctime, own := set.lookupFact(f, notedChanged, uint64(st.Ino))
+	_, writtenHere := set.lookupFact(f, notedSession, st.Writer)
 	written := st.Type == meta.File && st.DataGen > f.since.index
 
 	switch {
@@ -155,12 +155,12 @@ func (set *fenceSet) changedByOthers(f *lostLockFence, st meta.Inode) bool {
 
 // noteChanged records that a covered process has changed inodes.
 func (set *fenceSet) noteChanged(f *lostLockFence, inos []meta.Ino) {
-	set.setNote(f, notedSession, set.mount.Session(), 0)
+	set.setFact(f, notedSession, set.mount.Session(), 0)
 	for _, ino := range inos {
 		_ = set.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
 			st, err := v.Stat(ino)
 			if err == nil {
-				set.setNote(f, notedChanged, uint64(ino), uint64(st.Ctime))
+				set.setFact(f, notedChanged, uint64(ino), uint64(st.Ctime))
 			}
 			return err
 		})
@@ -175,7 +175,7 @@ func (set *fenceSet) check(
 	ctx context.Context, thread uint32, e fenceCheckedChange,
 ) (permits fenceExemptInodes, err error) {
 	for _, f := range set.list() {
-		verdict, err := set.judge(f, e)
+		verdict, err := set.evaluate(f, e)
 		switch {
 		case err == nil && !verdict.refused && !e.exclusive && len(verdict.below) == 0:
 		case !set.covers(f, thread):
@@ -212,7 +212,7 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 func (set *fenceSet) recordEdit(permits fenceExemptInodes, e fenceCheckedChange, created meta.Ino) {
 	for f, below := range permits {
 		if created != 0 && e.exclusive {
-			set.setNote(f, notedCreated, uint64(created), 0)
+			set.setFact(f, notedCreated, uint64(created), 0)
 		} else if created != 0 {
 			below = append(below, created)
 		}

@@ -79,7 +79,7 @@ func (m *fenced) SessionEnd(uint64) (uint64, bool, error)   { return m.ended, tr
 func (m *fenced) CanReclaim() bool                          { return true }
 func (m *fenced) Released(context.Context, uint64) error    { return nil }
 
-func (m *fenced) Started(process uint32) time.Duration {
+func (m *fenced) StartTime(process uint32) time.Duration {
 	if process == m.reused {
 		return 1 << 62
 	}

@@ -65,7 +65,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 			err = m.commitDelayedFlushes(ctx, h.Ino, l)
 		}
 		if err == nil {
-			err = m.checkRivals(ctx, id, req.ino, l, wait)
+			err = m.checkNoForeignDBLock(ctx, id, req.ino, l, wait)
 		}
 		if err == nil {
 			err = m.sendRequest(ctx, req, wait, interrupt)
@@ -85,7 +85,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		if err == nil && meta.MayBePresenceLock(l) {
 			m.rememberDataFiles(req.ino)
 		}
-		if err == nil && l.Write && !h.Health.Failed() && m.isBrokenMap(req.ino, l) {
+		if err == nil && l.Write && !h.Health.Failed() && m.isMapInvalid(req.ino, l) {
 			m.brokenMaps.Delete(req.ino)
 		}
 
@@ -137,7 +137,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 	}
 
 	defer func() { // SQLite trusts a map whose holder has a shared lock, so report it as exclusive
-		held.Write = held.Write || (locked && m.isBrokenMap(h.Ino, l))
+		held.Write = held.Write || (locked && m.isMapInvalid(h.Ino, l))
 	}()
 
 	held, locked, decidedHere := m.reservations.findBlocker(h.Ino, l)
@@ -153,7 +153,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 		err = m.mount.Barrier(ctx)
 	}
 	if err == nil || m.grantsOffline() {
-		if rival, found, err := m.findRival(ctx, h.Ino, l); found || err != nil {
+		if rival, found, err := m.findForeignDBLock(ctx, h.Ino, l); found || err != nil {
 			return rival, found, err
 		}
 	}
@@ -419,7 +419,7 @@ func (m *Manager) Applied(changes ...meta.Change) {
 // Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
 // was granted.
 func (m *Manager) Reset() {
-	m.dirs.markAll()
+	m.dirs.markAllStale()
 	for _, k := range m.reservations.keys() {
 		m.reservations.markContended(k) // another mount may have begun to wait
 	}

@@ -16,9 +16,12 @@ import (
 // whether it is alone. If so, it builds the map anew; otherwise it takes a shared lock and trusts the map. So a program
 // that has met another machine must not get the shared lock, not even if that machine's session has ended meanwhile.
 
-// findRival returns the lock by which another mount keeps l's program out of a mapped database, and reports that mount
-// to Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared lock.
-func (m *Manager) findRival(ctx context.Context, ino meta.Ino, l lock.Lock) (rival lock.Lock, found bool, err error) {
+// findForeignDBLock returns the lock by which another mount keeps l's program out of a mapped database, and reports
+// that mount to Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared
+// lock.
+func (m *Manager) findForeignDBLock(
+	ctx context.Context, ino meta.Ino, l lock.Lock,
+) (rival lock.Lock, found bool, err error) {
 	lookUp := func(v meta.View) (err error) {
 		l.Owner.Session = m.mount.Session()
 		if rival, found, err = v.Rival(ino, l); found {
@@ -45,9 +48,9 @@ func (m *Manager) findRival(ctx context.Context, ino meta.Ino, l lock.Lock) (riv
 	return rival, true, nil
 }
 
-// isBrokenMap reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
+// isMapInvalid reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
 // trust that map until a program has got the exclusive lock, under which it builds the map anew.
-func (lr *lockRegistry) isBrokenMap(ino meta.Ino, l lock.Lock) bool {
+func (lr *lockRegistry) isMapInvalid(ino meta.Ino, l lock.Lock) bool {
 	if !meta.MayBePresenceLock(l) {
 		return false
 	}
@@ -155,9 +158,9 @@ func (lr *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, match func(lock.Lock) 
 	return false
 }
 
-// checkRivals returns fault.Locked if the request would let its program trust the map of another machine, or a broken
-// one. LMDB tries an exclusive lock, and then waits for a shared one.
-func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
+// checkNoForeignDBLock returns fault.Locked if the request would let its program trust the map of another machine, or a
+// broken one. LMDB tries an exclusive lock, and then waits for a shared one.
+func (m *Manager) checkNoForeignDBLock(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
 	if !meta.MayBePresenceLock(l) {
 		return nil
 	}
@@ -166,19 +169,19 @@ func (m *Manager) checkRivals(ctx context.Context, id Handle, ino meta.Ino, l lo
 		return nil
 	}
 
-	_, found, err := m.findRival(ctx, ino, l)
+	_, found, err := m.findForeignDBLock(ctx, ino, l)
 	if found && l.Write {
 		m.metRival.Store(id, nil)
 	}
-	if found || (metRival && wait) || (!l.Write && m.isBrokenMap(ino, l)) {
+	if found || (metRival && wait) || (!l.Write && m.isMapInvalid(ino, l)) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
 }
 
-// breakMaps marks the selected maps as broken, and returns the handles that can write to their databases. Their
+// invalidateMaps marks the selected maps as broken, and returns the handles that can write to their databases. Their
 // programs count on the presence lock, and would overwrite whatever the next machine writes.
-func (m *Manager) breakMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle {
+func (m *Manager) invalidateMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle {
 	var files []meta.Ino
 	for _, database := range m.mappedDatabases() {
 		if selected(database[0]) {

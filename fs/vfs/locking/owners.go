@@ -24,8 +24,8 @@ type lockRegistry struct {
 	waiters     atomic.Int32                     // see Manager.Waiters
 	lastSection atomic.Uint64                    // number of the newest section
 	retired     atomic.Bool                      // see Manager.StopGranting
-	metRival    sync.Map                         // has handles as keys; see Manager.checkRivals
-	brokenMaps  sync.Map                         // has inodes as keys; see lockRegistry.isBrokenMap
+	metRival    sync.Map                         // has handles as keys; see Manager.checkNoForeignDBLock
+	brokenMaps  sync.Map                         // has inodes as keys; see lockRegistry.isMapInvalid
 	ledger      *ledger.Ledger
 	dirs        lockedFileParents
 	streams     largeWriteBufferFiles

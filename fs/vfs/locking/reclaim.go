@@ -352,7 +352,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 		}
 	}
 
-	failing := m.breakMaps(selected)
+	failing := m.invalidateMaps(selected)
 	dropping := slices.Collect(maps.Keys(failing))
 	var raised []*lostLockFence
 	m.mu.Lock()
@@ -366,7 +366,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 		}
 		for key, owner := range owners {
 			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(owner.handles))
-			raised = append(raised, m.fences.raise(ino, owner, since)...)
+			raised = append(raised, m.fences.addFences(ino, owner, since)...)
 			if owner.writable {
 				dropping = append(dropping, ino)
 			}

@@ -180,7 +180,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		}
 
 		if !coversLocks(owner.table.Held, logged[holder.ino], true) {
-			m.fences.raise(holder.ino, owner, 0)
+			m.fences.addFences(holder.ino, owner, 0)
 		}
 		if owner.isOrphaned() && !coversLocks(owner.table.Held, logged[holder.ino], true) {
 			lost = true

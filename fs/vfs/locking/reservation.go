@@ -297,7 +297,7 @@ func (lgt *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait 
 func (lgt *localGrantTable) reserve(
 	ctx context.Context, k localGrantKey, req *lockRequest, wait bool,
 ) *localGrantReservation {
-	tied := lgt.mayTie(req)
+	tied := lgt.mayReserveTied(req)
 	if !tied && !lgt.isUsable(k, false) {
 		return nil
 	}
@@ -308,7 +308,7 @@ func (lgt *localGrantTable) reserve(
 	}
 
 	ok := lgt.awaitSent(ctx, k) &&
-		((tied && lgt.tie(ctx, k, reserved, req, wait)) || (!tied && lgt.reserveUnlocked(ctx, k, req)))
+		((tied && lgt.reserveTied(ctx, k, reserved, req, wait)) || (!tied && lgt.reserveUnlocked(ctx, k, req)))
 	lgt.endChange(k, reserved, ok, lgt.mount.Now())
 	if !ok {
 		return nil
@@ -433,7 +433,7 @@ func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 
 // Recall replaces all reservations of an inode, because another mount needs the file.
 func (m *Manager) Recall(ctx context.Context, ino meta.Ino) error {
-	return cmp.Or(m.reservations.untie(ctx, ino), m.ReturnDelegation(ctx, ino))
+	return cmp.Or(m.reservations.handOverTied(ctx, ino), m.ReturnDelegation(ctx, ino))
 }
 
 // RecallAll replaces every reservation, so that the log has all locks. It returns the first error.
@@ -455,7 +455,7 @@ func (lgt *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 	done = lgt.updateIfGranting(k, func(reserved *localGrantReservation) {
 		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
 		reserved.lastUsed = lgt.mount.Now()
-		reserved.leaving = reserved.isUntied() || (reserved.tied && reserved.Len() > tiedLocksMax)
+		reserved.leaving = reserved.tiedLocksEnded() || (reserved.tied && reserved.Len() > tiedLocksMax)
 		remains = !reserved.leaving
 	})
 	if remains {
@@ -489,7 +489,7 @@ func (lgt *localGrantTable) isObsolete(k localGrantKey) bool {
 
 	unused := lgt.mount.Now().Sub(reserved.lastUsed) >= reservationIdleTTL
 	if reserved.tied {
-		return reserved.leaving || reserved.isUntied() || (unused && !reserved.presence.Valid())
+		return reserved.leaving || reserved.tiedLocksEnded() || (unused && !reserved.presence.Valid())
 	}
 	return reserved.leaving || !delegated || (unused && reserved.Empty())
 }

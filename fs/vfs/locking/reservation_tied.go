@@ -24,15 +24,15 @@ const (
 	lockRecallTimeout = 2 * time.Second
 )
 
-// mayTie reports whether a request is a reason for a tied reservation.
-func (lgt *localGrantTable) mayTie(req *lockRequest) bool {
+// mayReserveTied reports whether a request is a reason for a tied reservation.
+func (lgt *localGrantTable) mayReserveTied(req *lockRequest) bool {
 	match := func(l lock.Lock) bool { return !l.Whole && (req.lock.Write || meta.MayBePresenceLock(l)) }
 	return !req.lock.Whole && lgt.manager.anyOwnerHolds(req.ino, match) && lgt.manager.opts.MayReserve() &&
 		!lgt.manager.hasQueuedUnlocks()
 }
 
-// tie replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
-func (lgt *localGrantTable) tie(
+// reserveTied replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
+func (lgt *localGrantTable) reserveTied(
 	ctx context.Context, k localGrantKey, reserved *localGrantReservation, req *lockRequest, wait bool,
 ) bool {
 	var t lock.Table
@@ -81,15 +81,15 @@ func (lgt *localGrantTable) tie(
 	return true
 }
 
-// isUntied reports whether the locks to which x is tied have ended.
-func (x *localGrantReservation) isUntied() bool {
+// tiedLocksEnded reports whether the locks to which x is tied have ended.
+func (x *localGrantReservation) tiedLocksEnded() bool {
 	return x.tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
 		return !x.presence.Valid() || (l.Owner.ID == x.presence.Owner.ID && l.End == x.presence.End)
 	})
 }
 
-// untie replaces the tied reservation of a file, if there is one, and prevents another for a while.
-func (lgt *localGrantTable) untie(ctx context.Context, ino meta.Ino) error {
+// handOverTied replaces the tied reservation of a file, if there is one, and prevents another for a while.
+func (lgt *localGrantTable) handOverTied(ctx context.Context, ino meta.Ino) error {
 	k := localGrantKey{ino: ino}
 	if !lgt.isTied(k) {
 		return nil
@@ -109,7 +109,7 @@ func (lgt *localGrantTable) beforeQueue(ctx context.Context, req *lockRequest) e
 	req.mayQueue.Store(true)
 	for _, k := range lgt.keys() {
 		if lgt.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
-			if err := lgt.untie(ctx, k.ino); err != nil {
+			if err := lgt.handOverTied(ctx, k.ino); err != nil {
 				return err
 			}
 		}
@@ -145,6 +145,6 @@ func (m *Manager) isFreeAfterRecall(ctx context.Context, req *lockRequest) bool 
 	if list, err := m.blockersAfterCloses(ctx, req.ino, req.lock); err != nil || len(list) > 0 {
 		return false
 	}
-	_, found, err := m.findRival(ctx, req.ino, req.lock)
+	_, found, err := m.findForeignDBLock(ctx, req.ino, req.lock)
 	return err == nil && !found
 }

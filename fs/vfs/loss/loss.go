@@ -82,7 +82,7 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 
 	for r, e := range l.All(ledger.Handle) {
 		if e.Has(flagErrorPending) || e.Count < counts[e.Ino] { // the daemon may have died before it broke the handle
-			r.Mark(flagErrorPending|(flagFailed|flagBroken).If(t.Owes(meta.Ino(e.Ino))), true)
+			r.SetFlags(flagErrorPending|(flagFailed|flagBroken).If(t.HasUnreportedLoss(meta.Ino(e.Ino))), true)
 		}
 	}
 	for r := range l.All(ledger.File) {
@@ -137,7 +137,7 @@ func (t *Tracker) Record(ino meta.Ino, effect FailingCallMask, err error) {
 	for h, openIno := range t.open {
 		if openIno == ino && effect&FailOnce != 0 {
 			h.pendingErr = err
-			h.record.Mark(flagErrorPending, true)
+			h.record.SetFlags(flagErrorPending, true)
 		}
 		if openIno == ino && effect&FailForGood != 0 {
 			h.mark(flagFailed | flagBroken)
@@ -162,7 +162,7 @@ func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err 
 	if h != nil && h.pendingErr != nil {
 		err = cmp.Or(err, h.pendingErr)
 		h.pendingErr = nil
-		h.record.Mark(flagErrorPending, false)
+		h.record.SetFlags(flagErrorPending, false)
 	}
 
 	if call == SyncDir {
@@ -187,8 +187,8 @@ func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err 
 	return err
 }
 
-// Owes reports whether the next fsync of ino will fail.
-func (t *Tracker) Owes(ino meta.Ino) bool {
+// HasUnreportedLoss reports whether the next fsync of ino will fail.
+func (t *Tracker) HasUnreportedLoss(ino meta.Ino) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, owed := t.unreported[ino]
@@ -203,7 +203,7 @@ func (h *HandleErrors) Fail() { h.mark(flagFailed) }
 
 func (h *HandleErrors) mark(f ledger.RecordFlags) {
 	h.flags.Or(uint32(f))
-	h.record.Mark(f, true)
+	h.record.SetFlags(f, true)
 }
 
 // Failed reports whether reads, writes and locks through h must fail.

@@ -60,10 +60,10 @@ func (m *mount) blackout() {
 		Propose: m.log.Apply, View: func() (*meta.MaintenanceQueryView, error) {
 			return meta.NewView(m.log.Machine().At(0)), nil
 		}}
-	if err := ends.Begin(bg); err != nil {
+	if err := ends.BeginChecks(bg); err != nil {
 		m.fail("begin the check: %v", err)
 	}
-	shortened, err := ends.Continue(bg)
+	shortened, err := ends.ContinueChecks(bg)
 	m.report.Shortened += len(shortened)
 
 	m.refreshView()
