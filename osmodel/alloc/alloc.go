@@ -150,7 +150,7 @@ func (l ledger) markUsed(address int64, b Block) {
 	delete(l.freed, address)
 }
 
-func (l ledger) free(address int64) (Block, error) {
+func (l ledger) markFreed(address int64) (Block, error) {
 	b, ok := l.used[address]
 	switch {
 	case ok:
@@ -163,8 +163,8 @@ func (l ledger) free(address int64) (Block, error) {
 	return b, ErrBadAddress
 }
 
-// blocks returns used blocks and holes in order of addresses.
-func (l ledger) blocks(holes []Block) []Block {
+// allBlocks returns used blocks and holes in order of addresses.
+func (l ledger) allBlocks(holes []Block) []Block {
 	all := slices.AppendSeq(slices.Clone(holes), maps.Values(l.used))
 	slices.SortFunc(all, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
 	return all

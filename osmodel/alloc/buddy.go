@@ -59,7 +59,7 @@ func (b *buddySystem) Allocate(size int64) (Grant, error) {
 
 // Free merges buddies as long as both are free.
 func (b *buddySystem) Free(address int64) (int64, error) {
-	used, err := b.ledger.free(address)
+	used, err := b.ledger.markFreed(address)
 	if err != nil {
 		return 0, err
 	}
@@ -92,5 +92,5 @@ func (b *buddySystem) Blocks() []Block {
 			holes = append(holes, Block{Start: a, Size: 1 << k})
 		}
 	}
-	return b.blocks(holes)
+	return b.allBlocks(holes)
 }

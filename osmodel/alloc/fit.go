@@ -119,7 +119,7 @@ func (f *Fit) Allocate(size int64) (Grant, error) {
 
 // Free implements Allocator.
 func (f *Fit) Free(address int64) (int64, error) {
-	b, err := f.free(address)
+	b, err := f.markFreed(address)
 	if err != nil {
 		return 0, err
 	}
@@ -147,7 +147,7 @@ func (f *Fit) Free(address int64) (int64, error) {
 }
 
 // Blocks implements Allocator.
-func (f *Fit) Blocks() []Block { return f.blocks(f.holes) }
+func (f *Fit) Blocks() []Block { return f.allBlocks(f.holes) }
 
 // Move is a move of a block during compaction, with the addresses that its user knows.
 type Move struct{ From, To, Size int64 }

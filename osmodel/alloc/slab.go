@@ -104,7 +104,7 @@ func (s *Slab) grow() int {
 
 // Free implements Allocator. The slab stays until Reap, even if it is empty.
 func (s *Slab) Free(address int64) (int64, error) {
-	b, err := s.free(address)
+	b, err := s.markFreed(address)
 	if err != nil {
 		return 0, err
 	}
@@ -148,5 +148,5 @@ func (s *Slab) Blocks() []Block {
 	if end := bytes * int64(len(s.slabs)); end < s.memorySize {
 		holes = append(holes, Block{Start: end, Size: s.memorySize - end})
 	}
-	return s.blocks(holes)
+	return s.allBlocks(holes)
 }

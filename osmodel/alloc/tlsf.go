@@ -130,7 +130,7 @@ func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
 
 // Free implements Allocator.
 func (t *tlsfAllocator) Free(address int64) (int64, error) {
-	b, err := t.free(address)
+	b, err := t.markFreed(address)
 	if err != nil {
 		return 0, err
 	}
@@ -168,5 +168,5 @@ func (t *tlsfAllocator) Blocks() []Block {
 			holes = append(holes, p.Block)
 		}
 	}
-	return t.blocks(holes)
+	return t.allBlocks(holes)
 }

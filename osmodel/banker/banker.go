@@ -120,9 +120,9 @@ func (b *Bank) Register(id string, claim, allocated []int64) error {
 		return ErrKnown
 	case len(b.processes) == MaxProcesses:
 		return ErrTooMany
-	case !atMost(claim, b.total):
+	case !allAtMost(claim, b.total):
 		return ErrClaim
-	case !atMost(allocated, claim) || !atMost(allocated, b.available):
+	case !allAtMost(allocated, claim) || !allAtMost(allocated, b.available):
 		return ErrHeld
 	}
 	b.processes = append(b.processes, Process{id, slices.Clone(claim), slices.Clone(allocated)})
@@ -141,9 +141,9 @@ func (b *Bank) Request(id string, want []int64) (Outcome, error) {
 		return 0, ErrShape
 	case b.waitingIndex(id) >= 0:
 		return 0, ErrWaiting
-	case !atMost(want, b.processes[i].Need()):
+	case !allAtMost(want, b.processes[i].Need()):
 		return 0, ErrNeed
-	case !atMost(want, b.available):
+	case !allAtMost(want, b.available):
 		b.waiting = append(b.waiting, Request{ID: id, Want: slices.Clone(want)})
 		return Waits, nil
 	case b.mustQueue(i, len(b.waiting)):
@@ -197,7 +197,7 @@ func (b *Bank) Release(id string, give []int64) ([]Request, error) {
 		return nil, ErrUnknown
 	case !b.isValidVector(give):
 		return nil, ErrShape
-	case !atMost(give, b.processes[i].Allocated):
+	case !allAtMost(give, b.processes[i].Allocated):
 		return nil, ErrNotHeld
 	}
 	b.processes[i].Allocated = minus(b.processes[i].Allocated, give)
@@ -236,7 +236,7 @@ func (b *Bank) grantWaiting() (granted []Request) {
 	for k := 0; k < len(b.waiting); k++ {
 		r := b.waiting[k]
 		i := b.processIndex(r.ID)
-		if !atMost(r.Want, b.available) || b.mustQueue(i, k) || !b.grantIfSafe(i, r.Want) {
+		if !allAtMost(r.Want, b.available) || b.mustQueue(i, k) || !b.grantIfSafe(i, r.Want) {
 			continue
 		}
 		b.countOvertake(i, r.Want, k)
@@ -279,7 +279,7 @@ func (b *Bank) Check(finish func(id string, work []int64)) bool {
 // returns nil if the process is unknown, or if want exceeds its need or the available units.
 func (b *Bank) Pretend(id string, want []int64) *Bank {
 	i := b.processIndex(id)
-	if i < 0 || !b.isValidVector(want) || !atMost(want, b.processes[i].Need()) || !atMost(want, b.available) {
+	if i < 0 || !b.isValidVector(want) || !allAtMost(want, b.processes[i].Need()) || !allAtMost(want, b.available) {
 		return nil
 	}
 	c := b.Clone()
@@ -341,7 +341,7 @@ func canFinish(p Process, work []int64) bool {
 	return true
 }
 
-func atMost(a, b []int64) bool {
+func allAtMost(a, b []int64) bool {
 	for k := range a {
 		if a[k] > b[k] {
 			return false

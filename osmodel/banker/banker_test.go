@@ -45,7 +45,7 @@ func bruteForce(work []int64, left []Process) bool {
 		return true
 	}
 	for i, p := range left {
-		if atMost(p.Need(), work) && bruteForce(plus(work, p.Allocated), slices.Delete(slices.Clone(left), i, i+1)) {
+		if allAtMost(p.Need(), work) && bruteForce(plus(work, p.Allocated), slices.Delete(slices.Clone(left), i, i+1)) {
 			return true
 		}
 	}
@@ -101,7 +101,7 @@ func TestSafeStaysSafe(t *testing.T) {
 			held := slices.Clone(b.available)
 			for _, p := range b.processes {
 				addInto(held, p.Allocated)
-				if !atMost(p.Allocated, p.Max) {
+				if !allAtMost(p.Allocated, p.Max) {
 					t.Fatalf("seed %d: %+v", s, p)
 				}
 			}

@@ -29,7 +29,7 @@ func Detect(available []int64, holders []Holder) (deadlocked, finished []string)
 	for progress := true; progress; {
 		progress = false
 		for i, h := range holders {
-			if !done[i] && atMost(h.Request, work) {
+			if !done[i] && allAtMost(h.Request, work) {
 				addInto(work, h.Allocated)
 				done[i] = true
 				progress = true

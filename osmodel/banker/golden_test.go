@@ -154,7 +154,7 @@ func TestG21_Detection_OSC_8_7_2(t *testing.T) {
 	work := digits("000") // the order of the book
 	for _, i := range []int{0, 2, 3, 1, 4} {
 		h := detection("000")[i]
-		if !atMost(h.Request, work) {
+		if !allAtMost(h.Request, work) {
 			t.Errorf("%s wants %v of %v", h.ID, h.Request, work)
 		}
 		addInto(work, h.Allocated)

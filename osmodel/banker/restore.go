@@ -26,7 +26,7 @@ func Restore(total []int64, processes []Process, waiting []Request) (*Bank, erro
 			return nil, ErrShape
 		case b.waitingIndex(r.ID) >= 0:
 			return nil, ErrWaiting
-		case !atMost(r.Want, b.processes[i].Need()):
+		case !allAtMost(r.Want, b.processes[i].Need()):
 			return nil, ErrNeed
 		}
 		b.waiting = append(b.waiting, Request{r.ID, slices.Clone(r.Want), r.Overtaken})

@@ -150,7 +150,7 @@ func (s Snapshot) Analyse() (deadlocked, behind, finish []string) {
 	}
 
 	for _, h := range waiting {
-		if atMost(h.Request, work) {
+		if allAtMost(h.Request, work) {
 			finish = append(finish, h.ID)
 		} else {
 			behind = append(behind, h.ID)

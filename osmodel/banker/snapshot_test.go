@@ -88,13 +88,13 @@ func TestSnapshotsAreSettled(t *testing.T) {
 		}
 		for _, id := range finish {
 			h := s.Holders[slices.Index(want, id)]
-			if !atMost(h.Request, work) {
+			if !allAtMost(h.Request, work) {
 				t.Fatalf("seed %d: %s cannot finish\n%s", n, id, text)
 			}
 			addInto(work, h.Allocated)
 		}
 		for _, id := range slices.Concat(deadlocked, behind) {
-			if h := s.Holders[slices.Index(want, id)]; atMost(h.Request, work) {
+			if h := s.Holders[slices.Index(want, id)]; allAtMost(h.Request, work) {
 				t.Fatalf("seed %d: %s could finish\n%s", n, id, text)
 			}
 		}

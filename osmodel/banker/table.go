@@ -71,22 +71,22 @@ func readTable(text string) (t parsedInputTable, err error) {
 	}
 
 	t.Table, err = processForm.ReadTable(strings.NewReader(text))
-	if t.Header.Words != nil && len(t.Lines) > 0 && namesResources(t.Lines[0]) {
+	if t.Header.Words != nil && len(t.Lines) > 0 && isResourceNameRow(t.Lines[0]) {
 		line := strings.Split(text, "\n")[t.Lines[0].Number-1]
-		t.resources = slices.DeleteFunc(strings.FieldsFunc(line, notInName), heading.MatchString)
+		t.resources = slices.DeleteFunc(strings.FieldsFunc(line, isNameSeparator), heading.MatchString)
 		t.Lines = t.Lines[1:]
 	}
 	return t, err
 }
 
-func notInName(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) }
+func isNameSeparator(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) }
 
 // heading matches the first cell in the second line of a header.
 var heading = regexp.MustCompile(`(?i)^(-*|process(es)?|threads?|name|p?id|no|(resources? ?)?(types?)?)[.:]?$`)
 
-// namesResources reports whether a row is the second line of the header, and not a process without its numbers.
+// isResourceNameRow reports whether a row is the second line of the header, and not a process without its numbers.
 // Between spaces, the first resource stands in the column of the processes.
-func namesResources(l trace.Line) bool {
+func isResourceNameRow(l trace.Line) bool {
 	id := l.Word(idColumn)
 	return !hasNumber(l) && (heading.MatchString(id) || slices.Contains(vectorWords(l), strings.Trim(id, "(,)")))
 }

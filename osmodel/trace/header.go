@@ -74,7 +74,7 @@ func (f Form) findHeader(rows []rawRow, sep rune) (best headerLayout, index int)
 	if len(f.Columns) == 0 {
 		return best, index
 	}
-	columns := newColumnIndex(f.Columns)
+	columns := newColumnNameResolver(f.Columns)
 	for i, r := range rows[:min(len(rows), headerSearchRows)] {
 		h, ok := columns.parseHeader(r, rows[i+1:], sep)
 		if ok && !f.isTitleOrData(h) && !f.isSeparateTitle(h, rows[i:], sep) &&
@@ -320,7 +320,7 @@ func (f Form) guessColumnsByPlace(h headerLayout, line int, below []rawRow) (not
 		return nil
 	}
 
-	columns := newColumnIndex(f.Columns)
+	columns := newColumnNameResolver(f.Columns)
 	for k, c := range f.Columns[:len(h.cells)] {
 		if h.cellIndices[k] != nil || !numeric.MatchString(c.Default) ||
 			(columns.isKnown(h.cells[k]) && nameKey(h.cells[k]) != "time") {

@@ -61,7 +61,7 @@ type columnNameResolver struct {
 	byKey   map[string]columnMatch
 }
 
-func newColumnIndex(columns []Column) columnNameResolver {
+func newColumnNameResolver(columns []Column) columnNameResolver {
 	index := columnNameResolver{columns, map[string]columnMatch{}}
 	add := func(name string, m columnMatch) {
 		if old, ok := index.byKey[nameKey(name)]; !ok || m.rank < old.rank {

@@ -49,7 +49,7 @@ func (f Form) ignoredColumnNotes(h headerLayout, line int) (notes []string) {
 		return nil
 	}
 
-	columns := newColumnIndex(f.Columns)
+	columns := newColumnNameResolver(f.Columns)
 	for i, cell := range h.cells {
 		used := slices.ContainsFunc(h.cellIndices, func(at []int) bool { return slices.Contains(at, i) })
 		nameless := cell == "" || strings.HasPrefix(cell, "Unnamed: ") // as pandas saves it

@@ -30,7 +30,7 @@ func Analyse(processes []string, edges []Edge) (r Report) {
 		cyclic[i] = size[group[i]] > 1 || slices.Contains(g.out[i], i)
 	}
 
-	behind := g.reaching(cyclic)
+	behind := g.nodesReaching(cyclic)
 	shown := map[int]bool{}
 	for i, id := range processes {
 		switch {
@@ -56,7 +56,7 @@ func AnalyseAny(processes []string, edges []Edge) (deadlocked []string) {
 	for i := range processes {
 		active[i] = len(g.out[i]) == 0
 	}
-	reachesActive := g.reaching(active)
+	reachesActive := g.nodesReaching(active)
 	for i, id := range processes {
 		if !reachesActive[i] {
 			deadlocked = append(deadlocked, id)
@@ -147,8 +147,8 @@ func (g digraph) components() (group []int, size []int) {
 	return group, size
 }
 
-// reaching reports for each node whether it is marked or has a path to a marked one.
-func (g digraph) reaching(marked []bool) []bool {
+// nodesReaching reports for each node whether it is marked or has a path to a marked one.
+func (g digraph) nodesReaching(marked []bool) []bool {
 	seen := slices.Clone(marked)
 	var stack []int
 	for i, m := range marked {

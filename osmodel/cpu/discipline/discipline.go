@@ -109,14 +109,14 @@ type Queue struct {
 
 // New makes an empty queue. It returns an error for invalid options.
 func New(opts Options) (*Queue, error) {
-	r, err := newRule(&opts)
+	r, err := newAlgorithm(&opts)
 	if err != nil {
 		return nil, err
 	}
 	return &Queue{rule: r, running: map[string]*queueEntry{}, away: map[string]*queueEntry{}}, nil
 }
 
-func newRule(opts *Options) (schedulingAlgorithm, error) {
+func newAlgorithm(opts *Options) (schedulingAlgorithm, error) {
 	if opts.Quantum < 0 || opts.Aging < 0 || opts.Levels < 0 || opts.Allotment < 0 || opts.Boost < 0 ||
 		opts.Latency < 0 ||
 		opts.Granularity < 0 {
