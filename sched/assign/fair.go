@@ -57,7 +57,7 @@ func (qs *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 			continue
 		}
 		earliest = min(earliest, q.waiting[0])
-		if first == nil || q.before(first) {
+		if first == nil || q.goesBefore(first) {
 			first = q
 		}
 	}
@@ -90,9 +90,9 @@ func (qs *fairQueues) skipToFitting(q *ownerQueue, fits func(plane.Ready) bool) 
 	return true
 }
 
-// before orders two members. With more members than slots, several have no running task whenever a slot is free. They
-// then take turns, or a single task would still wait for a whole batch.
-func (q *ownerQueue) before(other *ownerQueue) bool {
+// goesBefore orders two members. With more members than slots, several have no running task whenever a slot is free.
+// They then take turns, or a single task would still wait for a whole batch.
+func (q *ownerQueue) goesBefore(other *ownerQueue) bool {
 	return cmp.Or(
 		cmp.Compare(q.running, other.running),
 		cmp.Compare(q.served, other.served),

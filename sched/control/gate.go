@@ -167,7 +167,7 @@ func (g *Gate) answerUntilClosed(
 	ctx context.Context, reader *jsonRequestStreamReader, f *jsonRequestFieldReader,
 ) (map[string]any, error) {
 	if !slices.Contains(blockingMessages, f.kind()) || len(reader.queued) > 0 {
-		return g.answer(ctx, f)
+		return g.dispatch(ctx, f)
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -183,7 +183,7 @@ func (g *Gate) answerUntilClosed(
 		}
 	}()
 
-	answer, err := g.answer(ctx, f)
+	answer, err := g.dispatch(ctx, f)
 	cancel()
 	reader.conn.SetReadDeadline(time.Now()) // ends awaitClose
 	<-watchDone
@@ -202,8 +202,8 @@ func (f *jsonRequestFieldReader) kind() string {
 	return strings.ToUpper(strings.ReplaceAll(text, "-", "_"))
 }
 
-// answer carries out a message.
-func (g *Gate) answer(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
+// dispatch carries out a message.
+func (g *Gate) dispatch(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
 	handler := g.handlers[f.kind()]
 	if handler == nil {
 		return nil, g.unknownTypeError(f)

@@ -187,7 +187,7 @@ func TestSignalsAtTheSameTime(t *testing.T) {
 	g := must[*Gate](t)(New(overtaking{newLog(t)}, nil).NewGate(t.TempDir(), true, func() string { return "" }))
 	says := func(text string) map[string]any {
 		t.Helper()
-		return must[map[string]any](t)(g.answer(t.Context(), heardBy(g, text)))
+		return must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, text)))
 	}
 	says(`{"type": "CREATE_SEMAPHORE", "name": "b", "binary": true, "value": 0}`)
 	for range 2 {

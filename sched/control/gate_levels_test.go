@@ -52,7 +52,7 @@ func TestAmongEarlierVersions(t *testing.T) {
 		{`{"type": "WAIT_SEMAPHORE", "name": "s", "timeout": 1}`, `"grant":`},
 		{`{"type": "CPU_TASK", "program": "x", "wait": false}`, `"state":"pending"`},
 	} {
-		answer, err := g.answer(ctx, heardBy(g, x.message))
+		answer, err := g.dispatch(ctx, heardBy(g, x.message))
 		said := string(compactJSON(answer))
 		if err != nil {
 			said = err.Error()

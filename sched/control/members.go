@@ -42,7 +42,7 @@ func (s *Service) Members(group string) http.Handler {
 	handle(allowed, "proc/list", s.processes.listOwn)
 	handle(allowed, "proc/signal", s.processes.signalOwn)
 	allowed.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		localrpc.WriteError(w, fault.Advise(notForMembers("anything but their own tasks"),
+		localrpc.WriteError(w, fault.Advise(notForMembersError("anything but their own tasks"),
 			"the same command with sudo"))
 	})
 
@@ -77,7 +77,7 @@ func checkGroup(id *plane.Identity, group string) error {
 	return nil
 }
 
-func notForMembers(what string) error {
+func notForMembersError(what string) error {
 	return fault.New("task-group", fault.Permission, "its members cannot use %s", what)
 }
 
@@ -119,9 +119,9 @@ func (s *taskSubmitter) restrictForMember(ctx context.Context, req TaskAsk) (Tas
 	case s.readable == nil:
 		return req, fault.New("task submit", fault.Refused, "this peer runs no tasks")
 	case len(req.Claims) > 0:
-		return req, fault.Advise(notForMembers("the bank"), "the same command without --claim")
+		return req, fault.Advise(notForMembersError("the bank"), "the same command without --claim")
 	case req.Priority > 0:
-		return req, fault.Advise(notForMembers("priorities above 0"), "the same command without --priority")
+		return req, fault.Advise(notForMembersError("priorities above 0"), "the same command without --priority")
 	}
 
 	if spawned := req.Owner == memberOf(ctx); !spawned { // no client can send such an owner

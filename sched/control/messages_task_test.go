@@ -40,7 +40,7 @@ func TestResultsOfTasks(t *testing.T) {
 			`not done after 1s: the field timeout gives it more time`, true},
 	} {
 		ask := func(text string) map[string]any {
-			return must[map[string]any](t)(g.answer(t.Context(), heardBy(g, text)))
+			return must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, text)))
 		}
 		ask(`{"type": "CPU_TASK", "program": "x", "function": "f", "task_id": "t", "wait": false}`)
 		doc := must[Tasks](t)(s.tasks.list(t.Context(), TaskPage{}))
@@ -63,7 +63,7 @@ func TestResultsOfTasks(t *testing.T) {
 func TestLongTimeoutsAreTheOnlyLimit(t *testing.T) {
 	s := serve(t, newLog(t))
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
-	answer := must[map[string]any](t)(g.answer(t.Context(),
+	answer := must[map[string]any](t)(g.dispatch(t.Context(),
 		heardBy(g, `{"type": "CPU_TASK", "program": "x", "timeout": 7200, "wait": false}`)))
 	x := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
 	if time.Duration(x.Timeout) != 2*time.Hour || time.Duration(x.CPU) != Unlimited {

@@ -41,7 +41,7 @@ func TestProtocolHasAQuota(t *testing.T) {
 	for _, m := range []map[string]any{{"type": "SET_MEM", "key": "k", "value": 1.0},
 		{"type": "REGISTER", "name": "n"}} {
 		f := &jsonRequestFieldReader{values: m, conn: g.callers.newConnState("test", "")}
-		if _, err := g.answer(t.Context(), f); fault.KindOf(err) != fault.Quota {
+		if _, err := g.dispatch(t.Context(), f); fault.KindOf(err) != fault.Quota {
 			t.Errorf("%v: %v", m, err)
 		}
 	}
@@ -54,7 +54,7 @@ func TestClientsThatHaveGoneGetNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	says := func(text string) map[string]any {
-		answer, err := g.answer(t.Context(), heardBy(g, text))
+		answer, err := g.dispatch(t.Context(), heardBy(g, text))
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -120,7 +120,7 @@ func TestFieldsOfMessages(t *testing.T) {
 		{`{"type": "RELEASE_RESOURCE", "process": "p"}`, "there is none yet"},
 		{`{"type": "GET_FILE", "path": "/"}`, "the field path names no file"},
 	} {
-		answer, err := g.answer(t.Context(), heardBy(g, x.message))
+		answer, err := g.dispatch(t.Context(), heardBy(g, x.message))
 		said, _ := json.Marshal(answer)
 		if err != nil {
 			said = []byte(err.Error())
@@ -138,7 +138,7 @@ func TestTasksByClientNames(t *testing.T) {
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	ask := func(own map[string]string, text string) map[string]any {
 		t.Helper()
-		return must[map[string]any](t)(g.answer(t.Context(), owned(heardBy(g, text), own)))
+		return must[map[string]any](t)(g.dispatch(t.Context(), owned(heardBy(g, text), own)))
 	}
 
 	ann, bob := map[string]string{}, map[string]string{}
@@ -174,7 +174,7 @@ func TestTasksByClientNames(t *testing.T) {
 		`"task_id": "program"`: fault.NotExist, `"task_id": []`: fault.Invalid,
 		`"task_id": "` + first[:len(first)-1] + `"`: fault.NotExist, // the beginning of an id is not enough
 	} {
-		if _, err := g.answer(t.Context(), heardBy(g, `{"type": "CPU_RESULT", `+text+
+		if _, err := g.dispatch(t.Context(), heardBy(g, `{"type": "CPU_RESULT", `+text+
 			`}`)); fault.KindOf(err) != want {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -192,8 +192,8 @@ func TestUpdateLoadChangesTheLoad(t *testing.T) {
 			`[{"cores":8,"load":0.7,"name":"a","type":"REGISTER"}]`},
 		{`{"type": "REGISTER", "name": "a"}`, `[{"name":"a","type":"REGISTER"}]`},
 	} {
-		must[map[string]any](t)(g.answer(t.Context(), heardBy(g, x.say)))
-		said, _ := json.Marshal(must[map[string]any](t)(g.answer(t.Context(),
+		must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, x.say)))
+		said, _ := json.Marshal(must[map[string]any](t)(g.dispatch(t.Context(),
 			heardBy(g, `{"type": "REQUEST_CPU"}`)))["registered"])
 		if string(said) != x.want {
 			t.Errorf("%s: %s, want %s", x.say, said, x.want)

@@ -109,7 +109,7 @@ func (p *processHandler) change(ctx context.Context, action uint8, req ProcessAs
 	if action == plane.ProcessCreate {
 		doc.PID = res.ID
 		if err == nil && op.Node == p.log.Self() {
-			p.bind(ctx)
+			p.bindToMachine(ctx)
 		}
 	}
 	if err != nil || (action != plane.ProcessTerminate && op.Signal != string(proc.Kill)) {

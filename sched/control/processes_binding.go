@@ -25,8 +25,9 @@ func (p *processHandler) machineSession() uint64 {
 	return p.sessions.sessionOfHome(sessionHome(p.log.Self(), hold.PID, hold.Owner))
 }
 
-// bind binds this peer's created processes to the machine's session. It fails if a member's version is too old.
-func (p *processHandler) bind(ctx context.Context) {
+// bindToMachine binds this peer's created processes to the machine's session. It fails if a member's version is too
+// old.
+func (p *processHandler) bindToMachine(ctx context.Context) {
 	if p.bindMu.lock(ctx) != nil {
 		return
 	}
@@ -41,12 +42,12 @@ func (p *processHandler) bind(ctx context.Context) {
 	}
 	if err != nil {
 		p.log.logger.Debug("processes of this machine do not end with it", "err", err)
-		p.unbind(id)
+		p.unbindFromMachine(id)
 	}
 }
 
-// unbind closes the session of the machine. The processes go on.
-func (p *processHandler) unbind(id uint64) {
+// unbindFromMachine closes the session of the machine. The processes go on.
+func (p *processHandler) unbindFromMachine(id uint64) {
 	if id == 0 {
 		return
 	}
@@ -85,7 +86,7 @@ func (p *processHandler) unbindIfUnused(ctx context.Context) {
 	if err == nil && !slices.ContainsFunc(r.Processes, func(x plane.Process) bool {
 		return x.Node == p.log.Self() && x.Parent != 0 && x.Task == 0 && x.Alive()
 	}) {
-		p.unbind(p.machineSession())
+		p.unbindFromMachine(p.machineSession())
 	}
 }
 

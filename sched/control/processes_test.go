@@ -82,7 +82,7 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 	if info.State != "TERMINATED" || info.Status != 137 {
 		t.Errorf("%+v", info)
 	}
-	s.sessions.renew(t.Context())
+	s.sessions.renewAll(t.Context())
 	must[ProcessDone](t)(s.processes.change(t.Context(), plane.ProcessCreate, ProcessAsk{Name: "bob"}))
 	again := s.processes.machineSession()
 	if again == 0 || again == id {
@@ -108,7 +108,7 @@ func TestSessionsOfOneProcess(t *testing.T) {
 	}
 	looks := 0
 	s.startStamp = func(pid int) string { looks++; return processStartStamp(pid) }
-	s.closeEnded(t.Context())
+	s.closeOrphanedSessions(t.Context())
 	if looks != 1 || len(s.byHome) != 1000 {
 		t.Errorf("%d looks, %d sessions are left", looks, len(s.byHome))
 	}

@@ -159,7 +159,7 @@ func (q *queueHandler) receive(ctx context.Context, req QueueAsk) (Message, erro
 		waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 		defer cancel()
 		if req.isSenderKnown() {
-			res, err = q.awaitFrom(waitCtx, op, req.From)
+			res, err = q.awaitMessageFrom(waitCtx, op, req.From)
 		} else {
 			res, err = q.awaitMessage(waitCtx, op)
 		}
@@ -184,8 +184,9 @@ func (q *queueHandler) receive(ctx context.Context, req QueueAsk) (Message, erro
 // isSenderKnown reports whether the wait-for graph can show for whom the receiver waits.
 func (a QueueAsk) isSenderKnown() bool { return len(a.From) > 0 || a.Lent }
 
-// awaitFrom is awaitMessage. Meanwhile the wait-for graph shows that the receiver waits for one of the given senders.
-func (q *queueHandler) awaitFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
+// awaitMessageFrom is awaitMessage. Meanwhile the wait-for graph shows that the receiver waits for one of the given
+// senders.
+func (q *queueHandler) awaitMessageFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
 	listen := plane.Listen{Name: op.Name, Session: op.Session, Ask: rand.Uint64(), From: from}
 	_, err := q.log.proposeUntilKnown(ctx, &listen)
 	var res plane.Result

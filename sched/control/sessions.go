@@ -159,12 +159,12 @@ func (s *sessionRenewer) sessionFor(ctx context.Context, hold Hold) (id uint64, 
 
 // run renews and closes sessions until ctx ends. It sleeps while there are none.
 func (s *sessionRenewer) run(ctx context.Context) {
-	for s.runUntilNone(ctx, false); clock.Await(ctx, s.added); {
-		s.runUntilNone(ctx, true)
+	for s.runWhileSessionsExist(ctx, false); clock.Await(ctx, s.added); {
+		s.runWhileSessionsExist(ctx, true)
 	}
 }
 
-func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
+func (s *sessionRenewer) runWhileSessionsExist(ctx context.Context, adopted bool) {
 	poll := clock.NewAlignedTicker(ctx, processPollInterval)
 	renew := time.NewTicker(renewInterval)
 	defer poll.Stop()
@@ -172,7 +172,7 @@ func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
 
 	for {
 		if !adopted {
-			adopted = s.adopt(ctx)
+			adopted = s.adoptSessions(ctx)
 		}
 		s.mu.Lock()
 		none := len(s.byHome)+len(s.extra) == 0
@@ -185,15 +185,15 @@ func (s *sessionRenewer) runUntilNone(ctx context.Context, adopted bool) {
 		case <-ctx.Done():
 			return
 		case <-poll.C:
-			s.closeEnded(ctx)
+			s.closeOrphanedSessions(ctx)
 		case <-renew.C:
-			s.renew(ctx)
+			s.renewAll(ctx)
 		}
 	}
 }
 
-// adopt takes over the sessions that an earlier sidecar of this machine renewed. It reports whether it could.
-func (s *sessionRenewer) adopt(ctx context.Context) bool {
+// adoptSessions takes over the sessions that an earlier sidecar of this machine renewed. It reports whether it could.
+func (s *sessionRenewer) adoptSessions(ctx context.Context) bool {
 	peer := s.log.Self()
 	if peer == "" {
 		return false
@@ -217,8 +217,8 @@ func (s *sessionRenewer) adopt(ctx context.Context) bool {
 	return true
 }
 
-// closeEnded closes the sessions of processes that have ended.
-func (s *sessionRenewer) closeEnded(ctx context.Context) {
+// closeOrphanedSessions closes the sessions of processes that have ended.
+func (s *sessionRenewer) closeOrphanedSessions(ctx context.Context) {
 	peer := s.log.Self()
 	s.mu.Lock()
 	open := maps.Clone(s.byHome)
@@ -247,8 +247,8 @@ func (s *sessionRenewer) closeEnded(ctx context.Context) {
 	}
 }
 
-// renew renews all sessions, and forgets those that the state no longer has.
-func (s *sessionRenewer) renew(ctx context.Context) {
+// renewAll renews all sessions, and forgets those that the state no longer has.
+func (s *sessionRenewer) renewAll(ctx context.Context) {
 	s.mu.Lock()
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extra)), maps.Values(s.byHome))
 	s.mu.Unlock()

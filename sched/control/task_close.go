@@ -41,7 +41,7 @@ func (b *sealedTaskBatches) add(k ownerAndBatchName) {
 	b.keys = b.keys[max(0, len(b.keys)-closedBatchesMax):]
 }
 
-func (b *sealedTaskBatches) has(k ownerAndBatchName) bool {
+func (b *sealedTaskBatches) contains(k ownerAndBatchName) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return k.name.Size > 0 && slices.Contains(b.keys, k)
@@ -55,10 +55,10 @@ func (t *taskHandler) closeBatch(ctx context.Context, req TaskName) (Done, error
 	if err != nil {
 		return Done{}, err
 	}
-	return askRemote(ctx, t.log, task.Home, "close-batch", TaskName{ID: taskID(task.ID)}, t.closeHere)
+	return askRemote(ctx, t.log, task.Home, "close-batch", TaskName{ID: taskID(task.ID)}, t.closeLocalBatch)
 }
 
-func (t *taskHandler) closeHere(ctx context.Context, req TaskName) (Done, error) {
+func (t *taskHandler) closeLocalBatch(ctx context.Context, req TaskName) (Done, error) {
 	task, err := t.find(ctx, req.ID)
 	if err == nil {
 		t.closed.add(batchKeyOf(task.Owner, t.specOf(task)))
@@ -71,11 +71,11 @@ func (t *taskHandler) closeHere(ctx context.Context, req TaskName) (Done, error)
 func (t *taskHandler) submitUnlessClosed(ctx context.Context, op *plane.Submit,
 	propose func(context.Context, *plane.Submit) (Submitted, error)) (Submitted, error) {
 	key := batchKeyOf(op.Owner, &op.Tasks[0])
-	if t.closed.has(key) {
+	if t.closed.contains(key) {
 		return Submitted{}, fault.New("task batch", fault.Stale, "it was cancelled")
 	}
 	doc, err := propose(ctx, op)
-	if err == nil && t.closed.has(key) {
+	if err == nil && t.closed.contains(key) {
 		_, err = t.cancelAll(ctx, TaskSet{IDs: doc.IDs})
 	}
 	return doc, err

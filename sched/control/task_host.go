@@ -85,7 +85,7 @@ func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (jso
 func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (any, error) {
 	if owner := h.job.Task.Owner; plane.IsMember(owner) {
 		if name != "checkpoint" && name != "spawn" {
-			return nil, notForMembers(name)
+			return nil, notForMembersError(name)
 		}
 		ctx = asMember(ctx, owner)
 	}
@@ -98,7 +98,7 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 
 	switch name {
 	case "kv.get", "kv.set", "kv.cas", "kv.delete", "kv.list":
-		return h.kv(ctx, name, args)
+		return h.callKV(ctx, name, args)
 	case "queue.send":
 		doc, err := h.service.queues.send(ctx, QueueAsk{Name: args.Queue, Body: unquoteJSON(args.Message)})
 		return doc.Number, err
@@ -155,7 +155,7 @@ func (a hostCallArgs) waitTimeout() time.Duration {
 	return time.Duration(*a.Timeout * float64(time.Second))
 }
 
-func (h *Host) kv(ctx context.Context, name string, args hostCallArgs) (any, error) {
+func (h *Host) callKV(ctx context.Context, name string, args hostCallArgs) (any, error) {
 	op := &plane.Commit{User: h.job.Task.Owner}
 	switch name {
 	case "kv.get":

@@ -52,7 +52,7 @@ func (c *languageChooser) choose(ctx context.Context, req TaskAsk) (taskLanguage
 		return c.chooseByType(ctx, req)
 	}
 
-	if err := c.loadMembers(ctx); err != nil {
+	if err := c.loadAbilities(ctx); err != nil {
 		return taskLanguage{}, err
 	}
 	if c.members.Ready {
@@ -135,8 +135,8 @@ func (c *languageChooser) starlarkNameIn(program []byte) string {
 	return name
 }
 
-// loadMembers sets c.members.
-func (c *languageChooser) loadMembers(ctx context.Context) error {
+// loadAbilities sets c.members.
+func (c *languageChooser) loadAbilities(ctx context.Context) error {
 	if c.members != nil {
 		return nil
 	}

@@ -107,7 +107,7 @@ func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk) (doc Outp
 	}
 
 	if req.Now {
-		doc, _, err = o.fetch(ctx, t, req)
+		doc, _, err = o.fetchOutput(ctx, t, req)
 		doc.Schema = Schema
 		return doc, err
 	}
@@ -124,7 +124,7 @@ func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk) (doc Outp
 			t = r.Tasks[0]
 			var retryIn time.Duration
 			// The transfer may outlast waitCtx. The daemon ends it if no bytes move.
-			if doc, retryIn, err = o.fetch(ctx, t, req); retryIn == 0 || err != nil {
+			if doc, retryIn, err = o.fetchOutput(ctx, t, req); retryIn == 0 || err != nil {
 				return doc.Task != nil || len(doc.Pieces) > 0, err
 			}
 			if !clock.Sleep(waitCtx, retryIn) {
@@ -153,10 +153,11 @@ func (o *outputHandler) findTask(ctx context.Context, req OutputAsk) (plane.Task
 	return o.tasks.find(ctx, req.ID)
 }
 
-// fetch gets output from the peer that runs or ran the newest attempt of t. The answer may be empty, and retryIn then
-// tells the caller how to wait. If retryIn is positive, the caller should call fetch again after that time. If retryIn
-// is 0, the caller should wait until the task changes in the replicated state, for example because it starts or ends.
-func (o *outputHandler) fetch(
+// fetchOutput gets output from the peer that runs or ran the newest attempt of t. The answer may be empty, and retryIn
+// then tells the caller how to wait. If retryIn is positive, the caller should call fetch again after that time. If
+// retryIn is 0, the caller should wait until the task changes in the replicated state, for example because it starts or
+// ends.
+func (o *outputHandler) fetchOutput(
 	ctx context.Context, t plane.Task, req OutputAsk,
 ) (doc Output, retryIn time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}

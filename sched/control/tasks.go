@@ -45,7 +45,7 @@ func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/ended", t.awaitAnyEnded)
 	handle(mux, "task/cancel-all", t.cancelAll)
 	handle(mux, "task/close-batch", t.closeBatch)
-	handle(mux, link.SidecarVerb+"close-batch", t.closeHere)
+	handle(mux, link.SidecarVerb+"close-batch", t.closeLocalBatch)
 }
 
 // find returns a task by its id or the beginning of its id. The error is of kind fault.NotExist, or fault.Invalid if

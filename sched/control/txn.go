@@ -78,7 +78,7 @@ func (k *kvHandler) txn(ctx context.Context, req KVTxn) (doc Committed, err erro
 		return doc, err
 	}
 
-	doc.Lease, err = k.lease(opCtx, req)
+	doc.Lease, err = k.leaseFor(opCtx, req)
 	if err != nil {
 		return doc, err
 	}
@@ -98,8 +98,8 @@ func (k *kvHandler) txn(ctx context.Context, req KVTxn) (doc Committed, err erro
 	return doc.withResult(res), err
 }
 
-// lease returns the lease to which a transaction binds its new values; 0: none.
-func (k *kvHandler) lease(ctx context.Context, req KVTxn) (uint64, error) {
+// leaseFor returns the lease to which a transaction binds its new values; 0: none.
+func (k *kvHandler) leaseFor(ctx context.Context, req KVTxn) (uint64, error) {
 	if req.TTL <= 0 && req.Hold == nil {
 		return req.Lease, nil
 	}

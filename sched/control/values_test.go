@@ -15,7 +15,7 @@ func TestValuesKeepTheirType(t *testing.T) {
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	says := func(text string) string {
 		t.Helper()
-		return string(compactJSON(must[map[string]any](t)(g.answer(t.Context(), heardBy(g, text)))))
+		return string(compactJSON(must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, text)))))
 	}
 
 	says(`{"type": "CREATE_QUEUE", "name": "q"}`)
@@ -65,7 +65,7 @@ func TestValuesOfEarlierVersions(t *testing.T) {
 	} {
 		set := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "k", Value: []byte(b)}}}
 		must[plane.Result](t)(s.log.propose(t.Context(), &plane.Commit{Txn: set}))
-		answer := must[map[string]any](t)(g.answer(t.Context(), heardBy(g, `{"type": "GET_MEM", "key": "k"}`)))
+		answer := must[map[string]any](t)(g.dispatch(t.Context(), heardBy(g, `{"type": "GET_MEM", "key": "k"}`)))
 		// compilers differ in their escapes
 		if got := compactJSON(answer["value"]); !same1(got, json.RawMessage(want)) {
 			t.Errorf("%q is %s, want %s", b, got, want)

@@ -95,7 +95,7 @@ func (o *DeleteArena) fields(f *wire.FieldCodec) { wire.String(f, &o.Name, NameM
 func (o *DeleteArena) check() error              { return checkReference("memory", o.Name) }
 
 func (o *DeleteArena) apply(m *stateMutator) (Result, error) {
-	if _, err := m.arena(o.Name); err != nil {
+	if _, err := m.loadArena(o.Name); err != nil {
 		return Result{}, err
 	}
 	m.counters().Arenas--
@@ -124,7 +124,7 @@ func (o *Allocate) check() error {
 }
 
 func (o *Allocate) apply(m *stateMutator) (Result, error) {
-	a, err := m.arena(o.Arena)
+	a, err := m.loadArena(o.Arena)
 	if err != nil {
 		return Result{}, err
 	}
@@ -147,7 +147,7 @@ func (o *Free) check() error {
 }
 
 func (o *Free) apply(m *stateMutator) (Result, error) {
-	a, err := m.arena(o.Arena)
+	a, err := m.loadArena(o.Arena)
 	if err != nil {
 		return Result{}, err
 	}
@@ -171,7 +171,7 @@ func (o *Compact) fields(f *wire.FieldCodec) { wire.String(f, &o.Arena, NameMax)
 func (o *Compact) check() error              { return checkReference("memory", o.Arena) }
 
 func (o *Compact) apply(m *stateMutator) (Result, error) {
-	a, err := m.arena(o.Arena)
+	a, err := m.loadArena(o.Arena)
 	if err != nil {
 		return Result{}, err
 	}
@@ -199,7 +199,7 @@ func (o *Compact) apply(m *stateMutator) (Result, error) {
 	return Result{Count: int64(len(moves))}, nil
 }
 
-func (m *stateMutator) arena(name string) (a Arena, err error) {
+func (m *stateMutator) loadArena(name string) (a Arena, err error) {
 	if !m.load(key(keyArena, name), &a) {
 		return a, fault.New("memory", fault.NotExist, "%s", name)
 	}

@@ -35,7 +35,7 @@ func (o *Place) check() error {
 }
 
 func (o *Place) apply(m *stateMutator) (Result, error) {
-	a, err := m.arena(o.Arena)
+	a, err := m.loadArena(o.Arena)
 	if err != nil {
 		return Result{}, err
 	}
@@ -104,7 +104,7 @@ func (*Vacate) level() uint32  { return level.Callers }
 func (o *Vacate) check() error { return (&Free{Arena: o.Arena, Name: o.Process}).check() }
 
 func (o *Vacate) apply(m *stateMutator) (res Result, err error) {
-	a, err := m.arena(o.Arena)
+	a, err := m.loadArena(o.Arena)
 	if err != nil {
 		return Result{}, err
 	}

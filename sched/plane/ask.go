@@ -85,7 +85,7 @@ type Reply struct {
 	Arenas     []Arena
 	Locks      []Lock // of AskGraph
 	Listeners  []Listener
-	Tasks      []Task // of AskWork: see membersTurns
+	Tasks      []Task // of AskWork: see memberSlotUsage
 	Program    []byte
 	Checkpoint []byte // of AskTask with Variant
 	Work       []Ready

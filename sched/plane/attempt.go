@@ -71,7 +71,7 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		t.Stopped = false
 
 		procs.addProcessOf(&t)
-		m.noteTurn(&t)
+		m.recordMemberTurn(&t)
 		m.saveTask(&t)
 		m.saveAttempt(&t)
 		res.Tokens[i] = t.Token
@@ -158,7 +158,7 @@ func (o *Finish) recordEnd(m *stateMutator, schedule *Schedule) error {
 		t.State = TaskPending
 		t.Waits = ForBackoff
 		schedule.Pending++
-		m.arm(Alarm{ID: t.ID, After: int64(retryBackoff(t.Failures))})
+		m.armAlarm(Alarm{ID: t.ID, After: int64(retryBackoff(t.Failures))})
 		m.saveTask(&t)
 	default:
 		m.endTask(schedule, &t, TaskFailed)
@@ -208,7 +208,7 @@ func (m *stateMutator) onTaskAlarm(id uint64) {
 		// More tasks waited for this one (--after) than a single op could handle. Handle the next ones.
 		m.updateDependents(schedule, &t)
 	} else if t.Waits == ForBackoff { // the pause after a failed attempt is over
-		m.disarm(id)
+		m.disarmAlarm(id)
 		m.makeReady(schedule, &t)
 		m.saveTask(&t)
 	}
@@ -230,7 +230,7 @@ func (m *stateMutator) loseTask(id uint64) {
 	}
 
 	m.endAttempt(schedule, &t)
-	if t.OnlyPeer == t.Peer && !m.waitsForItsPeer(&t) {
+	if t.OnlyPeer == t.Peer && !m.isPinnedToPeer(&t) {
 		t.OnlyPeer = "" // the task was bound to the lost peer; now any peer may run it
 	}
 
@@ -287,7 +287,7 @@ func (m *stateMutator) removePending(schedule *Schedule, t *Task) {
 	case ForPeer:
 		m.removeReady(t)
 	case ForBackoff:
-		m.disarm(t.ID)
+		m.disarmAlarm(t.ID)
 	case ForDependency:
 		for _, id := range t.After {
 			m.delete(key(keyDependent, id, t.ID))
@@ -381,13 +381,13 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 	t.endSeq = 0
 	t.Submitted = m.opCtx.Time
 	t.After = nil
-	if !m.waitsForItsPeer(&t) {
+	if !m.isPinnedToPeer(&t) {
 		t.OnlyPeer = ""
 	}
 
 	// When t ended, an alarm was set to cancel the tasks that wait for t (--after). Remove that alarm. Tasks that it
 	// has already cancelled stay cancelled, and the others now wait for the new attempt.
-	m.disarm(t.ID)
+	m.disarmAlarm(t.ID)
 	m.admitTask(schedule, &batch, &t)
 	m.saveTask(&t)
 	m.save(key(keyBatch, batch.First), &batch)

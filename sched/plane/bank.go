@@ -114,7 +114,7 @@ func (o *SetResource) check() error {
 }
 
 func (o *SetResource) apply(m *stateMutator) (Result, error) {
-	bank := m.bank()
+	bank := m.loadBank()
 	i := slices.Index(bank.Types, o.Name)
 	if i < 0 {
 		if err := checkName("bank", o.Name); err != nil {
@@ -179,7 +179,7 @@ func checkBank(name string, amounts []Amount) error {
 }
 
 func (o *Register) apply(m *stateMutator) (Result, error) {
-	bank := m.bank()
+	bank := m.loadBank()
 	claim, err := bank.unitVector(o.Claim)
 	if err != nil {
 		return Result{}, err
@@ -221,7 +221,7 @@ func (o *RequestUnits) fields(f *wire.FieldCodec) {
 func (o *RequestUnits) check() error { return checkBank(o.Name, o.Want) }
 
 func (o *RequestUnits) apply(m *stateMutator) (Result, error) {
-	bank := m.bank()
+	bank := m.loadBank()
 	want, err := bank.unitVector(o.Want)
 	if err != nil {
 		return Result{}, err
@@ -268,7 +268,7 @@ func (o *ReleaseUnits) fields(f *wire.FieldCodec) {
 func (o *ReleaseUnits) check() error { return checkBank(o.Name, o.Give) }
 
 func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
-	bank := m.bank()
+	bank := m.loadBank()
 	give, err := bank.unitVector(o.Give)
 	if err != nil {
 		return Result{}, err
@@ -304,7 +304,7 @@ func (o *CancelRequest) fields(f *wire.FieldCodec) { wire.String(f, &o.Name, Nam
 func (o *CancelRequest) check() error              { return checkReference("bank", o.Name) }
 
 func (o *CancelRequest) apply(m *stateMutator) (Result, error) {
-	bank := m.bank()
+	bank := m.loadBank()
 	model, err := bank.Model()
 	if err != nil {
 		return Result{}, bankError(o.Name, err)
@@ -320,7 +320,7 @@ func (o *CancelRequest) apply(m *stateMutator) (Result, error) {
 
 // leaveBank removes a process whose session has ended.
 func (m *stateMutator) leaveBank(name string) {
-	bank := m.bank()
+	bank := m.loadBank()
 	model, err := bank.Model()
 	if err != nil {
 		m.fail(err)
@@ -334,7 +334,7 @@ func (m *stateMutator) leaveBank(name string) {
 	}
 }
 
-func (m *stateMutator) bank() *Bank {
+func (m *stateMutator) loadBank() *Bank {
 	var b Bank
 	m.load(key(keyBank), &b)
 	return &b

@@ -29,7 +29,7 @@ func TestNamesOfALaterCompilerStayReachable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.finish()
+	m.saveCounters()
 	for _, op := range []Op{
 		&Send{Name: laterName}, &Receive{Name: laterName}, &DeleteQueue{Name: laterName, Force: true},
 		&Signal{Name: laterName, Permits: 1}, &DeleteSemaphore{Name: laterName},

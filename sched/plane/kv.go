@@ -128,7 +128,7 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 
 	var accountsBefore []Account
 	for _, name := range accountsOf(o.User, o.Peer) {
-		accountsBefore = append(accountsBefore, *m.account(name))
+		accountsBefore = append(accountsBefore, *m.loadAccount(name))
 	}
 
 	mem := &kvMemory{mutator: m, user: o.User, peer: o.Peer}
@@ -137,7 +137,7 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 		return Result{}, mem.bindErr
 	}
 
-	if err := m.checkMemory(accountsBefore); err != nil {
+	if err := m.checkKVQuotas(accountsBefore); err != nil {
 		return Result{}, err
 	}
 
@@ -226,14 +226,14 @@ func (x *kvMemory) addUsage(e ownedEntry, sign int) {
 	c.Keys += uint64(sign)
 	c.KeyBytes += size
 	for _, name := range accountsOf(e.User, e.Peer) {
-		a := x.mutator.account(name)
+		a := x.mutator.loadAccount(name)
 		a.Keys += uint64(sign)
 		a.Bytes += size
 	}
 }
 
-// dropKeys deletes the keys of an ended session, as one revision.
-func (m *stateMutator) dropKeys(keys []string) {
+// deleteSessionKeys deletes the keys of an ended session, as one revision.
+func (m *stateMutator) deleteSessionKeys(keys []string) {
 	var events []kv.Event
 	mem := &kvMemory{mutator: m}
 	for _, k := range keys {
@@ -262,12 +262,12 @@ func (m *stateMutator) recordRevision(events []kv.Event) {
 
 	m.notifyTopic(TopicKeys)
 	for m.err == nil && (counters.Events > HistoryMax || counters.EventLen > HistoryLen) {
-		m.forgetRevision()
+		m.pruneOldestRevision()
 	}
 }
 
-// forgetRevision removes the events of the oldest revision.
-func (m *stateMutator) forgetRevision() {
+// pruneOldestRevision removes the events of the oldest revision.
+func (m *stateMutator) pruneOldestRevision() {
 	counters := m.counters()
 	oldest := counters.Compacted + 1
 	keys, values := m.scanKeys(key(keyEvent, oldest), nil, OwnedMax)

@@ -104,8 +104,8 @@ func (m *stateMutator) counters() *stateCounters {
 	return &m.counterValues
 }
 
-// finish stores the counters.
-func (m *stateMutator) finish() {
+// saveCounters stores the counters.
+func (m *stateMutator) saveCounters() {
 	m.saveAccounts()
 	if m.countersLoaded {
 		m.save(countersKey, &m.counterValues)
@@ -201,14 +201,14 @@ func (a *Alarm) fields(f *wire.FieldCodec) {
 	wire.String(f, &a.Queue, NameMax)
 }
 
-func (m *stateMutator) arm(a Alarm) {
+func (m *stateMutator) armAlarm(a Alarm) {
 	a.Stamp = m.nextToken()
 	m.save(key(keyAlarm, a.ID), &a)
 	m.change.Disarmed = slices.DeleteFunc(m.change.Disarmed, func(id uint64) bool { return id == a.ID })
 	m.change.Armed = append(m.change.Armed, a)
 }
 
-func (m *stateMutator) disarm(id uint64) {
+func (m *stateMutator) disarmAlarm(id uint64) {
 	m.delete(key(keyAlarm, id))
 	m.change.Armed = slices.DeleteFunc(m.change.Armed, func(a Alarm) bool { return a.ID == id })
 	m.change.Disarmed = append(m.change.Disarmed, id)

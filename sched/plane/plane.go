@@ -120,14 +120,14 @@ func (p Part) Apply(tx state.Tx, opCtx state.ProposalContext, body []byte) ([]by
 	err = state.Try(tx, func(tx state.Tx) (err error) {
 		m.tx = tx
 		if res, err = op.apply(m); err == nil {
-			m.finish()
+			m.saveCounters()
 			err = m.err
 		}
 		return err
 	})
 
 	if bug, ok := errors.AsType[*state.PanicError](err); ok {
-		return p.stop(tx, op, bug)
+		return p.recordPanic(tx, op, bug)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -160,10 +160,10 @@ const (
 	resultBytesMax = 60 << 10 // the log stores an answer as a single value
 )
 
-// stop records in the state that the control plane has stopped, because op has panicked. It must return a nil error to
-// keep that record: the changes of an op that returns an error are undone. So the proposer of op learns of the stop
-// from the field Result.Stopped.
-func (p Part) stop(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, error) {
+// recordPanic records in the state that the control plane has stopped, because op has panicked. It must return a nil
+// error to keep that record: the changes of an op that returns an error are undone. So the proposer of op learns of the
+// stop from the field Result.Stopped.
+func (p Part) recordPanic(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, error) {
 	reason := opName(op) + ": " + bug.Error()
 	reason = reason[:min(len(reason), stopReasonMax)]
 	if p.Log != nil {

@@ -292,8 +292,8 @@ func setWaiting(table *proc.Table, pid proc.PID, waits bool) error {
 	return nil
 }
 
-// loseNode ends the processes of a peer that are not tasks, because the machine has failed or restarted.
-func (m *stateMutator) loseNode(node string) {
+// endNodeProcesses ends the processes of a peer that are not tasks, because the machine has failed or restarted.
+func (m *stateMutator) endNodeProcesses(node string) {
 	procs := m.loadProcesses()
 	hasTasks := false
 	for _, p := range procs.List() {

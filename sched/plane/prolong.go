@@ -26,6 +26,6 @@ func (o *Prolong) apply(m *stateMutator) (Result, error) {
 	}
 	s.TTL = max(s.TTL, o.TTL)
 	m.save(key(keySession, s.ID), &s)
-	m.arm(Alarm{ID: s.ID, After: s.TTL})
+	m.armAlarm(Alarm{ID: s.ID, After: s.TTL})
 	return Result{Count: s.TTL}, nil
 }

@@ -208,8 +208,8 @@ func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 // the encoded message.
 func (m *stateMutator) clearInFlight(queue string, b []byte) {
 	msg := m.decodeMessage(b)
-	m.disarm(msg.Receipt)
-	m.removeOwned(msg.Holder, keyFlight, flightName(queue, msg.Receipt))
+	m.disarmAlarm(msg.Receipt)
+	m.removeOwned(msg.Holder, keyFlight, inFlightName(queue, msg.Receipt))
 }
 
 func (m *stateMutator) loadQueue(name string) (q Queue, err error) {

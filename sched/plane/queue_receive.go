@@ -52,14 +52,14 @@ func (o *Receive) apply(m *stateMutator) (Result, error) {
 	msg.Tries++
 	if o.Session != 0 {
 		m.endListen(o.Name, o.Session)
-		if err := m.addOwned(o.Session, keyFlight, flightName(o.Name, msg.Receipt)); err != nil {
+		if err := m.addOwned(o.Session, keyFlight, inFlightName(o.Name, msg.Receipt)); err != nil {
 			return Result{}, err
 		}
 	}
 
 	m.save(key(keyFlight, o.Name, nameEnd, msg.Receipt), &msg)
 	after := cmp.Or(o.Visible, q.Visible)
-	m.arm(Alarm{ID: msg.Receipt, After: after, Queue: o.Name})
+	m.armAlarm(Alarm{ID: msg.Receipt, After: after, Queue: o.Name})
 
 	q.Ready--
 	q.InFlight++
@@ -96,7 +96,7 @@ func (m *stateMutator) decodeMessage(b []byte) (msg Message) {
 	return msg
 }
 
-func flightName(queue string, receipt uint64) string {
+func inFlightName(queue string, receipt uint64) string {
 	return string(binary.BigEndian.AppendUint64(append([]byte(queue), nameEnd), receipt))
 }
 
@@ -145,13 +145,13 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 	switch o.How {
 	case Extend:
 		after := cmp.Or(o.Visible, q.Visible)
-		m.arm(Alarm{ID: o.Receipt, After: after, Queue: o.Name})
+		m.armAlarm(Alarm{ID: o.Receipt, After: after, Queue: o.Name})
 	case Back:
 		m.requeueMessage(o.Name, o.Receipt)
 	default:
 		m.delete(k)
-		m.disarm(o.Receipt)
-		m.removeOwned(msg.Holder, keyFlight, flightName(o.Name, o.Receipt))
+		m.disarmAlarm(o.Receipt)
+		m.removeOwned(msg.Holder, keyFlight, inFlightName(o.Name, o.Receipt))
 		q.InFlight--
 		q.Bytes -= uint64(len(msg.Body))
 		m.saveQueue(&q)
@@ -169,8 +169,8 @@ func (m *stateMutator) requeueMessage(name string, receipt uint64) {
 	}
 
 	m.delete(k)
-	m.disarm(receipt)
-	m.removeOwned(msg.Holder, keyFlight, flightName(name, receipt))
+	m.disarmAlarm(receipt)
+	m.removeOwned(msg.Holder, keyFlight, inFlightName(name, receipt))
 	q.InFlight--
 	q.Bytes -= uint64(len(msg.Body))
 	msg.Receipt = 0

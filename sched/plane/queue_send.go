@@ -52,7 +52,7 @@ func (o *Send) apply(m *stateMutator) (Result, error) {
 	m.storeReady(&q, msg)
 	q.Sent++
 	if o.Key != "" {
-		m.rememberKey(&q, o.Key, msg.Number)
+		m.saveIdempotencyKey(&q, o.Key, msg.Number)
 	}
 	m.saveQueue(&q)
 	return Result{ID: msg.Number}, nil
@@ -72,8 +72,8 @@ func (q *Queue) checkRoom(bytes, count int) error {
 	return nil
 }
 
-// rememberKey stores an idempotency key, and removes the oldest one above the limit.
-func (m *stateMutator) rememberKey(q *Queue, k string, number uint64) {
+// saveIdempotencyKey stores an idempotency key, and removes the oldest one above the limit.
+func (m *stateMutator) saveIdempotencyKey(q *Queue, k string, number uint64) {
 	m.save(key(keyRepeat, q.Name, nameEnd, k), &Message{Number: number})
 	m.putRaw(key(keyRepeated, q.Name, nameEnd, number), []byte(k))
 	q.Repeats++

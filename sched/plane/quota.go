@@ -115,7 +115,7 @@ func (o *SetQuota) check() error {
 		}
 	}
 
-	named := append(o.limitedThings(), o.Lift...)
+	named := append(o.limitedResources(), o.Lift...)
 	for i, of := range named {
 		if (of != OfTasks && of != OfKeys && of != OfBytes) || slices.Contains(named[:i], of) {
 			return fault.New("quota", fault.Invalid, "%q: each of %s, %s and %s once", of, OfTasks, OfKeys, OfBytes)
@@ -124,7 +124,7 @@ func (o *SetQuota) check() error {
 	return checkName("quota", name)
 }
 
-func (o *SetQuota) limitedThings() (things []string) {
+func (o *SetQuota) limitedResources() (things []string) {
 	for _, l := range o.Limits {
 		things = append(things, l.Of)
 	}
@@ -132,16 +132,16 @@ func (o *SetQuota) limitedThings() (things []string) {
 }
 
 func (o *SetQuota) apply(m *stateMutator) (Result, error) {
-	a := m.account(o.Account)
-	replaced := append(o.limitedThings(), o.Lift...)
+	a := m.loadAccount(o.Account)
+	replaced := append(o.limitedResources(), o.Lift...)
 	a.Limits = slices.DeleteFunc(a.Limits, func(l Limit) bool { return slices.Contains(replaced, l.Of) })
 	a.Limits = append(a.Limits, o.Limits...)
 	slices.SortFunc(a.Limits, func(x, y Limit) int { return strings.Compare(x.Of, y.Of) })
 	return Result{}, nil
 }
 
-// account returns an account, which the op may change.
-func (m *stateMutator) account(name string) *Account {
+// loadAccount returns an account, which the op may change.
+func (m *stateMutator) loadAccount(name string) *Account {
 	if a := m.accounts[name]; a != nil {
 		return a
 	}
@@ -168,7 +168,7 @@ func (m *stateMutator) saveAccounts() {
 		case needed && !a.stored:
 			counters().Accounts++
 			if counters().Accounts > AccountsMax {
-				m.forgetAccount()
+				m.evictIdleAccount()
 			}
 		}
 		if needed {
@@ -177,8 +177,8 @@ func (m *stateMutator) saveAccounts() {
 	}
 }
 
-// forgetAccount removes an account that only has an outdated count of tasks. fault.Quota: there is none.
-func (m *stateMutator) forgetAccount() {
+// evictIdleAccount removes an account that only has an outdated count of tasks. fault.Quota: there is none.
+func (m *stateMutator) evictIdleAccount() {
 	_, values := m.scanKeys(key(keyAccount), nil, AccountsMax)
 	for _, v := range values {
 		var a Account
@@ -203,7 +203,7 @@ func (m *stateMutator) limitOf(a *Account, thing string) (Limit, bool) {
 // chargeTasks counts tasks that a user submits at a peer. fault.Quota: the tasks exceed the quota of one of the two.
 func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 	for _, name := range accountsOf(user, peer) {
-		a := m.account(name)
+		a := m.loadAccount(name)
 		l, ok := m.limitOf(a, OfTasks)
 		if !ok {
 			a.Tasks = 0
@@ -226,11 +226,11 @@ func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 	return nil
 }
 
-// checkMemory refuses an op that raises an account's use of the shared memory above its limit. before has the accounts
-// as they were before the op. An account that was already above its limit may stay there, but must not grow.
-func (m *stateMutator) checkMemory(before []Account) error {
+// checkKVQuotas refuses an op that raises an account's use of the shared memory above its limit. before has the
+// accounts as they were before the op. An account that was already above its limit may stay there, but must not grow.
+func (m *stateMutator) checkKVQuotas(before []Account) error {
 	for _, old := range before {
-		a := m.account(old.Name)
+		a := m.loadAccount(old.Name)
 		for _, usage := range []struct {
 			of       string
 			had, has uint64

@@ -93,8 +93,8 @@ func (t *Task) Ready() Ready {
 		Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal()}
 }
 
-// readyLists returns the name of the list in which t waits while it is ready, and that name below level.Everyday.
-func (t *Task) readyLists() (list, earlier string) {
+// readyListNames returns the name of the list in which t waits while it is ready, and that name below level.Everyday.
+func (t *Task) readyListNames() (list, earlier string) {
 	needs := t.requiredRuntime()
 	if only := t.onlyPeer(); only != "" {
 		return "@" + only + " " + needs, "@" + only
@@ -117,7 +117,7 @@ func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 	t.rank = schedule.rankOf(t)
 	ready := t.Ready()
 
-	list, earlier := t.readyLists()
+	list, earlier := t.readyListNames()
 	if list != earlier && !m.hasLevel(level.Everyday) {
 		list = earlier
 		if t.needsRoot() {
@@ -131,7 +131,7 @@ func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 
 // removeReady removes t from the index of ready tasks, which it may have entered at an earlier level.
 func (m *stateMutator) removeReady(t *Task) {
-	list, earlier := t.readyLists()
+	list, earlier := t.readyListNames()
 	m.delete(t.readyKey(earlier))
 	if list != earlier && m.hasLevel(level.Everyday) {
 		m.delete(t.readyKey(list))

@@ -236,7 +236,7 @@ func (o *CancelWait) apply(m *stateMutator) (Result, error) {
 	m.recordCancelledWait(o.Session, o.Ask)
 	if i := findClaimant(sem.Waiters, o.Session, o.Ask); i >= 0 {
 		sem.Waiters = slices.Delete(sem.Waiters, i, i+1)
-		m.settleSemaphore(&sem, o.Session)
+		m.admitAndSave(&sem, o.Session)
 	}
 	return Result{Outcome: Waits}, nil
 }
@@ -274,7 +274,7 @@ func (o *Signal) apply(m *stateMutator) (Result, error) {
 				sem.Permits)
 		}
 		sem.Permits += o.Permits
-		m.settleSemaphore(&sem, 0)
+		m.admitAndSave(&sem, 0)
 		return Result{Count: int64(sem.Free())}, nil
 	}
 	i := slices.IndexFunc(sem.Holders, func(c Claimant) bool { return c.Token == o.Token })
@@ -284,7 +284,7 @@ func (o *Signal) apply(m *stateMutator) (Result, error) {
 
 	session := sem.Holders[i].Session
 	sem.Holders = slices.Delete(sem.Holders, i, i+1)
-	m.settleSemaphore(&sem, session)
+	m.admitAndSave(&sem, session)
 	return Result{Count: int64(sem.Free())}, nil
 }
 
@@ -316,7 +316,7 @@ func (o *UseUp) apply(m *stateMutator) (Result, error) {
 	holder := sem.Holders[i]
 	sem.Permits -= holder.Permits
 	sem.Holders = slices.Delete(sem.Holders, i, i+1)
-	m.settleSemaphore(&sem, holder.Session)
+	m.admitAndSave(&sem, holder.Session)
 	return Result{Count: int64(sem.Free())}, nil
 }
 
@@ -332,8 +332,8 @@ func (m *stateMutator) saveSemaphore(s *Semaphore) {
 	m.save(key(keySemaphore, s.Name), s)
 }
 
-// settleSemaphore updates the semaphore after a change of holders or waiters. The session may have nothing left there.
-func (m *stateMutator) settleSemaphore(s *Semaphore, session uint64) {
+// admitAndSave updates the semaphore after a change of holders or waiters. The session may have nothing left there.
+func (m *stateMutator) admitAndSave(s *Semaphore, session uint64) {
 	m.admitWaiters(s)
 	if !slices.ContainsFunc(slices.Concat(s.Holders, s.Waiters), func(c Claimant) bool {
 		return c.Session == session
@@ -363,7 +363,7 @@ func (m *stateMutator) leaveSemaphore(name string, session uint64) {
 	ofSession := func(c Claimant) bool { return c.Session == session }
 	s.Holders = slices.DeleteFunc(s.Holders, ofSession)
 	s.Waiters = slices.DeleteFunc(s.Waiters, ofSession)
-	m.settleSemaphore(&s, session)
+	m.admitAndSave(&s, session)
 }
 
 // isGrantValid reports whether the grant with a token is still valid.

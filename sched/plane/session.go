@@ -69,7 +69,7 @@ func (o *Open) apply(m *stateMutator) (Result, error) {
 	c.Sessions++
 	s := Session{ID: m.nextToken(), TTL: o.TTL, Owner: o.Owner, Home: o.Home}
 	m.save(key(keySession, s.ID), &s)
-	m.arm(Alarm{ID: s.ID, After: s.TTL})
+	m.armAlarm(Alarm{ID: s.ID, After: s.TTL})
 	return Result{ID: s.ID}, nil
 }
 
@@ -86,7 +86,7 @@ func (o *Renew) apply(m *stateMutator) (Result, error) {
 	for _, id := range o.Sessions {
 		var s Session
 		if m.load(key(keySession, id), &s) {
-			m.arm(Alarm{ID: id, After: s.TTL})
+			m.armAlarm(Alarm{ID: id, After: s.TTL})
 		} else {
 			res.Gone = append(res.Gone, id)
 		}
@@ -174,7 +174,7 @@ func (m *stateMutator) endSession(id uint64) {
 	prefix := key(keyOwned, id)
 	owned, _ := m.scanKeys(prefix, nil, OwnedMax)
 	m.delete(key(keySession, id))
-	m.disarm(id)
+	m.disarmAlarm(id)
 	m.counters().Sessions--
 
 	var boundKeys []string
@@ -197,7 +197,7 @@ func (m *stateMutator) endSession(id uint64) {
 		case keyTask:
 			m.loseTask(binary.BigEndian.Uint64([]byte(name)))
 		case keyProcess:
-			m.loseNode(name)
+			m.endNodeProcesses(name)
 		}
 	}
 
@@ -205,7 +205,7 @@ func (m *stateMutator) endSession(id uint64) {
 	if m.isExcused(id) {
 		m.delete(key(keyExcused, id))
 	}
-	m.dropKeys(boundKeys)
+	m.deleteSessionKeys(boundKeys)
 	slices.Sort(m.change.Topics)
 }
 

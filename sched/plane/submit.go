@@ -95,7 +95,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	var reused []Task
 	for i := range o.Tasks {
 		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.opCtx.Time, OnlyPeer: o.onlyPeer}
-		if m.waitsForItsPeer(&t) {
+		if m.isPinnedToPeer(&t) {
 			t.OnlyPeer = t.ChosenPeer()
 		}
 
@@ -170,9 +170,9 @@ func (s *Spec) ChosenPeer() string {
 	return opts.Peer
 }
 
-// waitsForItsPeer reports whether t keeps its OnlyPeer after a lost attempt and a Retry. Below level.Everyday, the
+// isPinnedToPeer reports whether t keeps its OnlyPeer after a lost attempt and a Retry. Below level.Everyday, the
 // option is an ordinary variable.
-func (m *stateMutator) waitsForItsPeer(t *Task) bool {
+func (m *stateMutator) isPinnedToPeer(t *Task) bool {
 	return t.ChosenPeer() != "" && m.hasLevel(level.Everyday)
 }
 
@@ -182,7 +182,7 @@ func (m *stateMutator) checkClaims(specs []Spec) error {
 		if len(specs[i].Claims) == 0 {
 			continue
 		}
-		bank := m.bank()
+		bank := m.loadBank()
 		want, err := bank.unitVector(specs[i].Claims)
 		if err != nil {
 			return fault.Advise(err, "dfsctl bank resource NAME=NUMBER")

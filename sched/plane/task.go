@@ -27,7 +27,7 @@ import (
 //
 // In the key of a ready task, "rank" is the task's position under the scheduling discipline, and "order" is a number
 // that grows whenever the discipline is changed. "kind" names the task's needs, such as its runtime, and the only peer
-// that may run it: see readyLists.
+// that may run it: see readyListNames.
 const (
 	keyTask       = 'T'
 	keyBatch      = 'G'

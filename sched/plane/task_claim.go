@@ -16,7 +16,7 @@ func (m *stateMutator) takeClaims(t *Task) bool {
 		return true
 	}
 
-	bank := m.bank()
+	bank := m.loadBank()
 	want, err := bank.unitVector(t.Claims)
 	if err != nil || len(bank.Processes) >= BankersMax {
 		return false

@@ -47,14 +47,14 @@ func (m *stateMutator) admitNextOfBatch(schedule *Schedule, batch uint64) {
 	if keys, _ := m.scanKeys(key(keyParked, batch), nil, 1); len(keys) > 0 {
 		m.delete(keys[0])
 		var t Task
-		m.load(key(keyTask, lastID(keys[0])), &t)
+		m.load(key(keyTask, trailingID(keys[0])), &t)
 		m.admitTask(schedule, &b, &t)
 		m.saveTask(&t)
 	}
 	m.save(key(keyBatch, batch), &b)
 }
 
-func lastID(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) }
+func trailingID(k []byte) uint64 { return binary.BigEndian.Uint64(k[len(k)-8:]) }
 
 // dependentsPerOpMax limits the changes of one op. A task may have thousands of dependents, which have dependents
 // themselves.
@@ -69,7 +69,7 @@ const dependentsPerOpMax = 100
 // sets the alarm.
 func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 	if _, armed, _ := m.tx.Get(key(keyAlarm, t.ID)); t.State != TaskDone && !armed {
-		m.arm(Alarm{ID: t.ID})
+		m.armAlarm(Alarm{ID: t.ID})
 		return
 	}
 
@@ -77,16 +77,16 @@ func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 	for _, k := range keys {
 		m.delete(k)
 		var dependent Task
-		if m.load(key(keyTask, lastID(k)), &dependent) && dependent.State == TaskPending &&
+		if m.load(key(keyTask, trailingID(k)), &dependent) && dependent.State == TaskPending &&
 			dependent.Waits == ForDependency {
 			m.updateDependent(schedule, t, &dependent)
 		}
 	}
 
 	if len(keys) == dependentsPerOpMax {
-		m.arm(Alarm{ID: t.ID})
+		m.armAlarm(Alarm{ID: t.ID})
 	} else {
-		m.disarm(t.ID)
+		m.disarmAlarm(t.ID)
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *stateMutator) pruneEnded(schedule *Schedule) {
 	keys, _ := m.scanKeys(key(keyEnded), nil, int(schedule.Remembered-TasksRemembered))
 	for _, k := range keys {
 		var t Task
-		m.load(key(keyTask, lastID(k)), &t)
+		m.load(key(keyTask, trailingID(k)), &t)
 		m.delete(k)
 		m.delete(key(keyTask, t.ID))
 		schedule.Remembered--

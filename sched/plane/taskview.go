@@ -40,7 +40,7 @@ func (v View) answerTasks(ask Ask) (reply Reply, err error) {
 			reply.Attempts, err = v.Attempts()
 		}
 		if err == nil {
-			reply.Tasks, err = v.membersTurns(reply.Work, reply.Attempts)
+			reply.Tasks, err = v.memberSlotUsage(reply.Work, reply.Attempts)
 		}
 		if err == nil {
 			reply.Bank, err = v.Bank()
@@ -79,7 +79,7 @@ func (v View) Ended(before uint64, limit int) (tasks []Task, more bool, err erro
 	if err := v.reader.Scan(key(keyEnded), nil, func(k, _ []byte) bool {
 		endSeq := binary.BigEndian.Uint64(k[len(k)-16:])
 		if before == 0 || endSeq < before {
-			ids = append(ids, lastID(k))
+			ids = append(ids, trailingID(k))
 		}
 		return before == 0 || endSeq < before
 	}); err != nil {

@@ -12,17 +12,17 @@ import (
 //	03 'K' member    the fencing token of the member's newest attempt
 const keyTurn = 'K'
 
-// noteTurn records that an attempt of t has begun.
-func (m *stateMutator) noteTurn(t *Task) {
+// recordMemberTurn records that an attempt of t has begun.
+func (m *stateMutator) recordMemberTurn(t *Task) {
 	if IsMember(t.Owner) && m.hasLevel(level.Everyday) {
 		m.save(key(keyTurn, OwnerName(t.Owner)), new(countRecord(t.Token)))
 	}
 }
 
-// membersTurns returns the facts by which slots are shared, if several members of a task group have ready tasks. There
-// is a running Task for each slot that a member uses, and a pending Task with the Token of each waiting member's last
-// turn. Of the other fields, only Owner is set.
-func (v View) membersTurns(work []Ready, attempts []Attempt) (turns []Task, err error) {
+// memberSlotUsage returns the facts by which slots are shared, if several members of a task group have ready tasks.
+// There is a running Task for each slot that a member uses, and a pending Task with the Token of each waiting member's
+// last turn. Of the other fields, only Owner is set.
+func (v View) memberSlotUsage(work []Ready, attempts []Attempt) (turns []Task, err error) {
 	waiting := map[string]bool{}
 	for i := range work {
 		if member := work[i].Member(); member != "" {

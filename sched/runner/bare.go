@@ -49,13 +49,13 @@ func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 	}
 
 	d := attemptDir(spec.Bare)
-	for _, dir := range []string{d.home(), d.program("")} {
+	for _, dir := range []string{d.homeDir(), d.programPath("")} {
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
 	}
 	if err == nil && spec.Program != nil {
-		err = writeProgram(d.program(spec.Name), spec.Program)
+		err = writeProgram(d.programPath(spec.Name), spec.Program)
 	}
 	if err != nil {
 		d.remove()
@@ -63,7 +63,7 @@ func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 	}
 
 	if spec.Dir == "/tmp" {
-		spec.Dir = bytetext.Text(d.home())
+		spec.Dir = bytetext.Text(d.homeDir())
 	}
 	return d, nil
 }
@@ -75,11 +75,11 @@ func writeProgram(name string, program []byte) error {
 	return os.WriteFile(name, program, 0o500)
 }
 
-func (d attemptDir) home() string               { return filepath.Join(string(d), "home") }
-func (d attemptDir) program(name string) string { return filepath.Join(string(d), "run", name) }
+func (d attemptDir) homeDir() string                { return filepath.Join(string(d), "home") }
+func (d attemptDir) programPath(name string) string { return filepath.Join(string(d), "run", name) }
 
 func (d attemptDir) hasFiles() bool {
-	entries, _ := os.ReadDir(d.home()) // the program may have removed it
+	entries, _ := os.ReadDir(d.homeDir()) // the program may have removed it
 	return len(entries) > 0
 }
 

@@ -74,12 +74,12 @@ func (r *Runner) runNative(p *Process) Outcome {
 			return refused(fault.Text(err))
 		}
 		defer dir.remove()
-		home = dir.home()
-		copied = dir.program(spec.Name)
+		home = dir.homeDir()
+		copied = dir.programPath(spec.Name)
 	}
 
 	if job.Trusted && r.trustedNote != "" {
-		job.note("this task runs " + r.trustedNote)
+		job.printNote("this task runs " + r.trustedNote)
 	}
 
 	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + home, "LANG=C.UTF-8", "TMPDIR=" + home,
@@ -105,7 +105,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 	}
 
 	sandbox, err := jail.Start(r.opts.Binary, spec, pipes)
-	streams.closeTheirs()
+	streams.closeChildFiles()
 	if err != nil {
 		return refused(fault.Text(err))
 	}
@@ -136,7 +136,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		end.LeftFiles = attemptDir(spec.Bare).hasFiles()
 	}
 	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
-		job.note("the task worked in a temporary directory, so the files that it left there are gone; " +
+		job.printNote("the task worked in a temporary directory, so the files that it left there are gone; " +
 			"to keep them, start it from a directory of the drive")
 	}
 
@@ -149,8 +149,8 @@ func (r *Runner) runNative(p *Process) Outcome {
 	return out
 }
 
-// note writes to Stderr, because scripts take an Outcome.Err for a failure.
-func (j *Job) note(text string) {
+// printNote writes to Stderr, because scripts take an Outcome.Err for a failure.
+func (j *Job) printNote(text string) {
 	if !j.Notes || j.Stderr == nil {
 		return
 	}

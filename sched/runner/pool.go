@@ -59,14 +59,14 @@ func (p *workerPool) run(ctx context.Context) {
 			expiryCheck = nil
 			p.quitExpired(time.Now())
 		}
-		if expiryCheck == nil && p.watchUsed() {
+		if expiryCheck == nil && p.needsExpiryCheck() {
 			expiryCheck = time.After(workerIdleTimeout / 4)
 		}
 	}
 }
 
-// watchUsed reports whether a used worker is idle. If none is, put wakes run for the next one.
-func (p *workerPool) watchUsed() bool {
+// needsExpiryCheck reports whether a used worker is idle. If none is, put wakes run for the next one.
+func (p *workerPool) needsExpiryCheck() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.watched = slices.ContainsFunc(p.idle, func(w *workerProcess) bool { return w.tasks > 0 })

@@ -139,8 +139,8 @@ func (s *sandboxStdio) copyOutput(from *os.File, w io.Writer) {
 	})
 }
 
-// closeTheirs closes this process's copies of the program's pipe ends.
-func (s *sandboxStdio) closeTheirs() {
+// closeChildFiles closes this process's copies of the program's pipe ends.
+func (s *sandboxStdio) closeChildFiles() {
 	for _, f := range s.theirs {
 		f.Close()
 	}
@@ -151,7 +151,7 @@ func (s *sandboxStdio) closeTheirs() {
 func (s *sandboxStdio) drain() { s.copying.Wait() }
 
 func (s *sandboxStdio) close() {
-	s.closeTheirs()
+	s.closeChildFiles()
 	s.drain()
 	for _, f := range s.ours {
 		f.Close()

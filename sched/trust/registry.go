@@ -89,8 +89,8 @@ func (r *OwnTaskRegistry) serve(conn net.Conn) {
 		case req.Verb == verbGrant:
 			r.grant(req.Marks)
 		case req.Verb == verbLend && len(req.Marks) == 1:
-			r.lend(req.Marks[0], 1)
-			defer r.lend(req.Marks[0], -1)
+			r.adjustLent(req.Marks[0], 1)
+			defer r.adjustLent(req.Marks[0], -1)
 		case req.Verb == verbAsk && len(req.Marks) == 1:
 			answer = r.awaitMark(req.Marks[0])
 		default:
@@ -127,7 +127,7 @@ func (r *OwnTaskRegistry) grant(marks []Mark) {
 	}
 }
 
-func (r *OwnTaskRegistry) lend(m Mark, change int) {
+func (r *OwnTaskRegistry) adjustLent(m Mark, change int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lent[m] += change
@@ -143,15 +143,15 @@ func (r *OwnTaskRegistry) awaitMark(m Mark) bool {
 	underWay := slices.Collect(maps.Keys(r.announced))
 	r.mu.Unlock()
 	for _, ended := range underWay {
-		if r.has(m) {
+		if r.hasMark(m) {
 			return true
 		}
 		clock.Await(r.ctx, ended)
 	}
-	return r.has(m)
+	return r.hasMark(m)
 }
 
-func (r *OwnTaskRegistry) has(m Mark) bool {
+func (r *OwnTaskRegistry) hasMark(m Mark) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.granted[m] || r.older[m] || r.lent[m] > 0

@@ -5,7 +5,7 @@ import "testing"
 func TestAMarkAdmitsNoOtherInput(t *testing.T) {
 	r := NewOwnTaskRegistry()
 	defer r.Close()
-	r.lend(InputMark(1, 0, []byte("ls"), false), 1)
+	r.adjustLent(InputMark(1, 0, []byte("ls"), false), 1)
 	if !r.awaitMark(InputMark(1, 0, []byte("ls"), false)) {
 		t.Error("the user's input is refused")
 	}

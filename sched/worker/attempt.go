@@ -92,7 +92,7 @@ func (w *Worker) startAttemptLocked(ctx context.Context, listed plane.Attempt) {
 			// The worker has stopped the program itself, for a shutdown or a drain, so a Finish op would wrongly report
 			// a failure.
 			a.reporting.Store(true)
-			w.handOver(ctx, a)
+			w.handOverTask(ctx, a)
 			return
 		}
 		a.reporting.Store(true)
@@ -147,7 +147,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	if err != nil {
 		return markRefused(op, err)
 	}
-	defer w.slots.leave(job.ID)
+	defer w.slots.removeAttempt(job.ID)
 	if turn.gaveUp {
 		// No slot became free in time, so the task goes back to the cluster. This peer has taken too many tasks in
 		// advance. Recording a long duration raises the average run time, which makes the peer take fewer.

@@ -140,8 +140,8 @@ func (s *attemptCPUSlotState) giveUp() bool {
 	return s.gaveUp
 }
 
-// leave removes an attempt that has ended.
-func (c *cpuSlotScheduler) leave(id string) {
+// removeAttempt removes an attempt that has ended.
+func (c *cpuSlotScheduler) removeAttempt(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queue.Done(id)

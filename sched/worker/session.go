@@ -66,15 +66,15 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	return res.ID, nil
 }
 
-// keepSession renews the session every second. It closes the session when this peer has had no attempt for
+// runSessionRenewal renews the session every second. It closes the session when this peer has had no attempt for
 // sessionIdleTimeout.
-func (w *Worker) keepSession(ctx context.Context) {
+func (w *Worker) runSessionRenewal(ctx context.Context) {
 	for clock.Await(ctx, w.sessionOpened) {
-		w.keepUntilClosed(ctx)
+		w.renewUntilClosed(ctx)
 	}
 }
 
-func (w *Worker) keepUntilClosed(ctx context.Context) {
+func (w *Worker) renewUntilClosed(ctx context.Context) {
 	for range clock.Ticks(ctx, renewInterval) {
 		w.mu.Lock()
 		id := w.session
@@ -86,25 +86,25 @@ func (w *Worker) keepUntilClosed(ctx context.Context) {
 		case idle:
 			w.closeSession(ctx)
 		default:
-			w.renew(ctx, id)
+			w.renewSession(ctx, id)
 		}
 	}
 }
 
-// renew renews the session, and retries until the session is safe or lost.
-func (w *Worker) renew(ctx context.Context, id uint64) {
+// renewSession renews the session, and retries until the session is safe or lost.
+func (w *Worker) renewSession(ctx context.Context, id uint64) {
 	for {
 		began := w.clock()
 		res, held, err := w.proposeRenewal(ctx, id)
 		switch {
 		case !held:
-			w.loseSession(id, "the cluster cannot be reached")
+			w.abandonSession(id, "the cluster cannot be reached")
 			return
 		case err == nil && slices.Contains(res.Gone, id):
-			w.loseSession(id, "its time was over before the cluster heard of this peer again")
+			w.abandonSession(id, "its time was over before the cluster heard of this peer again")
 			return
 		case err == nil:
-			if w.noteRenewal(id, began, time.Duration(res.Count)) {
+			if w.recordRenewal(id, began, time.Duration(res.Count)) {
 				w.slots.resumeAll()
 				return
 			}
@@ -191,16 +191,16 @@ func (w *Worker) killRepeatable() (keep bool) {
 	return true
 }
 
-// noteRenewal records a successful renewal, and reports whether the session is safe now. ttl is 0 unless the daemon has
-// prolonged the session.
-func (w *Worker) noteRenewal(id uint64, began, ttl time.Duration) (safe bool) {
+// recordRenewal records a successful renewal, and reports whether the session is safe now. ttl is 0 unless the daemon
+// has prolonged the session.
+func (w *Worker) recordRenewal(id uint64, began, ttl time.Duration) (safe bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session == id {
 		w.renewedAt = began
 		w.extraTTL = max(w.extraTTL, ttl-sessionTTL)
 	}
-	if safe = w.safeLocked(id); safe { // otherwise the programs stay frozen, and need no deadline
+	if safe = w.sessionIsSafeLocked(id); safe { // otherwise the programs stay frozen, and need no deadline
 		w.setDeadlineLocked()
 	}
 	return safe
@@ -224,10 +224,10 @@ func (w *Worker) setDeadlineLocked() {
 func (w *Worker) sessionIsSafe(session uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.safeLocked(session)
+	return w.sessionIsSafeLocked(session)
 }
 
-func (w *Worker) safeLocked(session uint64) bool {
+func (w *Worker) sessionIsSafeLocked(session uint64) bool {
 	return w.session == session && w.clock()-w.renewedAt < sessionTTL+w.extraTTL-freezeMargin
 }
 
@@ -242,8 +242,8 @@ func (w *Worker) awaitSession(ctx context.Context, session uint64) bool {
 	return true
 }
 
-// loseSession gives up the session and kills all attempts, because other peers may now run their tasks.
-func (w *Worker) loseSession(id uint64, reason string) {
+// abandonSession gives up the session and kills all attempts, because other peers may now run their tasks.
+func (w *Worker) abandonSession(id uint64, reason string) {
 	w.mu.Lock()
 	closed := w.session != id // after its last attempt; present attempts belong to the next session
 	if !closed {
@@ -270,8 +270,8 @@ func (w *Worker) abandonAll() {
 	}
 }
 
-// excuseSession tells the log that this worker ends on purpose.
-func (w *Worker) excuseSession(ctx context.Context) {
+// announceShutdown tells the log that this worker ends on purpose.
+func (w *Worker) announceShutdown(ctx context.Context) {
 	w.mu.Lock()
 	id := w.session
 	idle := len(w.attempts) == 0

@@ -42,16 +42,16 @@ func (w *Worker) stopProgramLocked(a *localAttempt) {
 	a.proc.Stop(grace)
 }
 
-// endAll ends all attempts when the worker shuts down.
-func (w *Worker) endAll() {
+// endAllAttempts ends all attempts when the worker shuts down.
+func (w *Worker) endAllAttempts() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.endAllLocked(true)
+	w.endAttemptsLocked(true)
 }
 
-// endAllLocked ends the attempts so that other peers run their tasks. Those that may run only once are ended only with
-// includeOnce.
-func (w *Worker) endAllLocked(includeOnce bool) {
+// endAttemptsLocked ends the attempts so that other peers run their tasks. Those that may run only once are ended only
+// with includeOnce.
+func (w *Worker) endAttemptsLocked(includeOnce bool) {
 	for _, a := range w.attempts {
 		if !a.isDone() && (includeOnce || !a.atMostOnce) {
 			a.giveBack = true
@@ -66,7 +66,7 @@ func (w *Worker) endAllLocked(includeOnce bool) {
 func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	w.mu.Lock()
 	if drained {
-		w.endAllLocked(false)
+		w.endAttemptsLocked(false)
 	}
 
 	running := 0
@@ -92,9 +92,10 @@ func (w *Worker) isGivingBack(a *localAttempt) bool {
 	return a.giveBack
 }
 
-// handOver lets other peers take the task of an attempt that the worker has ended. Closing the session does that, too,
-// and remains if the op fails. But it would count an attempt that never started, and it waits for the last program.
-func (w *Worker) handOver(ctx context.Context, a *localAttempt) {
+// handOverTask lets other peers take the task of an attempt that the worker has ended. Closing the session does that,
+// too, and remains if the op fails. But it would count an attempt that never started, and it waits for the last
+// program.
+func (w *Worker) handOverTask(ctx context.Context, a *localAttempt) {
 	var op plane.Op
 	w.mu.Lock()
 	for _, other := range w.attempts {

@@ -32,7 +32,7 @@ func asUser(id *plane.Identity, mount string, confined bool, fn func(mount strin
 			}
 		}
 
-		if err := switchThread(id); err != nil {
+		if err := switchThreadUser(id); err != nil {
 			return err
 		}
 		return fn(mount)
@@ -54,7 +54,7 @@ func onOwnThread(fn func() error) error {
 	return <-done
 }
 
-func switchThread(id *plane.Identity) error {
+func switchThreadUser(id *plane.Identity) error {
 	groups := append([]uint32{id.GID}, id.Groups...)
 
 	// Raw system calls change only this thread, while the wrappers of package syscall may change all threads.

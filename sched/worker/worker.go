@@ -220,7 +220,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	// whose program is still shutting down on this machine.
 	sessionCtx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
 	var renewer sync.WaitGroup
-	renewer.Go(func() { w.keepSession(sessionCtx) })
+	renewer.Go(func() { w.runSessionRenewal(sessionCtx) })
 
 	// The goroutines that hand out CPU slots also keep running after ctx has ended. With time slices, a program is
 	// frozen while it has no slot, and a frozen program could not shut down.
@@ -233,9 +233,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	w.workLoop(ctx)
 	background.Wait()
 
-	w.endAll()
+	w.endAllAttempts()
 	killTimer := time.AfterFunc(shutdownGrace, w.abandonAll)
-	w.excuseSession(sessionCtx)
+	w.announceShutdown(sessionCtx)
 	w.attemptsWG.Wait()
 	killTimer.Stop()
 

@@ -72,7 +72,7 @@ func (r *historyRun) useMemory(c *testClient) {
 			c.lastRead = got.value
 		}
 		if err == nil || errors.Is(err, fault.NotExist) {
-			r.add(c.id, op, call, got)
+			r.addAnswered(c.id, op, call, got)
 		}
 		return // a failed call tells nothing
 	}
@@ -87,7 +87,7 @@ func (r *historyRun) useMemory(c *testClient) {
 		r.addUnknown(c, op, call, keyAnswer{})
 		return
 	}
-	r.add(c.id, op, call, keyAnswer{held: res.KV.Held, known: true})
+	r.addAnswered(c.id, op, call, keyAnswer{held: res.KV.Held, known: true})
 }
 
 const permits = 2
@@ -130,14 +130,14 @@ func (r *historyRun) useSemaphore(c *testClient) {
 	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 	res, err := c.peer.Propose(ctx, op)
 	cancel()
-	if isUnknown(err) {
+	if isOutcomeUnknown(err) {
 		res, err = r.proposeUntilKnown(&plane.CancelWait{Name: r.name, Session: session.ID, Ask: op.Ask})
 		if err == nil && res.Outcome == plane.Waits {
 			return // it was not granted, and never will be
 		}
 	}
 
-	r.add(c.id, true, call, err == nil)
+	r.addAnswered(c.id, true, call, err == nil)
 	if err != nil {
 		if !errors.Is(err, fault.Refused) {
 			r.t.Error(err)
@@ -152,7 +152,7 @@ func (r *historyRun) useSemaphore(c *testClient) {
 		!errors.Is(err, fault.Stale) {
 		r.t.Error(err) // a first try may have given it back
 	}
-	r.add(c.id, false, call, true)
+	r.addAnswered(c.id, false, call, true)
 }
 
 func (r *historyRun) checkToken(token, before uint64) {
@@ -166,7 +166,7 @@ func (r *historyRun) checkToken(token, before uint64) {
 
 // Queues is one queue. An operation sends a text, or receives one (""); the answer "-" means that there was none.
 var Queues = Workload{
-	Name: "queues", clients: 4, work: (*historyRun).useQueue, after: (*historyRun).settleReceives,
+	Name: "queues", clients: 4, work: (*historyRun).useQueue, after: (*historyRun).resolveUnknownReceives,
 	setup: func(name string) plane.Op { return &plane.CreateQueue{Name: name, Visible: int64(time.Hour)} },
 	model: porcupine.Model{
 		Init: func() any { return "" },
@@ -208,7 +208,7 @@ func (r *historyRun) useQueue(c *testClient) {
 	call := time.Now()
 	res, err := c.peer.Propose(ctx, &plane.Receive{Name: r.name, Session: session.ID})
 	switch {
-	case isUnknown(err):
+	case isOutcomeUnknown(err):
 		r.mu.Lock()
 		r.unknown[session.ID] = indeterminateDequeue{c.id, call}
 		r.mu.Unlock()
@@ -218,11 +218,11 @@ func (r *historyRun) useQueue(c *testClient) {
 		r.t.Error(err)
 		return
 	case res.Outcome == plane.Empty:
-		r.add(c.id, "", call, "-")
+		r.addAnswered(c.id, "", call, "-")
 		return
 	}
 
-	r.add(c.id, "", call, string(res.Message.Body))
+	r.addAnswered(c.id, "", call, string(res.Message.Body))
 	if _, err := r.proposeUntilKnown(&plane.Settle{Name: r.name, Receipt: res.ID}); err != nil &&
 		!errors.Is(err, fault.Stale) {
 		r.t.Error(err)
@@ -237,11 +237,12 @@ func (r *historyRun) send(c *testClient) {
 		r.t.Error(err)
 		return
 	}
-	r.add(c.id, text, call, "")
+	r.addAnswered(c.id, text, call, "")
 }
 
-// settleReceives finds the outcome of unknown receives in the state: messages that such a session holds were received.
-func (r *historyRun) settleReceives() {
+// resolveUnknownReceives finds the outcome of unknown receives in the state: messages that such a session holds were
+// received.
+func (r *historyRun) resolveUnknownReceives() {
 	for i := range 100 {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		reply, _, err := r.peers[i%len(r.peers)].Ask(ctx, plane.Ask{What: plane.AskQueue, Name: r.name}, true)
@@ -252,7 +253,7 @@ func (r *historyRun) settleReceives() {
 		}
 		for _, m := range reply.InFlight {
 			if receive, ok := r.unknown[m.Holder]; ok {
-				r.add(receive.client, "", receive.call, string(m.Body))
+				r.addAnswered(receive.client, "", receive.call, string(m.Body))
 			}
 		}
 		return

@@ -128,8 +128,8 @@ func (r *historyRun) uniqueText() string {
 	return fmt.Sprint(r.textCount)
 }
 
-// add adds an operation that was answered now.
-func (r *historyRun) add(client int, in any, call time.Time, out any) {
+// addAnswered adds an operation that was answered now.
+func (r *historyRun) addAnswered(client int, in any, call time.Time, out any) {
 	r.addOperation(client, in, call, out, int64(time.Since(r.began)))
 }
 
@@ -153,7 +153,7 @@ func (r *historyRun) proposeUntilKnown(op plane.Op) (res plane.Result, err error
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		res, err = r.peers[i%len(r.peers)].Propose(ctx, op)
 		cancel()
-		if !isUnknown(err) {
+		if !isOutcomeUnknown(err) {
 			return res, err
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -161,7 +161,7 @@ func (r *historyRun) proposeUntilKnown(op plane.Op) (res plane.Result, err error
 	return res, err
 }
 
-func isUnknown(err error) bool {
+func isOutcomeUnknown(err error) bool {
 	for _, kind := range []error{fault.Timeout, fault.Canceled, fault.Closed, fault.Unreachable, fault.CutOff,
 		fault.Busy, fault.Ended, context.DeadlineExceeded} {
 		if errors.Is(err, kind) {

@@ -20,8 +20,8 @@ const combinedBytesMax = 256 << 10
 // and are then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under
 // way is proposed at once.
 func CombineOps(daemon Daemon) Daemon {
-	return &proposalBatchingClient{Daemon: daemon, ends: proposalBatcher{daemon: daemon, join: joinEnds},
-		submits: proposalBatcher{daemon: daemon, join: joinSubmits}}
+	return &proposalBatchingClient{Daemon: daemon, ends: proposalBatcher{daemon: daemon, join: combineFinishes},
+		submits: proposalBatcher{daemon: daemon, join: combineSubmits}}
 }
 
 type proposalBatchingClient struct {
@@ -82,7 +82,7 @@ func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Resul
 	b.waiting = append(b.waiting, waiter)
 	if !b.proposing {
 		b.proposing = true
-		go b.proposeWaiting() // ends when no op is waiting
+		go b.proposeQueued() // ends when no op is waiting
 	}
 	b.mu.Unlock()
 
@@ -98,11 +98,11 @@ func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Resul
 	}
 }
 
-// proposeWaiting proposes the waiting ops until none is left.
-func (b *proposalBatcher) proposeWaiting() {
+// proposeQueued proposes the waiting ops until none is left.
+func (b *proposalBatcher) proposeQueued() {
 	for {
 		b.mu.Lock()
-		batch := b.nextLocked()
+		batch := b.nextBatchLocked()
 		b.proposing = len(batch) > 0
 		b.mu.Unlock()
 		if len(batch) == 0 {
@@ -112,8 +112,8 @@ func (b *proposalBatcher) proposeWaiting() {
 	}
 }
 
-// nextLocked removes and returns the next ops to combine. It drops ops whose proposer has stopped waiting.
-func (b *proposalBatcher) nextLocked() (batch []*queuedProposal) {
+// nextBatchLocked removes and returns the next ops to combine. It drops ops whose proposer has stopped waiting.
+func (b *proposalBatcher) nextBatchLocked() (batch []*queuedProposal) {
 	size := 0
 	for len(b.waiting) > 0 && len(batch) < plane.TogetherMax {
 		waiter := b.waiting[0]
@@ -185,7 +185,7 @@ func (b *proposalBatcher) proposeCombined(batch []*queuedProposal) {
 	wg.Wait()
 }
 
-func joinEnds(batch []*queuedProposal) (plane.Op, func(plane.Result) []opAnswer) {
+func combineFinishes(batch []*queuedProposal) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.FinishAll{}
 	for _, waiter := range batch {
 		op.Ends = append(op.Ends, *waiter.op.(*plane.Finish))
@@ -207,7 +207,7 @@ func joinEnds(batch []*queuedProposal) (plane.Op, func(plane.Result) []opAnswer)
 	}
 }
 
-func joinSubmits(batch []*queuedProposal) (plane.Op, func(plane.Result) []opAnswer) {
+func combineSubmits(batch []*queuedProposal) (plane.Op, func(plane.Result) []opAnswer) {
 	op := &plane.SubmitAll{}
 	for _, waiter := range batch {
 		op.All = append(op.All, *waiter.op.(*plane.Submit))

@@ -34,7 +34,7 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 
 	script.describe("start a process")
 	fork := script.call(unix.SYS_CLONE, int(unix.SIGCHLD))
-	fork.into(script.program)
+	fork.storeResultIn(script.program)
 	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
 	script.prepareProgram(s)
 

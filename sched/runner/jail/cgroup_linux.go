@@ -88,9 +88,9 @@ func dirIfWritable(dir string) string {
 // canLimit reports whether groups can limit memory and processes.
 func (h cgroupHierarchy) canLimit() bool { return h.hasControllers || (h.memory != "" && h.pids != "") }
 
-// processShare returns a quarter of the processes that the machine and the groups above ours allow, but at least 128.
-// The daemon is under the same limits, and dies if it gets no thread.
-func (h cgroupHierarchy) processShare() int {
+// sandboxProcessMax returns a quarter of the processes that the machine and the groups above ours allow, but at least
+// 128. The daemon is under the same limits, and dies if it gets no thread.
+func (h cgroupHierarchy) sandboxProcessMax() int {
 	files := []string{"/proc/sys/kernel/threads-max", "/proc/sys/kernel/pid_max"}
 	for dir := cmp.Or(h.pids, h.unified); len(dir) > 1; dir = filepath.Dir(dir) {
 		files = append(files, filepath.Join(dir, "pids.max"))
@@ -252,7 +252,7 @@ func (g *controlGroup) thaw() error {
 	return writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "0")
 }
 
-func (g *controlGroup) cpu() time.Duration {
+func (g *controlGroup) cpuTime() time.Duration {
 	return time.Duration(readNumber(filepath.Join(g.unified, "cpu.stat"), "usage_usec")) * time.Microsecond
 }
 
@@ -264,16 +264,16 @@ func (g *controlGroup) memoryPeak() int64 {
 	return readNumber(filepath.Join(g.unified, "memory.peak"), "")
 }
 
-// outOfMemory reports whether the kernel has killed a process at the limit of memory.
-func (g *controlGroup) outOfMemory() bool {
+// hitMemoryLimit reports whether the kernel has killed a process at the limit of memory.
+func (g *controlGroup) hitMemoryLimit() bool {
 	if g.memory != "" {
 		return readNumber(filepath.Join(g.memory, "memory.oom_control"), "oom_kill") > 0
 	}
 	return readNumber(filepath.Join(g.unified, "memory.events"), "oom_kill") > 0
 }
 
-// outOfProcesses reports whether the kernel has refused a process or a thread at the limit.
-func (g *controlGroup) outOfProcesses() bool {
+// hitProcessLimit reports whether the kernel has refused a process or a thread at the limit.
+func (g *controlGroup) hitProcessLimit() bool {
 	return g.bounded && readNumber(filepath.Join(cmp.Or(g.pids, g.unified), "pids.events"), "max") > 0
 }
 

@@ -162,7 +162,7 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 }
 
 func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
-	machine := cgroupHierarchy{}.processShare()
+	machine := cgroupHierarchy{}.sandboxProcessMax()
 	for _, c := range []struct {
 		slice, service string
 		want           int
@@ -177,7 +177,7 @@ func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
 			}
 		}
 		for _, h := range []cgroupHierarchy{{unified: service}, {pids: service, unified: t.TempDir()}} {
-			if got := h.processShare(); got != c.want {
+			if got := h.sandboxProcessMax(); got != c.want {
 				t.Errorf("%+v in %+v: %d", c, h, got)
 			}
 		}

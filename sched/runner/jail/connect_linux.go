@@ -51,7 +51,7 @@ type connectSyscallProxy struct {
 func serveConnects() int {
 	unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
 	signal.Ignore(unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGTERM) // they are meant for the program
-	calls := takenCalls()
+	calls := mapPendingCalls()
 	listener, err := awaitListener()
 	var info unix.Stat_t
 	if err != nil || unix.Stat("/tmp", &info) != nil {

@@ -11,7 +11,7 @@ import (
 const (
 	connectorEntry = "@connect" // first argument of this binary as the connector
 	connectorFD    = 3          // its listener, or a socket on which the listener will arrive
-	callsFD        = 4          // its memory for the calls that it has taken: see takenCalls
+	callsFD        = 4          // its memory for the calls that it has taken: see mapPendingCalls
 )
 
 // connectProxyLauncher says how process 1 starts the connector.
@@ -26,27 +26,27 @@ type connectProxyLauncher struct {
 	calls        syscallResultSlot // becomes callsFD
 }
 
-// prepare adds the steps before the root changes.
-func (c *connectProxyLauncher) prepare(s *syscallScript) {
+// addSetupSteps adds the steps before the root changes.
+func (c *connectProxyLauncher) addSetupSteps(s *syscallScript) {
 	s.describe("start the connector")
 	c.binary = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
 	c.calls = s.call(unix.SYS_MEMFD_CREATE, "calls", unix.MFD_CLOEXEC).tolerate().result()
 	if c.early {
 		s.call(unix.SYS_CHDIR, "/")
-		c.start(s, c.theirs)
+		c.addStartSteps(s, c.theirs)
 		s.call(unix.SYS_CLOSE, c.theirs)
 		s.call(unix.SYS_READ, c.ours, s.putBytes([]byte{0}), 1) // returns when it runs, or has ended
 	}
 }
 
-// finish adds the steps after the start of the program.
-func (c *connectProxyLauncher) finish(s *syscallScript) {
+// addServingSteps adds the steps after the start of the program.
+func (c *connectProxyLauncher) addServingSteps(s *syscallScript) {
 	if c.early {
 		c.sendListener(s)
 	} else {
 		s.call(stopStep)
 		s.connect = uint32(len(s.calls))
-		c.start(s, listenerFD)
+		c.addStartSteps(s, listenerFD)
 	}
 
 	s.call(stopStep)
@@ -68,10 +68,10 @@ func (c *connectProxyLauncher) sendListener(s *syscallScript) {
 	s.call(unix.SYS_SENDMSG, c.ours, message, unix.MSG_NOSIGNAL).tolerate() // the program may not have started
 }
 
-// start adds steps that start the connector with the descriptor fd. No failure of them is reported.
-func (c *connectProxyLauncher) start(s *syscallScript, fd int) {
+// addStartSteps adds steps that start the connector with the descriptor fd. No failure of them is reported.
+func (c *connectProxyLauncher) addStartSteps(s *syscallScript, fd int) {
 	fork := s.call(unix.SYS_CLONE, int(unix.SIGCHLD)).tolerate()
-	fork.into(s.connector)
+	fork.storeResultIn(s.connector)
 	s.call(unix.SYS_CLOSE_RANGE, 0, talkOutFD).tolerate()
 	s.call(unix.SYS_DUP3, fd, connectorFD).tolerate()
 	s.call(unix.SYS_DUP3, c.calls, callsFD).tolerate()
@@ -82,9 +82,9 @@ func (c *connectProxyLauncher) start(s *syscallScript, fd int) {
 	fork.onFailureJumpHere()
 }
 
-// takenCalls returns the connector's memory for the calls in progress. Process 1 can read it, and fails these calls if
-// the connector dies, as at the task's limit of processes. Otherwise their callers would wait for ever.
-func takenCalls() *[connectsMax]seccompNotif {
+// mapPendingCalls returns the connector's memory for the calls in progress. Process 1 can read it, and fails these
+// calls if the connector dies, as at the task's limit of processes. Otherwise their callers would wait for ever.
+func mapPendingCalls() *[connectsMax]seccompNotif {
 	const size = connectsMax * int(unsafe.Sizeof(seccompNotif{}))
 	if unix.Ftruncate(callsFD, int64(size)) == nil {
 		if m, err := unix.Mmap(callsFD, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED); err == nil {

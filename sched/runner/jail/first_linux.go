@@ -181,7 +181,7 @@ func initProcess1(socket uintptr, groups []int32) {
 	}
 	if errno == 0 {
 		rawSyscall(unix.SYS_FCNTL, runnerFD, unix.F_SETFD, unix.FD_CLOEXEC, 0)
-		errno = closeOthers()
+		errno = closeOtherFDs()
 	}
 
 	sendHello(socket, errno)
@@ -198,11 +198,11 @@ func initProcess1(socket uintptr, groups []int32) {
 	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.mask)), 0, 8)
 }
 
-// closeOthers closes all descriptors but runnerFD.
+// closeOtherFDs closes all descriptors but runnerFD.
 //
 //go:nosplit
 //go:norace
-func closeOthers() unix.Errno {
+func closeOtherFDs() unix.Errno {
 	_, errno := rawSyscall(unix.SYS_CLOSE_RANGE, 0, runnerFD-1, 0, 0)
 	if errno == 0 {
 		_, errno = rawSyscall(unix.SYS_CLOSE_RANGE, runnerFD+1, 1<<31, 0, 0)

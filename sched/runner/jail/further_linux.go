@@ -16,9 +16,10 @@ type extraMount struct {
 	isDir  bool
 }
 
-// openFurther opens Spec.Further with the rights of the task's user, outer paths first. It follows no link, because the
-// owner of a directory could have made one since the path was checked. User 0 gets none: it owns the secrets in them.
-func (s *syscallScript) openFurther(spec *Spec) (mounts []extraMount) {
+// openExtraMounts opens Spec.Further with the rights of the task's user, outer paths first. It follows no link, because
+// the owner of a directory could have made one since the path was checked. User 0 gets none: it owns the secrets in
+// them.
+func (s *syscallScript) openExtraMounts(spec *Spec) (mounts []extraMount) {
 	if spec.user().UID == 0 {
 		return nil
 	}
@@ -53,9 +54,9 @@ func (s *Spec) hidesMountPoint(inside string) bool {
 	return slices.ContainsFunc(s.binds(), func(b Bind) bool { return strings.HasPrefix(b.Inside, inside+"/") })
 }
 
-// showFurther mounts a path in the new root. It is left out if a link is in its place there, as /usr/local/cuda may be:
+// mountExtra mounts a path in the new root. It is left out if a link is in its place there, as /usr/local/cuda may be:
 // that link leads to the real place, which has an entry of its own.
-func (s *syscallScript) showFurther(mount extraMount) {
+func (s *syscallScript) mountExtra(mount extraMount) {
 	s.describe("show", mount.inside)
 	steps := []syscallStepHandle{s.call(unix.SYS_FCNTL, mount.fd, unix.F_GETFD)}
 	dir := any(cwd)

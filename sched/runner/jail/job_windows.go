@@ -122,7 +122,7 @@ func (j *jobObject) callOnAll(call *windows.LazyProc) error {
 	return nil
 }
 
-func (j *jobObject) cpu() (time.Duration, error) {
+func (j *jobObject) cpuTime() (time.Duration, error) {
 	var used struct {
 		user, kernel, userPeriod, kernelPeriod int64 // in units of 100 ns
 		faults, processes, active, ended       uint32
@@ -132,7 +132,7 @@ func (j *jobObject) cpu() (time.Duration, error) {
 	return time.Duration(used.user+used.kernel) * 100, err
 }
 
-func (j *jobObject) peak() int64 {
+func (j *jobObject) peakMemory() int64 {
 	var limits windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
 	windows.QueryInformationJobObject(j.handle, windows.JobObjectExtendedLimitInformation,
 		uintptr(unsafe.Pointer(&limits)),
@@ -171,7 +171,7 @@ func (w *Worker) Freeze() error { return w.job.callOnAll(suspend) }
 func (w *Worker) Thaw() error { return w.job.callOnAll(resume) }
 
 // CPU returns the CPU time of the worker since its start.
-func (w *Worker) CPU() (time.Duration, error) { return w.job.cpu() }
+func (w *Worker) CPU() (time.Duration, error) { return w.job.cpuTime() }
 
 // Close releases the resources of a worker that has ended.
 func (w *Worker) Close() { windows.CloseHandle(w.job.handle) }
@@ -187,7 +187,7 @@ func PeakSelf() int64 {
 	if ownJob == nil {
 		return 0
 	}
-	return ownJob.peak()
+	return ownJob.peakMemory()
 }
 
 // Confine limits the memory of this process for good. The interpreters only give access to given files; Windows has no

@@ -63,7 +63,7 @@ func (r landlockRuleset) add(rights uint64, open func() syscallStepHandle) {
 		return
 	}
 	rule := r.script.putBytes(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.rights}))
-	fd := open().into(syscallResultSlot(rule + 8)) // Parent_fd
+	fd := open().storeResultIn(syscallResultSlot(rule + 8)) // Parent_fd
 	r.script.call(unix.SYS_LANDLOCK_ADD_RULE, r.fd, unix.LANDLOCK_RULE_PATH_BENEATH, rule, 0)
 	r.script.call(unix.SYS_CLOSE, fd)
 }

@@ -40,7 +40,7 @@ func (s *Spec) buildScript(trees []int, connector connectProxyLauncher, abi int)
 	if !s.Network {
 		script.listener = listenerFD
 		script.loopbackUp()
-		connector.prepare(script)
+		connector.addSetupSteps(script)
 	}
 
 	script.setNextPID(s.Serial)
@@ -55,7 +55,7 @@ func (s *Spec) buildScript(trees []int, connector connectProxyLauncher, abi int)
 	script.describe("start a process")
 	script.call(unix.SYS_CLOSE, listenerFD)
 	fork := script.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
-	fork.into(script.program)
+	fork.storeResultIn(script.program)
 
 	script.prepareProgram(s)
 	script.describe("give up new privileges")
@@ -66,13 +66,13 @@ func (s *Spec) buildScript(trees []int, connector connectProxyLauncher, abi int)
 	script.execute(s.Argv, dedupeEnv(s.Env))
 	fork.onSuccessJumpHere()
 	if !s.Network {
-		connector.finish(script)
+		connector.addServingSteps(script)
 	}
 
 	script.call(stopStep)
 	script.measure = uint32(len(script.calls))
 	script.sizeAfter = script.measureScratch(s)
-	script.room = script.measureRoom()
+	script.room = script.measureFreeBlocks()
 	script.call(stopStep)
 	return script
 }
@@ -94,8 +94,8 @@ func (s *syscallScript) measureScratch(spec *Spec) syscallResultSlot {
 	return syscallResultSlot(offset) + syscallResultSlot(unsafe.Offsetof(info.Size))
 }
 
-// measureRoom returns a cell for the number of free blocks in /tmp.
-func (s *syscallScript) measureRoom() syscallResultSlot {
+// measureFreeBlocks returns a cell for the number of free blocks in /tmp.
+func (s *syscallScript) measureFreeBlocks() syscallResultSlot {
 	info := unix.Statfs_t{Bfree: 1}
 	offset := s.putBytes(bytesOf(info))
 	s.call(unix.SYS_STATFS, "/", offset).tolerate() // the same file system, and no bind can cover it

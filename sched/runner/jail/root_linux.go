@@ -59,7 +59,7 @@ func (s *syscallScript) buildRoot(spec *Spec, trees []int, rules landlockRuleset
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 
 	binds := s.openBinds(spec, trees)
-	further := s.openFurther(spec)
+	further := s.openExtraMounts(spec)
 	hosts := hostsFile(spec.Hostname) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
@@ -68,10 +68,10 @@ func (s *syscallScript) buildRoot(spec *Spec, trees []int, rules landlockRuleset
 		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", spec.Scratch+int64(len(hosts)), max(1024, spec.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
 
-	s.showMachine(spec.user(), hosts)
-	s.fillDev()
-	s.fillProc(spec.user())
-	s.fillProgram(spec)
+	s.mountSystemFiles(spec.user(), hosts)
+	s.populateDev()
+	s.mountProc(spec.user())
+	s.storeProgram(spec)
 
 	s.describe("make /tmp")
 	s.call(unix.SYS_MKDIRAT, cwd, "tmp", 0o777)
@@ -84,7 +84,7 @@ func (s *syscallScript) buildRoot(spec *Spec, trees []int, rules landlockRuleset
 	rules.allow("dev", devRights)
 
 	for _, f := range further {
-		s.showFurther(f)
+		s.mountExtra(f)
 	}
 	for _, b := range binds {
 		s.mountBind(b, rules)
@@ -102,9 +102,9 @@ func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.Mo
 	return s.call(unix.SYS_MOUNT_SETATTR, dir, name, flags, s.putBytes(bytesOf(a)), unix.MOUNT_ATTR_SIZE_VER0)
 }
 
-// showMachine shows the system, the settings and the devices, all read-only. A device on a read-only mount can still be
-// written, but its owner cannot change its mode.
-func (s *syscallScript) showMachine(user Identity, hosts []byte) {
+// mountSystemFiles shows the system, the settings and the devices, all read-only. A device on a read-only mount can
+// still be written, but its owner cannot change its mode.
+func (s *syscallScript) mountSystemFiles(user Identity, hosts []byte) {
 	s.describe("make /etc and /dev")
 	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
 	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
@@ -114,13 +114,13 @@ func (s *syscallScript) showMachine(user Identity, hosts []byte) {
 		names []string
 	}{{"/", systemDirs}, {"/etc/", etcFiles}, {"/", packagedFiles}, {"/dev/", devices}} {
 		for _, name := range part.names {
-			s.showPath(part.dir + name)
+			s.mountHostPath(part.dir + name)
 		}
 	}
 
-	s.showAccounts(user)
+	s.mountPasswd(user)
 	if hosts == nil {
-		s.showPath("/etc/hosts")
+		s.mountHostPath("/etc/hosts")
 	} else {
 		s.describe("add the host name")
 		s.storeFile("etc/hosts", hosts, 0o444)
@@ -133,14 +133,14 @@ func (s *syscallScript) showMachine(user Identity, hosts []byte) {
 	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
 }
 
-// showAccounts shows /etc/passwd, with a line for the user if it has none. The account may exist only on another peer
+// mountPasswd shows /etc/passwd, with a line for the user if it has none. The account may exist only on another peer
 // or in a directory service, and programs such as LibreOffice do not start without it.
-func (s *syscallScript) showAccounts(user Identity) {
+func (s *syscallScript) mountPasswd(user Identity) {
 	text, _ := os.ReadFile("/etc/passwd") // otherwise the user is the only one
 	uid := fmt.Sprint(user.UID)
 	for line := range strings.Lines(string(text)) {
 		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[2] == uid && line[0] != '#' {
-			s.showPath("/etc/passwd")
+			s.mountHostPath("/etc/passwd")
 			return
 		}
 	}
@@ -148,10 +148,10 @@ func (s *syscallScript) showAccounts(user Identity) {
 	s.storeFile("etc/passwd", fmt.Appendf(nil, "user%s:x:%[1]s:%d::/tmp:/bin/sh\n%s", uid, user.GID, text), 0o444)
 }
 
-// showPath shows a path of the machine at the same place of the new root. A path that is missing, or that the user
+// mountHostPath shows a path of the machine at the same place of the new root. A path that is missing, or that the user
 // cannot reach, is left out; a symbolic link becomes the same link. Only root can change these paths, so they need not
 // be held open like a bind.
-func (s *syscallScript) showPath(name string) {
+func (s *syscallScript) mountHostPath(name string) {
 	var info unix.Stat_t
 	if unix.Lstat(name, &info) != nil {
 		return
@@ -181,7 +181,7 @@ func (s *syscallScript) showPath(name string) {
 	s.call(unix.SYS_MOUNT, name, to, "", unix.MS_BIND|unix.MS_REC)
 }
 
-func (s *syscallScript) fillDev() {
+func (s *syscallScript) populateDev() {
 	s.describe("mount terminals")
 	for _, link := range [][2]string{{"fd", "/proc/self/fd"}, {"stdin", "/proc/self/fd/0"},
 		{"stdout", "/proc/self/fd/1"}, {"stderr", "/proc/self/fd/2"}, {"ptmx", "pts/ptmx"}, {"shm", "/tmp"}} {
@@ -192,8 +192,8 @@ func (s *syscallScript) fillDev() {
 		"newinstance,ptmxmode=0666,mode=0620")
 }
 
-// fillProc shows the processes of the sandbox. It is read-only, because some of its switches only check the user.
-func (s *syscallScript) fillProc(user Identity) {
+// mountProc shows the processes of the sandbox. It is read-only, because some of its switches only check the user.
+func (s *syscallScript) mountProc(user Identity) {
 	s.describe("make /proc")
 	s.call(unix.SYS_MKDIRAT, cwd, "proc", 0o555)
 	refused := s.call(unix.SYS_MOUNT, "proc", "proc", "proc",
@@ -208,7 +208,7 @@ func (s *syscallScript) fillProc(user Identity) {
 	refused.onFailureJumpHere()
 }
 
-func (s *syscallScript) fillProgram(spec *Spec) {
+func (s *syscallScript) storeProgram(spec *Spec) {
 	s.describe("store the program")
 	s.call(unix.SYS_MKDIRAT, cwd, programDir[1:], 0o755)
 	if spec.Program != nil {

@@ -34,7 +34,7 @@ var ownHierarchy = sync.OnceValue(func() cgroupHierarchy {
 })
 
 // processShare is the most processes that a sandbox gets on this machine.
-var processShare = sync.OnceValue(func() int { return ownHierarchy().processShare() })
+var processShare = sync.OnceValue(func() int { return ownHierarchy().sandboxProcessMax() })
 
 // Sandbox is an isolated program with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
@@ -94,7 +94,7 @@ func (b *Sandbox) close() {
 }
 
 func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
-	trees, err := spec.openTrees()
+	trees, err := spec.openBindTrees()
 	defer closeAll(trees)
 	if err != nil {
 		return err
@@ -253,9 +253,9 @@ func (b *Sandbox) sendScript(spec *Spec, pipes Pipes, trees []int, early bool) (
 	return script.reasons, nil
 }
 
-// openTrees opens the directories of a program that runs as another user. That user may have no right to the directory
-// of this machine in which the drive is mounted, such as the home of root.
-func (s *Spec) openTrees() (trees []int, err error) {
+// openBindTrees opens the directories of a program that runs as another user. That user may have no right to the
+// directory of this machine in which the drive is mounted, such as the home of root.
+func (s *Spec) openBindTrees() (trees []int, err error) {
 	if s.As == nil {
 		return nil, nil
 	}
@@ -287,9 +287,9 @@ func (b *Sandbox) wait(spec *Spec, reasons []func(unix.Errno) error) {
 	}
 
 	b.end.Peak = b.group.memoryPeak()
-	b.end.OutOfMemory = b.group.outOfMemory()
+	b.end.OutOfMemory = b.group.hitMemoryLimit()
 	b.end.Processes = spec.Processes
-	b.end.OutOfProcesses = b.group.outOfProcesses()
+	b.end.OutOfProcesses = b.group.hitProcessLimit()
 	b.end.RlimitOnly = spec.RlimitOnly
 	if b.bare {
 		b.end.HadScratch = false
@@ -367,7 +367,7 @@ func (b *Sandbox) Thaw() error {
 // CPU returns the CPU time of all processes.
 func (b *Sandbox) CPU() time.Duration {
 	if b.group.unified != "" {
-		return b.recordCPU(b.group.cpu())
+		return b.recordCPU(b.group.cpuTime())
 	}
 	var sum time.Duration
 	for _, pid := range processTree(b.pid1.Pid) {

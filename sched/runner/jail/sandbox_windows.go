@@ -124,8 +124,8 @@ func (b *Sandbox) wait() {
 	}
 
 	b.mu.Lock()
-	b.cpu, _ = b.job.cpu()
-	b.end = ExitInfo{Code: b.cmd.ProcessState.ExitCode(), Peak: b.job.peak()}
+	b.cpu, _ = b.job.cpuTime()
+	b.end = ExitInfo{Code: b.cmd.ProcessState.ExitCode(), Peak: b.job.peakMemory()}
 	windows.CloseHandle(b.job.handle)
 	b.job = nil
 	b.mu.Unlock()
@@ -159,7 +159,7 @@ func (b *Sandbox) Thaw() error {
 
 // CPU returns the CPU time of all processes.
 func (b *Sandbox) CPU() time.Duration {
-	b.withLiveJob(func(j *jobObject) (err error) { b.cpu, err = j.cpu(); return err })
+	b.withLiveJob(func(j *jobObject) (err error) { b.cpu, err = j.cpuTime(); return err })
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.cpu

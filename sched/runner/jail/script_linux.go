@@ -44,7 +44,7 @@ type syscallScriptHeader struct {
 	abandon               uint32            // first of the steps that fail the calls of a connector that has ended
 	measure               uint32            // first of the steps that set sizeAfter and room
 	sizeBefore, sizeAfter syscallResultSlot // see measureScratch
-	room                  syscallResultSlot // see measureRoom
+	room                  syscallResultSlot // see measureFreeBlocks
 	children              syscallResultSlot // descriptor that lists them in a bare sandbox; otherwise 0
 }
 
@@ -157,14 +157,14 @@ func (s *syscallScript) call(nr uint16, args ...any) syscallStepHandle {
 // fail adds a step that always fails.
 func (s *syscallScript) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
 
-// into stores the result of the call in c, which it returns.
-func (h syscallStepHandle) into(c syscallResultSlot) syscallResultSlot {
+// storeResultIn stores the result of the call in c, which it returns.
+func (h syscallStepHandle) storeResultIn(c syscallResultSlot) syscallResultSlot {
 	h.script.calls[h.index].result = c
 	return c
 }
 
 // result returns a new cell for the result of the call. The cell has -1 until the call succeeds.
-func (h syscallStepHandle) result() syscallResultSlot { return h.into(h.script.newCell(-1)) }
+func (h syscallStepHandle) result() syscallResultSlot { return h.storeResultIn(h.script.newCell(-1)) }
 
 // tolerate lets the script continue after up to four errors of the call; without arguments, after any error.
 func (h syscallStepHandle) tolerate(errors ...unix.Errno) syscallStepHandle {
