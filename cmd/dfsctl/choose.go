@@ -170,7 +170,7 @@ func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string,
 	client, err := x.client(c)
 	runsUnmounted := err == nil && !lacksControlSocket(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
-	relative := runsUnmounted && path != "" && !beginsLocally(path) && isAmongCommands(c, relativeCommands)
+	relative := runsUnmounted && path != "" && !startsInLocalDir(path) && isAmongCommands(c, relativeCommands)
 	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.IsPeerNamed(c) || runsUnmounted)) {
 		return client, pathFromDriveRoot(path), nil
 	}

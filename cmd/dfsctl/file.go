@@ -71,7 +71,7 @@ the standard input. A default ACL of the directory limits the mode.`,
 		if err != nil {
 			return err
 		}
-		if err := target.refuseLocal(args[1]); err != nil {
+		if err := target.rejectLocalPath(args[1]); err != nil {
 			return err
 		}
 
@@ -90,7 +90,7 @@ the standard input. A default ACL of the directory limits the mode.`,
 		if err != nil {
 			return target.addHint(c, err)
 		}
-		return x.printCopyResult(c, target.inDrive(), local, size, "stored "+cli.Printable(target.inDrive()))
+		return x.printCopyResult(c, target.drivePath(), local, size, "stored "+cli.Printable(target.drivePath()))
 	}
 	return c
 }
@@ -168,7 +168,7 @@ directory, the file goes into it. A new file gets the mode of PATH. The LOCAL - 
 		if err != nil || (isStream && !x.json) { // the stream may be the standard output
 			return source.addHint(c, err)
 		}
-		return x.printCopyResult(c, source.inDrive(), local, size, "wrote "+cli.Printable(local))
+		return x.printCopyResult(c, source.drivePath(), local, size, "wrote "+cli.Printable(local))
 	}
 	return c
 }

@@ -54,7 +54,7 @@ func (x *app) fileListCmd() *cobra.Command {
 			return loc.addHint(c, err)
 		}
 		slices.SortFunc(entries, func(a, b admin.FileEntry) int { return cmp.Compare(a.Name, b.Name) })
-		doc := fileListing{admin.Schema, bytetext.Text(loc.inDrive()), []fileListEntry{}}
+		doc := fileListing{admin.Schema, bytetext.Text(loc.drivePath()), []fileListEntry{}}
 		for _, e := range entries {
 			if !e.Mode.IsRegular() {
 				e.Size = 0

@@ -46,7 +46,7 @@ type fileLocation struct {
 	top     string // the part of the drive that a bind mount shows
 }
 
-func (l fileLocation) inDrive() string { return path.Join(l.top, l.path) }
+func (l fileLocation) drivePath() string { return path.Join(l.top, l.path) }
 
 // locateFile finds the way to a path in a mount, or else to a path in the drive of the selected peer.
 func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
@@ -93,18 +93,18 @@ func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFi
 	return daemonFiles{client}, nil
 }
 
-// refuseLocal refuses a relative PATH that begins in a local directory and leads into no mount. It may be meant for a
-// mount that is down, and the file would then get another place in the drive, without the rights of its directories.
-func (l fileLocation) refuseLocal(name string) error {
-	if l.inMount || !beginsLocally(name) {
+// rejectLocalPath refuses a relative PATH that begins in a local directory and leads into no mount. It may be meant for
+// a mount that is down, and the file would then get another place in the drive, without the rights of its directories.
+func (l fileLocation) rejectLocalPath(name string) error {
+	if l.inMount || !startsInLocalDir(name) {
 		return nil
 	}
 	err := fault.New("file put", fault.Invalid, "%q begins in a local directory, and is in no mount", name)
 	return cli.Hint(err, "start the peer of that mount, or name a path in the drive that begins with /")
 }
 
-// beginsLocally reports whether a path is relative, and its first part is a local directory.
-func beginsLocally(name string) bool {
+// startsInLocalDir reports whether a path is relative, and its first part is a local directory.
+func startsInLocalDir(name string) bool {
 	first, _, _ := strings.Cut(filepath.ToSlash(name), "/")
 	return first != "" && localType(first).IsDir()
 }
@@ -124,11 +124,11 @@ func (l fileLocation) addHint(c *cobra.Command, err error) error {
 	case fault.Exist:
 		return cli.Hint(err, "the same command with --force replaces it")
 	case fault.NotExist, fault.NotDir, fault.Refused:
-		return cli.Hint(err, "%s %s", list, cli.ShellQuote(path.Dir(l.inDrive())))
+		return cli.Hint(err, "%s %s", list, cli.ShellQuote(path.Dir(l.drivePath())))
 	case fault.IsDir:
-		return cli.Hint(err, "%s %s, and name one file", list, cli.ShellQuote(l.inDrive()))
+		return cli.Hint(err, "%s %s, and name one file", list, cli.ShellQuote(l.drivePath()))
 	case fault.NotEmpty:
-		return cli.Hint(err, "%s %s, and remove those files first", list, cli.ShellQuote(l.inDrive()))
+		return cli.Hint(err, "%s %s, and remove those files first", list, cli.ShellQuote(l.drivePath()))
 	case fault.Canceled:
 		return cli.Hint(errCopyInterrupted, "the same command begins again")
 	case fault.ReadOnly:

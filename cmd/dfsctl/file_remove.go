@@ -54,9 +54,9 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 			return target.addHint(c, err)
 		}
 
-		doc := fileRemoveResult{admin.Schema, bytetext.Text(target.inDrive())}
+		doc := fileRemoveResult{admin.Schema, bytetext.Text(target.drivePath())}
 		return x.printResult(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "removed %s\n", cli.Printable(target.inDrive()))
+			fmt.Fprintf(w, "removed %s\n", cli.Printable(target.drivePath()))
 		})
 	}
 	return c
@@ -64,11 +64,11 @@ off, it needs --force. A PATH outside all mounts must begin with a slash.`,
 
 // requireTrash returns an error unless the trash is known to keep the names that leave the directory of l.
 func (l fileLocation) requireTrash(ctx context.Context) error {
-	retention, err := trashRetentionOf(ctx, l.peer, path.Dir(l.inDrive()))
+	retention, err := trashRetentionOf(ctx, l.peer, path.Dir(l.drivePath()))
 	why := "the trash is off there"
 	switch {
 	case errors.Is(err, fault.NotExist):
-		return fault.New("path", fault.NotExist, "%q", l.inDrive())
+		return fault.New("path", fault.NotExist, "%q", l.drivePath())
 	case err != nil:
 		return err
 	case retention == "":
@@ -76,7 +76,7 @@ func (l fileLocation) requireTrash(ctx context.Context) error {
 	case retention != "off":
 		return nil
 	}
-	err = fault.New("file remove", fault.Refused, "%q stays, because %s", l.inDrive(), why)
+	err = fault.New("file remove", fault.Refused, "%q stays, because %s", l.drivePath(), why)
 	return cli.Hint(err, "the same command with --force removes it anyway")
 }
 

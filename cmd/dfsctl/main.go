@@ -83,7 +83,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 		x.lockCmd(), x.lsofCmd(),
 		x.fsckCmd(), x.versionsCmd(), x.restoreCmd(), x.trashCmd(), x.snapshotCmd(), x.quotaCmd(), x.sharedCmd(),
 		x.pinCmd(),
-		synccmd.Command(syncProgress), x.serveCmd())
+		synccmd.Command(newSyncProgress), x.serveCmd())
 	cli.AddSection(c, "Cluster", x.statusCmd(), x.waitCmd(), x.eventsCmd(), x.explainCmd(), x.peerCmd(), x.diskCmd(),
 		x.tokenCmd(),
 		x.peopleCmd(), x.sessionCmd(), x.repairCmd(),

@@ -23,8 +23,8 @@ func newProgressLine(w io.Writer) *progressLine {
 	return &progressLine{w: w, terminal: terminalOf(w) != nil, last: time.Now()}
 }
 
-// syncProgress is a synccmd.ProgressLineFactory.
-func syncProgress(w io.Writer) (show func(string), remove func()) {
+// newSyncProgress is a synccmd.ProgressLineFactory.
+func newSyncProgress(w io.Writer) (show func(string), remove func()) {
 	line := newProgressLine(w)
 	return line.show, line.clear
 }

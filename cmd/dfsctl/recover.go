@@ -67,7 +67,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 			if err != nil {
 				return err
 			}
-			awaitFarOffer(c.Context(), client, recovery.FarState)
+			awaitFarSnapshot(c.Context(), client, recovery.FarState)
 		}
 		if err := x.printResult(c, recovery, func(w io.Writer) { printRecovery(w, recovery) }); err != nil {
 			return err
@@ -125,7 +125,7 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 		}
 		fmt.Fprintln(w)
 		printRecoveryWarning(w, recovery)
-		printFarOffer(w, recovery)
+		printFarSnapshot(w, recovery)
 
 		if len(recovery.Unreachable) > 0 {
 			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
@@ -176,7 +176,7 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 
 	if recovery.Refused == "" {
 		printRecoveryWarning(w, recovery)
-		printFarOffer(w, recovery)
+		printFarSnapshot(w, recovery)
 		if recovery.Rival != "" {
 			fmt.Fprintf(w, "%s\n", recovery.Rival)
 		}
@@ -193,8 +193,8 @@ func printRecoveryWarning(w io.Writer, r admin.Recovery) {
 	}
 }
 
-// printFarOffer tells of the earlier state that a far peer has beside the newest one.
-func printFarOffer(w io.Writer, r admin.Recovery) {
+// printFarSnapshot tells of the earlier state that a far peer has beside the newest one.
+func printFarSnapshot(w io.Writer, r admin.Recovery) {
 	s := r.FarState
 	if s == nil {
 		return
@@ -212,8 +212,8 @@ func printFarOffer(w io.Writer, r admin.Recovery) {
 	fmt.Fprintf(w, "  to take a file or folder from it: dfsctl snapshot restore PATH %s\n", s.Snapshot)
 }
 
-// awaitFarOffer gives the new leader a moment to list the snapshot. The recovery has succeeded in any case.
-func awaitFarOffer(ctx context.Context, client *admin.Client, offer *admin.FarOffer) {
+// awaitFarSnapshot gives the new leader a moment to list the snapshot. The recovery has succeeded in any case.
+func awaitFarSnapshot(ctx context.Context, client *admin.Client, offer *admin.FarOffer) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for offer != nil && clock.Sleep(ctx, 100*time.Millisecond) {
@@ -319,7 +319,7 @@ func printRejoin(w io.Writer, r admin.Rejoin) {
 	if r.Begun {
 		fmt.Fprintf(w, "%s is a member again, and serves the drive of %s\n", r.Peer, strings.Join(r.By, " and "))
 		fmt.Fprintf(w, "its old log is in %s\n", r.Aside)
-		printUnsent(w, r, r.Aside+"/journal")
+		printUnsentChanges(w, r, r.Aside+"/journal")
 		for _, path := range r.Open {
 			fmt.Fprintf(w, "the last writes to %q are lost, unless its program can save it again\n", path)
 		}
@@ -355,7 +355,7 @@ func printRejoin(w io.Writer, r admin.Rejoin) {
 		fmt.Fprintln(w, ": they will not be in the other drive, and are put aside")
 	}
 
-	printUnsent(w, r, "aside/.../journal")
+	printUnsentChanges(w, r, "aside/.../journal")
 	if len(r.Open) > 0 {
 		fmt.Fprintln(w, r.OpenWarning())
 	}
@@ -378,8 +378,8 @@ func printFollowers(w io.Writer, r admin.Rejoin) {
 	}
 }
 
-// printUnsent describes the changes that only the journal has. After the rejoin, the journal is in dir.
-func printUnsent(w io.Writer, r admin.Rejoin, dir string) {
+// printUnsentChanges describes the changes that only the journal has. After the rejoin, the journal is in dir.
+func printUnsentChanges(w io.Writer, r admin.Rejoin, dir string) {
 	if r.UnsentChanges+r.UnsentFiles > 0 {
 		fmt.Fprintf(w, "%d changes and %d files closed here were never sent; they are put aside, in %s\n",
 			r.UnsentChanges,

@@ -42,8 +42,8 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 	return c
 }
 
-// printShortened prints the lines of the status about shortened files, if there are any.
-func printShortened(w io.Writer, status admin.Status) {
+// printShortenedFiles prints the lines of the status about shortened files, if there are any.
+func printShortenedFiles(w io.Writer, status admin.Status) {
 	s := status.Shortened
 	p := drivePathArgument{mountPoint: status.Self.Mount}
 	if s.Count == 0 {

@@ -27,9 +27,9 @@ type networkSharedDir struct {
 	checked            atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
 }
 
-// locateServed returns the place in the drive that a user means. Links that lead into the drive are followed. Links
+// locateSharedDir returns the place in the drive that a user means. Links that lead into the drive are followed. Links
 // within it are not, because other users could point them anywhere.
-func (x *app) locateServed(arg string) (*networkSharedDir, error) {
+func (x *app) locateSharedDir(arg string) (*networkSharedDir, error) {
 	abs, err := filepath.Abs(arg)
 	if err != nil {
 		return nil, fault.WrapKind("serve", fault.Invalid, err)
@@ -65,9 +65,9 @@ func (x *app) locateServed(arg string) (*networkSharedDir, error) {
 	return d, nil
 }
 
-// findServed is locateServed for a directory that must be usable.
-func (x *app) findServed(arg string) (*networkSharedDir, error) {
-	d, err := x.locateServed(arg)
+// findUsableSharedDir is locateSharedDir for a directory that must be usable.
+func (x *app) findUsableSharedDir(arg string) (*networkSharedDir, error) {
+	d, err := x.locateSharedDir(arg)
 	if err != nil {
 		return d, err
 	}

@@ -40,9 +40,9 @@ func (d savedWebDAVSettings) urls(c *cobra.Command) (urls []string) {
 	return urls
 }
 
-// namesFirst orders URLs for people, because a name outlasts a change of address. Scripts get the numbers first, which
-// work without a resolver for .local.
-func namesFirst(urls []string) []string {
+// sortNamesFirst orders URLs for people, because a name outlasts a change of address. Scripts get the numbers first,
+// which work without a resolver for .local.
+func sortNamesFirst(urls []string) []string {
 	var names, numbers []string
 	for _, text := range urls {
 		if u, err := url.Parse(text); err == nil && net.ParseIP(u.Hostname()) == nil {
@@ -97,7 +97,7 @@ func (d savedWebDAVSettings) namedAddresses(leaf *x509.Certificate) (addresses [
 	host, port, _ := net.SplitHostPort(d.Listen)
 	names := leaf.DNSNames
 	if d.OwnCertificate {
-		names = []string{localName()}
+		names = []string{mdnsName()}
 	}
 	if isLoopback(host) || (d.OwnCertificate && host != "" && !net.ParseIP(host).IsUnspecified()) {
 		return nil

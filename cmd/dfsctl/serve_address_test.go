@@ -14,7 +14,7 @@ import (
 func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "private.pem")
 	made := &webdav.TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now,
-		Hosts: func() []string { return []string{"nas.example", "*.example", localName(), "192.0.2.1"} }}
+		Hosts: func() []string { return []string{"nas.example", "*.example", mdnsName(), "192.0.2.1"} }}
 	if _, err := made.Load(); err != nil {
 		t.Fatal(err)
 	}
@@ -37,12 +37,12 @@ func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 		}
 		n := savedWebDAVSettings{Listen: c.listen, Certificate: admin.Path(file), OwnCertificate: !c.given}
 		got, warnings := n.checkCertificate(own, time.Now().AddDate(0, 0, c.days))
-		if strings.Join(got, " ") != strings.ReplaceAll(c.want, "LOCAL", localName()) ||
+		if strings.Join(got, " ") != strings.ReplaceAll(c.want, "LOCAL", mdnsName()) ||
 			(warnings == nil) != (c.warns == "") || !strings.Contains(strings.Join(warnings, " "), c.warns) {
 			t.Errorf("%+v: %q, %q", c, got, warnings)
 		}
 	}
-	if got := namesFirst([]string{"https://[::1]:1/", "https://a.local:1/"}); got[0] != "https://a.local:1/" {
+	if got := sortNamesFirst([]string{"https://[::1]:1/", "https://a.local:1/"}); got[0] != "https://a.local:1/" {
 		t.Error(got)
 	}
 }

@@ -78,7 +78,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 			return err
 		}
 
-		dir, err := x.locateServed(args[0])
+		dir, err := x.locateSharedDir(args[0])
 		if err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func parseLinkExpiry(lifetime, until string, now time.Time) (time.Time, error) {
 		d, err := human.ParseDuration(lifetime)
 		return now.Add(d).Truncate(time.Second).UTC(), err
 	}
-	end, ok := human.EndOf(withDate(until, now), now)
+	end, ok := human.EndOf(expandDate(until, now), now)
 	if !ok {
 		return end, fault.New("link", fault.Invalid,
 			"--until needs a date such as %s, or today, friday or 18:00; a length of time goes with --for",
@@ -160,8 +160,8 @@ func parseLinkExpiry(lifetime, until string, now time.Time) (time.Time, error) {
 	return end.Add(-time.Second).UTC(), nil
 }
 
-// withDate replaces a day of the week by its next date, and puts today before a time of day.
-func withDate(text string, now time.Time) string {
+// expandDate replaces a day of the week by its next date, and puts today before a time of day.
+func expandDate(text string, now time.Time) string {
 	first, rest, _ := strings.Cut(strings.TrimSpace(text), " ")
 	for i := range 7 {
 		if day := now.AddDate(0, 0, i); strings.EqualFold(first, day.Weekday().String()) {
@@ -184,7 +184,7 @@ func printNewLink(c *cobra.Command, s previouslyRunWebDAVServer, row webdavCrede
 		if row.Kind == access.Upload {
 			action = "collects up to " + human.FormatLimit(row.Limit) + " in"
 		}
-		fmt.Fprintln(w, strings.Join(namesFirst(urls), "\n"))
+		fmt.Fprintln(w, strings.Join(sortNamesFirst(urls), "\n"))
 		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", row.Name, action,
 			cli.Printable(string(row.Path)), row.Until.Local().Format(linkEndLayout), row.Account)
 		if row.HasPassword {
@@ -197,7 +197,7 @@ func printNewLink(c *cobra.Command, s previouslyRunWebDAVServer, row webdavCrede
 }
 
 func listLinks(c *cobra.Command, _ []string) error {
-	rows, err := listRows(c, access.GrantKind.IsLink)
+	rows, err := listCredentials(c, access.GrantKind.IsLink)
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func removeLink(c *cobra.Command, args []string) error {
 	if u, err := url.Parse(args[0]); err == nil {
 		secret = access.SecretOf(u.Path)
 	}
-	return removeRows(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
+	return removeCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
 		return t.Remove(func(r access.LoginOrShareLink) bool {
 			_, addressed := access.LoginsAndShareLinks{r}.FindLink(secret)
 			return addressed || (r.Kind.IsLink() && r.Name == args[0])

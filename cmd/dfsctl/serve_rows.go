@@ -41,7 +41,7 @@ type savedWebDAVSettings struct {
 	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the record
 }
 
-func (s *webdavServer) record(port string) savedWebDAVSettings {
+func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
 	host, _, _ := net.SplitHostPort(s.listen)
 	record := savedWebDAVSettings{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
 		ReadOnly: s.readOnly, LinkPasswords: true}
@@ -52,8 +52,8 @@ func (s *webdavServer) record(port string) savedWebDAVSettings {
 	return record
 }
 
-func (s *webdavServer) saveRecord(port string) error {
-	text, err := json.Marshal(s.record(port))
+func (s *webdavServer) saveSettings(port string) error {
+	text, err := json.Marshal(s.savedSettings(port))
 	if err != nil {
 		return err
 	}
@@ -212,14 +212,14 @@ type webdavCredentialRow struct {
 	HasPassword bool       `json:"protected,omitempty"`
 }
 
-func (d previouslyRunWebDAVServer) listedRowOf(r access.LoginOrShareLink) webdavCredentialRow {
+func (d previouslyRunWebDAVServer) listEntryOf(r access.LoginOrShareLink) webdavCredentialRow {
 	l := webdavCredentialRow{r, d.Path, r.IsProtected()}
 	l.Hash = ""
 	return l
 }
 
-// gatherRows returns the rows that get returns for the tables of all servers.
-func gatherRows(
+// gatherCredentials returns the rows that get returns for the tables of all servers.
+func gatherCredentials(
 	c *cobra.Command, get func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
 ) ([]webdavCredentialRow, error) {
 	servers, failure := knownServers(c)
@@ -228,14 +228,14 @@ func gatherRows(
 		rows, err := get(s.table)
 		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
 		for _, r := range rows {
-			listed = append(listed, s.listedRowOf(r))
+			listed = append(listed, s.listEntryOf(r))
 		}
 	}
 	return listed, failure
 }
 
-func listRows(c *cobra.Command, wanted func(access.GrantKind) bool) ([]webdavCredentialRow, error) {
-	return gatherRows(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
+func listCredentials(c *cobra.Command, wanted func(access.GrantKind) bool) ([]webdavCredentialRow, error) {
+	return gatherCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
 		rows, err := t.Grants()
 		return rows.Where(func(r access.LoginOrShareLink) bool { return wanted(r.Kind) }), err
 	})

@@ -28,7 +28,7 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 			readOnly: port == "2"}
 		config, err := peerconf.ConfigDir()
 		s.state = filepath.Join(config, "webdav", s.id())
-		succeed(t, err, os.MkdirAll(s.state, 0o700), s.saveRecord(port))
+		succeed(t, err, os.MkdirAll(s.state, 0o700), s.saveSettings(port))
 	}
 	own := " --account " + access.CurrentAccount()
 	run(cli.OK, "https://nas:1/", "user add ann top/inner"+own)

@@ -42,7 +42,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 			return cli.Hint(fault.New("serve", fault.Invalid, "dfsctl does not run Samba, but prints a share for it"),
 				"add --print, and append the output to /etc/samba/smb.conf")
 		}
-		dir, err := x.findServed(args[0])
+		dir, err := x.findUsableSharedDir(args[0])
 		if err != nil {
 			return err
 		}

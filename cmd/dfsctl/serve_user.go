@@ -49,7 +49,7 @@ server it has the rights of the server's user.`,
 		if !loginName.MatchString(name) {
 			return fault.New("login", fault.Invalid, "a name has up to 64 letters from a to z, digits and . _ - @")
 		}
-		dir, err := x.findServed(args[1])
+		dir, err := x.findUsableSharedDir(args[1])
 		if err != nil {
 			return err
 		}
@@ -84,9 +84,9 @@ server it has the rights of the server's user.`,
 		}
 
 		urls := server.urls(c)
-		doc := map[string]any{"schema": 1, "user": server.listedRowOf(row), "password": password, "urls": urls}
+		doc := map[string]any{"schema": 1, "user": server.listEntryOf(row), "password": password, "urls": urls}
 		return cli.PrintResult(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(namesFirst(urls), " or "), name)
+			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(sortNamesFirst(urls), " or "), name)
 			fmt.Fprintf(w, "password\t%s (shown only now)\n", password)
 			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(dir.path), row.Kind, row.Account)
 			if !writable && !*readOnly {
@@ -98,7 +98,7 @@ server it has the rights of the server's user.`,
 }
 
 func listLogins(c *cobra.Command, _ []string) error {
-	rows, err := listRows(c, access.GrantKind.IsLogin)
+	rows, err := listCredentials(c, access.GrantKind.IsLogin)
 	if err != nil {
 		return err
 	}
@@ -115,14 +115,16 @@ func listLogins(c *cobra.Command, _ []string) error {
 }
 
 func removeLogin(c *cobra.Command, args []string) error {
-	return removeRows(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
+	return removeCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
 		return t.Remove(access.IsLoginNamed(args[0]))
 	})
 }
 
-// removeRows calls remove for the tables of all servers, and prints the removed rows.
-func removeRows(c *cobra.Command, remove func(*access.CredentialStore) (access.LoginsAndShareLinks, error)) error {
-	rows, err := gatherRows(c, remove)
+// removeCredentials calls remove for the tables of all servers, and prints the removed rows.
+func removeCredentials(
+	c *cobra.Command, remove func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
+) error {
+	rows, err := gatherCredentials(c, remove)
 	if err != nil {
 		return err
 	}

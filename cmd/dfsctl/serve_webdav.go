@@ -83,7 +83,7 @@ With --install, systemd runs the server with the same flags, now and whenever th
 			return fault.New("serve", fault.Invalid, "--install and --uninstall exclude each other")
 		}
 
-		s.dir, err = x.findServed(args[0])
+		s.dir, err = x.findUsableSharedDir(args[0])
 		if *uninstall && s.dir != nil { // also if the directory is gone
 			return s.uninstall(c)
 		}
@@ -234,8 +234,8 @@ func readPassword(file string) (string, error) {
 
 var hostName = regexp.MustCompile(`^[a-zA-Z0-9.:-]+$`)
 
-// localName returns the name of this machine in multicast DNS.
-func localName() string {
+// mdnsName returns the name of this machine in multicast DNS.
+func mdnsName() string {
 	name, _ := os.Hostname()
 	short, _, _ := strings.Cut(name, ".")
 	return short + ".local"
@@ -245,7 +245,7 @@ func localName() string {
 func (s *webdavServer) certificateHosts() (valid []string) {
 	name, _ := os.Hostname()
 	given, _, _ := net.SplitHostPort(s.listen)
-	hosts := []string{name, localName(), given, "localhost", "127.0.0.1", "::1"}
+	hosts := []string{name, mdnsName(), given, "localhost", "127.0.0.1", "::1"}
 	for _, ip := range addr.LocalAddrs() {
 		hosts = append(hosts, ip.String())
 	}
@@ -288,7 +288,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	if runtime.GOOS == "linux" {
 		opts.Path = s.dir.path
 		opts.Table = &access.CredentialStore{Dir: s.state}
-		if err := s.saveRecord(port); err != nil { // a full disk must not stop the server
+		if err := s.saveSettings(port); err != nil { // a full disk must not stop the server
 			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
 		}
 	}
@@ -298,7 +298,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 
 	ctx, stop := cli.UntilSignal(c.Context()) // a closed log must not end the server
 	defer stop()
-	go s.watchCertificate(ctx, s.record(port))
+	go s.watchCertificate(ctx, s.savedSettings(port))
 	if os.Getenv("GOGC") == "" { // the heap is a few MiB, so listings would spend a fifth of their time collecting it
 		debug.SetGCPercent(400)
 	}
@@ -317,13 +317,13 @@ func (s *webdavServer) printConnectionInfo(c *cobra.Command, port, service strin
 		CertificateFile string   `json:"certificate_file,omitempty"`
 		Fingerprint     string   `json:"sha256,omitempty"`
 		Service         string   `json:"service,omitempty"`
-	}{1, s.dir.path, s.record(port).urls(c), s.passwordFile, s.cert, s.fingerprint, service}
+	}{1, s.dir.path, s.savedSettings(port).urls(c), s.passwordFile, s.cert, s.fingerprint, service}
 	if !s.noTLS && s.cert == "" {
 		doc.CertificateFile = filepath.Join(s.state, webdav.PublicFile)
 	}
 
 	return cli.PrintResult(c, doc, func(w io.Writer) {
-		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(namesFirst(doc.URLs), " and "))
+		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(sortNamesFirst(doc.URLs), " and "))
 		fmt.Fprintln(w, "user name\tany")
 		if out, ok := c.OutOrStdout().(*os.File); ok && s.ownPassword && term.IsTerminal(int(out.Fd())) {
 			fmt.Fprintf(w, "password\t%s (in %s)\n", s.password, cli.Printable(s.passwordFile))

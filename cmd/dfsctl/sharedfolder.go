@@ -19,7 +19,7 @@ import (
 
 func (x *app) sharedCmd() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the shared folders and their groups", Args: cobra.NoArgs,
-		RunE: x.withPeer(x.listShared)}
+		RunE: x.withPeer(x.listSharedFolders)}
 
 	remove := &cobra.Command{Use: "remove DIR", Short: "make a shared folder an ordinary one; its files stay",
 		Args: cobra.ExactArgs(1)}
@@ -138,7 +138,7 @@ func printSharing(w io.Writer, dir string, s admin.Sharing) {
 	}
 }
 
-func (x *app) listShared(c *cobra.Command, client *admin.Client, _ []string) error {
+func (x *app) listSharedFolders(c *cobra.Command, client *admin.Client, _ []string) error {
 	listing, err := client.SharedFolders(c.Context())
 	if err != nil {
 		return hintIfNotRunning(client, err)

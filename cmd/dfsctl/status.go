@@ -102,7 +102,7 @@ func printStatus(w io.Writer, status admin.Status) {
 	}
 
 	printBackupWarnings(w, status)
-	printShortened(w, status)
+	printShortenedFiles(w, status)
 	printFailedSaves(w, status.FailedSaves, drivePathArgument{mountPoint: status.Self.Mount})
 	printStuckFiles(w, status)
 	printHiddenFiles(w, status)

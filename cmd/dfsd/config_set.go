@@ -164,7 +164,7 @@ func storeChange(
 		case "unlock-file":
 			err = checkNewKeyFile(cfg)
 		case "task-paths":
-			_, err = cfg.ShownToTasks()
+			_, err = cfg.AllowedTaskPaths()
 		case "disk":
 			err = peerdir.CheckNewDisks(cfg)
 			outcome.Warnings = append(outcome.Warnings,

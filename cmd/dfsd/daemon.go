@@ -26,8 +26,8 @@ type Daemon interface {
 	// Run returns when the peer has ended. It returns nil if ctx has ended: then dirty bytes are flushed, the drive is
 	// unmounted, and lease and leadership are given up. It returns an error if the peer cannot continue.
 	Run(ctx context.Context) error
-	// Remainder describes the changes that the stop has not sent so far.
-	Remainder() drive.UnsentAtStop
+	// UnsentAtStop describes the changes that the stop has not sent so far.
+	UnsentAtStop() drive.UnsentAtStop
 }
 
 // readTuning reads the variables without a flag.

@@ -199,7 +199,7 @@ func (d *devCluster) run(ctx context.Context, peerCount int) error {
 
 	err := d.startPeers(ctx, peersCtx, peerCount)
 	if err == nil {
-		d.announce(ctx, peerCount, started, withSample)
+		d.printUsage(ctx, peerCount, started, withSample)
 		d.watchPeers(ctx)
 		d.dashboard.Wait()
 	}

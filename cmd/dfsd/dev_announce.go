@@ -22,8 +22,8 @@ import (
 	"dfs/net/clock"
 )
 
-// announce says how to use the peers that have started. With withSample, it stores the sample on them.
-func (d *devCluster) announce(ctx context.Context, peerCount int, started time.Time, withSample bool) {
+// printUsage says how to use the peers that have started. With withSample, it stores the sample on them.
+func (d *devCluster) printUsage(ctx context.Context, peerCount int, started time.Time, withSample bool) {
 	d.mu.Lock()
 	first := slices.Min(slices.Collect(maps.Keys(d.ended)))
 	allStarted := len(d.ended) == peerCount
@@ -68,9 +68,9 @@ func (d *devCluster) announce(ctx context.Context, peerCount int, started time.T
 		d.announceSample(ctx, first, peerCount, status)
 	}
 	if d.trust != nil {
-		d.noteTrust(ctx)
+		d.printTrustNote(ctx)
 	} else {
-		d.noteSandbox(ctx, first, peerCount)
+		d.printSandboxNote(ctx, first, peerCount)
 	}
 	if status.Self.Mount == "" {
 		d.announceFileCommands(first)
@@ -122,8 +122,8 @@ func (d *devCluster) announceFileCommands(i int) {
 		cli.ShellQuote(filepath.Join(d.displayDir, "example.log")), data)
 }
 
-// noteSandbox says so if peer i of n cannot run commands.
-func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
+// printSandboxNote says so if peer i of n cannot run commands.
+func (d *devCluster) printSandboxNote(ctx context.Context, i, n int) {
 	runtimes, err := queryRuntimes(ctx, peerconf.Config{Data: d.dataDir(i)}, true)
 	if err != nil { // on a busy machine the sidecar may not listen yet
 		cfg, _, _ := peerconf.Resolve(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
@@ -151,8 +151,8 @@ func (d *devCluster) noteSandbox(ctx context.Context, i, n int) {
 	fmt.Fprintf(d.out, "To run commands with less isolation, start again with: %s %s\n", restartCommand, flag)
 }
 
-// noteTrust says which part of the sandbox the user's tasks lack, if any.
-func (d *devCluster) noteTrust(ctx context.Context) {
+// printTrustNote says which part of the sandbox the user's tasks lack, if any.
+func (d *devCluster) printTrustNote(ctx context.Context) {
 	runtimes, err := queryRuntimes(ctx, peerconf.Config{}, false)
 	if isolation := nativeRuntime(runtimes).Trusted; err == nil && isolation != "" {
 		fmt.Fprintf(d.out, "note: your own tasks run %s\n", isolation)

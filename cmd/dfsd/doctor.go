@@ -134,11 +134,11 @@ func examineService(ctx context.Context, data string) []doctorCheckResult {
 	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
 		return append(results, failedCheck("peer", peerconf.StartCommand(data), "the machine's service does not run"))
 	}
-	return append(results, examineRunning(ctx, data)...)
+	return append(results, examineRunningPeer(ctx, data)...)
 }
 
-// examineRunning runs the checks that ask the daemon.
-func examineRunning(ctx context.Context, data string) []doctorCheckResult {
+// examineRunningPeer runs the checks that ask the daemon.
+func examineRunningPeer(ctx context.Context, data string) []doctorCheckResult {
 	return []doctorCheckResult{checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data),
 		checkPeerClocks(ctx, data)}
 }
@@ -188,7 +188,7 @@ func examinePeer(ctx context.Context, cfg peerconf.Config) []doctorCheckResult {
 
 	// A running peer holds its own ports, so only those of a stopped peer are tried.
 	if running {
-		return append(results, examineRunning(ctx, cfg.Data)...)
+		return append(results, examineRunningPeer(ctx, cfg.Data)...)
 	}
 
 	results = append(results, checkPort(ctx, "listen", cfg.Listen, true))

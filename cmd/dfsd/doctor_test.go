@@ -27,7 +27,7 @@ func TestDoctorNamesAWrongClock(t *testing.T) {
 
 	for _, problem := range []string{"", "the clock of desk is 2h0m0s behind that of server"} {
 		peer.Change(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
-		found := examineRunning(t.Context(), data)
+		found := examineRunningPeer(t.Context(), data)
 		i := slices.IndexFunc(found, func(f doctorCheckResult) bool { return f.Name == "time" })
 		if i < 0 || found[i].OK != (problem == "") || found[i].Problem != problem {
 			t.Errorf("%q: %+v", problem, found)

@@ -83,7 +83,8 @@ type identityKeyLockCommand struct {
 }
 
 func newIdentityKeyLockCommand(c *cobra.Command, data string) (*identityKeyLockCommand, error) {
-	l := &identityKeyLockCommand{cmd: c, dataDir: data, identityDir: peerdir.Identity(data), prompter: newPrompter(c)}
+	l := &identityKeyLockCommand{cmd: c, dataDir: data, identityDir: peerdir.Identity(data),
+		prompter: newPassphrasePrompter(c)}
 	var err error
 	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {

@@ -153,8 +153,8 @@ func (d *waitingDaemon) Status(ctx context.Context) (admin.Status, error) {
 	return d.fakeDaemon.Status(ctx)
 }
 
-func (fakeDaemon) Remainder() drive.UnsentAtStop { return drive.UnsentAtStop{Sealed: true} }
-func (fakeDaemon) Run(ctx context.Context) error { <-ctx.Done(); return nil }
+func (fakeDaemon) UnsentAtStop() drive.UnsentAtStop { return drive.UnsentAtStop{Sealed: true} }
+func (fakeDaemon) Run(ctx context.Context) error    { <-ctx.Done(); return nil }
 
 // programs returns a directory with dfsd and dfsplane.
 func programs(t *testing.T) string {

@@ -45,10 +45,10 @@ func (h heapStats) gcPercent() int {
 // memoryLimit returns the memory that the runtime may keep.
 func (h heapStats) memoryLimit() int64 { return max(heapLimitMin, h.live+h.headroom()+heapOverhead) }
 
-// boundHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
+// limitHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
 // makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's
 // environment take precedence.
-func boundHeap(ctx context.Context, env peerconf.EnvLookup) {
+func limitHeap(ctx context.Context, env peerconf.EnvLookup) {
 	_, userSetGrowth := env("GOGC")
 	_, userSetLimit := env("GOMEMLIMIT")
 	if !userSetGrowth {

@@ -13,13 +13,13 @@ func TestHeapIsBounded(t *testing.T) {
 	before := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(before)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	boundHeap(t.Context(), func(name string) (string, bool) { return "200", name == "GOGC" || name == "GOMEMLIMIT" })
+	limitHeap(t.Context(), func(name string) (string, bool) { return "200", name == "GOGC" || name == "GOMEMLIMIT" })
 	if got := debug.SetGCPercent(100); got != 100 {
 		t.Errorf("%d although GOGC is set", got)
 	}
 	over, cancel := context.WithCancel(t.Context())
 	cancel() // no collection changes the first values
-	boundHeap(over, func(string) (string, bool) { return "", false })
+	limitHeap(over, func(string) (string, bool) { return "", false })
 	if got := debug.SetGCPercent(100); got != heapGrowth {
 		t.Errorf("%d, not %d", got, heapGrowth)
 	}
@@ -45,7 +45,7 @@ func TestBoundsFollowCollections(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	boundHeap(ctx, func(string) (string, bool) { return "", false })
+	limitHeap(ctx, func(string) (string, bool) { return "", false })
 	const size = 256 << 20
 	await := func(above bool) {
 		t.Helper()

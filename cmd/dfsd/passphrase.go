@@ -30,7 +30,7 @@ type passphrasePrompter struct {
 	screen     *term.Terminal
 }
 
-func newPrompter(c *cobra.Command) *passphrasePrompter {
+func newPassphrasePrompter(c *cobra.Command) *passphrasePrompter {
 	prompter := &passphrasePrompter{ctx: c.Context(), in: c.InOrStdin(), out: c.ErrOrStderr()}
 	if f, ok := prompter.in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		prompter.tty = f

@@ -158,7 +158,7 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 	if !u.mayPrompt {
 		return keylock.Key{}, fault.Locked
 	}
-	prompter := newPrompter(u.cmd)
+	prompter := newPassphrasePrompter(u.cmd)
 	defer prompter.restore()
 	s, err := prompter.ask("passphrase of " + data + ": ")
 	if fault.KindOf(err) == fault.Invalid { // none was typed

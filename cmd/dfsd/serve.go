@@ -53,7 +53,7 @@ func serveCommand() *cobra.Command {
 		}
 
 		disk.TrustPin(cfg.Pin)
-		boundHeap(ctx, os.LookupEnv)
+		limitHeap(ctx, os.LookupEnv)
 		cfg.Version = cli.Version
 		cfg.KeepMount = *supervised
 		cfg.Holder = holderLink

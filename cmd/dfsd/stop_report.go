@@ -33,10 +33,10 @@ func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logg
 
 		// Interim reports tell how far the stop came if the process is killed before its end.
 		for clock.Sleep(running, stopReportInterval) {
-			_ = peerdir.UnsentAtShutdownReport(d.Remainder()).Save(data)
+			_ = peerdir.UnsentAtShutdownReport(d.UnsentAtStop()).Save(data)
 		}
 
-		report := peerdir.UnsentAtShutdownReport(d.Remainder())
+		report := peerdir.UnsentAtShutdownReport(d.UnsentAtStop())
 		if err := report.Save(data); err != nil {
 			log.Warn("cannot record the outcome of the stop", "err", err)
 		}
@@ -52,12 +52,12 @@ func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logg
 			}
 			return s.LossError(data)
 		case <-time.After(stopReportTimeout):
-			return unsealedError(data)
+			return uncleanStopError(data)
 		}
 	}
 }
 
-func unsealedError(data string) error {
+func uncleanStopError(data string) error {
 	return cli.Hint(fault.New("stop", fault.Other, "the daemon did not end in order; its last changes may be lost"),
 		"%s, before this machine shuts down", peerconf.StartCommand(data))
 }
@@ -73,7 +73,7 @@ func printStopOutcome(out io.Writer, data string) error {
 	if err := report.LossError(data); err != nil || !ok || report.Sealed {
 		return err
 	}
-	return unsealedError(data)
+	return uncleanStopError(data)
 }
 
 // refuseUnsent returns the refusal to leave if a stopped peer has changes in its journal.

@@ -58,7 +58,7 @@ func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, fresh bool) (
 	}
 
 	var secret unlockSecret
-	prompter := newPrompter(c)
+	prompter := newPassphrasePrompter(c)
 	switch {
 	case prompt && locked:
 		secret, err = prompter.ask("passphrase: ")

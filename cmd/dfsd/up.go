@@ -73,7 +73,7 @@ func wantsUnlockPrompt(c *cobra.Command) (bool, error) {
 
 // runUp runs the peer and returns when it has ended.
 func runUp(c *cobra.Command, token string) (err error) {
-	defer supervisor.BoundBoot()()
+	defer supervisor.LimitBootWait()()
 	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err

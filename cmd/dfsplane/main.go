@@ -138,7 +138,7 @@ type sidecarSettings struct {
 	open, weaker bool
 	taskGroup    string
 	taskNetwork  bool
-	paths        peerconf.Config // for ShownToTasks
+	paths        peerconf.Config // for AllowedTaskPaths
 	ids          people.IDs
 	lockKey      keylock.Key // of the peer's identity; zero if it is not locked
 }
@@ -254,7 +254,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 func extraTaskPaths(c peerconf.Config, logger *slog.Logger) func() map[string]string {
 	var warn sync.Once
 	return func() map[string]string {
-		shown, err := c.ShownToTasks()
+		shown, err := c.AllowedTaskPaths()
 		if err != nil {
 			warn.Do(func() { logger.Warn("tasks do not see all of task-paths", "err", err) })
 		}

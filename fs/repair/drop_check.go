@@ -18,8 +18,8 @@ import (
 
 // PeerStores are the peers' stores, as a Gate uses them.
 type PeerStores interface {
-	// Intact makes a peer read an extent from its disk, and returns the good blocks.
-	Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error)
+	// IntactBlocks makes a peer read an extent from its disk, and returns the good blocks.
+	IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error)
 	// SuspectAt asks a peer to heal its copy.
 	SuspectAt(p cluster.PeerID, id blockstore.ID)
 	// CheckAllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
@@ -128,7 +128,7 @@ type dropCheckRound struct {
 	silent  sync.Map // the errors of peers that are not asked again
 }
 
-// intactBlocks is PeerStores.Intact, which it calls once for each peer and extent.
+// intactBlocks is PeerStores.IntactBlocks, which it calls once for each peer and extent.
 func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	type answer struct {
 		ready chan struct{}
@@ -138,7 +138,7 @@ func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id 
 	entry, asked := c.answers.LoadOrStore([2]any{p, id}, &answer{ready: make(chan struct{})})
 	a := entry.(*answer)
 	if !asked {
-		a.good, a.err = c.Holders.Intact(ctx, p, id)
+		a.good, a.err = c.Holders.IntactBlocks(ctx, p, id)
 		close(a.ready)
 	}
 	<-a.ready

@@ -34,7 +34,7 @@ func (h holders) own(p cluster.PeerID) repair.HealableStore {
 	return h.stores[slices.Index(h.ids, p)]
 }
 
-func (h holders) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+func (h holders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	if err := h.CheckAllDisks(ctx, p); err != nil {
 		return nil, err
 	}
@@ -63,8 +63,8 @@ func (h holders) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtent
 	if err := h.CheckAllDisks(ctx, p); err != nil {
 		return err
 	}
-	return (&repair.LocalReplicaRepairer{Self: p, Store: h.own(p), Read: h.pool.ReadStored, Intact: h.Intact}).Adopt(
-		ctx, k)
+	return (&repair.LocalReplicaRepairer{Self: p, Store: h.own(p), Read: h.pool.ReadStored,
+		Intact: h.IntactBlocks}).Adopt(ctx, k)
 }
 
 // diskAway are holders that lack a disk.

@@ -60,7 +60,7 @@ type LocalReplicaRepairer struct {
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
-	// Intact is PeerStores.Intact.
+	// Intact is PeerStores.IntactBlocks.
 	Intact func(context.Context, cluster.PeerID, blockstore.ID) (blockset.Set, error)
 	// MoveShard rebuilds a shard on another peer, see Repairer.MoveShard.
 	MoveShard func(context.Context, extent.Extent) error

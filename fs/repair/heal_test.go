@@ -52,7 +52,7 @@ func newWard(r *rig, peer int) *ward {
 		turn: make(chan chan time.Time)}
 	w.LocalReplicaRepairer = &repair.LocalReplicaRepairer{
 		Self: r.ids[peer], Store: w.store, Propose: r.propose, Read: r.pool.ReadStored, MoveShard: r.MoveShard,
-		Intact: holders{r}.Intact, Members: r.view,
+		Intact: holders{r}.IntactBlocks, Members: r.view,
 		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newest() },
 		Now:    func() time.Time { w.mu.Lock(); defer w.mu.Unlock(); return w.time },
 		After:  func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); w.turn <- c; return c },

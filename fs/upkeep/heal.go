@@ -53,7 +53,7 @@ func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
 		Self:   sm.ID.ID(),
 		Store:  failedDiskSalvageStore{sm.Blocks, sm},
 		Read:   sm.readFromMembers,
-		Intact: sm.Intact,
+		Intact: sm.IntactBlocks,
 		Latest: func(ctx context.Context) (*meta.MaintenanceQueryView, error) {
 			if !sm.Started.Load() {
 				return nil, fault.New("heal", fault.Busy, "starting")

@@ -36,8 +36,8 @@ var (
 	errOldPeers = fault.New("ask a peer", fault.Unsupported, "not all peers are updated")
 )
 
-// Intact implements repair.PeerStores.
-func (sm *StoreMaintainer) Intact(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+// IntactBlocks implements repair.PeerStores.
+func (sm *StoreMaintainer) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	has, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
 	if err != nil {
 		return nil, err

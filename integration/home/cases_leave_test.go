@@ -72,7 +72,7 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 		}))
 		laptop.stop()
 		time.Sleep(3 * time.Second)
-		if r := laptop.newest.Load().node.Remainder(); !r.Sealed || r.Bytes < 200_000 || r.Lost != 1 {
+		if r := laptop.newest.Load().node.UnsentAtStop(); !r.Sealed || r.Bytes < 200_000 || r.Lost != 1 {
 			c.Failf("the stop leaves %+v", r)
 		}
 		if err := files.Writable(); !errors.Is(err, fault.ReadOnly) {

@@ -35,7 +35,7 @@ func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
 		laptop := c.join(server)
 		letter := c.stopWithLetter(laptop)
 		for stop := range 2 {
-			if r := laptop.newest.Load().node.Remainder(); !r.Sealed || r.Bytes != int64(len(letter)) {
+			if r := laptop.newest.Load().node.UnsentAtStop(); !r.Sealed || r.Bytes != int64(len(letter)) {
 				c.Failf("stop %d leaves %+v", stop, r)
 			}
 			laptop.Start()

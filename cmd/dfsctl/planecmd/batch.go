@@ -97,7 +97,7 @@ func (x *SubcommandFactory) setScripts(c *cobra.Command, tasks []control.BatchTa
 		placed, ok := known[key]
 		if !ok && t.File != "" {
 			placed.Dir = t.Dir
-			x.setScript(c, &placed, t.File)
+			x.setScriptPath(c, &placed, t.File)
 			known[key] = placed
 		}
 		tasks[i].Mount = cmp.Or(t.Mount, placed.Mount)

@@ -56,23 +56,24 @@ var batchFields = map[string]taskFieldParser{
 	"cached": {parse: parseOnOff, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
 	"at-most-once": {requestField: "at_most_once", parse: parseOnOff, want: wantBool},
 
-	"estimate":    {requestField: "estimate_ns", parse: untyped(parseOptionalDuration), want: wantTime},
+	"estimate":    {requestField: "estimate_ns", parse: returningAny(parseOptionalDuration), want: wantTime},
 	"estimate_ns": {want: wantNanos},
-	"timeout":     {requestField: "timeout_ns", parse: untyped(parseTimeLimit), want: wantTime},
+	"timeout":     {requestField: "timeout_ns", parse: returningAny(parseTimeLimit), want: wantTime},
 	"timeout_ns":  {want: wantNanos},
-	"cpu":         {requestField: "cpu_ns", parse: untyped(parseTimeLimit), want: wantTime},
+	"cpu":         {requestField: "cpu_ns", parse: returningAny(parseTimeLimit), want: wantTime},
 	"cpu_ns":      {want: wantNanos},
-	"grace":       {requestField: "grace_ns", parse: untyped(parseGraceTime), want: wantTime},
+	"grace":       {requestField: "grace_ns", parse: returningAny(parseGraceTime), want: wantTime},
 	"grace_ns":    {want: wantNanos},
 
-	"memory": {parse: untyped(human.ParseSize), want: wantSize},
-	"output": {parse: untyped(human.ParseSize), want: wantSize},
-	"claim":  {requestField: "claims", parse: untyped(parseClaims), repeated: true, want: `a text, such as "cpu=2"`},
+	"memory": {parse: returningAny(human.ParseSize), want: wantSize},
+	"output": {parse: returningAny(human.ParseSize), want: wantSize},
+	"claim": {requestField: "claims", parse: returningAny(parseClaims), repeated: true,
+		want: `a text, such as "cpu=2"`},
 	"claims": {want: `an object, such as {"cpu": 2}`},
-	"array":  {parse: untyped(parseArray), want: `a text, such as "1-100%4"`},
+	"array":  {parse: returningAny(parseArray), want: `a text, such as "1-100%4"`},
 }
 
-func untyped[T any](parse func(string) (T, error)) func(string) (any, error) {
+func returningAny[T any](parse func(string) (T, error)) func(string) (any, error) {
 	return func(text string) (any, error) { return parse(text) }
 }
 

@@ -58,7 +58,7 @@ func (x *SubcommandFactory) newBatchWatcher(c *cobra.Command, inputs []string) (
 	return b, err
 }
 
-// add watches the tasks of the next inputs. openIDs waits meanwhile, so that a cancellation misses none.
+// add watches the tasks of the next inputs. pendingIDs waits meanwhile, so that a cancellation misses none.
 func (b *batchWatcher) add(submit func() (ids []string, err error)) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -78,8 +78,8 @@ func (b *batchWatcher) setState(r *batchTaskOutcome, state string) {
 	r.State = state
 }
 
-// openIDs may be called by any goroutine.
-func (b *batchWatcher) openIDs() []string {
+// pendingIDs may be called by any goroutine.
+func (b *batchWatcher) pendingIDs() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Sorted(maps.Keys(b.open))
@@ -95,7 +95,7 @@ func (b *batchWatcher) markEnded(id string) *batchTaskOutcome {
 // collect waits a short time, and reports the tasks that have ended.
 func (b *batchWatcher) collect(ctx context.Context) error {
 	var doc control.Ended
-	ids := b.openIDs()
+	ids := b.pendingIDs()
 	err := b.client.Ask(ctx, "task/ended", control.TaskSet{IDs: ids}, &doc)
 	b.clearProgress()
 	if awaitRestart(ctx, err) {
@@ -109,7 +109,7 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 		b.markEnded(id)
 	}
 	for _, t := range doc.Tasks {
-		if err := b.report(t); err != nil {
+		if err := b.reportEnded(t); err != nil {
 			return err
 		}
 	}
@@ -122,8 +122,8 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 	return nil
 }
 
-// report prints the whole output of an ended task, and names its input if it has failed.
-func (b *batchWatcher) report(t control.TaskInfo) (err error) {
+// reportEnded prints the whole output of an ended task, and names its input if it has failed.
+func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 	if b.output != nil && t.Attempt > 0 {
 		if t, err = b.output.streamFrom(b.cmd, control.OutputAsk{ID: t.ID, Attempt: t.Attempt}); err != nil {
 			return err

@@ -80,7 +80,7 @@ func (x *SubcommandFactory) runEach(
 		c.SetOut(c.ErrOrStderr())
 	}
 	watcher.output = &outputViewer{client: watcher.client, retryMissing: e.awaitOutput}
-	signalled, err := watchOrCancel(c, watcher.openIDs, func(i *interruptHandler) error {
+	signalled, err := watchOrCancel(c, watcher.pendingIDs, func(i *interruptHandler) error {
 		return e.submitAll(watcher, i, int(each.jobs))
 	})
 	c.SetOut(out)
@@ -199,7 +199,7 @@ func (tpir *taskPerInputRunner) submitAll(
 	defer func() { detach() }()
 
 	for next := 0; ; {
-		room := window - len(watcher.openIDs())
+		room := window - len(watcher.pendingIDs())
 
 		// Without --jobs, the window is refilled only when it is half empty, so that tasks go in few large batches.
 		shouldSubmit := (room > 0 && jobs > 0) || room > window/2
@@ -213,11 +213,11 @@ func (tpir *taskPerInputRunner) submitAll(
 
 			// The new request is in place before the earlier one ends, so the tasks are watched at every moment.
 			earlier := detach
-			detach = attachTasks(tpir.cmd, watcher.openIDs())
+			detach = attachTasks(tpir.cmd, watcher.pendingIDs())
 			earlier()
 		}
 
-		if len(watcher.openIDs()) == 0 {
+		if len(watcher.pendingIDs()) == 0 {
 			return refusal
 		}
 		if err := watcher.collect(tpir.cmd.Context()); err != nil {

@@ -98,7 +98,7 @@ type kvExpiryFlags struct {
 	fence *string
 }
 
-func addKeyLifetimeFlags(c *cobra.Command) kvExpiryFlags {
+func addKVExpiryFlags(c *cobra.Command) kvExpiryFlags {
 	return kvExpiryFlags{
 		human.Timeout.Flag(c.Flags(), "ttl", "", "delete the key after this time, such as 30s"),
 		c.Flags().Uint64("lease", 0, "delete the key when this lease ends, such as that of a semaphore's grant"),
@@ -134,7 +134,7 @@ func (k kvExpiryFlags) newTxn(peer *string) (t control.KVTxn, err error) {
 func (x *SubcommandFactory) kvSetCmd() *cobra.Command {
 	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeKeys}
-	lifetime := addKeyLifetimeFlags(c)
+	lifetime := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		v, err := readArgOrStdin(c, args[1], plane.ValueMax)
@@ -194,7 +194,7 @@ func (x *SubcommandFactory) kvCasCmd() *cobra.Command {
 
 	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
 	revision := c.Flags().Uint64("revision", 0, "only if it was last changed in this revision")
-	lifetime := addKeyLifetimeFlags(c)
+	lifetime := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {

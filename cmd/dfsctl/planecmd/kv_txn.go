@@ -29,7 +29,7 @@ The steps are atomic: nobody sees only some of them.
 	ifs := c.Flags().StringArray("if", nil, "a condition")
 	then := c.Flags().StringArray("then", nil, "a step if all conditions hold")
 	otherwise := c.Flags().StringArray("else", nil, "a step otherwise")
-	lifetime := addKeyLifetimeFlags(c)
+	lifetime := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, _ []string) error {

@@ -81,8 +81,8 @@ func (x *SubcommandFactory) choosePeerByFile(c *cobra.Command, name string) {
 	}
 }
 
-// setScript tells a task where its program lies, if that is on its drive. It comes after all that selects the peer.
-func (x *SubcommandFactory) setScript(c *cobra.Command, req *control.TaskAsk, file string) {
+// setScriptPath tells a task where its program lies, if that is on its drive. It comes after all that selects the peer.
+func (x *SubcommandFactory) setScriptPath(c *cobra.Command, req *control.TaskAsk, file string) {
 	target, err := filepath.EvalSymlinks(file)
 	if err != nil || !x.isOnDrive(target) {
 		return

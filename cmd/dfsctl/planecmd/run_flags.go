@@ -167,7 +167,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	err = f.setPaths(x, c, &req)
 	x.choosePeerByFile(c, file)
 	if !isCommand {
-		x.setScript(c, &req, file)
+		x.setScriptPath(c, &req, file)
 		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
 	}
 	if startsPython(&req) {

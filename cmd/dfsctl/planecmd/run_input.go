@@ -120,7 +120,7 @@ func (a *taskStdinForwarder) send(ctx context.Context, id string) {
 			}
 		}
 
-		if !a.feed(ctx, &req) {
+		if !a.sendChunk(ctx, &req) {
 			return
 		}
 
@@ -144,9 +144,9 @@ func (a *taskStdinForwarder) send(ctx context.Context, id string) {
 	}
 }
 
-// feed sends req.Data, and then removes from req.Data the bytes that the task has accepted. It returns false if the
-// task or ctx has ended.
-func (a *taskStdinForwarder) feed(ctx context.Context, req *control.FeedAsk) bool {
+// sendChunk sends req.Data, and then removes from req.Data the bytes that the task has accepted. It returns false if
+// the task or ctx has ended.
+func (a *taskStdinForwarder) sendChunk(ctx context.Context, req *control.FeedAsk) bool {
 	for ctx.Err() == nil {
 		a.pendingSince.CompareAndSwap(0, time.Now().UnixNano())
 		var doc control.Fed

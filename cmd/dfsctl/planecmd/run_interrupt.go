@@ -50,7 +50,7 @@ func watchOrCancel(
 
 	handler := cancelOnInterrupt(c, ids)
 	err = watch(handler)
-	if cancelErr := handler.end(c); cancelErr != nil && err != nil {
+	if cancelErr := handler.restoreContext(c); cancelErr != nil && err != nil {
 		err = cancelErr
 	}
 
@@ -132,9 +132,9 @@ func attachTasks(c *cobra.Command, ids []string) (detach func()) {
 // signalled reports whether dfsctl has received a signal.
 func (i *interruptHandler) signalled() bool { return i.parent.Err() != nil }
 
-// end restores the context of c. It returns an error if a signal came and the tasks could not be cancelled. They may
-// still be running in that case.
-func (i *interruptHandler) end(c *cobra.Command) error {
+// restoreContext restores the context of c. It returns an error if a signal came and the tasks could not be cancelled.
+// They may still be running in that case.
+func (i *interruptHandler) restoreContext(c *cobra.Command) error {
 	i.cancel()
 	c.SetContext(i.parent)
 	if i.stop() {

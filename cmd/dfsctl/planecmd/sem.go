@@ -70,7 +70,7 @@ type lockLifetimeFlags struct {
 	pid        *int
 }
 
-func addHoldFlags(c *cobra.Command) lockLifetimeFlags {
+func addLockLifetimeFlags(c *cobra.Command) lockLifetimeFlags {
 	return lockLifetimeFlags{
 		human.Duration.Flag(c.Flags(), "hold", "", "hold it for this time, whichever processes end"),
 		c.Flags().String("as", "",
@@ -133,7 +133,7 @@ Only "sem signal --add" adds a new one. No grant is left, so there is no token.`
 	c.Flags().BoolVar(&req.Consume, "consume", false, "use the permit up, as a consumer does")
 	c.Flags().BoolVar(&req.Try, "try", false, "do not wait")
 	c.Flags().BoolVar(&req.Avoid, "refuse-deadlock", false, "fail instead of waiting if that would be a deadlock")
-	hold := addHoldFlags(c)
+	hold := addLockLifetimeFlags(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var err error

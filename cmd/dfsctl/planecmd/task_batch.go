@@ -57,7 +57,7 @@ func (x *SubcommandFactory) awaitBatch(
 	if err == nil {
 		err = watcher.add(func() ([]string, error) { return ids, nil })
 	}
-	for err == nil && len(watcher.openIDs()) > 0 {
+	for err == nil && len(watcher.pendingIDs()) > 0 {
 		err = watcher.collect(ctx)
 	}
 

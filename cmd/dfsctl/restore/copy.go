@@ -72,7 +72,7 @@ func (c *copier) copy(from, to dirEntry, subpath []string) error {
 	if linked {
 		// A quota lies between the names.
 		if err = os.Link(first.sysPath(), to.sysPath()); oserr.Is(err, syscall.EXDEV) {
-			linked = c.noteUnset("hard links", err)
+			linked = c.recordAttrResult("hard links", err)
 			err = nil
 		}
 	}
@@ -91,7 +91,7 @@ func (c *copier) copy(from, to dirEntry, subpath []string) error {
 		}
 		err = from.wrapError(err)
 	default:
-		if !c.noteUnset("special files", makeNode(to, attrs)) {
+		if !c.recordAttrResult("special files", makeNode(to, attrs)) {
 			return nil
 		}
 	}
@@ -142,7 +142,7 @@ func (c *copier) copyDir(from, to dirEntry, subpath []string) error {
 	}
 	defer dst.Close()
 
-	c.noteUnset("layouts", setLayout(to, layoutOf(from)))
+	c.recordAttrResult("layouts", setLayout(to, layoutOf(from)))
 	if len(subpath) > 0 {
 		return c.copy(dirEntry{src, subpath[0]}, dirEntry{dst, subpath[0]}, subpath[1:])
 	}
@@ -234,7 +234,7 @@ func (c *copier) applyAttrs(e dirEntry, attrs fileAttrs) (fatal error) {
 		if oserr.Is(err, syscall.EIO, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
 			fatal = e.wrapError(err)
 		}
-		return c.noteUnset(what, err)
+		return c.recordAttrResult(what, err)
 	}
 
 	const setIDs = 0o6000
@@ -251,8 +251,8 @@ func (c *copier) applyAttrs(e dirEntry, attrs fileAttrs) (fatal error) {
 	return fatal
 }
 
-// noteUnset counts a failure, and reports whether there was none.
-func (c *copier) noteUnset(what string, err error) bool {
+// recordAttrResult counts a failure, and reports whether there was none.
+func (c *copier) recordAttrResult(what string, err error) bool {
 	if err != nil {
 		c.Unset[what]++
 	}

@@ -48,13 +48,13 @@ func (e dirEntry) open() (*openDir, error) {
 	return &openDir{&dirDescriptor{fd}, e.path()}, nil
 }
 
-// makePrivate makes a directory that no other user can enter, and that passes on no ACL.
-func (e dirEntry) makePrivate() (*openDir, error) {
-	if isStage(e.name) {
-		return e.makeStage()
+// mkdirPrivate makes a directory that no other user can enter, and that passes on no ACL.
+func (e dirEntry) mkdirPrivate() (*openDir, error) {
+	if isStagingName(e.name) {
+		return e.mkdirStaging()
 	}
-	stage := dirEntry{e.parent, stageName()} // in a shared folder, only such a name keeps the group out
-	d, err := stage.makeStage()
+	stage := dirEntry{e.parent, newStagingName()} // in a shared folder, only such a name keeps the group out
+	d, err := stage.mkdirStaging()
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (e dirEntry) makePrivate() (*openDir, error) {
 	return d, nil
 }
 
-func (e dirEntry) makeStage() (*openDir, error) {
+func (e dirEntry) mkdirStaging() (*openDir, error) {
 	if err := unix.Mkdirat(e.parent.fd, e.name, 0o700); err != nil {
 		return nil, err
 	}
@@ -158,8 +158,8 @@ func attributesOf(e dirEntry) (a fileAttrs, err error) {
 	return a, err
 }
 
-// accessOf needs no right to e itself.
-func accessOf(e dirEntry) (acl.FilePerms, error) {
+// permsOf needs no right to e itself.
+func permsOf(e dirEntry) (acl.FilePerms, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(e.sysPath(), &st); err != nil {
 		return acl.FilePerms{}, err

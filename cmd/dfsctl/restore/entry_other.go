@@ -27,7 +27,7 @@ func openPath(path string) (*openDir, error) {
 
 func (e dirEntry) open() (*openDir, error) { return openPath(e.path()) }
 
-func (e dirEntry) makePrivate() (*openDir, error) {
+func (e dirEntry) mkdirPrivate() (*openDir, error) {
 	return &openDir{path: e.path()}, os.Mkdir(e.sysPath(), 0o700)
 }
 
@@ -59,8 +59,8 @@ func attributesOf(e dirEntry) (a fileAttrs, err error) {
 	return a, err
 }
 
-// accessOf knows no readers, because a copy takes its rights from its new folder.
-func accessOf(dirEntry) (acl.FilePerms, error) { return acl.FilePerms{}, nil }
+// permsOf knows no readers, because a copy takes its rights from its new folder.
+func permsOf(dirEntry) (acl.FilePerms, error) { return acl.FilePerms{}, nil }
 
 func nextData(_ *os.File, from, size int64) (begin, end int64, err error) { return from, size, nil }
 

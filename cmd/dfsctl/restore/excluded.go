@@ -18,9 +18,9 @@ func (c *copier) isAboveExcluded(below string) bool {
 	return slices.ContainsFunc(c.Excluded, func(p admin.Path) bool { return strings.HasPrefix(string(p), below+"/") })
 }
 
-// leaveExcluded lets the excluded directories of a site stay. A directory above one stays as a whole if src, the
+// keepExcludedDirs lets the excluded directories of a site stay. A directory above one stays as a whole if src, the
 // earlier version of the site, lacks it. Otherwise it becomes a site itself.
-func (c *copier) leaveExcluded(s *inPlaceRestoreDir, src *openDir) error {
+func (c *copier) keepExcludedDirs(s *inPlaceRestoreDir, src *openDir) error {
 	for _, name := range s.presentNames {
 		below := path.Join(s.relPath, name)
 		present := dirEntry{s.openDir, name}

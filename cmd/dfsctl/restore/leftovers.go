@@ -14,19 +14,19 @@ type LeftoverStagingDirs struct {
 	Asides []string // beside those, with entries that were present
 }
 
-func isStage(name string) bool { return strings.HasPrefix(name, stagePrefix) }
-func isAside(name string) bool { return strings.HasPrefix(name, asidePrefix) }
+func isStagingName(name string) bool { return strings.HasPrefix(name, stagePrefix) }
+func isAsideName(name string) bool   { return strings.HasPrefix(name, asidePrefix) }
 
 // collect adds the leftovers among the names of a directory, and returns their names.
 func (l *LeftoverStagingDirs) collect(path string, names []string) (found []string) {
-	if !slices.ContainsFunc(names, isStage) {
+	if !slices.ContainsFunc(names, isStagingName) {
 		return nil
 	}
 	for _, name := range names {
 		list := &l.Stages
-		if isAside(name) {
+		if isAsideName(name) {
 			list = &l.Asides
-		} else if !isStage(name) {
+		} else if !isStagingName(name) {
 			continue
 		}
 		found = append(found, name)
@@ -50,7 +50,7 @@ func (l *LeftoverStagingDirs) collectIn(path string) {
 func (c *copier) searchLeftovers(to string) {
 	c.Left.collectIn(filepath.Dir(to))
 	_ = filepath.WalkDir(to, func(path string, e fs.DirEntry, err error) error {
-		if err == nil && e.IsDir() && isStage(e.Name()) {
+		if err == nil && e.IsDir() && isStagingName(e.Name()) {
 			c.Left.collectIn(filepath.Dir(path))
 			return fs.SkipDir
 		}

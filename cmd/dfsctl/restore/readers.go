@@ -46,11 +46,11 @@ func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) err
 	return from.wrapError(ErrReaders)
 }
 
-// narrowSite is narrowToSourceReaders for an empty directory that takes the entries of from. A model in a stage shows
-// which attributes it may get in the end. Until then it is closed.
-func (c *copier) narrowSite(s *inPlaceRestoreDir, from dirEntry) error {
+// narrowTargetDir is narrowToSourceReaders for an empty directory that takes the entries of from. A model in a stage
+// shows which attributes it may get in the end. Until then it is closed.
+func (c *copier) narrowTargetDir(s *inPlaceRestoreDir, from dirEntry) error {
 	trial := &copier{Options: c.Options, Result: Result{Unset: map[string]int{}}}
-	err := trial.withStage(s.openDir, func() error {
+	err := trial.withStagingDir(s.openDir, func() error {
 		model := dirEntry{trial.stage, "model"}
 		if err := os.Mkdir(model.sysPath(), 0o700); err != nil {
 			return s.location.wrapError(err)
@@ -64,9 +64,9 @@ func (c *copier) narrowSite(s *inPlaceRestoreDir, from dirEntry) error {
 		return err
 	}
 	c.withdrawnBits = trial.withdrawnBits
-	s.earlierAttrs = s.earlierAttrs.without(c.withdrawnBits)
+	s.earlierAttrs = s.earlierAttrs.withoutModeBits(c.withdrawnBits)
 
-	_ = chmod(s.self(), s.presentAttrs.without(0o077)) // only its owner can, and the result is checked
+	_ = chmod(s.self(), s.presentAttrs.withoutModeBits(0o077)) // only its owner can, and the result is checked
 	err = trial.narrowToSourceReaders(from, s.self(), s.location.parent)
 	if err != nil {
 		_ = chmod(s.self(), s.presentAttrs)
@@ -80,15 +80,15 @@ func checkNotShared(from, copied dirEntry, source fileAttrs) error {
 	if source.mode&groupReads != 0 || source.mode&0o004 != 0 {
 		return nil
 	}
-	current, err := accessOf(copied)
+	current, err := permsOf(copied)
 	if err == nil && current.Mode&groupReads != 0 {
 		err = ErrReaders
 	}
 	return from.wrapError(err)
 }
 
-// without returns a with fewer bits in its mode, and with the ACL that goes with it.
-func (a fileAttrs) without(bits uint32) fileAttrs {
+// withoutModeBits returns a with fewer bits in its mode, and with the ACL that goes with it.
+func (a fileAttrs) withoutModeBits(bits uint32) fileAttrs {
 	a.mode &^= bits
 	a.xattrs = slices.Clone(a.xattrs)
 	for i, x := range a.xattrs {
@@ -106,8 +106,8 @@ func (a fileAttrs) without(bits uint32) fileAttrs {
 // exposureOf returns the exposure that e has in a directory. In the drive, the directories above the mount point do not
 // count, because other machines have other ones.
 func (c *copier) exposureOf(e dirEntry, parent *openDir) (exposure acl.FileAndAncestorPerms, err error) {
-	exposure.File, err = accessOf(e)
-	if err != nil || runtime.GOOS != "linux" { // see accessOf
+	exposure.File, err = permsOf(e)
+	if err != nil || runtime.GOOS != "linux" { // see permsOf
 		return exposure, e.wrapError(err)
 	}
 	path, err := filepath.EvalSymlinks(parent.path)
@@ -121,7 +121,7 @@ func (c *copier) exposureOf(e dirEntry, parent *openDir) (exposure acl.FileAndAn
 		if err != nil {
 			return exposure, err
 		}
-		access, err := accessOf(d.self())
+		access, err := permsOf(d.self())
 		d.Close()
 		exposure.Way = append(exposure.Way, access)
 		if err != nil || path == mount || path == filepath.Dir(path) {

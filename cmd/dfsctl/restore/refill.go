@@ -34,25 +34,25 @@ type inPlaceRestoreDir struct {
 	moved []string // into aside
 }
 
-// refill gives the directory to the entries and attributes of from. The directory itself stays, because snapshots,
-// quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
-func (c *copier) refill(from, to dirEntry) error {
+// restoreDirInPlace gives the directory to the entries and attributes of from. The directory itself stays, because
+// snapshots, quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
+func (c *copier) restoreDirInPlace(from, to dirEntry) error {
 	top := &inPlaceRestoreDir{location: to}
 	defer top.closeAll()
-	err := c.prepare(top, from)
+	err := c.stageDir(top, from)
 	if err == nil && !c.InPlace {
-		err = c.narrowSite(top, from)
+		err = c.narrowTargetDir(top, from)
 	}
 
 	if err == nil {
-		err = top.setAside()
+		err = top.moveLiveEntriesAside()
 	}
 	if err != nil {
 		return errors.Join(err, top.undo())
 	}
 
 	c.committed = true
-	return errors.Join(top.forEach(c.moveIn), c.finish(top, nil))
+	return errors.Join(top.forEach(c.moveStagedEntriesIn), c.finishDir(top, nil))
 }
 
 // forEach calls fn for the sites inside s, and then for s. It goes on after an error.
@@ -79,12 +79,12 @@ func (iprd *inPlaceRestoreDir) entryOf(d *openDir) dirEntry {
 	return dirEntry{iprd.openDir, filepath.Base(d.path)}
 }
 
-func (iprd *inPlaceRestoreDir) makePrivate(name string) (*openDir, error) {
-	d, err := dirEntry{iprd.openDir, name}.makePrivate()
+func (iprd *inPlaceRestoreDir) mkdirPrivate(name string) (*openDir, error) {
+	d, err := dirEntry{iprd.openDir, name}.mkdirPrivate()
 	writable := iprd.presentAttrs
 	writable.mode |= 0o200
 	if iprd.isInner && errors.Is(err, fs.ErrPermission) && chmod(iprd.self(), writable) == nil {
-		if d, err = (dirEntry{iprd.openDir, name}).makePrivate(); err != nil {
+		if d, err = (dirEntry{iprd.openDir, name}).mkdirPrivate(); err != nil {
 			err = errors.Join(err, chmod(iprd.self(), iprd.presentAttrs))
 		}
 	}
@@ -107,8 +107,8 @@ func (iprd *inPlaceRestoreDir) open() (err error) {
 	return iprd.location.wrapError(err)
 }
 
-// prepare does all work for a site that needs room.
-func (c *copier) prepare(s *inPlaceRestoreDir, from dirEntry) (err error) {
+// stageDir does all work for a site that needs room.
+func (c *copier) stageDir(s *inPlaceRestoreDir, from dirEntry) (err error) {
 	s.earlierAttrs, err = attributesOf(from)
 	if err != nil {
 		return c.readError(from, err)
@@ -124,18 +124,18 @@ func (c *copier) prepare(s *inPlaceRestoreDir, from dirEntry) (err error) {
 	}
 
 	for _, name := range c.Left.collect(s.path, s.presentNames) {
-		s.keepNames[name] = isStage(name) || isMissing(dirEntry{src, name}.sysPath())
+		s.keepNames[name] = isStagingName(name) || isMissing(dirEntry{src, name}.sysPath())
 	}
 	if len(s.presentNames) > 0 && !c.InPlace {
 		return s.location.wrapError(fs.ErrExist)
 	}
-	if err := c.leaveExcluded(s, src); err != nil {
+	if err := c.keepExcludedDirs(s, src); err != nil {
 		return err
 	}
 
 	s.layout = layoutOf(from)
 	if err := c.forEachName(src, func(name string) error {
-		return c.prepareEntry(s, dirEntry{src, name})
+		return c.stageEntry(s, dirEntry{src, name})
 	}); err != nil {
 		return err
 	}
@@ -146,26 +146,26 @@ func (c *copier) prepare(s *inPlaceRestoreDir, from dirEntry) (err error) {
 		return !s.keepNames[name]
 	}) ||
 		slices.ContainsFunc(s.inner, func(in *inPlaceRestoreDir) bool { return in.aside != nil }) {
-		s.aside, err = s.makePrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
+		s.aside, err = s.mkdirPrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
 	}
 	return err
 }
 
-func (c *copier) prepareEntry(s *inPlaceRestoreDir, from dirEntry) (err error) {
+func (c *copier) stageEntry(s *inPlaceRestoreDir, from dirEntry) (err error) {
 	if s.keepNames[from.name] { // the snapshot has caught the stage of another restore
 		return nil
 	}
 
 	to := dirEntry{s.openDir, from.name}
 	below := path.Join(s.relPath, from.name)
-	earlier, present, ok := c.bothVersions(from, to)
+	earlier, present, ok := c.statBothVersions(from, to)
 
 	// A directory becomes a site of its own if it must stay: for its settings, for an excluded one below it, or to save
 	// room.
 	if c.isAboveExcluded(below) || (ok && earlier.IsDir() && present.IsDir() && (c.Sparing || c.isAnchored(present))) {
 		inner := &inPlaceRestoreDir{location: to, relPath: below, isInner: true}
 		s.keepNames[to.name] = true
-		err := c.prepare(inner, from)
+		err := c.stageDir(inner, from)
 		if err == nil {
 			c.countFile()
 		}
@@ -175,18 +175,18 @@ func (c *copier) prepareEntry(s *inPlaceRestoreDir, from dirEntry) (err error) {
 			s.inner = append(s.inner, inner)
 		}
 		return err
-	} else if ok && c.spareIfUnchanged(from, to, earlier, present) {
+	} else if ok && c.keepIfUnchanged(from, to, earlier, present) {
 		s.keepNames[to.name] = true
 		s.linked = s.linked || earlier.links > 1
 		return nil
 	}
 
 	if s.stage == nil {
-		s.stage, err = s.makePrivate(stageName())
+		s.stage, err = s.mkdirPrivate(newStagingName())
 		if err != nil {
 			return err
 		}
-		c.noteUnset("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it
+		c.recordAttrResult("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it
 	}
 	c.stage = s.stage
 	return c.copy(from, dirEntry{s.stage, from.name}, nil)
@@ -205,10 +205,10 @@ func (iprd *inPlaceRestoreDir) isUntouched() bool {
 		slices.Equal(iprd.layout, layoutOf(iprd.self()))
 }
 
-// setAside moves the present entries of all sites away.
-func (iprd *inPlaceRestoreDir) setAside() error {
+// moveLiveEntriesAside moves the present entries of all sites away.
+func (iprd *inPlaceRestoreDir) moveLiveEntriesAside() error {
 	for _, in := range iprd.inner {
-		if err := in.setAside(); err != nil {
+		if err := in.moveLiveEntriesAside(); err != nil {
 			return err
 		}
 	}
@@ -231,7 +231,7 @@ func (iprd *inPlaceRestoreDir) setAside() error {
 	return iprd.location.wrapError(err)
 }
 
-// undo takes back prepare and setAside.
+// undo takes back prepare and moveLiveEntriesAside.
 func (iprd *inPlaceRestoreDir) undo() error {
 	return iprd.forEach(func(s *inPlaceRestoreDir) (err error) {
 		if s.aside == nil && s.stage == nil {
@@ -242,11 +242,11 @@ func (iprd *inPlaceRestoreDir) undo() error {
 			err = errors.Join(err, move(dirEntry{s.aside, name}, dirEntry{s.openDir, name}))
 		}
 		// Present entries must never get the name of a stage, which users are told to remove.
-		if s.aside != nil && (!s.aside.isEmpty() || removeEmptied(s.entryOf(s.aside)) != nil) {
+		if s.aside != nil && (!s.aside.isEmpty() || removeEmptyTree(s.entryOf(s.aside)) != nil) {
 			err = errors.Join(err, fmt.Errorf("some of the present entries are in %s", s.aside.path))
 		}
 		if s.stage != nil {
-			err = errors.Join(err, discardStage(s.entryOf(s.stage), s.stage))
+			err = errors.Join(err, removeStagingDir(s.entryOf(s.stage), s.stage))
 		}
 
 		if s.presentAttrs.mode&0o200 == 0 {
@@ -259,8 +259,9 @@ func (iprd *inPlaceRestoreDir) undo() error {
 	})
 }
 
-// moveIn moves the entries of the stage into s. It goes on after an error, because s has lost its own entries.
-func (c *copier) moveIn(s *inPlaceRestoreDir) (firstErr error) {
+// moveStagedEntriesIn moves the entries of the stage into s. It goes on after an error, because s has lost its own
+// entries.
+func (c *copier) moveStagedEntriesIn(s *inPlaceRestoreDir) (firstErr error) {
 	if s.stage == nil {
 		return nil
 	}
@@ -283,18 +284,18 @@ func (c *copier) moveIn(s *inPlaceRestoreDir) (firstErr error) {
 	return firstErr
 }
 
-// finish joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
+// finishDir joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
 // lies beside the top if possible, and otherwise in it.
-func (c *copier) finish(s, outer *inPlaceRestoreDir) (err error) {
+func (c *copier) finishDir(s, outer *inPlaceRestoreDir) (err error) {
 	for _, in := range s.inner {
-		err = errors.Join(err, c.finish(in, s))
+		err = errors.Join(err, c.finishDir(in, s))
 	}
 
 	if s.stage != nil {
-		err = errors.Join(err, discardStage(s.entryOf(s.stage), s.stage))
+		err = errors.Join(err, removeStagingDir(s.entryOf(s.stage), s.stage))
 	}
 	if s.aside != nil && outer != nil {
-		err = errors.Join(err, c.gatherAside(s, dirEntry{outer.aside, s.location.name}))
+		err = errors.Join(err, c.moveAsideDirToParent(s, dirEntry{outer.aside, s.location.name}))
 	} else if s.aside != nil {
 		c.Aside = s.aside.path
 		if beside, err := moveAside(s.entryOf(s.aside), s.location); err == nil {
@@ -303,23 +304,24 @@ func (c *copier) finish(s, outer *inPlaceRestoreDir) (err error) {
 		err = errors.Join(err, c.applyAttrs(s.aside.self(), s.presentAttrs))
 	}
 
-	c.noteUnset("layouts", setLayout(s.self(), s.layout))
+	c.recordAttrResult("layouts", setLayout(s.self(), s.layout))
 	for _, x := range s.presentAttrs.xattrs {
 		if !slices.ContainsFunc(s.earlierAttrs.xattrs, func(y xattr) bool { return x.name == y.name }) {
-			c.noteUnset("extended attributes", removeXattr(s.self(), x.name))
+			c.recordAttrResult("extended attributes", removeXattr(s.self(), x.name))
 		}
 	}
 	return errors.Join(err, c.applyAttrs(s.self(), s.earlierAttrs))
 }
 
-// gatherAside moves the present entries of an inner site to those of the site around it, if they can get there.
-func (c *copier) gatherAside(s *inPlaceRestoreDir, to dirEntry) error {
+// moveAsideDirToParent moves the present entries of an inner site to those of the site around it, if they can get
+// there.
+func (c *copier) moveAsideDirToParent(s *inPlaceRestoreDir, to dirEntry) error {
 	from := s.entryOf(s.aside)
 	err := move(from, to)
 	if oserr.Is(err, syscall.EXDEV) && c.canLeaveQuota(s.aside) {
 		if crossErr := c.moveAcrossQuota(s.aside, to, s.presentAttrs); oserr.Is(crossErr, syscall.EXDEV) {
-			_ = removeEmptied(to) // no file leaves a shared folder
-		} else if crossErr == nil && removeEmptied(from) == nil {
+			_ = removeEmptyTree(to) // no file leaves a shared folder
+		} else if crossErr == nil && removeEmptyTree(from) == nil {
 			return nil
 		}
 	}
@@ -369,12 +371,12 @@ func (c *copier) canLeaveQuota(d *openDir) bool {
 
 // moveAcrossQuota moves the files of a tree into new directories. a are the attributes for the top one.
 func (c *copier) moveAcrossQuota(from *openDir, to dirEntry, a fileAttrs) error {
-	dst, err := to.makePrivate()
+	dst, err := to.mkdirPrivate()
 	if err != nil {
 		return err
 	}
 	defer dst.Close()
-	c.noteUnset("layouts", setLayout(dst.self(), layoutOf(from.self())))
+	c.recordAttrResult("layouts", setLayout(dst.self(), layoutOf(from.self())))
 	err = forEachEntry(from, func(e dirEntry, a fileAttrs) error {
 		if a.IsDir() {
 			return withOpenDir(e, func(d *openDir) error { return c.moveAcrossQuota(d, dirEntry{dst, e.name}, a) })
@@ -384,9 +386,9 @@ func (c *copier) moveAcrossQuota(from *openDir, to dirEntry, a fileAttrs) error 
 	return errors.Join(err, c.applyAttrs(dst.self(), a))
 }
 
-// removeEmptied removes a tree that has only directories. It does so under the name of a stage, so that a restore from
-// the trash does not take that for a user's removal.
-func removeEmptied(e dirEntry) error {
+// removeEmptyTree removes a tree that has only directories. It does so under the name of a stage, so that a restore
+// from the trash does not take that for a user's removal.
+func removeEmptyTree(e dirEntry) error {
 	var remove func(dirEntry, fileAttrs) error
 	remove = func(e dirEntry, _ fileAttrs) error {
 		if err := withOpenDir(e, func(d *openDir) error { return forEachEntry(d, remove) }); err != nil {
@@ -395,7 +397,7 @@ func removeEmptied(e dirEntry) error {
 		return syscall.Rmdir(e.sysPath())
 	}
 
-	staged := dirEntry{e.parent, stageName()}
+	staged := dirEntry{e.parent, newStagingName()}
 	if err := move(e, staged); err != nil {
 		return err
 	}

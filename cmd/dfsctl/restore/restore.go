@@ -141,19 +141,19 @@ func (c *copier) run(from, to string) error {
 	case err != nil:
 		return toEntry.wrapError(err)
 	case present.IsDir() && source.IsDir() && subpath == nil:
-		return c.refill(fromEntry, toEntry)
+		return c.restoreDirInPlace(fromEntry, toEntry)
 	case !opts.InPlace:
 		return toEntry.wrapError(fs.ErrExist)
 	case len(opts.Excluded) > 0:
 		return toEntry.wrapError(ErrExcluded)
 	}
 
-	if earlier, current, ok := c.bothVersions(fromEntry, toEntry); ok &&
-		c.spareIfUnchanged(fromEntry, toEntry, earlier, current) {
+	if earlier, current, ok := c.statBothVersions(fromEntry, toEntry); ok &&
+		c.keepIfUnchanged(fromEntry, toEntry, earlier, current) {
 		return nil
 	}
 	c.Left.collectIn(dst.path)
-	return c.withStage(dst, func() error {
+	return c.withStagingDir(dst, func() error {
 		staged := dirEntry{c.stage, toEntry.name}
 		if err := c.copy(fromEntry, staged, subpath); err != nil {
 			return err
@@ -202,21 +202,21 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// withStage calls fn with a private directory inside parent, and then removes that directory.
-func (c *copier) withStage(parent *openDir, fn func() error) (err error) {
-	e := dirEntry{parent, stageName()}
-	c.stage, err = e.makePrivate()
+// withStagingDir calls fn with a private directory inside parent, and then removes that directory.
+func (c *copier) withStagingDir(parent *openDir, fn func() error) (err error) {
+	e := dirEntry{parent, newStagingName()}
+	c.stage, err = e.mkdirPrivate()
 	if err != nil {
 		return &fs.PathError{Op: "write to", Path: parent.path, Err: withoutPath(err)}
 	}
 	defer c.stage.Close()
-	return errors.Join(fn(), discardStage(e, c.stage))
+	return errors.Join(fn(), removeStagingDir(e, c.stage))
 }
 
-func stageName() string { return stagePrefix + rand.Text()[:8] }
+func newStagingName() string { return stagePrefix + rand.Text()[:8] }
 
-// discardStage removes the stage e, which is open as d.
-func discardStage(e dirEntry, d *openDir) error {
+// removeStagingDir removes the stage e, which is open as d.
+func removeStagingDir(e dirEntry, d *openDir) error {
 	if names, _ := d.names(); len(names) > 0 {
 		_ = setLayout(d.self(), []byte("trash=off")) // otherwise the copies only take room in the trash
 		d.removeContents()

@@ -57,12 +57,12 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 	must(t, err)
 	defer d.Close()
 	c := &copier{}
-	must(t, c.withStage(d, func() error {
+	must(t, c.withStagingDir(d, func() error {
 		for _, name := range []string{"/a", "/b", "/c"} {
 			write(t, c.stage.path+name, "then")
 		}
 		write(t, top+"/b", "meanwhile")
-		return c.moveIn(&inPlaceRestoreDir{openDir: d, stage: c.stage})
+		return c.moveStagedEntriesIn(&inPlaceRestoreDir{openDir: d, stage: c.stage})
 	}))
 	for _, name := range []string{"/a", "/b", "/c"} {
 		want(t, top+name, "then")

@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// bothVersions returns the attributes of an earlier and of a present entry. ok is false if the present one cannot stay.
-func (c *copier) bothVersions(from, to dirEntry) (earlier, present fileAttrs, ok bool) {
+// statBothVersions returns the attributes of an earlier and of a present entry. ok is false if the present one cannot
+// stay.
+func (c *copier) statBothVersions(from, to dirEntry) (earlier, present fileAttrs, ok bool) {
 	if !c.Sparing && len(c.Anchored) == 0 {
 		return earlier, present, false
 	}
@@ -27,8 +28,8 @@ func (a fileAttrs) equal(b fileAttrs) bool {
 		})
 }
 
-// spareIfUnchanged reports whether a present file stays in its place because it is unchanged, and then counts it.
-func (c *copier) spareIfUnchanged(from, to dirEntry, earlier, present fileAttrs) bool {
+// keepIfUnchanged reports whether a present file stays in its place because it is unchanged, and then counts it.
+func (c *copier) keepIfUnchanged(from, to dirEntry, earlier, present fileAttrs) bool {
 	if !c.Sparing || earlier.IsDir() || !earlier.equal(present) || earlier.Size() != present.Size() {
 		return false
 	}

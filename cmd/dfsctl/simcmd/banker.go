@@ -121,8 +121,8 @@ func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 		text:    func(w io.Writer) { writeBankerResult(w, doc) },
 		chart:   func(w io.Writer) { writeBankerTable(w, bank) },
 		picture: func() *draw.Picture { return bankerPicture(bank, doc) },
-		sheet:   func() *problemInputTable { return bankerSheet(problem) },
-		scenes:  func(anim *solutionAnimation) { bankerScenes(anim, problem) },
+		sheet:   func() *problemInputTable { return bankerInputTable(problem) },
+		scenes:  func(anim *solutionAnimation) { addBankerScenes(anim, problem) },
 		steps:   len(problem.Ops),
 		step: func(w io.Writer, i int) {
 			b, err := banker.New(problem.Total)

@@ -9,7 +9,7 @@ import (
 	"dfs/osmodel/banker"
 )
 
-func bankerSheet(p banker.Problem) *problemInputTable {
+func bankerInputTable(p banker.Problem) *problemInputTable {
 	s := &problemInputTable{
 		Columns: []problemInputColumn{
 			{Name: "op", Choices: []string{"total", "process", "request", "release", "exit"}},
@@ -26,26 +26,26 @@ func bankerSheet(p banker.Problem) *problemInputTable {
 	return s
 }
 
-// bankerScenes draws the first state and each operation. The first state, and the state that a request would make, go
-// through the safety algorithm one process at a time.
-func bankerScenes(anim *solutionAnimation, p banker.Problem) {
+// addBankerScenes draws the first state and each operation. The first state, and the state that a request would make,
+// go through the safety algorithm one process at a time.
+func addBankerScenes(anim *solutionAnimation, p banker.Problem) {
 	bank, err := banker.New(p.Total)
-	if err != nil || anim.tooMany(len(p.Total), "types of resources") {
+	if err != nil || anim.exceedsItemLimit(len(p.Total), "types of resources") {
 		return
 	}
 
 	first := 0
 	for first < len(p.Ops) && p.Ops[first].Verb == "process" && bank.Do(p.Ops[first]).Err == nil {
 		first++
-		if anim.tooMany(first, "processes") {
+		if anim.exceedsItemLimit(first, "processes") {
 			return
 		}
 	}
 
-	verdict := safetyScenes(anim, bank, "the state at the start: is it safe?", 0)
+	verdict := addSafetyScenes(anim, bank, "the state at the start: is it safe?", 0)
 	anim.add(verdict)
 
-	for i := first; i < len(p.Ops) && !anim.full && !anim.tooMany(len(bank.Processes()), "processes"); i++ {
+	for i := first; i < len(p.Ops) && !anim.full && !anim.exceedsItemLimit(len(bank.Processes()), "processes"); i++ {
 		op := p.Ops[i]
 		row := i + 2
 
@@ -55,7 +55,7 @@ func bankerScenes(anim *solutionAnimation, p banker.Problem) {
 		if op.Verb == "request" && (step.Outcome == banker.Granted || step.Outcome == banker.Denied) {
 			text := fmt.Sprintf("%s requests %s: pretend to grant it, and check the state", op.ID,
 				formatVector(op.Amount))
-			if verdict := safetyScenes(anim, tried, text, row); step.Outcome == banker.Denied {
+			if verdict := addSafetyScenes(anim, tried, text, row); step.Outcome == banker.Denied {
 				anim.add(verdict)
 			}
 		}
@@ -75,9 +75,9 @@ type safeSequenceStep struct {
 	work []int64
 }
 
-// safetyScenes adds a scene with text, and one for each process that can finish. It returns the scene of the verdict.
-// row is that of the request which is checked, or 0.
-func safetyScenes(anim *solutionAnimation, b *banker.Bank, text string, row int) animationScene {
+// addSafetyScenes adds a scene with text, and one for each process that can finish. It returns the scene of the
+// verdict. row is that of the request which is checked, or 0.
+func addSafetyScenes(anim *solutionAnimation, b *banker.Bank, text string, row int) animationScene {
 	turns := []safeSequenceStep{}
 	currentScene := func(text string) animationScene {
 		s := bankScene(anim, b, turns)
@@ -130,7 +130,7 @@ func bankScene(anim *solutionAnimation, b *banker.Bank, turns []safeSequenceStep
 		held = append(held, p.Allocated)
 		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{anim.colouredLabel(p.ID), {Text: formatVector(p.Allocated)},
 			{Text: formatVector(p.Max)},
-			{Text: formatVector(p.Need())}, turnMark(turns, p.ID)})
+			{Text: formatVector(p.Need())}, workAfterLabel(turns, p.ID)})
 	}
 
 	var types []string
@@ -149,8 +149,8 @@ func bankScene(anim *solutionAnimation, b *banker.Bank, turns []safeSequenceStep
 	return s
 }
 
-// turnMark returns the work after the turn of a process, if it has had one.
-func turnMark(turns []safeSequenceStep, id string) sceneLabel {
+// workAfterLabel returns the work after the turn of a process, if it has had one.
+func workAfterLabel(turns []safeSequenceStep, id string) sceneLabel {
 	i := slices.IndexFunc(turns, func(t safeSequenceStep) bool { return t.id == id })
 	switch {
 	case i < 0:
@@ -186,7 +186,7 @@ func unitLanes(
 			if n := held[i][k]; n > 0 {
 				m := anim.colouredLabel(id)
 				m.Note = fmt.Sprint(n)
-				m.Tone = toneIf(turnMark(turns, id).Text != "", toneFaint)
+				m.Tone = toneIf(workAfterLabel(turns, id).Text != "", toneFaint)
 				l.Pieces = append(l.Pieces, chartLaneSegment{m, offset, offset + n})
 				offset += n
 			}

@@ -45,7 +45,7 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *simulationOutput {
 			picture, _ := tablePicture(first.Text, nil, nil, nil)
 			return picture
 		},
-		sheet:    func() *problemInputTable { return bankerSheet(p) },
+		sheet:    func() *problemInputTable { return bankerInputTable(p) },
 		scenes:   func(anim *solutionAnimation) { anim.add(first) },
 		steps:    1,
 		step:     func(w io.Writer, _ int) { text(w) },

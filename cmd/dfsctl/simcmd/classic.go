@@ -132,11 +132,11 @@ func (p classicSyncProblem) play(wrong bool, random *rand.Rand) *simulationOutpu
 				writeClassicMove(w, i, m)
 			}
 		},
-		scenes: func(anim *solutionAnimation) { classicScenes(anim, p.describe(wrong), doc) },
+		scenes: func(anim *solutionAnimation) { addClassicScenes(anim, p.describe(wrong), doc) },
 		steps:  len(doc.Moves),
 		step: func(w io.Writer, i int) {
 			writeClassicMove(w, i, doc.Moves[i])
-			if waiting := classicWaiting(doc.Moves[:i+1]); len(waiting) > 0 {
+			if waiting := waitingActors(doc.Moves[:i+1]); len(waiting) > 0 {
 				fmt.Fprintf(w, "waiting: %s\n", strings.Join(waiting, ", "))
 			}
 			if i == len(doc.Moves)-1 {
@@ -181,8 +181,8 @@ func (s syncProblemActorStep) effect() (text string) {
 	return text
 }
 
-// classicWaiting returns the actors that wait after moves.
-func classicWaiting(moves []syncProblemActorStep) (waiting []string) {
+// waitingActors returns the actors that wait after moves.
+func waitingActors(moves []syncProblemActorStep) (waiting []string) {
 	for _, m := range moves {
 		waiting = slices.DeleteFunc(waiting, func(who string) bool { return slices.Contains(m.Woke, who) })
 		if m.Blocked {

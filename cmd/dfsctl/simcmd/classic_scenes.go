@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// classicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
-func classicScenes(anim *solutionAnimation, problem string, d syncProblemResult) {
+// addClassicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
+func addClassicScenes(anim *solutionAnimation, problem string, d syncProblemResult) {
 	var actors, wanted []string
 	for _, m := range d.Moves[:min(len(d.Moves), scenesMax)] {
 		actors = appendUnique(actors, m.Who)
@@ -15,7 +15,7 @@ func classicScenes(anim *solutionAnimation, problem string, d syncProblemResult)
 		}
 	}
 
-	if anim.tooMany(len(actors), "actors") {
+	if anim.exceedsItemLimit(len(actors), "actors") {
 		return
 	}
 
@@ -23,7 +23,7 @@ func classicScenes(anim *solutionAnimation, problem string, d syncProblemResult)
 	last := map[string]string{}
 	for i, m := range d.Moves {
 		last[m.Who] = m.What
-		waiting := classicWaiting(d.Moves[:i+1])
+		waiting := waitingActors(d.Moves[:i+1])
 		s := animationScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, toneWarn),
 			Figures: problem,
 			Grid:    &sceneGrid{Heads: []string{"actor", "last move"}}}

@@ -163,8 +163,8 @@ func solveDeadlock(flags *pflag.FlagSet, text string) (*simulationOutput, error)
 		bare:    dot,
 		chart:   func(w io.Writer) { writeWaitEdges(w, doc) },
 		picture: func() *draw.Picture { return g.SVG("wait-for graph") },
-		sheet:   func() *problemInputTable { return deadlockSheet(lines) },
-		scenes:  func(anim *solutionAnimation) { deadlockScenes(anim, lines, g, doc) },
+		sheet:   func() *problemInputTable { return deadlockInputTable(lines) },
+		scenes:  func(anim *solutionAnimation) { addDeadlockScenes(anim, lines, g, doc) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			var part strings.Builder

@@ -11,7 +11,7 @@ import (
 	"dfs/osmodel/waitfor"
 )
 
-func deadlockSheet(lines []trace.Line) *problemInputTable {
+func deadlockInputTable(lines []trace.Line) *problemInputTable {
 	facts := []string{"holds", "wants"}
 	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process", For: facts},
 		{Name: "relation", Choices: []string{"holds", "wants", "has"}}, {Name: "resource"}, {Name: "instances"}}}
@@ -98,15 +98,15 @@ func (l allocationGraphLayout) factEdge(process, verb, resource string, m sceneL
 	return graphEdge{m, p, r, true}
 }
 
-// deadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws the
-// requests under that rule instead.
-func deadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
+// addDeadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws
+// the requests under that rule instead.
+func addDeadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
 	places := newAllocationGraphLayout(lines)
-	if anim.tooMany(len(places), "processes and resources") {
+	if anim.exceedsItemLimit(len(places), "processes and resources") {
 		return
 	}
 	if d.Prevention != nil {
-		preventionScenes(anim, places, lines, last, d.Prevention)
+		addPreventionScenes(anim, places, lines, last, d.Prevention)
 		return
 	}
 
@@ -126,7 +126,7 @@ func deadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfor.G
 	}
 
 	if d.Chase != nil {
-		chaseScenes(anim, places, g, d.Chase)
+		addChaseScenes(anim, places, g, d.Chase)
 	}
 }
 
@@ -184,7 +184,7 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 	return slices.Contains(seen, to)
 }
 
-func chaseScenes(
+func addChaseScenes(
 	anim *solutionAnimation, places allocationGraphLayout, g *waitfor.Graph, c *edgeChasingDeadlockResult,
 ) {
 	circle := places.processes()
@@ -214,7 +214,7 @@ func chaseScenes(
 	anim.add(s)
 }
 
-func preventionScenes(
+func addPreventionScenes(
 	anim *solutionAnimation, places allocationGraphLayout, lines []trace.Line, last *waitfor.Graph,
 	d *deadlockPreventionResult,
 ) {

@@ -41,8 +41,8 @@ func solveInstances(flags *pflag.FlagSet, text string) (*simulationOutput, error
 		text:    func(w io.Writer) { writeInstancesResult(w, doc, finish) },
 		chart:   func(w io.Writer) { writeInstancesTable(w, snapshot) },
 		picture: func() *draw.Picture { return instancesPicture(snapshot, doc, finish) },
-		sheet:   func() *problemInputTable { return deadlockSheet(lines) },
-		scenes:  func(anim *solutionAnimation) { instancesScenes(anim, lines, snapshot) },
+		sheet:   func() *problemInputTable { return deadlockInputTable(lines) },
+		scenes:  func(anim *solutionAnimation) { addInstancesScenes(anim, lines, snapshot) },
 		steps:   len(lines),
 		step: func(w io.Writer, i int) {
 			fmt.Fprintln(w, lines[i])

@@ -10,11 +10,11 @@ import (
 	"dfs/osmodel/trace"
 )
 
-// instancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
+// addInstancesScenes draws the graph and the matrices as they grow by each line. Then the detection algorithm lets one
 // process finish at a time.
-func instancesScenes(anim *solutionAnimation, lines []trace.Line, last banker.Snapshot) {
+func addInstancesScenes(anim *solutionAnimation, lines []trace.Line, last banker.Snapshot) {
 	places := newAllocationGraphLayout(lines)
-	if anim.tooMany(len(places), "processes and resources") {
+	if anim.exceedsItemLimit(len(places), "processes and resources") {
 		return
 	}
 
@@ -78,7 +78,7 @@ func snapshotScene(
 	for _, h := range snapshot.Holders {
 		row := []sceneLabel{anim.colouredLabel(h.ID), {Text: formatVector(h.Allocated)},
 			{Text: formatVector(h.Request), Tone: toneIf(slices.Contains(d.Deadlocked, h.ID), toneBad)},
-			turnMark(turns, h.ID)}
+			workAfterLabel(turns, h.ID)}
 		matrices.Rows = append(matrices.Rows, row)
 		if row[3].Text != "" {
 			g.Nodes[slices.Index(places, allocationGraphVertex{h.ID, false})].Tone = toneGood

@@ -268,8 +268,8 @@ func solveIPC(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 			writeColumns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...))
 		},
 		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
-		sheet:   func() *problemInputTable { return ipcSheet(opts.Object, calls) },
-		scenes:  func(anim *solutionAnimation) { ipcScenes(anim, opts, calls, title) },
+		sheet:   func() *problemInputTable { return ipcInputTable(opts.Object, calls) },
+		scenes:  func(anim *solutionAnimation) { addIPCScenes(anim, opts, calls, title) },
 		steps:   len(calls),
 		step: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above

@@ -7,7 +7,7 @@ import (
 	"dfs/osmodel/ipc"
 )
 
-func ipcSheet(object string, calls []ipc.Call) *problemInputTable {
+func ipcInputTable(object string, calls []ipc.Call) *problemInputTable {
 	sends := []string{"send", "try-send"}
 	receives := []string{"receive", "try-receive"}
 	both := slices.Concat(sends, receives)
@@ -47,8 +47,8 @@ func ipcSheet(object string, calls []ipc.Call) *problemInputTable {
 	return s
 }
 
-// ipcScenes draws the queues of the object before the first call and after each one.
-func ipcScenes(anim *solutionAnimation, opts ipc.Options, calls []ipc.Call, title string) {
+// addIPCScenes draws the queues of the object before the first call and after each one.
+func addIPCScenes(anim *solutionAnimation, opts ipc.Options, calls []ipc.Call, title string) {
 	object, err := ipc.NewObject(opts)
 	if err != nil {
 		return
@@ -61,7 +61,7 @@ func ipcScenes(anim *solutionAnimation, opts ipc.Options, calls []ipc.Call, titl
 			conditions = appendUnique(conditions, c.Text)
 		}
 	}
-	if anim.tooMany(max(len(processes), len(conditions)), "processes or conditions") {
+	if anim.exceedsItemLimit(max(len(processes), len(conditions)), "processes or conditions") {
 		return
 	}
 

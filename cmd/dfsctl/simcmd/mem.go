@@ -219,10 +219,10 @@ func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		text:    func(w io.Writer) { writeMemResult(w, r, title, doc, fragmented) },
 		chart:   func(w io.Writer) { writeMemChart(w, replay(newAllocator()), ops) },
 		picture: func() *draw.Picture { return alloc.SVG(replay(newAllocator()), ops, title) },
-		sheet:   func() *problemInputTable { return memSheet(ops, unit) },
+		sheet:   func() *problemInputTable { return memInputTable(ops, unit) },
 		scenes: func(anim *solutionAnimation) {
 			anim.LargestHole = unit.Text(stats.LargestHole)
-			memScenes(anim, replay(newAllocator()), ops, title)
+			addMemScenes(anim, replay(newAllocator()), ops, title)
 		},
 		steps: len(ops),
 		step: func(w io.Writer, i int) {

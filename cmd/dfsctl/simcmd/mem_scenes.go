@@ -7,7 +7,7 @@ import (
 	"dfs/osmodel/alloc"
 )
 
-func memSheet(ops []alloc.Op, unit alloc.Unit) *problemInputTable {
+func memInputTable(ops []alloc.Op, unit alloc.Unit) *problemInputTable {
 	s := &problemInputTable{Columns: []problemInputColumn{{Name: "request",
 		Choices: []string{"allocate", "free", "compact"}},
 		{Name: "name", For: []string{"allocate", "free"}, Unique: true}, {Name: "size", For: []string{"allocate"}}}}
@@ -21,12 +21,12 @@ func memSheet(ops []alloc.Op, unit alloc.Unit) *problemInputTable {
 	return s
 }
 
-// memScenes draws the empty memory, and the memory after each request.
-func memScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, title string) {
+// addMemScenes draws the empty memory, and the memory after each request.
+func addMemScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, title string) {
 	size := r.Unit.Text
 	add := func(s animationScene, name, touched string) bool {
 		blocks := r.Blocks()
-		if anim.tooMany(len(blocks)/2, "blocks and as many holes") {
+		if anim.exceedsItemLimit(len(blocks)/2, "blocks and as many holes") {
 			return false
 		}
 

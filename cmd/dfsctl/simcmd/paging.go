@@ -94,7 +94,7 @@ func solvePaging(flags *pflag.FlagSet, text string) (_ *simulationOutput, err er
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikeNotes("pages", p.Labels, func(name string) string { return name })...)
-	s.sheet = func() *problemInputTable { return pagingSheet(flags, p) }
+	s.sheet = func() *problemInputTable { return pagingInputTable(flags, p) }
 	return s, nil
 }
 
@@ -168,7 +168,7 @@ func replacePages(flags *pflag.FlagSet, addresses []paging.Ref, labels paging.La
 		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
 		chart:   chart,
 		picture: func() *draw.Picture { return r.SVG(title) },
-		scenes:  func(anim *solutionAnimation) { pagingScenes(anim, refs, doc, tlbs, title) },
+		scenes:  func(anim *solutionAnimation) { addPagingScenes(anim, refs, doc, tlbs, title) },
 		steps:   len(r.Steps),
 		step: func(w io.Writer, i int) {
 			part := r
@@ -366,7 +366,7 @@ func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labe
 		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
 		chart:   func(w io.Writer) { writeWorkingSetTable(w, refs, labels, window, len(refs)) },
 		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
-		scenes:  func(anim *solutionAnimation) { workingSetScenes(anim, steps, doc, window) },
+		scenes:  func(anim *solutionAnimation) { addWorkingSetScenes(anim, steps, doc, window) },
 		steps:   len(steps),
 		step: func(w io.Writer, i int) {
 			writePagingStep(w, doc.Steps[i], labels)

@@ -18,7 +18,7 @@ func formatReference(page string, write bool) string {
 	return page
 }
 
-func pagingSheet(flags *pflag.FlagSet, p paging.Problem) *problemInputTable {
+func pagingInputTable(flags *pflag.FlagSet, p paging.Problem) *problemInputTable {
 	s := &problemInputTable{Columns: []problemInputColumn{{Name: "pages"}}}
 	if flags.Changed("page-bytes") {
 		s.Columns[0].Name = "addresses"
@@ -55,9 +55,11 @@ var pagingLegends = map[paging.Name]string{
 	paging.LFU:          "; small: the uses since the page was loaded",
 }
 
-// pagingScenes draws the frames after each reference. tlbs has the TLB after each one, if there is a TLB.
-func pagingScenes(anim *solutionAnimation, refs []paging.Ref, d pagingResult, tlbs [][]paging.Mapping, title string) {
-	if anim.tooMany(d.Frames, "frames") {
+// addPagingScenes draws the frames after each reference. tlbs has the TLB after each one, if there is a TLB.
+func addPagingScenes(
+	anim *solutionAnimation, refs []paging.Ref, d pagingResult, tlbs [][]paging.Mapping, title string,
+) {
+	if anim.exceedsItemLimit(d.Frames, "frames") {
 		return
 	}
 
@@ -144,9 +146,9 @@ func tlbQueue(entries []paging.Mapping, page int64) sceneQueue {
 	return q
 }
 
-// workingSetScenes draws the set after each reference, in the order in which its pages came.
-func workingSetScenes(anim *solutionAnimation, steps []paging.WorkingSetStep, d pagingResult, window int) {
-	if anim.tooMany(d.Frames, "frames") {
+// addWorkingSetScenes draws the set after each reference, in the order in which its pages came.
+func addWorkingSetScenes(anim *solutionAnimation, steps []paging.WorkingSetStep, d pagingResult, window int) {
+	if anim.exceedsItemLimit(d.Frames, "frames") {
 		return
 	}
 

@@ -37,7 +37,7 @@ func showQuiz(c *cobra.Command, text string, s *simulationOutput) error {
 
 	if cli.WantsJSON(c) {
 		more := map[string]any{}
-		addLab(more, c.Flags(), text, &simulationOutput{sheet: s.sheet}) // the steps would show the answer
+		addLabField(more, c.Flags(), text, &simulationOutput{sheet: s.sheet}) // the steps would show the answer
 		return writeJSONWith(c.OutOrStdout(), doc, more)
 	}
 

@@ -136,8 +136,8 @@ func (a *solutionAnimation) labelEnds(l sceneLane, text func(int64) string) {
 	}
 }
 
-// tooMany reports whether a scene would have too many things of a kind, and says so in the animation.
-func (a *solutionAnimation) tooMany(n int, what string) bool {
+// exceedsItemLimit reports whether a scene would have too many things of a kind, and says so in the animation.
+func (a *solutionAnimation) exceedsItemLimit(n int, what string) bool {
 	if n > drawnItemsMax {
 		a.Cut = fmt.Sprintf("Steps are drawn for up to %d %s, and this problem has more.", drawnItemsMax, what)
 	}
@@ -179,8 +179,8 @@ type problemInputColumn struct {
 // sheetRowsMax is the length of the longest sheet. Longer problems are edited as text.
 const sheetRowsMax = 200
 
-// addLab adds the field "lab" to a document, if --scenes asks for it.
-func addLab(more map[string]any, flags *pflag.FlagSet, text string, s *simulationOutput) {
+// addLabField adds the field "lab" to a document, if --scenes asks for it.
+func addLabField(more map[string]any, flags *pflag.FlagSet, text string, s *simulationOutput) {
 	if on, _ := flags.GetBool("scenes"); !on {
 		return
 	}

@@ -187,7 +187,7 @@ func solveSched(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikeNotes("processes", p.Processes, func(p cpu.Process) string { return p.ID })...)
-	s.sheet = func() *problemInputTable { return schedSheet(p) }
+	s.sheet = func() *problemInputTable { return schedInputTable(p) }
 	return s, nil
 }
 
@@ -211,7 +211,7 @@ func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*simulationO
 		picture: func() *draw.Picture { return r.SVG(title) },
 		steps:   len(r.Steps),
 		step:    func(w io.Writer, i int) { writeSchedStep(w, r, i) },
-		scenes:  func(anim *solutionAnimation) { schedScenes(anim, processes, opts, r) },
+		scenes:  func(anim *solutionAnimation) { addSchedScenes(anim, processes, opts, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),

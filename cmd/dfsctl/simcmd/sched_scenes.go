@@ -11,7 +11,7 @@ import (
 	"dfs/osmodel/cpu/discipline"
 )
 
-func schedSheet(problem cpu.Problem) *problemInputTable {
+func schedInputTable(problem cpu.Problem) *problemInputTable {
 	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process", Unique: true}, {Name: "arrival"},
 		{Name: "burst"},
 		{Name: "priority"}}}
@@ -32,9 +32,9 @@ func schedSheet(problem cpu.Problem) *problemInputTable {
 	return s
 }
 
-// schedScenes draws each decision of the scheduler. r is the result of the same processes and options.
-func schedScenes(anim *solutionAnimation, processes []cpu.Process, opts cpu.Options, r cpu.Result) {
-	if anim.tooMany(len(processes), "processes") {
+// addSchedScenes draws each decision of the scheduler. r is the result of the same processes and options.
+func addSchedScenes(anim *solutionAnimation, processes []cpu.Process, opts cpu.Options, r cpu.Result) {
+	if anim.exceedsItemLimit(len(processes), "processes") {
 		return
 	}
 	index := map[string]int{}

@@ -291,7 +291,7 @@ func showSolution(c *cobra.Command, text string, s *simulationOutput) error {
 		if step {
 			more["step_texts"] = stepTexts(s)
 		}
-		addLab(more, f, text, s)
+		addLabField(more, f, text, s)
 		return writeJSONWith(out, s.doc, more)
 	}
 

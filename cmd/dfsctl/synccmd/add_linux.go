@@ -64,7 +64,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	c.Flags().BoolVar(&a.noService, "no-service", false, "install no service; use dfsctl sync run")
 	c.Flags().BoolVar(&a.noWait, "no-wait", false, "return before the files are copied")
 
-	c.RunE = withInvocation(progress, func(c syncCommandContext, args []string) error {
+	c.RunE = withSyncContext(progress, func(c syncCommandContext, args []string) error {
 		a.syncCommandContext = c
 		a.doc.Schema = admin.Schema
 		return a.run(args[0], args[1])
@@ -84,7 +84,7 @@ func (a *addSyncedFolderCommand) run(local, drive string) error {
 	a.doc.Service, a.doc.Note = ensureService(a.Context(), a.store, !a.noService)
 	if a.noWait {
 		a.doc.Folder = a.store.Report(a.Context(), f)
-		if a.doc.Folder.State == syncer.Stopped && a.store.IsKept(f) { // its syncer is starting
+		if a.doc.Folder.State == syncer.Stopped && a.store.HasSyncer(f) { // its syncer is starting
 			a.doc.Folder.PairReport = synced.PairReport{State: synced.Copying}
 		}
 	} else {
@@ -94,7 +94,7 @@ func (a *addSyncedFolderCommand) run(local, drive string) error {
 		}
 	}
 
-	a.doc.Folder = a.withExposed(f, a.doc.Folder)
+	a.doc.Folder = a.withExposedPaths(f, a.doc.Folder)
 	err = cli.PrintResult(a.Command, a.doc, func(w io.Writer) {
 		printReport(w, a.doc.Folder)
 		fmt.Fprintln(w, a.doc.Note)
@@ -146,7 +146,7 @@ func (a *addSyncedFolderCommand) register(local, drive string) (f syncer.FolderC
 		}
 	}
 
-	if err := a.checkRunner(f, nil); err != nil {
+	if err := a.checkRunnerVersion(f, nil); err != nil {
 		return f, err
 	}
 	return f, a.addNewFolder(f)
@@ -180,7 +180,7 @@ func (a *addSyncedFolderCommand) addNewFolder(f syncer.FolderConfig) error {
 		return err
 	}
 
-	if err := a.closeFolders(a.doc.Readers); err != nil {
+	if err := a.makeFoldersPrivate(a.doc.Readers); err != nil {
 		return err
 	}
 	if missing != "" {
@@ -235,7 +235,7 @@ func printPlan(w io.Writer, f syncer.FolderConfig, missing string, plan *synced.
 	if len(plan.Conflicts) > 0 {
 		fmt.Fprintln(w, "    the drive's version keeps the name, and the local one becomes a conflict copy")
 	}
-	printStuck(w, plan.Stuck)
+	printStuckPaths(w, plan.Stuck)
 }
 
 func printAmounts(w io.Writer, plan *synced.SyncPreview) {

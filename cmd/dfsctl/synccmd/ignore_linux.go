@@ -42,8 +42,8 @@ func isInsideFolder(f syncer.FolderConfig, path string) bool {
 	return syncer.Within(path, f.Local) || syncer.Within(path, f.Drive)
 }
 
-// checkRunner fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
-func (a *addSyncedFolderCommand) checkRunner(f syncer.FolderConfig, dropped []string) error {
+// checkRunnerVersion fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
+func (a *addSyncedFolderCommand) checkRunnerVersion(f syncer.FolderConfig, dropped []string) error {
 	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || isInsideFolder(f, pattern) }
 	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm)) || !a.store.RunnerIsOld() {
 		return nil
@@ -61,7 +61,7 @@ func (a *addSyncedFolderCommand) changePatterns(old syncer.FolderConfig, ignore 
 	f := old
 	f.Ignore = ignore
 	dropped := slices.DeleteFunc(slices.Clone(old.Ignore), func(p string) bool { return slices.Contains(ignore, p) })
-	if err := a.checkRunner(f, dropped); err != nil {
+	if err := a.checkRunnerVersion(f, dropped); err != nil {
 		return old, err
 	}
 

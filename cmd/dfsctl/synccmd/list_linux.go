@@ -30,7 +30,7 @@ func (c syncCommandContext) printReports(
 		if err != nil {
 			return err
 		}
-		reports = append(reports, c.withExposed(f, r))
+		reports = append(reports, c.withExposedPaths(f, r))
 	}
 
 	err := cli.PrintResult(c.Command, map[string]any{"schema": admin.Schema, "folders": reports}, func(w io.Writer) {
@@ -70,7 +70,7 @@ func (c syncCommandContext) settle(
 		return r, err
 	}
 	next := "dfsctl sync run --once goes on from here"
-	if c.store.IsKept(f) {
+	if c.store.HasSyncer(f) {
 		next = "the copying goes on; dfsctl sync list shows it"
 	}
 	return r, cli.Hint(fault.New("sync", fault.KindOfContext(ctx), "%s is not equal yet", displayPath(f.Local)), "%s",
@@ -124,10 +124,10 @@ func printReport(w io.Writer, r syncer.FolderStatus) {
 		fmt.Fprintf(w, "  note: %s\n", r.Note)
 	}
 
-	printExposed(w, r.FolderConfig, r.Exposed)
+	printExposedPaths(w, r.FolderConfig, r.Exposed)
 	printOldVersions(w, r.Old)
 	printNames(w, "ignored", r.Ignore)
-	printStuck(w, r.Stuck)
+	printStuckPaths(w, r.Stuck)
 	printNames(w, "conflict", r.Conflicts)
 	if len(r.Conflicts) > 0 {
 		fmt.Fprintln(w, "    next: compare such a copy with the file beside it, then remove or rename the copy")
@@ -147,8 +147,8 @@ func printOldVersions(w io.Writer, old synced.OldVersionsReport) {
 	}
 }
 
-// printStuck prints each reason and its cure once, after its files.
-func printStuck(w io.Writer, stuck []synced.StuckPath) {
+// printStuckPaths prints each reason and its cure once, after its files.
+func printStuckPaths(w io.Writer, stuck []synced.StuckPath) {
 	var kinds []synced.StuckPath
 	names := map[synced.StuckPath][]string{}
 	for _, s := range stuck {

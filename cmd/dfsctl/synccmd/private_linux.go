@@ -81,8 +81,8 @@ func (c folderExposureCheck) exposedDirs(inner []string) (list []syncer.ExposedP
 	return list
 }
 
-// withExposed completes a report, unless the drive is out of reach.
-func (c syncCommandContext) withExposed(f syncer.FolderConfig, r syncer.FolderStatus) syncer.FolderStatus {
+// withExposedPaths completes a report, unless the drive is out of reach.
+func (c syncCommandContext) withExposedPaths(f syncer.FolderConfig, r syncer.FolderStatus) syncer.FolderStatus {
 	if r.State == synced.Offline {
 		return r
 	}
@@ -108,7 +108,7 @@ func (c syncCommandContext) withExposed(f syncer.FolderConfig, r syncer.FolderSt
 	return r
 }
 
-func printExposed(w io.Writer, f syncer.FolderConfig, list []syncer.ExposedPrivatePath) {
+func printExposedPaths(w io.Writer, f syncer.FolderConfig, list []syncer.ExposedPrivatePath) {
 	more := len(list) - namesShownMax
 	list = list[:min(len(list), namesShownMax)]
 	for i, e := range list {
@@ -157,10 +157,10 @@ func (a *addSyncedFolderCommand) planAccess(
 	drive := privacy.driveReaders(".")
 	switch gid := inheritedGroup(filepath.Dir(missing), missing == f.Drive && privacy.isShared(".")); {
 	case missing == f.Local:
-		plan.mode = drive.Narrow(mode, gid)
-		local = local.Behind(plan.mode, gid, false)
+		plan.mode = drive.NarrowMode(mode, gid)
+		local = local.RestrictedBy(plan.mode, gid, false)
 	case missing == f.Drive:
-		plan.mode = local.Narrow(mode, gid)
+		plan.mode = local.NarrowMode(mode, gid)
 		if a.private {
 			plan.mode &= 0o700
 		} else if f.Open {
@@ -169,7 +169,7 @@ func (a *addSyncedFolderCommand) planAccess(
 		if privacy.isShared(".") {
 			plan.mode |= 0o070
 		}
-		drive = drive.Behind(plan.mode, gid, false)
+		drive = drive.RestrictedBy(plan.mode, gid, false)
 	}
 
 	if a.private && !drive.Nobody {
@@ -198,11 +198,11 @@ func (plan *folderReadAccessPlan) print(w io.Writer) {
 		fmt.Fprintf(w, "  close to others:\t%s\n", displayPath(filepath.Join(f.Drive, dir)))
 	}
 	fmt.Fprintf(w, "  readers on the drive:\t%s\n  readers on this machine:\t%s\n", plan.Drive, plan.Local)
-	printExposed(w, f, plan.Exposed)
+	printExposedPaths(w, f, plan.Exposed)
 }
 
-// closeFolders closes the directories of the plan, and the exposed ones to which a person at a terminal consents.
-func (a *addSyncedFolderCommand) closeFolders(plan *folderReadAccessPlan) error {
+// makeFoldersPrivate closes the directories of the plan, and the exposed ones to which a person at a terminal consents.
+func (a *addSyncedFolderCommand) makeFoldersPrivate(plan *folderReadAccessPlan) error {
 	privacy := plan.privacy
 	for _, e := range plan.Exposed {
 		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return syncer.Within(e.Path, dir) })
@@ -254,7 +254,7 @@ func (a *addSyncedFolderCommand) changeAccess(f syncer.FolderConfig, open bool) 
 	if err != nil || a.dryRun {
 		return f, err
 	}
-	if err := a.closeFolders(a.doc.Readers); err != nil || open == wasOpen {
+	if err := a.makeFoldersPrivate(a.doc.Readers); err != nil || open == wasOpen {
 		return f, err
 	}
 	return f, a.store.Change(a.Context(), f)

@@ -75,8 +75,8 @@ func ensureService(ctx context.Context, store syncer.FolderStore, install bool) 
 	return service.Unit, service.Unit + " keeps both equal, also after a reboot."
 }
 
-// installedFor returns the unit's file, and whether it exists for this store or for another one.
-func installedFor(service systemd.Service, store syncer.FolderStore) (file string, this, other bool, err error) {
+// findInstalledUnit returns the unit's file, and whether it exists for this store or for another one.
+func findInstalledUnit(service systemd.Service, store syncer.FolderStore) (file string, this, other bool, err error) {
 	dir, err := service.UnitDir()
 	if err != nil {
 		return "", false, false, err
@@ -89,7 +89,7 @@ func installedFor(service systemd.Service, store syncer.FolderStore) (file strin
 
 func installService(ctx context.Context, service systemd.Service, store syncer.FolderStore) error {
 	program, exeErr := os.Executable()
-	file, _, other, err := installedFor(service, store)
+	file, _, other, err := findInstalledUnit(service, store)
 	if err = cmp.Or(err, exeErr); err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func installService(ctx context.Context, service systemd.Service, store syncer.F
 }
 
 func removeService(ctx context.Context, store syncer.FolderStore) error {
-	if file, this, _, _ := installedFor(syncService(), store); this {
+	if file, this, _, _ := findInstalledUnit(syncService(), store); this {
 		return syncService().Remove(ctx, file)
 	}
 	return nil

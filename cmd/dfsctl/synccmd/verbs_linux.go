@@ -33,7 +33,7 @@ type syncCommandContext struct {
 	progress ProgressLineFactory
 }
 
-func withInvocation(
+func withSyncContext(
 	progress ProgressLineFactory, run func(c syncCommandContext, args []string) error,
 ) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
@@ -109,7 +109,7 @@ func listCmd(progress ProgressLineFactory) *cobra.Command {
 
 	wait := c.Flags().Bool("wait", false, "compare all files now, and wait for the copies; exit code 6 unless equal")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
-	c.RunE = withInvocation(progress, func(c syncCommandContext, args []string) error {
+	c.RunE = withSyncContext(progress, func(c syncCommandContext, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -131,7 +131,7 @@ func listCmd(progress ProgressLineFactory) *cobra.Command {
 		}
 
 		return cmp.Or(readErr, c.printReports(folders, *wait, func(f syncer.FolderConfig) (syncer.FolderStatus, error) {
-			if *wait && c.store.IsKept(f) {
+			if *wait && c.store.HasSyncer(f) {
 				return c.settle(f, syncer.NoDecision)
 			}
 			return c.store.Report(c.Context(), f), nil
@@ -147,7 +147,7 @@ func runCmd(progress ProgressLineFactory) *cobra.Command {
 		Args:  cobra.NoArgs,
 	}
 	once := c.Flags().Bool("once", false, "make them equal and end; exit code 6 if that is not possible")
-	c.RunE = withInvocation(progress, func(c syncCommandContext, _ []string) error {
+	c.RunE = withSyncContext(progress, func(c syncCommandContext, _ []string) error {
 		if *once {
 			folders, readErr := c.store.Folders()
 			return cmp.Or(readErr, c.settleAll(syncer.NoDecision, folders...))
@@ -173,7 +173,7 @@ be removed or emptied. dfsctl sync list says which. For a folder that is not pau
 
 	keep := c.Flags().Bool("keep", false, "give each side the files of the other, and remove nothing")
 	remove := c.Flags().Bool("delete", false, "remove the files on the other side too")
-	c.RunE = withInvocation(progress, func(c syncCommandContext, args []string) error {
+	c.RunE = withSyncContext(progress, func(c syncCommandContext, args []string) error {
 		if *keep == *remove {
 			return cli.Hint(fault.New("sync resume", fault.Invalid, "give either --keep or --delete"),
 				"dfsctl sync resume %s --keep, which removes nothing", cli.ShellQuote(args[0]))
@@ -196,7 +196,7 @@ func removeCmd(progress ProgressLineFactory) *cobra.Command {
 		Use:   "remove DIR",
 		Short: "stop syncing a folder; your files stay on both sides",
 		Args:  cobra.ExactArgs(1),
-		RunE:  withInvocation(progress, syncCommandContext.remove),
+		RunE:  withSyncContext(progress, syncCommandContext.remove),
 	}
 }
 

@@ -160,11 +160,11 @@ func (q *request) authenticate() error {
 		ok, fresh, wait := q.auth.check(clientAddress(q.r.RemoteAddr), password, ofLogin, q.opts.Now())
 		switch {
 		case ok && ofLogin:
-			return q.admit(row)
+			return q.useCredential(row)
 		case ok:
 			return nil
 		case err != nil && wait == 0: // not 401, after which devices forget their password
-			return q.unavailable(err)
+			return q.unavailableError(err)
 		case fresh:
 			q.opts.Log.Warn("wrong password", "from", q.r.RemoteAddr)
 		case wait > 0:

@@ -107,13 +107,13 @@ func (q *request) putAtUploadLink() error {
 	defer meter.release()
 
 	meter.body = q.r.Body
-	draft, err := q.newDraft(q.name, 0o666)
+	draft, err := q.newTempFile(q.name, 0o666)
 	if err != nil {
 		return err
 	}
 	defer draft.discard()
 
-	if _, err := q.receive(draft, meter); err != nil {
+	if _, err := q.receiveBody(draft, meter); err != nil {
 		return err
 	}
 	if err := q.commitUpload(draft, meter); err != nil {
@@ -129,22 +129,22 @@ func (q *request) commitUpload(draft *uploadTempFile, meter *quotaChargingBody) 
 	if err := draft.Sync(); err != nil {
 		return err
 	}
-	if err := q.charge(meter.taken); err != nil { // first, so that no crash lets a link exceed its limit
+	if err := q.chargeLink(meter.taken); err != nil { // first, so that no crash lets a link exceed its limit
 		return err
 	}
 	// After an error of the drive the file may have its name, so only a refusal gives the bytes back.
-	if err = q.publishUnderFreeName(draft); err == nil || statusOf(err) >= 500 || q.charge(-meter.taken) != nil {
+	if err = q.publishUnderFreeName(draft); err == nil || statusOf(err) >= 500 || q.chargeLink(-meter.taken) != nil {
 		meter.taken = 0
 	}
 	return err
 }
 
-func (q *request) charge(bytes int64) error {
+func (q *request) chargeLink(bytes int64) error {
 	err := access.AsProcess(func() error { return q.opts.Table.Charge(q.row, bytes) })
 	if errors.Is(err, fault.NotExist) {
 		return errNoLink
 	} else if err != nil {
-		return q.unavailable(err)
+		return q.unavailableError(err)
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (q *request) publishNew(d *uploadTempFile, name string) error {
 	if err := q.checkUnlocked(".", false); err != nil {
 		return err
 	}
-	if _, err := q.root.Lstat(filepage.Respell(q.root, name)); err == nil || q.checkUnlocked(name, true) != nil {
+	if _, err := q.root.Lstat(filepage.MatchSpelling(q.root, name)); err == nil || q.checkUnlocked(name, true) != nil {
 		return fs.ErrExist
 	}
 	return q.publish(d, name, false)

@@ -97,7 +97,7 @@ func (q *request) lockTokens() (tokens []string) {
 func (q *request) statVisible(name string) (fs.FileInfo, error) {
 	info, err := q.root.Stat(name)
 	switch {
-	case isMissing(err), err == nil && q.hides(info):
+	case isMissing(err), err == nil && q.isHidden(info):
 		return nil, nil
 	case err == nil && !isServable(info):
 		return nil, errSpecial
@@ -159,7 +159,7 @@ func (q *request) evalIfList(list ifHeaderConditionList, info fs.FileInfo) (bool
 			return false, nil
 		}
 		if q.equatesSpellings() {
-			name = filepage.Respell(q.root, name)
+			name = filepage.MatchSpelling(q.root, name)
 		}
 		if info, err = q.statVisible(name); err != nil {
 			return false, err
@@ -185,7 +185,7 @@ func (q *request) evalIfList(list ifHeaderConditionList, info fs.FileInfo) (bool
 // checkUnlocked checks that the client has shown the tokens for a change of name. With entry, the name itself appears
 // or disappears, which also changes its folder and all below it.
 func (q *request) checkUnlocked(name string, entry bool) error {
-	name = q.fromTop(name)
+	name = q.servedPath(name)
 	names := []string{name}
 	if entry {
 		names = append(q.locks.lockedNamesBelow(name), name, path.Dir(name))

@@ -28,7 +28,7 @@ func (q *request) copy() error {
 
 	var commit func(replace bool) error
 	if transfer.source.IsDir() {
-		staged, cleanup, err := q.stage(to)
+		staged, cleanup, err := q.newStagedName(to)
 		if err != nil {
 			return err
 		}
@@ -38,7 +38,7 @@ func (q *request) copy() error {
 		}
 		commit = func(replace bool) error { return q.rename(staged, to, replace) }
 	} else {
-		d, err := q.newDraft(to, transfer.source.Mode().Perm())
+		d, err := q.newTempFile(to, transfer.source.Mode().Perm())
 		if err != nil {
 			return err
 		}

@@ -37,11 +37,11 @@ func (l userShareLinkStore) owns(r access.LoginOrShareLink) bool {
 	return r.Kind.IsLink() && r.Maker == l.q.row.Name
 }
 
-// withTable calls fn with the server's rights.
-func (l userShareLinkStore) withTable(fn func(*access.CredentialStore) error) error {
+// withCredentials calls fn with the server's rights.
+func (l userShareLinkStore) withCredentials(fn func(*access.CredentialStore) error) error {
 	err := access.AsProcess(func() error { return fn(l.q.opts.Table) })
 	if err != nil && !errors.Is(err, fault.Invalid) && !errors.Is(err, fault.Refused) {
-		return l.q.unavailable(err)
+		return l.q.unavailableError(err)
 	}
 	return err
 }
@@ -82,7 +82,7 @@ func (l userShareLinkStore) Add(
 			access.PasswordMax))
 	}
 
-	row := access.LoginOrShareLink{Path: admin.Path(path.Join(q.opts.Path, q.fromTop(name))), Account: q.row.Account,
+	row := access.LoginOrShareLink{Path: admin.Path(path.Join(q.opts.Path, q.servedPath(name))), Account: q.row.Account,
 		Until: until.UTC()}
 	if q.isOwner() {
 		row.Account = access.CurrentAccount()
@@ -100,7 +100,7 @@ func (l userShareLinkStore) Add(
 		return link, err
 	}
 
-	err = l.withTable(func(t *access.CredentialStore) error {
+	err = l.withCredentials(func(t *access.CredentialStore) error {
 		id, secret, err := t.AddLink(row, q.row, password, q.opts.Now())
 		link.ID = id
 		link.URL = access.LinkPath(secret)
@@ -117,7 +117,7 @@ func (l userShareLinkStore) isUsable(r access.LoginOrShareLink) bool {
 }
 
 func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
-	err = l.withTable(func(t *access.CredentialStore) error {
+	err = l.withCredentials(func(t *access.CredentialStore) error {
 		rows, err := t.Grants()
 		for _, r := range rows.Where(l.owns) {
 			if name, ok := r.NameWithin(path.Join(l.q.opts.Path, l.q.dir)); ok && l.isUsable(r) {
@@ -132,7 +132,7 @@ func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
 
 func (l userShareLinkStore) Remove(id string) error {
 	var removed access.LoginsAndShareLinks
-	err := l.withTable(func(t *access.CredentialStore) (err error) {
+	err := l.withCredentials(func(t *access.CredentialStore) (err error) {
 		removed, err = t.Remove(func(r access.LoginOrShareLink) bool { return l.owns(r) && r.Name == id })
 		return err
 	})

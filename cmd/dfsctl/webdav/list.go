@@ -20,7 +20,7 @@ func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
 	info, err := f.Stat()
 	if err == nil && !isServable(info) {
 		err = errSpecial
-	} else if err == nil && q.hides(info) {
+	} else if err == nil && q.isHidden(info) {
 		err = fs.ErrNotExist
 	}
 	if err != nil {
@@ -82,7 +82,8 @@ func (q *request) forEachVisible(visit func(listEntry) error) error {
 				return nil
 			}
 		}
-		if err != nil || !isServable(e.info) || q.hides(e.info) || (!q.canSeeHistory() && filepage.InHistory(e.name)) {
+		if err != nil || !isServable(e.info) || q.isHidden(e.info) ||
+			(!q.canSeeHistory() && filepage.InHistory(e.name)) {
 			return err
 		}
 		return visit(e)

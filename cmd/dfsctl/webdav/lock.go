@@ -46,7 +46,7 @@ func (q *request) lock() error {
 	}
 
 	depth := q.depth()
-	l := davLock{token: newLockToken(), name: q.fromTop(q.name), holder: q.row.Name, deep: depth == infinity,
+	l := davLock{token: newLockToken(), name: q.servedPath(q.name), holder: q.row.Name, deep: depth == infinity,
 		owner: lockInfo.child("owner").content(), shared: lockInfo.child("lockscope").child("shared") != nil}
 	switch {
 	case depth != "0" && depth != infinity:
@@ -108,7 +108,7 @@ func (q *request) locksOn(name string, now time.Time) []davLock {
 	if !q.canWrite() {
 		return nil // they would tell guests who works on a file
 	}
-	return q.maskForeignTokens(q.locks.covering(q.fromTop(name), now))
+	return q.maskForeignTokens(q.locks.covering(q.servedPath(name), now))
 }
 
 // maskForeignTokens removes the tokens of other logins, which the visitor may neither see nor use (RFC 4918, 6.4).
@@ -179,7 +179,7 @@ func (q *request) describeLock(l davLock, now time.Time) string {
 	if l.token != "" {
 		token = "<D:locktoken><D:href>" + l.token + "</D:href></D:locktoken>"
 	}
-	if top := q.fromTop("."); !isWithin(l.name, top) {
+	if top := q.servedPath("."); !isWithin(l.name, top) {
 		root = strings.TrimPrefix(l.name, top+"/")
 	}
 	return fmt.Sprintf("<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:%s/></D:lockscope>"+

@@ -203,7 +203,7 @@ func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
 	q := &request{Server: f.Server,
 		authenticatedClient: authenticatedClient{row: access.LoginOrShareLink{Kind: access.Writer, Account: "1:1"},
 			dir: "."}}
-	staged, _, err := q.stage("a")
+	staged, _, err := q.newStagedName("a")
 	f.must(err)
 	f.write(staged+"/roots", "kept")
 	New(f.opts).sweepStaged()

@@ -76,7 +76,7 @@ type pathSubtreeLocks struct {
 func (q *request) lockNames(names ...string) (release func(), err error) {
 	var full []string
 	for _, name := range names {
-		full = append(full, q.fromTop(name))
+		full = append(full, q.servedPath(name))
 	}
 	return q.nameLocks.acquire(q.r.Context(), full...)
 }

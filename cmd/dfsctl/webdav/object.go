@@ -61,8 +61,9 @@ func hasIdentities(root *os.Root) bool {
 	return object != ""
 }
 
-// bindLinks gives the links from before an update their present objects. After a failure the next call tries again.
-func (s *Server) bindLinks() {
+// bindLinksToObjects gives the links from before an update their present objects. After a failure the next call tries
+// again.
+func (s *Server) bindLinksToObjects() {
 	rows, _ := s.opts.Table.Grants()
 	rows = rows.Where(func(r access.LoginOrShareLink) bool {
 		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.opts.Now())

@@ -23,12 +23,12 @@ type tempFileCleanupJournal struct {
 	active sync.Map // the last elements of the names that requests still use
 }
 
-// stage returns a new staged name beside name. cleanup removes what is left under it.
-func (q *request) stage(name string) (staged string, cleanup func(), err error) {
+// newStagedName returns a new staged name beside name. cleanup removes what is left under it.
+func (q *request) newStagedName(name string) (staged string, cleanup func(), err error) {
 	base := cluster.UploadPrefix + rand.Text()
 	staged = path.Join(path.Dir(name), base)
 	cleanup = func() {
-		q.pending.clean(q.root, staged)
+		q.pending.removeStaged(q.root, staged)
 		q.pending.active.Delete(base)
 	}
 
@@ -49,8 +49,8 @@ func (q *request) stage(name string) (staged string, cleanup func(), err error) 
 	return staged, cleanup, nil
 }
 
-// clean removes a staged name, and then its record. After an error the record stays for the next sweep.
-func (j *tempFileCleanupJournal) clean(root *os.Root, staged string) {
+// removeStaged removes a staged name, and then its record. After an error the record stays for the next sweep.
+func (j *tempFileCleanupJournal) removeStaged(root *os.Root, staged string) {
 	if err := root.RemoveAll(staged); err == nil || isMissing(err) {
 		_ = access.AsProcess(func() error { return os.Remove(filepath.Join(j.dir, path.Base(staged))) })
 	}
@@ -82,10 +82,10 @@ func (s *Server) sweepStaged() {
 
 func (j *tempFileCleanupJournal) cleanRecorded(top *os.Root, fields []string) {
 	if len(fields) == 1 {
-		j.clean(top, fields[0])
+		j.removeStaged(top, fields[0])
 	} else if account, err := access.Lookup(fields[0]); err == nil && len(fields) == 3 {
 		_ = withRootAs(top, fields[1], account, func(root *os.Root) error { // the next sweep tries again
-			j.clean(root, fields[2])
+			j.removeStaged(root, fields[2])
 			return nil
 		})
 	}

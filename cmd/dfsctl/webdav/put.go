@@ -20,8 +20,8 @@ type uploadTempFile struct {
 	cleanup func() // removes that name
 }
 
-// newDraft creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
-func (q *request) newDraft(name string, perm fs.FileMode) (*uploadTempFile, error) {
+// newTempFile creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
+func (q *request) newTempFile(name string, perm fs.FileMode) (*uploadTempFile, error) {
 	dir, err := q.openDir(path.Dir(name))
 	if err != nil {
 		return nil, asMissingParent(err)
@@ -34,7 +34,7 @@ func (q *request) newDraft(name string, perm fs.FileMode) (*uploadTempFile, erro
 		return draft, err
 	}
 
-	draft.staged, draft.cleanup, err = q.stage(name)
+	draft.staged, draft.cleanup, err = q.newStagedName(name)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (q *request) publish(draft *uploadTempFile, name string, replace bool) erro
 		return syncOpen(dir)
 	}
 
-	draft.staged, draft.cleanup, err = q.stage(name)
+	draft.staged, draft.cleanup, err = q.newStagedName(name)
 	if err != nil { // a link cannot replace a name
 		return err
 	}
@@ -118,8 +118,8 @@ func (q *request) announcedSize() (size int64, ok bool) {
 	return size, err == nil
 }
 
-// receive writes an upload into a draft. dated reports whether the client has set the file's time.
-func (q *request) receive(d *uploadTempFile, body io.Reader) (dated bool, err error) {
+// receiveBody writes an upload into a draft. dated reports whether the client has set the file's time.
+func (q *request) receiveBody(d *uploadTempFile, body io.Reader) (dated bool, err error) {
 	want, announced := q.announcedSize()
 	if err := drafts.CheckRoom(d.File, max(want, q.r.ContentLength)); err != nil {
 		return false, err
@@ -151,12 +151,12 @@ func (q *request) put() error {
 		return err
 	}
 
-	draft, err := q.newDraft(q.name, 0o666)
+	draft, err := q.newTempFile(q.name, 0o666)
 	if err != nil {
 		return err
 	}
 	defer draft.discard()
-	dated, err := q.receive(draft, q.r.Body)
+	dated, err := q.receiveBody(draft, q.r.Body)
 	if err != nil {
 		return err
 	}

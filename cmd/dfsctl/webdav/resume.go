@@ -168,7 +168,7 @@ func (q *request) beginUpload(u *resumableUpload, size int64) (err error) {
 		return err
 	}
 
-	d, err := q.newDraft(q.name, 0o666)
+	d, err := q.newTempFile(q.name, 0o666)
 	if err != nil {
 		return err
 	}

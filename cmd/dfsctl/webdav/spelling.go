@@ -12,15 +12,15 @@ func (q *request) equatesSpellings() bool {
 	return q.isFromMac() || q.r.URL.Query().Has("any-spelling")
 }
 
-// respell lets the request's name lead to its other spelling, unless that could mislead the client into deleting the
-// only file. DESIGN.md says how.
-func (q *request) respell() {
+// resolveSpelling lets the request's name lead to its other spelling, unless that could mislead the client into
+// deleting the only file. DESIGN.md says how.
+func (q *request) resolveSpelling() {
 	q.clientName = q.name
 	if q.row.Kind == access.File || q.row.Kind == access.Upload {
 		return
 	}
 	if q.equatesSpellings() || !q.canWrite() || q.r.Method == http.MethodGet || q.r.Method == http.MethodHead {
-		q.name = filepage.Respell(q.root, q.name)
+		q.name = filepage.MatchSpelling(q.root, q.name)
 	}
 }
 

@@ -116,7 +116,7 @@ func (q *request) delete() error {
 		}
 	}
 
-	q.locks.removeTree(q.fromTop(q.name))
+	q.locks.removeTree(q.servedPath(q.name))
 	if err := q.syncDir(path.Dir(q.name)); err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (q *request) destination() (string, error) {
 		err = errTop
 	}
 	if err == nil && q.equatesSpellings() {
-		to = filepage.RespellTarget(q.root, q.name, to)
+		to = filepage.MatchTargetSpelling(q.root, q.name, to)
 	}
 	return to, err
 }
@@ -206,7 +206,7 @@ func (q *request) finishTransfer(t copyOrMoveRequest, commit func(replace bool) 
 		if err := q.root.RemoveAll(t.to); err != nil {
 			return err
 		}
-		q.locks.removeTree(q.fromTop(t.to))
+		q.locks.removeTree(q.servedPath(t.to))
 		replace = false
 	}
 	err := commit(replace)
@@ -243,7 +243,7 @@ func (q *request) move() error {
 		err = q.moveByCopy(transfer)
 	}
 	if err == nil {
-		q.locks.removeTree(q.fromTop(q.name))
+		q.locks.removeTree(q.servedPath(q.name))
 		q.answerCreated(transfer.target != nil)
 	}
 	return err
@@ -251,7 +251,7 @@ func (q *request) move() error {
 
 // moveByCopy crosses the border of a quota or of a shared folder.
 func (q *request) moveByCopy(t copyOrMoveRequest) error {
-	staged, cleanup, err := q.stage(t.to)
+	staged, cleanup, err := q.newStagedName(t.to)
 	if err != nil {
 		return err
 	}

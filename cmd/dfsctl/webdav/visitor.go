@@ -25,23 +25,23 @@ type authenticatedClient struct {
 
 func (c *authenticatedClient) isOwner() bool { return c.row.Kind == "" }
 
-// fromTop returns the name by which all visitors know a name in this visitor's root.
-func (c *authenticatedClient) fromTop(name string) string { return path.Join(c.dir, name) }
+// servedPath returns the name by which all visitors know a name in this visitor's root.
+func (c *authenticatedClient) servedPath(name string) string { return path.Join(c.dir, name) }
 
 var (
 	errNoLink = statusError{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
 	errEnded  = statusError{http.StatusGone, "this link has ended; ask its sender for a new one"}
 )
 
-// unavailable logs an error whose text is not for clients.
-func (q *request) unavailable(err error) error {
+// unavailableError logs an error whose text is not for clients.
+func (q *request) unavailableError(err error) error {
 	q.opts.Log.Warn("cannot use logins or links", "row", q.row.Name, "error", err)
 	return statusError{http.StatusServiceUnavailable, "this does not work now; the server's log has the cause"}
 }
 
-// identify finds the visitor. Links bypass the authenticator: their secrets cannot be guessed, and earn an address no
-// trust.
-func (q *request) identify() error {
+// identifyClient finds the visitor. Links bypass the authenticator: their secrets cannot be guessed, and earn an
+// address no trust.
+func (q *request) identifyClient() error {
 	secret := access.SecretOf(q.r.URL.Path)
 	if secret == "" {
 		return q.authenticate()
@@ -52,7 +52,7 @@ func (q *request) identify() error {
 	row, found := rows.FindLink(secret)
 	switch {
 	case err != nil:
-		return q.unavailable(err)
+		return q.unavailableError(err)
 	case !found:
 		return errNoLink
 	case row.HasEnded(q.opts.Now()):
@@ -65,11 +65,12 @@ func (q *request) identify() error {
 			return err
 		}
 	}
-	return q.admit(row)
+	return q.useCredential(row)
 }
 
-// admit makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at once.
-func (q *request) admit(row access.LoginOrShareLink) (err error) {
+// useCredential makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at
+// once.
+func (q *request) useCredential(row access.LoginOrShareLink) (err error) {
 	dir, inside := row.NameWithin(q.opts.Path)
 	if !inside {
 		return statusError{http.StatusForbidden, "the server now serves another directory"}
@@ -83,7 +84,7 @@ func (q *request) admit(row access.LoginOrShareLink) (err error) {
 	}
 	q.account, err = access.Lookup(row.Account)
 	if err != nil {
-		return q.unavailable(err)
+		return q.unavailableError(err)
 	}
 	return nil
 }
@@ -173,9 +174,9 @@ func (q *request) checkReachable(name string) error {
 	return err
 }
 
-// hides reports whether the visitor must not see a file. Unlike checkReachable, it holds while symbolic links are
+// isHidden reports whether the visitor must not see a file. Unlike checkReachable, it holds while symbolic links are
 // changed.
-func (q *request) hides(info fs.FileInfo) bool {
+func (q *request) isHidden(info fs.FileInfo) bool {
 	if q.file != "" {
 		if q.shared != nil && !os.SameFile(q.shared, info) {
 			return true

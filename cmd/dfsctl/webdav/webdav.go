@@ -91,7 +91,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer cancel()
 	go func() { // not awaited, because the drive may hang
 		for again := true; again; again = clock.Sleep(ctx, sweepInterval) {
-			s.bindLinks()
+			s.bindLinksToObjects()
 			s.uploads.expire(s.opts.Now())
 			s.sweepStaged()
 		}
@@ -181,7 +181,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 var crossOriginGuard http.CrossOriginProtection
 
 func (q *request) serve() (err error) {
-	if err := q.identify(); err != nil {
+	if err := q.identifyClient(); err != nil {
 		return err
 	}
 	if filepage.Owns(q.prefix+"/", q.r.URL.Path) {
@@ -219,7 +219,7 @@ func (q *request) serve() (err error) {
 	}
 
 	return q.runAsVisitor(func(q *request) error {
-		q.respell()
+		q.resolveSpelling()
 		return handle(q)
 	})
 }

@@ -200,7 +200,7 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	root, err := f.opts.Open()
 	f.must(err)
 	defer root.Close()
-	staged, _, err := (&request{Server: f.Server, root: root}).stage("dir/a")
+	staged, _, err := (&request{Server: f.Server, root: root}).newStagedName("dir/a")
 	f.must(err)
 	f.write(staged+"/part", "of a copy")
 	f.sweepStaged()

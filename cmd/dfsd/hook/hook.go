@@ -131,14 +131,14 @@ func (n *AlertNotifier) deliverNewEvents(ctx context.Context) error {
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
 
 	next := state
-	otherReceipts := sync.OnceValue(func() []string { return n.awaitTurn(ctx) })
+	otherReceipts := sync.OnceValue(func() []string { return n.awaitPeerReceipts(ctx) })
 	for _, e := range doc.Events {
 		if e.Number <= next.Told {
 			continue
 		}
 
 		// Without a saved state, the hook was only just set, so all listed events are old.
-		if known && !n.predates(e, state) && !slices.Contains(transientKinds, e.Kind) && n.claim(e) {
+		if known && !n.predatesHook(e, state) && !slices.Contains(transientKinds, e.Kind) && n.claimEvent(e) {
 			n.notifyOnce(ctx, e, &next, otherReceipts)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
@@ -157,9 +157,10 @@ func (n *AlertNotifier) deliverNewEvents(ctx context.Context) error {
 	return err
 }
 
-// predates reports whether e happened before the hook was set. A peer that starts or joins learns the drive's earlier
-// events only after the first poll. Times count only for a short while, so that a wrong clock cannot silence the hook.
-func (n *AlertNotifier) predates(e admin.Event, state savedAlertDeliveryState) bool {
+// predatesHook reports whether e happened before the hook was set. A peer that starts or joins learns the drive's
+// earlier events only after the first poll. Times count only for a short while, so that a wrong clock cannot silence
+// the hook.
+func (n *AlertNotifier) predatesHook(e admin.Event, state savedAlertDeliveryState) bool {
 	return e.Time.Before(state.Set) && time.Since(state.Set).Abs() < n.settleTime
 }
 
@@ -222,9 +223,9 @@ func (n *AlertNotifier) saveState(state savedAlertDeliveryState) error {
 // notify calls the hook, and repeats the call if it fails. It reports whether a call has succeeded. Otherwise a
 // warning or an error is left to retry.
 func (n *AlertNotifier) notify(ctx context.Context, e admin.Event) bool {
-	err := n.call(ctx, e, nil)
+	err := n.callHook(ctx, e, nil)
 	for try := 1; err != nil && try < callTries && clock.Sleep(ctx, n.retryDelay); try++ {
-		err = n.call(ctx, e, nil)
+		err = n.callHook(ctx, e, nil)
 	}
 
 	if err != nil {
@@ -247,8 +248,8 @@ func eventText(e admin.Event) string {
 	return e.Text
 }
 
-// call calls the hook once. The output of a command goes to out, which may be nil.
-func (n *AlertNotifier) call(ctx context.Context, event admin.Event, out io.Writer) error {
+// callHook calls the hook once. The output of a command goes to out, which may be nil.
+func (n *AlertNotifier) callHook(ctx context.Context, event admin.Event, out io.Writer) error {
 	event.Peer = cmp.Or(event.Peer, n.peerName()) // only the log adds the name
 	event.Text = eventText(event)
 	text, err := json.Marshal(event)

@@ -145,7 +145,7 @@ func TestTheHookIsACommand(t *testing.T) {
 	e := admin.Event{Kind: "disk", Peer: "host-a", Text: "$(full)"}
 	text, err := json.Marshal(e)
 	if err == nil {
-		err = h.call(t.Context(), e, nil)
+		err = h.callHook(t.Context(), e, nil)
 	}
 	got, rerr := os.ReadFile(out)
 	if err != nil || rerr != nil || string(got) != "host-a: disk "+string(text) {

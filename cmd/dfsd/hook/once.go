@@ -56,8 +56,9 @@ func (n *AlertNotifier) receipt(e admin.Event) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// awaitTurn gives the peers ahead of this one time to send their events, and returns the receipts of all others.
-func (n *AlertNotifier) awaitTurn(ctx context.Context) []string {
+// awaitPeerReceipts gives the peers ahead of this one time to send their events, and returns the receipts of all
+// others.
+func (n *AlertNotifier) awaitPeerReceipts(ctx context.Context) []string {
 	sent, _ := n.fetchSentAlerts(ctx) // after an error, an event may arrive twice
 	receipts := sent.Receipts
 	end := time.Now().Add(time.Duration(min(sent.Ahead, turnsMax)) * turnDelay)

@@ -93,7 +93,7 @@ func (q *alertQueue) takeSnapshot() (alerts []pendingAlert) {
 func (n *AlertNotifier) retryLoop(ctx context.Context) {
 	for clock.Sleep(ctx, pollInterval) {
 		for _, a := range n.retries.dueAlerts() {
-			err := n.call(ctx, a.Event, nil)
+			err := n.callHook(ctx, a.Event, nil)
 			if err != nil && ctx.Err() != nil {
 				return
 			}

@@ -23,7 +23,7 @@ func (n *AlertNotifier) SendTest(ctx context.Context, severity string) (admin.Ev
 // callWithOutput calls the hook once. Its error includes the last output of a command.
 func (n *AlertNotifier) callWithOutput(ctx context.Context, e admin.Event) error {
 	var out outputTail
-	err := n.call(ctx, e, &out)
+	err := n.callHook(ctx, e, &out)
 	if err == nil {
 		return nil
 	}

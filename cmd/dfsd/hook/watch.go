@@ -109,16 +109,16 @@ func (n *AlertNotifier) notifyStuckEvents(
 		}
 		eventTime := e.Time.UnixNano()
 		waiting[eventTime] = before[eventTime] + pollInterval
-		if waiting[eventTime] == stuckAfter && n.claim(e) {
+		if waiting[eventTime] == stuckAfter && n.claimEvent(e) {
 			n.notify(ctx, e)
 		}
 	}
 	return waiting
 }
 
-// claim reports whether the caller is the first to pass on e. Both deliverNewEvents and watchDaemon pass on events
+// claimEvent reports whether the caller is the first to pass on e. Both deliverNewEvents and watchDaemon pass on events
 // about disks.
-func (n *AlertNotifier) claim(e admin.Event) bool {
+func (n *AlertNotifier) claimEvent(e admin.Event) bool {
 	const remembered = 1024 // as many as the daemon lists
 	if e.Kind != "disk" {
 		return true

@@ -45,8 +45,8 @@ type clockReading struct {
 	taken time.Duration // clock.Boot
 }
 
-// ahead returns how far the clock of r is ahead of that of other.
-func (r clockReading) ahead(other clockReading) time.Duration {
+// offsetFrom returns how far the clock of r is ahead of that of other.
+func (r clockReading) offsetFrom(other clockReading) time.Duration {
 	return r.shown.Add(other.taken - r.taken).Sub(other.shown)
 }
 
@@ -87,11 +87,11 @@ func (c *ClockSkewMonitor) Applied(entry state.AppliedEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known := c.peerLocked(entry.Stamp.Peer)
-	if stamp.ahead(known.reading).Abs() > clock.SkewMax/2 { // the clock may have been set
+	if stamp.offsetFrom(known.reading).Abs() > clock.SkewMax/2 { // the clock may have been set
 		known.reading = clockReading{}
 	}
 	switch {
-	case stamp.ahead(known.firstStamp).Abs() > stampsAgree:
+	case stamp.offsetFrom(known.firstStamp).Abs() > stampsAgree:
 		known.firstStamp = stamp
 	case stamp.taken-known.firstStamp.taken >= stampsApart:
 		known.reading = stamp
@@ -165,7 +165,7 @@ func (c *ClockSkewMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Durat
 		case v.Find(id) == nil:
 			delete(c.peers, id)
 		case id != v.Self && !known.reading.shown.IsZero() && own.taken-known.reading.taken < readingLifetime:
-			offsets[id] = known.reading.ahead(own)
+			offsets[id] = known.reading.offsetFrom(own)
 		}
 	}
 	return offsets

@@ -15,8 +15,8 @@ import (
 
 var _ echo.CloseChecker = (*FileAdminService)(nil)
 
-// Closed implements echo.CloseChecker.
-func (fas *FileAdminService) Closed(
+// ClosedFiles implements echo.CloseChecker.
+func (fas *FileAdminService) ClosedFiles(
 	ctx context.Context, w echo.FileWriterSessions, inos []meta.Ino,
 ) ([]meta.Ino, uint64, error) {
 	if fas.Machine.Level() < level.Programs {
@@ -34,13 +34,13 @@ func (fas *FileAdminService) Closed(
 		return nil, 0, err
 	}
 
-	written, silent, err := fas.writtenOn(ctx, peers, inos)
+	written, silent, err := fas.queryWritersOn(ctx, peers, inos)
 	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return written[ino] })
 	if err != nil || len(silent) > 0 || len(closed) == 0 {
 		return nil, 0, err
 	}
 
-	redone, err := fas.redoneOn(ctx, peer)
+	redone, err := fas.queryRedoCount(ctx, peer)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -59,8 +59,8 @@ func (fas *FileAdminService) isSilent(p cluster.PeerID) bool {
 	return p != fas.ID.ID() && fas.Net.IsSilent(p)
 }
 
-// redoneOn returns another peer's drive.Mount.Redone.
-func (fas *FileAdminService) redoneOn(ctx context.Context, peer cluster.PeerID) (uint64, error) {
+// queryRedoCount returns another peer's drive.Mount.Redone.
+func (fas *FileAdminService) queryRedoCount(ctx context.Context, peer cluster.PeerID) (uint64, error) {
 	if peer.IsZero() || peer == fas.ID.ID() {
 		return 0, nil
 	}

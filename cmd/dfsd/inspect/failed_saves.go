@@ -18,8 +18,8 @@ func (csr *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.F
 		csr.Store.Cramped.Load())
 }
 
-// describeHeld returns the files whose texts stay when the caller empties a directory.
-func (fas *FileAdminService) describeHeld(
+// describeHeldSaves returns the files whose texts stay when the caller empties a directory.
+func (fas *FileAdminService) describeHeldSaves(
 	ctx context.Context, v *meta.MaintenanceQueryView, held []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
@@ -44,7 +44,7 @@ func describeFailedSaves(
 		path := pathOrNumber(v, s.File.Ino)
 		text := s.Texts[0]
 		trashPath, readable := trash.HeldTextPath(ctx, v, who.Subject, text)
-		if who.mayKnow(v, s.File, path) || (readable && trashPath == path) {
+		if who.maySeeFileName(v, s.File, path) || (readable && trashPath == path) {
 			doc.Files = append(doc.Files,
 				admin.FailedSave{Path: admin.Path(path), ID: trash.ID(text.Key), TrashPath: admin.Path(trashPath),
 					HardLinked: s.File.Nlink > 1})

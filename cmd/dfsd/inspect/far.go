@@ -90,8 +90,8 @@ func farTrouble(peers []admin.PeerStatus) string {
 	return ""
 }
 
-// staysNear reports whether there are far peers, and data with the layout layout will not be on them in the end.
-func (fas *FileAdminService) staysNear(judge *placement.RedundancyChecker, layout placement.Layout) bool {
+// staysOffFarPeers reports whether there are far peers, and data with the layout layout will not be on them in the end.
+func (fas *FileAdminService) staysOffFarPeers(judge *placement.RedundancyChecker, layout placement.Layout) bool {
 	becomesStripes := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= judge.MemberCount()
 	stripesStay := fas.Machine.Level() < level.Programs
 	return len(judge.FarMembers()) > 0 &&

@@ -85,7 +85,7 @@ func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 
 	judge := placement.RedundancyCheckerFor(fas.Roster.View())
 	plan := layoutCost(layout, judge.MemberCount())
-	if far := len(judge.FarMembers()); !fas.staysNear(judge, layout) {
+	if far := len(judge.FarMembers()); !fas.staysOffFarPeers(judge, layout) {
 		plan.Space += float64(far)
 		plan.Failures += far
 	}

@@ -41,9 +41,9 @@ func soleRelay(s admin.Status, relays bool) string {
 	return ""
 }
 
-// relayedFor returns how many bytes this peer has relayed between id and others, and the connections that it relays
+// relayTrafficOf returns how many bytes this peer has relayed between id and others, and the connections that it relays
 // now.
-func relayedFor(net *peer.Net, id cluster.PeerID) (bytes uint64, conns int) {
+func relayTrafficOf(net *peer.Net, id cluster.PeerID) (bytes uint64, conns int) {
 	for _, r := range net.Relays() {
 		if r.A == id || r.B == id {
 			bytes += r.Bytes

@@ -85,7 +85,8 @@ func (e *UserAccountExchange) Run(ctx context.Context) error {
 		e.waited.Store(pause == loginsInterval)
 		e.exchange(ctx, false)
 		self, _ := e.Roster.Member(e.Roster.Self)
-		if text := conflicts.dueEvent(e.compare(e.Roster.View()).Conflicts, self.Name, time.Now()); text != "" {
+		if text := conflicts.dueEvent(e.compareKnownLogins(e.Roster.View()).Conflicts, self.Name,
+			time.Now()); text != "" {
 			e.Events.Add(numberTakenEvent, text)
 		}
 		if !clock.Sleep(ctx, pause) {
@@ -94,8 +95,8 @@ func (e *UserAccountExchange) Run(ctx context.Context) error {
 	}
 }
 
-// readOwn reads this machine's logins anew.
-func (e *UserAccountExchange) readOwn() peerUserAccounts {
+// readOwnAccounts reads this machine's logins anew.
+func (e *UserAccountExchange) readOwnAccounts() peerUserAccounts {
 	own := e.IDs.Local(e.Everybody)
 	e.known.Store(e.Roster.Self, own)
 	e.updateRegister(nil)
@@ -126,7 +127,7 @@ func (e *UserAccountExchange) ServeLogins(
 	if err := b.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	own := e.readOwn()
+	own := e.readOwnAccounts()
 	theirs, err := e.mergeReceived(from, m)
 	own.Register = e.Register.Get()
 	own.Person = e.localPerson(theirs.Who, own.Logins)
@@ -135,7 +136,7 @@ func (e *UserAccountExchange) ServeLogins(
 
 // exchange calls all peers, or only the living ones that lack this machine's present logins or register.
 func (e *UserAccountExchange) exchange(ctx context.Context, toAll bool) {
-	own := e.readOwn()
+	own := e.readOwnAccounts()
 	if e.Store.Machine.Level() < level.Homes {
 		return
 	}
@@ -182,8 +183,8 @@ func (e *UserAccountExchange) knownMachines(v cluster.View) (machines []people.M
 	return machines, unknown
 }
 
-// compare uses the logins that are known.
-func (e *UserAccountExchange) compare(v cluster.View) admin.Logins {
+// compareKnownLogins uses the logins that are known.
+func (e *UserAccountExchange) compareKnownLogins(v cluster.View) admin.Logins {
 	machines, unknown := e.knownMachines(v)
 	doc := admin.Logins{Unknown: unknown}
 	doc.Conflicts, doc.Fixes = e.Register.Get().Compare(machines)
@@ -199,7 +200,7 @@ func (e *UserAccountExchange) compare(v cluster.View) admin.Logins {
 // CompareLogins implements admin.ManagedPeer.
 func (e *UserAccountExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
 	e.exchange(ctx, true)
-	doc := e.compare(e.Roster.View())
+	doc := e.compareKnownLogins(e.Roster.View())
 	doc.LockedOut = e.lockedOutNote()
 	return doc, nil
 }
@@ -255,7 +256,7 @@ func (e *UserAccountExchange) numberWithName(k people.Kind, number uint32) strin
 
 // statusNote returns the part of the status about a number that means two accounts, or "".
 func (e *UserAccountExchange) statusNote(v cluster.View) string {
-	if conflicts := e.compare(v).Conflicts; len(conflicts) > 0 && conflicts[0].Shared {
+	if conflicts := e.compareKnownLogins(v).Conflicts; len(conflicts) > 0 && conflicts[0].Shared {
 		return sharedNumberText(conflicts[0])
 	}
 	return ""

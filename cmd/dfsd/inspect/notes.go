@@ -18,8 +18,9 @@ func joinNotes(notes ...string) string {
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }
 
-// asideNote names the metadata that a rejoin has moved aside. The data of its files stays until a person deletes it.
-func asideNote(data string) string {
+// oldMetadataNote names the metadata that a rejoin has moved aside. The data of its files stays until a person deletes
+// it.
+func oldMetadataNote(data string) string {
 	dirs := recovery.AsideDirs(data)
 	if len(dirs) == 0 {
 		return ""
@@ -28,8 +29,9 @@ func asideNote(data string) string {
 		" to free their space"
 }
 
-// slowMount returns the name of the peer for which changes keep waiting, or "". Only the leader can measure that.
-func slowMount(v cluster.View, logStatus raft.Status, leader roster.GossipedPeerStatus) string {
+// slowMountPeerName returns the name of the peer for which changes keep waiting, or "". Only the leader can measure
+// that.
+func slowMountPeerName(v cluster.View, logStatus raft.Status, leader roster.GossipedPeerStatus) string {
 	for _, p := range v.Peers {
 		if p.ID == logStatus.Laggard || p.ID.Raft() == leader.Laggard {
 			return p.Name
@@ -38,9 +40,9 @@ func slowMount(v cluster.View, logStatus raft.Status, leader roster.GossipedPeer
 	return ""
 }
 
-// similarZones warns of zones that differ only in case, spaces, hyphens or the encoding of accents. Placement takes
+// similarZonesNote warns of zones that differ only in case, spaces, hyphens or the encoding of accents. Placement takes
 // them for two places.
-func similarZones(v cluster.View) string {
+func similarZonesNote(v cluster.View) string {
 	var notes []string
 	first := map[string]cluster.Peer{}
 	separators := strings.NewReplacer("-", " ", "_", " ")

@@ -18,7 +18,7 @@ func TestSimilarZones(t *testing.T) {
 		for zone := range strings.SplitSeq(zones, ",") {
 			v.Peers = append(v.Peers, cluster.Peer{Member: cluster.Member{Zone: zone}})
 		}
-		if got := similarZones(v); strings.Count(got, "count as two") != want {
+		if got := similarZonesNote(v); strings.Count(got, "count as two") != want {
 			t.Errorf("%q: %q", zones, got)
 		}
 	}
@@ -26,14 +26,14 @@ func TestSimilarZones(t *testing.T) {
 
 func TestStatusNamesMetadataThatLiesAside(t *testing.T) {
 	data := t.TempDir()
-	if note := asideNote(data); note != "" {
+	if note := oldMetadataNote(data); note != "" {
 		t.Error(note)
 	}
 	aside := filepath.Join(data, "aside")
 	if err := os.MkdirAll(filepath.Join(aside, "epoch-0"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if note := asideNote(data); !strings.Contains(note, "delete "+aside+" to") {
+	if note := oldMetadataNote(data); !strings.Contains(note, "delete "+aside+" to") {
 		t.Error(note)
 	}
 }

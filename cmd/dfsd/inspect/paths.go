@@ -240,7 +240,7 @@ func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 	near := judge.MemberCount()
 	far := len(judge.FarMembers())
 	var notes []string
-	if fas.staysNear(judge, layout) {
+	if fas.staysOffFarPeers(judge, layout) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
 	if want := int(layout.Copies); want > near+far {

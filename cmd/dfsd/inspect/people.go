@@ -64,7 +64,7 @@ func sharedNumberText(c people.Conflict) string {
 
 // People implements admin.ManagedPeer.
 func (e *UserAccountExchange) People(context.Context) (admin.People, error) {
-	own := e.readOwn()
+	own := e.readOwnAccounts()
 	machines, _ := e.knownMachines(e.Roster.View())
 	doc := admin.People{People: []admin.Person{}}
 	for _, r := range own.Register {
@@ -79,7 +79,7 @@ func (e *UserAccountExchange) People(context.Context) (admin.People, error) {
 
 // RememberPeople implements admin.ManagedPeer.
 func (e *UserAccountExchange) RememberPeople(ctx context.Context, persons []admin.Person) error {
-	e.readOwn()
+	e.readOwnAccounts()
 	defer e.exchange(ctx, false)
 	return e.Register.Change(func(reg people.UnixIDRegistry) (_ people.UnixIDRegistry, err error) {
 		for _, p := range persons {

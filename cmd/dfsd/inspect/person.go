@@ -65,7 +65,7 @@ func (e *UserAccountExchange) queryAdmins(ctx context.Context, name string) []*p
 		return p.Role != cluster.Admin || p.ID == e.Roster.Self
 	})
 
-	question := e.readOwn()
+	question := e.readOwnAccounts()
 	answers := make([]*peerUserAccounts, len(admins))
 	question.Who = name
 	var calls sync.WaitGroup

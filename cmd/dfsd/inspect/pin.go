@@ -37,7 +37,7 @@ func (fas *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
 type pinRights struct{ who func() requestingUser }
 
 func (r pinRights) Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error) {
-	return resolveFollowing(v, r.who(), path)
+	return resolveFollowingLink(v, r.who(), path)
 }
 
 func (r pinRights) MayRead(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {

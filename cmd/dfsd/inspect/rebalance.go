@@ -45,7 +45,7 @@ func (s *RebalanceAdminService) Rebalance(ctx context.Context, verb string) (doc
 
 	if verb == admin.RebalancePlan {
 		doc.LeftBytes = 0
-		doc.Moves, err = s.preview(ctx, plan, members)
+		doc.Moves, err = s.previewMoves(ctx, plan, members)
 		if err != nil {
 			return doc, err
 		}
@@ -71,8 +71,8 @@ func (s *RebalanceAdminService) Rebalance(ctx context.Context, verb string) (doc
 
 func percent(part, whole int64) float64 { return 100 * float64(part) / float64(max(1, whole)) }
 
-// preview returns the moves that a walk would make, with the sums for each peer.
-func (s *RebalanceAdminService) preview(
+// previewMoves returns the moves that a walk would make, with the sums for each peer.
+func (s *RebalanceAdminService) previewMoves(
 	ctx context.Context, plan *balance.Plan, members cluster.View,
 ) ([]admin.RebalanceMove, error) {
 	name := func(id cluster.PeerID) string {

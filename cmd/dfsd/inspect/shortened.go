@@ -32,7 +32,7 @@ func describeShortened(v *meta.MaintenanceQueryView, who requestingUser, files [
 		if len(s.Files) == shortenedNamedMax || (who.UID != 0 && who.UID != n.UID) {
 			continue
 		}
-		if filePath := pathOrNumber(v, n.Ino); who.mayKnow(v, n, filePath) {
+		if filePath := pathOrNumber(v, n.Ino); who.maySeeFileName(v, n, filePath) {
 			s.Files = append(s.Files, admin.Path(filePath))
 		}
 	}

@@ -46,8 +46,9 @@ func (fas *FileAdminService) Sizes(ctx context.Context, at string, top int) (adm
 	return s, err
 }
 
-// resolveFollowing returns the inode at the end of a path. It follows a last symbolic link, and ignores delegations.
-func resolveFollowing(v *meta.MaintenanceQueryView, who requestingUser, at string) (meta.Inode, error) {
+// resolveFollowingLink returns the inode at the end of a path. It follows a last symbolic link, and ignores
+// delegations.
+func resolveFollowingLink(v *meta.MaintenanceQueryView, who requestingUser, at string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
 	n, err := resolvePath(permissionCheckedView{v, who}, at, always)
 	if err == nil && n.Type == meta.Symlink {
@@ -77,7 +78,7 @@ func sizesOf(
 ) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
 	counter := dirDiskUsageCounter{view: v, user: who, linked: map[meta.Ino]bool{}}
-	n, err := resolveFollowing(v, who, at)
+	n, err := resolveFollowingLink(v, who, at)
 	if err != nil {
 		return doc, err
 	}
@@ -94,7 +95,7 @@ func sizesOf(
 		counter.dirs = counter.dirs[:len(counter.dirs)-1]
 		err = counter.enterDir(ctx, dir)
 	}
-	if err = cmp.Or(err, counter.readFiles()); err != nil {
+	if err = cmp.Or(err, counter.countPendingFiles()); err != nil {
 		return doc, err
 	}
 
@@ -165,7 +166,7 @@ func (c *dirDiskUsageCounter) listDir(ctx context.Context, dir diskUsageQueueEnt
 		}
 
 		if err == nil && len(c.files) >= sizesBatch {
-			err = c.readFiles()
+			err = c.countPendingFiles()
 		}
 		if err != nil || len(list) < sizesPage {
 			return err
@@ -173,8 +174,8 @@ func (c *dirDiskUsageCounter) listDir(ctx context.Context, dir diskUsageQueueEnt
 	}
 }
 
-// readFiles counts the noted files.
-func (c *dirDiskUsageCounter) readFiles() (firstErr error) {
+// countPendingFiles counts the noted files.
+func (c *dirDiskUsageCounter) countPendingFiles() (firstErr error) {
 	slices.SortFunc(c.files, func(a, b diskUsageQueueEntry) int {
 		return cmp.Or(cmp.Compare(a.ino, b.ino), a.entry-b.entry)
 	})

@@ -91,8 +91,8 @@ func checkSnapshotName(op, name string) error {
 		"a name such as before-upgrade, or none for the present time")
 }
 
-// checkForUser returns an error if an ordinary user cannot take a snapshot of this name.
-func (s *SnapshotAdminService) checkForUser(op string, who requestingUser, name string) error {
+// checkUserMayTake returns an error if an ordinary user cannot take a snapshot of this name.
+func (s *SnapshotAdminService) checkUserMayTake(op string, who requestingUser, name string) error {
 	switch _, parseErr := time.Parse(snapshot.NameFormat, name); {
 	case who.UID == 0:
 	case s.Levels.Now.Level() < level.Homes:
@@ -111,7 +111,7 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 ) {
 	const op = "snapshot create"
 	who := actorOf(ctx, s.IDs, s.Roster.Role())
-	if err := cmp.Or(s.checkSupported(op), checkSnapshotName(op, name), s.checkForUser(op, who, name)); err != nil {
+	if err := cmp.Or(s.checkSupported(op), checkSnapshotName(op, name), s.checkUserMayTake(op, who, name)); err != nil {
 		return doc, err
 	}
 
@@ -240,7 +240,7 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 
 		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(dirPath, path.Clean(dir))), Keep: schedule.Text()}
 		if schedule.Keep == (meta.SnapshotRetention{}) && topErr == nil {
-			applying, _, err := c.applyingSchedules(dirPath)
+			applying, _, err := c.schedulesCovering(dirPath)
 			if err != nil {
 				return err
 			}

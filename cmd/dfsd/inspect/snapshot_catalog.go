@@ -117,16 +117,16 @@ func (c *snapshotCatalog) locate(dir meta.Ino) (location snapshottedDirPath, err
 	if location.visible || route == "" {
 		return location, nil
 	}
-	n, err := c.descend(meta.Root, route)
+	n, err := c.lookupBelow(meta.Root, route)
 	if err == nil && n.Ino != 0 {
 		location.visible, err = c.user.canAccess(c.view, n, acl.MaySearch)
 	}
 	return location, err
 }
 
-// descend returns the inode at a path below a directory. Its number is 0 if there is none that the user may see. It
+// lookupBelow returns the inode at a path below a directory. Its number is 0 if there is none that the user may see. It
 // follows no symbolic link, because that could lead out of a snapshot.
-func (c *snapshotCatalog) descend(top meta.Ino, below string) (meta.Inode, error) {
+func (c *snapshotCatalog) lookupBelow(top meta.Ino, below string) (meta.Inode, error) {
 	n, err := c.view.Stat(top)
 	for name := range strings.FieldsFuncSeq(below, func(r rune) bool { return r == '/' }) {
 		if err == nil {
@@ -141,7 +141,7 @@ func (c *snapshotCatalog) descend(top meta.Ino, below string) (meta.Inode, error
 
 // liveInode returns the live inode at a path, as descend does.
 func (c *snapshotCatalog) liveInode(at string) (meta.Inode, error) {
-	n, err := c.descend(meta.Root, at)
+	n, err := c.lookupBelow(meta.Root, at)
 	if err == nil && n.Ino.InSnapshot() {
 		err = errInSnapshot(c.op, at)
 	}
@@ -163,7 +163,7 @@ func (c *snapshotCatalog) snapshotsWithPath(at string) (list []snapshotCatalogEn
 			if !covers {
 				continue
 			}
-			entry.inode, err = c.descend(entry.Root(), entry.relPath)
+			entry.inode, err = c.lookupBelow(entry.Root(), entry.relPath)
 			if err != nil {
 				return nil, err
 			}

@@ -52,15 +52,15 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 			return err
 		}
 		doc.Snapshots = len(having)
-		doc.Schedules, doc.Within, err = c.applyingSchedules(dirPath)
+		doc.Schedules, doc.Within, err = c.schedulesCovering(dirPath)
 		return err
 	})
 	return doc, err
 }
 
-// applyingSchedules returns the schedules whose next snapshots have a path, and the nearest excluded directory at or
+// schedulesCovering returns the schedules whose next snapshots have a path, and the nearest excluded directory at or
 // above it.
-func (c *snapshotCatalog) applyingSchedules(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
+func (c *snapshotCatalog) schedulesCovering(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
 	excluded, err := c.exclusions(at)
 	if err != nil {
 		return nil, "", err
@@ -137,9 +137,9 @@ func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err
 	return slices.Compact(list), err
 }
 
-// keptOnRestore returns admin.Version.Excluded for entry, which was found under the path at. These are the directories
-// that entry leaves out, wherever they are now, and those that have taken their places.
-func (c *snapshotCatalog) keptOnRestore(entry snapshotCatalogEntry, at string) (list []admin.Path, err error) {
+// dirsKeptOnRestore returns admin.Version.Excluded for entry, which was found under the path at. These are the
+// directories that entry leaves out, wherever they are now, and those that have taken their places.
+func (c *snapshotCatalog) dirsKeptOnRestore(entry snapshotCatalogEntry, at string) (list []admin.Path, err error) {
 	paths, err := c.presentPaths(entry.Excluded())
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (c *snapshotCatalog) keptOnRestore(entry snapshotCatalogEntry, at string) (
 
 	for _, dir := range entry.doc.Excluded {
 		if below, ok := relativePath("/"+entry.relPath, "/"+string(dir)); ok {
-			n, err := c.descend(meta.Root, path.Join(at, below))
+			n, err := c.lookupBelow(meta.Root, path.Join(at, below))
 			if err != nil {
 				return nil, err
 			}

@@ -110,7 +110,7 @@ func (s *SnapshotAdminService) FindInSnapshot(ctx context.Context, at, name stri
 			return err
 		}
 		doc = f.version()
-		doc.Excluded, err = c.keptOnRestore(f, path.Clean("/"+at))
+		doc.Excluded, err = c.dirsKeptOnRestore(f, path.Clean("/"+at))
 		if err != nil || f.inode.Type != meta.Dir {
 			return err
 		}

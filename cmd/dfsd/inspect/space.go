@@ -24,8 +24,8 @@ func (csr *ClusterStatusReporter) spaceStatus() *admin.SpaceStatus {
 	}
 }
 
-// roomNote says how to make room if the drive is nearly full.
-func (csr *ClusterStatusReporter) roomNote(members cluster.View) string {
+// lowSpaceNote says how to make room if the drive is nearly full.
+func (csr *ClusterStatusReporter) lowSpaceNote(members cluster.View) string {
 	v := csr.Store.FullView(0)
 	defer v.Close()
 	return csr.Store.TrashSize.ShortageNote(v, members, csr.Store.Cramped.Load())
@@ -37,9 +37,9 @@ func (csr *ClusterStatusReporter) isFull(members cluster.View) bool {
 	return csr.Store.TrashSize.IsFull(v, members, csr.Store.Cramped.Load())
 }
 
-// storedOn returns the bytes on a member. One that has been away since this daemon started has reported nothing, so the
-// maps of the files answer for it.
-func (csr *ClusterStatusReporter) storedOn(p cluster.Peer) int64 {
+// storedBytesOn returns the bytes on a member. One that has been away since this daemon started has reported nothing,
+// so the maps of the files answer for it.
+func (csr *ClusterStatusReporter) storedBytesOn(p cluster.Peer) int64 {
 	if p.Stored > 0 || p.Seen == cluster.Alive {
 		return p.Stored
 	}

@@ -103,8 +103,8 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 			FormatReason: csr.Levels.HeldBack(),
 			Full:         csr.isFull(view),
 			ClockProblem: clocks,
-			Note: joinNotes(csr.roomNote(view), csr.Logins.statusNote(view), describeSharedMachines(view),
-				similarZones(view),
+			Note: joinNotes(csr.lowSpaceNote(view), csr.Logins.statusNote(view), describeSharedMachines(view),
+				similarZonesNote(view),
 				csr.desktopsNote(view)),
 		},
 		Self: admin.SelfStatus{
@@ -127,7 +127,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 		},
 	}
 
-	status.Cluster.Note = joinNotes(status.Cluster.Note, asideNote(csr.Data.Path))
+	status.Cluster.Note = joinNotes(status.Cluster.Note, oldMetadataNote(csr.Data.Path))
 	if number, _, err := csr.Keys.Current(); err == nil {
 		status.Cluster.DataKey = number.Generation()
 	}
@@ -147,7 +147,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 	}
 	if !logStatus.Leader.IsZero() {
 		status.Cluster.Leader = logStatus.Leader.String()
-		status.Cluster.SlowMount = slowMount(view, logStatus, hints[logStatus.Leader])
+		status.Cluster.SlowMount = slowMountPeerName(view, logStatus, hints[logStatus.Leader])
 	}
 
 	divided := placement.WithSharedRoomDivided(view)
@@ -193,7 +193,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 		status.Self.Reason = cmp.Or(csr.Epochs.RemovalText(), csr.Epochs.RecoveredWithout(), status.Self.Reason)
 		status.Self.Next = csr.Epochs.Advice()
 		status.Self.Advice = csr.Members.AddressAdvice()
-		status.Self.Meanwhile = csr.meanwhileAdvice(view)
+		status.Self.Meanwhile = csr.outageAccessAdvice(view)
 		status.Self.Removed = csr.Epochs.CannotRejoin()
 		if csr.Mounted.ReadsLastState() && csr.Epochs.HeldBack() == "" {
 			status.Self.ReadsLastState = true
@@ -262,8 +262,8 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 	return status, csr.addForecast(&status, view, hints)
 }
 
-// meanwhileAdvice says how to get at the files if this peer does not serve because most voters are silent.
-func (csr *ClusterStatusReporter) meanwhileAdvice(v cluster.View) string {
+// outageAccessAdvice says how to get at the files if this peer does not serve because most voters are silent.
+func (csr *ClusterStatusReporter) outageAccessAdvice(v cluster.View) string {
 	voterCount := 0
 	silent := 0
 	for _, p := range v.Peers {
@@ -329,7 +329,7 @@ func (csr *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
 		Vote:          p.Vote.String(),
 		Role:          p.Role.String(),
 		Version:       csr.Roster.AllHints()[p.ID].Version,
-		StoredBytes:   csr.storedOn(p),
+		StoredBytes:   csr.storedBytesOn(p),
 		CapacityBytes: p.Capacity,
 		NoStore:       p.NoStore,
 		Far:           csr.farStatus(p),
@@ -368,7 +368,7 @@ func (csr *ClusterStatusReporter) PeerInfo(ctx context.Context, who string) (inf
 		OnlyBytes:   int64(effect.Only.Blocks) * blockstore.Size,
 	}
 
-	info.Relayed, info.RelayedNow = relayedFor(csr.Net, p.ID)
+	info.Relayed, info.RelayedNow = relayTrafficOf(csr.Net, p.ID)
 	if m, ok := logStatus.Match[p.ID]; ok {
 		info.Log = m.Match
 		info.Behind = max(logStatus.Last, m.Match) - m.Match

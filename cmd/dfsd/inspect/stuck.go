@@ -35,7 +35,7 @@ func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who requestingUser, 
 			continue
 		}
 		stuck.count++
-		if st, _ := v.Stat(f.Ino); len(stuck.paths) < stuckNamedMax && who.mayKnow(v, st, filePath) {
+		if st, _ := v.Stat(f.Ino); len(stuck.paths) < stuckNamedMax && who.maySeeFileName(v, st, filePath) {
 			stuck.paths = append(stuck.paths, filePath)
 		}
 		if !errors.Is(f.Err, fault.NoSpace) {
@@ -57,8 +57,8 @@ func (f unflushableFiles) describe(paths []string) string {
 	return "the last writes to " + drive.DescribeFiles(paths, f.count) + " are only on this machine, " + state
 }
 
-// mayKnow reports whether a report may name the file n at a path to u.
-func (u requestingUser) mayKnow(v *meta.MaintenanceQueryView, n meta.Inode, at string) bool {
+// maySeeFileName reports whether a report may name the file n at a path to u.
+func (u requestingUser) maySeeFileName(v *meta.MaintenanceQueryView, n meta.Inode, at string) bool {
 	if u.UID == 0 {
 		return true
 	}

@@ -298,7 +298,7 @@ func (fas *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk)
 		}
 		drop = plan.Drop
 		result.Left = plan.Left
-		result.Held, err = fas.describeHeld(ctx, v, plan.Held)
+		result.Held, err = fas.describeHeldSaves(ctx, v, plan.Held)
 
 		counted := map[meta.Ino]bool{}
 		inFarState := v.InFarStates()

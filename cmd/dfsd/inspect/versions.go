@@ -235,26 +235,26 @@ func (fas *FileAdminService) newRestorer() *versions.Restorer {
 			if err := fas.Store.Barrier(ctx); err != nil {
 				return nil, nil, err
 			}
-			open, silent, err := fas.writtenAnywhere(ctx, files)
+			open, silent, err := fas.queryAllWriters(ctx, files)
 			if err != nil {
 				return nil, nil, err
 			}
-			_, unflushed, err := fas.writtenLocally(files)
+			_, unflushed, err := fas.localOpenWrites(files)
 			for _, ino := range unflushed {
 				open[ino] = true
 			}
 			if err := cmp.Or(err, fas.Store.Barrier(ctx)); err != nil || len(silent) == 0 {
 				return open, nil, err
 			}
-			unsure, err := fas.mayBeOpenOn(silent, files)
+			unsure, err := fas.filesPossiblyOpenOn(silent, files)
 			return open, unsure, err
 		},
 	}
 }
 
-// mayBeOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer counts
-// only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
-func (fas *FileAdminService) mayBeOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
+// filesPossiblyOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer
+// counts only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
+func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
 	var sessions []state.Session
 	err := fas.Store.ReadFacts(func(v state.View) (err error) {
 		sessions, err = v.Sessions()

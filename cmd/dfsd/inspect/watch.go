@@ -111,7 +111,7 @@ func watchedPath(v *meta.MaintenanceQueryView, who requestingUser, requested str
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
 	current := requested
 	for range linksMax + 1 {
-		n, err := resolveFollowing(v, who, current)
+		n, err := resolveFollowingLink(v, who, current)
 		switch {
 		case err != nil:
 			return "", err
@@ -125,7 +125,7 @@ func watchedPath(v *meta.MaintenanceQueryView, who requestingUser, requested str
 		}
 
 		dir, name := path.Split(current) // a file may have further names, which the user must not learn
-		d, err := resolveFollowing(v, who, dir)
+		d, err := resolveFollowingLink(v, who, dir)
 		if err != nil {
 			return "", err
 		}

@@ -50,11 +50,11 @@ func (fas *FileAdminService) ServeWriters(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	open, unflushed, err := fas.writtenLocally(m.Inos)
+	open, unflushed, err := fas.localOpenWrites(m.Inos)
 	return &openForWriteQueryMessage{append(open, unflushed...), fas.Flushes.Mounted.Redone.Load()}, err
 }
 
-func (fas *FileAdminService) writtenLocally(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
+func (fas *FileAdminService) localOpenWrites(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
 	if fas.FS == nil {
 		return nil, nil, nil
 	}
@@ -93,7 +93,7 @@ func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []a
 			}))
 	}
 
-	written, silent, err := fas.writtenAnywhere(ctx, slices.Sorted(maps.Keys(indexes)))
+	written, silent, err := fas.queryAllWriters(ctx, slices.Sorted(maps.Keys(indexes)))
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (fas *FileAdminService) dropOutdated(ctx context.Context, versions map[meta
 		return nil
 	}
 
-	open, unflushed, err := fas.writtenLocally(slices.Collect(maps.Keys(versions)))
+	open, unflushed, err := fas.localOpenWrites(slices.Collect(maps.Keys(versions)))
 	if err == nil && fas.Delegations != nil {
 		err = fas.Delegations.WaitLogged(ctx)
 	}
@@ -167,22 +167,22 @@ func lookupAnswer(err error) admin.Writing {
 	return admin.Writing{State: admin.WriterFailed, Reason: fault.Text(err)}
 }
 
-// writtenAnywhere asks the peers that may write, and also names those that do not answer. A Barrier must precede it.
-func (fas *FileAdminService) writtenAnywhere(ctx context.Context, inos []meta.Ino) (
+// queryAllWriters asks the peers that may write, and also names those that do not answer. A Barrier must precede it.
+func (fas *FileAdminService) queryAllWriters(ctx context.Context, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
 	peers, err := fas.Flushes.PossibleWriters()
 	if err != nil || len(inos) == 0 {
 		return nil, nil, err
 	}
-	return fas.writtenOn(ctx, peers, inos)
+	return fas.queryWritersOn(ctx, peers, inos)
 }
 
-// writtenOn is writtenAnywhere for this peer and the given ones.
-func (fas *FileAdminService) writtenOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
+// queryWritersOn is queryAllWriters for this peer and the given ones.
+func (fas *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
 	written map[meta.Ino]bool, silent []string, err error,
 ) {
-	local, _, err := fas.writtenLocally(inos) // this mount shows its own unflushed bytes
+	local, _, err := fas.localOpenWrites(inos) // this mount shows its own unflushed bytes
 	if err != nil {
 		return nil, nil, err
 	}

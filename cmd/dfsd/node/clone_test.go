@@ -29,7 +29,7 @@ func TestACloneIsRefused(t *testing.T) {
 		cfg := config(t, clone)
 		n, err := Open(t.Context(), cfg)
 		if err == nil {
-			n.abandon()
+			n.cleanUpFailedOpen()
 			t.Fatal("the clone starts")
 		}
 		if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), b.cfg.Listen+" has the same identity") ||
@@ -41,6 +41,6 @@ func TestACloneIsRefused(t *testing.T) {
 		b.stop()
 		n, err = Open(t.Context(), cfg)
 		must(t, err)
-		n.abandon()
+		n.cleanUpFailedOpen()
 	})
 }

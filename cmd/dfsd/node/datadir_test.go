@@ -80,7 +80,7 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 			mend := c.spoil()
 			n, err := Open(t.Context(), config(t, b.data))
 			if err == nil {
-				n.abandon()
+				n.cleanUpFailedOpen()
 				t.Fatalf("%s: it starts", c.what)
 			}
 			if !errors.Is(err, fault.Conflict) {
@@ -118,7 +118,7 @@ func TestAPeerIsNotBegunTwice(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		n, err := Open(t.Context(), config(t, t.TempDir(), func(c *Config) { c.Existing = true }))
 		if err == nil {
-			n.abandon()
+			n.cleanUpFailedOpen()
 			t.Fatal("a new cluster")
 		}
 		if !errors.Is(err, fault.Conflict) {
@@ -135,7 +135,7 @@ func TestACreationThatWasCutShortIsForgotten(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := n.abandon(); err != nil { // before it ran
+		if err := n.cleanUpFailedOpen(); err != nil { // before it ran
 			t.Fatal(err)
 		}
 		up(t, cfg.Data).write("f", content(1))

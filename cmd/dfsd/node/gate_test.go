@@ -71,12 +71,12 @@ type muted struct {
 	p *parting
 }
 
-func (m muted) Intact(ctx context.Context, peer cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+func (m muted) IntactBlocks(ctx context.Context, peer cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
 	if m.p.silent.Load() && peer == m.p.keeper.id.ID() {
 		m.p.unanswered.Add(1)
 		return nil, fault.New("examine", fault.Unreachable, "no answer")
 	}
-	return m.PeerStores.Intact(ctx, peer, id)
+	return m.PeerStores.IntactBlocks(ctx, peer, id)
 }
 
 func (p *parting) extents() (all []extent.Extent) {

@@ -52,7 +52,7 @@ func TestStatusOfAPeerWithoutState(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer n.abandon()
+		defer n.cleanUpFailedOpen()
 		if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
 			t.Errorf("%+v, %v", s.Self, err)
 		}

@@ -28,15 +28,15 @@ var (
 	_ pool.RaftLogExtentSource = cyclicDependencyProxy{}
 )
 
-// followLog adds the log's callbacks to opts. Nearly every part proposes to the log, and some also follow it.
-func (c cyclicDependencyProxy) followLog(opts raft.Options) raft.Options {
+// withLogCallbacks adds the log's callbacks to opts. Nearly every part proposes to the log, and some also follow it.
+func (c cyclicDependencyProxy) withLogCallbacks(opts raft.Options) raft.Options {
 	n := c.node
 	opts.Ahead = func(id cluster.PeerID) bool { return n.epochs.Histories.Ahead(id) }
 	opts.OnApplied = func(index uint64) { n.subscriber.OnApplied(index) }
 	opts.OnPrepared = func(id uint64) { n.subscriber.OnPrepared(id) }
 	opts.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
 	opts.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
-	opts.OnFetched = c.catchingUp
+	opts.OnFetched = c.notifyCatchingUp
 	opts.OnReleased = func(s lease.LogIndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
 	opts.OnLease = func(until time.Duration) { n.mounted.Driver.SetLease(until) }
 	opts.OnLeader = func(term uint64, leading bool) { n.leader.onLeaderChange(term, leading) }
@@ -48,13 +48,13 @@ func (c cyclicDependencyProxy) followLog(opts raft.Options) raft.Options {
 
 // The saver of the checkpoint lies below the log. It announces snapshots, and uses the disks of the block store.
 
-func (c cyclicDependencyProxy) catchingUp()        { c.node.mounted.Driver.CatchingUp() }
+func (c cyclicDependencyProxy) notifyCatchingUp()  { c.node.mounted.Driver.CatchingUp() }
 func (c cyclicDependencyProxy) beforeSnapshot()    { c.node.upkeep.Leftovers.BeforeSnapshot() }
 func (c cyclicDependencyProxy) verifyState() error { return c.node.upkeep.VerifyState() }
 
 func (c cyclicDependencyProxy) syncLog(index uint64) error { return c.node.store.Group.SyncUpTo(index) }
 
-func (c cyclicDependencyProxy) burst() (began time.Time, open bool) {
+func (c cyclicDependencyProxy) upkeepWindow() (began time.Time, open bool) {
 	return c.node.upkeep.Burst.State().Began, c.node.upkeep.Burst.IsOpen()
 }
 
@@ -69,23 +69,25 @@ func (c cyclicDependencyProxy) checkpointDisks() (list []checkpoint.CopyTargetDi
 
 // The metadata store asks whether it must refuse a change, and what the user can do then.
 
-func (c cyclicDependencyProxy) leavingErr() error { return c.node.Membership.ReadOnlyErr() }
-func (c cyclicDependencyProxy) cutOff() bool      { return c.node.mounted.CutOff() }
-func (c cyclicDependencyProxy) advice() string    { return c.node.epochs.Advice() }
+func (c cyclicDependencyProxy) leavingErr() error      { return c.node.Membership.ReadOnlyErr() }
+func (c cyclicDependencyProxy) isCutOff() bool         { return c.node.mounted.CutOff() }
+func (c cyclicDependencyProxy) recoveryAdvice() string { return c.node.epochs.Advice() }
 
 // The membership explains why this peer does not serve. Before it ends, the data must be safe on other peers.
 
 func (c cyclicDependencyProxy) removedErr() error               { return c.node.epochs.RemovedErr() }
-func (c cyclicDependencyProxy) heldBack() string                { return c.node.epochs.HeldBack() }
+func (c cyclicDependencyProxy) heldBackReason() string          { return c.node.epochs.HeldBack() }
 func (c cyclicDependencyProxy) Verified(id cluster.PeerID) bool { return c.node.upkeep.Verified(id) }
 
-func (c cyclicDependencyProxy) giveUp(ids []cluster.PeerID) error { return c.node.epochs.GiveUp(ids) }
+func (c cyclicDependencyProxy) giveUpPeers(ids []cluster.PeerID) error {
+	return c.node.epochs.GiveUp(ids)
+}
 
 func (c cyclicDependencyProxy) StoreCondition(ctx context.Context, id cluster.PeerID) (member.StoreCondition, error) {
 	return c.node.upkeep.StoreCondition(ctx, id)
 }
 
-func (c cyclicDependencyProxy) flush(ctx context.Context) error {
+func (c cyclicDependencyProxy) flushToLeave(ctx context.Context) error {
 	return c.node.mounted.FlushToLeave(ctx)
 }
 
@@ -106,11 +108,11 @@ func (c cyclicDependencyProxy) describeUnsent(r *admin.Rejoin) {
 // them.
 
 func (c cyclicDependencyProxy) ownBlocks() blockstore.Store { return c.node.upkeep.Blocks }
-func (c cyclicDependencyProxy) storeStarted(id cluster.PeerID, start uint64) {
+func (c cyclicDependencyProxy) onStoreStarted(id cluster.PeerID, start uint64) {
 	c.node.pool.RecordStart(id, start)
 }
 
-func (c cyclicDependencyProxy) badReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
+func (c cyclicDependencyProxy) onBadReplica(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
 	c.node.upkeep.OnBad(p, s, k)
 }
 
@@ -121,7 +123,7 @@ func (c cyclicDependencyProxy) namedExtents(ctx context.Context, orphans []pool.
 func (c cyclicDependencyProxy) intactBlocks(
 	ctx context.Context, p cluster.PeerID, id blockstore.ID,
 ) (blockset.Set, error) {
-	return c.node.upkeep.Intact(ctx, p, id)
+	return c.node.upkeep.IntactBlocks(ctx, p, id)
 }
 
 func (c cyclicDependencyProxy) requestPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
@@ -138,8 +140,8 @@ func (c cyclicDependencyProxy) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (b
 
 // The upkeep and the mount pass work to the jobs, which use the upkeep's gate and give way to the mount.
 
-func (c cyclicDependencyProxy) copying() bool { return c.node.repairs.IsCopying() }
-func (c cyclicDependencyProxy) fragmented(ino meta.Ino, off int64) {
+func (c cyclicDependencyProxy) isRepairCopying() bool { return c.node.repairs.IsCopying() }
+func (c cyclicDependencyProxy) onFragmented(ino meta.Ino, off int64) {
 	c.node.rewrites.QueueFragmented(ino, off)
 }
 
@@ -153,5 +155,5 @@ func (c cyclicDependencyProxy) recall(ctx context.Context, session uint64, ino m
 
 // Gossip announces new reports to the presence, which reads them from it.
 
-func (c cyclicDependencyProxy) gossipChanged()                      { c.node.presence.UpdateHints() }
+func (c cyclicDependencyProxy) onGossipChanged()                    { c.node.presence.UpdateHints() }
 func (c cyclicDependencyProxy) refreshPresence(ctx context.Context) { c.node.presence.Refresh(ctx) }

@@ -195,7 +195,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		events: events.NewRecentRing(), detach: disk.Attach(cfg.Machine.Disks)}
 	if err := n.open(ctx); err != nil {
 		defer n.detach()
-		return nil, n.data.WrapDiskFailure(errors.Join(err, n.abandon()))
+		return nil, n.data.WrapDiskFailure(errors.Join(err, n.cleanUpFailedOpen()))
 	}
 	cfg.Holder.SetDaemon(n.mounted)
 	return n, nil
@@ -205,12 +205,12 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 func (c *Config) mountConfig() drive.Config {
 	return drive.Config{Data: c.Data, Mount: c.Mount, AllowOther: c.AllowOther, MountUser: c.MountUser,
 		WhenCutOff: c.WhenCutOff, CutOff: c.CutOff, KeepMount: c.KeepMount, Guard: c.Guard, OldKernel: c.OldKernel,
-		RestAfter: c.restAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder,
+		RestAfter: c.idleAfter(), Kernel: c.Machine.Kernel, IDs: c.IDs, Holder: c.Holder,
 		Echo: c.Echo, Inotify: c.Inotify, MountAs: c.MountAs, OldFiles: c.OldFiles}
 }
 
-// restAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.
-func (c *Config) restAfter() time.Duration {
+// idleAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.
+func (c *Config) idleAfter() time.Duration {
 	if c.RestAfter == 0 && c.CopyLater > 0 {
 		return coherence.IdleAfterMin
 	}

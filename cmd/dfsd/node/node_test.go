@@ -264,7 +264,7 @@ func TestTwoPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := Open(t.Context(), config(t, b.data)); err == nil {
-		t.Error(n.abandon())
+		t.Error(n.cleanUpFailedOpen())
 		t.Fatal("opened on the blocks of another cluster")
 	} else if !strings.Contains(err.Error(), "cluster") {
 		t.Errorf("unclear: %v", err)

@@ -143,8 +143,8 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)
 }
 
-// abandon releases the resources of a failed Open.
-func (n *Node) abandon() error {
+// cleanUpFailedOpen releases the resources of a failed Open.
+func (n *Node) cleanUpFailedOpen() error {
 	var errs []error
 	if n.store != nil {
 		errs = append(errs, n.store.Group.Abandon())

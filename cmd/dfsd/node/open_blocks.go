@@ -29,7 +29,7 @@ func (n *Node) openBlocks(ctx context.Context) (err error) {
 		ID: n.id, Data: n.data, Log: n.log, Events: n.events, KV: n.state.Disk, Checkpoints: n.checkpoints,
 		Store: n.store, Roster: n.roster, Net: n.net, Pool: n.pool, Started: &n.started, Leading: n.leading.Load,
 		Confirmed: n.epochs.Histories.Confirmed, Checked: n.epochs.CountAgain, Quit: n.Quit,
-		Copying: cyclicDependencyProxy{n}.copying, MoveShard: cyclicDependencyProxy{n}.moveShard,
+		Copying: cyclicDependencyProxy{n}.isRepairCopying, MoveShard: cyclicDependencyProxy{n}.moveShard,
 		Recall:    cyclicDependencyProxy{n}.recall,
 		TasksMark: link.EncryptedFile, SweepEvery: n.cfg.SweepEvery, Hours: n.cfg.UpkeepHours, Now: n.cfg.Machine.Now,
 	}, n.diskOptions(ctx))
@@ -97,7 +97,7 @@ func (n *Node) newPool() *pool.Pool {
 		Fetched: n.net.FetchedBytes,
 		Answers: func(id cluster.PeerID) bool { return roster.IsResponsive(n.net, id) },
 		Delay:   n.net.Delay,
-		OnBad:   cyclicDependencyProxy{n}.badReplica,
+		OnBad:   cyclicDependencyProxy{n}.onBadReplica,
 		Log:     n.log,
 	})
 }
@@ -124,7 +124,7 @@ func (s *peerBlockStoreResolver) storeOf(id cluster.PeerID) blockstore.Store {
 	defer s.mu.Unlock()
 	r := s.remotes[id]
 	if r == nil {
-		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.late.storeStarted(id, start) }})
+		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.late.onStoreStarted(id, start) }})
 		s.remotes[id] = r
 	}
 	return r

@@ -43,9 +43,9 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
 		Holdings: holdings, Removed: cyclicDependencyProxy{n}.removedErr,
 		WaitsFor: n.ownLog.WaitsFor, Early: n.earlyMount.CheckWritable, Redone: n.earlyMount.Replayed,
-		Verifier: cyclicDependencyProxy{n}, HeldBack: cyclicDependencyProxy{n}.heldBack,
-		Flush:  cyclicDependencyProxy{n}.flush,
-		GiveUp: cyclicDependencyProxy{n}.giveUp,
+		Verifier: cyclicDependencyProxy{n}, HeldBack: cyclicDependencyProxy{n}.heldBackReason,
+		Flush:  cyclicDependencyProxy{n}.flushToLeave,
+		GiveUp: cyclicDependencyProxy{n}.giveUpPeers,
 	})
 	if err := n.Membership.ReadMembers(); err != nil {
 		return err
@@ -64,11 +64,11 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 		return err
 	}
 	n.roster.Remember(known)
-	return n.openRecords()
+	return n.openIdentityUpdater()
 }
 
-// openRecords brings this peer's identity up to date.
-func (n *Node) openRecords() error {
+// openIdentityUpdater brings this peer's identity up to date.
+func (n *Node) openIdentityUpdater() error {
 	n.records = &member.IdentityAndRosterUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk,
 		State:  n.store.Client,
 		Roster: n.roster, Keys: n.keys, Events: n.events}
@@ -94,7 +94,7 @@ func (n *Node) openGossip() error {
 		Link:     n.net.SendPacket,
 		Slow:     n.net.IsSlow,
 		Links:    n.net,
-		OnChange: cyclicDependencyProxy{n}.gossipChanged,
+		OnChange: cyclicDependencyProxy{n}.onGossipChanged,
 		Log:      n.log,
 	})
 	if err != nil {
@@ -104,7 +104,8 @@ func (n *Node) openGossip() error {
 	n.presence = &member.StatusGossiper{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.ownAddrs, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
-		Measure: n.measure, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk, Round: n.runRound,
+		Measure: n.measureStatus, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk,
+		Round: n.runRound,
 		Trash: n.upkeep.RoomOfTrash,
 	}
 

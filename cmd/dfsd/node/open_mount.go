@@ -29,7 +29,7 @@ func (n *Node) openMount() (err error) {
 	n.mounted, err = drive.OpenMount(deps, vfs.Options{
 		Now:          n.cfg.Machine.Now,
 		Committing:   n.cfg.Machine.Committing,
-		Fragmented:   cyclicDependencyProxy{n}.fragmented,
+		Fragmented:   cyclicDependencyProxy{n}.onFragmented,
 		FragmentsMax: rewrite.FragmentsMax,
 		Inline:       member.InlinePolicy(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logs.SecureNames,

@@ -88,9 +88,9 @@ func (n *Node) tryOpenState(mayBeEmpty bool) error {
 	n.state.GateOnLog(group)
 	n.store = &drive.MetaStore{Log: n.log, Leaving: cyclicDependencyProxy{n}.leavingErr, Client: &statelog.Client{
 		Group: group, Machine: m, Session: &n.session, Releases: &statelog.ReleasedLogIndexTracker{},
-		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, cyclicDependencyProxy{n}.advice,
+		Applied: statelog.NewAppliedIndex(m.Applied(), group.ReadIndex, cyclicDependencyProxy{n}.recoveryAdvice,
 			n.net.ScaleTimeout),
-		CutOff: statelog.NewPartitionWriteGuard(cyclicDependencyProxy{n}.cutOff),
+		CutOff: statelog.NewPartitionWriteGuard(cyclicDependencyProxy{n}.isCutOff),
 	}}
 	return nil
 }
@@ -132,7 +132,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	idlePolicy := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
 		May: cyclicDependencyProxy{n}.mayStandBy}
 
-	group, err := raft.Open(cyclicDependencyProxy{n}.followLog(raft.Options{
+	group, err := raft.Open(cyclicDependencyProxy{n}.withLogCallbacks(raft.Options{
 		Self:      files.Self,
 		Cluster:   files.Cluster,
 		Dir:       files.Dir,

@@ -43,9 +43,9 @@ func (n *Node) newSaver(m *state.Machine) *checkpoint.Saver {
 		Verify:     cyclicDependencyProxy{n}.verifyState,
 		SyncLog:    cyclicDependencyProxy{n}.syncLog,
 		Disks:      cyclicDependencyProxy{n}.checkpointDisks,
-		Burst:      cyclicDependencyProxy{n}.burst,
+		Burst:      cyclicDependencyProxy{n}.upkeepWindow,
 		OnReplace:  cyclicDependencyProxy{n}.beforeSnapshot,
-		OnChunk:    cyclicDependencyProxy{n}.catchingUp,
+		OnChunk:    cyclicDependencyProxy{n}.notifyCatchingUp,
 	})
 }
 

@@ -23,8 +23,8 @@ func (n *Node) secrecy() cluster.Secrecy {
 	return s
 }
 
-// measure returns the part of this peer's report that comes from its block store, its tasks and its disk.
-func (n *Node) measure() roster.GossipedPeerStatus {
+// measureStatus returns the part of this peer's report that comes from its block store, its tasks and its disk.
+func (n *Node) measureStatus() roster.GossipedPeerStatus {
 	diskTrouble := n.upkeep.DiskTrouble() // also before the measurement, which may lack a disk that is just coming back
 	stored, capacity, reserve := n.upkeep.Blocks.Measure()
 	surveying := n.upkeep.Claims.IsSurveying() // before the healer, which gets what the survey finds
@@ -33,12 +33,12 @@ func (n *Node) measure() roster.GossipedPeerStatus {
 	return roster.GossipedPeerStatus{Stored: stored, Capacity: capacity, Reserve: reserve, Bad: uint64(health.Waiting),
 		Damaged: uint64(health.Damaged), Unreadable: health.UnreadableBytes, Surveying: surveying,
 		Work: n.plane.Worker.Work(), Secrecy: n.secrecy(), DiskTrouble: cmp.Or(n.upkeep.DiskTrouble(), diskTrouble),
-		Waits: n.waits(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft(),
+		Waits: n.spaceWaitFlags(), Unverified: unverified, ScrubLeft: n.upkeep.ScrubLeft(),
 		Allowance: n.upkeep.Blocks.Allowance(), Volumes: n.upkeep.Blocks.Volumes(n.cfg.Machine.ID)}
 }
 
-// waits returns the things that wait for room on this peer.
-func (n *Node) waits() (w cluster.Waits) {
+// spaceWaitFlags returns the things that wait for room on this peer.
+func (n *Node) spaceWaitFlags() (w cluster.Waits) {
 	if n.store.WaitsForRoom() {
 		w |= cluster.MetadataWaits
 	}

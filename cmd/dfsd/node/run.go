@@ -26,8 +26,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return n.data.WrapDiskFailure(n.runToEnd(clock.WithStandby(ctx, &n.standby)))
 }
 
-// Remainder describes the changes that a stop has not sent. It may be called during and after Run.
-func (n *Node) Remainder() drive.UnsentAtStop { return n.mounted.UnsentAtStop() }
+// UnsentAtStop describes the changes that a stop has not sent. It may be called during and after Run.
+func (n *Node) UnsentAtStop() drive.UnsentAtStop { return n.mounted.UnsentAtStop() }
 
 func (n *Node) runToEnd(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
@@ -187,7 +187,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	n.mounted.Ending.Store(true)
 	n.started.Store(false)
 	if errors.Is(context.Cause(ctx), context.Canceled) && !n.mounted.HandedOver.Load() {
-		lastStep = n.planCopies(time.Now())
+		lastStep = n.scheduleFinalCopies(time.Now())
 		n.absences.Leave()
 	}
 	return nil
@@ -199,26 +199,26 @@ const (
 	finalCopiesTimeout = 6 * time.Second // leaves time for the closing, before the daemon is killed
 )
 
-// planCopies returns the last step of a clean stop. A stop that waits for absent voters may get there too late, so a
-// slow one also takes that step beside the others.
-func (n *Node) planCopies(stopped time.Time) (lastStep func()) {
+// scheduleFinalCopies returns the last step of a clean stop. A stop that waits for absent voters may get there too
+// late, so a slow one also takes that step beside the others.
+func (n *Node) scheduleFinalCopies(stopped time.Time) (lastStep func()) {
 	done := make(chan struct{})
 	slow := time.AfterFunc(finalCopiesDelay, func() {
 		defer close(done)
-		n.finishCopies(stopped)
+		n.writeFinalCopies(stopped)
 	})
 	return func() {
 		if !slow.Stop() {
 			<-done
 		}
 		if time.Since(stopped) < finalCopiesTimeout {
-			n.finishCopies(stopped)
+			n.writeFinalCopies(stopped)
 		}
 	}
 }
 
-// finishCopies writes the last state to the further disks. The blocks are synced first, in case the time runs out.
-func (n *Node) finishCopies(stopped time.Time) {
+// writeFinalCopies writes the last state to the further disks. The blocks are synced first, in case the time runs out.
+func (n *Node) writeFinalCopies(stopped time.Time) {
 	if len(n.upkeep.Blocks.ExtraDisks()) == 0 {
 		return
 	}

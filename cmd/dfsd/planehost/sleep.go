@@ -17,7 +17,7 @@ var _ suspend.SleepWakeListener = (*SidecarBackend)(nil)
 func (p *SidecarBackend) Sleep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, excuseTimeout)
 	defer cancel()
-	if err := p.excuseWorker(ctx); err != nil {
+	if err := p.announceSuspend(ctx); err != nil {
 		p.Log.Info("cannot announce the suspension: the running attempts count as lost", "err", err)
 	}
 }
@@ -25,7 +25,7 @@ func (p *SidecarBackend) Sleep(ctx context.Context) {
 // Wake implements suspend.SleepWakeListener.
 func (*SidecarBackend) Wake() {}
 
-func (p *SidecarBackend) excuseWorker(ctx context.Context) error {
+func (p *SidecarBackend) announceSuspend(ctx context.Context) error {
 	r, _ := p.State.Machine.At(0)
 	sessions, err := plane.NewView(r).Sessions()
 	r.Close()

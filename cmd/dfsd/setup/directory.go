@@ -39,8 +39,8 @@ func (s *machineState) findGroup(name string) (gid uint32, ok bool) {
 	return gid, ok
 }
 
-// directoryHas reports whether a group has this number.
-func (s *machineState) directoryHas(gid uint32) bool {
+// directoryHasGroup reports whether a group has this number.
+func (s *machineState) directoryHasGroup(gid uint32) bool {
 	if !s.hasDirectory {
 		return false
 	}

@@ -135,7 +135,7 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 		if err := errors.Join(os.Mkdir(data, 0o700), os.Chmod(disk, c.parent)); err != nil {
 			t.Fatal(err)
 		}
-		if got := mayBePlanted([]mountinfo.Mount{{Point: "/", Options: c.options}}, data); got != c.planted {
+		if got := isUntrustedDir([]mountinfo.Mount{{Point: "/", Options: c.options}}, data); got != c.planted {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -160,7 +160,7 @@ func TestTheOwnerOfAnyFolderAboveTheDataMayHavePlantedIt(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(data, 0o700), os.Chown(filepath.Join(disk, theirs), 1000, 1000)); err != nil {
 			t.Fatal(err)
 		}
-		if !mayBePlanted([]mountinfo.Mount{{Point: "/", Options: "rw"}}, data) {
+		if !isUntrustedDir([]mountinfo.Mount{{Point: "/", Options: "rw"}}, data) {
 			t.Errorf("the data is trusted, although another user owns %s", theirs)
 		}
 	}

@@ -116,7 +116,7 @@ func TestFurtherDisks(t *testing.T) {
 6 1 8:5 / /media/ann/stick rw - ext4 /dev/sdd rw
 7 1 0:9 / /tmp rw - tmpfs none rw
 `)
-	if got := furtherDisks(mounts, "/var/lib/dfs"); err != nil || !slices.Equal(got, []string{"/srv/disk"}) {
+	if got := extraDiskMountPoints(mounts, "/var/lib/dfs"); err != nil || !slices.Equal(got, []string{"/srv/disk"}) {
 		t.Error(got, err)
 	}
 }

@@ -72,9 +72,12 @@ type planner struct {
 
 func newPlanner(a answerer) *planner {
 	p := &planner{answerer: a, answers: map[*question]string{}}
-	p.topics = []func(){p.planUnfinishedJoin, p.planOldDataDir, p.planService, p.planAbsent, p.planKind, p.planVote,
-		p.planNumbers, p.planUnfinishedRestore, p.planPeople, p.planNumbers, p.planFolders, p.planTasks, p.planWindows,
-		p.planReadable, p.planSnapshots, p.planAlert, p.planBackup, p.planPlaceholders, p.planInvitation, p.planRemoval}
+	p.topics = []func(){p.planUnfinishedJoin, p.planOldDataDir, p.planService, p.planAbsentPeers, p.planKind,
+		p.planVote,
+		p.planIDMapping, p.planUnfinishedRestore, p.planPeople, p.planIDMapping, p.planFolders, p.planTasks,
+		p.planInotify,
+		p.planReadWhenCutOff, p.planSnapshots, p.planAlert, p.planBackup, p.planPlaceholders, p.planInvitation,
+		p.planRemoval}
 	return p
 }
 
@@ -85,7 +88,7 @@ func (p *planner) plan(s machineState) ([]planStep, error) {
 	p.machineState = s
 	p.steps = nil
 	p.needsReread = false
-	p.planStandstill()
+	p.planStoppedDrive()
 	for ; !p.isDone() && !p.needsReread && p.err == nil; p.topics = p.topics[1:] {
 		p.topics[0]()
 	}
@@ -105,13 +108,13 @@ func (p *planner) ask(q questionWithDefault) (text string, explicit bool) {
 	return text, explicit
 }
 
-// adoptsChoices reports whether this run takes the drive's choices as they are, because it only adds or replaces a
+// keepsDriveSettings reports whether this run takes the drive's choices as they are, because it only adds or replaces a
 // machine.
-func (p *planner) adoptsChoices() bool { return p.joinsDrive || len(p.lostPeers) > 0 }
+func (p *planner) keepsDriveSettings() bool { return p.joinsDrive || len(p.lostPeers) > 0 }
 
 // askUnlessKnown is ask, but takes the default if the drive knows the answer, and no flag gives another.
 func (p *planner) askUnlessKnown(known bool, q questionWithDefault) (text string, explicit bool) {
-	if known && p.adoptsChoices() && p.err == nil && p.flagAnswer(q.question) == "" &&
+	if known && p.keepsDriveSettings() && p.err == nil && p.flagAnswer(q.question) == "" &&
 		(q.check == nil || q.check(q.fallback) == nil) {
 		return q.fallback, false
 	}

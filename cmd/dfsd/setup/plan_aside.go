@@ -41,19 +41,19 @@ func (s *machineState) readOldDrive(ctx context.Context, client *admin.Client) {
 	s.formerMemberState = formerMemberState{s.status.Self.Removed, &unsent}
 }
 
-// planStandstill precedes all topics, because they need a drive that works.
-func (p *planner) planStandstill() {
+// planStoppedDrive precedes all topics, because they need a drive that works.
+func (p *planner) planStoppedDrive() {
 	stopped := p.recovery != nil || (p.isMember && !p.running)
 	switch {
 	case p.removed:
 		p.printLine("\nThis machine is no longer a member of its drive. It can join anew.")
-		p.requireAside(fault.New("setup", fault.Refused, "this machine has left its drive, or was removed"))
+		p.requirePutAside(fault.New("setup", fault.Refused, "this machine has left its drive, or was removed"))
 	case stopped && p.hasForeignToken():
 		p.printLine("\nThe token is of another drive. This machine's own drive does not run.")
-		p.requireAside(errOtherDrive)
+		p.requirePutAside(errOtherDrive)
 	case p.recovery != nil && p.rejoin == nil && p.flagAnswer(joinQuestion) == yes:
 		p.printLine("\nThis machine's drive has stopped. To recover it, run setup without --join.")
-		p.requireAside(fault.New("setup", fault.Refused, "this machine still belongs to a drive that has stopped"))
+		p.requirePutAside(fault.New("setup", fault.Refused, "this machine still belongs to a drive that has stopped"))
 	case p.recovery != nil:
 		p.planRecovery()
 	}
@@ -66,17 +66,17 @@ func (p *planner) hasForeignToken() bool {
 	return err == nil && token.Cluster != p.cluster
 }
 
-// requireAside ends setup with the refusal, unless a person puts the drive aside.
-func (p *planner) requireAside(refusal error) {
-	if !p.offerAside() {
+// requirePutAside ends setup with the refusal, unless a person puts the drive aside.
+func (p *planner) requirePutAside(refusal error) {
+	if !p.offerPutAside() {
 		p.err = cmp.Or(p.err, cli.Hint(refusal,
 			"if the old drive is over, run this command in a terminal, without --yes, and type aside"))
 	}
 }
 
-// offerAside reports whether a person has chosen to join another drive. It asks for the token before the old drive is
-// touched.
-func (p *planner) offerAside() bool {
+// offerPutAside reports whether a person has chosen to join another drive. It asks for the token before the old drive
+// is touched.
+func (p *planner) offerPutAside() bool {
 	p.printLine("\nIf the old drive is over, setup can put it aside and join the new one. Nothing is deleted: this\n"+
 		"machine's data and settings move to %s.", path.Join(p.data, datadir.OldDrives))
 	if p.unsent != nil {

@@ -33,9 +33,9 @@ var diskQuestion = &question{flag: "data", parse: func(text string) (string, err
 	return parsePath(text)
 }}
 
-// furtherDisks returns one mount point for each local disk, except the disk of data. It leaves out those that a desktop
-// has mounted.
-func furtherDisks(mounts []mountinfo.Mount, data string) (points []string) {
+// extraDiskMountPoints returns one mount point for each local disk, except the disk of data. It leaves out those that a
+// desktop has mounted.
+func extraDiskMountPoints(mounts []mountinfo.Mount, data string) (points []string) {
 	seen := map[string]bool{mountOf(mounts, data).Device: true}
 	for _, m := range mounts {
 		fit := isLocalDisk(m) && !isRemovableMount(m.Point) && strings.HasPrefix(m.Options, "rw")
@@ -76,9 +76,9 @@ func (s *machineState) readDataDirChoices() {
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
 	s.oldDataDirs = findOldDataDirs(mounts, "/srv")
 	s.untrustedDirs = slices.DeleteFunc(slices.Clone(s.oldDataDirs), func(data string) bool {
-		return !mayBePlanted(mounts, data)
+		return !isUntrustedDir(mounts, data)
 	})
-	for _, point := range furtherDisks(mounts, peerconf.ResolveMountPoint(s.data)) {
+	for _, point := range extraDiskMountPoints(mounts, peerconf.ResolveMountPoint(s.data)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
 			s.dataDirChoices = append(s.dataDirChoices, dataDirCandidate{data, freeBytes(point)})
 		}

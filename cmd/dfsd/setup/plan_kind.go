@@ -104,7 +104,7 @@ func (p *planner) planKind() {
 		vote = yes
 		stores = !self.NoStore || self.Vote != yes
 	} else if p.machineKind == laptop {
-		stores = p.laptopStores()
+		stores = p.shouldLaptopStore()
 	} else if p.flagAnswer(spareQuestion) != no && (self.Vote == "spare" || len(p.otherPeers(countsAsVoter)) == 0) {
 		vote = "spare"
 	}
@@ -131,8 +131,8 @@ func (p *planner) planKind() {
 	}
 }
 
-// planWindows offers the setting inotify on the machines at which people sit.
-func (p *planner) planWindows() {
+// planInotify offers the setting inotify on the machines at which people sit.
+func (p *planner) planInotify() {
 	personal := (p.machineKind == sometimesOff || p.machineKind == laptop) && len(p.lostPeers) == 0
 	if p.mount == "" || (!personal && p.flagAnswer(windowsQuestion) == "") {
 		return
@@ -149,8 +149,9 @@ func (p *planner) planWindows() {
 	}
 }
 
-// planReadable offers when-cut-off read to a new desktop with copies. During an outage, a lock can prevent that change.
-func (p *planner) planReadable() {
+// planReadWhenCutOff offers when-cut-off read to a new desktop with copies. During an outage, a lock can prevent that
+// change.
+func (p *planner) planReadWhenCutOff() {
 	newDesktop := p.joinsDrive && p.machineKind == sometimesOff
 	if p.mount == "" || (!newDesktop && p.flagAnswer(readableQuestion) == "") {
 		return
@@ -168,10 +169,10 @@ func (p *planner) planReadable() {
 	}
 }
 
-// laptopStores asks whenever the drive could have fewer copies without this machine.
-func (p *planner) laptopStores() bool {
+// shouldLaptopStore asks whenever the drive could have fewer copies without this machine.
+func (p *planner) shouldLaptopStore() bool {
 	const question = "\nShould this machine store copies?"
-	switch others := len(p.otherPeers(storesAtOnce)); {
+	switch others := len(p.otherPeers(isNearStoringPeer)); {
 	case others == 0:
 		return true
 	case others < max(usualCopies, p.status.Cluster.Copies):
@@ -184,10 +185,10 @@ func (p *planner) laptopStores() bool {
 	return p.flagAnswer(storeQuestion) == yes
 }
 
-func storesAtOnce(peer admin.PeerStatus) bool { return !peer.NoStore && peer.Far == nil }
+func isNearStoringPeer(peer admin.PeerStatus) bool { return !peer.NoStore && peer.Far == nil }
 
 func countsAsVoter(peer admin.PeerStatus) bool {
-	return peer.Role == "admin" && (peer.Vote == yes || (peer.Vote == "auto" && storesAtOnce(peer)))
+	return peer.Role == "admin" && (peer.Vote == yes || (peer.Vote == "auto" && isNearStoringPeer(peer)))
 }
 
 // otherPeers returns the other members that match, without those that the user has given up.
@@ -203,7 +204,7 @@ func (s machineState) undeclaredPeers() (names []string) {
 	storing := 0
 	declared := false
 	for _, peer := range s.status.Peers {
-		if storesAtOnce(peer) {
+		if isNearStoringPeer(peer) {
 			storing++
 		}
 		declared = declared || peer.Vote != "auto"

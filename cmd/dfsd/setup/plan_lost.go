@@ -84,8 +84,8 @@ func mayBeLost(peer admin.PeerStatus) bool {
 	return peer.State == cluster.Dead.String() && (countsAsVoter(peer) || peer.Vote == "spare")
 }
 
-// readAbsent previews the removal of each machine that may be lost.
-func (s *machineState) readAbsent(ctx context.Context, client *admin.Client) error {
+// readAbsentPeers previews the removal of each machine that may be lost.
+func (s *machineState) readAbsentPeers(ctx context.Context, client *admin.Client) error {
 	for _, peer := range s.status.Peers {
 		if peer.ID != s.status.Self.ID && mayBeLost(peer) {
 			r, err := client.RemovePeer(ctx, admin.RemoveAsk{Peer: peer.ID, DryRun: true})
@@ -130,7 +130,7 @@ func (p *planner) planRecovery() {
 		return !x.NoStore && !slices.Contains(recovery.Unreachable, x.Name)
 	}) {
 		p.printLine("This machine cannot recover it alone. If another one has survived, run setup there.")
-		if !p.offerAside() {
+		if !p.offerPutAside() {
 			refuse("start a machine that stores copies and run dfsd setup on an admin's, or restore the backup")
 		}
 		return
@@ -160,7 +160,7 @@ func (p *planner) planRecovery() {
 	p.printLine("If a new drive has replaced this one already, run \"dfsd setup --join yes\" instead.")
 	p.printLine("If %s still runs somewhere, there will be two drives, and they can never be merged.", names)
 	for _, name := range missing {
-		if !p.askGiveUp(name) {
+		if !p.confirmPeerLost(name) {
 			refuse("run dfsd setup in a terminal, without --yes, and type the name")
 			return
 		}
@@ -170,13 +170,14 @@ func (p *planner) planRecovery() {
 	p.needsReread = true
 }
 
-// planAbsent finds a lost machine beside a drive that works, as with three voters or after an interrupted recovery.
-func (p *planner) planAbsent() {
+// planAbsentPeers finds a lost machine beside a drive that works, as with three voters or after an interrupted
+// recovery.
+func (p *planner) planAbsentPeers() {
 	for _, removal := range p.absent {
 		if p.isInteractive() && !p.joinsDrive && !slices.Contains(p.lostPeers, removal.Name) {
 			p.printLine("\n%s is away. First try to start it, and check the network.", removal.Name)
 			p.printLoss(removal.LostBytes, removal.Files)
-			p.askGiveUp(removal.Name)
+			p.confirmPeerLost(removal.Name)
 		}
 	}
 }
@@ -192,8 +193,8 @@ func (p *planner) printLoss(bytes int64, files []string) {
 	}
 }
 
-// askGiveUp reports whether a person has typed the name of a machine, and then notes it as lost.
-func (p *planner) askGiveUp(name string) bool {
+// confirmPeerLost reports whether a person has typed the name of a machine, and then notes it as lost.
+func (p *planner) confirmPeerLost(name string) bool {
 	if !p.isInteractive() {
 		return false
 	}
@@ -217,7 +218,7 @@ func (p *planner) planRemoval() {
 	atRisk := slices.DeleteFunc(slices.Clone(p.absent), func(r admin.Removal) bool {
 		return r.LostBytes == 0 || !slices.Contains(p.lostPeers, r.Name)
 	})
-	if !p.askGiveUpSurvivors(atRisk) {
+	if !p.confirmSurvivorsLost(atRisk) {
 		return
 	}
 
@@ -251,8 +252,8 @@ func (p *planner) planRemoval() {
 	}
 }
 
-// askGiveUpSurvivors reports whether the user has given up each absent machine that may have the data at risk.
-func (p *planner) askGiveUpSurvivors(atRisk []admin.Removal) bool {
+// confirmSurvivorsLost reports whether the user has given up each absent machine that may have the data at risk.
+func (p *planner) confirmSurvivorsLost(atRisk []admin.Removal) bool {
 	for _, removal := range atRisk {
 		for _, name := range removal.Survivors {
 			if slices.Contains(p.lostPeers, name) {
@@ -260,7 +261,7 @@ func (p *planner) askGiveUpSurvivors(atRisk []admin.Removal) bool {
 			}
 			p.printLine("\nSome files of %s cannot be read yet. %s may have them, but is off or has not rejoined.",
 				removal.Name, name)
-			if !p.askGiveUp(name) {
+			if !p.confirmPeerLost(name) {
 				p.printLine("Start %s, and run \"dfsd setup\" there. Then run it here again, to remove %s.", name,
 					removal.Name)
 				return false

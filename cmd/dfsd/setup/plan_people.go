@@ -22,9 +22,9 @@ const (
 // memberQuestion has no flag of its own: a script names the person in --people.
 var memberQuestion = &question{parse: parseSwitch}
 
-// planNumbers translates this machine's accounts. It comes before planPeople, which needs their names on the drive,
+// planIDMapping translates this machine's accounts. It comes before planPeople, which needs their names on the drive,
 // and again after it, because a new group may not have got the drive's number.
-func (p *planner) planNumbers() {
+func (p *planner) planIDMapping() {
 	fixes := slices.DeleteFunc(slices.Clone(p.logins.Fixes), func(f people.Fix) bool {
 		return f.Peer != p.status.Self.Name
 	})
@@ -37,7 +37,7 @@ func (p *planner) planNumbers() {
 		p.printLine("  %s", c.Text)
 	}
 	p.printLine("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
-	p.unmapped = !p.askYesNo(mapQuestion, p.usualTranslation(), "Translate this machine's numbers?")
+	p.unmapped = !p.askYesNo(mapQuestion, p.defaultMapAnswer(), "Translate this machine's numbers?")
 	if p.unmapped {
 		return
 	}
@@ -56,9 +56,9 @@ func (p *planner) planNumbers() {
 	p.needsReread = true
 }
 
-// usualTranslation returns the default of mapQuestion. A person gets none if a number means two people, because then
+// defaultMapAnswer returns the default of mapQuestion. A person gets none if a number means two people, because then
 // neither answer is harmless.
-func (p *planner) usualTranslation() string {
+func (p *planner) defaultMapAnswer() string {
 	switch {
 	case p.joinsDrive:
 		return ""
@@ -155,7 +155,7 @@ func (p *planner) planGroup() {
 	var newcomers []localAccount
 	for _, account := range p.people {
 		isMember := exists && slices.Contains(account.groups, actualGID)
-		if !isMember && (p.completesPeople || p.askAdmit(account, name)) {
+		if !isMember && (p.completesPeople || p.askAddToGroup(account, name)) {
 			newcomers = append(newcomers, account)
 		}
 	}
@@ -184,11 +184,11 @@ func (p *planner) planGroup() {
 	}
 }
 
-// askAdmit asks about a person who has a folder, but is not in the group. The account may be new, or shut out on
+// askAddToGroup asks about a person who has a folder, but is not in the group. The account may be new, or shut out on
 // purpose.
-func (p *planner) askAdmit(a localAccount, group string) bool {
+func (p *planner) askAddToGroup(a localAccount, group string) bool {
 	problem := a.name + " cannot use " + p.drivePath(sharedFolder) + " on this machine."
-	if !p.isInteractive() || p.adoptsChoices() {
+	if !p.isInteractive() || p.keepsDriveSettings() {
 		p.printLine("%s To change that: dfsd setup --people %s", problem, a.name)
 		return false
 	}
@@ -196,7 +196,7 @@ func (p *planner) askAdmit(a localAccount, group string) bool {
 }
 
 func (p *planner) isGIDTaken(gid uint32) bool {
-	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.directoryHas(gid) ||
+	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.directoryHasGroup(gid) ||
 		(p.shared == nil && p.logins.Groups[gid] != "") || p.isOtherGroupsGID(gid)
 }
 

@@ -12,8 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// readUnguarded finds the people and groups of the drive whose numbers a new account of this machine could get.
-func (s *machineState) readUnguarded(ctx context.Context, client *admin.Client) error {
+// readUnreservedIDs finds the people and groups of the drive whose numbers a new account of this machine could get.
+func (s *machineState) readUnreservedIDs(ctx context.Context, client *admin.Client) error {
 	if !s.isMultiUser() {
 		return nil
 	}

@@ -91,7 +91,7 @@ func (p *planner) planBackup() {
 	for _, b := range p.backups {
 		if b.Here {
 			current = string(b.Repository)
-		} else if !p.lacksMachine(b) {
+		} else if !p.isBackupPeerGone(b) {
 			text = b.Peer + " makes a backup already."
 		}
 	}
@@ -107,7 +107,7 @@ func (p *planner) planBackup() {
 	stopped := p.stoppedBackups(p.lostPeers...)
 	for _, b := range stopped {
 		var continues bool
-		if text, continues = p.describeStopped(b); continues {
+		if text, continues = p.describeStoppedBackup(b); continues {
 			offered = string(b.Repository)
 			break
 		}
@@ -129,8 +129,8 @@ func (p *planner) planBackup() {
 	}
 }
 
-// askRules takes the defaults, and returns the answers.
-func (p *planner) askRules(at, runs string) (string, string) {
+// askBackupRules takes the defaults, and returns the answers.
+func (p *planner) askBackupRules(at, runs string) (string, string) {
 	at, _ = p.ask(questionWithDefault{backupTimeQuestion, "At what time of day?", at, nil})
 	runs, _ = p.ask(questionWithDefault{backupKeepQuestion, "Removing old backups keeps the disk from filling.\n" +
 		"How many should stay: a number such as 30, or forever?", runs, nil})
@@ -146,10 +146,10 @@ func (p *planner) addBackup(repository string) {
 		fallback = "" // both choices have a cost
 	}
 
-	at, runs := p.askRules("03:00", fallback)
+	at, runs := p.askBackupRules("03:00", fallback)
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", repository, "--every", "24h", "--at", at, "--keep",
 		runs}
-	args = append(args, p.missingFlag()...)
+	args = append(args, p.restoreMissingFlag()...)
 	if file := p.flagAnswer(passwordQuestion); file != "" {
 		args = append(args, "--password-file", file)
 	} else if !p.isInteractive() && !p.hasPassword && p.err == nil {
@@ -169,7 +169,8 @@ func (p *planner) changeBackup(b admin.Backup) {
 	args := []string{"dfsctl", "backup", "run", p.mount, "--to", string(b.Repository)}
 	if p.isInteractive() && p.hasLostMachine() && p.status.Cluster.Unreadable != "" &&
 		p.flagAnswer(restoreQuestion) != no {
-		s := p.addStep("look for lost files in the backup, and then back up", slices.Concat(args, p.missingFlag())...)
+		s := p.addStep("look for lost files in the backup, and then back up",
+			slices.Concat(args, p.restoreMissingFlag())...)
 		// It fails while files are unreadable.
 		s.readsTerminal = true
 		s.optional = true
@@ -177,7 +178,7 @@ func (p *planner) changeBackup(b admin.Backup) {
 
 	presentAt := cmp.Or(b.At, off)
 	presentRuns := keepText(b.Keep)
-	if at, runs := p.askRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {
+	if at, runs := p.askBackupRules(presentAt, presentRuns); at != presentAt || runs != presentRuns {
 		why := "back up now, and change the schedule"
 		if runs != presentRuns && runs != forever {
 			why += "; it deletes its backups except the last " + runs

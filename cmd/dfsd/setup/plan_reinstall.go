@@ -63,9 +63,9 @@ func isPrivate(info os.FileInfo) bool {
 	return info.IsDir() && int(newFolderOwnerAndAccess(info).uid) == os.Geteuid() && info.Mode()&0o022 == 0
 }
 
-// mayBePlanted reports whether another user could have made a private directory, or could replace it. Owners prove
+// isUntrustedDir reports whether another user could have made a private directory, or could replace it. Owners prove
 // nothing on a stick or an image that a user has mounted, and such mounts are always nosuid.
-func mayBePlanted(mounts []mountinfo.Mount, data string) bool {
+func isUntrustedDir(mounts []mountinfo.Mount, data string) bool {
 	data, err := filepath.EvalSymlinks(data)
 	if err != nil || slices.Contains(strings.Split(mountOf(mounts, data).Options, ","), "nosuid") {
 		return true
@@ -141,9 +141,9 @@ func (p *planner) checkOldDataDir(data string) error {
 	return nil
 }
 
-// isNamesake reports whether an absent member has the name that this machine asked for. It may be this machine before
-// a reinstall.
-func (s machineState) isNamesake(peer admin.PeerStatus) bool {
+// isAbsentWithOwnName reports whether an absent member has the name that this machine asked for. It may be this machine
+// before a reinstall.
+func (s machineState) isAbsentWithOwnName(peer admin.PeerStatus) bool {
 	host, _, _ := strings.Cut(s.host, ".")
 	return peer.ID != s.status.Self.ID && peer.Name == cmp.Or(s.settings["name"], host) &&
 		peer.State != cluster.Alive.String()

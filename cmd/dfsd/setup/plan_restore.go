@@ -18,12 +18,12 @@ type backupRestorePreconditions struct {
 	repositoryInUse func(repository string) (bool, error) // nil: none is
 }
 
-func (s *machineState) readRestorable(ctx context.Context) {
+func (s *machineState) readRestoreState(ctx context.Context) {
 	s.repositoryInUse = func(repository string) (bool, error) { return backup.Repository(repository).InUse(ctx) }
 	if !s.isMember {
 		s.content = backup.NoFiles
 	} else if s.running && s.status.Self.Ready && s.canAdminister() {
-		s.content = backup.ContentOf(s.mount)
+		s.content = backup.TargetStateOf(s.mount)
 	}
 }
 
@@ -62,8 +62,8 @@ func (p *planner) hasLostMachine() bool {
 	return recovered || len(p.lostPeers) > 0 || slices.ContainsFunc(p.backups, p.isOrphanedBackup)
 }
 
-// missingFlag answers the first run's offer of the files that only the backup has, unless a person will.
-func (p *planner) missingFlag() []string {
+// restoreMissingFlag answers the first run's offer of the files that only the backup has, unless a person will.
+func (p *planner) restoreMissingFlag() []string {
 	if !p.hasLostMachine() {
 		return nil
 	}

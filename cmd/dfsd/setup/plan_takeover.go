@@ -15,15 +15,15 @@ func (p *planner) isOrphanedBackup(b admin.Backup) bool {
 	return !b.Here && len(p.otherPeers(func(x admin.PeerStatus) bool { return x.Name == b.Peer })) == 0
 }
 
-// lacksMachine reports whether the machine of a backup has left, or may be lost. A lost one stays a member until its
-// files are given up.
-func (s machineState) lacksMachine(b admin.Backup) bool {
+// isBackupPeerGone reports whether the machine of a backup has left, or may be lost. A lost one stays a member until
+// its files are given up.
+func (s machineState) isBackupPeerGone(b admin.Backup) bool {
 	i := slices.IndexFunc(s.status.Peers, func(x admin.PeerStatus) bool { return x.Name == b.Peer })
 	if b.Here || i < 0 {
 		return !b.Here
 	}
 	peer := s.status.Peers[i]
-	return mayBeLost(peer) || s.isNamesake(peer) ||
+	return mayBeLost(peer) || s.isAbsentWithOwnName(peer) ||
 		(peer.State == cluster.Dead.String() && b.State == admin.BackupOverdue)
 }
 
@@ -31,13 +31,13 @@ func (s machineState) lacksMachine(b admin.Backup) bool {
 func (s machineState) stoppedBackups(lost ...string) []admin.Backup {
 	return slices.DeleteFunc(slices.Clone(s.backups), func(b admin.Backup) bool {
 		return slices.ContainsFunc(s.backups, func(other admin.Backup) bool {
-			return other.Repository == b.Repository && !s.lacksMachine(other) && !slices.Contains(lost, other.Peer)
+			return other.Repository == b.Repository && !s.isBackupPeerGone(other) && !slices.Contains(lost, other.Peer)
 		})
 	})
 }
 
-// describeStopped returns the text that offers a stopped backup, and whether Enter should continue it here.
-func (p *planner) describeStopped(b admin.Backup) (text string, isDefault bool) {
+// describeStoppedBackup returns the text that offers a stopped backup, and whether Enter should continue it here.
+func (p *planner) describeStoppedBackup(b admin.Backup) (text string, isDefault bool) {
 	repository := string(b.Repository)
 	cause := b.Peer + " is away"
 	if p.isOrphanedBackup(b) {
@@ -78,7 +78,7 @@ func (p *planner) retireSchedules(repository string) {
 		switch continued := string(b.Repository) == repository; {
 		case continued && p.isOrphanedBackup(b):
 			p.addStep("forget the former machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
-		case continued && p.lacksMachine(b):
+		case continued && p.isBackupPeerGone(b):
 			p.printLine("%s keeps its schedule. If it is lost for good: dfsctl backup remove %s", b.Peer, b.ID)
 		case p.isOrphanedBackup(b):
 			p.printLine("The backup to %s stays overdue. \"dfsctl backup remove %s\" ends that.", b.Repository, b.ID)

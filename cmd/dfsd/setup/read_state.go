@@ -59,7 +59,7 @@ func (r machineStateReader) readState(ctx context.Context) (s machineState, err 
 		err = s.readDataDirectory()
 	}
 	if err == nil {
-		s.readRestorable(ctx)
+		s.readRestoreState(ctx)
 	}
 	return s, err
 }
@@ -142,7 +142,7 @@ func (s *machineState) readDataDirectory() error {
 	s.checkMount = func(data, point string) error { return peerconf.CheckMount(data, point, false) }
 	s.mount = cfg.Mount
 	if s.mount == "" && !s.isMember {
-		s.mount = s.freeMount()
+		s.mount = s.freeMountPoint()
 	}
 
 	token, err := peerconf.PendingToken(s.data)
@@ -154,8 +154,8 @@ func (s *machineState) readDataDirectory() error {
 	return err
 }
 
-// freeMount returns a usual mount point that hides no files, or "".
-func (s *machineState) freeMount() string {
+// freeMountPoint returns a usual mount point that hides no files, or "".
+func (s *machineState) freeMountPoint() string {
 	point := "/dfs"
 	if !s.isRoot {
 		point, _ = expandHome(peerconf.FreeMountPoint())
@@ -195,7 +195,7 @@ func (s *machineState) readPeer(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := s.readUnguarded(ctx, client); err != nil {
+	if err := s.readUnreservedIDs(ctx, client); err != nil {
 		return err
 	}
 
@@ -203,7 +203,7 @@ func (s *machineState) readPeer(ctx context.Context) (err error) {
 	if err != nil || !s.canAdminister() {
 		return err
 	}
-	if err := s.readAbsent(ctx, client); err != nil {
+	if err := s.readAbsentPeers(ctx, client); err != nil {
 		return err
 	}
 	if err := s.readSchedules(ctx, client); err != nil || !s.isMultiUser() {

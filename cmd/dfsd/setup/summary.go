@@ -57,8 +57,9 @@ func (d *dialogue) warnOfGaps(s machineState) {
 		warn(true, "the drive does not know whether %s is always on; run dfsd setup there", peer)
 	}
 	for _, peer := range s.status.Peers {
-		warn(s.isNamesake(peer), "this machine is %s, because %s is still a member; if that was this machine before a "+
-			"reinstall: dfsctl peer remove %[2]s", s.status.Self.Name, peer.Name)
+		warn(s.isAbsentWithOwnName(peer),
+			"this machine is %s, because %s is still a member; if that was this machine before a "+
+				"reinstall: dfsctl peer remove %[2]s", s.status.Self.Name, peer.Name)
 	}
 	for _, b := range s.stoppedBackups() {
 		warn(true, "nobody makes the backup to %s now; to continue it, run dfsd setup on a machine that reaches it",

@@ -146,10 +146,10 @@ func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) strin
 		}
 	}
 	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",
-		about, token, peerconf.AbbreviateHome(s.mountForOthers()))
+		about, token, peerconf.AbbreviateHome(s.suggestedMountPoint()))
 }
 
-func (s *Supervisor) mountForOthers() string {
+func (s *Supervisor) suggestedMountPoint() string {
 	if s.cfg.Mount == "" {
 		return "~/dfs"
 	}
@@ -198,22 +198,22 @@ func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, stat
 func roomForCopies(st admin.Status, storing []admin.PeerStatus) (need, room int64) {
 	storing = slices.DeleteFunc(slices.Clone(storing), func(p admin.PeerStatus) bool {
 		if p.ID == st.Self.ID {
-			room = freeRoomOf(p)
+			room = freeBytesOf(p)
 		}
 		return p.ID == st.Self.ID || p.State == cluster.Dead.String()
 	})
 	slices.SortFunc(storing, func(a, b admin.PeerStatus) int { return cmp.Compare(b.StoredBytes, a.StoredBytes) })
 	for i, p := range storing {
 		if i >= st.Cluster.Copies-1 {
-			room += freeRoomOf(p)
+			room += freeBytesOf(p)
 		}
 	}
 	// This counts shared blocks again for each file. The peers' stored bytes are no limit for it, because gossip lags.
 	return st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes, room
 }
 
-// freeRoomOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.
-func freeRoomOf(p admin.PeerStatus) int64 {
+// freeBytesOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.
+func freeBytesOf(p admin.PeerStatus) int64 {
 	return max(0, p.CapacityBytes-p.CapacityBytes/20-p.StoredBytes)
 }
 

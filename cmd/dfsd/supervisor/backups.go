@@ -73,7 +73,7 @@ type backupStarter struct {
 // run returns when ctx and all runs have ended.
 func (s *backupStarter) run(ctx context.Context) {
 	defer s.runs.Wait()
-	s.runs.Go(func() { s.uncoverVersions(ctx) })
+	s.runs.Go(func() { s.unhideVersionsLoop(ctx) })
 
 	slots := make(chan struct{}, backupsParallelMax)
 	repositories := map[admin.Path]*sync.Mutex{} // a run that removes old ones would fail the others
@@ -109,10 +109,10 @@ func (s *backupStarter) reportUnfinished(ctx context.Context) {
 	backup.ReportUnfinished(ctx, s.client)
 }
 
-func (s *backupStarter) uncoverVersions(ctx context.Context) {
+func (s *backupStarter) unhideVersionsLoop(ctx context.Context) {
 	for done := 0; clock.Sleep(ctx, uncoverInterval); {
 		ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
-		done = backup.UncoverVersions(ctx, s.client, done)
+		done = backup.UnhideVersions(ctx, s.client, done)
 		cancel()
 	}
 }

@@ -31,8 +31,8 @@ func takeNotifySocket() notifySocket {
 
 func (s notifySocket) notify(state string) { systemd.Notify(string(s), state) }
 
-// BoundBoot reports the start as complete after bootTimeout, whatever it waits for: a disk, a key, or the majority.
-func BoundBoot() (stop func() bool) {
+// LimitBootWait reports the start as complete after bootTimeout, whatever it waits for: a disk, a key, or the majority.
+func LimitBootWait() (stop func() bool) {
 	socket := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	return time.AfterFunc(bootTimeout, func() { socket.notify("READY=1") }).Stop
 }

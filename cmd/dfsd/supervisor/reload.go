@@ -15,17 +15,17 @@ import (
 // checkCanReload refuses a reload or a change of settings at the wrong time. The caller holds s.reloadMu.
 func (s *Supervisor) checkCanReload(ctx context.Context) error {
 	switch {
-	case ctx.Err() != nil || s.reloader.isDue():
+	case ctx.Err() != nil || s.reloader.isPending():
 		return fault.New("reload", fault.Busy, "the peer is stopping or reloading")
 	case s.fresh && !peerdir.HasIdentity(s.cfg.Data):
-	case !s.fresh || s.servesSoon(ctx):
+	case !s.fresh || s.awaitServing(ctx):
 		return nil
 	}
 	return fault.New("reload", fault.Busy, "the peer has not joined or created its cluster yet")
 }
 
-// servesSoon waits a moment for announce, because a script may see earlier that the daemon serves.
-func (s *Supervisor) servesSoon(ctx context.Context) bool {
+// awaitServing waits a moment for announce, because a script may see earlier that the daemon serves.
+func (s *Supervisor) awaitServing(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
 	defer cancel()
 	clock.Await(ctx, s.served)

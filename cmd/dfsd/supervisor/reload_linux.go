@@ -56,7 +56,7 @@ type reloadHandover struct {
 // reloader is the part of a supervisor that answers `dfsd reload`.
 type reloader struct {
 	supervisor *Supervisor
-	path       string         // see startedAs
+	path       string         // see invocationPath
 	flags      []string       // the settings on the command line
 	from       reloadHandover // of the reload that has started this program; zero: none has
 
@@ -67,7 +67,7 @@ type reloader struct {
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {
-	r := &reloader{supervisor: s, path: startedAs(), flags: []string{"--data", s.cfg.Data}}
+	r := &reloader{supervisor: s, path: invocationPath(), flags: []string{"--data", s.cfg.Data}}
 	c.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
@@ -133,8 +133,8 @@ func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits 
 	return nil
 }
 
-// isDue reports whether the daemon has handed its mount over.
-func (r *reloader) isDue() bool { return r.next.Load() != nil }
+// isPending reports whether the daemon has handed its mount over.
+func (r *reloader) isPending() bool { return r.next.Load() != nil }
 
 // execute replaces this program. All other processes of the peer have ended. It returns only after an error.
 func (r *reloader) execute() error {
@@ -154,8 +154,8 @@ func (r *reloader) execute() error {
 	return fault.WrapKind("reload", fault.Other, r.execWithHandover("/proc/self/exe", handover))
 }
 
-// startedAs returns the path by which this program was started. An update may change the target of a link there.
-func startedAs() string {
+// invocationPath returns the path by which this program was started. An update may change the target of a link there.
+func invocationPath() string {
 	path, _ := exec.LookPath(os.Args[0])
 	named, err := os.Stat(path)
 	if self, selfErr := os.Stat("/proc/self/exe"); err != nil || selfErr != nil || !os.SameFile(named, self) {
@@ -176,7 +176,7 @@ func (r *reloader) execWithHandover(program string, handover reloadHandover) err
 	defer f.Close()
 	err = json.NewEncoder(f).Encode(handover)
 	_, seekErr := f.Seek(0, 0)
-	if err := errors.Join(err, seekErr, handover.setFlags(0)); err != nil {
+	if err := errors.Join(err, seekErr, handover.setFDFlags(0)); err != nil {
 		return err
 	}
 
@@ -187,8 +187,8 @@ func (r *reloader) execWithHandover(program string, handover reloadHandover) err
 	return syscall.Exec(program, append([]string{handover.Program, "up"}, r.flags...), env)
 }
 
-// setFlags sets or clears FD_CLOEXEC on the descriptors of h.
-func (h *reloadHandover) setFlags(flags int) (err error) {
+// setFDFlags sets or clears FD_CLOEXEC on the descriptors of h.
+func (h *reloadHandover) setFDFlags(flags int) (err error) {
 	for _, fd := range append(h.Mount.Descriptors(), h.Lock) {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, flags); err != nil {
 			return err
@@ -211,7 +211,7 @@ func ContinueReload(c *cobra.Command, store SaveSettingsFunc) (isReload bool, er
 	if err := errors.Join(json.NewDecoder(f).Decode(&handover), f.Close()); err != nil {
 		return true, fault.WrapKind("reload", fault.Other, err)
 	}
-	if err := handover.setFlags(unix.FD_CLOEXEC); err != nil {
+	if err := handover.setFDFlags(unix.FD_CLOEXEC); err != nil {
 		return true, fault.WrapKind("reload", fault.Other, err)
 	}
 

@@ -105,7 +105,7 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 		if maps.Equal(before, after) == stays || (refusal == nil) != stays || (done.Restart != "") != stays {
 			t.Errorf("%s: the settings are %v, the restart is for %q: %v", program, after, done.Restart, refusal)
 		}
-		if s.reloader.isDue() {
+		if s.reloader.isPending() {
 			t.Errorf("%s: the peer reloads", program)
 		}
 	}

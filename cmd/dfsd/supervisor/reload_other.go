@@ -23,7 +23,7 @@ func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.FileEdi
 }
 
 func (*reloader) addRoutes(context.Context, *http.ServeMux) {}
-func (*reloader) isDue() bool                               { return false }
+func (*reloader) isPending() bool                           { return false }
 func (*reloader) execute() error                            { return nil }
 func (*reloader) revertSettings() bool                      { return false }
 

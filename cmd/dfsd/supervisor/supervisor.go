@@ -151,7 +151,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
 	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	parts.Go(func() { s.serveSocket(ctx, listening, eventHook) })
-	reloads := func() bool { return s.reloader.isDue() && parent.Err() == nil }
+	reloads := func() bool { return s.reloader.isPending() && parent.Err() == nil }
 	context.AfterFunc(ctx, func() {
 		if !reloads() {
 			s.notifier.notify("STOPPING=1")

@@ -78,7 +78,7 @@ func (u *upload) existingFile(ctx context.Context) (meta.Inode, error) {
 	}
 	e, err := u.Lookup(ctx, u.dir, u.name, nil)
 	if err == nil {
-		err = u.checkNaming(ctx, dir.Inode, e.Inode)
+		err = u.checkMayCreateName(ctx, dir.Inode, e.Inode)
 	}
 	if err != nil || e.Inode.Ino == 0 {
 		return e.Inode, err

@@ -75,8 +75,9 @@ func (v requestScopedVFS) checkRights(ctx context.Context, ino meta.Ino, need ui
 	return nil
 }
 
-// checkNaming returns an error unless the request may create a name in dir, in place of old if its number is not 0.
-func (v requestScopedVFS) checkNaming(ctx context.Context, dir, old meta.Inode) error {
+// checkMayCreateName returns an error unless the request may create a name in dir, in place of old if its number is not
+// 0.
+func (v requestScopedVFS) checkMayCreateName(ctx context.Context, dir, old meta.Inode) error {
 	user := v.limitedTo
 	if user != nil && old.Ino != 0 && dir.Mode&sticky != 0 && user.UID != dir.UID && user.UID != old.UID {
 		return errDenied

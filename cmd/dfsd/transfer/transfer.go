@@ -59,8 +59,8 @@ func (s *FileService) Run(ctx context.Context) error {
 	return s.slots.Acquire(context.WithoutCancel(ctx), requestsMax)
 }
 
-// admit returns the reason why a request is refused, or nil.
-func (s *FileService) admit(ctx context.Context) error {
+// checkRequestAllowed returns the reason why a request is refused, or nil.
+func (s *FileService) checkRequestAllowed(ctx context.Context) error {
 	role := s.drive.Roster.Role()
 	mount := s.drive.Config.Mount
 	switch {
@@ -86,7 +86,7 @@ func (s *FileService) withRequestFS(request context.Context, fn func(context.Con
 		return fault.WrapKind("file", fault.KindOfContext(request), err)
 	}
 	defer s.slots.Release(1)
-	if err := s.admit(request); err != nil {
+	if err := s.checkRequestAllowed(request); err != nil {
 		return err
 	}
 	return s.drive.WithTempFS(s.lifetime, func(life context.Context, files *vfs.FS) error {

@@ -77,7 +77,8 @@ func (fn atEnd) Read([]byte) (int, error) {
 
 func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
 	must(t,
-		newKeeper(t, cluster.Admin).admit(admin.WithCaller(t.Context(), admin.CallerCredentials{UID: fstest.Me.UID})))
+		newKeeper(t, cluster.Admin).checkRequestAllowed(admin.WithCaller(t.Context(),
+			admin.CallerCredentials{UID: fstest.Me.UID})))
 	refused := map[cluster.Role]uint32{cluster.Admin: fstest.Me.UID + 1, cluster.User: 0, cluster.Reader: 0}
 	for role, uid := range refused {
 		k := newKeeper(t, role)

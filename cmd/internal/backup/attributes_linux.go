@@ -62,7 +62,7 @@ func (a *dirAttributes) applyTo(dir *os.File) error {
 	if os.Geteuid() != 0 {
 		err = nil
 		if unix.Chown(procPath, -1, a.GID) != nil {
-			a.Mode = forAnyGroup(a.Mode, a.Xattrs)
+			a.Mode = modeForAnyGroup(a.Mode, a.Xattrs)
 		}
 	}
 	for _, acls := range []bool{false, true} { // an ACL may forbid further changes

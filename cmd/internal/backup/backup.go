@@ -193,10 +193,10 @@ func Run(ctx context.Context, job Job) (_ Result, err error) {
 		return b.Here && Repository(b.Repository) == job.Repository
 	})
 
-	err = r.whileReporting(ctx, func(ctx context.Context) error {
+	err = r.runWithProgress(ctx, func(ctx context.Context) error {
 		err := r.backUp(ctx, used)
 		if causeOf(err) == causeFull && r.restic != nil {
-			return r.afterFullDisk(ctx, err)
+			return r.cleanUpFullDisk(ctx, err)
 		}
 		return err
 	})
@@ -256,8 +256,8 @@ func (r *backupRun) lock(ctx context.Context) (unlock func(), err error) {
 
 func (r *backupRun) stateDir() string { return stateDirOf(r.Client) }
 
-// whileReporting runs fn, and meanwhile tells the daemon its progress. It cancels fn if the backup is removed.
-func (r *backupRun) whileReporting(ctx context.Context, fn func(context.Context) error) error {
+// runWithProgress runs fn, and meanwhile tells the daemon its progress. It cancels fn if the backup is removed.
+func (r *backupRun) runWithProgress(ctx context.Context, fn func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
@@ -296,7 +296,7 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 
 	// A directory in or below an incomplete restore may have files that only look complete.
 	for dir, below := r.Dir, ""; dir != below; dir, below = filepath.Dir(dir), dir {
-		if at := filepath.Join(r.status.Self.Mount, dir); ContentOf(at) == Unfinished {
+		if at := filepath.Join(r.status.Self.Mount, dir); TargetStateOf(at) == Unfinished {
 			return restoringError(at)
 		}
 	}

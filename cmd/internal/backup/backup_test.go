@@ -45,7 +45,7 @@ func TestAbsentDisks(t *testing.T) {
 		"/home/b": false, "/old/b": false, "/srv/b": false, "/mnt/usb": false, "/mnt/usb/b": false, "/mntx": false,
 		"/my disk": true, "/my disk/b": true, "/mnt/usb2/b": true, "/media/ann/usb/b": true, "/auto/b": true,
 	} {
-		if got := absentDisk(path, fstab, mounts); (got != "") != absent {
+		if got := unmountedDiskPath(path, fstab, mounts); (got != "") != absent {
 			t.Errorf("%s: %q", path, got)
 		}
 	}
@@ -134,7 +134,7 @@ func FuzzText(f *testing.F) {
 		if shown := out.stderrTail() + out.unreadableText(); shown != admin.Printable(shown) {
 			t.Errorf("%q is shown", shown)
 		}
-		absentDisk("/a", text, []mountinfo.Mount{{Point: "/"}})
+		unmountedDiskPath("/a", text, []mountinfo.Mount{{Point: "/"}})
 		if r, err := ParseRepository("--to", text); err == nil {
 			if again, err := ParseRepository("--to", string(r)); again != r {
 				t.Errorf("%q became %q, %v", r, again, err)

@@ -46,9 +46,9 @@ func (w *diskFullWatchdog) observe(text string) {
 // stop reports whether the watch has ended restic.
 func (w *diskFullWatchdog) stop() bool { return w.refusal != "" && !w.timer.Stop() }
 
-// afterFullDisk frees the space of a run that did not fit, which would otherwise fail all later runs too. It returns
+// cleanUpFullDisk frees the space of a run that did not fit, which would otherwise fail all later runs too. It returns
 // the run's error with the outcome. The command is in the text, because `dfsctl backup list` shows only that.
-func (r *backupRun) afterFullDisk(ctx context.Context, full error) error {
+func (r *backupRun) cleanUpFullDisk(ctx context.Context, full error) error {
 	r.Note("the disk of the repository is full; trying to free the space of this run")
 	outcome := "The space of this run is free again"
 	if err := r.pruneLeftovers(ctx); err != nil {

@@ -62,7 +62,7 @@ func newOwnerMapping(saved namedOwners, owners []ownerID, local accountIndex, ow
 	for _, early := range []string{reasonByName, reasonNameless} { // the unused numbers must avoid theirs
 		for _, o := range owners {
 			if m.isUndecided(o) {
-				if row := m.decide(o); row.Reason == early {
+				if row := m.decideRow(o); row.Reason == early {
 					m.add(row)
 				}
 			}
@@ -144,7 +144,7 @@ func (m *ownerMapping) translate(o ownerID) uint32 {
 		return o.Number
 	}
 	if m.isUndecided(o) {
-		row := m.decide(o)
+		row := m.decideRow(o)
 		if row.To == 0 {
 			row.To = m.unusedNumber(o.Kind, row.registerAs)
 		}
@@ -153,8 +153,8 @@ func (m *ownerMapping) translate(o ownerID) uint32 {
 	return m.newNumbers[o]
 }
 
-// decide returns the row of an owner. To is 0 if it needs an unused number.
-func (m *ownerMapping) decide(o ownerID) MappedOwner {
+// decideRow returns the row of an owner. To is 0 if it needs an unused number.
+func (m *ownerMapping) decideRow(o ownerID) MappedOwner {
 	names := m.saved.names(o)
 	row := MappedOwner{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: reasonAmbiguous}
 	switch {

@@ -38,7 +38,7 @@ func findDamage(ctx context.Context, c *admin.Client, dir string) (unreadableDri
 				f.Path = string(f.Name)
 			}
 			if !f.InTrash {
-				damage.paths[asListed(path.Join("/", strings.TrimPrefix(f.Path, dir)))] = true
+				damage.paths[toListedPath(path.Join("/", strings.TrimPrefix(f.Path, dir)))] = true
 				damage.inodes[f.Ino] = true
 				damage.live = damage.live || !strings.Contains(f.Path+"/", "/"+meta.SnapshotsName+"/")
 			}
@@ -67,7 +67,7 @@ func (r *resticRunner) findMissing(
 	ctx context.Context, id, top string, damage unreadableDriveFiles,
 ) (*filesNeedingRestore, error) {
 	c := backupToDriveDiff{damage: damage}
-	visitErr := c.enter("/", top)
+	visitErr := c.enterFolder("/", top)
 	err := r.list(ctx, func(e resticEntry) {
 		if visitErr == nil {
 			visitErr = c.visit(e)
@@ -76,11 +76,11 @@ func (r *resticRunner) findMissing(
 	return &c.filesNeedingRestore, errors.Join(visitErr, err)
 }
 
-func (d *backupToDriveDiff) enter(listed, at string) error {
+func (d *backupToDriveDiff) enterFolder(listed, at string) error {
 	entries, err := os.ReadDir(at)
 	names := make(map[string]string, len(entries))
 	for _, e := range entries {
-		names[asListed(e.Name())] = e.Name()
+		names[toListedPath(e.Name())] = e.Name()
 	}
 	d.open = append(d.open, backupDiffFolder{listed, at, names})
 	return ignoreAbsent(err)
@@ -105,7 +105,7 @@ func (d *backupToDriveDiff) visit(entry resticEntry) error {
 		case ignoreAbsent(err) != nil:
 			return err
 		case err == nil && info.IsDir() && entry.Type == "dir":
-			return d.enter(entry.Path+"/", at)
+			return d.enterFolder(entry.Path+"/", at)
 		case err == nil && entry.sameAs(info) && !d.damage.paths[entry.Path] && !d.damage.inodes[linkedInode(info)]:
 			return nil
 		}

@@ -52,7 +52,7 @@ func TestUnreadableFilesCountAsMissing(t *testing.T) {
 	c := backupToDriveDiff{damage: unreadableDriveFiles{paths: map[string]bool{"/lost": true, "/linked": true},
 		inodes: map[uint64]bool{}}}
 	err := errors.Join(os.WriteFile("sound", nil, 0o600), os.WriteFile("lost", nil, 0o600),
-		os.WriteFile("linked", nil, 0o600), os.Link("linked", "second"), c.enter("/", "."))
+		os.WriteFile("linked", nil, 0o600), os.Link("linked", "second"), c.enterFolder("/", "."))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -130,14 +130,14 @@ func (o *resticOutput) readError(line []byte) {
 		o.unread++
 		if len(o.unreadNames) < namesMax {
 			o.unreadNames = append(o.unreadNames,
-				o.clean(strings.TrimSuffix(msg.Item+" ("+msg.Error.Message+")", " ()")))
+				o.sanitize(strings.TrimSuffix(msg.Item+" ("+msg.Error.Message+")", " ()")))
 		}
 		return
 	case "exit_error":
 		text = strings.ReplaceAll(msg.Message, "\n", " ")
 	}
 
-	text = o.clean(text)
+	text = o.sanitize(text)
 	o.full.observe(text)
 	if strings.Contains(text, retryText) {
 		o.note("restic: " + text)
@@ -147,8 +147,8 @@ func (o *resticOutput) readError(line []byte) {
 	}
 }
 
-// clean returns text of restic without secrets and control characters.
-func (o *resticOutput) clean(text string) string {
+// sanitize returns text of restic without secrets and control characters.
+func (o *resticOutput) sanitize(text string) string {
 	text = o.redactor.Replace(text)
 	return admin.Printable(text[:min(len(text), textMax)])
 }

@@ -121,7 +121,7 @@ func (r *restoreRun) translateFile(path string, rights fileRights) error {
 	if root {
 		uid = int(r.mapping.translate(userOf(uid)))
 		gid = int(r.mapping.translate(groupOf(gid)))
-	} else if saved, ok := r.groups[asListed(path[len(r.target()):])]; ok && saved != unknownGroup {
+	} else if saved, ok := r.groups[toListedPath(path[len(r.target()):])]; ok && saved != unknownGroup {
 		gid = int(r.mapping.translate(groupOf(saved)))
 	} else {
 		gid = unknownGroup
@@ -132,7 +132,8 @@ func (r *restoreRun) translateFile(path string, rights fileRights) error {
 		mode := before
 		if err = os.Lchown(path, uid, gid); !root && (err != nil || gid == unknownGroup) {
 			maps.Copy(rights.xattrs, newXattrs)
-			newXattrs, mode, err = rights.xattrs, forAnyGroup(mode, rights.xattrs), os.Lchown(path, uid, os.Getegid())
+			newXattrs, mode, err = rights.xattrs, modeForAnyGroup(mode, rights.xattrs),
+				os.Lchown(path, uid, os.Getegid())
 		}
 
 		// chown clears the setuid and setgid bits, so the mode is set again.
@@ -151,9 +152,9 @@ func (r *restoreRun) translateFile(path string, rights fileRights) error {
 	return err
 }
 
-// forAnyGroup returns the mode for a file that cannot get its group, and changes its ACLs likewise. The group and all
-// others keep only the rights that both had, so nobody gains any.
-func forAnyGroup(mode uint32, xattrs map[string][]byte) uint32 {
+// modeForAnyGroup returns the mode for a file that cannot get its group, and changes its ACLs likewise. The group and
+// all others keep only the rights that both had, so nobody gains any.
+func modeForAnyGroup(mode uint32, xattrs map[string][]byte) uint32 {
 	mode = mode&^(unix.S_ISGID|0o77) | (mode>>3&mode&7)*0o11
 	for _, name := range []string{meta.AccessACL, meta.DefaultACL} {
 		list, err := acl.Parse(xattrs[name])

@@ -175,7 +175,7 @@ func (r Repository) checkLocal(mayCreate, forced bool) (create bool, err error) 
 
 	table, _ := os.ReadFile("/etc/fstab") // other systems have neither table
 	mounts, _ := mountinfo.Read(mountinfo.Self)
-	if place := absentDisk(resolveLinks(path), string(table), mounts); place != "" {
+	if place := unmountedDiskPath(resolveLinks(path), string(table), mounts); place != "" {
 		return false, r.missingError(", and no disk is mounted at " + cli.Printable(place))
 	}
 	if _, err := os.Stat(filepath.Dir(path)); err != nil {
@@ -198,9 +198,9 @@ func hasFiles(path string) bool {
 // diskFolders are the directories in which people and desktops mount further disks.
 var diskFolders = []string{"/mnt", "/media", "/run/media"}
 
-// absentDisk returns the place above path at which a disk is expected and none is mounted, or "". fstab is the text of
-// /etc/fstab.
-func absentDisk(path, fstab string, mounts []mountinfo.Mount) string {
+// unmountedDiskPath returns the place above path at which a disk is expected and none is mounted, or "". fstab is the
+// text of /etc/fstab.
+func unmountedDiskPath(path, fstab string, mounts []mountinfo.Mount) string {
 	expected := slices.Clone(diskFolders)
 	for line := range strings.Lines(fstab) {
 		if f := strings.Fields(line); len(f) > 1 && !strings.HasPrefix(f[0], "#") && strings.HasPrefix(f[1], "/") {

@@ -316,20 +316,20 @@ func (r *restoreRun) checkResumed(ctx context.Context, files resticSnapshot) err
 	for _, file := range listed.Files {
 		shortened[filepath.Join(r.self.Mount, string(file))] = true
 	}
-	return checkRemains(markPath(r.target(), files.ID), r.self.Mount, shortened)
+	return checkPartialRestore(markPath(r.target(), files.ID), r.self.Mount, shortened)
 }
 
 // restoreFiles does the part of the work that needs the mark.
 func (r *restoreRun) restoreFiles(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
 	if r.resumed != "" {
 		r.Note("resuming the interrupted restore; a restic older than 0.17 fetches the finished files again")
-		if err := reopenRemains(r.target()); err != nil {
+		if err := reopenPartialRestore(r.target()); err != nil {
 			return err
 		}
 	}
 
 	if r.resumed != "" && r.missing != nil {
-		if err := removeRemains(markPath(r.target(), files.ID)); err != nil {
+		if err := clearPartialRestore(markPath(r.target(), files.ID)); err != nil {
 			return err
 		}
 	}

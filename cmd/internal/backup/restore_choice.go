@@ -49,8 +49,8 @@ type resticEntry struct {
 	Mtime, Ctime time.Time
 }
 
-// asListed returns a path as an entry has it. JSON is valid UTF-8.
-func asListed(path string) string { return string([]rune(path)) }
+// toListedPath returns a path as an entry has it. JSON is valid UTF-8.
+func toListedPath(path string) string { return string([]rune(path)) }
 
 // list visits all entries of a snapshot, or those of some directories.
 func (r *resticRunner) list(ctx context.Context, visit func(resticEntry), id string, dirs ...string) error {

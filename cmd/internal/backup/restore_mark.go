@@ -84,10 +84,10 @@ func withIncompleteMark(ctx context.Context, mark string, work func() error) err
 	return nil
 }
 
-// checkRemains returns an error unless an interrupted restore is as it was left. Going on would overwrite later work.
-// A folder that has only lost an entry counts too: its times no longer show whether it was moved here.
+// checkPartialRestore returns an error unless an interrupted restore is as it was left. Going on would overwrite later
+// work. A folder that has only lost an entry counts too: its times no longer show whether it was moved here.
 // shortened has the files whose ends a power cut has taken. That changes their ctime, but not their mtime.
-func checkRemains(mark, mount string, shortened map[string]bool) error {
+func checkPartialRestore(mark, mount string, shortened map[string]bool) error {
 	dir := filepath.Dir(mark)
 	top, err := os.Stat(dir)
 	markInfo, markErr := os.Lstat(mark)
@@ -123,9 +123,9 @@ func checkRemains(mark, mount string, shortened map[string]bool) error {
 	})
 }
 
-// reopenRemains lets restic write over an interrupted restore. Before 0.17 it fails at names that are write-protected,
-// symbolic links, special files, or further names of a file.
-func reopenRemains(dir string) error {
+// reopenPartialRestore lets restic write over an interrupted restore. Before 0.17 it fails at names that are
+// write-protected, symbolic links, special files, or further names of a file.
+func reopenPartialRestore(dir string) error {
 	seen := map[uint64]bool{}
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {

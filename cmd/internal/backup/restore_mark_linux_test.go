@@ -25,7 +25,8 @@ func TestARestoreDoesNotResumeOverAMovedFolder(t *testing.T) {
 		if out, err := exec.Command("bash", "-ec", interrupted+script, mark).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", script, err, out)
 		}
-		if err := checkRemains(mark, "top", map[string]bool{"top/restored/file": true}); (err == nil) != resumes {
+		if err := checkPartialRestore(mark, "top",
+			map[string]bool{"top/restored/file": true}); (err == nil) != resumes {
 			t.Errorf("%s: %v", script, err)
 		}
 	}

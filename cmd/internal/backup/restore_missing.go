@@ -25,7 +25,7 @@ func (r *restoreRun) restoreMissing(ctx context.Context, restic *resticRunner, f
 		return cli.Hint(fault.New(opRestore, fault.Invalid, "the missing files need a folder of their own"),
 			"give a new directory")
 	}
-	if err := r.checkCompared(files); err != nil {
+	if err := r.checkMissingFromDir(files); err != nil {
 		return err
 	}
 	damaged, err := findDamage(ctx, r.Client, r.MissingFrom)
@@ -38,8 +38,9 @@ func (r *restoreRun) restoreMissing(ctx context.Context, restic *resticRunner, f
 	return r.restore(ctx, restic, files)
 }
 
-// checkCompared refuses a MissingFrom above or below the directory of the run, in which all files would seem missing.
-func (r *restoreRun) checkCompared(files resticSnapshot) error {
+// checkMissingFromDir refuses a MissingFrom above or below the directory of the run, in which all files would seem
+// missing.
+func (r *restoreRun) checkMissingFromDir(files resticSnapshot) error {
 	dir := files.dirIn(r.drive, r.Source)
 	nested := isWithin(dir, r.MissingFrom) != isWithin(r.MissingFrom, dir)
 	if dir == "" || !nested {
@@ -143,9 +144,9 @@ func (r *restoreRun) checkRoom(ctx context.Context) error {
 		"make room, and repeat the command")
 }
 
-// removeRemains empties the folder of an interrupted restore of missing files. Other files may be missing by now, and
-// restic would complete only those.
-func removeRemains(mark string) error {
+// clearPartialRestore empties the folder of an interrupted restore of missing files. Other files may be missing by now,
+// and restic would complete only those.
+func clearPartialRestore(mark string) error {
 	entries, err := os.ReadDir(filepath.Dir(mark))
 	for _, e := range entries {
 		if e.Name() != filepath.Base(mark) {

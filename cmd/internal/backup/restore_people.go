@@ -37,7 +37,7 @@ func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, files
 		if root {
 			return
 		}
-		if gid, twice := r.groups[e.Path]; twice && gid != e.GID { // see asListed
+		if gid, twice := r.groups[e.Path]; twice && gid != e.GID { // see toListedPath
 			e.GID = unknownGroup
 		}
 		r.groups[e.Path] = e.GID

@@ -57,7 +57,7 @@ func (r *restoreRun) dropExcluded(ctx context.Context, restic *resticRunner, fil
 	if len(r.Exclude) == 0 {
 		return
 	}
-	listed := func(d admin.DirSettings) string { return asListed("/" + string(d.Path)) }
+	listed := func(d admin.DirSettings) string { return toListedPath("/" + string(d.Path)) }
 	absent := map[string]bool{}
 	for _, d := range r.Directories {
 		absent[listed(d)] = d.Path != "."

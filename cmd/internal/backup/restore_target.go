@@ -24,8 +24,8 @@ const (
 	Unfinished                           // an interrupted restore, which is still closed to other users
 )
 
-// ContentOf looks into a directory.
-func ContentOf(dir string) RestoreTargetState {
+// TargetStateOf looks into a directory.
+func TargetStateOf(dir string) RestoreTargetState {
 	entries, _ := os.ReadDir(dir) // hasOnlyFolders meets the same error
 	if top, err := os.Stat(dir); err == nil && isClosedToOthers(top) && markedSnapshot(entries) != "" {
 		return Unfinished

@@ -26,7 +26,7 @@ func TestOnlyEmptyFoldersAreReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer dir.Close()
-		content := ContentOf(top)
+		content := TargetStateOf(top)
 		err = removeEmptyFolders(dir, emptyDepth)
 		_, gone := os.Lstat(path)
 		_, followed := os.Stat(outside)

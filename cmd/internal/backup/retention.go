@@ -103,7 +103,7 @@ func (r *backupRun) applyRetention(ctx context.Context) error {
 		r.result.Paused = causeHalved
 		report.Pause = causeHalved
 	} else if err == nil {
-		err = r.whileReporting(ctx, func(ctx context.Context) error { return r.removeOldRuns(ctx, runs) })
+		err = r.runWithProgress(ctx, func(ctx context.Context) error { return r.removeOldRuns(ctx, runs) })
 	}
 
 	switch {

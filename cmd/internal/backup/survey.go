@@ -16,7 +16,7 @@ func (r *backupRun) scanSnapshot(ctx context.Context, snap sourceSnapshot, dir s
 	openPath := mounttab.PathOfOpen(snap.dir) + dir
 	addOwners(openPath, owners)
 	entries, _ := os.ReadDir(openPath)
-	if markedSnapshot(entries) != "" && ContentOf(openPath) == Unfinished {
+	if markedSnapshot(entries) != "" && TargetStateOf(openPath) == Unfinished {
 		return restoringError(filepath.Join(r.status.Self.Mount, r.Dir, dir))
 	}
 	for _, e := range entries {

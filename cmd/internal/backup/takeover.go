@@ -29,11 +29,11 @@ func (r *backupRun) takeOver(ctx context.Context) error {
 	if !wanted || r.result.Created {
 		return nil
 	}
-	err := r.offerMissing(ctx)
+	err := r.offerMissingFiles(ctx)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	if r.onlyWarns() {
+	if r.cannotAskUser() {
 		r.Note("the earlier runs cannot be compared with the drive: " + fault.Text(err))
 		return nil
 	}
@@ -44,10 +44,10 @@ func (r *backupRun) takeOver(ctx context.Context) error {
 	return cli.Hint(plain, "%s", cmp.Or(fault.NextStep(err), "repeat the command"))
 }
 
-// onlyWarns reports whether nobody can agree to a restore.
-func (r *backupRun) onlyWarns() bool { return r.RestoreMissing == nil && r.Ask == nil }
+// cannotAskUser reports whether nobody can agree to a restore.
+func (r *backupRun) cannotAskUser() bool { return r.RestoreMissing == nil && r.Ask == nil }
 
-func (r *backupRun) offerMissing(ctx context.Context) error {
+func (r *backupRun) offerMissingFiles(ctx context.Context) error {
 	restic := *r.restic // a restore changes it
 	records, err := r.Client.Backups(ctx)
 	if err != nil {

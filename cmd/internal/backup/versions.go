@@ -35,13 +35,13 @@ func isVersion(s admin.Snapshot) bool {
 	return err == nil && !s.Gone
 }
 
-// UncoverVersions deletes those snapshots of this peer's backups that hide Previous Versions, because a directory above
+// UnhideVersions deletes those snapshots of this peer's backups that hide Previous Versions, because a directory above
 // has got its first ones since the run. The next run would delete them too. Without a backup it does not
 // disturb the daemon.
 //
 // The caller repeats it with its last result: the number of snapshots for which the work is done. A list of snapshots
 // makes all mounts flush, so it is fetched only when that number has changed.
-func UncoverVersions(ctx context.Context, c *admin.Client, done int) int {
+func UnhideVersions(ctx context.Context, c *admin.Client, done int) int {
 	entries, _ := os.ReadDir(stateDirOf(c))
 	locks := map[string]string{} // by the name of the snapshot
 	for _, e := range entries {

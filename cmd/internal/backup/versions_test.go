@@ -38,10 +38,10 @@ func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	go func() { ended <- server.Run(t.Context(), peer) }()
 	t.Cleanup(func() { <-ended })
 
-	if done := UncoverVersions(t.Context(), c, 3); done != 3 || peer.woken.Load() > 0 {
+	if done := UnhideVersions(t.Context(), c, 3); done != 3 || peer.woken.Load() > 0 {
 		t.Errorf("without a new snapshot: result %d, woken %d times", done, peer.woken.Load())
 	}
-	UncoverVersions(t.Context(), c, 2)
+	UnhideVersions(t.Context(), c, 2)
 	if peer.woken.Load() == 0 {
 		t.Error("a new snapshot is ignored")
 	}

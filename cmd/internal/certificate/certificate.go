@@ -40,15 +40,15 @@ func New(hosts []string, now, until time.Time) (tls.Certificate, error) {
 		}
 	}
 
-	chain, err := signOnce(template, &key.PublicKey)
+	chain, err := signWithThrowawayCA(template, &key.PublicKey)
 	if err != nil {
 		return tls.Certificate{}, fault.WrapKind("certificate", fault.Other, err)
 	}
 	return tls.Certificate{Certificate: chain, PrivateKey: key}, nil
 }
 
-// signOnce returns the certificate, and that of its new authority.
-func signOnce(template *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error) {
+// signWithThrowawayCA returns the certificate, and that of its new authority.
+func signWithThrowawayCA(template *x509.Certificate, public *ecdsa.PublicKey) ([][]byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err

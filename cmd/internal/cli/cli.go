@@ -148,7 +148,7 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 
 	root.AddCommand(manualCommand())
 	explainArgErrors(root)
-	human.MarkByType(root)
+	human.ApplyDefaultSyntaxes(root)
 
 	started := false
 	trackStart(root, &started)

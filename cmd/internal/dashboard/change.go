@@ -42,7 +42,7 @@ func (s *Server) changePath(w http.ResponseWriter, r *http.Request, fn func(root
 func (s *Server) handleMove(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	s.changePath(w, r, func(root *os.Root, from string) error {
-		to := filepage.RespellTarget(root, from, filepage.CleanRelative(q.Get("to")))
+		to := filepage.MatchTargetSpelling(root, from, filepage.CleanRelative(q.Get("to")))
 		switch {
 		case to == ".":
 			return filepage.BadRequestError("the new name is missing")
@@ -76,7 +76,7 @@ func rename(root *os.Root, from, to string, replace bool) error {
 		return err
 	case isDir(root, from) || isDir(root, to):
 		return filepage.BadRequestError("the name is taken, and folders are neither replaced nor merged")
-	case leadsTo(root, from, to):
+	case isSameFile(root, from, to):
 		return filepage.BadRequestError("both names are the same file")
 	case !replace:
 		return err
@@ -89,9 +89,9 @@ func isDir(root *os.Root, name string) bool {
 	return err == nil && info.IsDir()
 }
 
-// leadsTo reports whether from is another name of the file to, or a symbolic link to it. Such a link would take the
+// isSameFile reports whether from is another name of the file to, or a symbolic link to it. Such a link would take the
 // place of the only name that has the bytes.
-func leadsTo(root *os.Root, from, to string) bool {
+func isSameFile(root *os.Root, from, to string) bool {
 	source, err := os.Stat(filepath.Join(root.Name(), filepath.FromSlash(from))) // a root follows no absolute link
 	target, terr := root.Lstat(to)
 	return err == nil && terr == nil && os.SameFile(source, target)

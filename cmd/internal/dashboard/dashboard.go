@@ -98,8 +98,8 @@ func New(opts Options) *Server {
 		mux.Handle("DELETE /file/{path...}", s.requireSession(s.handleRemove))
 		mux.Handle("PUT /file/{path...}", s.requireSession(s.handleUpload))
 		mux.Handle("POST /folder/{path...}", s.requireSession(s.handleMakeFolder))
-		mux.Handle("GET /whole/{path...}", s.withFiles(getWhole))
-		mux.Handle("PUT /whole/{path...}", s.withFiles(s.putWhole))
+		mux.Handle("GET /whole/{path...}", s.withFiles(handleGetFile))
+		mux.Handle("PUT /whole/{path...}", s.withFiles(s.handlePutFile))
 		mux.Handle("POST /drop/{name}", s.withFiles(s.handleDrop))
 	}
 
@@ -107,7 +107,7 @@ func New(opts Options) *Server {
 	mux.Handle("GET /{file...}", s.requireSession(s.handlePage))
 
 	sameOrigin := http.NewCrossOriginProtection()
-	s.handler = s.guard(sameOrigin.Handler(mux))
+	s.handler = s.withSecurityChecks(sameOrigin.Handler(mux))
 	return s
 }
 
@@ -143,9 +143,9 @@ func (s *Server) awaitUploads() {
 	}
 }
 
-// guard refuses requests that come from other web pages or use a foreign host name. It also sets the headers that
-// restrict what the page may do in the browser.
-func (s *Server) guard(next http.Handler) http.Handler {
+// withSecurityChecks refuses requests that come from other web pages or use a foreign host name. It also sets the
+// headers that restrict what the page may do in the browser.
+func (s *Server) withSecurityChecks(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", filepage.Policy)

@@ -53,7 +53,7 @@ func (s *Server) handleDrop(w http.ResponseWriter, r *http.Request, files FileTr
 		err = files.PutFile(ctx, req, r.Body)
 	}
 	if err != nil {
-		removeEmpty(ctx, files, dir)
+		removeEmptyDir(ctx, files, dir)
 		return err
 	}
 
@@ -78,20 +78,20 @@ func dropLayout(q url.Values, size int64) (string, error) {
 // makeDropFolder makes the folder of a drop at the top of the drive, or else in the one that setup gives each person.
 func (s *Server) makeDropFolder(ctx context.Context, files FileTransfer) (string, error) {
 	dir := time.Now().Format("/drop-20060102-150405-") + strings.ToLower(rand.Text()[:4])
-	err := s.makePrivate(ctx, files, dir)
+	err := s.makePrivateDir(ctx, files, dir)
 	if !errors.Is(err, fault.Permission) {
 		return dir, err
 	}
 	if me, userErr := user.Current(); userErr == nil {
-		if own := path.Join("/", me.Username, dir); s.makePrivate(ctx, files, own) == nil {
+		if own := path.Join("/", me.Username, dir); s.makePrivateDir(ctx, files, own) == nil {
 			return own, nil
 		}
 	}
 	return "", fmt.Errorf("cannot make a private folder: %w", err)
 }
 
-// makePrivate makes a directory, and checks its mode, because a shared folder gives its group the owner's rights.
-func (s *Server) makePrivate(ctx context.Context, files FileTransfer, dir string) error {
+// makePrivateDir makes a directory, and checks its mode, because a shared folder gives its group the owner's rights.
+func (s *Server) makePrivateDir(ctx context.Context, files FileTransfer, dir string) error {
 	if err := files.MakePrivateDir(ctx, dir); err != nil {
 		return err
 	}
@@ -104,14 +104,14 @@ func (s *Server) makePrivate(ctx context.Context, files FileTransfer, dir string
 		err = fault.New("drop", fault.Permission, "others could open a new folder in %q", path.Dir(dir))
 	}
 	if err != nil {
-		removeEmpty(ctx, files, dir)
+		removeEmptyDir(ctx, files, dir)
 	}
 	return err
 }
 
-// removeEmpty removes the folder of a failed drop, also after the browser has gone. A daemon may still be removing the
-// draft in it. A folder with a file stays.
-func removeEmpty(ctx context.Context, files FileTransfer, dir string) {
+// removeEmptyDir removes the folder of a failed drop, also after the browser has gone. A daemon may still be removing
+// the draft in it. A folder with a file stays.
+func removeEmptyDir(ctx context.Context, files FileTransfer, dir string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silentAfter)
 	defer cancel()
 	for errors.Is(files.RemoveFile(ctx, dir), fault.NotEmpty) {

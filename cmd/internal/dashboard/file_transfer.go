@@ -35,8 +35,8 @@ func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, FileT
 	})
 }
 
-// getWhole sends a file as a download.
-func getWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
+// handleGetFile sends a file as a download.
+func handleGetFile(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
 	name := path.Join("/", requestPath(r))
 	return files.GetFile(r.Context(), name, func(e admin.FileEntry, src io.Reader) error {
 		filepage.SetFileHeaders(w, "application/octet-stream", "attachment", path.Base(name))
@@ -48,8 +48,8 @@ func getWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error 
 	})
 }
 
-// putWhole stores a file, unless its name is taken.
-func (s *Server) putWhole(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
+// handlePutFile stores a file, unless its name is taken.
+func (s *Server) handlePutFile(w http.ResponseWriter, r *http.Request, files FileTransfer) error {
 	req := admin.FileAsk{Path: admin.Path(path.Join("/", requestPath(r))), Mode: 0o666 &^ s.opts.Umask,
 		Umask: s.opts.Umask,
 		Size:  max(r.ContentLength, 0)}

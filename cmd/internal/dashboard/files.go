@@ -84,7 +84,7 @@ func (s *Server) handleUpload(w http.ResponseWriter, r *http.Request) {
 	s.uploads.RLock()
 	defer s.uploads.RUnlock()
 
-	name := filepage.Respell(root, requestPath(r))
+	name := filepage.MatchSpelling(root, requestPath(r))
 	replace := r.URL.Query().Has("replace")
 	old, err := root.Lstat(name)
 	if err == nil && !replace {
@@ -143,7 +143,7 @@ func (s *Server) handleMakeFolder(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
-	if err := root.Mkdir(filepage.Respell(root, requestPath(r)), 0o777); err != nil {
+	if err := root.Mkdir(filepage.MatchSpelling(root, requestPath(r)), 0o777); err != nil {
 		filepage.WriteError(w, err)
 		return
 	}

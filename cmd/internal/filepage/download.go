@@ -55,7 +55,7 @@ func (s RequestAccessScope) openFile(name string) (*os.File, fs.FileInfo, error)
 		err = errNoFile
 	}
 	if err == nil {
-		err = s.admitOpened(info)
+		err = s.checkOpenedInScope(info)
 	}
 	if err != nil {
 		f.Close()
@@ -92,9 +92,9 @@ func (pr *pageRequest) download() error {
 	return nil
 }
 
-// thumbnail sends the tile of a photo or a video, or with ?size=PIXELS a preview. It sends nothing if there can be
+// sendThumbnail sends the tile of a photo or a video, or with ?size=PIXELS a preview. It sends nothing if there can be
 // none. Opening the file proves the right to read it.
-func (pr *pageRequest) thumbnail() error {
+func (pr *pageRequest) sendThumbnail() error {
 	f, info, err := pr.openFile(pr.name)
 	if err != nil {
 		return err

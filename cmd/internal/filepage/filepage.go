@@ -64,7 +64,7 @@ var routes = map[string]struct {
 }{
 	"GET entry":    {(*pageRequest).sendEntry, RequestAccessScope.canRead},
 	"GET file":     {(*pageRequest).download, RequestAccessScope.canRead},
-	"GET thumb":    {(*pageRequest).thumbnail, RequestAccessScope.canRead},
+	"GET thumb":    {(*pageRequest).sendThumbnail, RequestAccessScope.canRead},
 	"GET list":     {(*pageRequest).list, RequestAccessScope.canList},
 	"GET search":   {(*pageRequest).search, RequestAccessScope.canList},
 	"GET zip":      {(*pageRequest).sendZip, RequestAccessScope.canList},
@@ -121,10 +121,10 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s RequestAccessS
 		past := first == "earlier" || first == "saves" || first == "save" ||
 			(first == "trash" && method == http.MethodPost)
 		if s.canList() && !past {
-			req.name = Respell(s.Root, req.name)
+			req.name = MatchSpelling(s.Root, req.name)
 		}
 
-		err := s.admit(req.name)
+		err := s.checkInScope(req.name)
 		if err == nil {
 			err = route.handle(req)
 		}

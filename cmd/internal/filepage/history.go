@@ -296,7 +296,7 @@ func (pr *pageRequest) sendFromSnapshot() error {
 		return err
 	}
 	defer past.Root.Close()
-	if err := past.admit(past.name); err != nil {
+	if err := past.checkInScope(past.name); err != nil {
 		return err
 	}
 	return send()

@@ -66,7 +66,7 @@ func (s RequestAccessScope) describeEntry(parent *os.Root, name string) (entry d
 			target, _ := parent.Readlink(base)
 			entry.Target = cli.Printable(target)
 		}
-		if to, err := s.Root.Stat(name); err == nil && s.admit(name) == nil {
+		if to, err := s.Root.Stat(name); err == nil && s.checkInScope(name) == nil {
 			entry.Dir = to.IsDir()
 			entry.File = to.Mode().IsRegular()
 			info = to
@@ -98,7 +98,7 @@ func (s RequestAccessScope) openDir(name string) (*os.Root, error) {
 	}
 	info, err := dir.Stat(".")
 	if err == nil {
-		err = s.admitOpened(info)
+		err = s.checkOpenedInScope(info)
 	}
 	if err != nil {
 		dir.Close()

@@ -113,7 +113,7 @@ func readWindow(
 
 	err := readNames(root, func(name string, dir bool) bool {
 		scanned++
-		if matches(name) && !view.scope.hides(name) {
+		if matches(name) && !view.scope.hidesName(name) {
 			w.total++
 
 			// Once the window has been trimmed, a key behind its last one cannot belong to it.

@@ -50,20 +50,20 @@ func (s RequestAccessScope) routeBase() string {
 	return s.Prefix + Routes
 }
 
-// hides reports whether an element of a path is outside of the scope.
-func (s RequestAccessScope) hides(base string) bool {
+// hidesName reports whether an element of a path is outside of the scope.
+func (s RequestAccessScope) hidesName(base string) bool {
 	return (!s.Dashboard && cluster.IsStaged(base)) || (!s.History && isHistory(base))
 }
 
-// admit returns an error unless a clean name is within the scope.
-func (s RequestAccessScope) admit(name string) error {
+// checkInScope returns an error unless a clean name is within the scope.
+func (s RequestAccessScope) checkInScope(name string) error {
 	if s.Dashboard {
 		return nil
 	}
 	if (s.File != "" && name != s.File) || filepath.ToSlash(name) != name {
 		return fs.ErrNotExist
 	}
-	hidden := func(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), s.hides) }
+	hidden := func(name string) bool { return slices.ContainsFunc(strings.Split(name, "/"), s.hidesName) }
 	if hidden(name) {
 		return fs.ErrNotExist
 	}
@@ -74,8 +74,9 @@ func (s RequestAccessScope) admit(name string) error {
 	return err
 }
 
-// admitOpened repeats the checks of admit for an open file, because a name may have become a symbolic link since.
-func (s RequestAccessScope) admitOpened(info fs.FileInfo) error {
+// checkOpenedInScope repeats the checks of admit for an open file, because a name may have become a symbolic link
+// since.
+func (s RequestAccessScope) checkOpenedInScope(info fs.FileInfo) error {
 	if !s.History && isInSnapshot(info) {
 		return fs.ErrNotExist
 	}

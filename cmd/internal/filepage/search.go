@@ -97,7 +97,7 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 		if s.shouldStop(ctx) {
 			return false
 		}
-		if s.hides(name) {
+		if s.hidesName(name) {
 			return true
 		}
 

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Respell returns a clean name as root has it. Unicode can write "ü" as one character or as two, and devices differ in
-// which they send. An element changes only if it does not exist, and exactly one other spelling of it does.
-func Respell(root *os.Root, name string) string {
-	if !hasSpellings(name) {
+// MatchSpelling returns a clean name as root has it. Unicode can write "ü" as one character or as two, and devices
+// differ in which they send. An element changes only if it does not exist, and exactly one other spelling of it does.
+func MatchSpelling(root *os.Root, name string) string {
+	if !hasUnicodeVariants(name) {
 		return name
 	}
 	found := "."
@@ -24,21 +24,22 @@ func Respell(root *os.Root, name string) string {
 	return found
 }
 
-// RespellTarget is Respell for the new name of from. A rename may change the mere spelling.
-func RespellTarget(root *os.Root, from, to string) string {
-	if found := Respell(root, to); found != from {
+// MatchTargetSpelling is MatchSpelling for the new name of from. A rename may change the mere spelling.
+func MatchTargetSpelling(root *os.Root, from, to string) string {
+	if found := MatchSpelling(root, to); found != from {
 		return found
 	}
 	return path.Join(path.Dir(from), path.Base(to))
 }
 
-func hasSpellings(name string) bool {
+func hasUnicodeVariants(name string) bool {
 	return !norm.NFC.IsNormalString(name) || !norm.NFD.IsNormalString(name)
 }
 
-// spellingIn is Respell for one element. After an error it returns base, and the caller's own access tells the cause.
+// spellingIn is MatchSpelling for one element. After an error it returns base, and the caller's own access tells the
+// cause.
 func spellingIn(root *os.Root, dir, base string) string {
-	if !hasSpellings(base) {
+	if !hasUnicodeVariants(base) {
 		return base
 	}
 	if _, err := root.Lstat(path.Join(dir, base)); !errors.Is(err, fs.ErrNotExist) {

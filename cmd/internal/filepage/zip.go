@@ -42,8 +42,8 @@ func (pr *pageRequest) sendZip() error {
 
 	var names []string
 	for _, only := range pr.r.URL.Query()["only"] {
-		name := Respell(pr.Root, path.Join(pr.name, CleanRelative(only)))
-		if err := pr.admit(path.Dir(name)); err != nil {
+		name := MatchSpelling(pr.Root, path.Join(pr.name, CleanRelative(only)))
+		if err := pr.checkInScope(path.Dir(name)); err != nil {
 			return err
 		}
 		names = append(names, name)
@@ -75,15 +75,15 @@ func (pr *pageRequest) sendZip() error {
 		return plain, nil
 	})
 
-	if archive.write(outermost(names)) != nil || out.Flush() != nil {
+	if archive.write(dropNestedNames(names)) != nil || out.Flush() != nil {
 		panic(http.ErrAbortHandler) // so that the browser does not take a part for the whole
 	}
 	return nil
 }
 
-// outermost leaves out the names that repeat another one or lie below it. A short request could otherwise multiply a
-// small folder until the archive's directory fills the memory.
-func outermost(names []string) (kept []string) {
+// dropNestedNames leaves out the names that repeat another one or lie below it. A short request could otherwise
+// multiply a small folder until the archive's directory fills the memory.
+func dropNestedNames(names []string) (kept []string) {
 	key := func(name string) string { return strings.TrimPrefix(name+"/", "./") }
 	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(key(a), key(b)) })
 	for _, name := range names {
@@ -126,7 +126,7 @@ func (s *zipStream) write(names []string) (err error) {
 
 // add adds a file or a tree. It notes the names that it may not read, and those that are no files.
 func (s *zipStream) add(name string) error {
-	if base := path.Base(name); s.req.hides(base) || cluster.IsStaged(base) {
+	if base := path.Base(name); s.req.hidesName(base) || cluster.IsStaged(base) {
 		return nil
 	}
 
@@ -148,7 +148,7 @@ func (s *zipStream) add(name string) error {
 
 	if err == nil && !info.Mode().IsRegular() {
 		target, statErr := s.req.Root.Stat(name)
-		statErr = cmp.Or(s.req.admit(name), statErr)
+		statErr = cmp.Or(s.req.checkInScope(name), statErr)
 		unlisted := errors.Is(statErr, fs.ErrPermission) || errors.Is(statErr, fs.ErrNotExist) ||
 			(statErr == nil && !target.IsDir() && !target.Mode().IsRegular())
 		if unlisted && s.req.ReadOnly { // a guest learns no names that the lists hide

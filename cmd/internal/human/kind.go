@@ -147,8 +147,8 @@ func (s FlagValueSyntax) ApplyTo(f *pflag.FlagSet, names ...string) {
 	}
 }
 
-// KindOf returns the kind of a flag, which may be nil.
-func KindOf(f *pflag.Flag) FlagValueSyntax {
+// SyntaxOf returns the kind of a flag, which may be nil.
+func SyntaxOf(f *pflag.Flag) FlagValueSyntax {
 	if f != nil {
 		if v, ok := f.Value.(*normalizingFlagValue); ok {
 			return v.kind
@@ -173,12 +173,12 @@ func (v *normalizingFlagValue) Set(text string) error {
 // idFlags lists the flags whose number names something. There "12,345" is more likely a list.
 var idFlags = []string{"pid", "parent", "lease", "token"}
 
-// MarkByType gives the switches and counts of c, and of all commands below it, their kinds.
-func MarkByType(c *cobra.Command) {
+// ApplyDefaultSyntaxes gives the switches and counts of c, and of all commands below it, their kinds.
+func ApplyDefaultSyntaxes(c *cobra.Command) {
 	for _, set := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		set.VisitAll(func(f *pflag.Flag) {
 			switch t := f.Value.Type(); {
-			case KindOf(f).name != "":
+			case SyntaxOf(f).name != "":
 			case t == "bool":
 				Switch.ApplyTo(set, f.Name)
 			case slices.Contains([]string{"int", "int64", "uint", "uint64"}, t) && !slices.Contains(idFlags, f.Name):
@@ -187,7 +187,7 @@ func MarkByType(c *cobra.Command) {
 		})
 	}
 	for _, sub := range c.Commands() {
-		MarkByType(sub)
+		ApplyDefaultSyntaxes(sub)
 	}
 }
 
@@ -224,13 +224,13 @@ func JoinUnits(root *cobra.Command, args []string) []string {
 			unit = i + 2
 		}
 
-		if isFlag && !assigned && KindOf(c.Flag(name)).name == Moment.name { // it may have any number of words
+		if isFlag && !assigned && SyntaxOf(c.Flag(name)).name == Moment.name { // it may have any number of words
 			value, rest := Moment.CutValue(args[i+1:])
 			args = slices.Concat(args[:i+1], []string{value}, rest)
 			continue
 		}
 
-		if !isFlag || unit == len(args) || !KindOf(c.Flag(name)).isUnitOf(args[unit], number) {
+		if !isFlag || unit == len(args) || !SyntaxOf(c.Flag(name)).isUnitOf(args[unit], number) {
 			continue
 		}
 		if _, err := os.Lstat(args[unit]); err != nil {

@@ -22,9 +22,9 @@ var (
 // the texts of EndOf. A day, minute or second stands for its last moment, but a time with a zone is exact. The error is
 // fault.Invalid.
 func ParsePast(text string, now time.Time) (time.Time, error) {
-	moment, ok := exactTime(text, now)
+	moment, ok := parseExactTime(text, now)
 	if !ok {
-		moment, ok = calendarTime(NormalizeWord(text), now)
+		moment, ok = parseCalendarTime(NormalizeWord(text), now)
 	}
 	switch {
 	case strings.Trim(text, " 0123456789") == "" || !ok: // a number may be an hour, or minutes
@@ -36,7 +36,7 @@ func ParsePast(text string, now time.Time) (time.Time, error) {
 	return moment, nil
 }
 
-func exactTime(text string, now time.Time) (time.Time, bool) {
+func parseExactTime(text string, now time.Time) (time.Time, bool) {
 	word := NormalizeWord(text)
 	if word == "now" {
 		return now, true
@@ -46,7 +46,7 @@ func exactTime(text string, now time.Time) (time.Time, bool) {
 		since, err := time.ParseDuration(seconds + "s")
 		return time.Unix(0, 0).Add(since), err == nil
 	}
-	if ago, err := ParseDuration(withDigits(endsAgo.ReplaceAllString(text, ""))); err == nil {
+	if ago, err := ParseDuration(numberWordToDigits(endsAgo.ReplaceAllString(text, ""))); err == nil {
 		return now.Add(-ago), true
 	}
 
@@ -71,8 +71,8 @@ var numberWords = map[string]string{
 	"twenty": "20", "thirty": "30", "forty": "40", "fifty": "50", "half a": "0.5", "half an": "0.5",
 }
 
-// withDigits respells the number in a text such as "two hours".
-func withDigits(text string) string {
+// numberWordToDigits respells the number in a text such as "two hours".
+func numberWordToDigits(text string) string {
 	words := strings.Fields(text)
 	if unit := len(words) - 1; unit > 0 && !strings.ContainsAny(text, "0123456789") {
 		if digits, ok := numberWords[NormalizeWord(strings.Join(words[:unit], " "))]; ok {

@@ -18,8 +18,8 @@ var (
 // wordsMax bounds the search for the time of day among the words.
 const wordsMax = 10
 
-// calendarTime reads a day, a time of day and a zone, in any order. It needs one of the first two.
-func calendarTime(text string, now time.Time) (time.Time, bool) {
+// parseCalendarTime reads a day, a time of day and a zone, in any order. It needs one of the first two.
+func parseCalendarTime(text string, now time.Time) (time.Time, bool) {
 	words := strings.Fields(strings.ReplaceAll(ordinal.ReplaceAllString(text, "$1"), ", ", " "))
 	words = slices.DeleteFunc(words, func(w string) bool { return w == "at" || w == "on" })
 	zone := slices.IndexFunc(words, func(w string) bool { return zoneOf(w, now) != nil })
@@ -27,7 +27,7 @@ func calendarTime(text string, now time.Time) (time.Time, bool) {
 		now = now.In(zoneOf(words[zone], now))
 		words = slices.Delete(words, zone, zone+1)
 	}
-	end, timeOfDay, ok := endOfLast(words, now)
+	end, timeOfDay, ok := endOfLatestMatch(words, now)
 	last := end.Add(-time.Nanosecond)
 	switch {
 	case zone < 0 || timeOfDay == "":
@@ -54,15 +54,15 @@ func zoneOf(word string, now time.Time) *time.Location {
 	return nil
 }
 
-// endOfLast is EndOf for the last day and time that fit the words. It also returns those of the time of day.
-func endOfLast(words []string, now time.Time) (end time.Time, timeOfDay string, ok bool) {
+// endOfLatestMatch is EndOf for the last day and time that fit the words. It also returns those of the time of day.
+func endOfLatestMatch(words []string, now time.Time) (end time.Time, timeOfDay string, ok bool) {
 	if len(words) == 0 || len(words) > wordsMax {
 		return end, "", false
 	}
 	for n := range len(words) {
 		for i := len(words) - n; i >= 0; i-- {
 			timeOfDay = strings.Join(words[i:i+n], " ")
-			if end, ok = EndOf(lastDay(slices.Concat(words[:i], words[i+n:]), now)+" "+timeOfDay, now); ok {
+			if end, ok = EndOf(normalizeDay(slices.Concat(words[:i], words[i+n:]), now)+" "+timeOfDay, now); ok {
 				return end, timeOfDay, true
 			}
 		}
@@ -74,13 +74,14 @@ func endOfLast(words []string, now time.Time) (end time.Time, timeOfDay string, 
 	return end, timeOfDay, ok
 }
 
-// lastDay respells a date, or a weekday before today, for EndOf. It returns "?" for several words that are neither.
-func lastDay(words []string, now time.Time) string {
+// normalizeDay respells a date, or a weekday before today, for EndOf. It returns "?" for several words that are
+// neither.
+func normalizeDay(words []string, now time.Time) string {
 	text := strings.Join(words, " ")
-	if day, ok := lastDate(text, now); ok {
+	if day, ok := parseLatestDate(text, now); ok {
 		return day.Format(time.DateOnly)
 	}
-	if day, ok := lastDate(strings.Join(words[1:], " "), now); ok && namesWeekday(words[0], day) {
+	if day, ok := parseLatestDate(strings.Join(words[1:], " "), now); ok && namesWeekday(words[0], day) {
 		return day.Format(time.DateOnly)
 	}
 	for back := 1; back <= 7; back++ {
@@ -99,8 +100,8 @@ func namesWeekday(word string, day time.Time) bool {
 	return word == name || word == name[:3]
 }
 
-// lastDate reads a date. Without a year, it is the last such day up to today.
-func lastDate(text string, now time.Time) (time.Time, bool) {
+// parseLatestDate reads a date. Without a year, it is the last such day up to today.
+func parseLatestDate(text string, now time.Time) (time.Time, bool) {
 	for _, layout := range dateLayouts {
 		date, err := time.Parse(layout, text)
 		if err != nil {

@@ -107,7 +107,7 @@ func (c *Config) Warnings(creates bool) (warnings []string) {
 	}
 
 	for _, k := range []people.Kind{people.User, people.Group} {
-		if err := ambiguousPair(k, *c.mapOf(k)); err != nil {
+		if err := checkAmbiguousPair(k, *c.mapOf(k)); err != nil {
 			warnings = append(warnings, fault.Text(err)+"; "+fault.NextStep(err))
 		}
 	}

@@ -73,8 +73,8 @@ func ParseChange(args []string) (SettingsChange, error) {
 			return change, err
 		}
 	}
-	return change, cmp.Or(ambiguousPair(people.User, change.Set["map-user"]),
-		ambiguousPair(people.Group, change.Set["map-group"]))
+	return change, cmp.Or(checkAmbiguousPair(people.User, change.Set["map-user"]),
+		checkAmbiguousPair(people.Group, change.Set["map-group"]))
 }
 
 // SettingInWords says how a setting understands a valid text: "6m" is "6 minutes". Texts without a unit stay.

@@ -166,7 +166,7 @@ func StartCommand(data string) string {
 	if err == nil && lerr == nil && locked && c.UnlockFile == "" {
 		return start + " --unlock"
 	}
-	return cmp.Or(serviceStart(data), start)
+	return cmp.Or(serviceStartCommand(data), start)
 }
 
 // HasNoPeer reports whether no peer has ever run in data. A directory that this user cannot read may have one.

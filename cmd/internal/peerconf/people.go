@@ -32,9 +32,9 @@ func mapSetting(k people.Kind) settingDef {
 // numberAsAlias matches a pair such as ann=1000:1002.
 var numberAsAlias = regexp.MustCompile(`([^,\s=]+)=(\d+):([^,\s]+)`)
 
-// ambiguousPair returns an error if a map has a pair that looks like the UID:GID of chown. people.Parse reads it as
-// ALIAS:NUMBER, which gives the account's files to somebody else. A peer that has such a map must still start.
-func ambiguousPair(k people.Kind, text string) error {
+// checkAmbiguousPair returns an error if a map has a pair that looks like the UID:GID of chown. people.Parse reads it
+// as ALIAS:NUMBER, which gives the account's files to somebody else. A peer that has such a map must still start.
+func checkAmbiguousPair(k people.Kind, text string) error {
 	m := numberAsAlias.FindStringSubmatch(text)
 	if m == nil {
 		return nil

@@ -28,7 +28,7 @@ var machineFile = "/etc/dfs/dfsd.toml"
 // the machine's. Only another peer in the user's own directory comes first.
 func defaultData() (string, error) {
 	usual, err := dataWithoutService()
-	service := userService()
+	service := userServiceData()
 	if os.Geteuid() == 0 {
 		service = MachineServiceData()
 	}

@@ -18,26 +18,26 @@ import (
 func ExistingData(f *pflag.FlagSet, env EnvLookup) (string, error) {
 	data, err := ResolveData(f, env)
 	named, _ := env(envName("data"))
-	if service := cmp.Or(userService(), MachineServiceData()); service != "" && named == "" && !f.Changed("data") &&
+	if service := cmp.Or(userServiceData(), MachineServiceData()); service != "" && named == "" && !f.Changed("data") &&
 		(err != nil || hasOnlyFailedStart(data)) {
 		return service, nil
 	}
 	return data, err
 }
 
-// serviceStart returns the command that starts the service of the peer in data, or "" if the peer has none.
-func serviceStart(data string) string {
+// serviceStartCommand returns the command that starts the service of the peer in data, or "" if the peer has none.
+func serviceStartCommand(data string) string {
 	if data == MachineServiceData() {
 		return startMachineService
 	}
-	if data == userService() {
+	if data == userServiceData() {
 		return "systemctl --user start dfsd"
 	}
 	return ""
 }
 
-// userService returns the data directory of this user's enabled service, or "".
-func userService() string {
+// userServiceData returns the data directory of this user's enabled service, or "".
+func userServiceData() string {
 	config, err := ConfigDir()
 	if err != nil {
 		return ""

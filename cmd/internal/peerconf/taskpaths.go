@@ -36,13 +36,13 @@ func setTaskPaths(c *Config, list string) error {
 	return nil
 }
 
-// ShownToTasks returns the allowed paths of TaskPaths, each with its real place. The error names the first path that is
-// refused; the others are returned nevertheless.
-func (c *Config) ShownToTasks() (shown map[string]string, refusal error) {
+// AllowedTaskPaths returns the allowed paths of TaskPaths, each with its real place. The error names the first path
+// that is refused; the others are returned nevertheless.
+func (c *Config) AllowedTaskPaths() (shown map[string]string, refusal error) {
 	if c.TaskPaths == "" {
 		return nil, nil
 	}
-	own, err := c.ownPaths()
+	own, err := c.protectedPaths()
 	if err != nil {
 		return nil, fault.Wrap("task-paths", err)
 	}
@@ -102,9 +102,9 @@ func dfsDirsInHomes(wanted func(string) bool) (dirs []string) {
 	return dirs
 }
 
-// ownPaths returns the places of dfs's data and settings, as they are named and where their links lead. Those of the
-// machine's peer count even if it has none, so /etc and /var/lib are never shown whole.
-func (c *Config) ownPaths() (paths []string, err error) {
+// protectedPaths returns the places of dfs's data and settings, as they are named and where their links lead. Those of
+// the machine's peer count even if it has none, so /etc and /var/lib are never shown whole.
+func (c *Config) protectedPaths() (paths []string, err error) {
 	config, _ := ConfigDir() // without a home there is none
 	data, _ := DataDir()
 	state, _ := userDir("XDG_STATE_HOME", ".local/state", "LOCALAPPDATA")
@@ -144,7 +144,7 @@ func (c *Config) ownPaths() (paths []string, err error) {
 
 // taskPathWarnings says why tasks do not see some of TaskPaths.
 func (c *Config) taskPathWarnings() (warnings []string) {
-	shown, err := c.ShownToTasks()
+	shown, err := c.AllowedTaskPaths()
 	if err != nil {
 		warnings = append(warnings, fault.Text(err)+"; "+fault.NextStep(err))
 	}

@@ -23,7 +23,7 @@ func TestTaskPathsSpareLinkedDataAndOtherAccounts(t *testing.T) {
 		"/home/ann/.local/lib": true, "/app": true, "/big/conda": true,
 	} {
 		c := Config{Data: dir + "/data", TaskPaths: dir + path}
-		if shown, err := c.ShownToTasks(); (err == nil) != want || (len(shown) > 0) != want {
+		if shown, err := c.AllowedTaskPaths(); (err == nil) != want || (len(shown) > 0) != want {
 			t.Errorf("%s: %v, %v", path, shown, err)
 		}
 	}

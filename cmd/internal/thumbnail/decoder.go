@@ -38,7 +38,7 @@ func init() {
 		return
 	}
 	var opts decodeOptions
-	err := confine()
+	err := confineProcess()
 	if err == nil && len(os.Args) > 1 { // a server from before an update gives none
 		_, err = fmt.Sscan(os.Args[1], &opts.size, &opts.isUpright)
 	}

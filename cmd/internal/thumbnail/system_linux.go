@@ -21,11 +21,11 @@ func versionOf(_ *os.File, info fs.FileInfo) string {
 
 const nobody = 65534
 
-// confine limits the memory of this process, and gives up root's rights. After the change of its user, other processes
-// of that user cannot read its memory.
+// confineProcess limits the memory of this process, and gives up root's rights. After the change of its user, other
+// processes of that user cannot read its memory.
 //
 // RLIMIT_DATA would let one allocation of any size pass, because Go maps its heap over addresses that it has reserved.
-func confine() error {
+func confineProcess() error {
 	var pages uint64
 	text, err := os.ReadFile("/proc/self/statm")
 	if err == nil {

@@ -19,8 +19,8 @@ func versionOf(f *os.File, info fs.FileInfo) string {
 	return fmt.Sprintln(f.Name(), info.Size(), info.ModTime().UnixNano())
 }
 
-// confine refuses root. The limit of memory is only a goal here, so the limit of pixels has to do.
-func confine() error {
+// confineProcess refuses root. The limit of memory is only a goal here, so the limit of pixels has to do.
+func confineProcess() error {
 	debug.SetMemoryLimit(memoryMax)
 	if os.Geteuid() == 0 {
 		return errors.New("root decodes no pictures")

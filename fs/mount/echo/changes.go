@@ -96,7 +96,7 @@ func (r *Replayer) replayCloses(ctx context.Context, writer FileWriterSessions, 
 		inos[i] = c.ino
 	}
 
-	closed, redone, closedErr := r.Writers.Closed(ctx, writer, inos)
+	closed, redone, closedErr := r.Writers.ClosedFiles(ctx, writer, inos)
 	for _, change := range files {
 		switch {
 		case errors.Is(closedErr, fault.Ended), change.wrote && change.dataGen <= redone:

@@ -38,10 +38,12 @@ type MetaSource interface {
 
 // CloseChecker asks the other mounts.
 type CloseChecker interface {
-	// Closed returns the files that w is known to have closed, when their commits are applied here. The error is
+	// ClosedFiles returns the files that w is known to have closed, when their commits are applied here. The error is
 	// fault.Ended if w's session has ended, so that its files may be incomplete. So may those that it has written
 	// up to the log index redone, from the journal of an earlier session.
-	Closed(ctx context.Context, w FileWriterSessions, inos []meta.Ino) (closed []meta.Ino, redone uint64, err error)
+	ClosedFiles(
+		ctx context.Context, w FileWriterSessions, inos []meta.Ino,
+	) (closed []meta.Ino, redone uint64, err error)
 }
 
 // ReplayCounts are the results of a Replayer.

@@ -81,7 +81,7 @@ func (r *rig) Watches() (map[meta.Ino]bool, time.Duration) {
 	return maps.Clone(r.marks), r.searchCost
 }
 
-func (r *rig) Closed(_ context.Context, _ FileWriterSessions, inos []meta.Ino) ([]meta.Ino, uint64, error) {
+func (r *rig) ClosedFiles(_ context.Context, _ FileWriterSessions, inos []meta.Ino) ([]meta.Ino, uint64, error) {
 	defer r.lock()()
 	if r.closed != nil {
 		if closed, err := r.closed(); !closed {

@@ -39,7 +39,7 @@ func (s FolderStore) Report(ctx context.Context, f FolderConfig) FolderStatus {
 
 // lastReport describes a folder without a syncer.
 func (s FolderStore) lastReport(f FolderConfig) (r FolderStatus) {
-	_ = s.read(f.ID+reportExt, &r) // the next round finds it all again
+	_ = s.readJSON(f.ID+reportExt, &r) // the next round finds it all again
 	r.FolderConfig = f
 	r.Note = ""
 	if r.State != synced.Paused {
@@ -51,8 +51,8 @@ func (s FolderStore) lastReport(f FolderConfig) (r FolderStatus) {
 	return r
 }
 
-// IsKept reports whether a process keeps a folder, or is about to.
-func (s FolderStore) IsKept(f FolderConfig) bool {
+// HasSyncer reports whether a process keeps a folder, or is about to.
+func (s FolderStore) HasSyncer(f FolderConfig) bool {
 	return s.RunnerPID() != 0 || pidlock.Holder(s.path(f.ID+lockExt)) != 0
 }
 
@@ -99,12 +99,12 @@ func (s FolderStore) Add(ctx context.Context, f FolderConfig) error {
 	if err != nil {
 		return err
 	}
-	return s.write(f.ID+settingsExt, f)
+	return s.writeJSON(f.ID+settingsExt, f)
 }
 
 // Change replaces the settings of a folder.
 func (s FolderStore) Change(ctx context.Context, f FolderConfig) error {
-	lock, err := s.takeOver(ctx, f)
+	lock, err := s.stopSyncerAndLock(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -122,12 +122,12 @@ func (s FolderStore) Change(ctx context.Context, f FolderConfig) error {
 	if err != nil {
 		return cli.Hint(err, "the local folder must be in its place, and have room; see dfsctl sync list")
 	}
-	return s.write(f.ID+settingsExt, f)
+	return s.writeJSON(f.ID+settingsExt, f)
 }
 
 // Remove forgets a folder. It reports whether it could also clear the pair's own files from both sides.
 func (s FolderStore) Remove(ctx context.Context, f FolderConfig) (cleared bool, err error) {
-	lock, err := s.takeOver(ctx, f)
+	lock, err := s.stopSyncerAndLock(ctx, f)
 	if err != nil {
 		return false, err
 	}
@@ -144,8 +144,8 @@ func (s FolderStore) Remove(ctx context.Context, f FolderConfig) (cleared bool, 
 	return err == nil && pair.Detach(ctx) == nil, nil
 }
 
-// takeOver stops the syncer of a folder, and returns its lock.
-func (s FolderStore) takeOver(ctx context.Context, f FolderConfig) (*pidlock.Lock, error) {
+// stopSyncerAndLock stops the syncer of a folder, and returns its lock.
+func (s FolderStore) stopSyncerAndLock(ctx context.Context, f FolderConfig) (*pidlock.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	for {

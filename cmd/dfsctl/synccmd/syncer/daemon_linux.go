@@ -182,11 +182,11 @@ type pathChangeListener interface {
 	rightsChanged(path string) // of a directory, or its other attributes
 }
 
-// follow passes the drive's events on until ctx ends. It reports the whole folder whenever events begin or end.
-func (d *daemonClient) follow(ctx context.Context, listener pathChangeListener) {
+// followEvents passes the drive's events on until ctx ends. It reports the whole folder whenever events begin or end.
+func (d *daemonClient) followEvents(ctx context.Context, listener pathChangeListener) {
 	for delay := retryDelayMin; ; delay = min(2*delay, pollInterval) {
 		began := time.Now()
-		d.watch(ctx, listener)
+		d.watchUntilError(ctx, listener)
 		listener.pathChanged(".") // that round finds and reports the cause
 		if d.awaitDrive(ctx) || time.Since(began) > pollInterval {
 			delay = retryDelayMin
@@ -206,8 +206,8 @@ func (d *daemonClient) awaitDrive(ctx context.Context) (wasOffline bool) {
 	}
 }
 
-// watch returns at the first error.
-func (d *daemonClient) watch(ctx context.Context, listener pathChangeListener) {
+// watchUntilError returns at the first error.
+func (d *daemonClient) watchUntilError(ctx context.Context, listener pathChangeListener) {
 	if _, err := d.Era(ctx); err != nil {
 		return
 	}

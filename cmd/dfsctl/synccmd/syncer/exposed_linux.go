@@ -30,7 +30,7 @@ func (f FolderConfig) ExposedFiles(names []string) (list []ExposedPrivatePath) {
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
 	dirs := map[string]AllowedReaders{}
 	for _, name := range names {
-		file := filepath.Join(f.Drive, fromJSON(name))
+		file := filepath.Join(f.Drive, unquoteName(name))
 		dir := filepath.Dir(file)
 		if _, known := dirs[dir]; !known {
 			dirs[dir] = ReadersOf(dir, m.Point)
@@ -40,7 +40,7 @@ func (f FolderConfig) ExposedFiles(names []string) (list []ExposedPrivatePath) {
 		if dirs[dir].Nobody || unix.Lstat(file, &st) != nil {
 			continue
 		}
-		readers := dirs[dir].Behind(fs.FileMode(st.Mode>>2), st.Gid, hasACL(file)) // reading counts as entering
+		readers := dirs[dir].RestrictedBy(fs.FileMode(st.Mode>>2), st.Gid, hasACL(file)) // reading counts as entering
 		if readers.Nobody {
 			continue
 		}
@@ -54,8 +54,8 @@ func (f FolderConfig) ExposedFiles(names []string) (list []ExposedPrivatePath) {
 	return list
 }
 
-// fromJSON is the inverse of forJSON.
-func fromJSON(name string) string {
+// unquoteName is the inverse of quoteIfNotUTF8.
+func unquoteName(name string) string {
 	if raw, err := strconv.Unquote(name); err == nil && !utf8.ValidString(raw) {
 		return raw
 	}

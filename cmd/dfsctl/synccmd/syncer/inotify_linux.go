@@ -73,11 +73,11 @@ func (w *treeWatcher) limitNote() string {
 func (w *treeWatcher) run(ctx context.Context) {
 	var reading sync.WaitGroup
 	if w.events != nil {
-		reading.Go(func() { w.read(ctx) })
+		reading.Go(func() { w.readEvents(ctx) })
 	}
 
 	for clock.Sleep(ctx, pollInterval) {
-		w.poll()
+		w.pollUnwatched()
 	}
 
 	w.mu.Lock()
@@ -87,7 +87,7 @@ func (w *treeWatcher) run(ctx context.Context) {
 	reading.Wait()
 }
 
-func (w *treeWatcher) read(ctx context.Context) {
+func (w *treeWatcher) readEvents(ctx context.Context) {
 	buffer := make([]byte, 256<<10)
 	for clock.Sleep(ctx, readPause) {
 		n, err := w.events.Read(buffer)
@@ -148,8 +148,8 @@ func (w *treeWatcher) checkRoot() {
 	}
 }
 
-// poll reports the directories without a watch, and tries to give them one.
-func (w *treeWatcher) poll() {
+// pollUnwatched reports the directories without a watch, and tries to give them one.
+func (w *treeWatcher) pollUnwatched() {
 	w.checkRoot()
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -116,12 +116,12 @@ func TestDirectoriesWithoutAWatchArePolled(t *testing.T) {
 	r.start()
 	r.after("echo 2"+limit+"; mkdir -p a/b/c; touch 1", "1")
 	r.heard.Clear()
-	r.poll()
+	r.pollUnwatched()
 	if !strings.Contains(r.limitNote(), "max_user_watches") {
 		t.Errorf("note: %q", r.limitNote())
 	}
 	r.after("echo 9"+limit, "a/b")
-	r.poll()
+	r.pollUnwatched()
 	if r.limitNote() != "" {
 		t.Error(r.limitNote())
 	}

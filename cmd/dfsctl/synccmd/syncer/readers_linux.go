@@ -26,7 +26,7 @@ func ReadersOf(dir, top string) (r AllowedReaders) {
 	for ; ; dir = filepath.Dir(dir) {
 		var st unix.Stat_t
 		if unix.Stat(dir, &st) == nil {
-			r = r.Behind(fs.FileMode(st.Mode), st.Gid, hasACL(dir))
+			r = r.RestrictedBy(fs.FileMode(st.Mode), st.Gid, hasACL(dir))
 		}
 		if dir == top || dir == "/" {
 			return r
@@ -39,8 +39,8 @@ func hasACL(path string) bool {
 	return size > 0
 }
 
-// Behind returns those who also get through a further directory.
-func (r AllowedReaders) Behind(mode fs.FileMode, gid uint32, acl bool) AllowedReaders {
+// RestrictedBy returns those who also get through a further directory.
+func (r AllowedReaders) RestrictedBy(mode fs.FileMode, gid uint32, acl bool) AllowedReaders {
 	switch {
 	case mode&0o001 != 0:
 	case mode&0o010 == 0, !acl && isOwnGroup(gid):
@@ -53,8 +53,8 @@ func (r AllowedReaders) Behind(mode fs.FileMode, gid uint32, acl bool) AllowedRe
 	return r
 }
 
-// Narrow returns a mode with which a new folder of a group lets in nobody else.
-func (r AllowedReaders) Narrow(mode fs.FileMode, gid uint32) fs.FileMode {
+// NarrowMode returns a mode with which a new folder of a group lets in nobody else.
+func (r AllowedReaders) NarrowMode(mode fs.FileMode, gid uint32) fs.FileMode {
 	switch {
 	case r.Nobody, r.acl, slices.ContainsFunc(r.groups, func(g uint32) bool { return g != gid }):
 		return mode & 0o700

@@ -15,7 +15,7 @@ func TestNewFolderLetsInNobodyElse(t *testing.T) {
 		{0o755, 0o755, club, false}, {0o711, 0o755, club, false}, {0o700, 0o700, family, false},
 		{0o750, 0o750, family, false}, {0o750, 0o700, club, false}, {0o750, 0o700, family, true},
 	} {
-		if got := (AllowedReaders{}).Behind(c.home, family, c.acl).Narrow(0o755, c.gid); got != c.want {
+		if got := (AllowedReaders{}).RestrictedBy(c.home, family, c.acl).NarrowMode(0o755, c.gid); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

@@ -72,7 +72,7 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 			if _, running := kept.LoadOrStore(f.ID, true); !running {
 				parts.Go(func() {
 					defer kept.Delete(f.ID)
-					s.keepUntilRemoved(ctx, f, log)
+					s.syncUntilRemoved(ctx, f, log)
 				})
 			}
 		}
@@ -80,7 +80,7 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 	return nil
 }
 
-func (s FolderStore) keepUntilRemoved(ctx context.Context, f FolderConfig, log *slog.Logger) {
+func (s FolderStore) syncUntilRemoved(ctx context.Context, f FolderConfig, log *slog.Logger) {
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) && ctx.Err() == nil; {
 		if _, err := s.loadFolder(f.ID); errors.Is(err, fs.ErrNotExist) {
 			return

@@ -75,7 +75,7 @@ func (s FolderStore) Folders() (folders []FolderConfig, err error) {
 }
 
 func (s FolderStore) loadFolder(id string) (f FolderConfig, err error) {
-	err = s.read(id+settingsExt, &f)
+	err = s.readJSON(id+settingsExt, &f)
 	if err == nil && (f.ID != id || !filepath.IsAbs(f.Local) || !filepath.IsAbs(f.Drive)) {
 		err = errors.New("these are not the settings of a synced folder")
 	}
@@ -85,7 +85,7 @@ func (s FolderStore) loadFolder(id string) (f FolderConfig, err error) {
 	return f, cli.Hint(err, "remove that file, and repeat dfsctl sync add, which deletes nothing")
 }
 
-func (s FolderStore) read(name string, doc any) error {
+func (s FolderStore) readJSON(name string, doc any) error {
 	text, err := os.ReadFile(s.path(name))
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (s FolderStore) read(name string, doc any) error {
 	return json.Unmarshal(text, doc)
 }
 
-func (s FolderStore) write(name string, doc any) error {
+func (s FolderStore) writeJSON(name string, doc any) error {
 	text, err := json.Marshal(doc)
 	if err != nil {
 		return err

@@ -63,7 +63,7 @@ func (s FolderStore) syncFolder(ctx context.Context, id, bus string, log *slog.L
 	ctx, stop := context.WithCancel(ctx)
 	var parts sync.WaitGroup
 	parts.Go(func() { syncer.local.run(ctx) })
-	parts.Go(func() { (&daemonClient{dir: f.Drive}).follow(ctx, syncer) })
+	parts.Go(func() { (&daemonClient{dir: f.Drive}).followEvents(ctx, syncer) })
 	parts.Go(func() { syncer.loop(ctx) })
 	parts.Go(func() { syncer.notifyDesktop(ctx, bus, last) })
 
@@ -101,7 +101,7 @@ func (s *folderSyncer) loop(ctx context.Context) {
 		}
 
 		s.awaitBurst(ctx)
-		if s.takeTurn(ctx) {
+		if s.lockPair(ctx) {
 			s.runRound(ctx)
 			<-s.turn
 		}
@@ -120,7 +120,7 @@ func (s *folderSyncer) awaitBurst(ctx context.Context) {
 	}
 }
 
-func (s *folderSyncer) takeTurn(ctx context.Context) bool {
+func (s *folderSyncer) lockPair(ctx context.Context) bool {
 	select {
 	case s.turn <- struct{}{}:
 		return true
@@ -149,7 +149,7 @@ func (s *folderSyncer) runRound(ctx context.Context) FolderStatus {
 
 // settle carries out a decision, scans everything, and returns when no work is left that could be done soon.
 func (s *folderSyncer) settle(ctx context.Context, decision PausedSyncUserChoice) (r FolderStatus, err error) {
-	if !s.takeTurn(ctx) {
+	if !s.lockPair(ctx) {
 		return r, errStopped
 	}
 	defer func() {
@@ -197,13 +197,13 @@ func (s *folderSyncer) report() FolderStatus {
 	r := FolderStatus{FolderConfig: s.FolderConfig, PairReport: s.pair.Report(), Note: s.local.limitNote()}
 	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.ShellQuote(s.Local))
 	for i := range r.Stuck {
-		r.Stuck[i].Path = forJSON(r.Stuck[i].Path)
+		r.Stuck[i].Path = quoteIfNotUTF8(r.Stuck[i].Path)
 	}
 	for i := range r.Conflicts {
-		r.Conflicts[i] = forJSON(r.Conflicts[i])
+		r.Conflicts[i] = quoteIfNotUTF8(r.Conflicts[i])
 	}
 	for i := range r.PrivateFiles {
-		r.PrivateFiles[i] = forJSON(r.PrivateFiles[i])
+		r.PrivateFiles[i] = quoteIfNotUTF8(r.PrivateFiles[i])
 	}
 
 	// Before its first successful round the pair knows no conflicts, so the saved ones are shown.
@@ -213,8 +213,8 @@ func (s *folderSyncer) report() FolderStatus {
 	return r
 }
 
-// forJSON quotes a name that is not UTF-8.
-func forJSON(name string) string {
+// quoteIfNotUTF8 quotes a name that is not UTF-8.
+func quoteIfNotUTF8(name string) string {
 	if utf8.ValidString(name) {
 		return name
 	}
@@ -242,7 +242,7 @@ func (s *folderSyncer) saveReport(r FolderStatus) {
 	}
 	s.log.Info(strings.TrimSuffix(string(r.State)+": "+r.Reason, ": "), "unsent", r.StuckCount,
 		"conflicts", len(r.Conflicts))
-	if err := s.store.write(s.ID+reportExt, r); err != nil {
+	if err := s.store.writeJSON(s.ID+reportExt, r); err != nil {
 		s.log.Warn("cannot save the report", "err", err)
 	}
 }

@@ -60,7 +60,7 @@ func (s *CredentialStore) Grants() (LoginsAndShareLinks, error) {
 		return last.grants, nil
 	}
 
-	next, err := readTable(name)
+	next, err := readCredentialFile(name)
 	if err != nil {
 		return nil, cli.Hint(fault.WrapKind("logins and links", fault.Other, err), "check %s", cli.Printable(name))
 	}
@@ -70,7 +70,7 @@ func (s *CredentialStore) Grants() (LoginsAndShareLinks, error) {
 	return next.grants, nil
 }
 
-func readTable(name string) (*cachedCredentialFile, error) {
+func readCredentialFile(name string) (*cachedCredentialFile, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ var hasUnit = regexp.MustCompile(`(^|such as )\d+([smhdKMGT]|:00)\b|how long|thi
 func checkSpellings(t *testing.T, where string, f *pflag.Flag, read func(text string) (any, error)) {
 	t.Helper()
 	var meanings []any
-	for kind := range strings.SplitSeq(human.KindOf(f).String(), " or ") {
+	for kind := range strings.SplitSeq(human.SyntaxOf(f).String(), " or ") {
 		rows := spellings[kind]
 		if kind == "keyword" && f.DefValue != "" {
 			rows = []string{f.DefValue + "|" + strings.ToUpper(f.DefValue) + " "}
@@ -105,7 +105,7 @@ func Flags(t *testing.T, root *cobra.Command) {
 }
 
 func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
-	kind, _, _ := strings.Cut(human.KindOf(f).String(), " or ")
+	kind, _, _ := strings.Cut(human.SyntaxOf(f).String(), " or ")
 	switch typ := f.Value.Type(); {
 	case f.Name == "help", f.Name == "version", typ == "strings": // cobra's own, and settings that add up
 		return
