@@ -79,14 +79,14 @@ func LocalAddrs() []netip.Addr { return Rank(listInterfaces()) }
 
 // ForListener returns the addresses, HOST:PORT, at which others reach a listener: its own, or one for each address in
 // own if it listens on all. There is always one at least.
-func ForListener(listen string, own []netip.Addr) []string {
+func ForListener(listen string, localAddrs []netip.Addr) []string {
 	host, port, err := net.SplitHostPort(listen)
 	ip, _ := netip.ParseAddr(host)
 	if err != nil || (host != "" && !ip.IsUnspecified()) {
 		return []string{listen}
 	}
 	var addrs []string
-	for _, a := range own {
+	for _, a := range localAddrs {
 		if !ip.Is4() || a.Is4() { // 0.0.0.0 is IPv4 alone; :: is both
 			addrs = append(addrs, net.JoinHostPort(a.String(), port))
 		}

@@ -15,9 +15,9 @@ const (
 )
 
 // Follow calls changed with the addresses of this machine now, and again whenever they change, until ctx ends.
-func Follow(ctx context.Context, changed func([]netip.Addr)) {
-	own := LocalAddrs()
-	changed(own)
+func Follow(ctx context.Context, onChange func([]netip.Addr)) {
+	lastAddrs := LocalAddrs()
+	onChange(lastAddrs)
 
 	events := make(chan struct{}, 1)
 	done := make(chan struct{})
@@ -28,9 +28,9 @@ func Follow(ctx context.Context, changed func([]netip.Addr)) {
 
 	for clock.Await(ctx, events) {
 		clock.Sleep(ctx, settleDelay)
-		if now := LocalAddrs(); !slices.Equal(now, own) {
-			own = now
-			changed(own)
+		if now := LocalAddrs(); !slices.Equal(now, lastAddrs) {
+			lastAddrs = now
+			onChange(lastAddrs)
 		}
 	}
 	<-done

@@ -12,7 +12,7 @@ func listInterfaces() []Interface {
 		return nil
 	}
 
-	extra := readDetails()
+	details := readDetails()
 	var found []Interface
 	for _, i := range all {
 		if i.Flags&net.FlagUp == 0 || i.Flags&net.FlagLoopback != 0 {
@@ -23,11 +23,11 @@ func listInterfaces() []Interface {
 			continue
 		}
 
-		iface := Interface{Name: i.Name, Default: extra.isDefault(i.Name), Bridge: extra.isBridge(i.Name),
+		iface := Interface{Name: i.Name, Default: details.isDefault(i.Name), Bridge: details.isBridge(i.Name),
 			Tunnel: i.Flags&net.FlagPointToPoint != 0}
 		for _, a := range addrs {
 			if n, ok := a.(*net.IPNet); ok {
-				if ip, ok := netip.AddrFromSlice(n.IP); ok && !extra.isUnstable(ip.Unmap()) {
+				if ip, ok := netip.AddrFromSlice(n.IP); ok && !details.isUnstable(ip.Unmap()) {
 					iface.Addrs = append(iface.Addrs, ip.Unmap())
 				}
 			}

@@ -13,8 +13,8 @@ import (
 
 // interfaceDetails are the facts about interfaces that package net lacks.
 type interfaceDetails struct {
-	defaults map[string]bool     // interfaces with a default route
-	unstable map[netip.Addr]bool // IPv6 addresses that are replaced daily, or not usable
+	hasDefaultRoute map[string]bool     // interfaces with a default route
+	unstableAddrs   map[netip.Addr]bool // IPv6 addresses that are replaced daily, or not usable
 }
 
 func readDetails() interfaceDetails {
@@ -22,13 +22,13 @@ func readDetails() interfaceDetails {
 	for _, f := range readFields("/proc/net/route") {
 		// A default route has a zero destination and a zero mask.
 		if len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
-			details.defaults[f[0]] = true
+			details.hasDefaultRoute[f[0]] = true
 		}
 	}
 
 	for _, f := range readFields("/proc/net/ipv6_route") {
 		if len(f) > 9 && f[1] == "00" && strings.Trim(f[0], "0") == "" && f[9] != "lo" {
-			details.defaults[f[9]] = true
+			details.hasDefaultRoute[f[9]] = true
 		}
 	}
 
@@ -41,7 +41,7 @@ func readDetails() interfaceDetails {
 		flags, ferr := strconv.ParseUint(f[4], 16, 32)
 		const unstable = unix.IFA_F_TEMPORARY | unix.IFA_F_DEPRECATED | unix.IFA_F_TENTATIVE | unix.IFA_F_DADFAILED
 		if err == nil && ferr == nil && ok && flags&unstable != 0 {
-			details.unstable[ip] = true
+			details.unstableAddrs[ip] = true
 		}
 	}
 
@@ -60,11 +60,11 @@ func readFields(path string) (rows [][]string) {
 	return rows
 }
 
-func (d interfaceDetails) isDefault(name string) bool { return d.defaults[name] }
+func (d interfaceDetails) isDefault(name string) bool { return d.hasDefaultRoute[name] }
 
 func (d interfaceDetails) isBridge(name string) bool {
 	_, err := os.Stat(filepath.Join("/sys/class/net", name, "bridge"))
 	return err == nil
 }
 
-func (d interfaceDetails) isUnstable(ip netip.Addr) bool { return d.unstable[ip] }
+func (d interfaceDetails) isUnstable(ip netip.Addr) bool { return d.unstableAddrs[ip] }

@@ -6,29 +6,29 @@ import "sync/atomic"
 
 // TestShrinkableLimit is one such size.
 type TestShrinkableLimit struct {
-	name          string
-	shipped, tiny int
-	reached       atomic.Bool
+	name                 string
+	normalSize, tinySize int
+	reached              atomic.Bool
 }
 
 var (
-	declared []*TestShrinkableLimit
-	tiny     atomic.Bool
+	allLimits    []*TestShrinkableLimit
+	useTinySizes atomic.Bool
 )
 
 // New declares a limit. Call it only in the declaration of a package's variable.
-func New(name string, shipped, tiny int) *TestShrinkableLimit {
-	c := &TestShrinkableLimit{name: name, shipped: shipped, tiny: tiny}
-	declared = append(declared, c)
+func New(name string, normalSize, tinySize int) *TestShrinkableLimit {
+	c := &TestShrinkableLimit{name: name, normalSize: normalSize, tinySize: tinySize}
+	allLimits = append(allLimits, c)
 	return c
 }
 
 // Max returns the size.
 func (l *TestShrinkableLimit) Max() int {
-	if tiny.Load() {
-		return l.tiny
+	if useTinySizes.Load() {
+		return l.tinySize
 	}
-	return l.shipped
+	return l.normalSize
 }
 
 // Full reports whether n items leave no room for another one.
@@ -42,17 +42,17 @@ func (l *TestShrinkableLimit) Full(n int) bool {
 
 // Shrink makes all caps of the process tiny until a test ends. That test must not run in parallel with others.
 func Shrink(t interface{ Cleanup(func()) }) {
-	for _, c := range declared {
+	for _, c := range allLimits {
 		c.reached.Store(false)
 	}
-	tiny.Store(true)
-	t.Cleanup(func() { tiny.Store(false) })
+	useTinySizes.Store(true)
+	t.Cleanup(func() { useTinySizes.Store(false) })
 }
 
 // Reached tells for the name of each cap whether it was full since the last Shrink.
 func Reached() map[string]bool {
 	reached := map[string]bool{}
-	for _, c := range declared {
+	for _, c := range allLimits {
 		reached[c.name] = c.reached.Load()
 	}
 	return reached

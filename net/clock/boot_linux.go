@@ -22,8 +22,8 @@ type bootAnchor struct {
 }
 
 var (
-	lastAnchor atomic.Pointer[bootAnchor]
-	latest     atomic.Int64 // the largest result of sinceBoot
+	lastAnchor   atomic.Pointer[bootAnchor]
+	maxSinceBoot atomic.Int64 // the largest result of sinceBoot
 )
 
 // systemBoot returns CLOCK_BOOTTIME at the present time, to within 20 us. Pauses of a virtual machine are added, see
@@ -31,8 +31,8 @@ var (
 func systemBoot(present time.Time) time.Duration {
 	now := int64(sinceBoot(present))
 	for {
-		last := latest.Load()
-		if now <= last || latest.CompareAndSwap(last, now) {
+		last := maxSinceBoot.Load()
+		if now <= last || maxSinceBoot.CompareAndSwap(last, now) {
 			return time.Duration(max(now, last)) + PausedTime()
 		}
 	}

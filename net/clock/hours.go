@@ -20,9 +20,9 @@ type DailyWindow struct {
 }
 
 var (
-	timeOfDay = regexp.MustCompile(`^(\d\d?)(?:[:.](\d\d))?\p{Zs}*(?:([ap])\.?m\.?)?$`)
-	halfOfDay = regexp.MustCompile(`(?i)[ap]\.?m|noon|midnight`)
-	fromTo    = regexp.MustCompile(`(?i)[-–—]| to `)
+	timeOfDayPattern = regexp.MustCompile(`^(\d\d?)(?:[:.](\d\d))?\p{Zs}*(?:([ap])\.?m\.?)?$`)
+	amPmPattern      = regexp.MustCompile(`(?i)[ap]\.?m|noon|midnight`)
+	rangeSeparator   = regexp.MustCompile(`(?i)[-–—]| to `)
 )
 
 // ParseTimeOfDay reads 03:00, 23, 3am, 11:30 PM, noon or midnight as a time on the face of the clock, less than Day.
@@ -45,7 +45,7 @@ func sinceMidnight(text string) (_ time.Duration, ok bool) {
 		return Day / 2, true
 	}
 
-	m := timeOfDay.FindStringSubmatch(text)
+	m := timeOfDayPattern.FindStringSubmatch(text)
 	if m == nil {
 		return 0, false
 	}
@@ -73,7 +73,7 @@ func TimeOfDayText(t time.Duration) string {
 
 // ParseHours reads two times of day, such as 2-5, 22:30-1, 11pm to 5am or 0-24. The error is fault.Invalid.
 func ParseHours(text string) (DailyWindow, error) {
-	ends := append(fromTo.Split(text, 2), "")
+	ends := append(rangeSeparator.Split(text, 2), "")
 	from, okFrom := sinceMidnight(ends[0])
 	to, okTo := sinceMidnight(ends[1])
 
@@ -85,7 +85,7 @@ func ParseHours(text string) (DailyWindow, error) {
 	case !okFrom || !okTo || from == to:
 		return DailyWindow{}, fault.New("hours", fault.Invalid, "%q: write FROM-TO, such as 2-5, 11pm-5am or 0-24",
 			text)
-	case to-from > Day/2 && halfOfDay.MatchString(ends[0]) != halfOfDay.MatchString(ends[1]): // as in 1-5pm
+	case to-from > Day/2 && amPmPattern.MatchString(ends[0]) != amPmPattern.MatchString(ends[1]): // as in 1-5pm
 		return DailyWindow{}, fault.New("hours", fault.Invalid, "%q is ambiguous: write am or pm after both times",
 			text)
 	}

@@ -23,9 +23,9 @@ var (
 	// monthOrMinute matches a unit that people use for both, as in "6M" and "1y6m".
 	monthOrMinute = regexp.MustCompile(`([0-9\s]M|(?i:y|yrs?|years?)[0-9\s]+m)($|[0-9\s])`)
 
-	decimal   = regexp.MustCompile(`^\d+(\.\d+)?$`)
-	thousands = regexp.MustCompile(`^[1-9]\d{0,2}\.\d00$`) // 1.500 is 1.5 here, and 1500 there
-	amount    = regexp.MustCompile(`([\d.]+)([^\d.]+)`)
+	decimalPattern    = regexp.MustCompile(`^\d+(\.\d+)?$`)
+	thousandsPattern  = regexp.MustCompile(`^[1-9]\d{0,2}\.\d00$`) // 1.500 is 1.5 here, and 1500 there
+	numberUnitPattern = regexp.MustCompile(`([\d.]+)([^\d.]+)`)
 )
 
 // longUnits has the units that the standard library lacks.
@@ -55,7 +55,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		}
 		n, _ := strconv.ParseFloat(number, 64) // infinite if it is too large
 		millis := math.Round(n * float64(u.length.Milliseconds()))
-		if !decimal.MatchString(number) || thousands.MatchString(number) || (millis == 0 && n > 0) ||
+		if !decimalPattern.MatchString(number) || thousandsPattern.MatchString(number) || (millis == 0 && n > 0) ||
 			millis > float64((math.MaxInt64-sum).Milliseconds()/2) {
 			return 0, badDuration(s)
 		}
@@ -99,7 +99,7 @@ func InWords(s string) string {
 
 	var words []string
 	days := ""
-	for _, m := range amount.FindAllStringSubmatch(abbreviate(s), -1) {
+	for _, m := range numberUnitPattern.FindAllStringSubmatch(abbreviate(s), -1) {
 		if n, _ := strconv.ParseFloat(m[1], 64); n > 0 {
 			words = append(words, pluralize(n, unitNames[m[2]]))
 		}

@@ -28,12 +28,12 @@ const resumeJump = 3 * time.Second
 type resumeCounter struct {
 	marker *atomic.Uint64 // in the page
 
-	mu    sync.Mutex // serializes changes of the fields below
-	seen  atomic.Uint64
-	count atomic.Int64
+	mu         sync.Mutex // serializes changes of the fields below
+	lastMarker atomic.Uint64
+	count      atomic.Int64
 }
 
-var hypervisor atomic.Pointer[resumeCounter]
+var vmResumeCounter atomic.Pointer[resumeCounter]
 
 // CountResumes makes Boot jump whenever the hypervisor reports that this virtual machine was stopped. It returns false
 // if the machine has no such report, or this user may not read it. Call it once, before the first Boot.
@@ -56,22 +56,22 @@ func countResumes(device string) bool {
 	}
 
 	r := &resumeCounter{marker: (*atomic.Uint64)(unsafe.Pointer(&page[vmclockMarker]))}
-	r.seen.Store(r.marker.Load())
-	hypervisor.Store(r)
+	r.lastMarker.Store(r.marker.Load())
+	vmResumeCounter.Store(r)
 	return true
 }
 
 // PausedTime returns how far Boot is ahead of CLOCK_BOOTTIME, which other processes read.
 func PausedTime() time.Duration {
-	r := hypervisor.Load()
+	r := vmResumeCounter.Load()
 	if r == nil {
 		return 0
 	}
-	if r.marker.Load() != r.seen.Load() {
+	if r.marker.Load() != r.lastMarker.Load() {
 		r.mu.Lock()
-		if marker := r.marker.Load(); marker != r.seen.Load() {
+		if marker := r.marker.Load(); marker != r.lastMarker.Load() {
 			r.count.Add(1) // first, because readers without the lock trust the count once seen is current
-			r.seen.Store(marker)
+			r.lastMarker.Store(marker)
 		}
 		r.mu.Unlock()
 	}

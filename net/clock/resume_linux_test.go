@@ -9,7 +9,7 @@ import (
 
 // A file stands in for the hypervisor's page.
 func TestAResumeMovesTheClockOn(t *testing.T) {
-	t.Cleanup(func() { hypervisor.Store(nil) })
+	t.Cleanup(func() { vmResumeCounter.Store(nil) })
 	device := filepath.Join(t.TempDir(), "vmclock0")
 	if countResumes(device) {
 		t.Fatal("a missing device is used")

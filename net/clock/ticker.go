@@ -10,24 +10,24 @@ import (
 // moments, and what they send at one moment shares packets. An idle processor wakes much less often than with a phase
 // for each loop.
 type AlignedTicker struct {
-	C       <-chan time.Time
-	ticks   chan time.Time
-	freezer *SuspendSimulator // may be nil
-	standby *StandbyThrottle  // may be nil
+	C          <-chan time.Time
+	ticks      chan time.Time
+	suspendSim *SuspendSimulator // may be nil
+	standby    *StandbyThrottle  // may be nil
 
-	mu     sync.Mutex
-	period time.Duration
-	timer  *time.Timer // nil after Stop
-	last   time.Time   // of the last tick, or of the start
-	idle   bool
-	slowed bool // see Slowed
+	mu       sync.Mutex
+	period   time.Duration
+	timer    *time.Timer // nil after Stop
+	lastTick time.Time   // of the last tick, or of the start
+	idle     bool
+	slowed   bool // see Slowed
 }
 
 // NewAlignedTicker returns a ticker. Like time.Ticker it drops ticks for a slow receiver, and runs until Stop. It obeys
 // the SuspendSimulator and the StandbyThrottle of ctx.
 func NewAlignedTicker(ctx context.Context, period time.Duration) *AlignedTicker {
-	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, freezer: suspendSimulatorOf(ctx),
-		last: time.Now()}
+	t := &AlignedTicker{ticks: make(chan time.Time, 1), period: period, suspendSim: suspendSimulatorOf(ctx),
+		lastTick: time.Now()}
 	t.C = t.ticks
 	t.standby = standbyOf(ctx)
 	if t.standby != nil {
@@ -102,11 +102,11 @@ func (t *AlignedTicker) untilNextTickLocked() time.Duration {
 		period = max(period, StandbyTick)
 		t.slowed = true
 	}
-	return period + minGap - time.Duration((t.last.UnixNano()+int64(minGap))%int64(period)) - time.Since(t.last)
+	return period + minGap - time.Duration((t.lastTick.UnixNano()+int64(minGap))%int64(period)) - time.Since(t.lastTick)
 }
 
 func (t *AlignedTicker) tick() {
-	t.freezer.Wait()
+	t.suspendSim.Wait()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -114,10 +114,10 @@ func (t *AlignedTicker) tick() {
 	if t.timer == nil {
 		return
 	}
-	t.last = time.Now()
+	t.lastTick = time.Now()
 	t.timer.Reset(t.untilNextTickLocked())
 	select {
-	case t.ticks <- t.last:
+	case t.ticks <- t.lastTick:
 	default:
 	}
 }

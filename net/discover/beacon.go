@@ -65,9 +65,9 @@ func computeProof(text, key []byte) []byte {
 	return mac.Sum(nil)[:proofSize]
 }
 
-// decode reads a packet. proven reports whether a holder of key has made it lately. It returns fault.Invalid unless the
-// packet is a whole beacon.
-func decode(packet, key []byte, now time.Time) (b Beacon, proven bool, err error) {
+// decode reads a packet. authentic reports whether a holder of key has made it lately. It returns fault.Invalid unless
+// the packet is a whole beacon.
+func decode(packet, key []byte, now time.Time) (b Beacon, authentic bool, err error) {
 	if len(packet) < len(magic)+proofSize || len(packet) > packetMax || string(packet[:len(magic)]) != magic {
 		return b, false, fault.New("beacon", fault.Invalid, "not a beacon")
 	}
@@ -97,8 +97,8 @@ func decode(packet, key []byte, now time.Time) (b Beacon, proven bool, err error
 		return b, false, fault.New("beacon", fault.Invalid, "malformed")
 	}
 	b.Port = uint16(port)
-	proven = len(key) > 0 && hmac.Equal(computeProof(text, key), proof) && now.Sub(b.Sent).Abs() < ageMax
-	return b, proven, nil
+	authentic = len(key) > 0 && hmac.Equal(computeProof(text, key), proof) && now.Sub(b.Sent).Abs() < ageMax
+	return b, authentic, nil
 }
 
 // isUsable reports whether a peer can have the address.

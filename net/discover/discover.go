@@ -59,11 +59,11 @@ type PacketCounts struct {
 
 // Service sends and receives beacons.
 type Service struct {
-	opts    Options
-	table   peerTable
-	tracker crossNetworkBeaconRelay
+	opts  Options
+	table peerTable
+	relay crossNetworkBeaconRelay
 
-	sent, failed, received, own, dropped atomic.Uint64
+	sent, failed, received, ownReceived, dropped atomic.Uint64
 }
 
 // New returns a Service. Run starts its work.
@@ -82,7 +82,7 @@ func New(opts Options) *Service {
 
 // Counts returns the counts so far.
 func (s *Service) Counts() PacketCounts {
-	return PacketCounts{s.sent.Load(), s.failed.Load(), s.received.Load(), s.own.Load(), s.dropped.Load()}
+	return PacketCounts{s.sent.Load(), s.failed.Load(), s.received.Load(), s.ownReceived.Load(), s.dropped.Load()}
 }
 
 // Nearby returns the peers that were heard in the last half minute, of all clusters, by name.
@@ -246,12 +246,12 @@ func (s *Service) handlePacket(packet []byte, source netip.AddrPort, now time.Ti
 		self = s.opts.Beacon()
 	}
 	if beacon.Peer == self.Peer {
-		s.own.Add(1)
+		s.ownReceived.Add(1)
 		return nil
 	}
 
 	sender := NearbyPeer{Beacon: beacon, At: beacon.addresses(source.Addr()), Proven: proven, When: now,
-		from: source.String()}
+		sourceAddr: source.String()}
 	fresh, moved := s.table.add(sender)
 	if !fresh {
 		s.dropped.Add(1)
@@ -277,5 +277,5 @@ func (s *Service) handlePacket(packet []byte, source netip.AddrPort, now time.Ti
 	}
 	me := NearbyPeer{Beacon: self, At: self.addresses(netip.Addr{}), Proven: true, When: now}
 	me.Sent = now
-	return s.tracker.handleBeacon(sender, source, moved, append(s.table.recent(now), me))
+	return s.relay.handleBeacon(sender, source, moved, append(s.table.recent(now), me))
 }

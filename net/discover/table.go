@@ -17,7 +17,7 @@ type NearbyPeer struct {
 	Proven bool     // it is a peer of this cluster; otherwise anybody may have sent the beacon
 	When   time.Time
 
-	from string // the source of the packet
+	sourceAddr string // the source of the packet
 }
 
 // Limits of the work and memory that forged packets can cause.
@@ -28,7 +28,7 @@ const (
 	// a peer that was not heard for this time is forgotten
 	forgetAfter = 30 * time.Second
 	// the same beacon is dropped if it arrives again sooner, by another way or interface
-	repeatAfter = time.Second
+	duplicateWindow = time.Second
 )
 
 // peerTable remembers who is nearby. Strangers never displace members.
@@ -64,8 +64,8 @@ func (t *peerTable) add(peer NearbyPeer) (fresh, moved bool) {
 	switch {
 	case known && old.Proven && !peer.Proven:
 		return false, false // a stranger uses a member's id
-	case known && old.Proven == peer.Proven && peer.When.Sub(old.When) < repeatAfter &&
-		(old.from != peer.from || !hasNewAddr(old.At, peer.At)):
+	case known && old.Proven == peer.Proven && peer.When.Sub(old.When) < duplicateWindow &&
+		(old.sourceAddr != peer.sourceAddr || !hasNewAddr(old.At, peer.At)):
 		return false, false
 	}
 

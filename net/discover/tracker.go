@@ -13,14 +13,14 @@ import (
 // that. Its loss disturbs nobody: members keep the addresses that they have heard, and they can register with several
 // trackers.
 type crossNetworkBeaconRelay struct {
-	mu      sync.Mutex
-	members map[cluster.PeerID]relaySubscriber
-	next    int // where the next answer to a registration begins
+	mu              sync.Mutex
+	subscribers     map[cluster.PeerID]relaySubscriber
+	nextAnswerStart int // where the next answer to a registration begins
 }
 
 type relaySubscriber struct {
-	from netip.AddrPort
-	when time.Time
+	addr         netip.AddrPort
+	registeredAt time.Time
 }
 
 // beaconsPerAnswer is the number of beacons in the answer to a registration; one that is new here gets all.
@@ -35,24 +35,24 @@ type outgoingBeacon struct {
 // handleBeacon returns what to send after a proven beacon of sender arrived from a socket. moved says that its peer is
 // new or has other addresses, and known are all members that were heard lately, this one included.
 func (c *crossNetworkBeaconRelay) handleBeacon(
-	sender NearbyPeer, from netip.AddrPort, moved bool, known []NearbyPeer,
+	sender NearbyPeer, from netip.AddrPort, moved bool, knownPeers []NearbyPeer,
 ) (out []outgoingBeacon) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.members == nil {
-		c.members = map[cluster.PeerID]relaySubscriber{}
+	if c.subscribers == nil {
+		c.subscribers = map[cluster.PeerID]relaySubscriber{}
 	}
 
-	for id, r := range c.members {
-		if sender.When.Sub(r.when) > forgetAfter {
-			delete(c.members, id)
+	for id, r := range c.subscribers {
+		if sender.When.Sub(r.registeredAt) > forgetAfter {
+			delete(c.subscribers, id)
 		}
 	}
 
 	if moved {
-		for id, r := range c.members {
+		for id, r := range c.subscribers {
 			if id != sender.Peer {
-				out = append(out, outgoingBeacon{r.from, relayedBeacon(sender)})
+				out = append(out, outgoingBeacon{r.addr, relayedBeacon(sender)})
 			}
 		}
 	}
@@ -61,17 +61,17 @@ func (c *crossNetworkBeaconRelay) handleBeacon(
 		return out
 	}
 	count := beaconsPerAnswer
-	if _, old := c.members[sender.Peer]; !old || moved {
-		count = len(known)
+	if _, old := c.subscribers[sender.Peer]; !old || moved {
+		count = len(knownPeers)
 	}
-	c.members[sender.Peer] = relaySubscriber{from, sender.When}
+	c.subscribers[sender.Peer] = relaySubscriber{from, sender.When}
 
-	for i := range min(count, len(known)) {
-		if k := known[(c.next+i)%len(known)]; k.Peer != sender.Peer && k.Proven {
+	for i := range min(count, len(knownPeers)) {
+		if k := knownPeers[(c.nextAnswerStart+i)%len(knownPeers)]; k.Peer != sender.Peer && k.Proven {
 			out = append(out, outgoingBeacon{from, relayedBeacon(k)})
 		}
 	}
-	c.next += count
+	c.nextAnswerStart += count
 	return out
 }
 

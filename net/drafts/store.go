@@ -84,12 +84,12 @@ type draftFile struct {
 	name string // the final one
 	opts AtomicWriteOptions
 
-	file   *os.File
-	staged string // its present name, or ""
+	file        *os.File
+	stagingName string // its present name, or ""
 }
 
 func (d *draftFile) pickStagingName() {
-	d.staged = filepath.Join(filepath.Dir(d.name), cluster.UploadPrefix+rand.Text())
+	d.stagingName = filepath.Join(filepath.Dir(d.name), cluster.UploadPrefix+rand.Text())
 }
 
 func (d *draftFile) create() (err error) {
@@ -102,7 +102,7 @@ func (d *draftFile) create() (err error) {
 	d.file, err = CreateUnnamed(d.dir, perm)
 	if errors.Is(err, errors.ErrUnsupported) {
 		d.pickStagingName()
-		d.file, err = d.root.OpenFile(d.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+		d.file, err = d.root.OpenFile(d.stagingName, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	}
 	return err
 }
@@ -173,12 +173,12 @@ func (d *draftFile) publish() error {
 		return err
 	}
 
-	if d.staged == "" {
+	if d.stagingName == "" {
 		if !replace {
 			return Link(d.file, d.dir, filepath.Base(d.name))
 		}
 		d.pickStagingName() // a link cannot replace a name
-		if err := Link(d.file, d.dir, filepath.Base(d.staged)); err != nil {
+		if err := Link(d.file, d.dir, filepath.Base(d.stagingName)); err != nil {
 			return err
 		}
 	}
@@ -187,7 +187,7 @@ func (d *draftFile) publish() error {
 
 	// Unlike a rename, a link fails if the name is taken.
 	if !d.opts.Replace {
-		err := d.root.Link(d.staged, d.name)
+		err := d.root.Link(d.stagingName, d.name)
 		if err == nil || errors.Is(err, fs.ErrExist) {
 			return err
 		}
@@ -195,13 +195,13 @@ func (d *draftFile) publish() error {
 			return fs.ErrExist
 		}
 	}
-	return d.root.Rename(d.staged, d.name)
+	return d.root.Rename(d.stagingName, d.name)
 }
 
 // discard closes the draft. It is gone unless it was published.
 func (d *draftFile) discard() {
 	d.file.Close() // Sync has reported the errors of a published draft
-	if d.staged != "" {
-		_ = d.root.Remove(d.staged)
+	if d.stagingName != "" {
+		_ = d.root.Remove(d.stagingName)
 	}
 }

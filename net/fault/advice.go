@@ -16,7 +16,7 @@ func Advise(err error, format string, args ...any) error {
 
 type advisedError struct {
 	error
-	next string
+	nextStep string
 }
 
 func (a *advisedError) Unwrap() error { return a.error }
@@ -25,7 +25,7 @@ func (a *advisedError) Unwrap() error { return a.error }
 func NextStep(err error) string {
 	var a *advisedError
 	if errors.As(err, &a) {
-		return a.next
+		return a.nextStep
 	}
 	return ""
 }

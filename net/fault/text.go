@@ -36,12 +36,13 @@ var vagueKinds = []Kind{Other, Invalid, Refused, Unsupported, Conflict, Busy, St
 var outcomeKinds = []Kind{Timeout, NoSpace, ReadOnly, Corrupt, Damaged}
 
 var (
-	quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+	quotedPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	// These find the words that make a clause a statement, and not the name of a thing. A name usually comes last, so
 	// the last word does not count.
-	negation  = regexp.MustCompile(`(?:^| )(?:no|not|none|neither|never|cannot)[ ,]`)
-	statement = regexp.MustCompile(`(?:^| )(?:is|are|was|were|has|have|may|must|would|only|at most|belongs|needs|` +
-		`exceed|exists|which|wrong) `)
+	negationPattern  = regexp.MustCompile(`(?:^| )(?:no|not|none|neither|never|cannot)[ ,]`)
+	statementPattern = regexp.MustCompile(
+		`(?:^| )(?:is|are|was|were|has|have|may|must|would|only|at most|belongs|needs|` +
+			`exceed|exists|which|wrong) `)
 )
 
 // isKindRedundant reports whether the word for k adds nothing to the text before it.
@@ -49,7 +50,7 @@ func isKindRedundant(k Kind, before string) bool {
 	if strings.HasSuffix(before, ": "+k.String()) { // an error of the system has the same words
 		return true
 	}
-	clauses := strings.Split(quotation.ReplaceAllString(before, `""`), ": ")
+	clauses := strings.Split(quotedPattern.ReplaceAllString(before, `""`), ": ")
 	last := clauses[len(clauses)-1]
 	switch {
 	case len(clauses) == 1, slices.Contains(outcomeKinds, k): // a single clause is the operation
@@ -57,5 +58,5 @@ func isKindRedundant(k Kind, before string) bool {
 	case slices.Contains(vagueKinds, k) && len(strings.Fields(strings.Join(clauses[1:], " "))) >= 3:
 		return true
 	}
-	return negation.MatchString(last) || (k != NotExist && statement.MatchString(last))
+	return negationPattern.MatchString(last) || (k != NotExist && statementPattern.MatchString(last))
 }

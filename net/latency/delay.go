@@ -37,25 +37,25 @@ func Unscaled(limit time.Duration) time.Duration { return limit }
 type DelayEstimator struct {
 	estimate, measuredAt atomic.Int64
 
-	mu      sync.Mutex
-	longest [windowSeconds]time.Duration // of each second, the newest first
+	mu           sync.Mutex
+	maxPerSecond [windowSeconds]time.Duration // of each second, the newest first
 }
 
 // Observe records a delay that has ended now.
-func (d *DelayEstimator) Observe(now, took time.Duration) {
+func (d *DelayEstimator) Observe(now, delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch last := time.Duration(d.measuredAt.Swap(int64(now))); {
 	case now-last > forgetAfter:
-		clear(d.longest[:])
+		clear(d.maxPerSecond[:])
 	case now/time.Second != last/time.Second:
-		copy(d.longest[1:], d.longest[:])
-		d.longest[0] = 0
-	case took <= d.longest[0]:
+		copy(d.maxPerSecond[1:], d.maxPerSecond[:])
+		d.maxPerSecond[0] = 0
+	case delay <= d.maxPerSecond[0]:
 		return
 	}
-	d.longest[0] = took
-	sorted := d.longest
+	d.maxPerSecond[0] = delay
+	sorted := d.maxPerSecond
 	slices.Sort(sorted[:])
 	d.estimate.Store(int64(min(sorted[windowSeconds-minOccurrences], ScaleMax*Usual)))
 }

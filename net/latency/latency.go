@@ -14,13 +14,13 @@ var BucketBounds = [...]time.Duration{100 * time.Microsecond, time.Millisecond, 
 
 // Histogram counts requests. The zero value is ready. Its methods cost some nanoseconds and may be called concurrently.
 type Histogram struct {
-	spent   atomic.Int64 // nanoseconds in all
-	buckets [len(BucketBounds) + 1]atomic.Uint64
+	totalNanos atomic.Int64 // nanoseconds in all
+	buckets    [len(BucketBounds) + 1]atomic.Uint64
 }
 
 // Observe counts one request.
 func (h *Histogram) Observe(d time.Duration) {
-	h.spent.Add(int64(d))
+	h.totalNanos.Add(int64(d))
 	bucket := 0
 	for bucket < len(BucketBounds) && d > BucketBounds[bucket] {
 		bucket++
@@ -36,7 +36,7 @@ type Stats struct {
 
 // Stats returns the counts until now.
 func (h *Histogram) Stats() Stats {
-	stats := Stats{Spent: time.Duration(h.spent.Load())}
+	stats := Stats{Spent: time.Duration(h.totalNanos.Load())}
 	for i := range h.buckets {
 		stats.Slots[i] = h.buckets[i].Load()
 	}

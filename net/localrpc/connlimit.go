@@ -22,7 +22,7 @@ func LimitServer(s *http.Server) { LimitServerTo(s, connsMax) }
 
 // LimitServerTo is LimitServer with another limit for connections.
 func LimitServerTo(s *http.Server, conns int) {
-	c := &connLimiter{max: conns}
+	c := &connLimiter{maxConns: conns}
 	s.ConnState = c.onStateChange
 	s.Handler = crashOnPanic(s.Handler)
 	s.ReadHeaderTimeout = RequestTimeout
@@ -32,10 +32,10 @@ func LimitServerTo(s *http.Server, conns int) {
 
 // connLimiter holds the connections that are waiting for a request, oldest first, and the set of the other ones.
 type connLimiter struct {
-	max     int
-	mu      sync.Mutex
-	waiting []net.Conn
-	active  map[net.Conn]bool
+	maxConns    int
+	mu          sync.Mutex
+	idleConns   []net.Conn
+	activeConns map[net.Conn]bool
 }
 
 func (c *connLimiter) onStateChange(conn net.Conn, s http.ConnState) {
@@ -49,23 +49,23 @@ func (c *connLimiter) onStateChange(conn net.Conn, s http.ConnState) {
 func (c *connLimiter) updateState(conn net.Conn, s http.ConnState) (evicted net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.active == nil {
-		c.active = map[net.Conn]bool{}
+	if c.activeConns == nil {
+		c.activeConns = map[net.Conn]bool{}
 	}
 
-	if i := slices.Index(c.waiting, conn); i >= 0 {
-		c.waiting = slices.Delete(c.waiting, i, i+1)
+	if i := slices.Index(c.idleConns, conn); i >= 0 {
+		c.idleConns = slices.Delete(c.idleConns, i, i+1)
 	}
-	delete(c.active, conn)
+	delete(c.activeConns, conn)
 
 	switch s {
 	case http.StateActive:
-		c.active[conn] = true
+		c.activeConns[conn] = true
 	case http.StateNew, http.StateIdle:
-		c.waiting = append(c.waiting, conn)
-		if len(c.waiting)+len(c.active) > c.max {
-			evicted = c.waiting[0]
-			c.waiting = c.waiting[1:]
+		c.idleConns = append(c.idleConns, conn)
+		if len(c.idleConns)+len(c.activeConns) > c.maxConns {
+			evicted = c.idleConns[0]
+			c.idleConns = c.idleConns[1:]
 		}
 	}
 	return evicted

@@ -10,7 +10,7 @@ import (
 // answered never are.
 func TestOldestIdleConnectionIsClosed(t *testing.T) {
 	type conn struct{ net.Conn }
-	c := &connLimiter{max: connsMax}
+	c := &connLimiter{maxConns: connsMax}
 	asking := &conn{}
 	c.updateState(asking, http.StateNew)
 	c.updateState(asking, http.StateActive)
@@ -29,7 +29,7 @@ func TestOldestIdleConnectionIsClosed(t *testing.T) {
 		}
 		c.updateState(all[1+i], http.StateClosed)
 	}
-	if n := len(c.waiting) + len(c.active); n != connsMax || !c.active[asking] {
+	if n := len(c.idleConns) + len(c.activeConns); n != connsMax || !c.activeConns[asking] {
 		t.Errorf("%d connections", n)
 	}
 }

@@ -28,8 +28,8 @@ import (
 //
 // The pipes carry bytes, and cannot be half closed. HTTP does not need that.
 
-// noteFormat matches a note: the random part of the pipe's name, and the SID of the user who serves.
-var noteFormat = regexp.MustCompile(`^dfs pipe ([A-Z2-7]{26,64}) (S-[0-9-]{3,180})\n$`)
+// pipeNotePattern matches a note: the random part of the pipe's name, and the SID of the user who serves.
+var pipeNotePattern = regexp.MustCompile(`^dfs pipe ([A-Z2-7]{26,64}) (S-[0-9-]{3,180})\n$`)
 
 const (
 	noteMax    = 512      // bytes
@@ -41,7 +41,7 @@ const (
 func Listen(dir, name string) (net.Listener, error) {
 	const op = "control socket"
 	path := filepath.Join(dir, name)
-	me, err := windows.GetCurrentProcessToken().GetTokenUser()
+	currentUser, err := windows.GetCurrentProcessToken().GetTokenUser()
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Other, err)
 	}
@@ -55,7 +55,7 @@ func Listen(dir, name string) (net.Listener, error) {
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Permission, err)
 	}
-	l, err := listenAndNote(note, me.User.Sid.String())
+	l, err := listenAndNote(note, currentUser.User.Sid.String())
 	if err != nil {
 		os.Remove(path)
 		return nil, fault.WrapKind(op, fault.Other, err)
@@ -106,7 +106,7 @@ func readNote(path string) (pipe, user string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	m := noteFormat.FindSubmatch(text)
+	m := pipeNotePattern.FindSubmatch(text)
 	if m == nil {
 		return "", "", errors.New("the file names no pipe")
 	}

@@ -160,7 +160,7 @@ func TestPipeOfAnotherUserIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := noteFormat.ReplaceAll(note, []byte("dfs pipe $1 S-1-5-21-1-2-3-1234\n"))
+	other := pipeNotePattern.ReplaceAll(note, []byte("dfs pipe $1 S-1-5-21-1-2-3-1234\n"))
 	if err := os.WriteFile(path, other, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -49,16 +49,16 @@ func WriteReply(w http.ResponseWriter, reply any, err error) {
 
 // Serve runs each server on its listener until ctx ends or one fails. Requests then have one second to finish.
 func Serve(ctx context.Context, servers []*http.Server, listeners []net.Listener) error {
-	ended := make(chan error, len(servers))
+	serveErrs := make(chan error, len(servers))
 	for i, srv := range servers {
-		go func() { ended <- srv.Serve(listeners[i]) }()
+		go func() { serveErrs <- srv.Serve(listeners[i]) }()
 	}
 
 	var firstErr error
 	running := len(servers)
 	select {
 	case <-ctx.Done():
-	case firstErr = <-ended:
+	case firstErr = <-serveErrs:
 		running--
 	}
 
@@ -71,7 +71,7 @@ func Serve(ctx context.Context, servers []*http.Server, listeners []net.Listener
 	}
 
 	for range running {
-		if err := <-ended; firstErr == nil {
+		if err := <-serveErrs; firstErr == nil {
 			firstErr = err
 		}
 	}

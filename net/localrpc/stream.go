@@ -30,12 +30,12 @@ func ReadHead(r io.Reader, limit int64, head any) (rest io.Reader, err error) {
 // Stream is the server's end of a stream. It reads the bytes after the question, and writes the answer.
 type Stream struct {
 	io.Reader
-	w       http.ResponseWriter
-	started bool
+	w             http.ResponseWriter
+	answerStarted bool
 }
 
 func (s *Stream) Write(p []byte) (int, error) {
-	s.started = true
+	s.answerStarted = true
 	return s.w.Write(p)
 }
 
@@ -65,7 +65,7 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, request an
 	err = handle(s)
 	switch {
 	case err == nil:
-	case s.started:
+	case s.answerStarted:
 		text, _ := json.Marshal(newErrorResponse(err)) // it has only strings and a number
 		w.Header().Set(refusalTrailer, base64.StdEncoding.EncodeToString(text))
 	default:
@@ -79,7 +79,7 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, request an
 
 // Stream posts request as JSON to /v1/VERB, followed by more unless that is nil. The answer ends with io.EOF only if it
 // is complete. The caller closes it, and ends a read of more that may still wait.
-func (c *Client) Stream(ctx context.Context, verb string, request any, more io.Reader) (io.ReadCloser, error) {
+func (c *Client) Stream(ctx context.Context, verb string, request any, extraBody io.Reader) (io.ReadCloser, error) {
 	head, err := json.Marshal(request)
 	if err != nil {
 		return nil, fault.WrapKind(verb, fault.Invalid, err)
@@ -87,8 +87,8 @@ func (c *Client) Stream(ctx context.Context, verb string, request any, more io.R
 
 	streamCtx, cancel := context.WithCancelCause(ctx)
 	body := io.Reader(bytes.NewReader(head))
-	if more != nil {
-		body = io.MultiReader(body, cancelingReader{more, cancel})
+	if extraBody != nil {
+		body = io.MultiReader(body, cancelingReader{extraBody, cancel})
 	}
 	s := &streamResponse{op: verb, cancel: cancel, wrapError: func(err error) error {
 		return c.ExchangeError(ctx, verb, cmp.Or(context.Cause(streamCtx), err))

@@ -20,9 +20,9 @@ import (
 
 // Network is a set of hosts. The zero value is ready.
 type Network struct {
-	mu     sync.Mutex
-	hosts  []*Host
-	routes clock.ChangeBroadcaster // a host was moved, or a stream has ended
+	mu            sync.Mutex
+	hosts         []*Host
+	routesChanged clock.ChangeBroadcaster // a host was moved, or a stream has ended
 }
 
 // Link connects a host to the switch.
@@ -37,7 +37,7 @@ type Host struct {
 	ip   netip.Addr
 	link Link
 
-	side                       int
+	partitionSide              int
 	upBusyUntil, downBusyUntil time.Time // until then the link is busy
 	bytes, messages            int       // sent and received
 	lastPort                   uint16
@@ -73,8 +73,8 @@ const Unplugged = -1
 func (h *Host) Move(side int) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	h.side = side
-	h.net.routes.Send()
+	h.partitionSide = side
+	h.net.routesChanged.Send()
 }
 
 // SetDelay changes the delay of the host's link. Its connections stay.
@@ -95,7 +95,7 @@ func (h *Host) Reset() {
 }
 
 func (h *Host) canReach(to *Host) bool {
-	return to == h || (to != nil && h.side == to.side && h.side != Unplugged)
+	return to == h || (to != nil && h.partitionSide == to.partitionSide && h.partitionSide != Unplugged)
 }
 
 func (h *Host) delay(to *Host) time.Duration { return h.link.Delay + to.link.Delay }
@@ -116,12 +116,12 @@ func (h *Host) Traffic(headers int) int {
 	return h.bytes + h.messages*headers
 }
 
-func (l Link) reserve(busy *time.Time, bytes int) time.Duration {
+func (l Link) reserve(busyUntil *time.Time, bytes int) time.Duration {
 	if l.Rate == 0 {
 		return 0
 	}
-	wait := max(0, time.Until(*busy)) + time.Duration(bytes)*8*time.Second/time.Duration(l.Rate)
-	*busy = time.Now().Add(wait)
+	wait := max(0, time.Until(*busyUntil)) + time.Duration(bytes)*8*time.Second/time.Duration(l.Rate)
+	*busyUntil = time.Now().Add(wait)
 	return wait
 }
 
@@ -193,7 +193,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 
 	for !h.canReach(to) && ctx.Err() == nil {
-		moved := n.routes.C()
+		moved := n.routesChanged.C()
 		n.withoutLock(func() { clock.Await(ctx, moved) })
 	}
 

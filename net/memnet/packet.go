@@ -22,7 +22,7 @@ type packet struct {
 type packetConn struct {
 	host         *Host
 	addr         netip.AddrPort
-	waiting      []packet
+	queue        []packet
 	readDeadline time.Time
 	closed       bool
 	changed      clock.ChangeBroadcaster
@@ -32,15 +32,15 @@ type packetConn struct {
 func (h *Host) ListenPacket(addr string) (net.PacketConn, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	at, err := h.bind(addr)
+	localAddr, err := h.bind(addr)
 	if err != nil {
 		return nil, err
 	}
-	if h.sockets[at.Port()] != nil {
+	if h.sockets[localAddr.Port()] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	s := &packetConn{host: h, addr: at}
-	h.sockets[at.Port()] = s
+	s := &packetConn{host: h, addr: localAddr}
+	h.sockets[localAddr.Port()] = s
 	return s, nil
 }
 
@@ -54,16 +54,16 @@ func (c *packetConn) ReadFrom(p []byte) (int, net.Addr, error) {
 			return 0, nil, net.ErrClosed
 		case isExpired(c.readDeadline):
 			return 0, nil, os.ErrDeadlineExceeded
-		case len(c.waiting) > 0:
-			first := c.waiting[0]
-			c.waiting = c.waiting[1:]
+		case len(c.queue) > 0:
+			first := c.queue[0]
+			c.queue = c.queue[1:]
 			return copy(p, first.body), net.UDPAddrFromAddrPort(first.from), nil
 		}
 	}
 }
 
 func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
-	at, err := netip.ParseAddrPort(addr.String())
+	destAddr, err := netip.ParseAddrPort(addr.String())
 	if err != nil {
 		return 0, err
 	}
@@ -73,9 +73,9 @@ func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 	if c.closed {
 		return 0, net.ErrClosed
 	}
-	if to := n.find(at.Addr()); c.host.canReach(to) {
+	if to := n.find(destAddr.Addr()); c.host.canReach(to) {
 		sent := packet{c.addr, slices.Clone(p)}
-		time.AfterFunc(c.host.delay(to)+c.host.transmit(to, len(p)), func() { to.receive(at.Port(), sent) })
+		time.AfterFunc(c.host.delay(to)+c.host.transmit(to, len(p)), func() { to.receive(destAddr.Port(), sent) })
 	}
 	return len(p), nil
 }
@@ -83,8 +83,8 @@ func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 func (h *Host) receive(port uint16, p packet) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	if s := h.sockets[port]; s != nil && len(s.waiting) < packetsMax {
-		s.waiting = append(s.waiting, p)
+	if s := h.sockets[port]; s != nil && len(s.queue) < packetsMax {
+		s.queue = append(s.queue, p)
 		s.changed.Send()
 	}
 }

@@ -20,7 +20,7 @@ const (
 type listener struct {
 	host    *Host
 	addr    netip.AddrPort
-	waiting []*conn
+	backlog []*conn
 	closed  bool
 	changed clock.ChangeBroadcaster
 }
@@ -29,15 +29,15 @@ type listener struct {
 func (h *Host) Listen(addr string) (net.Listener, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	at, err := h.bind(addr)
+	localAddr, err := h.bind(addr)
 	if err != nil {
 		return nil, err
 	}
-	if h.listeners[at.Port()] != nil {
+	if h.listeners[localAddr.Port()] != nil {
 		return nil, syscall.EADDRINUSE
 	}
-	l := &listener{host: h, addr: at}
-	h.listeners[at.Port()] = l
+	l := &listener{host: h, addr: localAddr}
+	h.listeners[localAddr.Port()] = l
 	return l, nil
 }
 
@@ -49,7 +49,7 @@ func (l *listener) connect(from *Host) *conn {
 	server := &conn{net: from.net, local: l.addr, remote: client.local, in: outbound, out: inbound}
 	from.conns[client] = struct{}{}
 	l.host.conns[server] = struct{}{}
-	l.waiting = append(l.waiting, server)
+	l.backlog = append(l.backlog, server)
 	l.changed.Send()
 	return client
 }
@@ -58,9 +58,9 @@ func (l *listener) Accept() (net.Conn, error) {
 	l.host.net.mu.Lock()
 	defer l.host.net.mu.Unlock()
 	for !l.closed {
-		if len(l.waiting) > 0 {
-			c := l.waiting[0]
-			l.waiting = l.waiting[1:]
+		if len(l.backlog) > 0 {
+			c := l.backlog[0]
+			l.backlog = l.backlog[1:]
 			return c, nil
 		}
 		l.host.net.await(&l.changed, time.Time{})
@@ -76,7 +76,7 @@ func (l *listener) Close() error {
 	}
 	l.closed = true
 	delete(l.host.listeners, l.addr.Port())
-	for _, c := range l.waiting {
+	for _, c := range l.backlog {
 		c.close()
 	}
 	l.changed.Send()
@@ -87,12 +87,12 @@ func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
 
 // oneWayStream is one direction of a connection.
 type oneWayStream struct {
-	from, to   *Host
-	buffer     bytes.Buffer
-	arrived    int    // this many bytes of the buffer can be read; the others are in transit
-	closing    func() // set by the writer's Close, and called when all bytes have arrived
-	err        error  // the stream has ended; the reader gets this after the bytes that have arrived
-	delivering bool   // deliver runs
+	from, to     *Host
+	buffer       bytes.Buffer
+	arrivedBytes int    // this many bytes of the buffer can be read; the others are in transit
+	finishClose  func() // set by the writer's Close, and called when all bytes have arrived
+	err          error  // the stream has ended; the reader gets this after the bytes that have arrived
+	delivering   bool   // deliver runs
 
 	readable, writable clock.ChangeBroadcaster
 }
@@ -103,7 +103,7 @@ func (s *oneWayStream) end(err error) {
 	}
 	s.readable.Send()
 	s.writable.Send()
-	s.from.net.routes.Send()
+	s.from.net.routesChanged.Send()
 }
 
 func (s *oneWayStream) startDelivery() {
@@ -120,22 +120,22 @@ func (s *oneWayStream) deliver() {
 	defer n.mu.Unlock()
 
 	for s.err == nil {
-		size := min(s.buffer.Len()-s.arrived, segmentBytes)
+		size := min(s.buffer.Len()-s.arrivedBytes, segmentBytes)
 		switch {
-		case size == 0 && s.closing == nil:
+		case size == 0 && s.finishClose == nil:
 			s.delivering = false
 			return
 		case !s.from.canReach(s.to):
-			n.await(&n.routes, time.Time{})
+			n.await(&n.routesChanged, time.Time{})
 		case size == 0:
-			s.closing()
+			s.finishClose()
 		default:
 			// A short wait costs more than it shows. The link stays reserved, so a later segment makes up for it.
 			if wait := s.from.transmit(s.to, size); wait >= time.Millisecond {
 				n.withoutLock(func() { time.Sleep(wait) })
 			}
 			if s.err == nil {
-				s.arrived = min(s.arrived+size, s.buffer.Len()) // Close may have discarded them
+				s.arrivedBytes = min(s.arrivedBytes+size, s.buffer.Len()) // Close may have discarded them
 				s.readable.Send()
 			}
 		}
@@ -149,7 +149,7 @@ type conn struct {
 	in, out                     *oneWayStream
 	readDeadline, writeDeadline time.Time
 	closed                      bool
-	abortive                    bool // see SetLinger
+	discardOnClose              bool // see SetLinger
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -161,9 +161,9 @@ func (c *conn) Read(p []byte) (int, error) {
 			return 0, net.ErrClosed
 		case isExpired(c.readDeadline):
 			return 0, os.ErrDeadlineExceeded
-		case s.arrived > 0:
-			n := copy(p, s.buffer.Next(min(len(p), s.arrived)))
-			s.arrived -= n
+		case s.arrivedBytes > 0:
+			n := copy(p, s.buffer.Next(min(len(p), s.arrivedBytes)))
+			s.arrivedBytes -= n
 			s.writable.Send()
 			return n, nil
 		case s.err != nil:
@@ -172,25 +172,25 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
-func (c *conn) Write(p []byte) (done int, _ error) {
+func (c *conn) Write(p []byte) (written int, _ error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	for s := c.out; ; c.net.await(&s.writable, c.writeDeadline) {
 		switch {
 		case c.closed:
-			return done, net.ErrClosed
+			return written, net.ErrClosed
 		case isExpired(c.writeDeadline):
-			return done, os.ErrDeadlineExceeded
+			return written, os.ErrDeadlineExceeded
 		case s.err != nil:
-			return done, s.err
+			return written, s.err
 		}
 
-		n := min(len(p)-done, windowBytes-s.buffer.Len())
-		s.buffer.Write(p[done : done+n])
+		n := min(len(p)-written, windowBytes-s.buffer.Len())
+		s.buffer.Write(p[written : written+n])
 		s.startDelivery()
-		done += n
-		if done == len(p) {
-			return done, nil
+		written += n
+		if written == len(p) {
+			return written, nil
 		}
 	}
 }
@@ -209,25 +209,25 @@ func (c *conn) Close() error {
 func (c *conn) SetLinger(seconds int) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.abortive = seconds == 0
+	c.discardOnClose = seconds == 0
 	return nil
 }
 
 func (c *conn) close() {
 	c.closed = true
-	if c.abortive && !c.out.from.canReach(c.out.to) {
-		c.out.buffer.Truncate(c.out.arrived)
+	if c.discardOnClose && !c.out.from.canReach(c.out.to) {
+		c.out.buffer.Truncate(c.out.arrivedBytes)
 	}
 
 	c.in.readable.Send()
 	c.out.writable.Send()
-	c.out.closing = func() {
+	c.out.finishClose = func() {
 		c.out.end(io.EOF)
 		c.in.end(syscall.EPIPE)
 		delete(c.out.from.conns, c)
 	}
-	if c.in.closing != nil || c.out.err != nil { // nobody is left to tell
-		c.out.closing()
+	if c.in.finishClose != nil || c.out.err != nil { // nobody is left to tell
+		c.out.finishClose()
 	} else {
 		c.out.startDelivery()
 	}

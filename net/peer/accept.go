@@ -28,7 +28,7 @@ func (n *Net) acceptLoop(ctx context.Context, ln net.Listener) error {
 			continue
 		}
 
-		pending := &unidentifiedConn{conn: raw, host: hostOf(raw.RemoteAddr()), number: n.accepted.Add(1)}
+		pending := &unidentifiedConn{conn: raw, host: hostOf(raw.RemoteAddr()), acceptSeq: n.acceptCount.Add(1)}
 		n.trackUnidentified(pending)
 		if !n.spawn(func() { n.serveAccepted(ctx, pending) }) {
 			n.untrackUnidentified(pending)
@@ -41,10 +41,10 @@ func (n *Net) acceptLoop(ctx context.Context, ln net.Listener) error {
 func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
 	defer n.untrackUnidentified(pending)
 	raw := pending.conn
-	monitored := n.newTrackingConn(raw)
-	secure := tls.Server(monitored, n.server)
+	trackedConn := n.newTrackingConn(raw)
+	tlsConn := tls.Server(trackedConn, n.serverConfig)
 	hctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
-	err := secure.HandshakeContext(hctx)
+	err := tlsConn.HandshakeContext(hctx)
 	cancel()
 	if err != nil {
 		raw.Close()
@@ -52,13 +52,13 @@ func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
 		return
 	}
 
-	state := secure.ConnectionState()
+	state := tlsConn.ConnectionState()
 	if p := state.NegotiatedProtocol; p == JoinProtocol || p == JoinLaterProtocol {
-		n.serveJoin(ctx, secure)
+		n.serveJoin(ctx, tlsConn)
 		return
 	}
 	if other, differs := parseOtherEpoch(state.NegotiatedProtocol, n.opts.Epoch); differs {
-		n.refuseOtherEpoch(ctx, secure, other)
+		n.refuseOtherEpoch(ctx, tlsConn, other)
 		return
 	}
 
@@ -71,13 +71,13 @@ func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
 
 	switch state.NegotiatedProtocol {
 	case protoForEpoch(protoDialBack, n.opts.Epoch):
-		n.acceptDialBack(secure, raw)
+		n.acceptDialBack(tlsConn, raw)
 		return
 	case protoForEpoch(protoPass, n.opts.Epoch):
-		n.servePassThrough(ctx, secure, pending, id)
+		n.servePassThrough(ctx, tlsConn, pending, id)
 		return
 	case protoForEpoch(protoGossip, n.opts.Epoch):
-		s, err := n.newStream(secure, id)
+		s, err := n.newStream(tlsConn, id)
 		if err != nil || n.onGossip == nil {
 			raw.Close()
 			return
@@ -86,10 +86,10 @@ func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
 		return
 	}
 
-	c := newConn(n, secure, monitored, id, state.NegotiatedProtocol == protoForEpoch(protoBulk, n.opts.Epoch), false)
-	c.number = pending.number
+	c := newConn(n, tlsConn, trackedConn, id, state.NegotiatedProtocol == protoForEpoch(protoBulk, n.opts.Epoch), false)
+	c.acceptSeq = pending.acceptSeq
 	c.kind = pending.connKind(id)
-	c.wire.relayed = c.kind == Relayed
+	c.rawConn.relayed = c.kind == Relayed
 	if c.kind == Direct {
 		n.wasDialled.Store(true)
 	}
@@ -125,21 +125,21 @@ func (n *Net) registerAccepted(c *conn) bool {
 	n.mu.Lock()
 	ok := n.ctx != nil
 	if ok && !c.bulk {
-		if ok = n.newest[c.peer] < c.number; ok {
-			if old := n.control[c.peer]; old != nil {
+		if ok = n.newestControlSeq[c.peer] < c.acceptSeq; ok {
+			if old := n.inboundControls[c.peer]; old != nil {
 				replaced = append(replaced, old)
 				c.prevNoticesDone = old.noticesDone
 			}
-			n.control[c.peer] = c
-			n.newest[c.peer] = c.number
+			n.inboundControls[c.peer] = c
+			n.newestControlSeq[c.peer] = c.acceptSeq
 			n.inboundArrived.Send()
 		}
 	}
 
 	if ok {
 		n.conns[c] = struct{}{}
-		n.inbound[c.peer] = append(n.inbound[c.peer], c)
-		if conns := n.inbound[c.peer]; len(conns) > connsPerPeer {
+		n.inboundConns[c.peer] = append(n.inboundConns[c.peer], c)
+		if conns := n.inboundConns[c.peer]; len(conns) > connsPerPeer {
 			replaced = append(replaced, conns[:len(conns)-connsPerPeer]...)
 		}
 	}

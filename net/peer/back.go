@@ -40,8 +40,8 @@ func (r *dialBackRequest) fields(f *wire.FieldCodec) { wire.Fixed(f, r.dialTicke
 
 // ticketTable holds the tickets whose connections have not arrived yet. Safe for concurrent use.
 type ticketTable struct {
-	mu      sync.Mutex
-	waiting map[dialTicket]chan net.Conn
+	mu           sync.Mutex
+	connByTicket map[dialTicket]chan net.Conn
 }
 
 // issue returns a new ticket, and the channel that gets its connection.
@@ -51,10 +51,10 @@ func (t *ticketTable) issue() (dialTicket, <-chan net.Conn) {
 	c := make(chan net.Conn, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiting == nil {
-		t.waiting = map[dialTicket]chan net.Conn{}
+	if t.connByTicket == nil {
+		t.connByTicket = map[dialTicket]chan net.Conn{}
 	}
-	t.waiting[ticket] = c
+	t.connByTicket[ticket] = c
 	return ticket, c
 }
 
@@ -62,9 +62,9 @@ func (t *ticketTable) issue() (dialTicket, <-chan net.Conn) {
 func (t *ticketTable) redeem(ticket dialTicket, raw net.Conn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, ok := t.waiting[ticket]
+	c, ok := t.connByTicket[ticket]
 	if ok {
-		delete(t.waiting, ticket)
+		delete(t.connByTicket, ticket)
 		c <- raw // has room for the only connection
 	}
 	return ok
@@ -74,8 +74,8 @@ func (t *ticketTable) redeem(ticket dialTicket, raw net.Conn) bool {
 func (t *ticketTable) cancel(ticket dialTicket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, open := t.waiting[ticket]
-	delete(t.waiting, ticket)
+	_, open := t.connByTicket[ticket]
+	delete(t.connByTicket, ticket)
 	return open
 }
 
@@ -83,10 +83,10 @@ func (t *ticketTable) cancel(ticket dialTicket) bool {
 // dial pings all the time, so a connection without bytes is dead or not needed.
 func (n *Net) inboundControl(id cluster.PeerID) *conn {
 	n.mu.Lock()
-	c := n.control[id]
+	c := n.inboundControls[id]
 	n.mu.Unlock()
 	if c == nil || c.kind == Relayed || c.ctx.Err() != nil ||
-		time.Duration(n.clock()-c.wire.receivedAt.Load()) > n.ScaleTimeout(n.opts.Silence) {
+		time.Duration(n.clock()-c.rawConn.receivedAt.Load()) > n.ScaleTimeout(n.opts.Silence) {
 		return nil
 	}
 	return c
@@ -107,7 +107,7 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 		return nil, fault.New("ask to dial", fault.Unreachable, "%s has no link to this peer", to.Short())
 	}
 
-	ticket, arrived := n.tickets.issue()
+	ticket, connCh := n.tickets.issue()
 	frame, err := n.encode(wire.Header{Type: wire.Notice, Kind: kindDialBack}, &dialBackRequest{ticket})
 	if err == nil && !c.tryEnqueue(frame) {
 		err = fault.New("ask to dial", fault.Busy, "the link of %s is busy", to.Short())
@@ -115,7 +115,7 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 
 	if err == nil {
 		select {
-		case raw := <-arrived:
+		case raw := <-connCh:
 			return raw, nil
 		case <-c.ctx.Done():
 			err = fault.New("ask to dial", fault.Unreachable, "the link of %s ended", to.Short())
@@ -126,7 +126,7 @@ func (n *Net) requestDialBack(ctx context.Context, to cluster.PeerID) (net.Conn,
 
 	// The connection arrived just as the wait ended, and nobody else will close it.
 	if !n.tickets.cancel(ticket) {
-		(<-arrived).Close()
+		(<-connCh).Close()
 	}
 	return nil, err
 }
@@ -151,15 +151,15 @@ func (n *Net) handleDialBack(c *conn, req dialBackRequest) {
 
 	// The peer may give this attempt up, and carry notices on a newer connection. The order of numbers is that of the
 	// dials, so this one is numbered before the peer can use it.
-	pending := &unidentifiedConn{number: n.accepted.Add(1), via: c.peer}
-	if n.dialBacks.Add(1) > dialBacksMax {
-		n.dialBacks.Add(-1)
+	pending := &unidentifiedConn{acceptSeq: n.acceptCount.Add(1), viaPeer: c.peer}
+	if n.activeDialBacks.Add(1) > dialBacksMax {
+		n.activeDialBacks.Add(-1)
 		return
 	}
 
 	ok := n.spawn(func() {
-		err := n.dialBack(ctx, pending, c.wire.RemoteAddr().String(), req.dialTicket)
-		n.dialBacks.Add(-1)
+		err := n.dialBack(ctx, pending, c.rawConn.RemoteAddr().String(), req.dialTicket)
+		n.activeDialBacks.Add(-1)
 		if err != nil {
 			n.opts.Log.Debug("cannot dial a peer that asked for it", "peer", c.peer.Short(), "err", err)
 			return
@@ -168,7 +168,7 @@ func (n *Net) handleDialBack(c *conn, req dialBackRequest) {
 		n.serveAccepted(ctx, pending)
 	})
 	if !ok {
-		n.dialBacks.Add(-1)
+		n.activeDialBacks.Add(-1)
 	}
 }
 
@@ -181,7 +181,7 @@ func (n *Net) dialBack(ctx context.Context, pending *unidentifiedConn, addr stri
 		return err
 	}
 
-	c := tls.Client(raw, n.clientTLS(protoForEpoch(protoDialBack, n.opts.Epoch), pending.via))
+	c := tls.Client(raw, n.clientTLS(protoForEpoch(protoDialBack, n.opts.Epoch), pending.viaPeer))
 	if err = c.HandshakeContext(ctx); err == nil {
 		_, err = c.Write(ticket[:])
 	}

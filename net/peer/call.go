@@ -63,7 +63,7 @@ func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Messa
 func (p *outboundConnPool) roundTrip(ctx context.Context, req wire.Message, deadline time.Time) (result callResult) {
 	bulk := isBulk(req)
 	began := time.Now()
-	p.used.Store(true)
+	p.usedSinceTick.Store(true)
 	p.activeCalls.Add(1)
 	defer p.activeCalls.Add(-1)
 
@@ -76,7 +76,7 @@ func (p *outboundConnPool) roundTrip(ctx context.Context, req wire.Message, dead
 	}
 
 	// A retired connection refuses a call before it is sent, so the call can safely go to its successor.
-	for again := true; again; again = result.err == errConnRetired {
+	for retry := true; retry; retry = result.err == errConnRetired {
 		result = p.roundTripOnce(ctx, req, bulk, deadline)
 	}
 	if bulk {
@@ -118,7 +118,7 @@ func (n *Net) Send(to cluster.PeerID, msgs ...wire.Message) {
 
 	l := n.link(to)
 	if len(msgs) > 0 {
-		l.used.Store(true)
+		l.usedSinceTick.Store(true)
 	}
 	c := l.control.peek()
 	if c == nil {
@@ -146,7 +146,7 @@ func (n *Net) Send(to cluster.PeerID, msgs ...wire.Message) {
 			frame.payload = [][]byte{bytes.Join(frame.payload, nil)}
 		}
 		batch = frame
-		if len(frame.payload) > 0 || frame.bytes > promptMax {
+		if len(frame.payload) > 0 || frame.bytes > inlineSendMax {
 			flush()
 		}
 	}
@@ -164,7 +164,7 @@ func isBulk(m wire.Message) bool {
 // beginCall registers a call. Unless it fails, endCall must follow.
 func (c *conn) beginCall(ctx context.Context, done chan callResult) (id uint64, err error) {
 	c.mu.Lock()
-	if held := c.held; held != nil {
+	if held := c.callsResumed; held != nil {
 		c.mu.Unlock()
 		if !clock.Await(ctx, held) {
 			return 0, contextError(ctx)
@@ -179,7 +179,7 @@ func (c *conn) beginCall(ctx context.Context, done chan callResult) (id uint64, 
 		return 0, c.brokenCallError(context.Cause(c.ctx))
 	}
 	c.lastID++
-	c.callers++
+	c.activeCalls++
 	c.calls[c.lastID] = call{ctx, done}
 	return c.lastID, nil
 }
@@ -187,7 +187,7 @@ func (c *conn) beginCall(ctx context.Context, done chan callResult) (id uint64, 
 func (c *conn) endCall(id uint64) {
 	c.mu.Lock()
 	delete(c.calls, id)
-	c.callers--
+	c.activeCalls--
 	c.unlockAndCloseIfIdle()
 }
 

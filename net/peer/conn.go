@@ -22,58 +22,58 @@ const (
 
 // conn is one connection to one peer. The side that dialled sends requests, the other side answers.
 type conn struct {
-	net     *Net
-	tls     *tls.Conn
-	wire    *activityTrackingConn
-	peer    cluster.PeerID
-	bulk    bool
-	dialled bool
-	number  uint64
-	kind    ConnKind
-	relay   cluster.PeerID    // the relay, if this side dialled
-	link    *outboundConnPool // if this side dialled
+	net       *Net
+	tls       *tls.Conn
+	rawConn   *activityTrackingConn
+	peer      cluster.PeerID
+	bulk      bool
+	outbound  bool
+	acceptSeq uint64
+	kind      ConnKind
+	relay     cluster.PeerID    // the relay, if this side dialled
+	link      *outboundConnPool // if this side dialled
 
 	approved atomic.Bool // by the CompatibilityChecker
 
-	ctx     context.Context // ends with the connection; its cause is the reason
-	end     context.CancelCauseFunc
-	out     chan *outgoingFrame
-	outRoom *semaphore.Weighted // bytes in out
+	ctx           context.Context // ends with the connection; its cause is the reason
+	cancel        context.CancelCauseFunc
+	sendQueue     chan *outgoingFrame
+	sendQueueRoom *semaphore.Weighted // bytes in out
 
-	writeMu sync.Mutex       // held while writing to tls; runWriter holds it until its frames have been sent
-	waiting atomic.Int64     // frames in out, or with the writer
-	pings   atomic.Int64     // dialled: pings sent
-	onPong  func(sent int64) // dialled: called with the time of a ping when its answer arrives
+	writeMu      sync.Mutex       // held while writing to tls; runWriter holds it until its frames have been sent
+	unsentFrames atomic.Int64     // frames in out, or with the writer
+	pingsSent    atomic.Int64     // dialled: pings sent
+	onPong       func(sent int64) // dialled: called with the time of a ping when its answer arrives
 
 	// Fields of the accepting side.
 	handlerSlots    chan struct{} // a token for each running handler
-	memory          *semaphore.Weighted
+	requestMemory   *semaphore.Weighted
 	notices         chan receivedNotice
-	unhandled       atomic.Int64 // notices queued or being handled
-	pongWaits       atomic.Bool  // the answer to a ping waits for room in out
+	pendingNotices  atomic.Int64 // notices queued or being handled
+	pongPending     atomic.Bool  // the answer to a ping waits for room in out
 	noticeRoom      *semaphore.Weighted
 	prevNoticesDone <-chan struct{} // closed when the notices of the sender's previous connection are done; may be nil
 	noticesDone     chan struct{}
 
 	// Times that checkTimeouts checks, by clock; 0 means none.
-	readingSince atomic.Int64 // start of the frame being received
-	writingSince atomic.Int64 // start of the frame being sent
-	progressAt   atomic.Int64 // when bytes of a large payload were last sent
-	movedAt      atomic.Int64 // when bytes last arrived at either side, see watchFlow
-	pingedAt     atomic.Int64 // when the unanswered ping was sent
-	lastPingAt   atomic.Int64 // when the last ping was sent
-	lastPingRTT  atomic.Int64 // how long the last answer to a ping took
-	delay        atomic.Int64 // Net.Delay of the peer at the last tick
+	readingSince   atomic.Int64 // start of the frame being received
+	writingSince   atomic.Int64 // start of the frame being sent
+	payloadSentAt  atomic.Int64 // when bytes of a large payload were last sent
+	lastTransferAt atomic.Int64 // when bytes last arrived at either side, see watchFlow
+	pendingPingAt  atomic.Int64 // when the unanswered ping was sent
+	lastPingAt     atomic.Int64 // when the last ping was sent
+	lastPingRTT    atomic.Int64 // how long the last answer to a ping took
+	delay          atomic.Int64 // Net.Delay of the peer at the last tick
 
-	flow receiveProgressSample // used only by watchConns
+	lastFlowSample receiveProgressSample // used only by watchConns
 
-	mu          sync.Mutex
-	lastID      uint64
-	calls       map[uint64]call               // dialled: calls that wait for answers; nil when closed
-	serving     map[uint64]context.CancelFunc // accepted: requests being handled
-	callers     int                           // dialled: calls that have not returned
-	retireCause error                         // see closeWhenIdle
-	held        chan struct{}                 // see holdCalls; nil if calls may begin
+	mu              sync.Mutex
+	lastID          uint64
+	calls           map[uint64]call               // dialled: calls that wait for answers; nil when closed
+	cancelByRequest map[uint64]context.CancelFunc // accepted: requests being handled
+	activeCalls     int                           // dialled: calls that have not returned
+	retireCause     error                         // see closeWhenIdle
+	callsResumed    chan struct{}                 // see holdCalls; nil if calls may begin
 }
 
 // call is a request that waits for its answer.
@@ -97,24 +97,24 @@ type receivedNotice struct {
 
 func (n receivedNotice) bytes() int64 { return int64(len(n.body.Fields) + len(n.body.Payload)) }
 
-func newConn(n *Net, secure *tls.Conn, monitored *activityTrackingConn, peer cluster.PeerID, bulk, dialled bool) *conn {
+func newConn(n *Net, tlsConn *tls.Conn, rawConn *activityTrackingConn, peer cluster.PeerID, bulk, outbound bool) *conn {
 	c := &conn{
-		net: n, tls: secure, wire: monitored, peer: peer, bulk: bulk, dialled: dialled,
-		out: make(chan *outgoingFrame, outFrames), outRoom: semaphore.NewWeighted(outBytes),
+		net: n, tls: tlsConn, rawConn: rawConn, peer: peer, bulk: bulk, outbound: outbound,
+		sendQueue: make(chan *outgoingFrame, sendQueueFrames), sendQueueRoom: semaphore.NewWeighted(sendQueueBytes),
 		noticesDone: make(chan struct{}),
 	}
-	if dialled {
+	if outbound {
 		c.calls = map[uint64]call{}
 		close(c.noticesDone)
 	} else {
 		c.handlerSlots = make(chan struct{}, n.opts.Handlers)
-		c.memory = semaphore.NewWeighted(inBytes)
+		c.requestMemory = semaphore.NewWeighted(requestMemoryBytes)
 		c.notices = make(chan receivedNotice, noticeFrames)
 		c.noticeRoom = semaphore.NewWeighted(noticeBytes)
-		c.serving = map[uint64]context.CancelFunc{}
+		c.cancelByRequest = map[uint64]context.CancelFunc{}
 	}
-	monitored.counters = n.counters.forPeer(peer)
-	c.ctx, c.end = context.WithCancelCause(context.Background())
+	rawConn.counters = n.counters.forPeer(peer)
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	return c
 }
 
@@ -124,11 +124,11 @@ func (c *conn) close(err error) {
 	if c.link != nil && c.ctx.Err() == nil && !isSilenceError(err) {
 		c.link.brokeAt.Store(c.net.clock())
 	}
-	c.end(err)
-	if t, ok := c.wire.Conn.(interface{ SetLinger(int) error }); ok && isSilenceError(err) {
+	c.cancel(err)
+	if t, ok := c.rawConn.Conn.(interface{ SetLinger(int) error }); ok && isSilenceError(err) {
 		_ = t.SetLinger(0) // discard bytes that the system would still deliver: the link was given up
 	}
-	c.wire.Conn.Close()
+	c.rawConn.Conn.Close()
 }
 
 // run serves the connection until it ends. It returns once the reader, the writer and the handling of notices have
@@ -139,13 +139,13 @@ func (c *conn) run(ctx context.Context) {
 
 	var wg sync.WaitGroup
 	wg.Go(c.runWriter)
-	if !c.dialled {
+	if !c.outbound {
 		wg.Go(c.handleNotices)
 	}
 
 	c.close(c.readLoop())
 	wg.Wait()
-	if !c.dialled {
+	if !c.outbound {
 		close(c.noticesDone)
 	}
 
@@ -160,7 +160,7 @@ func (c *conn) run(ctx context.Context) {
 	for _, call := range calls {
 		call.done <- callResult{err: c.brokenCallError(cause)}
 	}
-	c.net.opts.Log.Debug("link ended", "peer", c.peer.Short(), "bulk", c.bulk, "dialled", c.dialled, "err", cause)
+	c.net.opts.Log.Debug("link ended", "peer", c.peer.Short(), "bulk", c.bulk, "dialled", c.outbound, "err", cause)
 }
 
 // brokenCallError returns the error of calls that were cut off by the end of the connection. It contains the cause as

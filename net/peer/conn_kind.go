@@ -47,50 +47,50 @@ const (
 
 // connKindCache remembers by which way each peer was reached last. Safe for concurrent use.
 type connKindCache struct {
-	mu   sync.Mutex
-	last map[cluster.PeerID]ConnKind
+	mu     sync.Mutex
+	byPeer map[cluster.PeerID]ConnKind
 }
 
 func (c *connKindCache) record(to cluster.PeerID, kind ConnKind) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last == nil {
-		c.last = map[cluster.PeerID]ConnKind{}
+	if c.byPeer == nil {
+		c.byPeer = map[cluster.PeerID]ConnKind{}
 	}
-	c.last[to] = kind
+	c.byPeer[to] = kind
 }
 
 // lastKind returns the last way to a peer; 0 if it was never reached.
 func (c *connKindCache) lastKind(id cluster.PeerID) ConnKind {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.last[id]
+	return c.byPeer[id]
 }
 
 // establishedClientConn is a connection after the client's handshake.
 type establishedClientConn struct {
-	tls   *tls.Conn
-	wire  *activityTrackingConn
-	kind  ConnKind
-	relay cluster.PeerID // the relay
+	tls     *tls.Conn
+	rawConn *activityTrackingConn
+	kind    ConnKind
+	relay   cluster.PeerID // the relay
 }
 
 // raw returns the TCP connection.
-func (c establishedClientConn) raw() net.Conn { return c.wire.Conn }
+func (c establishedClientConn) raw() net.Conn { return c.rawConn.Conn }
 
 // dialAttempt is one attempt to open a connection to a peer by every way.
 type dialAttempt struct {
-	net      *Net
-	to       cluster.PeerID
-	best     ConnKind // no better way is tried
-	worst    ConnKind // no worse way is tried
-	config   *tls.Config
-	accepted chan struct{} // an address of the peer accepts connections
-	results  chan dialResult
-	wg       sync.WaitGroup
+	net         *Net
+	to          cluster.PeerID
+	bestKind    ConnKind // no better way is tried
+	worstKind   ConnKind // no worse way is tried
+	config      *tls.Config
+	tcpAccepted chan struct{} // an address of the peer accepts connections
+	results     chan dialResult
+	wg          sync.WaitGroup
 
-	running [Relayed + 1]bool
-	errs    [Relayed + 1]error
+	kindRunning [Relayed + 1]bool
+	errs        [Relayed + 1]error
 }
 
 // dialResult is the end of one way.
@@ -101,10 +101,11 @@ type dialResult struct {
 
 // openConn opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
 func (n *Net) openConn(
-	ctx context.Context, to cluster.PeerID, proto string, best, worst ConnKind,
+	ctx context.Context, to cluster.PeerID, proto string, bestKind, worstKind ConnKind,
 ) (establishedClientConn, error) {
-	attempt := &dialAttempt{net: n, to: to, best: best, worst: worst, accepted: make(chan struct{}, 1),
-		results: make(chan dialResult)}
+	attempt := &dialAttempt{net: n, to: to, bestKind: bestKind, worstKind: worstKind,
+		tcpAccepted: make(chan struct{}, 1),
+		results:     make(chan dialResult)}
 	attempt.config = firstHandshakeOnly(n.clientTLS(protoForEpoch(proto, n.opts.Epoch), to))
 	defer attempt.wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -117,8 +118,8 @@ func (n *Net) openConn(
 }
 
 func (a *dialAttempt) run(ctx context.Context) (establishedClientConn, error) {
-	last := a.net.lastKinds.lastKind(a.to)
-	wasIndirect := last > Direct
+	lastKind := a.net.lastKinds.lastKind(a.to)
+	wasIndirect := lastKind > Direct
 	dialBackWait := dialBackDelay
 	relayWait := relayDelay
 
@@ -126,7 +127,7 @@ func (a *dialAttempt) run(ctx context.Context) (establishedClientConn, error) {
 	if wasIndirect {
 		dialBackWait = 0
 	}
-	if last == Relayed {
+	if lastKind == Relayed {
 		relayWait = knownRelayDelay
 	}
 
@@ -135,8 +136,8 @@ func (a *dialAttempt) run(ctx context.Context) (establishedClientConn, error) {
 	defer dialBackTimer.Stop()
 	defer relayTimer.Stop()
 
-	inbound := a.net.inboundSignal()
-	a.start(ctx, a.best)
+	inboundArrived := a.net.inboundSignal()
+	a.start(ctx, a.bestKind)
 	for {
 		select {
 		case <-ctx.Done():
@@ -144,13 +145,13 @@ func (a *dialAttempt) run(ctx context.Context) (establishedClientConn, error) {
 				a.errs[Direct] = fault.WrapKind("no answer", fault.Timeout, ctx.Err())
 			}
 			return establishedClientConn{}, a.bestError()
-		case <-a.accepted:
+		case <-a.tcpAccepted:
 			if !wasIndirect { // one of the two machines is busy: the other ways would not be faster
 				dialBackTimer.Reset(answerTimeout)
 				relayTimer.Reset(answerTimeout)
 			}
-		case <-inbound:
-			inbound = a.net.inboundSignal()
+		case <-inboundArrived:
+			inboundArrived = a.net.inboundSignal()
 			if a.net.inboundControl(a.to) != nil {
 				a.start(ctx, Inbound)
 			}
@@ -162,9 +163,10 @@ func (a *dialAttempt) run(ctx context.Context) (establishedClientConn, error) {
 			if result.err == nil {
 				return result.establishedClientConn, nil
 			}
-			a.running[result.kind] = false
+			a.kindRunning[result.kind] = false
 			a.errs[result.kind] = result.err
-			if !a.startNext(ctx) && a.best != Relayed { // with only this way, a relay is known to exist: search again
+			// With only this way, a relay is known to exist: search again.
+			if !a.startNext(ctx) && a.bestKind != Relayed {
 				return establishedClientConn{}, a.bestError()
 			}
 			if result.kind == Relayed {
@@ -176,8 +178,8 @@ func (a *dialAttempt) run(ctx context.Context) (establishedClientConn, error) {
 
 // startNext begins the next way if every better one has failed. It returns false when all have failed.
 func (a *dialAttempt) startNext(ctx context.Context) bool {
-	for kind := a.best; kind <= a.worst; kind++ {
-		if a.running[kind] {
+	for kind := a.bestKind; kind <= a.worstKind; kind++ {
+		if a.kindRunning[kind] {
 			return true
 		}
 		if a.errs[kind] == nil {
@@ -190,10 +192,10 @@ func (a *dialAttempt) startNext(ctx context.Context) bool {
 
 // start tries one way, unless it is being tried or not allowed.
 func (a *dialAttempt) start(ctx context.Context, kind ConnKind) {
-	if a.running[kind] || kind < a.best || kind > a.worst {
+	if a.kindRunning[kind] || kind < a.bestKind || kind > a.worstKind {
 		return
 	}
-	a.running[kind] = true
+	a.kindRunning[kind] = true
 	a.wg.Go(func() {
 		opened, err := a.dialBy(ctx, kind)
 		opened.kind = kind
@@ -212,7 +214,7 @@ func (a *dialAttempt) dialBy(ctx context.Context, kind ConnKind) (opened establi
 	var raw net.Conn
 	switch kind {
 	case Direct:
-		opened.tls, opened.wire, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.accepted)
+		opened.tls, opened.rawConn, err = a.net.dial(ctx, a.net.addrs(a.to), a.config, a.to, a.tcpAccepted)
 		return opened, err
 	case Inbound:
 		raw, err = a.net.requestDialBack(ctx, a.to)
@@ -222,7 +224,7 @@ func (a *dialAttempt) dialBy(ctx context.Context, kind ConnKind) (opened establi
 	if err != nil {
 		return opened, err
 	}
-	opened.tls, opened.wire, err = a.net.clientHandshake(ctx, raw, a.config)
+	opened.tls, opened.rawConn, err = a.net.clientHandshake(ctx, raw, a.config)
 	return opened, err
 }
 
@@ -235,12 +237,12 @@ func (a *dialAttempt) bestError() error {
 // control connection for the link, so of several handshakes with one peer all but the first must fail.
 func firstHandshakeOnly(c *tls.Config) *tls.Config {
 	verify := c.VerifyConnection
-	var proved atomic.Bool
+	var verified atomic.Bool
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if err := verify(s); err != nil {
 			return err
 		}
-		if !proved.CompareAndSwap(false, true) {
+		if !verified.CompareAndSwap(false, true) {
 			return errLostRace
 		}
 		return nil
@@ -252,11 +254,11 @@ func firstHandshakeOnly(c *tls.Config) *tls.Config {
 func (n *Net) clientHandshake(
 	ctx context.Context, raw net.Conn, config *tls.Config,
 ) (*tls.Conn, *activityTrackingConn, error) {
-	monitored := n.newTrackingConn(raw)
-	secure := tls.Client(monitored, config)
-	if err := secure.HandshakeContext(ctx); err != nil {
+	trackedConn := n.newTrackingConn(raw)
+	tlsConn := tls.Client(trackedConn, config)
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, nil, err
 	}
-	return secure, monitored, nil
+	return tlsConn, trackedConn, nil
 }

@@ -13,17 +13,17 @@ func (n *Net) Delay(id cluster.PeerID) time.Duration {
 	if l := n.findLink(id); l != nil {
 		return l.delay()
 	}
-	return n.pauses.Estimate(time.Duration(n.clock()))
+	return n.processPauses.Estimate(time.Duration(n.clock()))
 }
 
 func (p *outboundConnPool) delay() time.Duration {
 	n := p.control.net
 	now := time.Duration(n.clock())
-	return max(p.pings.Estimate(now), n.pauses.Estimate(now))
+	return max(p.pingDelays.Estimate(now), n.processPauses.Estimate(now))
 }
 
 // SlowestDelay returns the longest Delay of all peers.
-func (n *Net) SlowestDelay() time.Duration { return time.Duration(n.slowest.Load()) }
+func (n *Net) SlowestDelay() time.Duration { return time.Duration(n.slowestDelay.Load()) }
 
 // ScaleTimeout lengthens a time limit for work that may depend on any peer.
 func (n *Net) ScaleTimeout(limit time.Duration) time.Duration {
@@ -36,15 +36,15 @@ func (c *conn) scaleTimeout(limit time.Duration) time.Duration {
 }
 
 // measureDelays is called at each tick, with the time by which the tick was late.
-func (n *Net) measureDelays(now int64, late time.Duration) {
-	n.pauses.Observe(time.Duration(now), late)
-	slowest := n.pauses.Estimate(time.Duration(now))
+func (n *Net) measureDelays(now int64, tickDelay time.Duration) {
+	n.processPauses.Observe(time.Duration(now), tickDelay)
+	slowest := n.processPauses.Estimate(time.Duration(now))
 	n.mu.Lock()
 	for _, l := range n.links {
-		slowest = max(slowest, l.pings.Estimate(time.Duration(now)))
+		slowest = max(slowest, l.pingDelays.Estimate(time.Duration(now)))
 	}
 	n.mu.Unlock()
-	n.slowest.Store(int64(slowest))
+	n.slowestDelay.Store(int64(slowest))
 }
 
 // IsSlow reports whether the link to a peer is up, but has an unusual Delay or may be full.

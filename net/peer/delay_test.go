@@ -17,9 +17,9 @@ func TestSilenceFollowsTheDelay(t *testing.T) {
 		{0, 0, 5 * time.Second},
 		{1600 * time.Millisecond, 0, 8 * time.Second},
 	} {
-		c := &conn{net: n, wire: &activityTrackingConn{}, dialled: true,
+		c := &conn{net: n, rawConn: &activityTrackingConn{}, outbound: true,
 			link: &outboundConnPool{control: redialingConnSlot{net: n}}}
-		c.pingedAt.Store(1)
+		c.pendingPingAt.Store(1)
 		c.lastPingRTT.Store(int64(test.last))
 		c.delay.Store(int64(test.delay))
 		if end := 1 + int64(test.limit); c.checkTimeouts(end) != nil || !isSilenceError(c.checkTimeouts(end+1)) {

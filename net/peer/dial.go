@@ -13,8 +13,8 @@ import (
 
 // securedConn is a connection after its handshake.
 type securedConn struct {
-	tls  *tls.Conn
-	wire *activityTrackingConn
+	tls     *tls.Conn
+	rawConn *activityTrackingConn
 }
 
 // errLostRace is the error of a dial whose peer has already proved its identity at another address.
@@ -43,8 +43,8 @@ func toFront[T comparable](list []T, first T) []T {
 // member. Other machines may have the same address in their networks, so an address alone proves nothing. config must
 // come from firstHandshakeOnly, which lets only one handshake finish. Something is sent to found, if there is room,
 // when an address accepts the connection.
-func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want cluster.PeerID,
-	found chan<- struct{}) (*tls.Conn, *activityTrackingConn, error) {
+func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, wantPeer cluster.PeerID,
+	tcpAccepted chan<- struct{}) (*tls.Conn, *activityTrackingConn, error) {
 	if len(addrs) == 0 {
 		return nil, nil, fault.New("dial", fault.Unreachable, "no address is known")
 	}
@@ -53,17 +53,17 @@ func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, want
 		if err != nil {
 			return c, err
 		}
-		clock.Wake(found)
-		c.tls, c.wire, err = n.clientHandshake(ctx, raw, config)
+		clock.Wake(tcpAccepted)
+		c.tls, c.rawConn, err = n.clientHandshake(ctx, raw, config)
 		return c, err
-	}, func(c securedConn) { c.wire.Conn.Close() })
+	}, func(c securedConn) { c.rawConn.Conn.Close() })
 	if address == "" {
 		return nil, nil, mostInformative(errs)
 	}
-	if l := n.findLink(want); l != nil {
+	if l := n.findLink(wantPeer); l != nil {
 		l.lastAddr.Store(address)
 	}
-	return c.tls, c.wire, nil
+	return c.tls, c.rawConn, nil
 }
 
 // mostInformative returns the error that explains most: a peer's refusal, or a certificate out of its time, rather than

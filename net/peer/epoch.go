@@ -63,10 +63,10 @@ type OtherEpochPeer struct {
 }
 
 // epochError is the cause of a connection that ended because the peer belongs to another epoch.
-type epochError struct{ own, other cluster.Epoch }
+type epochError struct{ ownEpoch, otherEpoch cluster.Epoch }
 
 func (e *epochError) Error() string {
-	return fmt.Sprintf("the cluster was recovered apart: epoch %s here, %s there", e.own, e.other)
+	return fmt.Sprintf("the cluster was recovered apart: epoch %s here, %s there", e.ownEpoch, e.otherEpoch)
 }
 
 func (*epochError) Unwrap() error { return fault.Refused }
@@ -124,9 +124,9 @@ func (n *Net) OtherEpochPeers() []OtherEpochPeer {
 
 // epochMismatchNotice is the content of the notice kindOtherEpoch.
 type epochMismatchNotice struct {
-	epoch  cluster.Epoch
-	member bool
-	answer string
+	epoch    cluster.Epoch
+	isMember bool
+	answer   string
 }
 
 func (*epochMismatchNotice) Kind() wire.Kind          { return kindOtherEpoch }
@@ -135,7 +135,7 @@ func (m *epochMismatchNotice) Decode(b []byte) error  { return wire.ReadKnownFie
 
 func (m *epochMismatchNotice) fields(f *wire.FieldCodec) {
 	wire.Field(f, &m.epoch, wire.AppendEpoch, (*wire.Reader).Epoch)
-	wire.Bools(f, &m.member)
+	wire.Bools(f, &m.isMember)
 	if f.More(m.answer != "") {
 		wire.String(f, &m.answer, otherEpochBytes)
 	}
@@ -189,10 +189,10 @@ func (n *Net) refuseOtherEpoch(ctx context.Context, c *tls.Conn, other cluster.E
 	}
 
 	n.otherEpochs.recordCall(id, other)
-	m := &epochMismatchNotice{epoch: n.opts.Epoch, member: n.opts.Allowed(id)}
+	m := &epochMismatchNotice{epoch: n.opts.Epoch, isMember: n.opts.Allowed(id)}
 	stop := context.AfterFunc(ctx, func() { c.NetConn().Close() })
 	defer stop()
-	if m.member && n.onOtherEpoch != nil {
+	if m.isMember && n.onOtherEpoch != nil {
 		m.answer = string(n.answerOtherEpoch(c))
 	}
 
@@ -214,7 +214,7 @@ func (n *Net) handleOtherEpoch(from cluster.PeerID, body wire.UndecodedMessage) 
 	if err := body.DecodeInto(&m); err != nil {
 		return err
 	}
-	n.otherEpochs.recordAnswer(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.member,
+	n.otherEpochs.recordAnswer(OtherEpochPeer{Peer: from, Epoch: m.epoch, Answered: true, Member: m.isMember,
 		Answer: m.answer})
 	return &epochError{n.opts.Epoch, m.epoch}
 }

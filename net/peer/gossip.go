@@ -16,11 +16,11 @@ import (
 // close it too.
 type gossipStream struct {
 	net.Conn
-	in   io.Reader // reads from Conn
-	net  *Net
-	peer cluster.PeerID
-	once sync.Once
-	stop func() bool
+	reader      io.Reader // reads from Conn
+	net         *Net
+	peer        cluster.PeerID
+	once        sync.Once
+	cancelAbort func() bool
 }
 
 // DialGossip opens a gossip stream to a peer.
@@ -46,17 +46,17 @@ func (n *Net) openStream(c *tls.Conn, id cluster.PeerID) (net.Conn, error) {
 
 // newStream registers a stream, and closes the peer's oldest one if there are too many.
 func (n *Net) newStream(c *tls.Conn, id cluster.PeerID) (*gossipStream, error) {
-	s := &gossipStream{Conn: c, in: n.teeToRecord(c), net: n, peer: id}
+	s := &gossipStream{Conn: c, reader: n.teeToRecord(c), net: n, peer: id}
 	var oldest *gossipStream
 	n.mu.Lock()
 	if n.ctx == nil {
 		n.mu.Unlock()
 		return nil, fault.New("gossip stream", fault.Closed, "transport stopped")
 	}
-	s.stop = context.AfterFunc(n.ctx, s.abort)
-	n.gossip[id] = append(n.gossip[id], s)
-	if len(n.gossip[id]) > gossipPerPeer {
-		oldest = n.gossip[id][0]
+	s.cancelAbort = context.AfterFunc(n.ctx, s.abort)
+	n.gossipStreams[id] = append(n.gossipStreams[id], s)
+	if len(n.gossipStreams[id]) > gossipPerPeer {
+		oldest = n.gossipStreams[id][0]
 	}
 	n.mu.Unlock()
 	if oldest != nil {
@@ -66,7 +66,7 @@ func (n *Net) newStream(c *tls.Conn, id cluster.PeerID) (*gossipStream, error) {
 }
 
 // Read implements net.Conn.
-func (s *gossipStream) Read(p []byte) (int, error) { return s.in.Read(p) }
+func (s *gossipStream) Read(p []byte) (int, error) { return s.reader.Read(p) }
 
 // Close sends TLS's closing message, for which it waits no longer than TLS allows, and closes the stream.
 func (s *gossipStream) Close() error { return s.closeOnce(s.Conn.Close) }
@@ -77,13 +77,13 @@ func (s *gossipStream) abort() { s.closeOnce(s.Conn.(*tls.Conn).NetConn().Close)
 func (s *gossipStream) closeOnce(closeConn func() error) error {
 	err := net.ErrClosed
 	s.once.Do(func() {
-		s.stop()
+		s.cancelAbort()
 		n := s.net
 		n.mu.Lock()
-		rest := slices.DeleteFunc(n.gossip[s.peer], func(other *gossipStream) bool { return other == s })
-		n.gossip[s.peer] = rest
+		rest := slices.DeleteFunc(n.gossipStreams[s.peer], func(other *gossipStream) bool { return other == s })
+		n.gossipStreams[s.peer] = rest
 		if len(rest) == 0 {
-			delete(n.gossip, s.peer)
+			delete(n.gossipStreams, s.peer)
 		}
 		n.mu.Unlock()
 		err = closeConn()

@@ -30,7 +30,7 @@ func (h compatibilityHello) Append(b []byte) []byte { return append(b, h...) }
 func (h *compatibilityHello) Decode(b []byte) error { *h = b; return nil }
 
 // OnGreeting lets g greet on all connections. Call it before Run.
-func (n *Net) OnGreeting(g CompatibilityChecker) { n.greeter = g }
+func (n *Net) OnGreeting(g CompatibilityChecker) { n.compatChecker = g }
 
 // Greet greets a peer again, or dials it. It does not wait.
 func (n *Net) Greet(to cluster.PeerID) {
@@ -40,8 +40,8 @@ func (n *Net) Greet(to cluster.PeerID) {
 }
 
 func (c *conn) greet() {
-	if c.net.greeter != nil {
-		c.postGreeting(c.net.greeter.Greeting())
+	if c.net.compatChecker != nil {
+		c.postGreeting(c.net.compatChecker.Greeting())
 	}
 }
 
@@ -56,8 +56,8 @@ func (c *conn) postGreeting(g compatibilityHello) {
 
 // handleGreeting handles the notice kindGreeting. An error ends the connection.
 func (c *conn) handleGreeting(g compatibilityHello) error {
-	answer, err := c.net.greeter.Greeted(c.peer, g)
-	if !c.dialled {
+	answer, err := c.net.compatChecker.Greeted(c.peer, g)
+	if !c.outbound {
 		c.postGreeting(answer)
 	}
 	c.approved.Store(err == nil)
@@ -74,7 +74,7 @@ func (c *conn) handleGreeting(g compatibilityHello) error {
 		}
 	}
 
-	if !c.dialled { // unread bytes of the caller would make the system discard the answer
+	if !c.outbound { // unread bytes of the caller would make the system discard the answer
 		c.tls.SetReadDeadline(time.Now().Add(otherEpochLinger))
 		io.Copy(io.Discard, c.tls)
 	}

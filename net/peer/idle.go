@@ -36,15 +36,15 @@ func (c *conn) isPingDue(now int64, links int) bool {
 	}
 
 	// On standby a link is pinged only while a call waits, or to keep it open.
-	if c.pings.Load() >= initialPings && n.opts.Standby(c.peer) {
+	if c.pingsSent.Load() >= initialPings && n.opts.Standby(c.peer) {
 		return l.activeCalls.Load() > 0 || sinceLastPing >= n.opts.idlePingInterval(true, links)
 	}
 
-	used := l.used.Swap(false) || l.activeCalls.Load() > 0
-	slow := max(time.Duration(c.lastPingRTT.Load()), l.pings.Estimate(time.Duration(now))) > latency.Usual
+	used := l.usedSinceTick.Swap(false) || l.activeCalls.Load() > 0
+	slow := max(time.Duration(c.lastPingRTT.Load()), l.pingDelays.Estimate(time.Duration(now))) > latency.Usual
 	// A peer that others cannot dial shows them by its pings that they may ask it to dial, see Net.inboundControl.
-	needed := c.kind != Direct || n.maybeUndialable(now)
-	return used || slow || needed || c.pings.Load() < initialPings ||
+	mustStayActive := c.kind != Direct || n.maybeUndialable(now)
+	return used || slow || mustStayActive || c.pingsSent.Load() < initialPings ||
 		sinceLastPing >= n.opts.idlePingInterval(false, links) ||
 		n.opts.Doubted(c.peer)
 }

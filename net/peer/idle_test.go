@@ -15,21 +15,21 @@ func TestWhichLinksRest(t *testing.T) {
 	const now = int64(time.Hour)
 	for name, wake := range map[string]func(*conn){
 		"":                    func(*conn) {},
-		"used":                func(c *conn) { c.link.used.Store(true) },
+		"used":                func(c *conn) { c.link.usedSinceTick.Store(true) },
 		"a call waits":        func(c *conn) { c.link.activeCalls.Add(1) },
-		"new":                 func(c *conn) { c.pings.Store(initialPings - 1) },
+		"new":                 func(c *conn) { c.pingsSent.Store(initialPings - 1) },
 		"slow":                func(c *conn) { c.lastPingRTT.Store(int64(time.Second)) },
 		"relayed":             func(c *conn) { c.kind = Relayed },
 		"nobody has dialled":  func(c *conn) { c.net.wasDialled.Store(false) },
-		"one could not dial":  func(c *conn) { c.net.soughtAt.Store(now - 1) },
+		"one could not dial":  func(c *conn) { c.net.indirectUseAt.Store(now - 1) },
 		"doubted":             func(c *conn) { c.net.opts.Doubted = func(cluster.PeerID) bool { return true } },
 		"its turn has come":   func(c *conn) { c.lastPingAt.Store(now - int64(5*time.Second)) },
 		"the peer has called": func(c *conn) { c.link.control.resetBackoff() },
 	} {
 		n := New(Options{Identity: newIdentity(t, "self", map[cluster.PeerID]bool{})})
 		n.wasDialled.Store(true)
-		c := &conn{net: n, link: n.link(cluster.PeerID{1}), kind: Direct, dialled: true}
-		c.pings.Store(initialPings)
+		c := &conn{net: n, link: n.link(cluster.PeerID{1}), kind: Direct, outbound: true}
+		c.pingsSent.Store(initialPings)
 		c.lastPingAt.Store(now - int64(4*time.Second))
 		wake(c)
 		if c.isPingDue(now, 10) != (name != "") {
@@ -79,7 +79,7 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 				mustCall(t, b, a)
 				c := a.link(b.self).control.peek()
 				eventually(t, "the link rests", func() bool {
-					return c.pingedAt.Load() == 0 && time.Duration(a.clock()-c.lastPingAt.Load()) > 10*a.opts.Ping
+					return c.pendingPingAt.Load() == 0 && time.Duration(a.clock()-c.lastPingAt.Load()) > 10*a.opts.Ping
 				})
 
 				close(r.frozen)

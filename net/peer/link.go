@@ -21,22 +21,22 @@ import (
 
 // outboundConnPool holds the connections that this side dials to one peer: one slot for control, and some for bulk.
 type outboundConnPool struct {
-	control      redialingConnSlot
-	bulk         [bulkConns]redialingConnSlot
-	express      redialingConnSlot // a further bulk slot; see outboundConnPool.expressConnFor
-	nextBulk     atomic.Uint32     // selects the next bulk slot
-	rtt          atomic.Int64      // smoothed round-trip time in nanoseconds
-	minRTT       atomic.Int64      // see Net.Distance
-	pings        latency.DelayEstimator
-	lastAddr     atomic.Value  // string: the address that answered last
-	used         atomic.Bool   // since the last tick
-	activeCalls  atomic.Int32  // calls in progress
-	requestBytes atomic.Int64  // bytes of their requests
-	payloadBytes atomic.Int64  // bytes of their payloads, also while they wait for a dial
-	answerBytes  atomic.Int64  // bytes of their answers that have begun to arrive
-	fetched      atomic.Uint64 // see Net.FetchedBytes
-	external     atomic.Bool   // see Net.IsExternal
-	brokeAt      atomic.Int64  // see Net.BrokeWithin; clock
+	control       redialingConnSlot
+	bulk          [bulkConns]redialingConnSlot
+	expressSlot   redialingConnSlot // a further bulk slot; see outboundConnPool.expressConnFor
+	nextBulk      atomic.Uint32     // selects the next bulk slot
+	rtt           atomic.Int64      // smoothed round-trip time in nanoseconds
+	minRTT        atomic.Int64      // see Net.Distance
+	pingDelays    latency.DelayEstimator
+	lastAddr      atomic.Value  // string: the address that answered last
+	usedSinceTick atomic.Bool   // since the last tick
+	activeCalls   atomic.Int32  // calls in progress
+	requestBytes  atomic.Int64  // bytes of their requests
+	payloadBytes  atomic.Int64  // bytes of their payloads, also while they wait for a dial
+	answerBytes   atomic.Int64  // bytes of their answers that have begun to arrive
+	fetchedBytes  atomic.Uint64 // see Net.FetchedBytes
+	isExternal    atomic.Bool   // see Net.IsExternal
+	brokeAt       atomic.Int64  // see Net.BrokeWithin; clock
 }
 
 // redialingConnSlot keeps one connection to a peer. It dials when a call or notice needs the connection, and again
@@ -141,7 +141,7 @@ func (n *Net) IsRelayed(to cluster.PeerID) bool {
 // addresses decide.
 func (n *Net) IsExternal(to cluster.PeerID) bool {
 	if l := n.findLink(to); l != nil && l.rtt.Load() != 0 {
-		return l.external.Load()
+		return l.isExternal.Load()
 	}
 	return !slices.ContainsFunc(n.opts.Addrs(to), func(text string) bool {
 		a, err := netip.ParseAddrPort(text)
@@ -196,7 +196,7 @@ func (p *outboundConnPool) liveConnFor(req wire.Message) *conn {
 			return c
 		}
 	}
-	if bytes := payloadBytes(req); bytes > 0 && bytes <= promptMax { // its answer is short, too
+	if bytes := payloadBytes(req); bytes > 0 && bytes <= inlineSendMax { // its answer is short, too
 		return control
 	}
 	return nil
@@ -205,17 +205,17 @@ func (p *outboundConnPool) liveConnFor(req wire.Message) *conn {
 // expressConnFor returns the express connection if req is brief and the others may be full, or else nil. The request
 // that loads the link begins the dial, because a handshake is slow once the link is full.
 func (p *outboundConnPool) expressConnFor(ctx context.Context, req wire.Message) *conn {
-	if p.payloadBytes.Load() < loadBytes || p.control.peek() == nil {
+	if p.payloadBytes.Load() < linkFullBytes || p.control.peek() == nil {
 		return nil
 	}
-	c := p.express.peek()
+	c := p.expressSlot.peek()
 	if b, ok := req.(ExpressBulkRequest); !ok || !b.Brief() {
 		return nil
 	}
 	if c == nil {
 		ctx, cancel := context.WithTimeout(ctx, expressWait)
 		defer cancel()
-		c, _ = p.express.get(ctx) // otherwise another connection serves
+		c, _ = p.expressSlot.get(ctx) // otherwise another connection serves
 	}
 	return c
 }
@@ -239,19 +239,19 @@ func (s *redialingConnSlot) get(ctx context.Context) (*conn, error) {
 		}
 	}
 
-	c, dial, briefly, err := s.connOrDial()
+	c, dialDone, waitBriefly, err := s.connOrDial()
 	if c != nil || err != nil {
 		return c, err
 	}
 
 	var limit <-chan time.Time
-	if briefly {
+	if waitBriefly {
 		timer := time.NewTimer(latency.ScaleTimeout(redialWait, s.net.effectiveDelay(s.link.delay())))
 		defer timer.Stop()
 		limit = timer.C
 	}
 	select {
-	case <-dial:
+	case <-dialDone:
 	case <-limit:
 	case <-ctx.Done():
 		return nil, contextError(ctx)
@@ -273,7 +273,7 @@ func (s *redialingConnSlot) get(ctx context.Context) (*conn, error) {
 // connOrDial returns the live connection, or the dial to wait for and whether to wait only briefly, or an error. It
 // starts a dial if there is none. It also dials for a live bulk connection if the control connection has changed its
 // relay, because the old relay could die unnoticed. It does so once for each change, or every call might dial.
-func (s *redialingConnSlot) connOrDial() (c *conn, dial <-chan struct{}, briefly bool, err error) {
+func (s *redialingConnSlot) connOrDial() (c *conn, dialDone <-chan struct{}, waitBriefly bool, err error) {
 	ctx, err := s.net.runContext()
 	if err != nil {
 		return nil, nil, false, err
@@ -305,8 +305,8 @@ func (s *redialingConnSlot) connOrDial() (c *conn, dial <-chan struct{}, briefly
 		s.wantedRelay = controlRelay
 	}
 	// A bulk connection falls silent with its control connection. That one is up again, so this dial will succeed.
-	revived := s.control != nil && isSilenceError(s.lastErr)
-	return nil, s.dialDone, (s.failures > 0 && !revived) || live, nil
+	controlRecovered := s.control != nil && isSilenceError(s.lastErr)
+	return nil, s.dialDone, (s.failures > 0 && !controlRecovered) || live, nil
 }
 
 // peek returns the live connection or nil. Like get, it starts a dial if necessary.
@@ -326,15 +326,15 @@ func (s *redialingConnSlot) connect(ctx context.Context, done chan struct{}) {
 	if err == nil {
 		// The server checks our certificate after our side of the handshake has ended: only its first answer proves
 		// that it has accepted us.
-		up := make(chan struct{})
-		c.onPong = s.newPongHandler(sync.OnceFunc(func() { close(up) }))
+		firstPong := make(chan struct{})
+		c.onPong = s.newPongHandler(sync.OnceFunc(func() { close(firstPong) }))
 		if !s.net.spawn(func() { c.run(ctx); s.handleConnEnd(c) }) {
 			c.close(fault.New("link", fault.Closed, "transport stopped"))
 			err = context.Cause(c.ctx)
 		} else {
 			c.ping()
 			select {
-			case <-up:
+			case <-firstPong:
 			case <-c.ctx.Done():
 				err = context.Cause(c.ctx)
 			case <-hctx.Done():
@@ -351,19 +351,19 @@ func (s *redialingConnSlot) connect(ctx context.Context, done chan struct{}) {
 
 	s.mu.Lock()
 	old := s.conn
-	live := old != nil && old.ctx.Err() == nil // see connOrDial: it stays unless the dial has succeeded
+	oldIsLive := old != nil && old.ctx.Err() == nil // see connOrDial: it stays unless the dial has succeeded
 	if err == nil {
 		s.conn = c
 		s.failures = 0
 		s.lastErr = nil
 		if s.control == nil {
-			s.net.counters.forPeer(s.peer).opened.Add(1)
+			s.net.counters.forPeer(s.peer).controlDials.Add(1)
 		}
 	} else {
-		if !live {
+		if !oldIsLive {
 			s.conn = nil
 		}
-		if !live && s.failures == 0 {
+		if !oldIsLive && s.failures == 0 {
 			s.link.brokeAt.Store(s.net.clock())
 		}
 		s.backOff(err)
@@ -372,7 +372,7 @@ func (s *redialingConnSlot) connect(ctx context.Context, done chan struct{}) {
 	s.mu.Unlock()
 	close(done)
 
-	if live && err == nil {
+	if oldIsLive && err == nil {
 		old.closeWhenIdle(errReplaced)
 	}
 	if s.control == nil && err == nil && c.kind > Direct {
@@ -415,7 +415,7 @@ func (s *redialingConnSlot) resetBackoff() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nextDialAt = 0
-	s.link.used.Store(true) // if the peer has restarted or moved, this side's connection is dead
+	s.link.usedSinceTick.Store(true) // if the peer has restarted or moved, this side's connection is dead
 }
 
 // closeConn ends a bulk connection whose control connection has died.
@@ -431,34 +431,34 @@ func (s *redialingConnSlot) closeConn(err error) {
 // handshake dials the peer and verifies its certificate.
 func (s *redialingConnSlot) handshake(ctx context.Context) (*conn, error) {
 	proto := protoControl
-	best := Direct
-	worst := Relayed
+	bestKind := Direct
+	worstKind := Relayed
 	if s.control != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = s.control.cancelOnSilence(ctx)
 		defer cancel()
 		kind, _ := s.control.connKind()
 		proto = protoBulk
-		worst = max(kind, Inbound)
+		worstKind = max(kind, Inbound)
 		if kind == Relayed { // pings through a relay would not notice the death of a direct connection
-			best = Relayed
+			bestKind = Relayed
 		}
 	}
 
-	opened, err := s.net.openConn(ctx, s.peer, proto, best, worst)
+	opened, err := s.net.openConn(ctx, s.peer, proto, bestKind, worstKind)
 	if err != nil {
 		return nil, err
 	}
 
-	c := newConn(s.net, opened.tls, opened.wire, s.peer, s.control != nil, true)
+	c := newConn(s.net, opened.tls, opened.rawConn, s.peer, s.control != nil, true)
 	c.kind = opened.kind
 	c.relay = opened.relay
 	c.link = s.link
-	c.wire.relayed = c.kind == Relayed
+	c.rawConn.relayed = c.kind == Relayed
 	if c.bulk {
-		c.wire.fetched = &s.link.fetched
+		c.rawConn.fetchedBytes = &s.link.fetchedBytes
 	} else {
-		s.link.external.Store(!isLoopback(c.wire))
+		s.link.isExternal.Store(!isLoopback(c.rawConn))
 	}
 
 	c.greet() // before watchConns can ping
@@ -489,13 +489,13 @@ func (s *redialingConnSlot) cancelOnSilence(ctx context.Context) (context.Contex
 
 // newPongHandler returns a function to call for each answer to a ping, with the clock time at which the ping was sent.
 // That function updates the round-trip time and then calls first.
-func (s *redialingConnSlot) newPongHandler(first func()) func(sent int64) {
+func (s *redialingConnSlot) newPongHandler(onPong func()) func(sent int64) {
 	var minRTT int64 // of this connection alone, because a machine may have moved since the last one
 	return func(sent int64) {
 		if s.control == nil {
 			now := s.net.clock()
 			took := max(now-sent, 1)
-			s.link.pings.Observe(time.Duration(now), time.Duration(took))
+			s.link.pingDelays.Observe(time.Duration(now), time.Duration(took))
 			minRTT = nextMinRTT(minRTT, took)
 			s.link.minRTT.Store(minRTT)
 			if old := s.link.rtt.Load(); old != 0 {
@@ -503,7 +503,7 @@ func (s *redialingConnSlot) newPongHandler(first func()) func(sent int64) {
 			}
 			s.link.rtt.Store(took)
 		}
-		first()
+		onPong()
 	}
 }
 

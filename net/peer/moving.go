@@ -16,18 +16,18 @@ import (
 // A receipt is a kindBusy with an id, which older versions ignore: one of the two below, or that of a request whose
 // handler has made progress.
 const (
-	idArriving = math.MaxUint64     // bytes have arrived since the last tick
-	idCrawling = math.MaxUint64 - 1 // and their frame has been arriving for crawlTicks
+	receiptArriving  = math.MaxUint64     // bytes have arrived since the last tick
+	receiptSlowFrame = math.MaxUint64 - 1 // and their frame has been arriving for slowFrameTicks
 )
 
 const (
-	arrivingBytes   = 512 // in one tick; more than pings and receipts, and less than a full packet
-	crawlTicks      = 4
-	crawlBytes      = 1 << 20   // in one tick; at this rate the largest frame takes crawlTicks
-	loadBytes       = 512 << 10 // on their way at once may fill a link
-	streamBytes     = 4 << 10   // in one tick on a control connection; a sixth of what 2 Mbit/s carry
-	streamingWindow = 2 * time.Second
-	queuedWindow    = time.Second // long enough for a frame to crawl
+	receiptMinBytes  = 512 // in one tick; more than pings and receipts, and less than a full packet
+	slowFrameTicks   = 4
+	slowBytesPerTick = 1 << 20   // in one tick; at this rate the largest frame takes slowFrameTicks
+	linkFullBytes    = 512 << 10 // on their way at once may fill a link
+	streamBytes      = 4 << 10   // in one tick on a control connection; a sixth of what 2 Mbit/s carry
+	streamingWindow  = 2 * time.Second
+	queuedWindow     = time.Second // long enough for a frame to crawl
 
 	// A full link drops and delays pings before they can measure that. So for congestedWindow after a frame has
 	// crawled, the limits of all connections are at least those for congestedDelay.
@@ -37,65 +37,65 @@ const (
 
 // receiveProgressSample is what watchConns knows of a connection from the last tick.
 type receiveProgressSample struct {
-	received uint64
-	frame    int64 // conn.readingSince
-	ticks    int   // in which bytes of that frame have arrived
-	moved    int64 // conn.lastTransferTime
+	receivedBytes  uint64
+	frameStart     int64 // conn.readingSince
+	frameTicks     int   // in which bytes of that frame have arrived
+	lastTransferAt int64 // conn.lastTransferTime
 }
 
 // watchFlow is called at each tick. It sends a receipt if bytes have arrived, and reports progress to the calls. Small
 // frames do not count on a control connection, which always has some.
 func (c *conn) watchFlow() {
-	flow := &c.flow
-	received := c.wire.received.Load()
-	frame := c.readingSince.Load()
-	same := frame != 0 && frame == flow.frame
+	flow := &c.lastFlowSample
+	received := c.rawConn.receivedBytes.Load()
+	frameStart := c.readingSince.Load()
+	sameFrame := frameStart != 0 && frameStart == flow.frameStart
 	// The parts of a large put follow each other without a gap, and count as one frame.
-	parts := c.bulk && frame != 0 && flow.frame != 0 && received-flow.received < crawlBytes
-	if !same && !parts {
-		flow.ticks = 0
+	samePut := c.bulk && frameStart != 0 && flow.frameStart != 0 && received-flow.receivedBytes < slowBytesPerTick
+	if !sameFrame && !samePut {
+		flow.frameTicks = 0
 	}
 
-	if received-flow.received >= arrivingBytes && (c.bulk || same) {
-		id := uint64(idArriving)
-		flow.ticks++
-		if flow.ticks >= crawlTicks {
-			id = idCrawling
+	if received-flow.receivedBytes >= receiptMinBytes && (c.bulk || sameFrame) {
+		id := uint64(receiptArriving)
+		flow.frameTicks++
+		if flow.frameTicks >= slowFrameTicks {
+			id = receiptSlowFrame
 		}
 		c.recordFlow(id)
 		c.sendReceipt(id)
 	}
 
-	if !c.bulk && received-flow.received >= streamBytes {
-		c.wire.counters.streamed.Store(c.net.clock())
+	if !c.bulk && received-flow.receivedBytes >= streamBytes {
+		c.rawConn.counters.lastStreamedAt.Store(c.net.clock())
 	}
-	flow.received = received
-	flow.frame = frame
+	flow.receivedBytes = received
+	flow.frameStart = frameStart
 	if c.pingIsQueued() {
 		c.net.pingQueuedAt.Store(c.net.clock())
 	}
 
-	moved := c.lastTransferTime()
-	if moved == flow.moved {
+	lastTransfer := c.lastTransferTime()
+	if lastTransfer == flow.lastTransferAt {
 		return
 	}
 
-	flow.moved = moved
-	var waiting []context.Context
+	flow.lastTransferAt = lastTransfer
+	var callCtxs []context.Context
 	c.mu.Lock()
 	for _, call := range c.calls {
-		waiting = append(waiting, call.ctx)
+		callCtxs = append(callCtxs, call.ctx)
 	}
 	c.mu.Unlock()
-	for _, ctx := range waiting {
+	for _, ctx := range callCtxs {
 		progress.Report(ctx)
 	}
 }
 
 // pingIsQueued reports whether a ping waits behind bulk bytes: these still move, well after the ping has left.
 func (c *conn) pingIsQueued() bool {
-	pinged := c.pingedAt.Load()
-	moved := c.wire.counters.moved.Load()
+	pinged := c.pendingPingAt.Load()
+	moved := c.rawConn.counters.lastTransferAt.Load()
 	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.scaleTimeout(c.net.opts.Quiet)/4 &&
 		c.net.isRecent(moved, c.net.opts.Quiet)
 }
@@ -108,29 +108,29 @@ func (n *Net) isRecent(at int64, limit time.Duration) bool {
 // lastTransferTime returns when bytes last moved for which a call on c may have to wait. The bulk connections of two
 // peers count together, because one can starve the other for many seconds.
 func (c *conn) lastTransferTime() int64 {
-	last := max(c.movedAt.Load(), c.progressAt.Load())
+	last := max(c.lastTransferAt.Load(), c.payloadSentAt.Load())
 	if c.bulk {
-		return max(last, c.wire.counters.moved.Load())
+		return max(last, c.rawConn.counters.lastTransferAt.Load())
 	}
 	return last
 }
 
-// recordFlow records idArriving or idCrawling, for either direction.
+// recordFlow records receiptArriving or receiptSlowFrame, for either direction.
 func (c *conn) recordFlow(id uint64) {
 	now := c.net.clock()
-	c.movedAt.Store(now)
+	c.lastTransferAt.Store(now)
 	if c.bulk {
-		c.wire.counters.moved.Store(now)
-		c.net.transfers.Add(1)
+		c.rawConn.counters.lastTransferAt.Store(now)
+		c.net.transferCount.Add(1)
 	}
-	if id == idCrawling {
-		c.net.crawledAt.Store(now)
+	if id == receiptSlowFrame {
+		c.net.slowFrameAt.Store(now)
 	}
 }
 
 // sendReceipt sends a receipt, unless the queue is so long that receipts would crowd out other frames.
 func (c *conn) sendReceipt(id uint64) {
-	if len(c.out) > outFrames/4 {
+	if len(c.sendQueue) > sendQueueFrames/4 {
 		return
 	}
 	if frame, err := c.net.encode(wire.Header{Type: wire.Notice, Kind: kindBusy, ID: id}, nil); err == nil {
@@ -139,7 +139,7 @@ func (c *conn) sendReceipt(id uint64) {
 }
 
 func (c *conn) readReceipt(id uint64) {
-	if id >= idCrawling {
+	if id >= receiptSlowFrame {
 		c.recordFlow(id)
 		return
 	}
@@ -153,23 +153,23 @@ func (c *conn) readReceipt(id uint64) {
 
 // withReceipts returns a context for the handler of a request, whose progress is sent to the caller.
 func (c *conn) withReceipts(ctx context.Context, id uint64) context.Context {
-	var next atomic.Int64
+	var nextReceiptAt atomic.Int64
 	return progress.Observe(ctx, func() {
-		if now := c.net.clock(); now >= next.Load() {
-			next.Store(now + int64(c.net.opts.Quiet))
+		if now := c.net.clock(); now >= nextReceiptAt.Load() {
+			nextReceiptAt.Store(now + int64(c.net.opts.Quiet))
 			c.sendReceipt(id)
 		}
 	})
 }
 
 // isCongested reports whether a link of this peer has lately been full.
-func (n *Net) isCongested() bool { return n.isRecent(n.crawledAt.Load(), congestedWindow) }
+func (n *Net) isCongested() bool { return n.isRecent(n.slowFrameAt.Load(), congestedWindow) }
 
 // isLoaded reports whether the link may be full. The first burst on a link that has become thin stops all its
 // connections for seconds, before any frame is seen to crawl.
 func (p *outboundConnPool) isLoaded() bool {
 	n := p.control.net
-	return p.requestBytes.Load()+p.answerBytes.Load() >= loadBytes || n.isCongested() ||
+	return p.requestBytes.Load()+p.answerBytes.Load() >= linkFullBytes || n.isCongested() ||
 		n.isRecent(n.pingQueuedAt.Load(), queuedWindow)
 }
 
@@ -187,7 +187,7 @@ func (n *Net) IsLoaded(id cluster.PeerID) bool {
 // IsStreaming reports whether a peer has just sent many bytes of messages, so that its next ones may wait behind
 // others. Small messages can fill a link while no frame crawls and pings stay fast.
 func (n *Net) IsStreaming(id cluster.PeerID) bool {
-	return n.findLink(id) != nil && n.isRecent(n.counters.forPeer(id).streamed.Load(), streamingWindow)
+	return n.findLink(id) != nil && n.isRecent(n.counters.forPeer(id).lastStreamedAt.Load(), streamingWindow)
 }
 
 // effectiveDelay returns the delay by which the limits of a connection grow, given the measured one.
@@ -200,12 +200,12 @@ func (n *Net) effectiveDelay(delay time.Duration) time.Duration {
 
 // TransferCount returns a counter that rises while blocks or snapshots move between this peer and any other. It is for
 // progress.Follow, where work waits for transfers that it has not started.
-func (n *Net) TransferCount() uint64 { return n.transfers.Load() }
+func (n *Net) TransferCount() uint64 { return n.transferCount.Load() }
 
 // FetchedBytes returns how many bytes of answers have arrived on bulk connections, from one peer and from all.
 func (n *Net) FetchedBytes(id cluster.PeerID) (fromPeer, total uint64) {
 	if l := n.findLink(id); l != nil {
-		fromPeer = l.fetched.Load()
+		fromPeer = l.fetchedBytes.Load()
 	}
-	return fromPeer, n.fetched.Load()
+	return fromPeer, n.fetchedBytes.Load()
 }

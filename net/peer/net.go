@@ -38,55 +38,55 @@ import (
 //
 // conn.writeMu and activityTrackingConn.mu are separate: they serialize writes.
 type Net struct {
-	opts    Options
-	self    cluster.PeerID
-	started time.Time // start of clock
-	wg      sync.WaitGroup
+	opts       Options
+	self       cluster.PeerID
+	clockStart time.Time // start of clock
+	wg         sync.WaitGroup
 
 	// Set before Run, only read afterwards.
-	routes       []handlerRoute
-	inlineRoutes []handlerRoute
-	onJoin       func(context.Context, *tls.Conn)
-	onGossip     func(net.Conn, cluster.PeerID)
-	onPacket     func(cluster.PeerID, []byte)
-	greeter      CompatibilityChecker
+	routes        []handlerRoute
+	inlineRoutes  []handlerRoute
+	onJoin        func(context.Context, *tls.Conn)
+	onGossip      func(net.Conn, cluster.PeerID)
+	onPacket      func(cluster.PeerID, []byte)
+	compatChecker CompatibilityChecker
 
 	onOtherEpoch func(greeting []byte) (answer []byte)
 
-	otherEpochs otherEpochPeers
-	lastKinds   connKindCache
-	tickets     ticketTable
-	relays      relayTrafficTracker
-	counters    trafficCountersByPeer
-	pauses      latency.DelayEstimator // of this process
-	server      *tls.Config
-	toSelf      chan receivedNotice
-	runStarted  chan struct{} // closed when Run starts
+	otherEpochs   otherEpochPeers
+	lastKinds     connKindCache
+	tickets       ticketTable
+	relays        relayTrafficTracker
+	counters      trafficCountersByPeer
+	processPauses latency.DelayEstimator // of this process
+	serverConfig  *tls.Config
+	selfNotices   chan receivedNotice
+	runStarted    chan struct{} // closed when Run starts
 
-	accepted     atomic.Uint64 // connections accepted so far; numbers them in order
-	checkedAt    atomic.Int64  // when watchConns last checked the connections; clock
-	slowest      atomic.Int64  // see SlowestDelay
-	crawledAt    atomic.Int64  // when a frame last crawled, see idCrawling; clock
-	pingQueuedAt atomic.Int64  // when a ping last waited behind bulk bytes; clock
-	transfers    atomic.Uint64 // see TransferCount
-	fetched      atomic.Uint64 // see FetchedBytes
-	dialBacks    atomic.Int32  // dials in progress for peers that asked for them
-	wasDialled   atomic.Bool   // some member has dialled this peer
-	soughtAt     atomic.Int64  // when a member last used a connection that it had not dialled; clock
+	acceptCount     atomic.Uint64 // connections accepted so far; numbers them in order
+	checkedAt       atomic.Int64  // when watchConns last checked the connections; clock
+	slowestDelay    atomic.Int64  // see SlowestDelay
+	slowFrameAt     atomic.Int64  // when a frame last crawled, see receiptSlowFrame; clock
+	pingQueuedAt    atomic.Int64  // when a ping last waited behind bulk bytes; clock
+	transferCount   atomic.Uint64 // see TransferCount
+	fetchedBytes    atomic.Uint64 // see FetchedBytes
+	activeDialBacks atomic.Int32  // dials in progress for peers that asked for them
+	wasDialled      atomic.Bool   // some member has dialled this peer
+	indirectUseAt   atomic.Int64  // when a member last used a connection that it had not dialled; clock
 
-	mu             sync.Mutex
-	ln             net.Listener
-	ctx            context.Context // context of Run; nil before Run and while closing
-	runStartedAt   int64           // when Run started; clock
-	ended          bool
-	links          map[cluster.PeerID]*outboundConnPool
-	conns          map[*conn]struct{}
-	inbound        map[cluster.PeerID][]*conn // accepted, oldest first
-	control        map[cluster.PeerID]*conn   // the latest accepted control connection
-	newest         map[cluster.PeerID]uint64  // number of the latest control connection ever accepted
-	gossip         map[cluster.PeerID][]*gossipStream
-	unidentified   unidentifiedConns
-	inboundArrived clock.ChangeBroadcaster // some peer has dialled a control connection
+	mu               sync.Mutex
+	ln               net.Listener
+	ctx              context.Context // context of Run; nil before Run and while closing
+	runStartedAt     int64           // when Run started; clock
+	stopped          bool
+	links            map[cluster.PeerID]*outboundConnPool
+	conns            map[*conn]struct{}
+	inboundConns     map[cluster.PeerID][]*conn // accepted, oldest first
+	inboundControls  map[cluster.PeerID]*conn   // the latest accepted control connection
+	newestControlSeq map[cluster.PeerID]uint64  // number of the latest control connection ever accepted
+	gossipStreams    map[cluster.PeerID][]*gossipStream
+	unidentified     unidentifiedConns
+	inboundArrived   clock.ChangeBroadcaster // some peer has dialled a control connection
 }
 
 var _ Transport = (*Net)(nil)
@@ -100,17 +100,17 @@ type handlerRoute struct {
 func New(opts Options) *Net {
 	opts = opts.withDefaults()
 	n := &Net{
-		opts: opts, self: opts.Identity.ID(), started: time.Now(),
-		toSelf:     make(chan receivedNotice, noticeFrames),
-		runStarted: make(chan struct{}),
-		links:      map[cluster.PeerID]*outboundConnPool{},
-		conns:      map[*conn]struct{}{},
-		inbound:    map[cluster.PeerID][]*conn{},
-		control:    map[cluster.PeerID]*conn{},
-		newest:     map[cluster.PeerID]uint64{},
-		gossip:     map[cluster.PeerID][]*gossipStream{},
+		opts: opts, self: opts.Identity.ID(), clockStart: time.Now(),
+		selfNotices:      make(chan receivedNotice, noticeFrames),
+		runStarted:       make(chan struct{}),
+		links:            map[cluster.PeerID]*outboundConnPool{},
+		conns:            map[*conn]struct{}{},
+		inboundConns:     map[cluster.PeerID][]*conn{},
+		inboundControls:  map[cluster.PeerID]*conn{},
+		newestControlSeq: map[cluster.PeerID]uint64{},
+		gossipStreams:    map[cluster.PeerID][]*gossipStream{},
 	}
-	n.server = n.serverTLS()
+	n.serverConfig = n.serverTLS()
 	return n
 }
 
@@ -162,7 +162,7 @@ func (n *Net) Listen(addr string) (string, error) {
 func (n *Net) ListenOn(ln net.Listener) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.ln != nil || n.ended {
+	if n.ln != nil || n.stopped {
 		ln.Close()
 		return "", fault.New("listen", fault.Exist, "listening already, or stopped")
 	}
@@ -191,7 +191,7 @@ func (n *Net) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n.mu.Lock()
-	if n.ctx != nil || n.ended {
+	if n.ctx != nil || n.stopped {
 		n.mu.Unlock()
 		return fault.New("run", fault.Closed, "a Net runs once")
 	}
@@ -210,7 +210,7 @@ func (n *Net) Run(ctx context.Context) error {
 	// With ctx cleared, spawn starts no more goroutines, so the Wait below covers all of them.
 	n.mu.Lock()
 	n.ctx = nil
-	n.ended = true
+	n.stopped = true
 	n.mu.Unlock()
 	cancel()
 	ln.Close()
@@ -234,7 +234,7 @@ func (n *Net) runContext() (context.Context, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case n.ended:
+	case n.stopped:
 		return nil, fault.New("transport", fault.Closed, "stopped")
 	case n.ctx == nil:
 		return nil, fault.New("transport", fault.Unreachable, "not running yet")
@@ -256,7 +256,7 @@ func (n *Net) CloseDisallowed() {
 	n.mu.Lock()
 	conns := slices.Collect(maps.Keys(n.conns))
 	var streams []*gossipStream
-	for _, s := range n.gossip {
+	for _, s := range n.gossipStreams {
 		streams = append(streams, s...)
 	}
 	n.mu.Unlock()
@@ -300,14 +300,14 @@ func (n *Net) Distance(to cluster.PeerID) time.Duration {
 func (n *Net) UnreachedFor() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.ctx == nil || len(n.newest) > 0 {
+	if n.ctx == nil || len(n.newestControlSeq) > 0 {
 		return 0
 	}
 	return time.Duration(n.clock() - n.runStartedAt)
 }
 
 // clock returns the time since New, never 0.
-func (n *Net) clock() int64 { return int64(time.Since(n.started)) + 1 }
+func (n *Net) clock() int64 { return int64(time.Since(n.clockStart)) + 1 }
 
 // addConn registers a running connection. It returns false when the Net is closing.
 func (n *Net) addConn(c *conn) bool {
@@ -324,15 +324,15 @@ func (n *Net) removeConn(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.conns, c)
-	if c.dialled {
+	if c.outbound {
 		return
 	}
-	rest := slices.DeleteFunc(n.inbound[c.peer], func(other *conn) bool { return other == c })
-	n.inbound[c.peer] = rest
+	rest := slices.DeleteFunc(n.inboundConns[c.peer], func(other *conn) bool { return other == c })
+	n.inboundConns[c.peer] = rest
 	if len(rest) == 0 {
-		delete(n.inbound, c.peer)
+		delete(n.inboundConns, c.peer)
 	}
-	if n.control[c.peer] == c {
-		delete(n.control, c.peer)
+	if n.inboundControls[c.peer] == c {
+		delete(n.inboundControls, c.peer)
 	}
 }

@@ -76,21 +76,21 @@ const (
 	gossipPerPeer       = 16       // gossip streams with one peer, accepted and dialled; more close the oldest one
 	unidentifiedMax     = 256      // unfinished handshakes and joins; more close the oldest one
 	unidentifiedPerAddr = 64       // the same for one address
-	outFrames           = 256      // queued on one connection
-	outBytes            = 16 << 20 // queued on one connection; calls wait for room, notices are dropped
-	inBytes             = 64 << 20 // of requests being handled for one connection; further ones are not read
+	sendQueueFrames     = 256      // queued on one connection
+	sendQueueBytes      = 16 << 20 // queued on one connection; calls wait for room, notices are dropped
+	requestMemoryBytes  = 64 << 20 // of requests being handled for one connection; further ones are not read
 	noticeFrames        = 1024     // received on one connection and not handled yet; further ones are dropped
 	noticeBytes         = 32 << 20 // the same limit in bytes
 	// frames up to this size are sent by the caller's goroutine if no frame waits before them
-	promptMax     = 16 << 10
-	copyMax       = 16 << 10  // larger parts of a payload are written without a copy
-	stepBytes     = 256 << 10 // of a payload, after which its progress is noted
-	bufferBytes   = 32 << 10  // size of the read buffer and of the write buffer of a connection
-	bulkPingRatio = 50        // one ping of a bulk link in use for this many pings of a control link
-	reclaimTime   = 200 * time.Millisecond
-	redialWait    = 250 * time.Millisecond // longest wait of a call for a dial that follows a failed one
-	expressWait   = time.Second            // longest wait of a call for the dial of the express connection
-	soughtWindow  = time.Minute            // see Net.maybeUndialable
+	inlineSendMax      = 16 << 10
+	copyMax            = 16 << 10  // larger parts of a payload are written without a copy
+	progressStepBytes  = 256 << 10 // of a payload, after which its progress is noted
+	bufferBytes        = 32 << 10  // size of the read buffer and of the write buffer of a connection
+	bulkPingRatio      = 50        // one ping of a bulk link in use for this many pings of a control link
+	payloadReclaimWait = 200 * time.Millisecond
+	redialWait         = 250 * time.Millisecond // longest wait of a call for a dial that follows a failed one
+	expressWait        = time.Second            // longest wait of a call for the dial of the express connection
+	indirectUseWindow  = time.Minute            // see Net.maybeUndialable
 )
 
 func (opts Options) withDefaults() Options {

@@ -33,9 +33,9 @@ func (c *conn) readLoop() error {
 		switch {
 		case h.Type == wire.Notice:
 			err = c.readNotice(frames, h)
-		case h.Type == wire.Request && !c.dialled:
+		case h.Type == wire.Request && !c.outbound:
 			err = c.readRequest(frames, h)
-		case h.Type != wire.Request && c.dialled:
+		case h.Type != wire.Request && c.outbound:
 			err = c.readAnswer(frames, h)
 		default:
 			err = fault.New("link", fault.Invalid, "%v from the wrong side", h.Type)
@@ -73,7 +73,7 @@ func (c *conn) readAnswer(frames *wire.FrameReader, h wire.Header) error {
 	}
 
 	if h.Kind == kindPing {
-		if sent := c.pingedAt.Swap(0); sent != 0 && c.onPong != nil {
+		if sent := c.pendingPingAt.Swap(0); sent != 0 && c.onPong != nil {
 			c.lastPingRTT.Store(max(c.net.clock()-sent, 1))
 			c.onPong(sent)
 		}
@@ -97,29 +97,29 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 	}
 
 	switch {
-	case h.Kind == kindCancel && !c.dialled:
+	case h.Kind == kindCancel && !c.outbound:
 		c.mu.Lock()
-		cancel := c.serving[h.ID]
+		cancel := c.cancelByRequest[h.ID]
 		c.mu.Unlock()
 		if cancel != nil {
 			cancel()
 		}
-	case h.Kind == kindOtherEpoch && c.dialled:
+	case h.Kind == kindOtherEpoch && c.outbound:
 		return c.net.handleOtherEpoch(c.peer, body)
-	case h.Kind == kindGreeting && c.net.greeter != nil:
+	case h.Kind == kindGreeting && c.net.compatChecker != nil:
 		return c.handleGreeting(body.Fields)
-	case h.Kind == kindDialBack && c.dialled:
+	case h.Kind == kindDialBack && c.outbound:
 		var m dialBackRequest
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
 		c.net.handleDialBack(c, m)
-	case h.Kind == kindPacket && !c.dialled && c.net.onPacket != nil:
+	case h.Kind == kindPacket && !c.outbound && c.net.onPacket != nil:
 		c.net.onPacket(c.peer, body.Fields)
 	case h.Kind == kindBusy:
 		c.readReceipt(h.ID)
 	case h.Kind < wire.KindJoin: // a kind of a newer version: its arrival alone shows that the peer is alive
-	case c.dialled || c.bulk:
+	case c.outbound || c.bulk:
 		return fault.New("link", fault.Invalid, "notice on the wrong connection")
 	default:
 		c.dispatchNotice(receivedNotice{kind: h.Kind, body: body})
@@ -131,7 +131,7 @@ func (c *conn) readNotice(frames *wire.FrameReader, h wire.Header) error {
 // the notice, or drops it when the queue is full.
 func (c *conn) dispatchNotice(notice receivedNotice) {
 	// Handling it here while others wait would change the order of the sender's notices.
-	if c.net.isInline(notice.kind) && c.unhandled.Load() == 0 && c.prevNoticesHandled() {
+	if c.net.isInline(notice.kind) && c.pendingNotices.Load() == 0 && c.prevNoticesHandled() {
 		c.net.handleNotice(c.ctx, c.peer, notice)
 		return
 	}
@@ -140,11 +140,11 @@ func (c *conn) dispatchNotice(notice receivedNotice) {
 		return
 	}
 
-	c.unhandled.Add(1)
+	c.pendingNotices.Add(1)
 	select {
 	case c.notices <- notice:
 	default:
-		c.unhandled.Add(-1)
+		c.pendingNotices.Add(-1)
 		c.noticeRoom.Release(notice.bytes())
 		c.net.opts.Log.Debug("notice dropped", "peer", c.peer.Short(), "kind", notice.kind)
 	}
@@ -166,7 +166,7 @@ func (c *conn) handleNotices() {
 			return
 		case notice := <-c.notices:
 			c.net.handleNotice(c.ctx, c.peer, notice)
-			c.unhandled.Add(-1)
+			c.pendingNotices.Add(-1)
 			c.noticeRoom.Release(notice.bytes())
 		}
 	}
@@ -204,11 +204,11 @@ func (c *conn) answerPing(id uint64) error {
 	if err != nil || c.trySend(pong) {
 		return err
 	}
-	if c.pongWaits.Swap(true) {
+	if c.pongPending.Swap(true) {
 		return c.enqueue(c.ctx, pong)
 	}
 	c.net.spawn(func() {
-		defer c.pongWaits.Store(false)
+		defer c.pongPending.Store(false)
 		_ = c.enqueue(c.ctx, pong) // fails only with the connection
 	})
 	return nil
@@ -219,7 +219,7 @@ func (c *conn) answerPing(id uint64) error {
 func (c *conn) acquireHandlerSlot(bytes int64) error {
 	select {
 	case c.handlerSlots <- struct{}{}:
-		if c.memory.TryAcquire(bytes) {
+		if c.requestMemory.TryAcquire(bytes) {
 			return nil
 		}
 		<-c.handlerSlots
@@ -236,7 +236,7 @@ func (c *conn) acquireHandlerSlot(bytes int64) error {
 			acquired <- context.Cause(c.ctx)
 			return
 		}
-		err := c.memory.Acquire(ctx, bytes)
+		err := c.requestMemory.Acquire(ctx, bytes)
 		if err != nil {
 			<-c.handlerSlots
 		}
@@ -260,7 +260,7 @@ func (c *conn) acquireHandlerSlot(bytes int64) error {
 }
 
 func (c *conn) releaseHandlerSlot(bytes int64) {
-	c.memory.Release(bytes)
+	c.requestMemory.Release(bytes)
 	<-c.handlerSlots
 }
 
@@ -272,11 +272,11 @@ func (c *conn) serveRequest(h wire.Header, body wire.UndecodedMessage, bytes int
 	ctx, cancel := context.WithTimeout(c.ctx, wait)
 	defer cancel()
 	c.mu.Lock()
-	c.serving[h.ID] = cancel
+	c.cancelByRequest[h.ID] = cancel
 	c.mu.Unlock()
 	reply, err := c.net.handle(c.withReceipts(ctx, h.ID), c.peer, receivedNotice{kind: h.Kind, body: body})
 	c.mu.Lock()
-	delete(c.serving, h.ID)
+	delete(c.cancelByRequest, h.ID)
 	c.mu.Unlock()
 
 	answer, err := c.net.encodeAnswer(h, reply, err)
@@ -297,7 +297,7 @@ func (n *Net) encodeAnswer(h wire.Header, reply wire.Message, err error) (*outgo
 		}
 		var frame *outgoingFrame
 		if frame, err = n.encode(wire.Header{Type: wire.Reply, Kind: kind, ID: h.ID}, reply); err == nil {
-			frame.lender, _ = reply.(wire.BufferReclaimingReply)
+			frame.payloadOwner, _ = reply.(wire.BufferReclaimingReply)
 			return frame, nil
 		}
 	}

@@ -41,8 +41,8 @@ func (m *relayReachabilityQuery) fields(f *wire.FieldCodec) { wire.Fixed(f, m.ta
 
 // relayReachabilityReply is the answer: whether there is a link, and its round-trip time.
 type relayReachabilityReply struct {
-	linked bool
-	rtt    time.Duration
+	hasLink bool
+	rtt     time.Duration
 }
 
 func (*relayReachabilityReply) Kind() wire.Kind          { return kindRelayQuery }
@@ -50,7 +50,7 @@ func (m *relayReachabilityReply) Append(b []byte) []byte { return wire.AppendFie
 func (m *relayReachabilityReply) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
 
 func (m *relayReachabilityReply) fields(f *wire.FieldCodec) {
-	wire.Bools(f, &m.linked)
+	wire.Bools(f, &m.hasLink)
 	wire.Ints(f, &m.rtt)
 }
 
@@ -62,7 +62,7 @@ func (n *Net) answerRelayQuery(body wire.UndecodedMessage) (wire.Message, error)
 	}
 	c := n.unrelayedControl(m.target)
 	linked := c != nil || n.inboundControl(m.target) != nil
-	return &relayReachabilityReply{linked: linked, rtt: n.RTT(m.target)}, nil
+	return &relayReachabilityReply{hasLink: linked, rtt: n.RTT(m.target)}, nil
 }
 
 // unrelayedControl returns this side's control connection to a peer that answers, or nil. A relayed one does not count.
@@ -118,10 +118,10 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 			candidates = append(candidates, relayCandidate{c, n.RTT(id)})
 		}
 	}
-	nearest := func(a, b relayCandidate) int {
+	byRTT := func(a, b relayCandidate) int {
 		return cmp.Or(cmp.Compare(a.rtt, b.rtt), a.conn.peer.Compare(b.conn.peer))
 	}
-	slices.SortFunc(candidates, nearest)
+	slices.SortFunc(candidates, byRTT)
 	candidates = candidates[:min(len(candidates), relayCandidatesMax)]
 
 	deadline := time.Now().Add(n.ScaleTimeout(relayQueryTimeout))
@@ -136,14 +136,14 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 				result.err = result.body.DecodeInto(&answer)
 			}
 			candidates[i].rtt += answer.rtt
-			if result.err != nil || !answer.linked {
+			if result.err != nil || !answer.hasLink {
 				candidates[i].conn = nil
 			}
 		})
 	}
 	wg.Wait()
 	candidates = slices.DeleteFunc(candidates, func(r relayCandidate) bool { return r.conn == nil })
-	slices.SortFunc(candidates, nearest)
+	slices.SortFunc(candidates, byRTT)
 	found := make([]cluster.PeerID, len(candidates))
 	for i, r := range candidates {
 		found[i] = r.conn.peer
@@ -153,8 +153,8 @@ func (n *Net) relaysTo(ctx context.Context, to cluster.PeerID) []cluster.PeerID 
 
 // dialPassThrough returns a TCP connection that server serves itself, or passes on to another member. It reaches server
 // without a relay.
-func (n *Net) dialPassThrough(ctx context.Context, server, to cluster.PeerID, worst ConnKind) (net.Conn, error) {
-	opened, err := n.openConn(ctx, server, protoPass, Direct, worst)
+func (n *Net) dialPassThrough(ctx context.Context, server, to cluster.PeerID, worstKind ConnKind) (net.Conn, error) {
+	opened, err := n.openConn(ctx, server, protoPass, Direct, worstKind)
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +193,8 @@ func (n *Net) servePassThrough(ctx context.Context, c *tls.Conn, pending *uniden
 	if err == nil && to == n.self {
 		if _, err = c.Write([]byte{passAccepted}); err == nil {
 			c.SetDeadline(time.Time{})
-			inner := &unidentifiedConn{conn: pending.conn, host: pending.host, number: pending.number, via: from}
+			inner := &unidentifiedConn{conn: pending.conn, host: pending.host, acceptSeq: pending.acceptSeq,
+				viaPeer: from}
 			n.trackUnidentified(inner)
 			n.serveAccepted(ctx, inner)
 			return

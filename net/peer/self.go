@@ -74,7 +74,7 @@ func (n *Net) sendSelf(h wire.Header, m wire.Message) {
 		return
 	}
 	select {
-	case n.toSelf <- frame.asReceived(h.Kind):
+	case n.selfNotices <- frame.asReceived(h.Kind):
 	default:
 		n.opts.Log.Debug("notice dropped", "kind", h.Kind)
 	}
@@ -86,7 +86,7 @@ func (n *Net) serveSelf(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case r := <-n.toSelf:
+		case r := <-n.selfNotices:
 			n.handleNotice(ctx, n.self, r)
 		}
 	}

@@ -274,7 +274,7 @@ func TestOwnPauseIsExcused(t *testing.T) {
 	for c := range nets[0].conns {
 		later := c.net.clock() + int64(time.Hour)
 		c.writingSince.Store(0) // the writer may still send the call's frame
-		c.pingedAt.Store(1)
+		c.pendingPingAt.Store(1)
 		if err := c.checkTimeouts(later); !isSilenceError(err) {
 			t.Errorf("an hour without an answer: %v", err)
 		}

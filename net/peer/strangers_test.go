@@ -260,7 +260,7 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 	eventually(t, "the connection is given up", func() bool {
 		nets[1].mu.Lock()
 		defer nets[1].mu.Unlock()
-		return nets[1].accepted.Load() == 1 && len(nets[1].conns) == 0
+		return nets[1].acceptCount.Load() == 1 && len(nets[1].conns) == 0
 	})
 }
 

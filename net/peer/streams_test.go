@@ -186,7 +186,7 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 	for i := range l.bulk {
 		dialling(&l.bulk[i], true)
 	}
-	put(promptMax)
+	put(inlineSendMax)
 	dialling(&l.bulk[0], false)
 	eventually(t, "the other connection is open", func() bool { return l.bulk[0].peek() != nil })
 	put(1 << 20)

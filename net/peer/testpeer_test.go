@@ -109,7 +109,7 @@ func serving(n *Net) int {
 	sum := 0
 	for c := range n.conns {
 		c.mu.Lock()
-		sum += len(c.serving)
+		sum += len(c.cancelByRequest)
 		c.mu.Unlock()
 	}
 	return sum
@@ -131,7 +131,7 @@ func ping(t *testing.T, c *tls.Conn) {
 	}
 	frames := wire.NewFrameReader(c, nil)
 	h, err := frames.Header()
-	for err == nil && h.Kind == kindBusy && h.ID == idArriving { // a receipt for the bytes of the handshake
+	for err == nil && h.Kind == kindBusy && h.ID == receiptArriving { // a receipt for the bytes of the handshake
 		h, err = frames.Header()
 	}
 	if err != nil || h.Type != wire.Reply || h.ID != 9 {

@@ -34,18 +34,18 @@ func (n *Net) baseTLSConfig() *tls.Config {
 
 // serverTLS selects the configuration by the one protocol that the client must offer.
 func (n *Net) serverTLS() *tls.Config {
-	joins := n.baseTLSConfig()
-	members := n.baseTLSConfig()
+	joinConfig := n.baseTLSConfig()
+	memberConfig := n.baseTLSConfig()
 	getCert := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.opts.Identity.Certificate(), nil }
-	joins.GetCertificate = getCert
-	members.GetCertificate = getCert
-	joins.NextProtos = []string{JoinProtocol, JoinLaterProtocol}
+	joinConfig.GetCertificate = getCert
+	memberConfig.GetCertificate = getCert
+	joinConfig.NextProtos = []string{JoinProtocol, JoinLaterProtocol}
 
 	for _, proto := range []string{protoControl, protoBulk, protoGossip, protoDialBack, protoPass} {
-		members.NextProtos = append(members.NextProtos, protoForEpoch(proto, n.opts.Epoch))
+		memberConfig.NextProtos = append(memberConfig.NextProtos, protoForEpoch(proto, n.opts.Epoch))
 	}
-	members.ClientAuth = tls.RequireAnyClientCert
-	members.VerifyConnection = func(s tls.ConnectionState) error {
+	memberConfig.ClientAuth = tls.RequireAnyClientCert
+	memberConfig.VerifyConnection = func(s tls.ConnectionState) error {
 		_, err := n.identify(s.PeerCertificates)
 		return err
 	}
@@ -58,12 +58,12 @@ func (n *Net) serverTLS() *tls.Config {
 		proto := hello.SupportedProtos[0]
 		_, isOtherEpoch := parseOtherEpoch(proto, n.opts.Epoch)
 		switch {
-		case slices.Contains(joins.NextProtos, proto) && n.onJoin != nil:
-			return joins, nil
-		case slices.Contains(members.NextProtos, proto):
-			return members, nil
+		case slices.Contains(joinConfig.NextProtos, proto) && n.onJoin != nil:
+			return joinConfig, nil
+		case slices.Contains(memberConfig.NextProtos, proto):
+			return memberConfig, nil
 		case isOtherEpoch:
-			return n.otherEpochTLS(members, proto), nil
+			return n.otherEpochTLS(memberConfig, proto), nil
 		}
 		return nil, fault.New("handshake", fault.Unsupported, "protocol %q", proto)
 	}

@@ -30,20 +30,20 @@ type RelayStats struct {
 
 // relayTrafficTracker counts and limits relayed traffic. Safe for concurrent use.
 type relayTrafficTracker struct {
-	mu    sync.Mutex
-	conns []*relayedConn // oldest first
-	pairs map[[2]cluster.PeerID]*atomic.Uint64
+	mu          sync.Mutex
+	conns       []*relayedConn // oldest first
+	bytesByPair map[[2]cluster.PeerID]*atomic.Uint64
 }
 
 // relayedConn is one relayed connection.
 type relayedConn struct {
-	table *relayTrafficTracker
-	pair  [2]cluster.PeerID
-	bytes *atomic.Uint64 // of the pair
+	tracker   *relayTrafficTracker
+	pair      [2]cluster.PeerID
+	pairBytes *atomic.Uint64 // of the pair
 
-	mu   sync.Mutex
-	ends []net.Conn
-	done bool
+	mu     sync.Mutex
+	ends   []net.Conn
+	closed bool
 }
 
 func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
@@ -55,15 +55,15 @@ func pairOf(a, b cluster.PeerID) [2]cluster.PeerID {
 
 // register registers a connection between two peers, and closes an older one if there are too many.
 func (t *relayTrafficTracker) register(a, b cluster.PeerID, end net.Conn) *relayedConn {
-	conn := &relayedConn{table: t, pair: pairOf(a, b), ends: []net.Conn{end}}
+	conn := &relayedConn{tracker: t, pair: pairOf(a, b), ends: []net.Conn{end}}
 	t.mu.Lock()
-	if t.pairs == nil {
-		t.pairs = map[[2]cluster.PeerID]*atomic.Uint64{}
+	if t.bytesByPair == nil {
+		t.bytesByPair = map[[2]cluster.PeerID]*atomic.Uint64{}
 	}
-	if t.pairs[conn.pair] == nil {
-		t.pairs[conn.pair] = new(atomic.Uint64)
+	if t.bytesByPair[conn.pair] == nil {
+		t.bytesByPair[conn.pair] = new(atomic.Uint64)
 	}
-	conn.bytes = t.pairs[conn.pair]
+	conn.pairBytes = t.bytesByPair[conn.pair]
 	t.conns = append(t.conns, conn)
 
 	var evicted *relayedConn
@@ -106,8 +106,8 @@ func (n *Net) Relays() []RelayStats {
 	t := &n.relays
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	stats := make([]RelayStats, 0, len(t.pairs))
-	for pair, bytes := range t.pairs {
+	stats := make([]RelayStats, 0, len(t.bytesByPair))
+	for pair, bytes := range t.bytesByPair {
 		if sum := bytes.Load(); sum > 0 {
 			stats = append(stats, RelayStats{A: pair[0], B: pair[1], Conns: t.count(pair), Bytes: sum})
 		}
@@ -126,23 +126,23 @@ func (p *relayedConn) addEnd(end net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ends = append(p.ends, end)
-	return !p.done
+	return !p.closed
 }
 
 // closeEnds closes both ends.
 func (p *relayedConn) closeEnds() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.done = true
+	p.closed = true
 	for _, c := range p.ends {
 		c.Close()
 	}
 }
 
 func (p *relayedConn) unregister() {
-	p.table.mu.Lock()
-	defer p.table.mu.Unlock()
-	p.table.conns = slices.DeleteFunc(p.table.conns, func(o *relayedConn) bool { return o == p })
+	p.tracker.mu.Lock()
+	defer p.tracker.mu.Unlock()
+	p.tracker.conns = slices.DeleteFunc(p.tracker.conns, func(o *relayedConn) bool { return o == p })
 }
 
 // copy copies bytes until from ends. Then to has a moment for the rest of its answer.
@@ -153,7 +153,7 @@ func (p *relayedConn) copy(to, from net.Conn) {
 		from.SetDeadline(time.Now().Add(relayIdleTimeout)) // bytes in one direction keep the other one open
 		n, err := from.Read(b)
 		if n > 0 {
-			p.bytes.Add(uint64(n))
+			p.pairBytes.Add(uint64(n))
 			time.Sleep(pacer.delayFor(int64(n), time.Now()))
 			to.SetDeadline(time.Now().Add(relayIdleTimeout))
 			if _, werr := to.Write(b[:n]); werr != nil {
@@ -177,14 +177,14 @@ func (p *relayedConn) copy(to, from net.Conn) {
 }
 
 // ratePacer keeps one direction of a connection below relayRate.
-type ratePacer struct{ free time.Time } // when the bytes so far would have passed at that rate
+type ratePacer struct{ busyUntil time.Time } // when the bytes so far would have passed at that rate
 
 // delayFor returns how long to wait with the next n bytes.
 func (p *ratePacer) delayFor(n int64, now time.Time) time.Duration {
 	const burst = time.Second * relayBurst / relayRate
-	if early := now.Add(-burst); p.free.Before(early) {
-		p.free = early
+	if early := now.Add(-burst); p.busyUntil.Before(early) {
+		p.busyUntil = early
 	}
-	p.free = p.free.Add(time.Second * time.Duration(n) / relayRate)
-	return max(0, p.free.Sub(now))
+	p.busyUntil = p.busyUntil.Add(time.Second * time.Duration(n) / relayRate)
+	return max(0, p.busyUntil.Sub(now))
 }

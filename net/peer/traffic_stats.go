@@ -24,10 +24,11 @@ type TrafficStats struct {
 
 // peerTrafficCounters collects the TrafficStats of one peer. Its methods may be called concurrently.
 type peerTrafficCounters struct {
-	sent, received, relayed, opened, unanswered atomic.Uint64
-	blocks                                      latency.Histogram
-	moved                                       atomic.Int64 // the latest conn.movedAt of its bulk connections
-	streamed                                    atomic.Int64 // see Net.IsStreaming
+	sent, received, relayed, controlDials, unanswered atomic.Uint64
+	blockLatency                                      latency.Histogram
+	// the latest conn.lastTransferAt of its bulk connections
+	lastTransferAt atomic.Int64
+	lastStreamedAt atomic.Int64 // see Net.IsStreaming
 }
 
 // recordRequest counts a request for blocks. An error that the other peer returned is an answer, too.
@@ -37,7 +38,7 @@ func (c *peerTrafficCounters) recordRequest(took time.Duration, err error) {
 	case fault.Unreachable, fault.Timeout:
 		c.unanswered.Add(1)
 	default:
-		c.blocks.Observe(took)
+		c.blockLatency.Observe(took)
 	}
 }
 
@@ -85,7 +86,7 @@ func (n *Net) TrafficStats() []TrafficStats {
 	for id, counters := range n.counters.byPeer {
 		out = append(out, TrafficStats{
 			Peer: id, Sent: counters.sent.Load(), Received: counters.received.Load(), Relayed: counters.relayed.Load(),
-			Reconnects: max(counters.opened.Load(), 1) - 1, Blocks: counters.blocks.Stats(),
+			Reconnects: max(counters.controlDials.Load(), 1) - 1, Blocks: counters.blockLatency.Stats(),
 			Unanswered: counters.unanswered.Load(),
 		})
 	}

@@ -14,15 +14,15 @@ import (
 type unidentifiedConns []*unidentifiedConn
 
 type unidentifiedConn struct {
-	conn   net.Conn
-	host   string
-	number uint64         // in the order of the dials
-	via    cluster.PeerID // the member at the other end of the TCP connection, if the caller did not dial this peer
+	conn      net.Conn
+	host      string
+	acceptSeq uint64         // in the order of the dials
+	viaPeer   cluster.PeerID // the member at the other end of the TCP connection, if the caller did not dial this peer
 }
 
 // connKind returns how the caller with this id reached this peer.
 func (s *unidentifiedConn) connKind(id cluster.PeerID) ConnKind {
-	switch s.via {
+	switch s.viaPeer {
 	case cluster.PeerID{}:
 		return Direct
 	case id:

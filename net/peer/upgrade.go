@@ -15,48 +15,48 @@ import (
 // this side goes on looking for a better way, and then replaces the connections of the link.
 
 const (
-	upgradePingsFirst = 50              // pings of a control link until the first check; twice as many until the next
-	upgradePingsMax   = 1200            // no more than these
-	holdFirst         = 5 * time.Second // until new calls are first held back; twice as long until the next time
-	holdMax           = 5 * time.Minute // no longer than this
+	upgradePingsFirst   = 50              // pings of a control link until the first check; twice as many until the next
+	upgradePingsMax     = 1200            // no more than these
+	callHoldIntervalMin = 5 * time.Second // until new calls are first held back; twice as long until the next time
+	callHoldIntervalMax = 5 * time.Minute // no longer than this
 )
 
 var (
-	errUpgraded    = fault.New("link", fault.Closed, "a better way was found")
-	errReplaced    = fault.New("link", fault.Closed, "the link has changed its relay")
-	errStranded    = fault.New("link", fault.Timeout, "the peer or its former relay does not answer")
-	errConnRetired = fault.New("call", fault.Closed, "the connection was replaced before the request was sent")
+	errUpgraded          = fault.New("link", fault.Closed, "a better way was found")
+	errReplaced          = fault.New("link", fault.Closed, "the link has changed its relay")
+	errRetiredConnSilent = fault.New("link", fault.Timeout, "the peer or its former relay does not answer")
+	errConnRetired       = fault.New("call", fault.Closed, "the connection was replaced before the request was sent")
 )
 
 // upgradeWhenPossible replaces the connections of a link once there is a better way than that of c, the control
 // connection.
 func (s *redialingConnSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 	pings := upgradePingsFirst
-	next := time.NewTimer(time.Duration(pings) * s.net.opts.Ping)
-	defer next.Stop()
+	checkTimer := time.NewTimer(time.Duration(pings) * s.net.opts.Ping)
+	defer checkTimer.Stop()
 
-	for due := false; ; {
+	for checkDue := false; ; {
 		inbound := s.net.inboundSignal()
 		canDialBack := c.kind == Relayed && s.net.inboundControl(s.peer) != nil // now it can be asked to dial
-		if (due || canDialBack) && s.isReachable(ctx, c.kind-1) {
+		if (checkDue || canDialBack) && s.isReachable(ctx, c.kind-1) {
 			break
 		}
 
-		due = false
+		checkDue = false
 		select {
 		case <-c.ctx.Done():
 			return
 		case <-inbound:
-		case <-next.C:
-			due = true
+		case <-checkTimer.C:
+			checkDue = true
 			pings = min(2*pings, upgradePingsMax)
-			next.Reset(time.Duration(pings) * s.net.opts.Ping)
+			checkTimer.Reset(time.Duration(pings) * s.net.opts.Ping)
 		}
 	}
 
 	c.closeWhenIdle(errUpgraded)
 	// The other side keeps only one control connection, so the old one must end first.
-	for wait := holdFirst; !c.endsWithin(wait); wait = min(2*wait, holdMax) {
+	for wait := callHoldIntervalMin; !c.endsWithin(wait); wait = min(2*wait, callHoldIntervalMax) {
 		c.holdCalls(c.scaleTimeout(s.net.opts.Quiet / 4)) // far less than a lease
 	}
 
@@ -97,7 +97,7 @@ func (p *outboundConnPool) bulkSlots() (slots []*redialingConnSlot) {
 	for i := range p.bulk {
 		slots = append(slots, &p.bulk[i])
 	}
-	return append(slots, &p.express)
+	return append(slots, &p.expressSlot)
 }
 
 // closeWhenIdle makes the connection close at the first moment without a call. It needs no time limit: each call has
@@ -119,7 +119,7 @@ func (n *Net) closeRetiredConns(id cluster.PeerID) {
 		retired := c.retireCause != nil
 		c.mu.Unlock()
 		if retired && c.bulk && (c.peer == id || c.relay == id) {
-			c.close(errStranded)
+			c.close(errRetiredConnSilent)
 		}
 	}
 }
@@ -127,11 +127,11 @@ func (n *Net) closeRetiredConns(id cluster.PeerID) {
 // unlockAndCloseIfIdle ends the context before it releases mu, so that no call begins in between.
 func (c *conn) unlockAndCloseIfIdle() {
 	cause := c.retireCause
-	if cause == nil || c.callers > 0 {
+	if cause == nil || c.activeCalls > 0 {
 		c.mu.Unlock()
 		return
 	}
-	c.end(cause)
+	c.cancel(cause)
 	c.mu.Unlock()
 	c.close(cause)
 }
@@ -147,11 +147,11 @@ func (c *conn) wasReplaced() bool {
 func (c *conn) holdCalls(limit time.Duration) {
 	held := make(chan struct{})
 	c.mu.Lock()
-	c.held = held
+	c.callsResumed = held
 	c.mu.Unlock()
 	c.endsWithin(limit)
 	c.mu.Lock()
-	c.held = nil
+	c.callsResumed = nil
 	c.mu.Unlock()
 	close(held)
 }

@@ -82,7 +82,7 @@ func (n *Net) worstWayTo(to *Net) (worst ConnKind) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {
-		if c.dialled && c.peer == to.self {
+		if c.outbound && c.peer == to.self {
 			worst = max(worst, c.kind)
 		}
 	}

@@ -20,40 +20,40 @@ func (n *Net) watchConns(ctx context.Context) {
 	tick := clock.NewAlignedTicker(ctx, n.opts.Ping)
 	defer tick.Stop()
 	var conns []*conn
-	last := n.clock()
-	for lost := false; clock.Await(ctx, tick.C); {
+	lastTick := n.clock()
+	for lostConn := false; clock.Await(ctx, tick.C); {
 		n.mu.Lock()
 		conns = slices.AppendSeq(conns[:0], maps.Keys(n.conns))
 		links := len(n.links)
 		n.mu.Unlock()
 
 		now := n.clock()
-		late := time.Duration(now-last) - n.opts.Ping
+		tickDelay := time.Duration(now-lastTick) - n.opts.Ping
 		if tick.Slowed() {
-			late = max(0, late-clock.StandbyTick)
+			tickDelay = max(0, tickDelay-clock.StandbyTick)
 		}
 		// After this process itself was stopped, silence proves nothing about the other peers.
-		stopped := late > n.opts.Silence/2
-		n.measureDelays(now, late)
-		last = now
+		processPaused := tickDelay > n.opts.Silence/2
+		n.measureDelays(now, tickDelay)
+		lastTick = now
 		n.checkedAt.Store(now)
 
-		pingAll := stopped || lost // the cause may have broken idle connections, too
-		lost = false
+		pingAll := processPaused || lostConn // the cause may have broken idle connections, too
+		lostConn = false
 		for _, c := range conns {
 			c.delay.Store(int64(n.Delay(c.peer)))
 			c.watchFlow()
-			if stopped {
+			if processPaused {
 				c.resetSilence(now)
 			}
-			if !c.dialled && c.kind != Direct {
-				n.soughtAt.Store(now)
+			if !c.outbound && c.kind != Direct {
+				n.indirectUseAt.Store(now)
 			}
 			if err := c.checkTimeouts(now); err != nil {
 				n.opts.Log.Info("link given up", "peer", c.peer.Short(), "bulk", c.bulk, "err", err)
 				c.close(err)
-				lost = true
-			} else if c.dialled && (pingAll || c.isPingDue(now, links)) {
+				lostConn = true
+			} else if c.outbound && (pingAll || c.isPingDue(now, links)) {
 				c.ping()
 			}
 		}
@@ -74,8 +74,8 @@ func (n *Net) watchConns(ctx context.Context) {
 func (n *Net) maybeUndialable(now int64) bool { return !n.wasDialled.Load() || n.wasUndialable(now) }
 
 func (n *Net) wasUndialable(now int64) bool {
-	sought := n.soughtAt.Load()
-	return sought != 0 && time.Duration(now-sought) < soughtWindow
+	indirectUseAt := n.indirectUseAt.Load()
+	return indirectUseAt != 0 && time.Duration(now-indirectUseAt) < indirectUseWindow
 }
 
 // IsUndialable reports whether some member could not dial this peer in the last minute.
@@ -95,17 +95,17 @@ func (n *Net) IsSilent(id cluster.PeerID) bool {
 	c := slot.conn
 	fails := slot.failures
 	now := n.clock()
-	slow := slot.dialDone != nil &&
+	dialOverdue := slot.dialDone != nil &&
 		time.Duration(now-slot.dialStartedAt) > latency.ScaleTimeout(n.opts.Quiet, n.effectiveDelay(l.delay()))
 	slot.mu.Unlock()
 	// This process was stopped, not the peer.
-	stopped := time.Duration(now-n.checkedAt.Load()) > n.opts.Quiet/2+n.opts.Ping
+	processPaused := time.Duration(now-n.checkedAt.Load()) > n.opts.Quiet/2+n.opts.Ping
 
 	if c == nil || c.ctx.Err() != nil {
 		slot.peek() // dial again, or the peer would count as silent until the next call
-		return fails > 0 || (slow && !stopped)
+		return fails > 0 || (dialOverdue && !processPaused)
 	}
-	if stopped {
+	if processPaused {
 		return false
 	}
 	return n.isPingOverdue(c)
@@ -113,28 +113,28 @@ func (n *Net) IsSilent(id cluster.PeerID) bool {
 
 // isPingOverdue reports whether the other side of a connection has not answered a ping for longer than Options.Quiet.
 func (n *Net) isPingOverdue(c *conn) bool {
-	pinged := c.pingedAt.Load()
+	pinged := c.pendingPingAt.Load()
 	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.scaleTimeout(n.opts.Quiet)
 }
 
 // lastAlive returns the time of the last sign that the other side is there. On a full link a ping may be lost again and
 // again. So bytes on the bulk connections count too, but only for FrameTime, because this connection alone may be dead.
 func (c *conn) lastAlive() int64 {
-	own := max(c.wire.receivedAt.Load(), c.progressAt.Load())
-	if !c.dialled || !c.link.isLoaded() {
-		return own
+	lastActivity := max(c.rawConn.receivedAt.Load(), c.payloadSentAt.Load())
+	if !c.outbound || !c.link.isLoaded() {
+		return lastActivity
 	}
-	return max(own, min(c.wire.counters.moved.Load(), own+int64(c.net.opts.FrameTime)))
+	return max(lastActivity, min(c.rawConn.counters.lastTransferAt.Load(), lastActivity+int64(c.net.opts.FrameTime)))
 }
 
 // ping sends a ping unless the last one is still unanswered.
 func (c *conn) ping() {
 	now := c.net.clock()
-	if !c.pingedAt.CompareAndSwap(0, now) {
+	if !c.pendingPingAt.CompareAndSwap(0, now) {
 		return
 	}
 	c.lastPingAt.Store(now)
-	c.pings.Add(1)
+	c.pingsSent.Add(1)
 	if frame, err := c.net.encode(wire.Header{Type: wire.Request, Kind: kindPing}, nil); err == nil {
 		c.trySend(frame) // a ping that does not fit into the queue counts as unanswered
 	}
@@ -148,7 +148,7 @@ func (c *conn) resetSilence(now int64) {
 			t.CompareAndSwap(old, now)
 		}
 	}
-	c.wire.receivedAt.Store(now)
+	c.rawConn.receivedAt.Store(now)
 }
 
 // errSilent is the cause for closing a link whose other side does not answer.
@@ -174,27 +174,27 @@ func (c *conn) checkTimeouts(now int64) error {
 	}
 
 	opts := &c.net.opts
-	receivedAt := c.wire.receivedAt.Load()
+	receivedAt := c.rawConn.receivedAt.Load()
 	frameTime := c.scaleTimeout(opts.FrameTime)
 	switch {
 	case stalledFor(c.readingSince.Load(), receivedAt) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not arrive in time")
-	case stalledFor(c.writingSince.Load(), max(c.progressAt.Load(), c.movedAt.Load())) > frameTime:
+	case stalledFor(c.writingSince.Load(), max(c.payloadSentAt.Load(), c.lastTransferAt.Load())) > frameTime:
 		return fault.New("link", fault.Timeout, "a frame did not leave in time")
-	case !c.dialled && since(max(receivedAt, c.progressAt.Load())) > c.scaleTimeout(opts.Idle):
+	case !c.outbound && since(max(receivedAt, c.payloadSentAt.Load())) > c.scaleTimeout(opts.Idle):
 		return fault.New("link", fault.Timeout, "idle")
 	}
 
-	if pinged := c.pingedAt.Load(); c.dialled && pinged != 0 {
+	if pinged := c.pendingPingAt.Load(); c.outbound && pinged != 0 {
 		// The last ping counts, too. Otherwise a link that has just become slow would be closed after each measurement.
-		last := time.Duration(c.lastPingRTT.Load())
-		limit := max(c.scaleTimeout(opts.Silence), latency.ScaleTimeout(opts.Silence, last))
+		lastRTT := time.Duration(c.lastPingRTT.Load())
+		limit := max(c.scaleTimeout(opts.Silence), latency.ScaleTimeout(opts.Silence, lastRTT))
 		if c.link.isLoaded() {
 			limit = max(limit, latency.ScaleTimeout(opts.Silence, congestedDelay))
 		}
 		if c.bulk {
 			limit = frameTime
-		} else if last == 0 { // otherwise the delay of a very slow link could never be measured
+		} else if lastRTT == 0 { // otherwise the delay of a very slow link could never be measured
 			limit = max(limit, opts.Handshake)
 		}
 		if since(max(pinged, c.lastAlive())) > limit {

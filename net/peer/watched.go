@@ -21,15 +21,15 @@ type activityTrackingConn struct {
 	receivedAt  atomic.Int64    // when bytes last arrived; clock
 	nonblocking atomic.Bool     // write without waiting
 
-	received atomic.Uint64 // bytes
+	receivedBytes atomic.Uint64 // bytes
 
-	spillMu sync.Mutex  // held while spill and the write deadline change
-	spill   atomic.Bool // see spillUntil
+	spillMu  sync.Mutex  // held while spill and the write deadline change
+	spilling atomic.Bool // see spillUntil
 
 	// Set after the handshake, before others read or write.
-	counters *peerTrafficCounters
-	relayed  bool
-	fetched  *atomic.Uint64 // outboundConnPool.fetched, if this is a dialled bulk connection
+	counters     *peerTrafficCounters
+	relayed      bool
+	fetchedBytes *atomic.Uint64 // outboundConnPool.fetchedBytes, if this is a dialled bulk connection
 
 	mu     sync.Mutex // held while writing
 	unsent []byte
@@ -53,11 +53,11 @@ func (c *activityTrackingConn) Read(p []byte) (n int, err error) {
 	}
 	if n > 0 {
 		c.receivedAt.Store(c.net.clock())
-		c.received.Add(uint64(n))
+		c.receivedBytes.Add(uint64(n))
 		c.countBytes(n, true)
-		if c.fetched != nil {
-			c.fetched.Add(uint64(n))
-			c.net.fetched.Add(uint64(n))
+		if c.fetchedBytes != nil {
+			c.fetchedBytes.Add(uint64(n))
+			c.net.fetchedBytes.Add(uint64(n))
 		}
 	}
 	return n, err
@@ -105,7 +105,7 @@ func (c *activityTrackingConn) Write(p []byte) (int, error) {
 	}
 
 	// TLS cannot go on after a failed write, so the interrupted write is reported as complete.
-	if c.spill.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
+	if c.spilling.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
 		c.unsent = append(c.unsent, p[n:]...)
 		return len(p), nil
 	}
@@ -118,7 +118,7 @@ func (c *activityTrackingConn) spillUntil(done <-chan struct{}) {
 	c.spillMu.Lock()
 	defer c.spillMu.Unlock()
 	if !clock.IsClosed(done) {
-		c.spill.Store(true)
+		c.spilling.Store(true)
 		_ = c.SetWriteDeadline(time.Unix(1, 0)) // fails only on a closed connection
 	}
 }
@@ -127,7 +127,7 @@ func (c *activityTrackingConn) spillUntil(done <-chan struct{}) {
 func (c *activityTrackingConn) endSpill() bool {
 	c.spillMu.Lock()
 	defer c.spillMu.Unlock()
-	spilled := c.spill.Swap(false)
+	spilled := c.spilling.Swap(false)
 	if spilled {
 		_ = c.SetWriteDeadline(time.Time{})
 	}
@@ -138,7 +138,7 @@ func (c *activityTrackingConn) endSpill() bool {
 func (c *activityTrackingConn) canWriteNow() bool { return c.raw != nil }
 
 // withoutBlocking runs write, during which Write never waits. It reports whether bytes are left for drain.
-func (c *activityTrackingConn) withoutBlocking(write func() error) (left bool, err error) {
+func (c *activityTrackingConn) withoutBlocking(write func() error) (hasUnsent bool, err error) {
 	c.nonblocking.Store(true)
 	err = write()
 	c.nonblocking.Store(false)

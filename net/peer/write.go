@@ -13,13 +13,13 @@ import (
 
 // outgoingFrame is one frame to be sent on a connection.
 type outgoingFrame struct {
-	header  wire.Header
-	encoded []byte // header and fields
-	payload [][]byte
-	bytes   int64
-	state   atomic.Int32
-	done    chan struct{}              // closed when the payload is no longer read; nil without a payload
-	lender  wire.BufferReclaimingReply // gets the payload back when it was written; nil: nobody does
+	header          wire.Header
+	encoded         []byte // header and fields
+	payload         [][]byte
+	bytes           int64
+	state           atomic.Int32
+	payloadReleased chan struct{}              // closed when the payload is no longer read; nil without a payload
+	payloadOwner    wire.BufferReclaimingReply // gets the payload back when it was written; nil: nobody does
 }
 
 // States of an outgoing frame. The side that changes the state from frameQueued owns the payload.
@@ -35,8 +35,8 @@ func (n *Net) encode(h wire.Header, m wire.Message) (*outgoingFrame, error) {
 }
 
 // encodeAfter appends a frame to those in before, which must have no payload or be nil.
-func (n *Net) encodeAfter(before *outgoingFrame, h wire.Header, m wire.Message) (*outgoingFrame, error) {
-	out := before
+func (n *Net) encodeAfter(batch *outgoingFrame, h wire.Header, m wire.Message) (*outgoingFrame, error) {
+	out := batch
 	if out == nil {
 		out = &outgoingFrame{header: h, encoded: make([]byte, 0, 192)}
 	}
@@ -51,7 +51,7 @@ func (n *Net) encodeAfter(before *outgoingFrame, h wire.Header, m wire.Message) 
 		out.bytes += int64(len(p))
 	}
 	if len(payload) > 0 {
-		out.done = make(chan struct{})
+		out.payloadReleased = make(chan struct{})
 	}
 	return out, nil
 }
@@ -59,10 +59,10 @@ func (n *Net) encodeAfter(before *outgoingFrame, h wire.Header, m wire.Message) 
 // send is trySend, but waits for room if necessary. It copies a small payload, because that costs less than waiting
 // until it is sent.
 func (c *conn) send(ctx context.Context, frame *outgoingFrame) error {
-	if len(frame.payload) > 0 && frame.bytes <= promptMax {
+	if len(frame.payload) > 0 && frame.bytes <= inlineSendMax {
 		frame.encoded = slices.Concat(append([][]byte{frame.encoded}, frame.payload...)...)
 		frame.payload = nil
-		frame.done = nil
+		frame.payloadReleased = nil
 	}
 	if c.trySend(frame) {
 		return nil
@@ -72,20 +72,20 @@ func (c *conn) send(ctx context.Context, frame *outgoingFrame) error {
 
 // enqueue passes frame to the writer. It waits for room until ctx or the connection ends.
 func (c *conn) enqueue(ctx context.Context, frame *outgoingFrame) error {
-	if c.outRoom.TryAcquire(frame.bytes) || c.waitForRoom(ctx, frame.bytes) {
+	if c.sendQueueRoom.TryAcquire(frame.bytes) || c.waitForRoom(ctx, frame.bytes) {
 		select {
 		case <-c.ctx.Done():
 		default:
-			c.waiting.Add(1)
+			c.unsentFrames.Add(1)
 			select {
-			case c.out <- frame:
+			case c.sendQueue <- frame:
 				return nil
 			case <-c.ctx.Done():
 			case <-ctx.Done():
 			}
-			c.waiting.Add(-1)
+			c.unsentFrames.Add(-1)
 		}
-		c.outRoom.Release(frame.bytes)
+		c.sendQueueRoom.Release(frame.bytes)
 	}
 	if c.ctx.Err() != nil {
 		return c.brokenCallError(context.Cause(c.ctx))
@@ -98,21 +98,21 @@ func (c *conn) waitForRoom(ctx context.Context, bytes int64) bool {
 	defer cancel()
 	stop := context.AfterFunc(c.ctx, cancel)
 	defer stop()
-	return c.outRoom.Acquire(ctx, bytes) == nil
+	return c.sendQueueRoom.Acquire(ctx, bytes) == nil
 }
 
 // tryEnqueue is enqueue without waiting. It reports whether there was room.
 func (c *conn) tryEnqueue(frame *outgoingFrame) bool {
-	if c.ctx.Err() != nil || !c.outRoom.TryAcquire(frame.bytes) {
+	if c.ctx.Err() != nil || !c.sendQueueRoom.TryAcquire(frame.bytes) {
 		return false
 	}
-	c.waiting.Add(1)
+	c.unsentFrames.Add(1)
 	select {
-	case c.out <- frame:
+	case c.sendQueue <- frame:
 		return true
 	default:
-		c.waiting.Add(-1)
-		c.outRoom.Release(frame.bytes)
+		c.unsentFrames.Add(-1)
+		c.sendQueueRoom.Release(frame.bytes)
 		return false
 	}
 }
@@ -121,18 +121,18 @@ func (c *conn) tryEnqueue(frame *outgoingFrame) bool {
 // goroutine costs more than the write. It never waits: the writer sends the bytes that the system does not accept at
 // once.
 func (c *conn) trySend(frame *outgoingFrame) bool {
-	if frame.bytes > promptMax || len(frame.payload) > 0 || !c.wire.canWriteNow() || c.waiting.Load() > 0 ||
+	if frame.bytes > inlineSendMax || len(frame.payload) > 0 || !c.rawConn.canWriteNow() || c.unsentFrames.Load() > 0 ||
 		!c.writeMu.TryLock() {
 		return c.tryEnqueue(frame)
 	}
 	defer c.writeMu.Unlock()
 
 	// A frame may have been queued before the lock was taken, and must not be overtaken.
-	if c.waiting.Load() > 0 || c.ctx.Err() != nil {
+	if c.unsentFrames.Load() > 0 || c.ctx.Err() != nil {
 		return c.tryEnqueue(frame)
 	}
 
-	left, err := c.wire.withoutBlocking(func() error {
+	hasUnsent, err := c.rawConn.withoutBlocking(func() error {
 		_, err := c.tls.Write(frame.encoded)
 		return err
 	})
@@ -140,27 +140,27 @@ func (c *conn) trySend(frame *outgoingFrame) bool {
 		c.close(err)
 		return false
 	}
-	if left {
+	if hasUnsent {
 		c.tryEnqueue(&outgoingFrame{}) // wakes the writer; there is room, because no frame was waiting
 	}
 	return true
 }
 
 // reclaimPayload returns once frame's payload is no longer read. If the writer is sending the payload, it waits for
-// reclaimTime, and then makes it write the rest into memory. The connection stays, because other calls need it.
+// payloadReclaimWait, and then makes it write the rest into memory. The connection stays, because other calls need it.
 func (c *conn) reclaimPayload(frame *outgoingFrame) {
-	if frame.done == nil || frame.state.CompareAndSwap(frameQueued, frameAbandoned) {
+	if frame.payloadReleased == nil || frame.state.CompareAndSwap(frameQueued, frameAbandoned) {
 		return
 	}
-	timer := time.NewTimer(reclaimTime)
+	timer := time.NewTimer(payloadReclaimWait)
 	defer timer.Stop()
 	select {
-	case <-frame.done:
+	case <-frame.payloadReleased:
 		return
 	case <-timer.C:
 	}
-	c.wire.spillUntil(frame.done)
-	<-frame.done
+	c.rawConn.spillUntil(frame.payloadReleased)
+	<-frame.payloadReleased
 }
 
 // runWriter sends queued frames until the connection ends. It flushes when the queue is empty.
@@ -170,7 +170,7 @@ func (c *conn) runWriter() {
 	c.close(err)
 	for {
 		select {
-		case o := <-c.out:
+		case o := <-c.sendQueue:
 			c.releaseFrame(o)
 		default:
 			// A sender may have checked ctx already and still add a frame to the queue. It finds room there, and no
@@ -181,59 +181,59 @@ func (c *conn) runWriter() {
 }
 
 func (c *conn) writeLoop(w *bufio.Writer) error {
-	var held int64 // frames that may not have been sent yet
+	var unflushedFrames int64 // frames that may not have been sent yet
 	flush := func() error {
 		if err := w.Flush(); err != nil {
 			return err
 		}
-		if err := c.wire.drain(); err != nil {
+		if err := c.rawConn.drain(); err != nil {
 			return err
 		}
 		c.writingSince.Store(0)
-		c.waiting.Add(-held)
-		held = 0
+		c.unsentFrames.Add(-unflushedFrames)
+		unflushedFrames = 0
 		return nil
 	}
 
 	for {
 		var frame *outgoingFrame
 		select {
-		case frame = <-c.out:
+		case frame = <-c.sendQueue:
 		default:
 			// A yield lets other senders share the flush: a third more small calls a second.
 			runtime.Gosched()
-			if len(c.out) > 0 {
+			if len(c.sendQueue) > 0 {
 				continue
 			}
-			if held > 0 {
+			if unflushedFrames > 0 {
 				if err := flush(); err != nil {
 					return err
 				}
 				c.writeMu.Unlock()
 			}
 			select {
-			case frame = <-c.out:
+			case frame = <-c.sendQueue:
 			case <-c.ctx.Done():
 				return context.Cause(c.ctx)
 			}
 		}
 
-		held++
-		if held == 1 {
+		unflushedFrames++
+		if unflushedFrames == 1 {
 			c.writeMu.Lock() // until these frames are sent, so that no other frame overtakes them
 		}
 
 		// The caller has taken its payload back, so the frame is skipped.
 		if !frame.state.CompareAndSwap(frameQueued, frameTaken) {
-			c.outRoom.Release(frame.bytes)
+			c.sendQueueRoom.Release(frame.bytes)
 			continue
 		}
 
 		c.writingSince.Store(c.net.clock())
 		err := c.writeFrame(w, frame)
 		c.releaseFrame(frame)
-		if err == nil && frame.done != nil && c.wire.endSpill() {
-			err = c.wire.drain() // before the next frame, which could be spilled too
+		if err == nil && frame.payloadReleased != nil && c.rawConn.endSpill() {
+			err = c.rawConn.drain() // before the next frame, which could be spilled too
 		}
 		if err != nil {
 			return err
@@ -256,11 +256,11 @@ func (c *conn) writeFrame(w *bufio.Writer, frame *outgoingFrame) error {
 		if err := w.Flush(); err != nil {
 			return err
 		}
-		for chunk := range slices.Chunk(p, stepBytes) {
+		for chunk := range slices.Chunk(p, progressStepBytes) {
 			if _, err := c.tls.Write(chunk); err != nil {
 				return err
 			}
-			c.progressAt.Store(c.net.clock())
+			c.payloadSentAt.Store(c.net.clock())
 		}
 	}
 	return nil
@@ -268,11 +268,11 @@ func (c *conn) writeFrame(w *bufio.Writer, frame *outgoingFrame) error {
 
 // releaseFrame releases frame's room and payload.
 func (c *conn) releaseFrame(frame *outgoingFrame) {
-	c.outRoom.Release(frame.bytes)
-	if frame.done != nil {
-		close(frame.done)
+	c.sendQueueRoom.Release(frame.bytes)
+	if frame.payloadReleased != nil {
+		close(frame.payloadReleased)
 	}
-	if frame.lender != nil {
-		frame.lender.Sent()
+	if frame.payloadOwner != nil {
+		frame.payloadOwner.Sent()
 	}
 }

@@ -24,7 +24,7 @@ const (
 // RealTimeNet is a network in real time. Safe for concurrent use.
 type RealTimeNet struct {
 	mu         sync.Mutex
-	ports      map[cluster.PeerID]*Endpoint
+	endpoints  map[cluster.PeerID]*Endpoint
 	links      linkFaults
 	conditions LinkConditions
 	rng        *rand.Rand
@@ -32,7 +32,7 @@ type RealTimeNet struct {
 
 // NewRealTimeNet returns a network without peers, delays or losses. The seed draws delays and losses.
 func NewRealTimeNet(seed uint64) *RealTimeNet {
-	return &RealTimeNet{ports: map[cluster.PeerID]*Endpoint{}, links: newLinkFaults(),
+	return &RealTimeNet{endpoints: map[cluster.PeerID]*Endpoint{}, links: newLinkFaults(),
 		rng: rand.New(rand.NewPCG(seed, seed))}
 }
 
@@ -42,7 +42,7 @@ func (n *RealTimeNet) NewEndpoint(id cluster.PeerID) *Endpoint {
 	endpoint := &Endpoint{net: n, id: id, inbox: map[cluster.PeerID]chan queuedNotice{}, started: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.ports[id] = endpoint
+	n.endpoints[id] = endpoint
 	return endpoint
 }
 
@@ -78,7 +78,7 @@ func (n *RealTimeNet) Heal() {
 func (n *RealTimeNet) route(from, to cluster.PeerID) (dst *Endpoint, delay time.Duration, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	dst = n.ports[to]
+	dst = n.endpoints[to]
 	if dst == nil || !n.links.isOpen(from, to) || (n.conditions.Loss > 0 && n.rng.Float64() < n.conditions.Loss) {
 		return nil, 0, false
 	}
@@ -89,7 +89,7 @@ func (n *RealTimeNet) route(from, to cluster.PeerID) (dst *Endpoint, delay time.
 type Endpoint struct {
 	net     *RealTimeNet
 	id      cluster.PeerID
-	served  []handlerRoute // fixed once Run has started
+	routes  []handlerRoute // fixed once Run has started
 	started chan struct{}
 
 	mu    sync.Mutex
@@ -106,14 +106,14 @@ type handlerRoute struct {
 }
 
 type queuedNotice struct {
-	due  time.Time
-	kind wire.Kind
-	body wire.UndecodedMessage
+	deliverAt time.Time
+	kind      wire.Kind
+	body      wire.UndecodedMessage
 }
 
 // Serve implements peer.Transport.
 func (e *Endpoint) Serve(lo, hi wire.Kind, h peer.Handler) {
-	e.served = append(e.served, handlerRoute{lo, hi, h})
+	e.routes = append(e.routes, handlerRoute{lo, hi, h})
 }
 
 // RTT implements peer.Transport. It returns twice the mean delay.
@@ -173,7 +173,7 @@ func (e *Endpoint) runContext() context.Context {
 }
 
 func (e *Endpoint) handler(kind wire.Kind) peer.Handler {
-	for _, s := range e.served {
+	for _, s := range e.routes {
 		if s.lo <= kind && kind <= s.hi {
 			return s.handle
 		}
@@ -235,7 +235,7 @@ func (e *Endpoint) deliverNotices(ctx context.Context, from cluster.PeerID, queu
 		case <-ctx.Done():
 			return
 		case n := <-queue:
-			if !clock.Sleep(ctx, time.Until(n.due)) {
+			if !clock.Sleep(ctx, time.Until(n.deliverAt)) {
 				return
 			}
 			if handle := e.handler(n.kind); handle != nil {
@@ -262,7 +262,7 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 		return contextError(ctx)
 	}
 
-	calling, cancel := context.WithCancel(ctx)
+	callCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	runCtx := e.runContext()
 	if runCtx == nil {
@@ -270,11 +270,11 @@ func (e *Endpoint) Call(ctx context.Context, to cluster.PeerID, req, reply wire.
 	}
 	defer context.AfterFunc(runCtx, cancel)()
 
-	result := e.roundTrip(calling, to, req)
+	result := e.roundTrip(callCtx, to, req)
 	switch {
 	case ctx.Err() != nil:
 		return contextError(ctx)
-	case calling.Err() != nil: // this endpoint was stopped
+	case callCtx.Err() != nil: // this endpoint was stopped
 		return unreachableError(to)
 	case result.err != nil:
 		return result.err
@@ -302,12 +302,12 @@ func (e *Endpoint) roundTrip(ctx context.Context, to cluster.PeerID, req wire.Me
 	}
 
 	answers := make(chan callResult, 1)
-	ok = dst.spawn(func(serving context.Context) {
+	ok = dst.spawn(func(runCtx context.Context) {
 		deadline, _ := ctx.Deadline()
-		handling, cancel := context.WithDeadline(serving, deadline)
+		handlerCtx, cancel := context.WithDeadline(runCtx, deadline)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
-		answers <- dst.serveRequest(handling, e.id, req.Kind(), body)
+		answers <- dst.serveRequest(handlerCtx, e.id, req.Kind(), body)
 	})
 	if !ok {
 		return callResult{err: unreachableError(to)}

@@ -25,12 +25,12 @@ type VirtualNet struct {
 	conditions LinkConditions
 	events     agenda.Queue[NoticeArrival]
 	// arrival of the latest notice in each direction; the next one does not arrive earlier
-	last map[directedPeerPair]time.Duration
+	lastArrival map[directedPeerPair]time.Duration
 }
 
 // NewVirtualNet returns a network without delays or losses. rng draws both; no other goroutine may use it.
 func NewVirtualNet(rng *rand.Rand) *VirtualNet {
-	return &VirtualNet{rng: rng, links: newLinkFaults(), last: map[directedPeerPair]time.Duration{}}
+	return &VirtualNet{rng: rng, links: newLinkFaults(), lastArrival: map[directedPeerPair]time.Duration{}}
 }
 
 // SetConditions sets how all links treat notices from now on.
@@ -56,8 +56,8 @@ func (n *VirtualNet) Send(now time.Duration, from, to cluster.PeerID, m wire.Mes
 	if !n.links.isOpen(from, to) || (n.conditions.Loss > 0 && n.rng.Float64() < n.conditions.Loss) {
 		return
 	}
-	at := max(now+n.conditions.delay(n.rng), n.last[directedPeerPair{from, to}])
-	n.last[directedPeerPair{from, to}] = at
+	at := max(now+n.conditions.delay(n.rng), n.lastArrival[directedPeerPair{from, to}])
+	n.lastArrival[directedPeerPair{from, to}] = at
 	n.events.Add(at, NoticeArrival{at, from, to, m.Kind(), encode(m)})
 }
 

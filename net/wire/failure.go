@@ -15,8 +15,8 @@ type ErrorReply struct {
 }
 
 const (
-	failedOpMax     = 256  // bytes
-	failedDetailMax = 2048 // bytes
+	errorOpMax     = 256  // bytes
+	errorDetailMax = 2048 // bytes
 )
 
 // Kind returns the kind of the request.
@@ -26,16 +26,16 @@ func (e *ErrorReply) Kind() Kind { return e.For }
 func (e *ErrorReply) Append(b []byte) []byte {
 	kind, op, detail := errorParts(e.Err)
 	b = AppendUint(b, uint64(kind))
-	b = AppendString(b, op[:min(len(op), failedOpMax)])
-	return AppendString(b, detail[:min(len(detail), failedDetailMax)])
+	b = AppendString(b, op[:min(len(op), errorOpMax)])
+	return AppendString(b, detail[:min(len(detail), errorDetailMax)])
 }
 
 // Decode stores a *fault.Error in Err. It keeps the number of a kind that only newer versions know.
 func (e *ErrorReply) Decode(b []byte) error {
 	r := NewReader(b)
 	kind := r.Uint()
-	op := r.String(failedOpMax)
-	detail := r.String(failedDetailMax)
+	op := r.String(errorOpMax)
+	detail := r.String(errorDetailMax)
 	if err := r.Done(); err != nil {
 		return err
 	}

@@ -2,80 +2,80 @@ package wire
 
 // FieldCodec reads or writes the fields of a value. So a codec lists them once, for both directions.
 type FieldCodec struct {
-	out []byte
-	in  *Reader // nil: it writes
+	out    []byte
+	reader *Reader // nil: it writes
 }
 
 // AppendFields appends the fields that list names.
-func AppendFields(b []byte, list func(*FieldCodec)) []byte {
+func AppendFields(b []byte, listFields func(*FieldCodec)) []byte {
 	f := &FieldCodec{out: b}
-	list(f)
+	listFields(f)
 	return f.out
 }
 
 // Fields returns a FieldCodec that reads from r. An error stays in r.
-func (r *Reader) Fields() *FieldCodec { return &FieldCodec{in: r} }
+func (r *Reader) Fields() *FieldCodec { return &FieldCodec{reader: r} }
 
 // ReadFields reads the fields that list names, which must be all of b.
-func ReadFields(b []byte, list func(*FieldCodec)) error {
+func ReadFields(b []byte, listFields func(*FieldCodec)) error {
 	r := NewReader(b)
-	list(r.Fields())
+	listFields(r.Fields())
 	return r.Done()
 }
 
 // ReadKnownFields is ReadFields that skips the fields which a later version has added at the end.
-func ReadKnownFields(b []byte, list func(*FieldCodec)) error {
+func ReadKnownFields(b []byte, listFields func(*FieldCodec)) error {
 	r := NewReader(b)
-	list(r.Fields())
+	listFields(r.Fields())
 	return r.Err()
 }
 
 // Reading reports whether f reads.
-func (f *FieldCodec) Reading() bool { return f.in != nil }
+func (f *FieldCodec) Reading() bool { return f.reader != nil }
 
 // Fail ends the reading with an error, unless err is nil or there is one already.
 func (f *FieldCodec) Fail(err error) {
-	if err != nil && f.in != nil && f.in.err == nil {
-		f.in.err = err
-		f.in.unread = nil
+	if err != nil && f.reader != nil && f.reader.err == nil {
+		f.reader.err = err
+		f.reader.unread = nil
 	}
 }
 
 // More reports whether fields follow that a later version has added at the end. A writer says so with present.
 func (f *FieldCodec) More(present bool) bool {
-	if f.in == nil {
+	if f.reader == nil {
 		return present
 	}
-	return f.in.Len() > 0
+	return f.reader.Len() > 0
 }
 
 // Field is a field with its own pair of functions.
 func Field[T any](f *FieldCodec, v *T, write func([]byte, T) []byte, read func(*Reader) T) {
-	if f.in == nil {
+	if f.reader == nil {
 		f.out = write(f.out, *v)
 	} else {
-		*v = read(f.in)
+		*v = read(f.reader)
 	}
 }
 
 // CheckedField is Field for a value that may be well-formed and still invalid.
 func CheckedField[T any](f *FieldCodec, v *T, write func(T, []byte) []byte, read func(*Reader) (T, error)) {
-	if f.in == nil {
+	if f.reader == nil {
 		f.out = write(*v, f.out)
 		return
 	}
 	var err error
-	*v, err = read(f.in)
+	*v, err = read(f.reader)
 	f.Fail(err)
 }
 
 // Uints are unsigned varints.
 func Uints[T ~uint64](f *FieldCodec, vs ...*T) {
 	for _, v := range vs {
-		if f.in == nil {
+		if f.reader == nil {
 			f.out = AppendUint(f.out, uint64(*v))
 		} else {
-			*v = T(f.in.Uint())
+			*v = T(f.reader.Uint())
 		}
 	}
 }
@@ -83,10 +83,10 @@ func Uints[T ~uint64](f *FieldCodec, vs ...*T) {
 // Uint32s are unsigned varints that must fit 32 bits.
 func Uint32s[T ~uint32](f *FieldCodec, vs ...*T) {
 	for _, v := range vs {
-		if f.in == nil {
+		if f.reader == nil {
 			f.out = AppendUint(f.out, uint64(*v))
 		} else {
-			*v = T(f.in.Uint32())
+			*v = T(f.reader.Uint32())
 		}
 	}
 }
@@ -94,20 +94,20 @@ func Uint32s[T ~uint32](f *FieldCodec, vs ...*T) {
 // Ints are zig-zag varints.
 func Ints[T ~int64](f *FieldCodec, vs ...*T) {
 	for _, v := range vs {
-		if f.in == nil {
+		if f.reader == nil {
 			f.out = AppendInt(f.out, int64(*v))
 		} else {
-			*v = T(f.in.Int())
+			*v = T(f.reader.Int())
 		}
 	}
 }
 
 // Byte is one byte.
 func Byte[T ~uint8](f *FieldCodec, v *T) {
-	if f.in == nil {
+	if f.reader == nil {
 		f.out = append(f.out, byte(*v))
 	} else {
-		*v = T(f.in.Byte())
+		*v = T(f.reader.Byte())
 	}
 }
 
@@ -120,19 +120,19 @@ func Bools(f *FieldCodec, vs ...*bool) {
 
 // Fixed is an array, which has no length before it.
 func Fixed(f *FieldCodec, v []byte) {
-	if f.in == nil {
+	if f.reader == nil {
 		f.out = append(f.out, v...)
 	} else {
-		copy(v, f.in.Fixed(len(v)))
+		copy(v, f.reader.Fixed(len(v)))
 	}
 }
 
 // String is a string of at most limit bytes.
 func String[T ~string](f *FieldCodec, v *T, limit int) {
-	if f.in == nil {
+	if f.reader == nil {
 		f.out = AppendString(f.out, string(*v))
 	} else {
-		*v = T(f.in.String(limit))
+		*v = T(f.reader.String(limit))
 	}
 }
 
@@ -144,24 +144,24 @@ func ClippedString(f *FieldCodec, v *string, limit int) {
 
 // Bytes is a byte string of at most limit bytes. A slice that was read aliases the input.
 func Bytes(f *FieldCodec, v *[]byte, limit int) {
-	if f.in == nil {
+	if f.reader == nil {
 		f.out = AppendBytes(f.out, *v)
 	} else {
-		*v = f.in.Bytes(limit)
+		*v = f.reader.Bytes(limit)
 	}
 }
 
 // CopiedBytes is Bytes that reads into a new slice. An empty one becomes nil.
 func CopiedBytes(f *FieldCodec, v *[]byte, limit int) {
 	Bytes(f, v, limit)
-	if f.in != nil {
+	if f.reader != nil {
 		*v = append([]byte(nil), *v...)
 	}
 }
 
 // List is a list of at most limit elements, each with the fields that element names. An empty list is read as nil.
 func List[T any](f *FieldCodec, v *[]T, limit int, element func(*T)) {
-	if f.in == nil {
+	if f.reader == nil {
 		f.out = AppendUint(f.out, uint64(len(*v)))
 		for i := range *v {
 			element(&(*v)[i])
@@ -169,11 +169,11 @@ func List[T any](f *FieldCodec, v *[]T, limit int, element func(*T)) {
 		return
 	}
 	*v = nil
-	for i := range f.in.Count(limit) {
+	for i := range f.reader.Count(limit) {
 		var e T
 		*v = append(*v, e)
 		element(&(*v)[i])
-		if f.in.err != nil {
+		if f.reader.err != nil {
 			return
 		}
 	}

@@ -144,9 +144,9 @@ func parseHeader(b *[HeaderBytes]byte, limits SizeLimitByKind) (Header, error) {
 
 // FrameReader reads frames from a stream.
 type FrameReader struct {
-	r      io.Reader
-	limits SizeLimitByKind
-	head   [HeaderBytes]byte
+	r         io.Reader
+	limits    SizeLimitByKind
+	headerBuf [HeaderBytes]byte
 }
 
 // NewFrameReader returns a reader of r's frames that refuses those beyond limits; nil means DefaultLimits.
@@ -160,10 +160,10 @@ func NewFrameReader(r io.Reader, limits SizeLimitByKind) *FrameReader {
 // Header reads the next header. Call Body before the next Header. It returns io.EOF when the stream ends between two
 // frames. After fault.Invalid, fault.Unsupported or fault.TooBig the stream is unusable.
 func (f *FrameReader) Header() (Header, error) {
-	if _, err := io.ReadFull(f.r, f.head[:]); err != nil {
+	if _, err := io.ReadFull(f.r, f.headerBuf[:]); err != nil {
 		return Header{}, err
 	}
-	return parseHeader(&f.head, f.limits)
+	return parseHeader(&f.headerBuf, f.limits)
 }
 
 // Body reads the fields and payload of h. It allocates memory in steps as bytes arrive, so that a lone header with a
@@ -196,17 +196,18 @@ func readPayload(r io.Reader, n int) ([]byte, error) {
 	return b, nil
 }
 
-// Body allocates stepFirst bytes once it has the header, and then about stepGrowth times the bytes received so far.
+// Body allocates firstAllocBytes bytes once it has the header, and then about allocGrowthFactor times the bytes
+// received so far.
 const (
-	stepFirst  = 64 << 10
-	stepGrowth = 4
+	firstAllocBytes   = 64 << 10
+	allocGrowthFactor = 4
 )
 
 // readIncrementally reads n bytes. allocate returns the memory for the last step.
 func readIncrementally(r io.Reader, n int, allocate func(n int) []byte) (b []byte, err error) {
 	for len(b) < n {
 		var next []byte
-		if size := max(stepFirst, len(b)*stepGrowth); size+size/64 < n { // tags alone need no further step
+		if size := max(firstAllocBytes, len(b)*allocGrowthFactor); size+size/64 < n { // tags alone need no further step
 			next = make([]byte, size)
 		} else {
 			next = allocate(n)

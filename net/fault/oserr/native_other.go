@@ -4,5 +4,5 @@ package oserr
 
 import "syscall"
 
-// native is empty, because the system returns the POSIX errors themselves.
-var native map[syscall.Errno][]syscall.Errno
+// nativeErrnos is empty, because the system returns the POSIX errors themselves.
+var nativeErrnos map[syscall.Errno][]syscall.Errno

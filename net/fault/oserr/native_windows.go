@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// native lists the errors of Windows that have the meaning of a POSIX error. They include those that a program gets
-// when the mount answers with that POSIX error, except where WinFsp gives several of them one number.
-var native = map[syscall.Errno][]syscall.Errno{
+// nativeErrnos lists the errors of Windows that have the meaning of a POSIX error. They include those that a program
+// gets when the mount answers with that POSIX error, except where WinFsp gives several of them one number.
+var nativeErrnos = map[syscall.Errno][]syscall.Errno{
 	syscall.ENOSPC: {windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_RESOURCES_EXHAUSTED},
 	syscall.EDQUOT: {windows.ERROR_DISK_QUOTA_EXCEEDED},
 	syscall.EFBIG:  {windows.ERROR_FILE_TOO_LARGE},

@@ -20,7 +20,7 @@ func TestSharingViolation(t *testing.T) {
 
 func TestNumbersHaveOneMeaning(t *testing.T) {
 	seen := map[syscall.Errno]bool{}
-	for _, numbers := range native {
+	for _, numbers := range nativeErrnos {
 		for _, no := range numbers {
 			if seen[no] || os.IsNotExist(no) {
 				t.Errorf("error %d has two meanings", no)

@@ -39,7 +39,7 @@ func equivalentErrnos(names []syscall.Errno) iter.Seq[syscall.Errno] {
 			if !yield(name) {
 				return
 			}
-			for _, no := range native[name] {
+			for _, no := range nativeErrnos[name] {
 				if !yield(no) {
 					return
 				}
