@@ -103,10 +103,10 @@ type ExtentOwner struct {
 	Time    int64  // UTC nanoseconds
 }
 
-// Gathered is a flag in the lowest bit of ExtentOwner.Off. That bit is free, because offsets are multiples of Size. The
-// flag marks an extent whose blocks are not consecutive in the file. ExtentOwner.Off is then only the offset of the
-// first block, and the file's map has the offsets of the others.
-const Gathered = 1
+// FlagScattered is a flag in the lowest bit of ExtentOwner.Off. That bit is free, because offsets are multiples of
+// Size. The flag marks an extent whose blocks are not consecutive in the file. ExtentOwner.Off is then only the offset
+// of the first block, and the file's map has the offsets of the others.
+const FlagScattered = 1
 
 // Store keeps extents. All methods are safe for concurrent use.
 type Store interface {

@@ -4,8 +4,9 @@ import "context"
 
 // A full store keeps an allowance free, so that a file can be saved while its old contents still take their room.
 
-// Borrows is a flag in ExtentOwner.Off, like Gathered. Such a put may use the allowance. The flag is not stored.
-const Borrows = 2
+// FlagUseAllowance is a flag in ExtentOwner.Off, like FlagScattered. Such a put may use the allowance. The flag is not
+// stored.
+const FlagUseAllowance = 2
 
 type spaceLoanContextKey struct{}
 

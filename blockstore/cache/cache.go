@@ -43,27 +43,27 @@ type Options struct {
 
 // Cache is safe for concurrent use.
 type Cache struct {
-	opts      Options
-	piecesMax int
-	recheck   chan struct{}        // one slot
-	syncing   chan struct{}        // one slot, taken during Sync
-	readAhead chan *cachedSpan     // to be read ahead
-	queue     chan queuedCacheFill // see AddWritten
-	queueRoom *semaphore.Weighted
-	stuck     atomic.Bool // the last writer found no room in the queue
+	opts             Options
+	piecesMax        int
+	unverifiedSignal chan struct{}        // one slot
+	syncSlot         chan struct{}        // one slot, taken during Sync
+	readAheadQueue   chan *cachedSpan     // to be read ahead
+	fillQueue        chan queuedCacheFill // see AddWritten
+	fillQueueRoom    *semaphore.Weighted
+	fillQueueStalled atomic.Bool // the last writer found no room in the queue
 
-	hit, missed, evicted, damaged, failed atomic.Int64
-	logged                                atomic.Int64 // clock.Boot at the last warning
+	hitBytes, missedBytes, evictedBytes, damagedPieces, failedWrites atomic.Int64
+	lastWarnAt                                                       atomic.Int64 // clock.Boot at the last warning
 
-	mu       sync.Mutex
-	extents  map[blockstore.ID]*extentEntry
-	reads    map[*cachedSpan]int // see countReadLocked
-	tiers    [rankHeld + 1]evictionTier
-	bytes    int64 // of all pieces
-	pieces   int
-	serial   uint64 // of the newest piece
-	evicting bool   // see BeginEvicting
-	unsynced bool   // a piece has become sound since the last Sync
+	mu              sync.Mutex
+	extents         map[blockstore.ID]*extentEntry
+	smallReadCounts map[*cachedSpan]int // see countReadLocked
+	tiers           [rankHeld + 1]evictionTier
+	usedBytes       int64 // of all pieces
+	pieceCount      int
+	lastSerial      uint64 // of the newest piece
+	evictionEnabled bool   // see BeginEvicting
+	needsDirSync    bool   // a piece has become sound since the last Sync
 }
 
 // extentEntry is one extent that has pieces or holds.
@@ -72,14 +72,15 @@ type extentEntry struct {
 	pieces            []*cachedSpan // disjoint, in order
 	bytes             int64
 	holds, looseHolds int
-	busy              int           // pieces that are being claimed or written
-	awaitedUntil      time.Duration // by clock.Boot: until then the extent waits for the hold of a pin; 0: it does not
+	pendingWrites     int           // pieces that are being claimed or written
+	pinWaitDeadline   time.Duration // by clock.Boot: until then the extent waits for the hold of a pin; 0: it does not
 	rank              evictionRank
 	lruElem           *list.Element // in the tier of its rank; nil if it cannot be evicted
 }
 
-// smallPieces is the number of pieces that a cache may have besides one for each MiB of its size. It limits the memory.
-const smallPieces = 1 << 20
+// extraPiecesMax is the number of pieces that a cache may have besides one for each MiB of its size. It limits the
+// memory.
+const extraPiecesMax = 1 << 20
 
 // Open finds the pieces in the directory, without reading them. A directory that cannot be read counts as empty.
 func Open(opts Options) *Cache {
@@ -88,11 +89,12 @@ func Open(opts Options) *Cache {
 		opts.Spare = func() int64 { return math.MaxInt64 }
 	}
 
-	c := &Cache{opts: opts, piecesMax: smallPieces + int(min(opts.Size>>20, 1<<24)),
-		extents: map[blockstore.ID]*extentEntry{},
-		recheck: make(chan struct{}, 1), syncing: make(chan struct{}, 1), readAhead: make(chan *cachedSpan, hotQueue),
-		reads: map[*cachedSpan]int{}, queue: make(chan queuedCacheFill, queueBytes/queuedMin),
-		queueRoom: semaphore.NewWeighted(queueBytes)}
+	c := &Cache{opts: opts, piecesMax: extraPiecesMax + int(min(opts.Size>>20, 1<<24)),
+		extents:          map[blockstore.ID]*extentEntry{},
+		unverifiedSignal: make(chan struct{}, 1), syncSlot: make(chan struct{}, 1),
+		readAheadQueue:  make(chan *cachedSpan, readAheadQueueMax),
+		smallReadCounts: map[*cachedSpan]int{}, fillQueue: make(chan queuedCacheFill, queueBytes/queueCostMin),
+		fillQueueRoom: semaphore.NewWeighted(queueBytes)}
 
 	names, err := disk.Dir(opts.Dir).Names()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -105,7 +107,7 @@ func Open(opts Options) *Cache {
 		if !ok {
 			continue
 		}
-		c.serial = max(c.serial, p.serial)
+		c.lastSerial = max(c.lastSerial, p.serial)
 		if len(c.overlappingLocked(p.span)) > 0 {
 			duplicates = append(duplicates, p)
 		} else {
@@ -146,9 +148,9 @@ func (c *Cache) Run(ctx context.Context) error {
 // Read fills dst with the blocks of s, and reports whether the cache had all of them undamaged. Otherwise the content
 // of dst is undefined.
 func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
-	var few [2]*cachedSpan
+	var pieceBuf [2]*cachedSpan
 	c.mu.Lock()
-	pieces := append(few[:0], c.overlappingLocked(s)...)
+	pieces := append(pieceBuf[:0], c.overlappingLocked(s)...)
 	present, _ := coverage(pieces, s)
 	if present == s.Count && present > 0 && s.Bytes() < uncachedReadMin {
 		c.countReadLocked(pieces[0])
@@ -156,7 +158,7 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 
 	// Written extents keep their order, in which expireLocked finds the oldest.
 	if e := c.extents[s.Extent]; e != nil && e.lruElem != nil && e.rank != rankWritten {
-		c.tiers[e.rank].order.MoveToFront(e.lruElem)
+		c.tiers[e.rank].lru.MoveToFront(e.lruElem)
 	}
 	c.mu.Unlock()
 
@@ -171,15 +173,15 @@ func (c *Cache) Read(s blockstore.Span, dst []byte) bool {
 			return false
 		}
 	}
-	c.hit.Add(s.Bytes())
+	c.hitBytes.Add(s.Bytes())
 	return true
 }
 
 // Add stores blocks that were missed and then read from other peers, if there is room. It does not sync them.
 func (c *Cache) Add(s blockstore.Span, data []byte) {
-	c.missed.Add(s.Bytes())
-	fresh, _ := c.reserve(s, rankIdle)
-	for _, p := range fresh {
+	c.missedBytes.Add(s.Bytes())
+	newPieces, _ := c.reserve(s, rankIdle)
+	for _, p := range newPieces {
 		c.finishWrite(p, 0, c.writePiece(p, sliceOfSpan(data, s, p.span)))
 	}
 }
@@ -196,8 +198,8 @@ func (c *Cache) Usage() Usage {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	held := c.tiers[rankLoose].bytes + c.tiers[rankHeld].bytes
-	return Usage{Size: c.opts.Size, Used: c.bytes, Held: held, Hit: c.hit.Load(), Missed: c.missed.Load(),
-		Evicted: c.evicted.Load(), Damaged: c.damaged.Load(), Failed: c.failed.Load()}
+	return Usage{Size: c.opts.Size, Used: c.usedBytes, Held: held, Hit: c.hitBytes.Load(), Missed: c.missedBytes.Load(),
+		Evicted: c.evictedBytes.Load(), Damaged: c.damagedPieces.Load(), Failed: c.failedWrites.Load()}
 }
 
 // overlappingLocked returns the pieces that have blocks of s, as a part of the index.
@@ -223,17 +225,17 @@ func (e *extentEntry) searchPiece(block uint32) int {
 }
 
 // coverage returns how many blocks of s the pieces have, and how many of these are sound. The caller holds Cache.mu.
-func coverage(pieces []*cachedSpan, s blockstore.Span) (present, sound uint32) {
+func coverage(pieces []*cachedSpan, s blockstore.Span) (present, verified uint32) {
 	for _, p := range pieces {
 		n := intersect(p.span, s).Count
-		if p.writing == nil {
+		if p.writeDone == nil {
 			present += n
 		}
-		if p.checked != 0 {
-			sound += n
+		if p.verifiedModTime != 0 {
+			verified += n
 		}
 	}
-	return present, sound
+	return present, verified
 }
 
 func spanEnd(s blockstore.Span) uint32 { return s.First + s.Count }
@@ -254,8 +256,8 @@ const warnInterval = 10 * time.Second
 
 func (c *Cache) warn(msg string, err error) {
 	now := int64(clock.Boot())
-	last := c.logged.Load()
-	if (last == 0 || time.Duration(now-last) >= warnInterval) && c.logged.CompareAndSwap(last, now) {
+	last := c.lastWarnAt.Load()
+	if (last == 0 || time.Duration(now-last) >= warnInterval) && c.lastWarnAt.CompareAndSwap(last, now) {
 		c.opts.Log.Warn(msg, "dir", c.opts.Dir, "err", err)
 	}
 }

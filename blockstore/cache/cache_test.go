@@ -251,8 +251,8 @@ func TestSmallReadsOfOnePieceStartReadAhead(t *testing.T) {
 	r.add(span(1, 0, 1024), span(2, 0, 8))
 	for i := range uint32(hotReads + hotRepeatReads) {
 		if !r.has(span(1, i, 1)) || !r.has(span(2, 0, 1)) ||
-			len(r.readAhead) != int(i+1+hotRepeatReads-hotReads)/hotRepeatReads {
-			t.Fatalf("%d pieces are queued after read %d", len(r.readAhead), i)
+			len(r.readAheadQueue) != int(i+1+hotRepeatReads-hotReads)/hotRepeatReads {
+			t.Fatalf("%d pieces are queued after read %d", len(r.readAheadQueue), i)
 		}
 	}
 }
@@ -300,7 +300,7 @@ func TestConcurrentUseKeepsBytesAndBounds(t *testing.T) {
 
 func TestForeignNamesAreLeftAlone(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	good := (&cachedSpan{serial: 7, span: span(1, 8000, 192), cipher: ownCipher}).name()
+	good := (&cachedSpan{serial: 7, span: span(1, 8000, 192), cipher: newPieceCipher}).name()
 	for range 20000 {
 		b := []byte(good + "0")[:len(good)-1+rnd.IntN(3)]
 		for range rnd.IntN(4) {

@@ -19,7 +19,7 @@ import (
 
 // Has returns how many blocks of s are in the cache, and how many of these are sound: read or written whole by this
 // process, and synced. Sound blocks survive a power cut once Sync has returned.
-func (c *Cache) Has(s blockstore.Span) (present, sound uint32) {
+func (c *Cache) Has(s blockstore.Span) (present, verified uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return coverage(c.overlappingLocked(s), s)
@@ -35,15 +35,15 @@ func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) 
 		c.mu.Lock()
 		e := c.extents[s.Extent]
 		held := e != nil && e.holds+e.looseHolds > 0
-		evict := rankIdle
+		maxEvictRank := rankIdle
 		if held && e.holds > 0 {
-			evict = rankWritten
+			maxEvictRank = rankWritten
 		}
 		pieces := slices.Clone(c.overlappingLocked(s))
-		_, sound := coverage(pieces, s)
+		_, verified := coverage(pieces, s)
 		c.mu.Unlock()
 
-		if !held || sound == s.Count {
+		if !held || verified == s.Count {
 			return nil
 		}
 
@@ -53,15 +53,15 @@ func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) 
 			}
 		}
 
-		fresh, err := c.reserve(s, evict)
-		for _, p := range fresh {
-			var checked int64
+		newPieces, err := c.reserve(s, maxEvictRank)
+		for _, p := range newPieces {
+			var verifiedModTime int64
 
 			// After an error the remaining pieces are not fetched, but each still needs its finishWrite.
 			if err == nil {
-				checked, err = c.fetchPiece(ctx, p, fetch)
+				verifiedModTime, err = c.fetchPiece(ctx, p, fetch)
 			}
-			c.finishWrite(p, checked, err)
+			c.finishWrite(p, verifiedModTime, err)
 		}
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
@@ -70,7 +70,7 @@ func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) 
 }
 
 // fetchPiece fetches, writes and syncs a new piece. For checked see cachedSpan.
-func (c *Cache) fetchPiece(ctx context.Context, p *cachedSpan, fetch FetchFunc) (checked int64, err error) {
+func (c *Cache) fetchPiece(ctx context.Context, p *cachedSpan, fetch FetchFunc) (verifiedModTime int64, err error) {
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)
 	if err := fetch(ctx, p.span, data); err != nil {
@@ -80,7 +80,7 @@ func (c *Cache) fetchPiece(ctx context.Context, p *cachedSpan, fetch FetchFunc) 
 		return 0, err
 	}
 	if err := c.syncPiece(p); err != nil {
-		c.failed.Add(1)
+		c.failedWrites.Add(1)
 		return 0, disk.WrapError("cache", err)
 	}
 	return c.modTime(p)
@@ -89,14 +89,14 @@ func (c *Cache) fetchPiece(ctx context.Context, p *cachedSpan, fetch FetchFunc) 
 // verifyPiece makes a piece sound, or drops it if it is damaged.
 func (c *Cache) verifyPiece(ctx context.Context, p *cachedSpan) error {
 	c.mu.Lock()
-	writing := p.writing
+	writing := p.writeDone
 	c.mu.Unlock()
 	if writing != nil && !clock.Await(ctx, writing) {
 		return ctx.Err()
 	}
 
 	c.mu.Lock()
-	done := p.gone || p.checked != 0
+	done := p.dropped || p.verifiedModTime != 0
 	c.mu.Unlock()
 	if done {
 		return nil
@@ -106,7 +106,7 @@ func (c *Cache) verifyPiece(ctx context.Context, p *cachedSpan) error {
 	defer bufpool.Put(data)
 
 	// The time is read before the bytes, so that ReverifyChanged notices a write in between.
-	checked, err := c.modTime(p)
+	verifiedModTime, err := c.modTime(p)
 	if err == nil {
 		err = c.syncPiece(p)
 	}
@@ -122,26 +122,26 @@ func (c *Cache) verifyPiece(ctx context.Context, p *cachedSpan) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.markVerifiedLocked(p, checked)
+	c.markVerifiedLocked(p, verifiedModTime)
 	return nil
 }
 
-func (c *Cache) markVerifiedLocked(p *cachedSpan, checked int64) {
-	p.checked = checked
-	c.unsynced = c.unsynced || checked != 0
+func (c *Cache) markVerifiedLocked(p *cachedSpan, verifiedModTime int64) {
+	p.verifiedModTime = verifiedModTime
+	c.needsDirSync = c.needsDirSync || verifiedModTime != 0
 }
 
 // handleReadError is called when p could not be read, and reports whether it has left the cache. It stays unless the
 // error proves damage: the process may only lack file descriptors.
 func (c *Cache) handleReadError(p *cachedSpan, err error) (gone bool) {
-	damage := errors.Is(err, fault.Corrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) ||
+	isDamaged := errors.Is(err, fault.Corrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) ||
 		oserr.Is(err, syscall.EIO)
 
 	c.mu.Lock()
-	evicted := p.gone
-	wasSound := p.checked != 0
-	p.checked = 0
-	if damage {
+	evicted := p.dropped
+	wasVerified := p.verifiedModTime != 0
+	p.verifiedModTime = 0
+	if isDamaged {
 		c.dropLocked(p)
 	}
 	c.mu.Unlock()
@@ -149,31 +149,31 @@ func (c *Cache) handleReadError(p *cachedSpan, err error) (gone bool) {
 		return true
 	}
 
-	c.damaged.Add(1)
+	c.damagedPieces.Add(1)
 	c.warn("a file of the cache cannot be read; its bytes come from the other peers", err)
-	if damage {
+	if isDamaged {
 		c.removeFiles([]*cachedSpan{p})
 	}
-	if wasSound {
-		clock.Wake(c.recheck)
+	if wasVerified {
+		clock.Wake(c.unverifiedSignal)
 	}
-	return damage
+	return isDamaged
 }
 
 // Sync makes the names of the sound pieces durable.
 func (c *Cache) Sync(ctx context.Context) error {
 	select {
-	case c.syncing <- struct{}{}:
-		defer func() { <-c.syncing }()
+	case c.syncSlot <- struct{}{}:
+		defer func() { <-c.syncSlot }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 
 	c.mu.Lock()
-	due := c.unsynced
-	c.unsynced = false
+	needsSync := c.needsDirSync
+	c.needsDirSync = false
 	c.mu.Unlock()
-	if !due {
+	if !needsSync {
 		return nil
 	}
 
@@ -187,7 +187,7 @@ func (c *Cache) Sync(ctx context.Context) error {
 }
 
 // Unverified returns a channel that gets a value after pieces have ceased to be sound. It is for one receiver.
-func (c *Cache) Unverified() <-chan struct{} { return c.recheck }
+func (c *Cache) Unverified() <-chan struct{} { return c.unverifiedSignal }
 
 // ReverifyAll makes Ensure read every piece again.
 func (c *Cache) ReverifyAll() {
@@ -195,34 +195,34 @@ func (c *Cache) ReverifyAll() {
 	defer c.mu.Unlock()
 	for _, e := range c.extents {
 		for _, p := range e.pieces {
-			p.checked = 0
+			p.verifiedModTime = 0
 		}
 	}
-	clock.Wake(c.recheck)
+	clock.Wake(c.unverifiedSignal)
 }
 
 // ReverifyChanged is ReverifyAll for the pieces whose files were removed or written by others. It reads no file.
 func (c *Cache) ReverifyChanged(ctx context.Context) error {
-	sound := map[*cachedSpan]int64{}
+	verifiedModTimes := map[*cachedSpan]int64{}
 	c.mu.Lock()
 	for _, e := range c.extents {
 		for _, p := range e.pieces {
-			if p.checked != 0 {
-				sound[p] = p.checked
+			if p.verifiedModTime != 0 {
+				verifiedModTimes[p] = p.verifiedModTime
 			}
 		}
 	}
 	c.mu.Unlock()
 
-	for p, checked := range sound {
+	for p, checked := range verifiedModTimes {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if now, _ := c.modTime(p); now != checked { // Ensure meets the same error
 			c.mu.Lock()
-			p.checked = 0
+			p.verifiedModTime = 0
 			c.mu.Unlock()
-			clock.Wake(c.recheck)
+			clock.Wake(c.unverifiedSignal)
 		}
 	}
 	return nil

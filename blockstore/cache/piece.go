@@ -23,15 +23,15 @@ type cachedSpan struct {
 	cipher crypt.KeyNumber
 
 	// Guarded by Cache.mu.
-	writing chan struct{} // not nil until the file is written; then it is closed
-	gone    bool          // it has left the index
-	// A piece is sound if this process has synced it, and has written or read all of it. checked is then the
+	writeDone chan struct{} // not nil until the file is written; then it is closed
+	dropped   bool          // it has left the index
+	// A piece is sound if this process has synced it, and has written or read all of it. verifiedModTime is then the
 	// modification time of its file, and otherwise 0.
-	checked int64
+	verifiedModTime int64
 }
 
-// ownCipher is the cipher of new pieces.
-var ownCipher = crypt.NumberOf(1)
+// newPieceCipher is the cipher of new pieces.
+var newPieceCipher = crypt.NumberOf(1)
 
 const (
 	nameBytes       = 8 + len(blockstore.ID{}) + 2 + 2 + 1
@@ -131,7 +131,7 @@ func (c *Cache) writePiece(p *cachedSpan, data []byte) error {
 	}
 
 	if err != nil {
-		c.failed.Add(1)
+		c.failedWrites.Add(1)
 		c.warn("cannot write to the cache; reads use the other peers", err)
 	}
 	return disk.WrapError("cache", err)

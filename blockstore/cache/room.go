@@ -27,7 +27,7 @@ const (
 
 // evictionTier is the entries of one rank.
 type evictionTier struct {
-	order list.List // of *extentEntry: those that can be evicted, the most recently used first
+	lru   list.List // of *extentEntry: those that can be evicted, the most recently used first
 	bytes int64
 }
 
@@ -51,26 +51,26 @@ func (c *Cache) adjustHolds(id blockstore.ID, holds, looseHolds int) {
 	e := c.entryLocked(id)
 	e.holds += holds
 	e.looseHolds += looseHolds
-	e.awaitedUntil = 0
+	e.pinWaitDeadline = 0
 	c.rerankLocked(e)
 }
 
 // Capacity returns how many bytes the cache can have now. A full disk makes that less than Options.Size.
 func (c *Cache) Capacity() int64 {
-	spare := c.opts.Spare()
+	spareBytes := c.opts.Spare()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.bytes + min(c.opts.Size-c.bytes, spare)
+	return c.usedBytes + min(c.opts.Size-c.usedBytes, spareBytes)
 }
 
 // BeginEvicting says that the holds from before the last stop are in place again. Until then nothing is evicted. If the
 // cache is larger than Options.Size, it shrinks now, and held extents go last.
 func (c *Cache) BeginEvicting() {
 	c.mu.Lock()
-	c.evicting = true
-	victims := c.evictLocked(c.bytes-c.opts.Size, 0, rankWritten)
+	c.evictionEnabled = true
+	victims := c.evictLocked(c.usedBytes-c.opts.Size, 0, rankWritten)
 	for _, e := range c.extents {
-		if c.bytes <= c.opts.Size {
+		if c.usedBytes <= c.opts.Size {
 			break
 		}
 		victims = c.evictExtentLocked(e, victims)
@@ -91,7 +91,7 @@ func (c *Cache) trim() {
 
 // reserve makes room for the blocks of s that are in no piece, and returns new pieces for them. The caller must write
 // each of them and call finishWrite. It evicts extents up to the given rank.
-func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedSpan, err error) {
+func (c *Cache) reserve(s blockstore.Span, maxEvictRank evictionRank) (newPieces []*cachedSpan, err error) {
 	spare := c.opts.Spare()
 	c.mu.Lock()
 	c.expireLocked()
@@ -99,38 +99,39 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 	// While the extent is busy, the eviction below cannot take its own pieces.
 	c.addPendingWritesLocked(s.Extent, 1)
 
-	var need int64
+	var neededBytes int64
 	for _, gap := range findGaps(c.overlappingLocked(s), s) {
-		p := &cachedSpan{span: gap, cipher: ownCipher, writing: make(chan struct{})}
-		fresh = append(fresh, p)
-		need += p.diskBytes()
+		p := &cachedSpan{span: gap, cipher: newPieceCipher, writeDone: make(chan struct{})}
+		newPieces = append(newPieces, p)
+		neededBytes += p.diskBytes()
 	}
 
-	var evictable int64
-	for r := rankIdle; c.evicting && r <= evict; r++ {
-		evictable += c.tiers[r].bytes
+	var evictableBytes int64
+	for r := rankIdle; c.evictionEnabled && r <= maxEvictRank; r++ {
+		evictableBytes += c.tiers[r].bytes
 	}
 
 	var victims []*cachedSpan
 	switch {
-	case len(fresh) == 0:
-	case c.bytes+need-c.opts.Size > evictable:
+	case len(newPieces) == 0:
+	case c.usedBytes+neededBytes-c.opts.Size > evictableBytes:
 		err = ErrFull
-	case need-evictable > spare:
+	case neededBytes-evictableBytes > spare:
 		err = ErrDiskFull
 	default:
-		victims = c.evictLocked(max(c.bytes+need-c.opts.Size, need-spare), len(fresh), evict)
-		if c.pieces+len(fresh) > c.piecesMax {
+		victims = c.evictLocked(max(c.usedBytes+neededBytes-c.opts.Size, neededBytes-spare), len(newPieces),
+			maxEvictRank)
+		if c.pieceCount+len(newPieces) > c.piecesMax {
 			err = ErrFull
 		}
 	}
 	if err != nil {
-		fresh = nil
+		newPieces = nil
 	}
 
-	for _, p := range fresh {
-		c.serial++
-		p.serial = c.serial
+	for _, p := range newPieces {
+		c.lastSerial++
+		p.serial = c.lastSerial
 		c.addPendingWritesLocked(s.Extent, 1)
 		c.insertLocked(p)
 	}
@@ -138,36 +139,36 @@ func (c *Cache) reserve(s blockstore.Span, evict evictionRank) (fresh []*cachedS
 	c.addPendingWritesLocked(s.Extent, -1)
 	c.mu.Unlock()
 	c.removeFiles(victims)
-	return fresh, err
+	return newPieces, err
 }
 
 // findGaps returns the parts of s that are in none of the pieces.
 func findGaps(pieces []*cachedSpan, s blockstore.Span) (gaps []blockstore.Span) {
 	next := s.First
-	upTo := func(block uint32) {
+	addGapUpTo := func(block uint32) {
 		if block > next {
 			gaps = append(gaps, blockstore.Span{Extent: s.Extent, First: next, Count: block - next})
 		}
 	}
 	for _, p := range pieces {
-		upTo(p.span.First)
+		addGapUpTo(p.span.First)
 		next = spanEnd(p.span)
 	}
-	upTo(spanEnd(s))
+	addGapUpTo(spanEnd(s))
 	return gaps
 }
 
 // finishWrite ends the writing of a piece from reserve. After an error the piece is dropped. For checked see
 // cachedSpan.
-func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
+func (c *Cache) finishWrite(p *cachedSpan, verifiedModTime int64, err error) {
 	c.mu.Lock()
 	if err != nil {
 		c.dropLocked(p)
 	}
-	gone := p.gone
-	c.markVerifiedLocked(p, checked)
-	close(p.writing)
-	p.writing = nil
+	gone := p.dropped
+	c.markVerifiedLocked(p, verifiedModTime)
+	close(p.writeDone)
+	p.writeDone = nil
 	c.addPendingWritesLocked(p.span.Extent, -1)
 	c.mu.Unlock()
 	if gone {
@@ -177,13 +178,13 @@ func (c *Cache) finishWrite(p *cachedSpan, checked int64, err error) {
 
 // evictLocked drops extents up to a rank until the given bytes are freed and the given pieces fit. It returns their
 // pieces, whose files the caller must remove.
-func (c *Cache) evictLocked(bytes int64, pieces int, upTo evictionRank) (victims []*cachedSpan) {
-	goal := c.bytes - max(0, bytes)
-	for r := rankIdle; c.evicting && r <= upTo; r++ {
-		for order := &c.tiers[r].order; order.Len() > 0 && (c.bytes > goal || c.pieces+pieces > c.piecesMax); {
+func (c *Cache) evictLocked(bytes int64, pieces int, maxRank evictionRank) (victims []*cachedSpan) {
+	goal := c.usedBytes - max(0, bytes)
+	for r := rankIdle; c.evictionEnabled && r <= maxRank; r++ {
+		for order := &c.tiers[r].lru; order.Len() > 0 && (c.usedBytes > goal || c.pieceCount+pieces > c.piecesMax); {
 			victims = c.evictExtentLocked(order.Back().Value.(*extentEntry), victims)
 			if r == rankLoose {
-				clock.Wake(c.recheck)
+				clock.Wake(c.unverifiedSignal)
 			}
 		}
 	}
@@ -191,7 +192,7 @@ func (c *Cache) evictLocked(bytes int64, pieces int, upTo evictionRank) (victims
 }
 
 func (c *Cache) evictExtentLocked(e *extentEntry, victims []*cachedSpan) []*cachedSpan {
-	c.evicted.Add(e.bytes)
+	c.evictedBytes.Add(e.bytes)
 	victims = append(victims, e.pieces...)
 	for len(e.pieces) > 0 {
 		c.dropLocked(e.pieces[len(e.pieces)-1])
@@ -210,34 +211,34 @@ func (c *Cache) entryLocked(id blockstore.ID) *extentEntry {
 
 func (c *Cache) addPendingWritesLocked(id blockstore.ID, change int) {
 	e := c.entryLocked(id)
-	e.busy += change
+	e.pendingWrites += change
 	c.rerankLocked(e)
 }
 
 func (c *Cache) insertLocked(p *cachedSpan) {
 	e := c.entryLocked(p.span.Extent)
 	e.pieces = slices.Insert(e.pieces, e.searchPiece(p.span.First), p)
-	c.pieces++
+	c.pieceCount++
 	c.growLocked(e, p.diskBytes())
 }
 
 // dropLocked takes p out of the index, and reports whether it was there.
 func (c *Cache) dropLocked(p *cachedSpan) bool {
-	if p.gone {
+	if p.dropped {
 		return false
 	}
-	p.gone = true
+	p.dropped = true
 	e := c.extents[p.span.Extent]
 	i := e.searchPiece(p.span.First)
 	e.pieces = slices.Delete(e.pieces, i, i+1)
-	c.pieces--
+	c.pieceCount--
 	c.growLocked(e, -p.diskBytes())
 	return true
 }
 
 func (c *Cache) growLocked(e *extentEntry, bytes int64) {
 	e.bytes += bytes
-	c.bytes += bytes
+	c.usedBytes += bytes
 	c.tiers[e.rank].bytes += bytes
 	c.rerankLocked(e)
 }
@@ -245,17 +246,17 @@ func (c *Cache) growLocked(e *extentEntry, bytes int64) {
 // rerankLocked makes an entry the most recently used one of its rank, or forgets it if it has neither pieces nor holds.
 func (c *Cache) rerankLocked(e *extentEntry) {
 	if e.lruElem != nil {
-		c.tiers[e.rank].order.Remove(e.lruElem)
+		c.tiers[e.rank].lru.Remove(e.lruElem)
 		e.lruElem = nil
 	}
 
 	c.tiers[e.rank].bytes -= e.bytes
 	switch {
-	case e.holds > 0 || e.busy > 0:
+	case e.holds > 0 || e.pendingWrites > 0:
 		e.rank = rankHeld
 	case e.looseHolds > 0:
 		e.rank = rankLoose
-	case e.awaitedUntil != 0:
+	case e.pinWaitDeadline != 0:
 		e.rank = rankWritten
 	default:
 		e.rank = rankIdle
@@ -265,7 +266,7 @@ func (c *Cache) rerankLocked(e *extentEntry) {
 	switch {
 	case e.rank == rankHeld:
 	case len(e.pieces) > 0:
-		e.lruElem = c.tiers[e.rank].order.PushFront(e)
+		e.lruElem = c.tiers[e.rank].lru.PushFront(e)
 	case e.rank != rankLoose:
 		delete(c.extents, e.id)
 	}

@@ -53,7 +53,7 @@ func TestStalledDiskDelaysOneWrite(t *testing.T) {
 		r := newRig(t, 1<<30)
 		began := time.Now()
 		data := make([]byte, blockstore.Size)
-		for i := range cap(r.queue) + 5 {
+		for i := range cap(r.fillQueue) + 5 {
 			s := blockstore.Span{Extent: blockstore.ID{byte(i), byte(i >> 8)}, Count: 1}
 			r.AddWritten(t.Context(), s, data, false)
 		}

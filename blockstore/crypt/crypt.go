@@ -123,7 +123,7 @@ func (c *ExtentCipher) Seal(sealed, plain []byte) []blockstore.Sum {
 // Open decrypts the blocks of s into plain, which has s.Bytes(). sealed has the runs that contain s. It returns
 // fault.Corrupt if the bytes are not those that were sealed there.
 func (c *ExtentCipher) Open(plain []byte, s blockstore.Span, sealed []byte) error {
-	var whole []byte // of a run that s contains in part
+	var runBuf []byte // of a run that s contains in part
 	skip := int(s.First%blockstore.RunBlocks) * blockstore.Size
 	for run := s.First / blockstore.RunBlocks; len(plain) > 0; run++ {
 		n := min(len(sealed), runBytes+blockstore.TagBytes)
@@ -132,16 +132,16 @@ func (c *ExtentCipher) Open(plain []byte, s blockstore.Span, sealed []byte) erro
 		}
 
 		c.selectRun(run)
-		into := plain
+		dst := plain
 		partial := skip > 0 || len(plain) < n-blockstore.TagBytes
 		if partial {
-			if whole == nil {
-				whole = make([]byte, runBytes)
+			if runBuf == nil {
+				runBuf = make([]byte, runBytes)
 			}
-			into = whole
+			dst = runBuf
 		}
 
-		out, err := c.aead.Open(into[:0], c.nonce[:], sealed[:n], c.assocData[:])
+		out, err := c.aead.Open(dst[:0], c.nonce[:], sealed[:n], c.assocData[:])
 		if err != nil {
 			return fault.New("decrypt", fault.Corrupt, "run %d of extent %v was changed", run, s.Extent)
 		}

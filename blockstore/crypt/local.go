@@ -17,31 +17,31 @@ import (
 // LocalCipher encrypts records that only this peer reads, with XChaCha20-Poly1305. It can always decrypt them, but new
 // records stay plain until Enable. A nil LocalCipher encrypts nothing. It is safe for concurrent use.
 type LocalCipher struct {
-	aead cipher.AEAD
-	on   atomic.Bool
+	aead    cipher.AEAD
+	enabled atomic.Bool
 }
 
 // LocalOverhead is the number of bytes by which a sealed record is longer than its plain text.
 const LocalOverhead = chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
 
-// DatabaseKey returns the key for a database that encrypts itself. peer is the peer's key for local data
+// DatabaseKey returns the key for a database that encrypts itself. peerKey is the peer's key for local data
 // (identity.Identity.LocalKey).
-func DatabaseKey(peer Key) Key { return deriveKey(peer, "database") }
+func DatabaseKey(peerKey Key) Key { return deriveKey(peerKey, "database") }
 
-// CacheKey returns the key for the cache of other peers' blocks. peer is the peer's key for local data.
-func CacheKey(peer Key) Key { return deriveKey(peer, "cache") }
+// CacheKey returns the key for the cache of other peers' blocks. peerKey is the peer's key for local data.
+func CacheKey(peerKey Key) Key { return deriveKey(peerKey, "cache") }
 
-func deriveKey(peer Key, use string) Key {
-	b, err := hkdf.Expand(sha256.New, peer[:], "dfs "+use, len(peer))
+func deriveKey(peerKey Key, purpose string) Key {
+	b, err := hkdf.Expand(sha256.New, peerKey[:], "dfs "+purpose, len(peerKey))
 	if err != nil {
 		panic(err) // only for invalid lengths; 32 is valid
 	}
 	return Key(b)
 }
 
-// NewLocalCipher returns the cipher for records. peer is the peer's key for local data.
-func NewLocalCipher(peer Key) *LocalCipher {
-	k := deriveKey(peer, "records")
+// NewLocalCipher returns the cipher for records. peerKey is the peer's key for local data.
+func NewLocalCipher(peerKey Key) *LocalCipher {
+	k := deriveKey(peerKey, "records")
 	aead, err := chacha20poly1305.NewX(k[:])
 	if err != nil {
 		panic(err) // only for invalid key lengths; 32 is valid
@@ -50,17 +50,17 @@ func NewLocalCipher(peer Key) *LocalCipher {
 }
 
 // Enable makes Enabled return true.
-func (l *LocalCipher) Enable() { l.on.Store(true) }
+func (l *LocalCipher) Enable() { l.enabled.Store(true) }
 
 // Enabled reports whether new records must be encrypted.
-func (l *LocalCipher) Enabled() bool { return l != nil && l.on.Load() }
+func (l *LocalCipher) Enabled() bool { return l != nil && l.enabled.Load() }
 
 // Seal appends the encrypted plain to dst. Open needs the same place, which tells the record from all others of this
 // peer. plain and dst must not overlap.
-func (l *LocalCipher) Seal(dst, plain, place []byte) []byte {
+func (l *LocalCipher) Seal(dst, plain, location []byte) []byte {
 	start := len(dst)
 	dst = appendNonce(dst)
-	return l.aead.Seal(dst, dst[start:len(dst):len(dst)], plain, place)
+	return l.aead.Seal(dst, dst[start:len(dst):len(dst)], plain, location)
 }
 
 // appendNonce appends a random nonce. A counter would repeat in a virtual machine that is restored with its memory. So
@@ -74,7 +74,7 @@ func appendNonce(dst []byte) []byte {
 
 // Open appends the decrypted bytes to dst. It returns fault.Corrupt if sealed was changed, moved from another place, or
 // written by another peer, and fault.Refused if this peer has no key.
-func (l *LocalCipher) Open(dst, sealed, place []byte) ([]byte, error) {
+func (l *LocalCipher) Open(dst, sealed, location []byte) ([]byte, error) {
 	if l == nil {
 		return nil, fault.New("decrypt", fault.Refused, "the record is encrypted, and there is no key")
 	}
@@ -82,7 +82,7 @@ func (l *LocalCipher) Open(dst, sealed, place []byte) ([]byte, error) {
 		return nil, fault.New("decrypt", fault.Corrupt, "a record of %d bytes", len(sealed))
 	}
 	n := chacha20poly1305.NonceSizeX
-	plain, err := l.aead.Open(dst, sealed[:n], sealed[n:], place)
+	plain, err := l.aead.Open(dst, sealed[:n], sealed[n:], location)
 	if err != nil {
 		return nil, fault.New("decrypt", fault.Corrupt, "the record was changed, or written with another key")
 	}

@@ -11,25 +11,25 @@ type KeyRing struct {
 	// AvoidAES reports whether some reader has no instructions for AES. It may be set before the first use.
 	AvoidAES func() bool
 
-	load func() (map[uint32]Key, error)
+	loadKeys func() (map[uint32]Key, error)
 
-	mu      sync.Mutex
-	keys    map[uint32]Key
-	newest  uint32
-	changes uint64 // number of times that the cluster may have got keys
-	loaded  uint64 // value of changes that keys covers
+	mu                 sync.Mutex
+	keys               map[uint32]Key
+	newestGeneration   uint32
+	invalidations      uint64 // number of times that the cluster may have got keys
+	loadedInvalidation uint64 // value of changes that keys covers
 }
 
 // NewKeyRing returns a ring that gets all keys of the cluster from load when it needs them.
 func NewKeyRing(load func() (map[uint32]Key, error)) *KeyRing {
-	return &KeyRing{load: load, changes: 1}
+	return &KeyRing{loadKeys: load, invalidations: 1}
 }
 
 // Invalidate says that the cluster may have a new key.
 func (r *KeyRing) Invalidate() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.changes++
+	r.invalidations++
 }
 
 // Current returns the key for new extents, and 0 if the cluster does not encrypt. After an error nothing may be
@@ -44,10 +44,10 @@ func (r *KeyRing) Current() (KeyNumber, Key, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.newest == 0 {
+	if r.newestGeneration == 0 {
 		return 0, Key{}, nil
 	}
-	return NumberOf(r.newest) | cipher, r.keys[r.newest], nil
+	return NumberOf(r.newestGeneration) | cipher, r.keys[r.newestGeneration], nil
 }
 
 // Key returns the data key of n.
@@ -75,14 +75,14 @@ func (r *KeyRing) Key(n KeyNumber) (Key, error) {
 // none may go on before it has the keys.
 func (r *KeyRing) refresh(force bool) error {
 	r.mu.Lock()
-	changes := r.changes
-	fresh := r.loaded == changes
+	invalidations := r.invalidations
+	upToDate := r.loadedInvalidation == invalidations
 	r.mu.Unlock()
-	if fresh && !force {
+	if upToDate && !force {
 		return nil
 	}
 
-	keys, err := r.load()
+	keys, err := r.loadKeys()
 	if err != nil {
 		return fault.Wrap("data keys", err)
 	}
@@ -94,8 +94,8 @@ func (r *KeyRing) refresh(force bool) error {
 	}
 	for g, k := range keys { // a concurrent load may have found more
 		r.keys[g] = k
-		r.newest = max(r.newest, g)
+		r.newestGeneration = max(r.newestGeneration, g)
 	}
-	r.loaded = max(r.loaded, changes)
+	r.loadedInvalidation = max(r.loadedInvalidation, invalidations)
 	return nil
 }

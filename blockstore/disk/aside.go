@@ -17,9 +17,9 @@ const (
 
 // quarantineDir is one such directory.
 type quarantineDir struct {
-	path   string
-	number int
-	kept   bool
+	path      string
+	number    int
+	permanent bool
 }
 
 func listQuarantineDirs(dir string) (dirs []quarantineDir, err error) {
@@ -51,7 +51,7 @@ func QuarantineDirs(dir string) (paths []string) {
 // HasDamaged reports whether DropQuarantined has anything to remove in dir.
 func HasDamaged(dir string) bool {
 	dirs, _ := listQuarantineDirs(dir)
-	return slices.ContainsFunc(dirs, func(a quarantineDir) bool { return !a.kept })
+	return slices.ContainsFunc(dirs, func(a quarantineDir) bool { return !a.permanent })
 }
 
 // Quarantine moves files or directories of dir into a new directory there, in the given order, and returns its path. It
@@ -76,21 +76,21 @@ func moveToQuarantine(dir, prefix string, names []string) (string, error) {
 	if len(dirs) > 0 {
 		number += dirs[len(dirs)-1].number
 	}
-	to := filepath.Join(dir, prefix+strconv.Itoa(number))
-	if err := Mkdir(to); err != nil {
+	destDir := filepath.Join(dir, prefix+strconv.Itoa(number))
+	if err := Mkdir(destDir); err != nil {
 		return "", WrapError(op, err)
 	}
 
 	for _, name := range names {
-		err := Rename(filepath.Join(dir, name), filepath.Join(to, name))
+		err := Rename(filepath.Join(dir, name), filepath.Join(destDir, name))
 		if err == nil {
-			err = errors.Join(Dir(to).Sync(), Dir(dir).Sync())
+			err = errors.Join(Dir(destDir).Sync(), Dir(dir).Sync())
 		}
 		if err != nil {
 			return "", WrapError(op, err)
 		}
 	}
-	return to, nil
+	return destDir, nil
 }
 
 // DropQuarantined removes the files that Quarantine has moved. Call it only when their replacement is complete and
@@ -109,7 +109,7 @@ func KeepQuarantined(dir string) error {
 func forEachDamaged(dir string, fn func(quarantineDir) error) error {
 	dirs, err := listQuarantineDirs(dir)
 	for _, a := range dirs {
-		if err == nil && !a.kept {
+		if err == nil && !a.permanent {
 			err = errors.Join(fn(a), Dir(dir).Sync())
 		}
 	}

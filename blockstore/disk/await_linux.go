@@ -25,7 +25,7 @@ func (f file) AwaitWriteback(off, n int64) error {
 }
 
 func (f hangDetectingFile) AwaitWriteback(off, n int64) error {
-	f.w.writes.begin()
-	defer f.w.writes.end()
+	f.dir.writes.begin()
+	defer f.dir.writes.end()
 	return f.file.AwaitWriteback(off, n)
 }

@@ -6,9 +6,9 @@ var _ UncachedReader = file{}
 
 // ReadUncached implements UncachedReader. It needs cachestat(2), which Linux has since 6.5.
 func (f file) ReadUncached(b []byte, off int64, n int) (data []byte, ok bool) {
-	var in unix.Cachestat_t
-	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &in, 0)
-	if err != nil || in.Dirty+in.Writeback > 0 || int(in.Cache)*unix.Getpagesize() > n/2 ||
+	var stat unix.Cachestat_t
+	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0)
+	if err != nil || stat.Dirty+stat.Writeback > 0 || int(stat.Cache)*unix.Getpagesize() > n/2 ||
 		InterceptorOf(f.Name()) != nil {
 		return nil, false
 	}

@@ -89,10 +89,10 @@ func readActivity(devices []string) (a deviceActivity) {
 				counters[j], _ = strconv.ParseUint(field, 10, 64)
 			}
 		}
-		a.transferred += counters[readSectors] + counters[writeSectors] + counters[discards]
+		a.transferredSectors += counters[readSectors] + counters[writeSectors] + counters[discards]
 		if i == 0 {
-			a.written = counters[writeSectors] + counters[discards]
-			a.queued = counters[inFlight] > 0
+			a.writtenSectors = counters[writeSectors] + counters[discards]
+			a.hasRequests = counters[inFlight] > 0
 		}
 	}
 	return a

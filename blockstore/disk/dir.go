@@ -100,7 +100,7 @@ func (f file) Refresh() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return fileCall(f.File, OpForget, 0, 0).do(func() error { return dropPageCache(f.File) })
+	return fileCall(f.File, OpDropCache, 0, 0).do(func() error { return dropPageCache(f.File) })
 }
 
 // ReadAhead implements PageCacheHinter.

@@ -43,8 +43,8 @@ func (f file) ReadDirect(p []byte, off int64) bool {
 }
 
 func (f hangDetectingFile) ReadDirect(p []byte, off int64) bool {
-	f.w.reads.begin()
-	defer f.w.reads.end()
+	f.dir.reads.begin()
+	defer f.dir.reads.end()
 	return f.file.ReadDirect(p, off)
 }
 

@@ -35,16 +35,16 @@ type Syscall struct {
 type Op string
 
 const (
-	OpOpen    Op = "open"
-	OpRead    Op = "read"
-	OpWrite   Op = "write"
-	OpResize  Op = "resize"
-	OpSync    Op = "sync"
-	OpForget  Op = "forget" // the file leaves the page cache
-	OpMkdir   Op = "mkdir"
-	OpRename  Op = "rename"
-	OpRemove  Op = "remove" // a file or a tree
-	OpSyncDir Op = "sync of names"
+	OpOpen      Op = "open"
+	OpRead      Op = "read"
+	OpWrite     Op = "write"
+	OpResize    Op = "resize"
+	OpSync      Op = "sync"
+	OpDropCache Op = "forget" // the file leaves the page cache
+	OpMkdir     Op = "mkdir"
+	OpRename    Op = "rename"
+	OpRemove    Op = "remove" // a file or a tree
+	OpSyncDir   Op = "sync of names"
 )
 
 // interceptors is like the kernel's table of mounts: a path alone says to which machine's disk it leads.

@@ -15,8 +15,8 @@ type HangDetectingDir struct {
 	reads         pendingSyscallTracker
 	meter         deviceActivityMeter
 
-	probe *os.File // nil before OpenProbe; its methods fail then
-	named bool     // the probe keeps its name, because the system does not remove open files
+	probe        *os.File // nil before OpenProbe; its methods fail then
+	probeHasName bool     // the probe keeps its name, because the system does not remove open files
 }
 
 var _ Disk = (*HangDetectingDir)(nil)
@@ -56,64 +56,64 @@ func (d *HangDetectingDir) ReadWait() time.Duration { return d.reads.stalledFor(
 
 type hangDetectingFile struct {
 	file
-	w *HangDetectingDir
+	dir *HangDetectingDir
 }
 
 func (f hangDetectingFile) WriteAll(off int64, parts ...[]byte) error {
-	f.w.writes.begin()
-	defer f.w.writes.end()
+	f.dir.writes.begin()
+	defer f.dir.writes.end()
 	return f.file.WriteAll(off, parts...)
 }
 
 func (f hangDetectingFile) Truncate(size int64) error {
-	f.w.writes.begin()
-	defer f.w.writes.end()
+	f.dir.writes.begin()
+	defer f.dir.writes.end()
 	return f.file.Truncate(size)
 }
 
 func (f hangDetectingFile) Allocate(size int64) error {
-	f.w.writes.begin()
-	defer f.w.writes.end()
+	f.dir.writes.begin()
+	defer f.dir.writes.end()
 	return f.file.Allocate(size)
 }
 
 func (f hangDetectingFile) StartWriteback(off, n int64) {
-	f.w.writes.begin()
-	defer f.w.writes.end()
+	f.dir.writes.begin()
+	defer f.dir.writes.end()
 	f.file.StartWriteback(off, n)
 }
 
 func (f hangDetectingFile) ReadAt(p []byte, off int64) (int, error) {
-	f.w.reads.begin()
-	defer f.w.reads.end()
+	f.dir.reads.begin()
+	defer f.dir.reads.end()
 	return f.file.ReadAt(p, off)
 }
 
 func (f hangDetectingFile) Sync() error {
-	f.w.syncs.begin()
-	defer f.w.syncs.end()
+	f.dir.syncs.begin()
+	defer f.dir.syncs.end()
 	return f.file.Sync()
 }
 
-// origin is the zero of the times in pendingSyscallTracker. It makes them monotonic.
-var origin = time.Now()
+// trackerEpoch is the zero of the times in pendingSyscallTracker. It makes them monotonic.
+var trackerEpoch = time.Now()
 
 // pendingSyscallTracker counts system calls in progress.
 type pendingSyscallTracker struct {
-	running  atomic.Int32
-	ended    atomic.Uint64
-	progress atomic.Int64 // when the last call returned, or the first of the running ones began
+	running        atomic.Int32
+	completed      atomic.Uint64
+	lastProgressAt atomic.Int64 // when the last call returned, or the first of the running ones began
 }
 
 func (t *pendingSyscallTracker) begin() {
 	if t.running.Add(1) == 1 {
-		t.progress.Store(int64(time.Since(origin)))
+		t.lastProgressAt.Store(int64(time.Since(trackerEpoch)))
 	}
 }
 
 func (t *pendingSyscallTracker) end() {
-	t.progress.Store(int64(time.Since(origin)))
-	t.ended.Add(1)
+	t.lastProgressAt.Store(int64(time.Since(trackerEpoch)))
+	t.completed.Add(1)
 	t.running.Add(-1)
 }
 
@@ -121,7 +121,7 @@ func (t *pendingSyscallTracker) stalledFor() time.Duration {
 	if t.running.Load() == 0 {
 		return 0
 	}
-	return time.Since(origin) - time.Duration(t.progress.Load())
+	return time.Since(trackerEpoch) - time.Duration(t.lastProgressAt.Load())
 }
 
 // OpenProbe makes the file that Probe needs. The directory must exist. Where the system allows it, the file
@@ -129,7 +129,7 @@ func (t *pendingSyscallTracker) stalledFor() time.Duration {
 func (d *HangDetectingDir) OpenProbe() (err error) {
 	d.probe, err = os.OpenFile(d.path("probe"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err == nil {
-		d.named = os.Remove(d.probe.Name()) != nil
+		d.probeHasName = os.Remove(d.probe.Name()) != nil
 	}
 	return err
 }
@@ -140,7 +140,7 @@ func (d *HangDetectingDir) CloseProbe() {
 		return
 	}
 	d.probe.Close()
-	if d.named {
+	if d.probeHasName {
 		os.Remove(d.probe.Name())
 	}
 }

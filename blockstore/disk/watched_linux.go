@@ -11,8 +11,8 @@ import (
 func (d Dir) AwaitThaw() { _ = unix.Rmdir(d.path("await-thaw")) }
 
 func (f hangDetectingFile) ReadUncached(b []byte, off int64, n int) ([]byte, bool) {
-	f.w.reads.begin()
-	defer f.w.reads.end()
+	f.dir.reads.begin()
+	defer f.dir.reads.end()
 	return f.file.ReadUncached(b, off, n)
 }
 

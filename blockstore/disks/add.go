@@ -22,7 +22,9 @@ const opAdd = "disk"
 
 // checkCandidate returns the identity of the store in a directory that is to become a disk, or zero if it has none. It
 // refuses a directory that cannot be a disk of the peer whose first store is own.
-func (opts *Options) checkCandidate(path string, own segment.StoreIdentity) (id segment.StoreIdentity, err error) {
+func (opts *Options) checkCandidate(
+	path string, ownIdentity segment.StoreIdentity,
+) (id segment.StoreIdentity, err error) {
 	if !filepath.IsAbs(path) || !utf8.ValidString(path) || strings.ContainsFunc(path, unicode.IsControl) {
 		return id, fault.New(opAdd, fault.Invalid, "%q: the path must be absolute, and printable UTF-8", path)
 	}
@@ -56,15 +58,15 @@ func (opts *Options) checkCandidate(path string, own segment.StoreIdentity) (id 
 		return id, unusableError(path, err)
 	case err != nil:
 		return id, unusableError(path, err)
-	case id.Owner != own.Owner || id.Cluster != own.Cluster:
+	case id.Owner != ownIdentity.Owner || id.Cluster != ownIdentity.Cluster:
 		err = fault.New(opAdd, fault.Conflict, "%s has the data of another peer (%.7s)", path, id.Owner)
-		member := ""
-		if id.Cluster == own.Cluster {
-			member = opts.Data
+		memberDataDir := ""
+		if id.Cluster == ownIdentity.Cluster {
+			memberDataDir = opts.Data
 		}
 		return id, fault.Advise(err, "choose another directory; if that peer is lost, get its files: %s",
-			SalvageAdvice([]string{path}, member, "~/saved"))
-	case id.Store == own.Store:
+			SalvageAdvice([]string{path}, memberDataDir, "~/saved"))
+	case id.Store == ownIdentity.Store:
 		return id, copyError(path, opts.Data)
 	}
 	return id, nil
@@ -122,19 +124,19 @@ func copyError(path, original string) error {
 
 // checkOwnFileSystem refuses a disk on the file system of one of the others, because it is probably not mounted. A
 // limit that fits shows that the user means it.
-func (opts *Options) checkOwnFileSystem(setting DiskSpec, others []string) error {
-	own := disk.FileSystemOf(setting.Path)
-	i := slices.IndexFunc(others, func(p string) bool { return disk.FileSystemOf(p) == own })
+func (opts *Options) checkOwnFileSystem(spec DiskSpec, otherPaths []string) error {
+	fileSystem := disk.FileSystemOf(spec.Path)
+	i := slices.IndexFunc(otherPaths, func(p string) bool { return disk.FileSystemOf(p) == fileSystem })
 	if i < 0 {
 		return nil
 	}
-	if free, err := opts.Free(setting.Path); setting.Limit > 0 && (err != nil || setting.Limit <= free) {
+	if free, err := opts.Free(spec.Path); spec.Limit > 0 && (err != nil || spec.Limit <= free) {
 		return nil
 	}
 	return fault.Advise(fault.New(opAdd, fault.Refused, "%s is on the same file system as %s, so it adds no space",
-		setting.Path, others[i]),
+		spec.Path, otherPaths[i]),
 		"mount the disk there; to use that directory anyway, give a size that is free: %s:SIZE",
-		setting.Path)
+		spec.Path)
 }
 
 // Check returns an error if Apply would refuse a new disk. It changes nothing, and needs no peer in opts.Data.
@@ -153,23 +155,24 @@ func Check(opts Options, settings []DiskSpec) error {
 		return nil
 	}
 
-	own, _ := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(opts.Data, "blocks"))) // a new peer owns nothing
-	others := []string{opts.Data}
+	// A new peer owns nothing.
+	ownIdentity, _ := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(opts.Data, "blocks")))
+	otherPaths := []string{opts.Data}
 	for _, e := range list.Disks {
 		if IDAt(e.Path) == e.Store.String() {
-			others = append(others, e.Path)
+			otherPaths = append(otherPaths, e.Path)
 		}
 	}
 
 	for _, setting := range settings {
-		id, err := opts.checkCandidate(setting.Path, own)
+		id, err := opts.checkCandidate(setting.Path, ownIdentity)
 		if err == nil && id == (segment.StoreIdentity{}) {
-			err = opts.checkOwnFileSystem(setting, others)
+			err = opts.checkOwnFileSystem(setting, otherPaths)
 		}
 		if err != nil {
 			return err
 		}
-		others = append(others, setting.Path)
+		otherPaths = append(otherPaths, setting.Path)
 	}
 	return nil
 }
@@ -184,11 +187,11 @@ func (s *Store) Apply(settings []DiskSpec) error {
 
 	for _, setting := range settings {
 		var err error
-		switch m, known := s.memberAt(setting.Path), slices.Contains(s.lastSettings, setting); {
-		case known && m == nil:
+		switch m, appliedBefore := s.memberAt(setting.Path), slices.Contains(s.lastSettings, setting); {
+		case appliedBefore && m == nil:
 			s.log.Warn("a disk in the settings was removed or moved, and is ignored; dfsctl disk add uses it again",
 				"dir", setting.Path)
-		case known:
+		case appliedBefore:
 		case m != nil && m != s.first: // it may be away
 			err = s.updateEntry(m, func(e *extraDiskRecord) { e.Limit = setting.Limit })
 		default:
@@ -230,25 +233,25 @@ func (s *Store) Add(setting DiskSpec) (string, error) {
 	return IDAt(setting.Path), nil
 }
 
-func (s *Store) add(setting DiskSpec) error {
-	if s.memberAt(setting.Path) == s.first {
+func (s *Store) add(spec DiskSpec) error {
+	if s.memberAt(spec.Path) == s.first {
 		return fault.Advise(fault.New(opAdd, fault.Invalid, "%s is the data directory, which stores data already",
-			setting.Path), "its size is set with dfsd config set capacity SIZE")
+			spec.Path), "its size is set with dfsd config set capacity SIZE")
 	}
 
-	id, err := s.opts.checkCandidate(setting.Path, s.Identity())
+	id, err := s.opts.checkCandidate(spec.Path, s.Identity())
 	if err != nil {
 		return err
 	}
 
 	members := s.allMembers()
 	if i := slices.IndexFunc(members, func(m *memberDisk) bool { return m.id == id.Store }); i >= 0 {
-		return s.readdDisk(members[i], setting)
+		return s.readdDisk(members[i], spec)
 	}
-	if s.memberAt(setting.Path) != nil {
+	if s.memberAt(spec.Path) != nil {
 		return fault.Advise(fault.New(opAdd, fault.Conflict, "%s does not have the data of the disk that was there",
-			setting.Path), "mount that disk; if it is gone for good: dfsctl disk remove %s, then add the new one",
-			setting.Path)
+			spec.Path), "mount that disk; if it is gone for good: dfsctl disk remove %s, then add the new one",
+			spec.Path)
 	}
 	if len(members) > disksMax {
 		return fault.New(opAdd, fault.Refused, "a peer can have %d further disks", disksMax)
@@ -262,13 +265,13 @@ func (s *Store) add(setting DiskSpec) error {
 				others = append(others, info.Path)
 			}
 		}
-		if err := s.opts.checkOwnFileSystem(setting, others); err != nil {
+		if err := s.opts.checkOwnFileSystem(spec, others); err != nil {
 			return err
 		}
 		rand.Read(id.Store[:])
 	}
 
-	return s.addNewDisk(s.newMember(extraDiskRecord{Store: id.Store, DiskSpec: setting}), create)
+	return s.addNewDisk(s.newMember(extraDiskRecord{Store: id.Store, DiskSpec: spec}), create)
 }
 
 // addNewDisk opens a disk that is not in the list, and enters it. It gets data only once the list is saved.
@@ -295,15 +298,15 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 
 	path := m.Path
 	s.mu.Lock()
-	m.open = d
+	m.openDisk = d
 	m.state = OK
 	m.rebuild = nil
 	s.members = append(s.members, m)
 	s.publishLayoutLocked()
 	if !create {
-		m.missed.needsCatchUp.Store(true) // other disks may have got its extents meanwhile
+		m.missedDeletes.needsCatchUp.Store(true) // other disks may have got its extents meanwhile
 		clock.Wake(s.wakeMover)
-		s.opts.OnChange(s.losses.Load())
+		s.opts.OnChange(s.lossCount.Load())
 	}
 	s.mu.Unlock()
 
@@ -314,30 +317,30 @@ func (s *Store) addNewDisk(m *memberDisk, create bool) error {
 }
 
 // readdDisk is add for a directory that has the store of m.
-func (s *Store) readdDisk(m *memberDisk, setting DiskSpec) error {
+func (s *Store) readdDisk(m *memberDisk, spec DiskSpec) error {
 	s.mu.Lock()
-	d := m.open
+	d := m.openDisk
 	usable := m.state == OK
 	path := m.Path
-	if setting.Limit == 0 && (!usable || m.Removal != nil) { // the user wants the disk back, not another size
-		setting.Limit = m.Limit
+	if spec.Limit == 0 && (!usable || m.Removal != nil) { // the user wants the disk back, not another size
+		spec.Limit = m.Limit
 	}
 	s.mu.Unlock()
 
 	if usable && d != nil {
-		if info, err := os.Stat(filepath.Join(setting.Path, Folder, stampFile)); err != nil ||
+		if info, err := os.Stat(filepath.Join(spec.Path, Folder, stampFile)); err != nil ||
 			!os.SameFile(info, d.stampFile) {
-			return copyError(setting.Path, path)
+			return copyError(spec.Path, path)
 		}
-		setting.Path = path // the other one is a link or a bind mount
+		spec.Path = path // the other one is a link or a bind mount
 	}
 
 	s.mu.Lock()
-	s.setPathLocked(m, setting.Path)
-	m.reopen = !usable
+	s.setPathLocked(m, spec.Path)
+	m.reopenRequested = !usable
 	s.mu.Unlock()
 	if err := s.updateEntry(m, func(e *extraDiskRecord) {
-		e.Limit = setting.Limit
+		e.Limit = spec.Limit
 		e.Removal = nil
 	}); err != nil {
 		return err
@@ -347,7 +350,7 @@ func (s *Store) readdDisk(m *memberDisk, setting DiskSpec) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m.state != OK {
-		return unusableError(setting.Path, errors.New(m.problem))
+		return unusableError(spec.Path, errors.New(m.problem))
 	}
 	m.problem = ""
 	return nil

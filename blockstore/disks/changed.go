@@ -73,37 +73,38 @@ func (s *Store) isLost(m *memberDisk) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case m.dropped:
+	case m.removedFromList:
 		return false
 	case m.state == Missing, m.state == "" && s.opened.Load():
 		return s.repairAtLocked(m).IsZero()
 	}
-	return m.state == Failed || (m.open != nil && m.open.Failed() != nil)
+	return m.state == Failed || (m.openDisk != nil && m.openDisk.Failed() != nil)
 }
 
-// detectChange decides whether a disk that was just opened may have changed. added says that a person has named it. Its
-// marker is set already if it has needed a new index, or was lost before a restart.
-func (s *Store) detectChange(d *diskWithOpenStore, added bool) {
+// detectChange decides whether a disk that was just opened may have changed. addedByUser says that a person has named
+// it. Its marker is set already if it has needed a new index, or was lost before a restart.
+func (s *Store) detectChange(d *diskWithOpenStore, addedByUser bool) {
 	stateDir := s.stateDir(d.id)
-	known := s.recordedMedium(d.memberDisk)
-	current := s.opts.Medium(d.dir)
-	marked := true
+	recordedMedium := s.recordedMedium(d.memberDisk)
+	currentMedium := s.opts.Medium(d.dir)
+	markerDurable := true
 	switch {
 	case d.Usage().Live == 0:
 		_ = s.clearChangeMark(d) // a marker that stays costs only a scrub
-	case added, s.isLost(d.memberDisk), current.CountNewDevices(known) > 0, d.changeMark.isSet(stateDir):
+	case addedByUser, s.isLost(d.memberDisk), currentMedium.CountNewDevices(recordedMedium) > 0,
+		d.changeMark.isSet(stateDir):
 		s.log.Info("a disk may have changed, and is unverified until a scrub has read it", "dir", d.dir)
-		d.changed.Store(true)
-		marked = s.markChanged(d.memberDisk)
+		d.needsScrub.Store(true)
+		markerDurable = s.markChanged(d.memberDisk)
 	}
 
-	current = current.MergedWith(known)
+	currentMedium = currentMedium.MergedWith(recordedMedium)
 
 	// Without a durable marker the old medium stays on record, so that the next start notices the change again.
-	if !marked || reflect.DeepEqual(current, known) {
+	if !markerDurable || reflect.DeepEqual(currentMedium, recordedMedium) {
 		return
 	}
-	if err := saveMedium(stateDir, current); err != nil {
+	if err := saveMedium(stateDir, currentMedium); err != nil {
 		s.log.Warn("cannot record the medium of a disk", "dir", d.dir, "err", err)
 	}
 }
@@ -132,17 +133,17 @@ func (s *Store) isCopied(m *memberDisk, path string) bool {
 
 // MayHaveChanged reports whether a disk in use waits for OrderScrub.
 func (s *Store) MayHaveChanged() bool {
-	return slices.ContainsFunc(s.layout.Load().usable, func(d *diskWithOpenStore) bool { return d.changed.Load() })
+	return slices.ContainsFunc(s.layout.Load().usable, func(d *diskWithOpenStore) bool { return d.needsScrub.Load() })
 }
 
 // OrderScrub calls order for each disk in use that may have changed. Once that succeeds, it is the caller's duty to
 // have the disk read, also after a restart.
-func (s *Store) OrderScrub(order func() error) error {
+func (s *Store) OrderScrub(orderScrub func() error) error {
 	for _, d := range s.layout.Load().usable {
-		if !d.changed.Load() {
+		if !d.needsScrub.Load() {
 			continue
 		}
-		if err := order(); err != nil {
+		if err := orderScrub(); err != nil {
 			return err
 		}
 		if err := s.clearChangeMark(d); err != nil {
@@ -155,10 +156,10 @@ func (s *Store) OrderScrub(order func() error) error {
 func (s *Store) clearChangeMark(d *diskWithOpenStore) error {
 	d.changeMark.mu.Lock()
 	defer d.changeMark.mu.Unlock()
-	if clock.IsClosed(d.lost) { // the marker may have a new reason
+	if clock.IsClosed(d.lostSignal) { // the marker may have a new reason
 		return nil
 	}
 	d.changeMark.unsaved = false
-	d.changed.Store(false)
+	d.needsScrub.Store(false)
 	return disk.RemoveSynced(filepath.Join(s.stateDir(d.id), changedFile))
 }

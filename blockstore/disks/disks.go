@@ -122,8 +122,8 @@ type Store struct {
 	first *memberDisk
 
 	layout    atomic.Pointer[disksByUsability]
-	losses    atomic.Uint64
-	moves     atomic.Uint64 // rises before extents that have moved are deleted from their old disk
+	lossCount atomic.Uint64
+	moveSeq   atomic.Uint64 // rises before extents that have moved are deleted from their old disk
 	wakeRun   chan struct{} // wakes Run
 	wakeMover chan struct{} // wakes the mover
 
@@ -138,60 +138,60 @@ type Store struct {
 
 // memberDisk is a disk of this peer, whether or not it is there.
 type memberDisk struct {
-	id         [16]byte
-	missed     *missedDeletes
-	changeMark scrubNeededMarker
-	wake       chan struct{} // makes its watcher check it at once
-	opMu       clock.Mutex
+	id            [16]byte
+	missedDeletes *missedDeletes
+	changeMark    scrubNeededMarker
+	wakeWatcher   chan struct{} // makes its watcher check it at once
+	opMu          clock.Mutex
 
 	// Guarded by Store.mu.
 	extraDiskRecord
-	open              *diskWithOpenStore // nil: its store is closed
+	openDisk          *diskWithOpenStore // nil: its store is closed
 	state             DiskState          // OK, Missing or Failed; "" before the first check
 	problem           string
-	since             time.Time        // when it was lost
+	lostAt            time.Time        // when it was lost
 	retryAt           time.Time        // the next attempt to open it
 	rebuild           *rebuildProgress // nil unless an opening rebuilds its index
 	missingSinceStart bool             // it has been missing since Open, and no event has said so
-	reopen            bool             // a person has asked for another attempt
-	dropped           bool             // it is not in the list any more
+	reopenRequested   bool             // a person has asked for another attempt
+	removedFromList   bool             // it is not in the list any more
 }
 
 // diskWithOpenStore is a disk from the opening of its store to the closing.
 type diskWithOpenStore struct {
 	*segment.Store
 	*memberDisk
-	watched    *disk.HangDetectingDir // nil for the first disk
-	dir        string                 // of the segments
-	fileSystem string
-	stamp      string
-	stampFile  fs.FileInfo
+	hangDetector *disk.HangDetectingDir // nil for the first disk
+	dir          string                 // of the segments
+	fileSystem   string
+	stamp        string
+	stampFile    fs.FileInfo
 
-	lost          chan struct{} // closed when it is not used for writes any more
+	lostSignal    chan struct{} // closed when it is not used for writes any more
 	needsProbe    atomic.Bool   // a call has failed, and the disk needs a probe
 	checkSeq      atomic.Int64  // counts beginnings and ends of checks, so it is odd during one
 	stalledChecks atomic.Int32  // checks for which calls have waited without any progress of the disk
-	overdue       atomic.Bool   // it has stood still for longer than waking explains
+	hanging       atomic.Bool   // it has stood still for longer than waking explains
 	ackedMark     atomic.Uint64 // the store's ChangeMark after the last change that has succeeded
 	usedAt        atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
-	measured      atomic.Pointer[diskSpace]
-	stop          func() // ends the store's Run; nil: it does not run. Guarded by opMu
+	lastSpace     atomic.Pointer[diskSpace]
+	stopRun       func() // ends the store's Run; nil: it does not run. Guarded by opMu
 
-	reclaimed atomic.Bool // see BeginReclaim
-	changed   atomic.Bool // see MayHaveChanged
+	reclaimDone atomic.Bool // see BeginReclaim
+	needsScrub  atomic.Bool // see MayHaveChanged
 
-	tidyAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
+	nextCleanupAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
 
-	writers int  // puts and mends in progress; guarded by Store.mu
-	sealed  bool // it is empty and about to be closed; guarded by Store.mu
+	writers      int  // puts and mends in progress; guarded by Store.mu
+	closingEmpty bool // it is empty and about to be closed; guarded by Store.mu
 }
 
 // disksByUsability says which disks are used for what. It never changes.
 type disksByUsability struct {
-	only     *segment.Store // not nil if this peer has a single disk
-	usable   []*diskWithOpenStore
-	failed   []*diskWithOpenStore // their synced extents may still be readable
-	unusable []*memberDisk        // all that are not usable
+	singleStore *segment.Store // not nil if this peer has a single disk
+	usable      []*diskWithOpenStore
+	failed      []*diskWithOpenStore // their synced extents may still be readable
+	unusable    []*memberDisk        // all that are not usable
 }
 
 // openTimeout is how long Open waits for further disks. A slower one counts as missing until it is open.
@@ -215,7 +215,7 @@ func Open(opts Options) (*Store, error) {
 		m := s.newMember(e)
 		m.state = ""
 		m.problem = "it is being opened"
-		m.since = opts.Now()
+		m.lostAt = opts.Now()
 		s.members = append(s.members, m)
 	}
 	s.publishLayoutLocked()
@@ -240,36 +240,36 @@ func (s *Store) openFirst() error {
 	opts := s.opts.First
 	opts.Capacity = s.initialCapacity(DiskSpec{s.opts.Data, opts.Capacity})
 
-	identified := func(id segment.StoreIdentity) *memberDisk {
+	firstMember := func(id segment.StoreIdentity) *memberDisk {
 		if s.first == nil {
 			s.first = s.newMember(extraDiskRecord{Store: id.Store,
 				DiskSpec: DiskSpec{s.opts.Data, s.opts.First.Capacity}})
 		}
 		return s.first
 	}
-	opts.OnNewIndex = func(id segment.StoreIdentity) { s.markChanged(identified(id)) }
+	opts.OnNewIndex = func(id segment.StoreIdentity) { s.markChanged(firstMember(id)) }
 
 	store, err := segment.Open(dir, opts)
 	if err != nil {
 		return err
 	}
-	d := &diskWithOpenStore{Store: store, memberDisk: identified(store.Identity()), dir: dir,
+	d := &diskWithOpenStore{Store: store, memberDisk: firstMember(store.Identity()), dir: dir,
 		fileSystem: disk.FileSystemOf(dir),
-		lost:       make(chan struct{})}
-	if err := d.missed.load(store); err != nil {
+		lostSignal: make(chan struct{})}
+	if err := d.missedDeletes.load(store); err != nil {
 		return errors.Join(err, store.Close())
 	}
 
 	s.detectChange(d, false)
-	s.first.open = d
+	s.first.openDisk = d
 	s.first.state = OK
 	s.measureSpace(d)
 	return nil
 }
 
 func (s *Store) newMember(e extraDiskRecord) *memberDisk {
-	return &memberDisk{id: e.Store, extraDiskRecord: e, wake: make(chan struct{}, 1),
-		missed: &missedDeletes{dir: s.stateDir(e.Store)}}
+	return &memberDisk{id: e.Store, extraDiskRecord: e, wakeWatcher: make(chan struct{}, 1),
+		missedDeletes: &missedDeletes{dir: s.stateDir(e.Store)}}
 }
 
 // stateDir returns the directory in which the data directory keeps what it knows of a disk.
@@ -280,18 +280,18 @@ func (s *Store) publishLayoutLocked() {
 	layout := &disksByUsability{}
 	for _, m := range s.members {
 		switch {
-		case m.state == OK && m.open == nil: // its removal is ending
+		case m.state == OK && m.openDisk == nil: // its removal is ending
 		case m.state == OK:
-			layout.usable = append(layout.usable, m.open)
-		case m.state == Failed && m.open != nil:
-			layout.failed = append(layout.failed, m.open)
+			layout.usable = append(layout.usable, m.openDisk)
+		case m.state == Failed && m.openDisk != nil:
+			layout.failed = append(layout.failed, m.openDisk)
 			fallthrough
 		default:
 			layout.unusable = append(layout.unusable, m)
 		}
 	}
 	if len(s.members) == 1 && len(layout.usable) == 1 {
-		layout.only = layout.usable[0].Store
+		layout.singleStore = layout.usable[0].Store
 	}
 	s.layout.Store(layout)
 }
@@ -304,11 +304,11 @@ func (s *Store) allMembers() []*memberDisk {
 }
 
 // Identity returns the identity of the first store.
-func (s *Store) Identity() segment.StoreIdentity { return s.first.open.Identity() }
+func (s *Store) Identity() segment.StoreIdentity { return s.first.openDisk.Identity() }
 
 // Losses counts the disks that were lost since Open. If it has changed between a put and the end of a Sync, the extent
 // may be gone although both calls have succeeded.
-func (s *Store) Losses() uint64 { return s.losses.Load() }
+func (s *Store) Losses() uint64 { return s.lossCount.Load() }
 
 // AllDisksInUse reports whether all disks are in use.
 func (s *Store) AllDisksInUse() bool { return len(s.layout.Load().unusable) == 0 }
@@ -321,23 +321,23 @@ func (s *Store) IsAwaitingDisk() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var rebuilds, lost bool
+	var anyRebuilding, anyLost bool
 	for _, m := range s.members {
 		switch {
 		case !s.repairAtLocked(m).IsZero():
 			return true
 		case m.state != Failed && s.isRebuildingLocked(m):
-			rebuilds = true
+			anyRebuilding = true
 		case m.state != OK:
-			lost = true
+			anyLost = true
 		}
 	}
-	return rebuilds && !lost
+	return anyRebuilding && !anyLost
 }
 
 // repairAtLocked returns the end of a disk's grace time, or zero if it has none now.
 func (s *Store) repairAtLocked(m *memberDisk) time.Time {
-	end := m.since.Add(s.opts.Grace)
+	end := m.lostAt.Add(s.opts.Grace)
 	if m.state == OK || m.state == Failed || !s.opts.Now().Before(end) {
 		return time.Time{}
 	}
@@ -348,8 +348,8 @@ func (s *Store) repairAtLocked(m *memberDisk) time.Time {
 func (s *Store) Failed() error {
 	layout := s.layout.Load()
 	switch {
-	case layout.only != nil:
-		return layout.only.Failed()
+	case layout.singleStore != nil:
+		return layout.singleStore.Failed()
 	case len(layout.usable) == 0:
 		return fault.WrapKind("disks", fault.ReadOnly, errors.New("no disk works"))
 	}
@@ -371,9 +371,9 @@ func (s *Store) Close() error {
 				m.opMu.Lock()
 				defer m.opMu.Unlock()
 				s.mu.Lock()
-				d := m.open
+				d := m.openDisk
 				usable := m.state == OK
-				m.dropped = true
+				m.removedFromList = true
 				s.mu.Unlock()
 				if d == nil {
 					return nil
@@ -387,8 +387,8 @@ func (s *Store) Close() error {
 	}
 	wg.Wait()
 
-	s.layout.Store(&disksByUsability{only: s.first.open.Store})
-	errs[0] = s.first.open.Store.Close()
+	s.layout.Store(&disksByUsability{singleStore: s.first.openDisk.Store})
+	errs[0] = s.first.openDisk.Store.Close()
 	return errors.Join(errs...)
 }
 

@@ -33,7 +33,7 @@ func (d ExtraDiskHandle) ChangeMark() uint64 { return d.disk.Mark() }
 // FreeBytes returns how many bytes a file may take without stopping compaction. Blocks leave some of them free.
 func (d ExtraDiskHandle) FreeBytes() (int64, error) {
 	left, err := d.disk.DiskLeft()
-	return left + ownReserve/2, err
+	return left + compactionReserve/2, err
 }
 
 // Use calls fn if the disk is in its place, and delays its removal meanwhile. A dead disk may never answer. So Use
@@ -53,16 +53,16 @@ func (d ExtraDiskHandle) Use(ctx context.Context, fn func() error) error {
 		done <- err
 	}()
 
-	ended := ctx.Done()
+	ctxDone := ctx.Done()
 	timeout := (<-chan time.Time)(nil)
 	for {
 		select {
 		case err := <-done:
 			return err
-		case <-d.disk.lost:
+		case <-d.disk.lostSignal:
 			return errLost
-		case <-ended:
-			ended = nil
+		case <-ctxDone:
+			ctxDone = nil
 			timeout = time.After(hungTimeout)
 		case <-timeout:
 			return fault.WrapKind("disks", fault.KindOfContext(ctx), ctx.Err())

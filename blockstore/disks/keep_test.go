@@ -39,7 +39,7 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	r.fill()
-	r.loseDisk(r.first.open, Failed, "a test")
+	r.loseDisk(r.first.openDisk, Failed, "a test")
 	for _, b := range r.all {
 		must(t, r.Delete(ctx, whole(b)))
 	}
@@ -48,7 +48,7 @@ func TestMissedDeletesAreCanceled(t *testing.T) {
 	must(t, r.Remove(r.info(r.b).ID, false))
 	must(t, r.Remove(r.info(r.c).ID, false))
 	r.runMoves(ctx)
-	list, err := listPage(ctx, r.first.open.Store, [16]byte{})
+	list, err := listPage(ctx, r.first.openDisk.Store, [16]byte{})
 	must(t, err)
 	if len(list) < 3 || len(r.Disks()) != 1 {
 		t.Fatalf("%d extents: %+v", len(list), r.Disks())
@@ -87,7 +87,7 @@ func TestBlocksThatAreHealedDuringAMoveAreKept(t *testing.T) {
 	r := newRig(t)
 	ctx := t.Context()
 	b := storetest.Extent(1, 20)
-	from := r.Store.allMembers()[1].open
+	from := r.Store.allMembers()[1].openDisk
 	r.all = append(r.all, b)
 	heal := func(first, end uint32) error {
 		return from.Mend(ctx, blockstore.RepairPatch{ID: b.ID, Blocks: 20, Set: blockset.Of(first, end-first),
@@ -112,7 +112,7 @@ func TestRemovalWithoutRoomNamesTheTrash(t *testing.T) {
 	r := newRig(t)
 	r.fill()
 	r.loseDisk(r.openDiskOf(r.memberAt(r.c)), Missing, "a test")
-	r.loseDisk(r.first.open, Failed, "a test")
+	r.loseDisk(r.first.openDisk, Failed, "a test")
 	if err := r.Remove(r.info(r.b).ID, false); !strings.Contains(fault.NextStep(err), "dfsctl trash empty") {
 		t.Errorf("the refusal: %v", err)
 	}

@@ -22,22 +22,22 @@ import (
 )
 
 const (
-	freedFile = "freed" // spans that were deleted while the disk was away
-	keptFile  = "kept"  // extents among them that were stored again since; only versions up to 0.5.0 write it
+	missedDeletesFile  = "freed" // spans that were deleted while the disk was away
+	legacyCanceledFile = "kept"  // extents among them that were stored again since; only versions up to 0.5.0 write it
 
-	spanBytes = 28        // extent, first, count, sum
-	freedMax  = 512 << 20 // bytes in freedFile; further deletes are left to the sweep
+	spanBytes             = 28        // extent, first, count, sum
+	missedDeletesBytesMax = 512 << 20 // bytes in missedDeletesFile; further deletes are left to the sweep
 )
 
-// missedPage is the number of missed deletes that are in memory at once.
-var missedPage = caps.New("missed deletes in memory", 1<<18, 7)
+// missedDeletesPerPage is the number of missed deletes that are in memory at once.
+var missedDeletesPerPage = caps.New("missed deletes in memory", 1<<18, 7)
 
 // missedDeletes remembers the deletes that a disk has missed, so that it can catch up when it is back. They stay in
-// freedFile, which consists of sorted runs once it is loaded. Losing a delete only wastes space, so additions are not
-// synced. Losing the cancellation of one would destroy a copy.
+// missedDeletesFile, which consists of sorted runs once it is loaded. Losing a delete only wastes space, so additions
+// are not synced. Losing the cancellation of one would destroy a copy.
 type missedDeletes struct {
 	dir          string
-	away         atomic.Bool // the disk was lost since the last load
+	diskAway     atomic.Bool // the disk was lost since the last load
 	needsCatchUp atomic.Bool // the disk is back, and has not caught up
 
 	mu     clock.Mutex
@@ -45,7 +45,7 @@ type missedDeletes struct {
 	runs   []sortedDeleteLogRun
 }
 
-// sortedDeleteLogRun is a part of freedFile whose spans are sorted by extent. Count is 0 in canceled ones.
+// sortedDeleteLogRun is a part of missedDeletesFile whose spans are sorted by extent. Count is 0 in canceled ones.
 type sortedDeleteLogRun struct {
 	start, end int64
 	low, high  blockstore.Span
@@ -74,7 +74,7 @@ func decodeSpans(b []byte) (spans []blockstore.Span, intact bool) {
 	return spans, intact && len(b) == 0
 }
 
-// withFile calls fn with freedFile, under mu.
+// withFile calls fn with missedDeletesFile, under mu.
 func (m *missedDeletes) withFile(fn func(disk.File) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -85,7 +85,7 @@ func (m *missedDeletes) withFile(fn func(disk.File) error) error {
 }
 
 func (m *missedDeletes) withFileLocked(fn func(disk.File) error) error {
-	f, err := disk.Dir(m.dir).Open(freedFile, true)
+	f, err := disk.Dir(m.dir).Open(missedDeletesFile, true)
 	if err != nil {
 		return err
 	}
@@ -93,12 +93,12 @@ func (m *missedDeletes) withFileLocked(fn func(disk.File) error) error {
 }
 
 // readSpans returns the intact spans that begin in the next page of a file from at on, and the end of that page.
-func readSpans(f disk.File, at, size int64) (list []blockstore.Span, next int64, err error) {
-	next = min(size, at+int64(missedPage.Max())*spanBytes)
-	list = make([]blockstore.Span, 0, max(0, next-at)/spanBytes+1)
-	for ; at < next; at += listPageSize * spanBytes {
-		b := make([]byte, min(size, min(next, at+listPageSize*spanBytes)+spanBytes-1)-at)
-		if _, err := f.ReadAt(b, at); err != nil {
+func readSpans(f disk.File, offset, size int64) (list []blockstore.Span, next int64, err error) {
+	next = min(size, offset+int64(missedDeletesPerPage.Max())*spanBytes)
+	list = make([]blockstore.Span, 0, max(0, next-offset)/spanBytes+1)
+	for ; offset < next; offset += listPageSize * spanBytes {
+		b := make([]byte, min(size, min(next, offset+listPageSize*spanBytes)+spanBytes-1)-offset)
+		if _, err := f.ReadAt(b, offset); err != nil {
 			return nil, 0, err
 		}
 		more, _ := decodeSpans(b)
@@ -141,9 +141,9 @@ func (m *missedDeletes) addRun(f disk.File, list []blockstore.Span) error {
 func (m *missedDeletes) add(list []blockstore.Span) error {
 	return m.withFile(func(f disk.File) error {
 		switch size, err := f.Size(); {
-		case err != nil || size >= freedMax || len(list) == 0:
+		case err != nil || size >= missedDeletesBytesMax || len(list) == 0:
 			return err
-		case !m.loaded || m.away.Load():
+		case !m.loaded || m.diskAway.Load():
 			return writeSpans(f, size, list)
 		case m.needsCatchUp.Load():
 			return m.addRun(f, slices.Clone(list))
@@ -157,9 +157,9 @@ func (m *missedDeletes) load(store *segment.Store) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.runs = nil
-	switch _, err := os.Stat(filepath.Join(m.dir, freedFile)); {
+	switch _, err := os.Stat(filepath.Join(m.dir, missedDeletesFile)); {
 	case errors.Is(err, fs.ErrNotExist):
-		m.needsCatchUp.Store(m.away.Load())
+		m.needsCatchUp.Store(m.diskAway.Load())
 	case err != nil:
 		return err
 	default:
@@ -169,19 +169,19 @@ func (m *missedDeletes) load(store *segment.Store) error {
 		m.needsCatchUp.Store(true)
 	}
 	m.loaded = true
-	m.away.Store(false)
+	m.diskAway.Store(false)
 	return nil
 }
 
-// compactIntoRuns turns freedFile into runs, and removes keptFile. It works in place, so it needs no room. An
-// interruption may repeat or lose some deletes.
+// compactIntoRuns turns missedDeletesFile into runs, and removes legacyCanceledFile. It works in place, so it needs no
+// room. An interruption may repeat or lose some deletes.
 func (m *missedDeletes) compactIntoRuns(store *segment.Store, f disk.File) error {
-	b, err := os.ReadFile(filepath.Join(m.dir, keptFile))
+	b, err := os.ReadFile(filepath.Join(m.dir, legacyCanceledFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	kept, intact := decodeSpans(b)
-	slices.SortFunc(kept, compareByExtent)
+	canceledSpans, intact := decodeSpans(b)
+	slices.SortFunc(canceledSpans, compareByExtent)
 
 	size, err := f.Size()
 	for at := int64(0); intact && at < size && err == nil; {
@@ -190,18 +190,18 @@ func (m *missedDeletes) compactIntoRuns(store *segment.Store, f disk.File) error
 			return err
 		}
 
-		missedPage.Full(len(list))
-		own := list[:0]
+		missedDeletesPerPage.Full(len(list))
+		stillLive := list[:0]
 		for _, s := range list {
 			live, err := store.Live(context.Background(), s.Extent)
 			if err != nil {
 				return err
 			}
-			if len(live.Intersect(blockset.Of(s.First, s.Count))) > 0 && len(spansOf(kept, s.Extent)) == 0 {
-				own = append(own, s)
+			if len(live.Intersect(blockset.Of(s.First, s.Count))) > 0 && len(spansOf(canceledSpans, s.Extent)) == 0 {
+				stillLive = append(stillLive, s)
 			}
 		}
-		err = m.addRun(f, own)
+		err = m.addRun(f, stillLive)
 	}
 
 	if err != nil {
@@ -210,7 +210,7 @@ func (m *missedDeletes) compactIntoRuns(store *segment.Store, f disk.File) error
 	if err := errors.Join(f.Truncate(m.endOffset()), f.Sync(), disk.Dir(m.dir).Sync()); err != nil {
 		return err
 	}
-	return disk.RemoveSynced(filepath.Join(m.dir, keptFile))
+	return disk.RemoveSynced(filepath.Join(m.dir, legacyCanceledFile))
 }
 
 func compareByExtent(a, b blockstore.Span) int { return bytes.Compare(a.Extent[:], b.Extent[:]) }
@@ -277,12 +277,12 @@ func (m *missedDeletes) cancelAll(f disk.File) error {
 
 // cancel cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
 // passes them to before, unless that is nil.
-func (m *missedDeletes) cancel(id blockstore.ID, before func([]blockstore.Span) error) error {
-	return m.cancelMany([]blockstore.ID{id}, before)
+func (m *missedDeletes) cancel(id blockstore.ID, beforeCancel func([]blockstore.Span) error) error {
+	return m.cancelMany([]blockstore.ID{id}, beforeCancel)
 }
 
 // cancelMany is cancel for many extents, with one sync.
-func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore.Span) error) error {
+func (m *missedDeletes) cancelMany(ids []blockstore.ID, beforeCancel func([]blockstore.Span) error) error {
 	if !m.needsCatchUp.Load() {
 		return nil
 	}
@@ -292,23 +292,23 @@ func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore
 		return nil
 	}
 
-	return m.withFileLocked(func(f disk.File) (failed error) {
+	return m.withFileLocked(func(f disk.File) (writeErr error) {
 		changed := false
 		for _, id := range ids {
 			list, offsets, err := m.find(f, id)
-			if err == nil && len(list) > 0 && before != nil {
-				err = before(list)
+			if err == nil && len(list) > 0 && beforeCancel != nil {
+				err = beforeCancel(list)
 			}
 			if err != nil {
 				return err
 			}
 			for _, at := range offsets {
 				changed = true
-				failed = errors.Join(failed, writeSpans(f, at, []blockstore.Span{{Extent: id}}))
+				writeErr = errors.Join(writeErr, writeSpans(f, at, []blockstore.Span{{Extent: id}}))
 			}
 		}
 
-		if changed && (failed != nil || f.Sync() != nil) { // the next call would take them for canceled
+		if changed && (writeErr != nil || f.Sync() != nil) { // the next call would take them for canceled
 			return disk.WrapError("disks put", m.cancelAll(f))
 		}
 		return nil
@@ -319,7 +319,7 @@ func (m *missedDeletes) cancelMany(ids []blockstore.ID, before func([]blockstore
 // page. That is 0 after the last one.
 func (m *missedDeletes) pendingPage(
 	ctx context.Context, store *segment.Store, at int64,
-) (left []blockstore.Span, next int64, err error) {
+) (remaining []blockstore.Span, next int64, err error) {
 	var spans []blockstore.Span
 	err = m.withFile(func(f disk.File) (err error) {
 		if spans, next, err = readSpans(f, at, m.endOffset()); next == m.endOffset() {
@@ -327,22 +327,22 @@ func (m *missedDeletes) pendingPage(
 		}
 		return err
 	})
-	left = make([]blockstore.Span, 0, len(spans))
+	remaining = make([]blockstore.Span, 0, len(spans))
 	for _, s := range spans {
 		live, err := store.Live(ctx, s.Extent)
 		if err != nil {
 			return nil, 0, err
 		}
-		left = append(left, spansFromSet(s.Extent, live.Intersect(blockset.Of(s.First, s.Count)))...)
+		remaining = append(remaining, spansFromSet(s.Extent, live.Intersect(blockset.Of(s.First, s.Count)))...)
 	}
-	return left, next, err
+	return remaining, next, err
 }
 
 // apply deletes the given spans, as far as they are among the deletes, and were not canceled meanwhile.
 func (m *missedDeletes) apply(ctx context.Context, store *segment.Store, list []blockstore.Span) error {
 	for part := range slices.Chunk(list, listPageSize) {
 		if err := m.withFile(func(f disk.File) error {
-			var due []blockstore.Span
+			var toDelete []blockstore.Span
 			for _, s := range part {
 				found, _, err := m.find(f, s.Extent)
 				if err != nil {
@@ -350,10 +350,10 @@ func (m *missedDeletes) apply(ctx context.Context, store *segment.Store, list []
 				}
 				for _, missed := range found {
 					both := blockset.Of(s.First, s.Count).Intersect(blockset.Of(missed.First, missed.Count))
-					due = append(due, spansFromSet(s.Extent, both)...)
+					toDelete = append(toDelete, spansFromSet(s.Extent, both)...)
 				}
 			}
-			return store.Delete(ctx, due...)
+			return store.Delete(ctx, toDelete...)
 		}); err != nil {
 			return err
 		}
@@ -368,10 +368,10 @@ func (m *missedDeletes) finishCatchUp(ctx context.Context, store *segment.Store)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.away.Load() { // the file may have new deletes
+	if m.diskAway.Load() { // the file may have new deletes
 		return nil
 	}
-	if err := disk.RemoveSynced(filepath.Join(m.dir, freedFile)); err != nil {
+	if err := disk.RemoveSynced(filepath.Join(m.dir, missedDeletesFile)); err != nil {
 		return err
 	}
 	m.runs = nil

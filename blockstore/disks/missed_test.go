@@ -22,27 +22,28 @@ func (r *rig) missAll() (onB []listedExtent, dir string) {
 	for i := range r.all {
 		must(r.t, r.Delete(r.t.Context(), whole(r.all[i*7%len(r.all)])))
 	}
-	return onB, d.missed.dir
+	return onB, d.missedDeletes.dir
 }
 
 // rotMissedDelete damages the nth of the missed deletes in dir.
 func rotMissedDelete(t *testing.T, dir string, n int) {
-	freed, err := os.ReadFile(filepath.Join(dir, freedFile))
+	freed, err := os.ReadFile(filepath.Join(dir, missedDeletesFile))
 	must(t, err)
 	freed[n*spanBytes]++
-	must(t, os.WriteFile(filepath.Join(dir, freedFile), freed, 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, missedDeletesFile), freed, 0o600))
 }
 
 func TestMissedDeletesComeInPages(t *testing.T) {
 	caps.Shrink(t)
 	r := newRig(t)
 	onB, dir := r.missAll()
-	freed, err := os.ReadFile(filepath.Join(dir, freedFile))
+	freed, err := os.ReadFile(filepath.Join(dir, missedDeletesFile))
 	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, freedFile), append([]byte("cut short"), freed...), 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, keptFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, missedDeletesFile), append([]byte("cut short"), freed...), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, legacyCanceledFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}),
+		0o600))
 	r.o.Outdated = func(_ context.Context, list []blockstore.Span, drop func([]blockstore.Span) error) (bool, error) {
-		if len(list) > missedPage.Max() {
+		if len(list) > missedDeletesPerPage.Max() {
 			t.Errorf("%d spans at once", len(list))
 		}
 		must(t, r.CancelDeletes(t.Context(), onB[1].id, onB[5].id, onB[len(onB)-1].id))

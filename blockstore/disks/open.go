@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// ownReserve stays free on a file system without the log and the state. Compaction needs it.
-const ownReserve = 32 << 20
+// compactionReserve stays free on a file system without the log and the state. Compaction needs it.
+const compactionReserve = 32 << 20
 
 const stampFile = "stamp"
 
@@ -27,23 +27,23 @@ func readIdentity(path string) (segment.StoreIdentity, error) {
 }
 
 // openAt opens the store of m, which is in path, or creates it there.
-func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*diskWithOpenStore, error) {
-	dir := filepath.Join(setting.Path, Folder)
+func (s *Store) openAt(m *memberDisk, spec DiskSpec, create bool) (*diskWithOpenStore, error) {
+	dir := filepath.Join(spec.Path, Folder)
 	stateDir := s.stateDir(m.id)
-	d := &diskWithOpenStore{memberDisk: m, dir: dir, watched: &disk.HangDetectingDir{Dir: disk.Dir(dir)},
-		fileSystem: disk.FileSystemOf(setting.Path), lost: make(chan struct{})}
+	d := &diskWithOpenStore{memberDisk: m, dir: dir, hangDetector: &disk.HangDetectingDir{Dir: disk.Dir(dir)},
+		fileSystem: disk.FileSystemOf(spec.Path), lostSignal: make(chan struct{})}
 
 	opts := s.opts.First
-	opts.Disk = d.watched
+	opts.Disk = d.hangDetector
 	opts.Index = filepath.Join(stateDir, "index")
 	opts.IndexFree = s.opts.First.Free
-	opts.Free = func() (int64, error) { return s.opts.Free(setting.Path) }
-	opts.Log = s.log.With("disk", setting.Path)
+	opts.Free = func() (int64, error) { return s.opts.Free(spec.Path) }
+	opts.Log = s.log.With("disk", spec.Path)
 	opts.OnReplay = func(p segment.ReplayProgress) bool { return s.onReplay(m, p) }
 	opts.OnNewIndex = func(segment.StoreIdentity) { s.markChanged(m) }
-	opts.Capacity = s.initialCapacity(setting)
-	if d.fileSystem != s.first.open.fileSystem {
-		opts.Reserve = ownReserve
+	opts.Capacity = s.initialCapacity(spec)
+	if d.fileSystem != s.first.openDisk.fileSystem {
+		opts.Reserve = compactionReserve
 	}
 
 	if err := disk.MkdirAll(stateDir); err != nil {
@@ -68,7 +68,7 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*diskWithO
 		return nil, err
 	}
 
-	if err := m.missed.load(d.Store); err != nil {
+	if err := m.missedDeletes.load(d.Store); err != nil {
 		return nil, errors.Join(err, d.Store.Close())
 	}
 	s.measureSpace(d)
@@ -78,36 +78,36 @@ func (s *Store) openAt(m *memberDisk, setting DiskSpec, create bool) (*diskWithO
 // renewStamp writes a new random stamp to the disk and beside its index. If the old stamps differ, the index was last
 // used with a clone of the disk, and is removed: the store then rebuilds it.
 func (d *diskWithOpenStore) renewStamp(stateDir, index string) error {
-	lock, err := d.watched.Lock() // a copy of the data directory must not disturb the peer that runs
+	lock, err := d.hangDetector.Lock() // a copy of the data directory must not disturb the peer that runs
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
 
 	path := filepath.Join(d.dir, stampFile)
-	old, err := os.ReadFile(path)
+	diskStamp, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	known, err := os.ReadFile(filepath.Join(stateDir, stampFile))
+	indexStamps, err := os.ReadFile(filepath.Join(stateDir, stampFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 
 	d.stamp = rand.Text()
-	transitional := string(old) + " " + d.stamp // a crash leaves one of the two on the disk
-	if !slices.Contains(strings.Fields(string(known)), string(old)) {
+	acceptedStamps := string(diskStamp) + " " + d.stamp // a crash leaves one of the two on the disk
+	if !slices.Contains(strings.Fields(string(indexStamps)), string(diskStamp)) {
 		if err := disk.RemoveAll(index); err != nil {
 			return err
 		}
-		transitional = d.stamp
+		acceptedStamps = d.stamp
 	}
-	if err := disk.Replace(stateDir, stampFile, []byte(transitional)); err != nil {
+	if err := disk.Replace(stateDir, stampFile, []byte(acceptedStamps)); err != nil {
 		return err
 	}
 
 	flags := os.O_CREATE | os.O_WRONLY // overwrite it in place, which also works on a full disk
-	if len(old) > len(d.stamp) {
+	if len(diskStamp) > len(d.stamp) {
 		flags |= os.O_TRUNC
 	}
 	f, err := disk.OpenFile(path, flags)
@@ -142,7 +142,7 @@ func (d *diskWithOpenStore) checkInPlace() error {
 
 // probe writes a sector to the disk and syncs it.
 func (d *diskWithOpenStore) probe() error {
-	w := &disk.HangDetectingDir{Dir: d.watched.Dir}
+	w := &disk.HangDetectingDir{Dir: d.hangDetector.Dir}
 	if err := w.OpenProbe(); err != nil {
 		return err
 	}
@@ -158,8 +158,8 @@ func (d *diskWithOpenStore) close() error {
 
 // stopBackground ends the store's background work. opMu is held.
 func (d *diskWithOpenStore) stopBackground() {
-	if d.stop != nil {
-		d.stop()
-		d.stop = nil
+	if d.stopRun != nil {
+		d.stopRun()
+		d.stopRun = nil
 	}
 }

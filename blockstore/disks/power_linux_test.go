@@ -88,12 +88,13 @@ func TestMissedDeletesOutlastAPowerCut(t *testing.T) {
 	r.lacks(len(r.all) - 1)
 }
 
-// A start removes the keptFile of an old version. The deletes that this file has canceled must not come back.
+// A start removes the legacyCanceledFile of an old version. The deletes that this file has canceled must not come back.
 func TestExtentKeptByAnOldVersionOutlastsAPowerCut(t *testing.T) {
 	r, cut := rigWithPlug(t)
 	onB, dir := r.missAll()
-	must(t, r.memberAt(r.b).missed.withFile(disk.File.Sync))
-	must(t, os.WriteFile(filepath.Join(dir, keptFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}), 0o600))
+	must(t, r.memberAt(r.b).missedDeletes.withFile(disk.File.Sync))
+	must(t, os.WriteFile(filepath.Join(dir, legacyCanceledFile), appendSpan(nil, blockstore.Span{Extent: onB[0].id}),
+		0o600))
 	r.reopen()
 	cut()
 	r.runMoves(t.Context())

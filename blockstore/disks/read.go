@@ -51,14 +51,14 @@ func (s *Store) OwnerOf(
 // writer reads its extents back to find out whether a lost disk has taken them.
 func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segment.Store) error) error {
 	for {
-		moves := s.moves.Load()
+		moveSeq := s.moveSeq.Load()
 		layout := s.layout.Load()
-		if layout.only != nil {
+		if layout.singleStore != nil {
 			layout.usable[0].markUsed()
-			return fn(layout.only)
+			return fn(layout.singleStore)
 		}
 
-		var worst error
+		var lastErr error
 		for _, d := range layout.usable {
 			switch err := fn(d.Store); {
 			case err == nil:
@@ -66,7 +66,7 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 				return nil
 			case !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Closed):
 				s.handleDiskError(d, err)
-				worst = err
+				lastErr = err
 			}
 		}
 
@@ -76,12 +76,12 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 			}
 		}
 
-		if worst != nil {
-			return worst
+		if lastErr != nil {
+			return lastErr
 		}
 
 		// If extents have moved meanwhile, this one may have gone to a disk that was asked earlier.
-		if s.moves.Load() == moves {
+		if s.moveSeq.Load() == moveSeq {
 			return fault.New("disks get", fault.NotExist, "%v", id)
 		}
 	}
@@ -90,14 +90,14 @@ func (s *Store) readFromAny(ctx context.Context, id blockstore.ID, fn func(*segm
 // forEachUsable calls fn for all usable disks. It calls reset and begins again if an extent may have moved meanwhile.
 func (s *Store) forEachUsable(reset func(), fn func(*diskWithOpenStore) error) error {
 	for {
-		moves := s.moves.Load()
+		moveSeq := s.moveSeq.Load()
 		layout := s.layout.Load()
 		for _, d := range layout.usable {
 			if err := fn(d); err != nil && !errors.Is(err, fault.Closed) {
 				return err
 			}
 		}
-		if s.moves.Load() == moves {
+		if s.moveSeq.Load() == moveSeq {
 			return nil
 		}
 		reset()
@@ -118,7 +118,7 @@ func (s *Store) unionOverDisks(
 	ctx context.Context, id blockstore.ID,
 	query func(*segment.Store, context.Context, blockstore.ID) (blockset.Set, error),
 ) (union blockset.Set, err error) {
-	if only := s.layout.Load().only; only != nil {
+	if only := s.layout.Load().singleStore; only != nil {
 		return query(only, ctx, id)
 	}
 	err = s.forEachUsable(func() { union = nil }, func(d *diskWithOpenStore) error {
@@ -132,7 +132,7 @@ func (s *Store) unionOverDisks(
 // Examine implements blockstore.Mender. If several disks have the extent, a block is bad if one of them has let it rot,
 // because a reader may get that one.
 func (s *Store) Examine(ctx context.Context, id blockstore.ID) (health blockstore.ExtentHealth, err error) {
-	if only := s.layout.Load().only; only != nil {
+	if only := s.layout.Load().singleStore; only != nil {
 		return only.Examine(ctx, id)
 	}
 	err = s.forEachUsable(func() { health = blockstore.ExtentHealth{} }, func(d *diskWithOpenStore) error {
@@ -173,7 +173,7 @@ func listPage(ctx context.Context, store *segment.Store, after blockstore.ID) (l
 
 // List implements blockstore.Lister.
 func (s *Store) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
-	if only := s.layout.Load().only; only != nil {
+	if only := s.layout.Load().singleStore; only != nil {
 		return only.List(ctx, after, fn)
 	}
 	for {

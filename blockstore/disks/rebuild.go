@@ -16,7 +16,7 @@ type rebuildProgress struct {
 func (s *Store) onReplay(m *memberDisk, p segment.ReplayProgress) bool {
 	s.mu.Lock()
 	m.rebuild = &rebuildProgress{p, s.opts.Now()}
-	dropped := m.dropped
+	dropped := m.removedFromList
 	s.mu.Unlock()
 	if dropped || s.closing.Load() {
 		return false

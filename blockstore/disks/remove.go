@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	opRemove          = "disk remove"
-	moveBytes         = 64 << 20        // moved between two syncs
-	moveRetryInterval = 5 * time.Second // pause before work that could not be finished is tried again
-	tidyBackoffFactor = 10              // after a fruitless tidy, the next one waits for this multiple of its time
+	opRemove             = "disk remove"
+	moveBatchBytes       = 64 << 20        // moved between two syncs
+	moveRetryInterval    = 5 * time.Second // pause before work that could not be finished is tried again
+	cleanupBackoffFactor = 10              // after a fruitless tidy, the next one waits for this multiple of its time
 )
 
-// othersFull is the problem of a removal that waits for room.
-const othersFull = "the other disks are full"
+// problemOthersFull is the problem of a removal that waits for room.
+const problemOthersFull = "the other disks are full"
 
 // Find returns the disk with a path, or with an ID that begins with at least four given characters.
 func (s *Store) Find(name string) (DiskInfo, error) {
@@ -60,10 +60,10 @@ func (s *Store) Remove(id string, force bool) error {
 
 	m := members[i]
 	s.mu.Lock()
-	d := m.open
+	d := m.openDisk
 	usable := m.state == OK
 	path := m.Path
-	running := m.Removal
+	currentRemoval := m.Removal
 	s.mu.Unlock()
 	if !usable {
 		if err := s.removeFromList(m); err != nil {
@@ -73,19 +73,19 @@ func (s *Store) Remove(id string, force bool) error {
 		return nil
 	}
 
-	s.measureSpace(s.first.open)
-	order := &diskDrainRequest{Bytes: d.Usage().Live, Force: force}
-	if running != nil {
-		order.Bytes = running.Bytes
-		order.Force = force || running.Force
-	} else if room := s.totalSpace(d).room; room+s.expendableBytes() < order.Bytes {
+	s.measureSpace(s.first.openDisk)
+	request := &diskDrainRequest{Bytes: d.Usage().Live, Force: force}
+	if currentRemoval != nil {
+		request.Bytes = currentRemoval.Bytes
+		request.Force = force || currentRemoval.Force
+	} else if room := s.totalSpace(d).freeBytes; room+s.expendableBytes() < request.Bytes {
 		return fault.Advise(fault.New(opRemove, fault.NoSpace,
-			"%s has %s, and this peer's other disks have room for %s", path, cluster.FormatBytes(order.Bytes),
+			"%s has %s, and this peer's other disks have room for %s", path, cluster.FormatBytes(request.Bytes),
 			cluster.FormatBytes(room)),
 			"dfsctl disk add another disk; or make room with dfsctl trash empty or dfsctl snapshot remove; "+
 				"or move the data to other peers first, with dfsctl peer drain")
 	}
-	if err := s.updateEntry(m, func(e *extraDiskRecord) { e.Removal = order }); err != nil {
+	if err := s.updateEntry(m, func(e *extraDiskRecord) { e.Removal = request }); err != nil {
 		return err
 	}
 	clock.Wake(s.wakeMover)
@@ -104,7 +104,7 @@ func (s *Store) RemovalNeedsRoom() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.members, func(m *memberDisk) bool {
-		return m.Removal != nil && m.problem == othersFull
+		return m.Removal != nil && m.problem == problemOthersFull
 	})
 }
 
@@ -118,13 +118,13 @@ func (s *Store) removeFromList(m *memberDisk) error {
 // dropMember forgets an unlisted disk, and closes it if it is still open. listMu is held.
 func (s *Store) dropMember(m *memberDisk, outcome string) {
 	s.mu.Lock()
-	m.dropped = true
+	m.removedFromList = true
 	s.members = slices.DeleteFunc(slices.Clone(s.members), func(o *memberDisk) bool { return o == m })
-	d := m.open
+	d := m.openDisk
 	path := m.Path
-	if d != nil && !clock.IsClosed(d.lost) { // it has come back just now
-		s.opts.OnChange(s.losses.Add(1))
-		close(d.lost)
+	if d != nil && !clock.IsClosed(d.lostSignal) { // it has come back just now
+		s.opts.OnChange(s.lossCount.Add(1))
+		close(d.lostSignal)
 	}
 	s.publishLayoutLocked()
 	s.mu.Unlock()
@@ -159,11 +159,11 @@ func (s *Store) moveLoop(ctx context.Context) {
 func (s *Store) runMoves(ctx context.Context) (done bool) {
 	done = true
 	for _, d := range s.layout.Load().usable {
-		if d.missed.needsCatchUp.Load() {
+		if d.missedDeletes.needsCatchUp.Load() {
 			if err := s.dropOutdated(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, fault.Busy) {
 				s.log.Warn("cannot delete the outdated copies on a disk", "dir", d.dir, "err", err)
 			}
-			done = done && !d.missed.needsCatchUp.Load()
+			done = done && !d.missedDeletes.needsCatchUp.Load()
 		}
 
 		if s.removalOf(d) == nil {
@@ -175,7 +175,7 @@ func (s *Store) runMoves(ctx context.Context) (done bool) {
 		}
 
 		s.mu.Lock()
-		done = done && d.dropped
+		done = done && d.removedFromList
 		if d.state == OK && ctx.Err() == nil {
 			d.problem = ""
 			if err != nil && d.Removal != nil {
@@ -190,22 +190,22 @@ func (s *Store) runMoves(ctx context.Context) (done bool) {
 // dropOutdated deletes the extents on a returned disk that were made again on another disk while it was away, and those
 // that were freed, as far as Options.Outdated permits.
 func (s *Store) dropOutdated(ctx context.Context, d *diskWithOpenStore) error {
-	if time.Now().Before(d.tidyAt) || s.awaitsReclaim(d) {
+	if time.Now().Before(d.nextCleanupAt) || s.awaitsReclaim(d) {
 		return nil
 	}
 
-	first := d.tidyAt.IsZero()
+	firstAttempt := d.nextCleanupAt.IsZero()
 	began := time.Now()
-	dropped := false
+	deletedAny := false
 	done := true
 	for at, more := int64(0), true; more; {
-		pending, next, err := d.missed.pendingPage(ctx, d.Store, at)
+		pending, next, err := d.missedDeletes.pendingPage(ctx, d.Store, at)
 		if err != nil {
 			return err
 		}
 		pageDone, err := s.opts.Outdated(ctx, pending, func(list []blockstore.Span) error {
-			dropped = dropped || len(list) > 0
-			return s.writeToDisk(d, func() error { return d.missed.apply(ctx, d.Store, list) })
+			deletedAny = deletedAny || len(list) > 0
+			return s.writeToDisk(d, func() error { return d.missedDeletes.apply(ctx, d.Store, list) })
 		})
 		if err != nil {
 			return err
@@ -215,27 +215,27 @@ func (s *Store) dropOutdated(ctx context.Context, d *diskWithOpenStore) error {
 		more = next > 0
 	}
 
-	d.tidyAt = time.Now()
-	if !dropped { // each attempt walks over all maps
-		d.tidyAt = d.tidyAt.Add(tidyBackoffFactor*time.Since(began) - moveRetryInterval)
+	d.nextCleanupAt = time.Now()
+	if !deletedAny { // each attempt walks over all maps
+		d.nextCleanupAt = d.nextCleanupAt.Add(cleanupBackoffFactor*time.Since(began) - moveRetryInterval)
 	}
-	if !first && !done {
+	if !firstAttempt && !done {
 		return nil
 	}
-	defer func() { s.opts.OnChange(s.losses.Load()) }()
+	defer func() { s.opts.OnChange(s.lossCount.Load()) }()
 	_, err := s.moveAll(ctx, d, func() bool { return true }, func(id blockstore.ID) (*diskWithOpenStore, error) {
 		return s.findOtherCopy(ctx, d, id)
 	})
 	if err != nil || !done {
 		return err
 	}
-	return d.missed.finishCatchUp(ctx, d.Store)
+	return d.missedDeletes.finishCatchUp(ctx, d.Store)
 }
 
 // evacuate moves all extents off a disk, as long as its removal is wanted.
 func (s *Store) evacuate(ctx context.Context, d *diskWithOpenStore) error {
-	wanted := func() bool { return s.removalOf(d) != nil }
-	left, err := s.moveAll(ctx, d, wanted, func(id blockstore.ID) (*diskWithOpenStore, error) {
+	stillWanted := func() bool { return s.removalOf(d) != nil }
+	unmoved, err := s.moveAll(ctx, d, stillWanted, func(id blockstore.ID) (*diskWithOpenStore, error) {
 		if to, err := s.findOtherCopy(ctx, d, id); to != nil || err != nil {
 			return to, err
 		}
@@ -244,9 +244,9 @@ func (s *Store) evacuate(ctx context.Context, d *diskWithOpenStore) error {
 	})
 	switch {
 	case errors.Is(err, fault.NoSpace):
-		return errors.New(othersFull)
-	case err == nil && left > 0:
-		return fmt.Errorf("%d extents cannot be read, and no other peer has supplied them yet", left)
+		return errors.New(problemOthersFull)
+	case err == nil && unmoved > 0:
+		return fmt.Errorf("%d extents cannot be read, and no other peer has supplied them yet", unmoved)
 	}
 	return err
 }
@@ -254,16 +254,17 @@ func (s *Store) evacuate(ctx context.Context, d *diskWithOpenStore) error {
 // moveAll deletes the extents from d for which move returns another disk, after that disk has synced them. It returns
 // the number of the others. If move returns d itself, the extent is given up. It stops when wanted returns false.
 func (s *Store) moveAll(
-	ctx context.Context, d *diskWithOpenStore, wanted func() bool, move func(blockstore.ID) (*diskWithOpenStore, error),
-) (left int, err error) {
+	ctx context.Context, d *diskWithOpenStore, stillWanted func() bool,
+	move func(blockstore.ID) (*diskWithOpenStore, error),
+) (unmoved int, err error) {
 	var after blockstore.ID
-	for wanted() && !clock.IsClosed(d.lost) {
+	for stillWanted() && !clock.IsClosed(d.lostSignal) {
 		list, err := listPage(ctx, d.Store, after)
 		if err != nil || len(list) == 0 {
-			return left, err
+			return unmoved, err
 		}
 
-		moved := map[*diskWithOpenStore][]blockstore.Span{}
+		spansByTarget := map[*diskWithOpenStore][]blockstore.Span{}
 		bytes := 0
 		for _, extent := range list {
 			var to *diskWithOpenStore
@@ -277,24 +278,24 @@ func (s *Store) moveAll(
 
 			after = extent.id
 			if to == nil {
-				left++
+				unmoved++
 				continue
 			}
-			moved[to] = append(moved[to], spansFromSet(extent.id, live)...)
+			spansByTarget[to] = append(spansByTarget[to], spansFromSet(extent.id, live)...)
 			bytes += int(extent.blocks) * blockstore.Size
-			if bytes >= moveBytes {
+			if bytes >= moveBatchBytes {
 				break
 			}
 		}
 
 		// After an error, the extents that were copied before it are still handed over.
-		for to, blocks := range moved {
+		for to, blocks := range spansByTarget {
 			if err := s.commitMove(ctx, d, to, blocks); err != nil {
-				return left, err
+				return unmoved, err
 			}
 		}
 		if err != nil {
-			return left, err
+			return unmoved, err
 		}
 	}
 	return 0, nil
@@ -307,7 +308,7 @@ func (s *Store) findOtherCopy(ctx context.Context, d *diskWithOpenStore, id bloc
 		if other == d || s.removalOf(other) != nil {
 			continue
 		}
-		if err := other.missed.cancel(id, nil); err != nil {
+		if err := other.missedDeletes.cancel(id, nil); err != nil {
 			return nil, err
 		}
 		live, err := d.Live(ctx, id)
@@ -335,9 +336,9 @@ func (s *Store) copyExtent(
 		if s.opts.First.OnBad != nil {
 			s.opts.First.OnBad(id)
 		}
-		lost := s.opts.Lost != nil && len(health.Bad.Intersect(health.Live).Minus(s.opts.Lost(id))) == 0
+		badEverywhere := s.opts.Lost != nil && len(health.Bad.Intersect(health.Live).Minus(s.opts.Lost(id))) == 0
 		d.needsProbe.Store(true)
-		if !force && !lost {
+		if !force && !badEverywhere {
 			return nil, nil
 		}
 	}
@@ -346,7 +347,7 @@ func (s *Store) copyExtent(
 	}
 
 	return s.placeExtent(id, []*diskWithOpenStore{d}, func(to *diskWithOpenStore) error {
-		before, err := to.Live(ctx, id)
+		liveBefore, err := to.Live(ctx, id)
 		if err == nil {
 			err = to.mend(ctx, patch)
 		}
@@ -358,7 +359,7 @@ func (s *Store) copyExtent(
 		if err != nil {
 			return err
 		}
-		if err := to.Delete(ctx, spansFromSet(id, patch.Set.Minus(live).Minus(before))...); err != nil {
+		if err := to.Delete(ctx, spansFromSet(id, patch.Set.Minus(live).Minus(liveBefore))...); err != nil {
 			return err
 		}
 		// Mend does not revive blocks that this disk has deleted from an earlier copy.
@@ -396,7 +397,7 @@ func (s *Store) commitMove(ctx context.Context, from, to *diskWithOpenStore, blo
 	}
 
 	// Readers see the count rise before the old copy goes, and then look again.
-	s.moves.Add(1)
+	s.moveSeq.Add(1)
 	return s.writeToDisk(from, func() error { return from.Delete(ctx, blocks...) })
 }
 
@@ -407,21 +408,21 @@ func (s *Store) finishRemoval(ctx context.Context, d *diskWithOpenStore) error {
 	s.mu.Lock()
 
 	// A sealed disk refuses new writes, so it stays empty after the check below.
-	d.sealed = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.IsClosed(d.lost)
-	sealed := d.sealed
+	d.closingEmpty = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.IsClosed(d.lostSignal)
+	closingEmpty := d.closingEmpty
 	s.mu.Unlock()
-	if !sealed {
+	if !closingEmpty {
 		return nil
 	}
 
-	rest, err := listPage(ctx, d.Store, blockstore.ID{})
-	if err == nil && len(rest) == 0 {
+	remaining, err := listPage(ctx, d.Store, blockstore.ID{})
+	if err == nil && len(remaining) == 0 {
 		err = s.removeFromList(d.memberDisk)
 	}
-	if err != nil || len(rest) > 0 {
+	if err != nil || len(remaining) > 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		d.sealed = false
+		d.closingEmpty = false
 		return err
 	}
 
@@ -448,14 +449,14 @@ func (s *Store) closeEmptied(d *diskWithOpenStore) bool {
 	d.opMu.Lock()
 	defer d.opMu.Unlock()
 	s.mu.Lock()
-	if clock.IsClosed(d.lost) {
+	if clock.IsClosed(d.lostSignal) {
 		s.mu.Unlock()
 		return false
 	}
-	d.open = nil
-	d.dropped = true
+	d.openDisk = nil
+	d.removedFromList = true
 	s.publishLayoutLocked()
-	close(d.lost)
+	close(d.lostSignal)
 	s.mu.Unlock()
 	return d.close() == nil
 }

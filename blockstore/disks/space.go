@@ -12,21 +12,23 @@ var _ blockstore.UsageReporter = (*Store)(nil)
 
 // diskSpace is how much a disk can store, in bytes.
 type diskSpace struct {
-	capacity int64 // its limit, or less if other files have filled its file system
-	room     int64 // for more blocks
-	live     int64 // of blocks
-	excess   int64 // of live: it must be freed before there is room
-	left     int64 // of its file system, for all stores on it
+	capacity       int64 // its limit, or less if other files have filled its file system
+	freeBytes      int64 // for more blocks
+	liveBytes      int64 // of blocks
+	excessBytes    int64 // of live: it must be freed before there is room
+	fileSystemFree int64 // of its file system, for all stores on it
 
-	lendable int64 // the rest of its allowance for saves
+	allowanceLeft int64 // the rest of its allowance for saves
 }
 
 // sharedFreeBytes returns the bytes of blocks that all stores on the disk's file system can take together.
-func (s diskSpace) sharedFreeBytes() int64 { return max(s.room, s.left-s.left/64) }
+func (s diskSpace) sharedFreeBytes() int64 {
+	return max(s.freeBytes, s.fileSystemFree-s.fileSystemFree/64)
+}
 
 // DefaultCapacity returns the capacity of a disk that was given none, from the free bytes of its file system and the
 // bytes that its store takes.
-func DefaultCapacity(free, held int64) int64 { return max(1, (free+held)/10*9) }
+func DefaultCapacity(free, usedBytes int64) int64 { return max(1, (free+usedBytes)/10*9) }
 
 // initialCapacity returns the capacity with which a store is opened. It sets the least size of its segments.
 func (s *Store) initialCapacity(setting DiskSpec) int64 {
@@ -40,17 +42,17 @@ func (s *Store) initialCapacity(setting DiskSpec) int64 {
 // RaiseCapacity sets the limit of the first disk until Close; 0 follows the free space. It refuses a lower limit, for
 // which the segments may be too large.
 func (s *Store) RaiseCapacity(limit int64) error {
-	if limit != 0 && limit < s.first.open.Usage().Capacity {
+	if limit != 0 && limit < s.first.openDisk.Usage().Capacity {
 		return fault.New("capacity", fault.Refused, "only a reload can lower it")
 	}
 	s.mu.Lock()
 	s.first.Limit = limit
 	s.mu.Unlock()
-	s.measureSpace(s.first.open)
+	s.measureSpace(s.first.openDisk)
 	return nil
 }
 
-// measureSpace renews d.measured. A default capacity is adjusted to the file system first.
+// measureSpace renews d.lastSpace. A default capacity is adjusted to the file system first.
 func (s *Store) measureSpace(d *diskWithOpenStore) {
 	s.mu.Lock()
 	limit := d.Limit
@@ -63,73 +65,74 @@ func (s *Store) measureSpace(d *diskWithOpenStore) {
 
 	u := d.Usage()
 	allowance := d.Allowance()
-	measured := diskSpace{capacity: u.Capacity, live: u.Live, excess: max(0, u.Live-u.Capacity)}
+	space := diskSpace{capacity: u.Capacity, liveBytes: u.Live, excessBytes: max(0, u.Live-u.Capacity)}
 	if left, err := d.DiskLeft(); err == nil {
 		left -= allowance
-		measured.left = min(max(0, left), 1<<61)
-		measured.capacity = min(measured.capacity, u.Disk+measured.left)
-		measured.excess = min(u.Live, max(measured.excess, u.Live-u.Disk-min(0, left)))
+		space.fileSystemFree = min(max(0, left), 1<<61)
+		space.capacity = min(space.capacity, u.Disk+space.fileSystemFree)
+		space.excessBytes = min(u.Live, max(space.excessBytes, u.Live-u.Disk-min(0, left)))
 	}
 
 	var err error
-	measured.room, err = d.Room()
+	space.freeBytes, err = d.Room()
 	if err != nil || d.Failed() != nil {
-		measured.capacity = u.Live
-		measured.room = 0
+		space.capacity = u.Live
+		space.freeBytes = 0
 	} else {
-		measured.excess = max(measured.excess, min(u.Live, allowance-measured.room)) // borrowed room is paid back first
-		measured.lendable = min(measured.room, allowance-measured.excess)
-		measured.room = max(0, measured.room-allowance)
+		// borrowed room is paid back first
+		space.excessBytes = max(space.excessBytes, min(u.Live, allowance-space.freeBytes))
+		space.allowanceLeft = min(space.freeBytes, allowance-space.excessBytes)
+		space.freeBytes = max(0, space.freeBytes-allowance)
 	}
-	d.measured.Store(&measured)
+	d.lastSpace.Store(&space)
 }
 
 // space returns the last measurement, corrected by the blocks that were stored since. It does not use the disk.
 func (d *diskWithOpenStore) space() diskSpace {
-	current := *d.measured.Load()
+	current := *d.lastSpace.Load()
 	live := d.Usage().Live
-	current.room = max(0, current.room-max(0, live-current.live))
-	current.live = live
+	current.freeBytes = max(0, current.freeBytes-max(0, live-current.liveBytes))
+	current.liveBytes = live
 	current.capacity = max(current.capacity, live)
 	return current
 }
 
 // totalSpace adds up the disks that take new data, without one that may be nil. Disks on one file system share its free
 // space, and the data of disks that are being removed needs room on the others.
-func (s *Store) totalSpace(without *diskWithOpenStore) (sum diskSpace) {
+func (s *Store) totalSpace(excluded *diskWithOpenStore) (sum diskSpace) {
 	type fileSystemShare struct{ room, limit int64 }
 	shares := map[string]fileSystemShare{}
-	var moving int64
+	var bytesToMove int64
 	for _, d := range s.layout.Load().usable {
-		if d == without {
+		if d == excluded {
 			continue
 		}
 
 		space := d.space()
-		sum.live += space.live
+		sum.liveBytes += space.liveBytes
 		if s.removalOf(d) != nil {
-			moving += space.live
+			bytesToMove += space.liveBytes
 			continue
 		}
 
-		if len(shares) == 0 || space.excess < sum.excess {
-			sum.excess = space.excess
+		if len(shares) == 0 || space.excessBytes < sum.excessBytes {
+			sum.excessBytes = space.excessBytes
 		}
-		if len(shares) == 0 || space.lendable > sum.lendable {
-			sum.lendable = space.lendable
+		if len(shares) == 0 || space.allowanceLeft > sum.allowanceLeft {
+			sum.allowanceLeft = space.allowanceLeft
 		}
 		share := shares[d.fileSystem]
-		shares[d.fileSystem] = fileSystemShare{share.room + space.room, max(share.limit, space.sharedFreeBytes())}
+		shares[d.fileSystem] = fileSystemShare{share.room + space.freeBytes, max(share.limit, space.sharedFreeBytes())}
 		sum.capacity += space.capacity
 	}
 
 	for _, share := range shares {
-		sum.room += min(share.room, share.limit)
+		sum.freeBytes += min(share.room, share.limit)
 		sum.capacity -= share.room - min(share.room, share.limit)
 	}
 
-	sum.excess += max(0, moving-sum.room)
-	sum.room = max(0, sum.room-moving)
+	sum.excessBytes += max(0, bytesToMove-sum.freeBytes)
+	sum.freeBytes = max(0, sum.freeBytes-bytesToMove)
 	return sum
 }
 
@@ -143,16 +146,16 @@ func (s *Store) removalOf(d *diskWithOpenStore) *diskDrainRequest {
 // offers less than its limits if other files have filled its disks, and nothing of a disk that is out of use. It never
 // waits for a further disk.
 func (s *Store) Measure() (stored, capacity, reserve int64) {
-	s.measureSpace(s.first.open)
+	s.measureSpace(s.first.openDisk)
 	sum := s.totalSpace(nil)
-	capacity = max(sum.capacity, sum.live, 1) // other peers take 0 for unknown
-	return sum.live, capacity, max(0, capacity-sum.live-sum.room) + sum.excess
+	capacity = max(sum.capacity, sum.liveBytes, 1) // other peers take 0 for unknown
+	return sum.liveBytes, capacity, max(0, capacity-sum.liveBytes-sum.freeBytes) + sum.excessBytes
 }
 
 // Allowance returns how much of the reserve of the last Measure saves may borrow, with the part that they have taken.
 func (s *Store) Allowance() int64 {
 	sum := s.totalSpace(nil)
-	return max(0, sum.lendable+sum.excess)
+	return max(0, sum.allowanceLeft+sum.excessBytes)
 }
 
 // PredictGain is segment.Store.PredictGain for the usable disks.
@@ -213,9 +216,9 @@ func (s *Store) Disks() []DiskInfo {
 	for _, m := range s.members {
 		info := DiskInfo{ID: m.Store.String(), DiskSpec: m.DiskSpec, First: m == s.first, State: m.state,
 			Problem: m.problem}
-		switch d := m.open; {
+		switch d := m.openDisk; {
 		case m.state != OK:
-			info.Since = m.since
+			info.Since = m.lostAt
 			info.RepairAt = s.repairAtLocked(m)
 			if m.state == "" {
 				info.State = Missing
@@ -233,7 +236,7 @@ func (s *Store) Disks() []DiskInfo {
 			info.Problem = rootCauseText(d.Failed())
 		default:
 			space := d.space()
-			info.Stored = space.live
+			info.Stored = space.liveBytes
 			info.Capacity = space.capacity
 			info.Shares = fileSystems[d.fileSystem]
 			if info.Shares == "" {

@@ -27,7 +27,7 @@ func (s *Store) Volumes(host string) (volumes cluster.Volumes) {
 		}
 		space := d.space()
 		left := max(volumes[i].Left, space.sharedFreeBytes())
-		volumes[i] = cluster.Volume{ID: id, Room: min(left, volumes[i].Room+space.room), Left: left}
+		volumes[i] = cluster.Volume{ID: id, Room: min(left, volumes[i].Room+space.freeBytes), Left: left}
 	}
 	return volumes
 }

@@ -44,7 +44,7 @@ const (
 func (s *Store) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { _ = s.first.open.Run(ctx) }) // it returns no error
+	wg.Go(func() { _ = s.first.openDisk.Run(ctx) }) // it returns no error
 	wg.Go(func() { s.moveLoop(ctx) })
 
 	watched := map[*memberDisk]bool{}
@@ -52,7 +52,7 @@ func (s *Store) Run(ctx context.Context) error {
 	for {
 		var tick <-chan time.Time
 		current := map[*memberDisk]bool{}
-		if s.layout.Load().only == nil {
+		if s.layout.Load().singleStore == nil {
 			tick = time.After(checkInterval)
 			for _, m := range s.allMembers() {
 				current[m] = true
@@ -75,54 +75,55 @@ func (s *Store) Run(ctx context.Context) error {
 
 // hangState says for how long a disk has not answered.
 type hangState struct {
-	checkSeq   int64 // diskWithOpenStore.checkSeq at the last count
-	checks     int
-	progress   uint64 // of the disk at the last count
-	synced     uint64 // its SyncedThrough
-	idleChecks int    // checks since that has changed
+	checkSeq         int64 // diskWithOpenStore.checkSeq at the last count
+	unansweredChecks int
+	progress         uint64 // of the disk at the last count
+	syncedThrough    uint64 // its SyncedThrough
+	idleChecks       int    // checks since that has changed
 }
 
 // loseHungDisks counts another check, and loses the disks that have stood still for loseAfterChecks. It counts instead
 // of reading the clock, because this process may have been stopped meanwhile.
-func (s *Store) loseHungDisks(before map[*diskWithOpenStore]hangState) map[*diskWithOpenStore]hangState {
-	after := map[*diskWithOpenStore]hangState{}
+func (s *Store) loseHungDisks(previous map[*diskWithOpenStore]hangState) map[*diskWithOpenStore]hangState {
+	current := map[*diskWithOpenStore]hangState{}
 	for _, d := range s.layout.Load().usable {
-		if d.watched == nil { // package stall watches the data directory
+		if d.hangDetector == nil { // package stall watches the data directory
 			continue
 		}
-		hang := hangState{checkSeq: d.checkSeq.Load(), synced: d.SyncedThrough()}
-		if hang.synced == before[d].synced {
-			hang.idleChecks = before[d].idleChecks + 1
+		hang := hangState{checkSeq: d.checkSeq.Load(), syncedThrough: d.SyncedThrough()}
+		if hang.syncedThrough == previous[d].syncedThrough {
+			hang.idleChecks = previous[d].idleChecks + 1
 		}
 
-		var stalled int32
-		waiting := max(d.watched.WriteWait(), d.watched.ReadWait())
+		var stalledChecks int32
+		waiting := max(d.hangDetector.WriteWait(), d.hangDetector.ReadWait())
 
 		// The disk does not answer if a call has waited for a whole interval, or the same check is still running.
-		if waiting >= checkInterval || (hang.checkSeq%2 == 1 && hang.checkSeq == before[d].checkSeq) {
-			hang.checks = before[d].checks + 1
-			hang.progress = d.watched.Progress()
-			if hang.checks == 1 || hang.progress == before[d].progress || hang.checks > busyChecksMax {
-				stalled = d.stalledChecks.Load() + 1
+		if waiting >= checkInterval || (hang.checkSeq%2 == 1 && hang.checkSeq == previous[d].checkSeq) {
+			hang.unansweredChecks = previous[d].unansweredChecks + 1
+			hang.progress = d.hangDetector.Progress()
+			if hang.unansweredChecks == 1 || hang.progress == previous[d].progress ||
+				hang.unansweredChecks > busyChecksMax {
+				stalledChecks = d.stalledChecks.Load() + 1
 			}
 		}
 
-		d.stalledChecks.Store(stalled)
-		d.overdue.Store(stalled >= wakeUpChecks ||
-			(stalled >= reportAfterChecks && hang.idleChecks-hang.checks < asleepAfterChecks))
-		after[d] = hang
-		if stalled >= loseAfterChecks {
+		d.stalledChecks.Store(stalledChecks)
+		d.hanging.Store(stalledChecks >= wakeUpChecks ||
+			(stalledChecks >= reportAfterChecks && hang.idleChecks-hang.unansweredChecks < asleepAfterChecks))
+		current[d] = hang
+		if stalledChecks >= loseAfterChecks {
 			s.loseDisk(d, Missing, problemNoAnswer)
 		}
 	}
-	return after
+	return current
 }
 
 // isStalled reports whether writes should do without the disk if they can.
 func (d *diskWithOpenStore) isStalled() bool { return d.stalledChecks.Load() >= avoidAfterChecks }
 
 // isHanging reports whether people should know that the disk does not answer.
-func (d *diskWithOpenStore) isHanging() bool { return d.overdue.Load() }
+func (d *diskWithOpenStore) isHanging() bool { return d.hanging.Load() }
 
 // AnyDiskHangs reports whether a disk does not answer, and is not lost yet.
 func (s *Store) AnyDiskHangs() bool {
@@ -132,8 +133,8 @@ func (s *Store) AnyDiskHangs() bool {
 // followProgress reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
 func (s *Store) followProgress(ctx context.Context, d *diskWithOpenStore) (stop func()) {
 	w, _ := s.opts.First.Disk.(*disk.HangDetectingDir)
-	if d != nil && d.watched != nil {
-		w = d.watched
+	if d != nil && d.hangDetector != nil {
+		w = d.hangDetector
 	}
 	if w == nil {
 		return func() {}
@@ -156,7 +157,7 @@ func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 					d.stopBackground()
 				}
 				return
-			case <-m.wake:
+			case <-m.wakeWatcher:
 			case <-time.After(checkInterval):
 			}
 		}
@@ -169,7 +170,7 @@ func (s *Store) watchDisk(ctx context.Context, m *memberDisk) {
 func (s *Store) openDiskOf(m *memberDisk) *diskWithOpenStore {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return m.open
+	return m.openDisk
 }
 
 // updateBackgroundWork starts the background work of a usable further disk, and ends that of a lost one.
@@ -178,13 +179,13 @@ func (s *Store) updateBackgroundWork(ctx context.Context, m *memberDisk) {
 	defer m.opMu.Unlock()
 	switch d := s.openDiskOf(m); {
 	case d == nil || m == s.first:
-	case clock.IsClosed(d.lost):
+	case clock.IsClosed(d.lostSignal):
 		d.stopBackground()
-	case d.stop == nil:
+	case d.stopRun == nil:
 		ctx, cancel := context.WithCancel(ctx)
 		var running sync.WaitGroup
 		running.Go(func() { _ = d.Run(ctx) }) // it returns no error
-		d.stop = func() { cancel(); running.Wait() }
+		d.stopRun = func() { cancel(); running.Wait() }
 	}
 }
 
@@ -195,7 +196,7 @@ func (s *Store) pollDisk(m *memberDisk) bool {
 	defer m.opMu.Unlock()
 	if d := s.openDiskOf(m); d != nil && !s.checkOpenDisk(d) {
 		s.mu.Lock()
-		m.open = nil
+		m.openDisk = nil
 		s.publishLayoutLocked()
 		s.mu.Unlock()
 		if err := d.close(); err != nil {
@@ -204,8 +205,8 @@ func (s *Store) pollDisk(m *memberDisk) bool {
 	}
 
 	s.mu.Lock()
-	closed := m.open == nil
-	dropped := m.dropped
+	closed := m.openDisk == nil
+	dropped := m.removedFromList
 	s.mu.Unlock()
 	if closed && !dropped && !s.closing.Load() {
 		s.tryOpen(m)
@@ -233,7 +234,7 @@ func (s *Store) checkOpenDisk(d *diskWithOpenStore) bool {
 	}
 
 	s.handleDiskError(d, d.Failed())
-	if d.needsProbe.Swap(false) && !clock.IsClosed(d.lost) {
+	if d.needsProbe.Swap(false) && !clock.IsClosed(d.lostSignal) {
 		if err := d.probe(); err != nil && !isResourceShortage(err) {
 			s.loseDisk(d, Failed, rootCauseText(err))
 		}
@@ -242,7 +243,7 @@ func (s *Store) checkOpenDisk(d *diskWithOpenStore) bool {
 	s.measureSpace(d)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !d.dropped && (d.state == OK || (d.state == Failed && !d.reopen))
+	return !d.removedFromList && (d.state == OK || (d.state == Failed && !d.reopenRequested))
 }
 
 // isResourceShortage reports whether err comes from a lack of space, memory or file descriptors, or from another
@@ -279,24 +280,24 @@ func (s *Store) handleDiskError(d *diskWithOpenStore, err error) {
 // loseDisk stops using a disk.
 func (s *Store) loseDisk(d *diskWithOpenStore, state DiskState, problem string) {
 	s.mu.Lock()
-	if clock.IsClosed(d.lost) || s.layout.Load().only != nil {
+	if clock.IsClosed(d.lostSignal) || s.layout.Load().singleStore != nil {
 		s.mu.Unlock()
 		return
 	}
 
 	d.state = state
 	d.problem = problem
-	d.since = s.opts.Now()
+	d.lostAt = s.opts.Now()
 	d.retryAt = time.Time{}
-	s.opts.OnChange(s.losses.Add(1))
-	d.missed.away.Store(true)
+	s.opts.OnChange(s.lossCount.Add(1))
+	d.missedDeletes.diskAway.Store(true)
 	s.publishLayoutLocked()
-	close(d.lost)
-	s.opts.OnChange(s.losses.Load())
+	close(d.lostSignal)
+	s.opts.OnChange(s.lossCount.Load())
 	path := d.Path
 	s.mu.Unlock()
 
-	clock.Wake(d.wake)
+	clock.Wake(d.wakeWatcher)
 	s.reportLost(path, state, problem)
 }
 
@@ -325,22 +326,22 @@ func (s *Store) tryOpen(m *memberDisk) {
 	setting := m.DiskSpec
 	oldState := m.state
 	starting := m.state == ""
-	added := m.reopen
+	addedByUser := m.reopenRequested
 	if m.missingSinceStart {
 		oldState = ""
 	}
-	due := added || !s.opts.Now().Before(m.retryAt)
-	m.reopen = false
+	retryDue := addedByUser || !s.opts.Now().Before(m.retryAt)
+	m.reopenRequested = false
 	s.mu.Unlock()
 
 	path, state, problem := s.locateDisk(m)
-	if path != "" && !starting && !added && s.isCopied(m, path) {
+	if path != "" && !starting && !addedByUser && s.isCopied(m, path) {
 		_ = m.changeMark.set(s.stateDir(m.id)) // for the next start; each check tries again
 		path = ""
 		state = Missing
 		problem = problemCopied
 	}
-	if path != "" && !due {
+	if path != "" && !retryDue {
 		return
 	}
 
@@ -356,7 +357,7 @@ func (s *Store) tryOpen(m *memberDisk) {
 			problem = rootCauseText(err)
 			retry = s.opts.Now().Add(reopenDelay)
 		} else {
-			s.detectChange(d, added)
+			s.detectChange(d, addedByUser)
 		}
 	}
 
@@ -375,23 +376,24 @@ func (s *Store) tryOpen(m *memberDisk) {
 		state = m.state
 
 		// A disk that is missing right after the start may only be mounted late, so it is not reported yet.
-		late := oldState == "" && state == Missing && s.opts.Now().Sub(m.since).Abs() < min(MountTimeout, s.opts.Grace)
-		m.missingSinceStart = late
+		mayMountLate := oldState == "" && state == Missing &&
+			s.opts.Now().Sub(m.lostAt).Abs() < min(MountTimeout, s.opts.Grace)
+		m.missingSinceStart = mayMountLate
 		s.publishLayoutLocked()
 		s.mu.Unlock()
-		if state != oldState && !late {
+		if state != oldState && !mayMountLate {
 			s.reportLost(setting.Path, state, problem)
 		}
 		return
 	}
 
 	s.setPathLocked(m, path)
-	m.open = d
+	m.openDisk = d
 	m.state = OK
 	m.problem = ""
 	m.missingSinceStart = false
 	s.publishLayoutLocked()
-	s.opts.OnChange(s.losses.Load())
+	s.opts.OnChange(s.lossCount.Load())
 	s.mu.Unlock()
 
 	clock.Wake(s.wakeMover)
@@ -415,24 +417,24 @@ func (s *Store) setPathLocked(m *memberDisk, path string) {
 // it also looks into the directories of the others.
 func (s *Store) locateDisk(m *memberDisk) (path string, state DiskState, problem string) {
 	s.mu.Lock()
-	own := m.Path
-	var others []string
+	ownPath := m.Path
+	var otherPaths []string
 	for _, other := range s.members[1:] {
 		if other.state != OK {
-			others = append(others, other.Path)
+			otherPaths = append(otherPaths, other.Path)
 		}
 	}
 	s.mu.Unlock()
 
-	id, err := readIdentity(own)
+	id, err := readIdentity(ownPath)
 	if err == nil && id.Store == m.id {
-		return own, OK, ""
+		return ownPath, OK, ""
 	}
-	if i := slices.IndexFunc(others, func(p string) bool {
+	if i := slices.IndexFunc(otherPaths, func(p string) bool {
 		id, err := readIdentity(p)
 		return err == nil && id.Store == m.id
 	}); i >= 0 {
-		return others[i], OK, ""
+		return otherPaths[i], OK, ""
 	}
 
 	switch {

@@ -41,34 +41,34 @@ func (s *Store) PutSynced(ctx context.Context, extents ...blockstore.Extent) err
 }
 
 func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFunc) error {
-	if l := s.layout.Load(); l.only != nil && !s.first.missed.needsCatchUp.Load() {
+	if l := s.layout.Load(); l.singleStore != nil && !s.first.missedDeletes.needsCatchUp.Load() {
 		l.usable[0].markUsed()
 		defer s.followProgress(ctx, nil)()
-		return put(l.only, ctx, extents...)
+		return put(l.singleStore, ctx, extents...)
 	}
 
-	var fresh []blockstore.Extent
+	var newExtents []blockstore.Extent
 	for _, extent := range extents {
 		known, err := s.putOnHolder(ctx, extent, put)
 		if err != nil {
 			return err
 		}
 		if !known {
-			fresh = append(fresh, extent)
+			newExtents = append(newExtents, extent)
 		}
 	}
-	return s.putNewExtents(ctx, fresh, put)
+	return s.putNewExtents(ctx, newExtents, put)
 }
 
 // putOnHolder puts an extent on the disk that has it already, and reports whether there is one.
-func (s *Store) putOnHolder(ctx context.Context, extent blockstore.Extent, put putFunc) (known bool, err error) {
+func (s *Store) putOnHolder(ctx context.Context, extent blockstore.Extent, put putFunc) (hasHolder bool, err error) {
 	holders, err := s.disksHolding(ctx, extent.ID)
 	if err != nil {
 		return false, err
 	}
 	for _, d := range holders {
 		err := s.writeToDisk(d, func() error {
-			if err := d.missed.cancel(extent.ID, d.dropUnlessWhole(ctx, extent)); err != nil {
+			if err := d.missedDeletes.cancel(extent.ID, d.dropUnlessWhole(ctx, extent)); err != nil {
 				return err
 			}
 			return s.putOnDisk(ctx, d, put, true, extent)
@@ -101,20 +101,21 @@ func (s *Store) putNewExtents(ctx context.Context, extents []blockstore.Extent, 
 		return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
 	}
 
-	var waitForStalled, skipped bool
+	var waitForStalled, skippedStalled bool
 	store := func(d *diskWithOpenStore) error {
 		for _, b := range extents {
-			if err := d.missed.cancel(b.ID, nil); err != nil {
+			if err := d.missedDeletes.cancel(b.ID, nil); err != nil {
 				return err
 			}
 		}
 		err := s.putOnDisk(ctx, d, put, waitForStalled, extents...)
-		skipped = skipped || err == errStalled
+		skippedStalled = skippedStalled || err == errStalled
 		return err
 	}
 
 	_, err := s.placeExtent(extents[0].ID, nil, store)
-	if waitForStalled = err != nil && skipped; waitForStalled { // only a stalled disk is left, which may be waking up
+	// Only a stalled disk is left, which may be waking up.
+	if waitForStalled = err != nil && skippedStalled; waitForStalled {
 		_, err = s.placeExtent(extents[0].ID, nil, store)
 	}
 
@@ -138,7 +139,7 @@ func (s *Store) putOnDisk(
 	ctx context.Context, d *diskWithOpenStore, put putFunc, waitForStalled bool, extents ...blockstore.Extent,
 ) error {
 	defer s.followProgress(ctx, d)()
-	if d.watched == nil {
+	if d.hangDetector == nil {
 		return put(d.Store, ctx, extents...)
 	}
 	if !waitForStalled && d.isStalled() {
@@ -166,7 +167,7 @@ func (s *Store) putOnDisk(
 		select {
 		case err := <-done:
 			return err
-		case <-d.lost:
+		case <-d.lostSignal:
 			return errLost
 		case <-ctx.Done():
 			return fault.WrapKind("disks put", fault.Canceled, ctx.Err())
@@ -193,7 +194,7 @@ func (s *Store) disksHolding(ctx context.Context, id blockstore.ID) (found []*di
 // writeToDisk calls fn, which changes d. It returns errLost if d is lost before or meanwhile, whatever fn has returned.
 func (s *Store) writeToDisk(d *diskWithOpenStore, fn func() error) error {
 	s.mu.Lock()
-	if d.sealed || clock.IsClosed(d.lost) {
+	if d.closingEmpty || clock.IsClosed(d.lostSignal) {
 		s.mu.Unlock()
 		return errLost
 	}
@@ -211,7 +212,7 @@ func (s *Store) writeToDisk(d *diskWithOpenStore, fn func() error) error {
 		d.ackedMark.Store(max(d.ackedMark.Load(), mark))
 	}
 	d.writers--
-	if clock.IsClosed(d.lost) {
+	if clock.IsClosed(d.lostSignal) {
 		return errLost
 	}
 	return err
@@ -255,7 +256,7 @@ func (s *Store) placeExtent(
 // full at the same time. The extent's ID is the random number. Disks whose writes hang come last.
 func (s *Store) chooseDisk(id blockstore.ID, avoid []*diskWithOpenStore) *diskWithOpenStore {
 	var candidates []*diskWithOpenStore
-	var upTo []float64 // sum of the weights
+	var cumulativeWeights []float64 // sum of the weights
 	total := 0.0
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,23 +268,23 @@ func (s *Store) chooseDisk(id blockstore.ID, avoid []*diskWithOpenStore) *diskWi
 
 		// Each disk has a weight of at least 1, so that one is chosen even if none reports room.
 		total++
-		if d.watched == nil || d.watched.WriteWait() < 2*checkInterval {
-			total += float64(d.measured.Load().room)
+		if d.hangDetector == nil || d.hangDetector.WriteWait() < 2*checkInterval {
+			total += float64(d.lastSpace.Load().freeBytes)
 		}
 		candidates = append(candidates, d)
-		upTo = append(upTo, total)
+		cumulativeWeights = append(cumulativeWeights, total)
 	}
 
 	if len(candidates) == 0 {
 		return nil
 	}
-	i, _ := slices.BinarySearch(upTo, float64(crc32.ChecksumIEEE(id[:]))/(1<<32)*total)
+	i, _ := slices.BinarySearch(cumulativeWeights, float64(crc32.ChecksumIEEE(id[:]))/(1<<32)*total)
 	return candidates[min(i, len(candidates)-1)]
 }
 
 // Mend implements blockstore.Mender. It mends the extent on each disk that has it, or else makes it on any disk.
 func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
-	if only := s.layout.Load().only; only != nil && !s.first.missed.needsCatchUp.Load() {
+	if only := s.layout.Load().singleStore; only != nil && !s.first.missedDeletes.needsCatchUp.Load() {
 		return only.Mend(ctx, patch)
 	}
 	holders, err := s.disksHolding(ctx, patch.ID)
@@ -306,7 +307,7 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 }
 
 func (d *diskWithOpenStore) mend(ctx context.Context, patch blockstore.RepairPatch) error {
-	if err := d.missed.cancel(patch.ID, nil); err != nil {
+	if err := d.missedDeletes.cancel(patch.ID, nil); err != nil {
 		return err
 	}
 	return d.Mend(ctx, patch)
@@ -319,7 +320,7 @@ func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 		if s.awaitsReclaim(d) {
 			return nil
 		}
-		return d.missed.cancelMany(ids, nil)
+		return d.missedDeletes.cancelMany(ids, nil)
 	}); err != nil {
 		return err
 	}
@@ -328,22 +329,22 @@ func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 
 // Delete implements blockstore.Store. A disk that is away or BeginReclaim deletes the blocks later.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
-	if only := s.layout.Load().only; only != nil {
+	if only := s.layout.Load().singleStore; only != nil {
 		defer s.followProgress(ctx, nil)()
 		return only.Delete(ctx, spans...)
 	}
 
-	for again := true; again; { // an extent that is being moved may reach another disk meanwhile
-		again = false
+	for deletedAny := true; deletedAny; { // an extent that is being moved may reach another disk meanwhile
+		deletedAny = false
 		err := s.forEachUsable(func() {}, func(d *diskWithOpenStore) error {
 			present, err := d.liveSpans(ctx, spans)
 			if err != nil || len(present) == 0 {
 				return err
 			}
-			if s.awaitsReclaim(d) && d.missed.add(present) == nil {
+			if s.awaitsReclaim(d) && d.missedDeletes.add(present) == nil {
 				return nil
 			}
-			again = true
+			deletedAny = true
 			// A delete that is left behind could hit a later put of the same extent.
 			return s.startUnlessLost(context.WithoutCancel(ctx), d, func() error { return d.Delete(ctx, present...) })()
 		})
@@ -353,7 +354,7 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	}
 
 	for _, m := range s.layout.Load().unusable {
-		if err := m.missed.add(spans); err != nil {
+		if err := m.missedDeletes.add(spans); err != nil {
 			s.log.Warn("cannot note deleted blocks for a disk that is away; the sweep will find them", "err", err)
 		}
 	}
@@ -391,7 +392,7 @@ func (s *Store) startUnlessLost(ctx context.Context, d *diskWithOpenStore, fn fu
 			if !errors.Is(err, errLost) {
 				return err
 			}
-		case <-d.lost:
+		case <-d.lostSignal:
 		}
 		return nil
 	}
@@ -407,9 +408,9 @@ func (s *Store) SyncDeferred(ctx context.Context) error {
 
 func (s *Store) syncWith(ctx context.Context, syncDisk func(*segment.Store, context.Context) error) error {
 	layout := s.layout.Load()
-	if layout.only != nil {
+	if layout.singleStore != nil {
 		defer s.followProgress(ctx, nil)()
-		return syncDisk(layout.only, ctx)
+		return syncDisk(layout.singleStore, ctx)
 	}
 
 	var waits []func() error

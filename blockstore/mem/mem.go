@@ -20,22 +20,22 @@ import (
 type Store struct {
 	Capacity int64 // bytes; 0 is unlimited; set before use
 
-	mu         sync.RWMutex
-	extents    map[blockstore.ID]storedExtent
-	synced     map[blockstore.ID]storedExtent // the extents that Crash restores
-	live       int64
-	puts       uint64
-	syncedPuts uint64
+	mu            sync.RWMutex
+	extents       map[blockstore.ID]storedExtent
+	syncedExtents map[blockstore.ID]storedExtent // the extents that Crash restores
+	liveBytes     int64
+	puts          uint64
+	syncedPuts    uint64
 }
 
 // storedExtent is a value: it is replaced, never changed.
 type storedExtent struct {
-	data  []byte
-	sums  []blockstore.Sum
-	dead  blockset.Set
-	lost  blockset.Set // neither present nor deleted: missing from a partly mended extent
-	owner blockstore.ExtentOwner
-	key   uint32
+	data          []byte
+	sums          []blockstore.Sum
+	deletedBlocks blockset.Set
+	missingBlocks blockset.Set // neither present nor deleted: missing from a partly mended extent
+	owner         blockstore.ExtentOwner
+	key           uint32
 }
 
 // offsetOf returns the position of a block in data. In a sealed extent the block must begin a run.
@@ -56,7 +56,7 @@ func (e storedExtent) liveBytes() int64 {
 }
 
 func (e storedExtent) liveBlocks() blockset.Set {
-	return blockset.Of(0, uint32(len(e.sums))).Minus(e.dead).Minus(e.lost)
+	return blockset.Of(0, uint32(len(e.sums))).Minus(e.deletedBlocks).Minus(e.missingBlocks)
 }
 
 var (
@@ -94,12 +94,12 @@ func (s *Store) Put(ctx context.Context, extents ...blockstore.Extent) error {
 			}
 			continue
 		}
-		if s.Capacity > 0 && s.live+int64(len(extent.Data)) > s.Capacity {
-			return fault.New("mem put", fault.NoSpace, "%d of %d bytes are taken", s.live, s.Capacity)
+		if s.Capacity > 0 && s.liveBytes+int64(len(extent.Data)) > s.Capacity {
+			return fault.New("mem put", fault.NoSpace, "%d of %d bytes are taken", s.liveBytes, s.Capacity)
 		}
 		s.extents[extent.ID] = storedExtent{data: bytes.Clone(extent.Data), sums: slices.Clone(extent.Sums),
 			owner: extent.Note, key: extent.Key}
-		s.live += int64(len(extent.Sums)) * blockstore.Size
+		s.liveBytes += int64(len(extent.Sums)) * blockstore.Size
 		s.puts++
 	}
 	return nil
@@ -153,14 +153,14 @@ func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 		if !known {
 			continue
 		}
-		s.live -= e.liveBytes()
+		s.liveBytes -= e.liveBytes()
 		end := uint32(min(uint64(span.First)+uint64(span.Count), uint64(len(e.sums))))
-		e.dead = e.dead.Add(blockset.Run{First: min(span.First, end), End: end})
+		e.deletedBlocks = e.deletedBlocks.Add(blockset.Run{First: min(span.First, end), End: end})
 		if len(e.liveBlocks()) == 0 {
 			delete(s.extents, span.Extent)
 			continue
 		}
-		s.live += e.liveBytes()
+		s.liveBytes += e.liveBytes()
 		s.extents[span.Extent] = e
 	}
 	return nil
@@ -172,8 +172,8 @@ func (s *Store) Sync(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.synced = make(map[blockstore.ID]storedExtent, len(s.extents))
-	maps.Copy(s.synced, s.extents)
+	s.syncedExtents = make(map[blockstore.ID]storedExtent, len(s.extents))
+	maps.Copy(s.syncedExtents, s.extents)
 	s.syncedPuts = s.puts
 	return nil
 }
@@ -195,11 +195,11 @@ func (s *Store) SyncedThrough() uint64 {
 func (s *Store) Crash() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.extents = make(map[blockstore.ID]storedExtent, len(s.synced))
-	s.live = 0
-	for id, e := range s.synced {
+	s.extents = make(map[blockstore.ID]storedExtent, len(s.syncedExtents))
+	s.liveBytes = 0
+	for id, e := range s.syncedExtents {
 		s.extents[id] = e
-		s.live += e.liveBytes()
+		s.liveBytes += e.liveBytes()
 	}
 	s.puts = s.syncedPuts
 }
@@ -218,7 +218,7 @@ func (s *Store) Rot(id blockstore.ID, block uint32) {
 func (s *Store) Lose(id blockstore.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.live -= s.extents[id].liveBytes()
+	s.liveBytes -= s.extents[id].liveBytes()
 	delete(s.extents, id)
 }
 
@@ -261,5 +261,5 @@ func (s *Store) OwnerOf(_ context.Context, id blockstore.ID) (blockstore.ExtentO
 func (s *Store) Usage() blockstore.Usage {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return blockstore.Usage{Live: s.live, Disk: s.live, Capacity: s.Capacity}
+	return blockstore.Usage{Live: s.liveBytes, Disk: s.liveBytes, Capacity: s.Capacity}
 }

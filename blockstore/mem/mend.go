@@ -67,13 +67,13 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 		n := int(patch.Blocks)
 		e = storedExtent{data: make([]byte, blockstore.BytesOf(patch.Blocks, patch.Key != 0)),
 			sums:  make([]blockstore.Sum, n),
-			owner: patch.Note, lost: blockset.Of(0, patch.Blocks), key: patch.Key}
+			owner: patch.Note, missingBlocks: blockset.Of(0, patch.Blocks), key: patch.Key}
 	} else if len(e.sums) != int(patch.Blocks) || e.key != patch.Key {
 		return fault.New("mem mend", fault.Exist, "extent %v has %d blocks and key %d, the patch says %d and %d",
 			patch.ID, len(e.sums), e.key, patch.Blocks, patch.Key)
 	}
 
-	s.live -= e.liveBytes()
+	s.liveBytes -= e.liveBytes()
 
 	// The synced state shares these slices, so they must not change in place.
 	e.data = bytes.Clone(e.data)
@@ -89,10 +89,10 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 		data = data[size:]
 	}
 
-	e.lost = e.lost.Minus(patch.Set)
+	e.missingBlocks = e.missingBlocks.Minus(patch.Set)
 	if len(e.liveBlocks()) > 0 {
 		s.extents[patch.ID] = e
 	}
-	s.live += e.liveBytes()
+	s.liveBytes += e.liveBytes()
 	return nil
 }

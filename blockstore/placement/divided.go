@@ -27,13 +27,13 @@ func WithSharedRoomDivided(v cluster.View) cluster.View {
 	}
 
 	for _, shares := range byVolume {
-		left := slices.MaxFunc(shares, func(a, b volumeShare) int { return cmp.Compare(a.Left, b.Left) }).Left
+		freeBytes := slices.MaxFunc(shares, func(a, b volumeShare) int { return cmp.Compare(a.Left, b.Left) }).Left
 		// The smallest come first, so that the room which they cannot use goes to the larger ones.
 		slices.SortStableFunc(shares, func(a, b volumeShare) int { return cmp.Compare(a.Room, b.Room) })
 		for i, share := range shares {
-			part := min(share.Room, left/int64(len(shares)-i))
+			part := min(share.Room, freeBytes/int64(len(shares)-i))
 			share.peer.Reserve += share.Room - part
-			left -= part
+			freeBytes -= part
 		}
 	}
 	return v

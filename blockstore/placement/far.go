@@ -42,7 +42,7 @@ func KeepsOwnReplica(v cluster.View, layout Layout, blocks uint32) bool {
 }
 
 // FarMembers returns the far members, also the absent ones. The caller must not change the list.
-func (c *RedundancyChecker) FarMembers() []cluster.PeerID { return c.far }
+func (c *RedundancyChecker) FarMembers() []cluster.PeerID { return c.farPeers }
 
 // FarMembersFor returns FarMembers, or nothing if the goal keeps data from the far members: it asks for one copy or for
 // one zone. They get no place in a stripe either; see ExtentLocation.Far.
@@ -50,12 +50,13 @@ func (c *RedundancyChecker) FarMembersFor(goal RedundancyGoal) []cluster.PeerID 
 	if goal.Parity > 0 || goal.Copies == 1 || (goal.Zones == 1 && !c.NeedsFar(goal)) {
 		return nil
 	}
-	return c.far
+	return c.farPeers
 }
 
 // NeedsFar reports whether the near members are too few for the replicas of a goal, so that far ones stand in.
 func (c *RedundancyChecker) NeedsFar(goal RedundancyGoal) bool {
-	return len(c.far) > 0 && len(c.awaited) < TargetCopies(Layout{Copies: goal.Copies}, len(c.awaited)+len(c.far))
+	return len(c.farPeers) > 0 &&
+		len(c.awaitedMembers) < TargetCopies(Layout{Copies: goal.Copies}, len(c.awaitedMembers)+len(c.farPeers))
 }
 
 // FarAmong returns those of the peers that are far, and should have data with a goal.

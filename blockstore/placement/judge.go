@@ -14,62 +14,62 @@ import (
 // It knows only the facts of the log. A member that is away for a moment still counts. Far members do not
 // count: a verdict lists their replicas separately.
 type RedundancyChecker struct {
-	members      map[cluster.PeerID]*cluster.Member // those that count
-	counted      []*cluster.Member                  // the same as a list
-	hosts, zones []int                              // number of them in each machine and zone
+	countedByID          map[cluster.PeerID]*cluster.Member // those that count
+	countedMembers       []*cluster.Member                  // the same as a list
+	hostSizes, zoneSizes []int                              // number of them in each machine and zone
 
 	// The same with the members that were declared dead. A layout that names a number of zones waits for them.
-	awaited      []*cluster.Member
-	awaitedZones int
+	awaitedMembers []*cluster.Member
+	awaitedZones   int
 
 	// Members that are being drained may store again, so they do not lower the default number of copies.
-	drained []cluster.PeerID
+	drainingPeers []cluster.PeerID
 
-	size int // the members from which a layout without a number of copies takes it
+	clusterSize int // the members from which a layout without a number of copies takes it
 
-	far []cluster.PeerID // see FarMembers
+	farPeers []cluster.PeerID // see FarMembers
 }
 
 // NewRedundancyChecker returns the judge of a cluster with these members.
 func NewRedundancyChecker(members []cluster.Member) *RedundancyChecker {
-	j := &RedundancyChecker{members: make(map[cluster.PeerID]*cluster.Member, len(members))}
+	checker := &RedundancyChecker{countedByID: make(map[cluster.PeerID]*cluster.Member, len(members))}
 	hosts := map[string]int{}
 	zones := map[string]int{}
-	awaited := map[string]bool{}
+	awaitedZones := map[string]bool{}
 	anyNear := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() })
 
 	for i := range members {
 		m := &members[i]
 		if anyNear && m.CopyLater > 0 && m.Awaited() {
-			j.far = append(j.far, m.ID)
+			checker.farPeers = append(checker.farPeers, m.ID)
 			continue
 		}
 		if m.Awaited() {
-			j.awaited = append(j.awaited, m)
-			awaited[m.Zone] = true
+			checker.awaitedMembers = append(checker.awaitedMembers, m)
+			awaitedZones[m.Zone] = true
 		}
 		if m.State == cluster.Draining && !m.NoStore {
-			j.drained = append(j.drained, m.ID)
+			checker.drainingPeers = append(checker.drainingPeers, m.ID)
 		}
 
 		if !m.Counts() {
 			continue
 		}
-		j.members[m.ID] = m
-		j.counted = append(j.counted, m)
+		checker.countedByID[m.ID] = m
+		checker.countedMembers = append(checker.countedMembers, m)
 		zones[m.Zone]++
 		if m.Host == "" {
-			j.hosts = append(j.hosts, 1)
+			checker.hostSizes = append(checker.hostSizes, 1)
 		} else {
 			hosts[m.Host]++
 		}
 	}
 
-	j.hosts = slices.AppendSeq(j.hosts, maps.Values(hosts))
-	j.zones = slices.Collect(maps.Values(zones))
-	j.awaitedZones = len(awaited)
-	j.size = len(j.counted) + len(j.drained)
-	return j
+	checker.hostSizes = slices.AppendSeq(checker.hostSizes, maps.Values(hosts))
+	checker.zoneSizes = slices.Collect(maps.Values(zones))
+	checker.awaitedZones = len(awaitedZones)
+	checker.clusterSize = len(checker.countedMembers) + len(checker.drainingPeers)
+	return checker
 }
 
 // RedundancyCheckerFor returns the judge of the members in v.
@@ -85,19 +85,19 @@ func RedundancyCheckerFor(v cluster.View) *RedundancyChecker {
 // declared dead were back. So one copy is not enough while one of two peers is off, although repair can do no more.
 func (c *RedundancyChecker) WithAbsent() *RedundancyChecker {
 	widened := *c
-	widened.size = len(c.awaited) + len(c.drained)
+	widened.clusterSize = len(c.awaitedMembers) + len(c.drainingPeers)
 	return &widened
 }
 
 // TargetCopies returns the number of replicas that a layout asks of the near members.
 func (c *RedundancyChecker) TargetCopies(l Layout) int {
-	n := TargetCopies(l, c.size)
-	return max(min(n, len(c.awaited)), n-len(c.far))
+	n := TargetCopies(l, c.clusterSize)
+	return max(min(n, len(c.awaitedMembers)), n-len(c.farPeers))
 }
 
 // HasTooFewMembers reports whether the members cannot hold the replicas of a layout, even when the dead ones are back.
 func (c *RedundancyChecker) HasTooFewMembers(l Layout) bool {
-	return len(c.awaited) < c.WithAbsent().TargetCopies(l)
+	return len(c.awaitedMembers) < c.WithAbsent().TargetCopies(l)
 }
 
 // NeedsDrained reports whether data must not be written anew, because a drained member has a piece of it, and the
@@ -105,37 +105,37 @@ func (c *RedundancyChecker) HasTooFewMembers(l Layout) bool {
 func (c *RedundancyChecker) NeedsDrained(l Layout, loc ExtentLocation) bool {
 	drained := 0
 	for _, id := range loc.Peers {
-		if slices.Contains(c.drained, id) {
+		if slices.Contains(c.drainingPeers, id) {
 			drained++
 		}
 	}
-	worth := drained + len(c.countingMembers(loc.Peers)) // in replicas
+	replicaEquivalents := drained + len(c.countingMembers(loc.Peers)) // in replicas
 	if loc.IsStriped() {
-		worth -= int(loc.Data) - 1
+		replicaEquivalents -= int(loc.Data) - 1
 	}
-	return drained > 0 && len(c.counted) < min(worth, c.TargetCopies(l))
+	return drained > 0 && len(c.countedMembers) < min(replicaEquivalents, c.TargetCopies(l))
 }
 
 // IsMetadataSafe reports whether the names and maps of files with a layout are safe in the logs of the given peers. If
 // the bytes are to survive the loss of a peer, two storing members must have them.
-func (c *RedundancyChecker) IsMetadataSafe(l Layout, logs []cluster.PeerID) bool {
-	have := 0
-	for _, m := range c.awaited {
-		if slices.Contains(logs, m.ID) {
-			have++
+func (c *RedundancyChecker) IsMetadataSafe(l Layout, logHolders []cluster.PeerID) bool {
+	holderCount := 0
+	for _, m := range c.awaitedMembers {
+		if slices.Contains(logHolders, m.ID) {
+			holderCount++
 		}
 	}
-	return have >= 2 || c.TargetCopies(l) < 2
+	return holderCount >= 2 || c.TargetCopies(l) < 2
 }
 
 // MemberCount returns the number of members whose replicas count.
-func (c *RedundancyChecker) MemberCount() int { return len(c.counted) }
+func (c *RedundancyChecker) MemberCount() int { return len(c.countedMembers) }
 
 // ZoneCount returns the number of zones that these members are in.
-func (c *RedundancyChecker) ZoneCount() int { return len(c.zones) }
+func (c *RedundancyChecker) ZoneCount() int { return len(c.zoneSizes) }
 
 // Counts reports whether the replicas on a peer count.
-func (c *RedundancyChecker) Counts(id cluster.PeerID) bool { return c.members[id] != nil }
+func (c *RedundancyChecker) Counts(id cluster.PeerID) bool { return c.countedByID[id] != nil }
 
 // RedundancyVerdict is the judgement of one extent or stripe. Its pieces are the replicas or the shards.
 type RedundancyVerdict struct {
@@ -174,7 +174,7 @@ func (c *RedundancyChecker) Verdict(goal RedundancyGoal, peers []cluster.PeerID)
 		v.Need = int(goal.Data)
 	}
 	if v.Have < v.Want {
-		v.Repairable = goal.Parity > 0 || v.Have < len(c.counted) // a stripe that is too wide becomes replicas
+		v.Repairable = goal.Parity > 0 || v.Have < len(c.countedMembers) // a stripe that is too wide becomes replicas
 		return v
 	}
 
@@ -209,11 +209,11 @@ func (c *RedundancyChecker) FindUncrowdingMove(
 	set := rule.leastCrowded(holders, v.Want)
 	index, _ := rule.bestSwap(set, candidates)
 	crowded := set[index]
-	rest := slices.Delete(set, index, index+1)
+	otherHolders := slices.Delete(set, index, index+1)
 
-	current := rule.crowding(rest, crowded)
-	for _, m := range c.counted {
-		if !slices.Contains(holders, m) && rule.crowding(rest, m) < current {
+	current := rule.crowding(otherHolders, crowded)
+	for _, m := range c.countedMembers {
+		if !slices.Contains(holders, m) && rule.crowding(otherHolders, m) < current {
 			to = append(to, m.ID)
 		}
 	}
@@ -251,7 +251,7 @@ func (c *RedundancyChecker) CrowdingFunc(
 func (c *RedundancyChecker) countingMembers(peers []cluster.PeerID) []*cluster.Member {
 	found := make([]*cluster.Member, 0, len(peers))
 	for _, id := range peers {
-		if m := c.members[id]; m != nil {
+		if m := c.countedByID[id]; m != nil {
 			found = append(found, m)
 		}
 	}
@@ -260,18 +260,18 @@ func (c *RedundancyChecker) countingMembers(peers []cluster.PeerID) []*cluster.M
 
 // spreadRuleFor returns the rule for a goal, and the members that may serve it.
 func (c *RedundancyChecker) spreadRuleFor(goal RedundancyGoal) (spreadRule, []*cluster.Member) {
-	rule := spreadRule{hosts: len(c.hosts), zones: len(c.zones)}
+	rule := spreadRule{wantedHosts: len(c.hostSizes), wantedZones: len(c.zoneSizes)}
 	switch {
 	case goal.Parity > 0:
-		rule.perHost = shardsPerDomainMax(goal, c.hosts)
-		rule.perZone = shardsPerDomainMax(goal, c.zones)
-	case int(goal.Zones) > rule.zones && c.awaitedZones > rule.zones:
-		rule.zones = min(int(goal.Zones), c.awaitedZones)
-		return rule, c.awaited
+		rule.shardsPerHostMax = shardsPerDomainMax(goal, c.hostSizes)
+		rule.shardsPerZoneMax = shardsPerDomainMax(goal, c.zoneSizes)
+	case int(goal.Zones) > rule.wantedZones && c.awaitedZones > rule.wantedZones:
+		rule.wantedZones = min(int(goal.Zones), c.awaitedZones)
+		return rule, c.awaitedMembers
 	case goal.Zones > 0:
-		rule.zones = min(rule.zones, int(goal.Zones))
+		rule.wantedZones = min(rule.wantedZones, int(goal.Zones))
 	}
-	return rule, c.counted
+	return rule, c.countedMembers
 }
 
 // leastCrowded returns n of the holders in a new slice. No swap with another holder would make them less crowded.

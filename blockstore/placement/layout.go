@@ -196,9 +196,9 @@ func (l Layout) check() error {
 
 // isValid is a fast form of checkText, because every read of an inode calls it.
 func (l Layout) isValid() bool {
-	coded := l.Copies == 0 && l.Data >= 2 && l.Data <= MaxData && l.Parity >= 1 && l.Parity <= MaxParity
-	copied := l.Copies <= MaxCopies && l.Data == 0 && l.Parity == 0
-	return (coded || copied) && l.Zones <= MaxZones && l.UnitBlocks < blockstore.MaxBlocks &&
+	validStripe := l.Copies == 0 && l.Data >= 2 && l.Data <= MaxData && l.Parity >= 1 && l.Parity <= MaxParity
+	validReplicas := l.Copies <= MaxCopies && l.Data == 0 && l.Parity == 0
+	return (validStripe || validReplicas) && l.Zones <= MaxZones && l.UnitBlocks < blockstore.MaxBlocks &&
 		(l.Policy == "" || (l.Policy != Balanced && slices.Contains(PolicyNames, l.Policy)))
 }
 

@@ -11,13 +11,13 @@ import (
 const WholeAllowance = math.MaxInt64
 
 // WithOverdraft returns v as a save sees it, for which each peer may go into debt by up to loan bytes of its allowance.
-func WithOverdraft(v cluster.View, loan int64) cluster.View {
-	if loan <= 0 {
+func WithOverdraft(v cluster.View, overdraftBytes int64) cluster.View {
+	if overdraftBytes <= 0 {
 		return v
 	}
 	v.Peers = slices.Clone(v.Peers)
 	for i := range v.Peers {
-		v.Peers[i].Reserve -= min(loan, v.Peers[i].Allowance)
+		v.Peers[i].Reserve -= min(overdraftBytes, v.Peers[i].Allowance)
 	}
 	return v
 }

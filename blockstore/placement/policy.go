@@ -73,19 +73,20 @@ func (p *scoringPolicy) Pick(
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
 
-	used := p.holders(&v)
+	holders := p.holders(&v)
 	rule := p.spreadRule(v)
-	large := p.largePeerThreshold(&v, eligible, n, blocks)
+	largeRoomMin := p.largePeerThreshold(&v, eligible, n, blocks)
 	var picked []cluster.PeerID
 	for len(picked) < n && len(eligible) > 0 {
-		chosen := p.pickLocal(&v, eligible, used)
+		chosen := p.pickLocal(&v, eligible, holders)
 		if chosen < 0 {
-			chosen = p.pickOfRandomFew(p.preferFast(&v, preferLarge(&v, bestClass(&v, eligible, used, rule), large)),
+			chosen = p.pickOfRandomFew(p.preferFast(&v,
+				preferLarge(&v, bestClass(&v, eligible, holders, rule), largeRoomMin)),
 				explanation)
 		}
 		explanation[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)
-		used = append(used, &v.Peers[chosen].Member)
+		holders = append(holders, &v.Peers[chosen].Member)
 		eligible = slices.DeleteFunc(eligible, func(i int) bool { return i == chosen })
 	}
 
@@ -179,7 +180,7 @@ func (p *scoringPolicy) holders(v *cluster.View) (list []*cluster.Member) {
 // know what the members offer: if they offer nothing better, all of them are equally crowded.
 func (p *scoringPolicy) spreadRule(v cluster.View) spreadRule {
 	if p.Goal.Parity == 0 {
-		return spreadRule{hosts: math.MaxInt, zones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
+		return spreadRule{wantedHosts: math.MaxInt, wantedZones: cmp.Or(int(p.Goal.Zones), math.MaxInt)}
 	}
 	rule, _ := RedundancyCheckerFor(v).spreadRuleFor(p.Goal)
 	return rule

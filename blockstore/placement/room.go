@@ -33,97 +33,97 @@ type RepairSpaceDemand struct {
 // RepairNeedOf describes the repair of data with a goal, of which each of the peers has the given bytes.
 func (c *RedundancyChecker) RepairNeedOf(goal RedundancyGoal, peers []cluster.PeerID, bytes int64) RepairSpaceDemand {
 	v := c.Verdict(goal, peers)
-	need := RepairSpaceDemand{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
-	tooWide := goal.Parity > 0 && v.Want > len(c.counted) // replicas take the place of its shards
-	for _, member := range c.counted {
+	demand := RepairSpaceDemand{Bytes: bytes, From: peers, Pieces: v.Want - v.Have, Growth: 1}
+	tooWide := goal.Parity > 0 && v.Want > len(c.countedMembers) // replicas take the place of its shards
+	for _, member := range c.countedMembers {
 		if tooWide || !slices.Contains(peers, member.ID) {
-			need.To = append(need.To, member.ID)
+			demand.To = append(demand.To, member.ID)
 		}
 	}
 	if v.Crowded > 0 {
-		_, need.To = c.FindUncrowdingMove(goal, peers)
-		need.Pieces = v.Crowded
-		need.Crowded = true
+		_, demand.To = c.FindUncrowdingMove(goal, peers)
+		demand.Pieces = v.Crowded
+		demand.Crowded = true
 	} else if tooWide {
-		need.Pieces = max(1, min(int(goal.Parity)+1, len(c.counted)))
-		need.Growth = max(0, float64(goal.Data)-float64(v.Have)/float64(need.Pieces))
+		demand.Pieces = max(1, min(int(goal.Parity)+1, len(c.countedMembers)))
+		demand.Growth = max(0, float64(goal.Data)-float64(v.Have)/float64(demand.Pieces))
 	}
-	need.Pieces = min(need.Pieces, len(need.To))
-	return need
+	demand.Pieces = min(demand.Pieces, len(demand.To))
+	return demand
 }
 
 // SimulateRepair returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is
 // not IsRoomKnown take any amount. Data that no present peer has is left out.
-func SimulateRepair(v cluster.View, list []RepairSpaceDemand) (_ cluster.View, left []RepairSpaceDemand) {
+func SimulateRepair(v cluster.View, demands []RepairSpaceDemand) (_ cluster.View, unplaced []RepairSpaceDemand) {
 	v.Peers = slices.Clone(v.Peers)
-	choices := func(a, b RepairSpaceDemand) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
+	byFewestChoices := func(a, b RepairSpaceDemand) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }
 
 	// Data with the fewest choices is placed first, before other data takes its room.
-	for _, need := range slices.SortedStableFunc(slices.Values(list), choices) {
+	for _, need := range slices.SortedStableFunc(slices.Values(demands), byFewestChoices) {
 		if !need.place(&v) {
-			left = append(left, need)
+			unplaced = append(unplaced, need)
 		}
 	}
-	return v, left
+	return v, unplaced
 }
 
 // place adds as much of d as fits to the peers with the most room, and reports whether that was all.
 func (d *RepairSpaceDemand) place(v *cluster.View) bool {
 	readable := false
-	aroundDead := false
+	hasDeadHolder := false
 	for _, id := range d.From {
 		if p := v.Find(id); p != nil {
 			readable = readable || p.Seen != cluster.Dead
-			aroundDead = aroundDead || (p.State == cluster.Dead && !p.NoStore)
+			hasDeadHolder = hasDeadHolder || (p.State == cluster.Dead && !p.NoStore)
 		}
 	}
 
-	each := int64(float64(d.Bytes) * d.Growth)
-	if !readable || each == 0 {
+	bytesPerPiece := int64(float64(d.Bytes) * d.Growth)
+	if !readable || bytesPerPiece == 0 {
 		return true
 	}
 
-	need := each * int64(d.Pieces)
+	neededBytes := bytesPerPiece * int64(d.Pieces)
 	rooms := map[*cluster.Peer]int64{}
 	maxRoom := int64(0)
 	for _, id := range d.To {
 		p := v.Find(id)
 		if !IsRoomKnown(p) {
-			need -= each
+			neededBytes -= bytesPerPiece
 			continue
 		}
 		rooms[p] = Room(p)
-		if aroundDead {
+		if hasDeadHolder {
 			rooms[p] -= max(0, p.Capacity/freeShareDivisor-p.Reserve)
 		}
 		maxRoom = max(maxRoom, rooms[p])
 	}
 
-	above := func(level int64) (sum int64) {
+	bytesFittingAbove := func(level int64) (sum int64) {
 		for _, r := range rooms {
-			sum += min(each, max(0, r-level))
+			sum += min(bytesPerPiece, max(0, r-level))
 		}
 		return sum
 	}
 
-	level := int64(0) // the most room that the receivers can keep
-	for level < maxRoom {
-		if mid := (level + maxRoom + 1) / 2; above(mid) >= need {
-			level = mid
+	roomToKeep := int64(0) // the most room that the receivers can keep
+	for roomToKeep < maxRoom {
+		if mid := (roomToKeep + maxRoom + 1) / 2; bytesFittingAbove(mid) >= neededBytes {
+			roomToKeep = mid
 		} else {
 			maxRoom = mid - 1
 		}
 	}
 
 	for p, r := range rooms {
-		p.Stored += min(each, max(0, r-level))
+		p.Stored += min(bytesPerPiece, max(0, r-roomToKeep))
 	}
-	return above(min(each, largestExtent)) >= need
+	return bytesFittingAbove(min(bytesPerPiece, largestExtent)) >= neededBytes
 }
 
 // IsRoomKnown reports whether p's last report shows all the room that it has. It does not if p or one of its disks is
 // away.
 func IsRoomKnown(p *cluster.Peer) bool {
 	return p.Available() && p.Capacity > 0 && !p.DiskAway &&
-		(p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
+		(p.Trouble == "" || strings.HasPrefix(p.Trouble, TroubleNearlyFull))
 }

@@ -23,8 +23,8 @@ const (
 	recordBytes = 256
 )
 
-// NearlyFull begins the Trouble of a peer whose disk has little room left.
-const NearlyFull = "its disk is nearly full"
+// TroubleNearlyFull begins the Trouble of a peer whose disk has little room left.
+const TroubleNearlyFull = "its disk is nearly full"
 
 // Room returns how many more bytes p takes, according to its last report. It is negative if p has too many.
 func Room(p *cluster.Peer) int64 { return p.Capacity - p.Reserve - p.Stored }
@@ -32,7 +32,7 @@ func Room(p *cluster.Peer) int64 { return p.Capacity - p.Reserve - p.Stored }
 // LacksRoom reports whether p has reported that it has no room for the given bytes. A peer whose disk has failed
 // reports no room either, but it is not full: it is like a peer that is away.
 func LacksRoom(p *cluster.Peer, bytes int64) bool {
-	return Room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, NearlyFull))
+	return Room(p) < bytes && (p.Trouble == "" || strings.HasPrefix(p.Trouble, TroubleNearlyFull))
 }
 
 // IsFull reports whether full peers alone prevent the replicas that layout asks for, or the zones that it names. That
@@ -42,7 +42,7 @@ func IsFull(v *cluster.View, layout Layout, isFull func(*cluster.Peer) bool) boo
 	near := WithoutFar(*v)
 	v = &near
 	members := 0
-	full := 0
+	fullPeers := 0
 	isBlocked := func(p *cluster.Peer) bool {
 		return p.Seen != cluster.Dead && p.State == cluster.Alive && !p.DiskAway && isFull(p)
 	}
@@ -51,14 +51,14 @@ func IsFull(v *cluster.View, layout Layout, isFull func(*cluster.Peer) bool) boo
 		if p := &v.Peers[i]; p.Counts() {
 			members++
 			if isBlocked(p) {
-				full++
+				fullPeers++
 			}
 		}
 	}
 
 	copies := min(TargetCopies(layout, members), members)
-	if full == 0 || members-full < copies || layout.Zones < 2 {
-		return members-full < copies
+	if fullPeers == 0 || members-fullPeers < copies || layout.Zones < 2 {
+		return members-fullPeers < copies
 	}
 
 	zones := map[string]bool{}
@@ -80,7 +80,7 @@ func SpaceOf(v cluster.View, layout Layout) DriveSpace {
 }
 
 // spaceOf is SpaceOf for extents of at most grain bytes.
-func spaceOf(v cluster.View, layout Layout, grain int64) DriveSpace {
+func spaceOf(v cluster.View, layout Layout, extentBytesMax int64) DriveSpace {
 	var stored int64
 	members := 0
 	for i := range v.Peers {
@@ -92,7 +92,7 @@ func spaceOf(v cluster.View, layout Layout, grain int64) DriveSpace {
 
 	copies := TargetCopies(layout, members)
 	var space DriveSpace
-	space.Writable = writableBytes(v, layout, copies, grain)
+	space.Writable = writableBytes(v, layout, copies, extentBytesMax)
 	space.Writable -= space.Writable / (int64(layout.Unit())*blockstore.Size + recordBytes) * recordBytes
 	space.Free = space.Writable
 
@@ -126,32 +126,32 @@ func roomsOf(v *cluster.View, margin int64) (rooms []int64) {
 
 // writableBytes returns how many bytes can be written with the given number of copies before a write finds the drive
 // IsFull.
-func writableBytes(v cluster.View, layout Layout, copies int, grain int64) int64 {
+func writableBytes(v cluster.View, layout Layout, copies int, extentBytesMax int64) int64 {
 	rooms := roomsOf(&v, 0)
 	copies = min(copies, len(rooms))
 	if copies == 0 || IsFull(&v, layout, func(p *cluster.Peer) bool { return LacksRoom(p, p.InFlight+1) }) {
 		return 0
 	}
 
-	certain := rooms[len(rooms)-copies] // enough peers have room for each of these bytes, whichever are chosen
+	guaranteedBytes := rooms[len(rooms)-copies] // enough peers have room for each of these bytes, whichever are chosen
 	if copies == len(rooms) {
-		return certain
+		return guaranteedBytes
 	}
 
-	rooms = roomsOf(&v, grain)
-	likely := bytesThatFit(rooms, copies)
+	rooms = roomsOf(&v, extentBytesMax)
+	likelyBytes := bytesThatFit(rooms, copies)
 
 	// Such a policy loads the peers evenly, so the large rooms cannot make up for the small ones.
 	if layout.Policy.ignoresCapacity() {
-		likely = min(likely, bytesThatFit(rooms[:len(rooms)-copies+1], 1)/int64(copies))
+		likelyBytes = min(likelyBytes, bytesThatFit(rooms[:len(rooms)-copies+1], 1)/int64(copies))
 	}
 	if isPartlyGrouped(&v) && (copies > 2 || layout.Zones > 1 || layout.Policy == LocalFirst) {
-		likely = min(likely, simulateFill(v, layout, copies, grain, likely))
+		likelyBytes = min(likelyBytes, simulateFill(v, layout, copies, extentBytesMax, likelyBytes))
 		if layout.Zones > 1 {
-			return likely
+			return likelyBytes
 		}
 	}
-	return max(certain, likely)
+	return max(guaranteedBytes, likelyBytes)
 }
 
 // bytesThatFit returns how many bytes fit into rooms if each byte needs copies in different rooms. A large
@@ -194,7 +194,7 @@ const forecastSteps = 64
 // simulateFill fills the peers of v as the policy of layout would, with at most limit bytes, and returns how many have
 // fitted. Keeping copies apart matters more to a policy than using all room, and no formula says how much that leaves
 // unused. Real writes draw other random numbers, so the result is lowered by an eighth.
-func simulateFill(v cluster.View, layout Layout, copies int, grain, limit int64) (placed int64) {
+func simulateFill(v cluster.View, layout Layout, copies int, extentBytesMax, limit int64) (placedBytes int64) {
 	v.Peers = slices.Clone(v.Peers)
 	var avoid []cluster.PeerID
 	for i := range v.Peers {
@@ -204,11 +204,13 @@ func simulateFill(v cluster.View, layout Layout, copies int, grain, limit int64)
 		}
 		p.Stored += p.InFlight
 		p.InFlight = 0
-		p.Reserve += grain
+		p.Reserve += extentBytesMax
 	}
 
 	policy := New(Options{Name: layout.PolicyName(), Goal: layout.Goal()}, rand.New(rand.NewPCG(1, 1)))
-	for placed < limit && !IsFull(&v, layout, func(p *cluster.Peer) bool { return LacksRoom(p, blockstore.Size) }) {
+	for placedBytes < limit && !IsFull(&v, layout, func(p *cluster.Peer) bool {
+		return LacksRoom(p, blockstore.Size)
+	}) {
 		picked, _, _ := policy.Pick(v, copies, 1, avoid)
 		if len(picked) < copies {
 			break
@@ -221,7 +223,7 @@ func simulateFill(v cluster.View, layout Layout, copies int, grain, limit int64)
 		for _, id := range picked {
 			v.Find(id).Stored += step
 		}
-		placed += step
+		placedBytes += step
 	}
-	return placed - placed/8
+	return placedBytes - placedBytes/8
 }

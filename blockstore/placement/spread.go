@@ -46,8 +46,8 @@ func (o FailureDomainOverlap) IsWorseThan(before FailureDomainOverlap) bool { re
 
 // spreadRule is the rule by which replicas or shards are kept apart.
 type spreadRule struct {
-	hosts, zones     int // no more different ones than these are wanted
-	perHost, perZone int // most shards in one of them; 0: no limit
+	wantedHosts, wantedZones           int // no more different ones than these are wanted
+	shardsPerHostMax, shardsPerZoneMax int // most shards in one of them; 0: no limit
 }
 
 func sameZone(a, b *cluster.Member) bool { return a.Zone == b.Zone }
@@ -56,20 +56,20 @@ func sameZone(a, b *cluster.Member) bool { return a.Zone == b.Zone }
 func sameHost(a, b *cluster.Member) bool { return (a.Host == b.Host && a.Host != "") || a.ID == b.ID }
 
 // crowding returns the crowding of a piece on m, if the other pieces are on rest.
-func (s spreadRule) crowding(rest []*cluster.Member, m *cluster.Member) (c FailureDomainOverlap) {
-	if n := countSame(rest, m, sameZone); n > 0 {
-		if countDistinct(rest, sameZone) < s.zones {
+func (s spreadRule) crowding(otherHolders []*cluster.Member, m *cluster.Member) (c FailureDomainOverlap) {
+	if n := countSame(otherHolders, m, sameZone); n > 0 {
+		if countDistinct(otherHolders, sameZone) < s.wantedZones {
 			c |= sharesZone
 		}
-		if s.perZone > 0 && n >= s.perZone {
+		if s.shardsPerZoneMax > 0 && n >= s.shardsPerZoneMax {
 			c |= overloadZone
 		}
 	}
-	if n := countSame(rest, m, sameHost); n > 0 {
-		if countDistinct(rest, sameHost) < s.hosts {
+	if n := countSame(otherHolders, m, sameHost); n > 0 {
+		if countDistinct(otherHolders, sameHost) < s.wantedHosts {
 			c |= sharesHost
 		}
-		if s.perHost > 0 && n >= s.perHost {
+		if s.shardsPerHostMax > 0 && n >= s.shardsPerHostMax {
 			c |= overloadHost
 		}
 	}

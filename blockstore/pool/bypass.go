@@ -25,23 +25,23 @@ var errBypassed = fault.New("pool put", fault.Timeout, "given up for a faster pe
 
 // putLatencySample is an acknowledged put.
 type putLatencySample struct {
-	bytes int64
-	took  time.Duration
-	at    time.Time
+	bytes      int64
+	duration   time.Duration
+	measuredAt time.Time
 }
 
 func (s *putLatencySample) update(next putLatencySample) {
-	if next.bytes*similarSizeFactor >= s.bytes || next.at.Sub(s.at) > sampleTTL {
+	if next.bytes*similarSizeFactor >= s.bytes || next.measuredAt.Sub(s.measuredAt) > sampleTTL {
 		*s = next
 	}
 }
 
 // expectedTime returns the longest time that the sample suggests for a put of the given size, if it suggests any.
 func (s putLatencySample) expectedTime(bytes int64, now time.Time) (time.Duration, bool) {
-	if s.bytes*similarSizeFactor < bytes || now.Sub(s.at) > sampleTTL {
+	if s.bytes*similarSizeFactor < bytes || now.Sub(s.measuredAt) > sampleTTL {
 		return 0, false
 	}
-	return time.Duration(float64(s.took) * max(1, float64(bytes)/float64(s.bytes))), true
+	return time.Duration(float64(s.duration) * max(1, float64(bytes)/float64(s.bytes))), true
 }
 
 // putUnlessSlow is putBatch for extents that can do without the peer. It gives up if the peer is gone. It returns
@@ -95,7 +95,8 @@ func (p *Pool) decideBypass(
 ) bool {
 	now := p.opts.Now()
 	answers := func(id cluster.PeerID) bool { return !p.opts.Silent(id) }
-	onlySilent := stalled && !answers(peer) && slices.ContainsFunc(spares, answers) // then even a slow spare is better
+	// Then even a slow spare is better.
+	spareAnswersInstead := stalled && !answers(peer) && slices.ContainsFunc(spares, answers)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,18 +105,18 @@ func (p *Pool) decideBypass(
 	}
 
 	anyFast := false
-	for id, g := range p.gauges {
-		expected, known := g.sample.expectedTime(bytes, now)
+	for id, g := range p.trackers {
+		expected, known := g.recentPut.expectedTime(bytes, now)
 		anyFast = anyFast || (id != peer && id != p.opts.Self && known && took > slowerFactor*expected)
 	}
 
 	for _, id := range spares {
 		g := p.trackerLocked(id)
-		expected, known := g.sample.expectedTime(bytes, now)
+		expected, known := g.recentPut.expectedTime(bytes, now)
 		faster := stalled || (known && took > slowerFactor*expected) || (!known && anyFast)
 
 		// A spare that was lately bypassed itself is no gain, unless the peer does not answer at all.
-		if onlySilent || (faster && now.Sub(g.bypassedAt) >= bypassPenalty) {
+		if spareAnswersInstead || (faster && now.Sub(g.bypassedAt) >= bypassPenalty) {
 			p.trackerLocked(peer).bypassedAt = now
 			return true
 		}
@@ -132,21 +133,21 @@ func (p *Pool) findSpares(
 		return nil
 	}
 
-	judge := placement.RedundancyCheckerFor(v)
+	checker := placement.RedundancyCheckerFor(v)
 	for _, d := range batch {
-		others := slices.DeleteFunc(slices.Concat(d.acked, d.chosen), func(id cluster.PeerID) bool {
+		others := slices.DeleteFunc(slices.Concat(d.ackedPeers, d.chosenPeers), func(id cluster.PeerID) bool {
 			return id == peer
 		})
 		slices.SortFunc(others, cluster.PeerID.Compare)
 		others = slices.Compact(others)
 
-		avoid := slices.Concat(d.acked, d.chosen, d.failed, d.bypassed)
+		avoid := slices.Concat(d.ackedPeers, d.chosenPeers, d.failedPeers, d.bypassedPeers)
 		picked, _, err := p.Policy(*layout, others).Pick(v, 1, spanOf(d).Count, avoid)
-		if err != nil || slices.Contains(d.bypassed, peer) || !v.Find(picked[0]).Available() {
+		if err != nil || slices.Contains(d.bypassedPeers, peer) || !v.Find(picked[0]).Available() {
 			return nil
 		}
 		// A spare may be unsafe only if the slow peer would be unsafe too.
-		safeWith := func(id cluster.PeerID) bool { return judge.Verdict(layout.Goal(), append(others, id)).Safe() }
+		safeWith := func(id cluster.PeerID) bool { return checker.Verdict(layout.Goal(), append(others, id)).Safe() }
 		if !safeWith(picked[0]) && safeWith(peer) {
 			return nil
 		}
@@ -166,10 +167,10 @@ func (p *Pool) demoteBypassed(v cluster.View) {
 	defer p.mu.Unlock()
 	bypassed := func(id cluster.PeerID) bool { return now.Sub(p.trackerLocked(id).bypassedAt) < bypassPenalty }
 	relayed := func(peer cluster.Peer) bool { return peer.Relayed }
-	otherWay := func(peer cluster.Peer) bool {
+	isDirectAlternative := func(peer cluster.Peer) bool {
 		return peer.ID != v.Self && peer.Available() && !peer.Relayed && !bypassed(peer.ID)
 	}
-	if slices.ContainsFunc(v.Peers, relayed) && !slices.ContainsFunc(v.Peers, otherWay) {
+	if slices.ContainsFunc(v.Peers, relayed) && !slices.ContainsFunc(v.Peers, isDirectAlternative) {
 		return
 	}
 	for i := range v.Peers {

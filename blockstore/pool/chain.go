@@ -19,9 +19,9 @@ const (
 	chainBytesMin = 128 << 10 // a smaller put gains less from a chain than the detour costs
 
 	// A holder is late if it gets the bytes later than a second put from here would have brought them.
-	lateSlack  = 10 * time.Millisecond  // a delay up to this does not count
-	lateLimit  = 250 * time.Millisecond // after this delay, the writer sends the bytes itself
-	lateInARow = 3                      // late puts after which a route is backed off
+	lateSlack          = 10 * time.Millisecond  // a delay up to this does not count
+	lateLimit          = 250 * time.Millisecond // after this delay, the writer sends the bytes itself
+	consecutiveLateMax = 3                      // late puts after which a route is backed off
 
 	routeBackoffFirst = time.Second // of a route that has failed; four times as long after each further failure
 	routeBackoffMax   = 5 * time.Minute
@@ -34,26 +34,26 @@ type forwardingPeerPair struct{ from, to cluster.PeerID }
 
 // routeBackoff describes a route whose last use was late or has failed.
 type routeBackoff struct {
-	late    int
-	backoff time.Duration
-	until   time.Time
+	latePuts     int
+	backoff      time.Duration
+	backoffUntil time.Time
 }
 
 // replicationChainHop is one holder in a chain. As a store, it takes only the put that the chain was made for, and only
 // once.
 type replicationChainHop struct {
 	blockstore.Store
-	pool  *Pool
-	chain *remote.ReplicationChain
-	index int
-	peer  cluster.PeerID
-	prev  *replicationChainHop // nil for the first
-	began time.Time
+	pool      *Pool
+	chain     *remote.ReplicationChain
+	index     int
+	peer      cluster.PeerID
+	prev      *replicationChainHop // nil for the first
+	startedAt time.Time
 
-	once    sync.Once
-	settled chan struct{} // closed when the fields below are set
-	arrived bool          // the holder has got all bytes
-	took    time.Duration
+	once         sync.Once
+	outcomeKnown chan struct{} // closed when the fields below are set
+	gotAllBytes  bool          // the holder has got all bytes
+	transferTime time.Duration
 }
 
 var _ blockstore.SyncPutter = (*replicationChainHop)(nil)
@@ -126,8 +126,8 @@ func (p *Pool) addChain(
 	var hop *replicationChainHop
 	for i, s := range stores {
 		hop = &replicationChainHop{Store: s, pool: p, chain: chain, index: i, peer: s.Peer(), prev: hop,
-			began:   time.Now(),
-			settled: make(chan struct{})}
+			startedAt:    time.Now(),
+			outcomeKnown: make(chan struct{})}
 		hops[hop.peer] = hop
 	}
 }
@@ -175,8 +175,8 @@ func (h *replicationChainHop) PutSynced(ctx context.Context, _ ...blockstore.Ext
 }
 
 // put returns errChainFailed if an ordinary put could do better.
-func (h *replicationChainHop) put(caller context.Context, withSync bool) error {
-	ctx, cancel := context.WithCancelCause(caller)
+func (h *replicationChainHop) put(callerCtx context.Context, withSync bool) error {
+	ctx, cancel := context.WithCancelCause(callerCtx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := h.chain.Feed(ctx, h.index); err != nil {
@@ -201,39 +201,39 @@ func (h *replicationChainHop) put(caller context.Context, withSync bool) error {
 	wg.Wait()
 
 	// A put that the caller gave up before the bytes arrived says nothing about the route.
-	if h.prev != nil && (h.arrived || caller.Err() == nil) {
+	if h.prev != nil && (h.gotAllBytes || callerCtx.Err() == nil) {
 		h.recordRouteResult()
 	}
 
-	if answered || (caller.Err() != nil && !h.needsForwarding()) {
+	if answered || (callerCtx.Err() != nil && !h.needsForwarding()) {
 		return err
 	}
 	h.pool.opts.Log.Debug("a chain of puts has failed", "peer", h.peer.Short(), "err", context.Cause(ctx))
 	return errChainFailed
 }
 
-func (h *replicationChainHop) setOutcome(arrived bool) {
+func (h *replicationChainHop) setOutcome(gotAllBytes bool) {
 	h.once.Do(func() {
-		if arrived && h.prev != nil {
+		if gotAllBytes && h.prev != nil {
 			h.prev.setOutcome(true) // its own answer may come later
 		}
-		h.arrived = arrived
-		h.took = time.Since(h.began)
-		close(h.settled)
+		h.gotAllBytes = gotAllBytes
+		h.transferTime = time.Since(h.startedAt)
+		close(h.outcomeKnown)
 	})
 }
 
 // needsForwarding reports whether the holder lacks bytes that another one must forward.
 func (h *replicationChainHop) needsForwarding() bool {
-	return h.prev != nil && !(clock.IsClosed(h.settled) && h.arrived)
+	return h.prev != nil && !(clock.IsClosed(h.outcomeKnown) && h.gotAllBytes)
 }
 
 // awaitOverdue waits until the holder before has failed, or this one is too late. It returns false if neither happens.
 func (h *replicationChainHop) awaitOverdue(ctx context.Context) bool {
-	if !clock.Await(ctx, h.prev.settled) {
+	if !clock.Await(ctx, h.prev.outcomeKnown) {
 		return false
 	}
-	return (!h.prev.arrived || clock.Sleep(ctx, h.prev.took+h.pool.scaleTimeout(lateLimit, h.peer))) &&
+	return (!h.prev.gotAllBytes || clock.Sleep(ctx, h.prev.transferTime+h.pool.scaleTimeout(lateLimit, h.peer))) &&
 		h.needsForwarding()
 }
 
@@ -244,18 +244,18 @@ func (h *replicationChainHop) recordRouteResult() {
 	now := h.pool.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	state := p.routes[route]
+	state := p.routeBackoffs[route]
 	switch {
-	case now.Before(state.until): // puts that began together count once
-	case h.arrived && h.took <= 2*h.prev.took+lateSlack:
-		delete(p.routes, route)
+	case now.Before(state.backoffUntil): // puts that began together count once
+	case h.gotAllBytes && h.transferTime <= 2*h.prev.transferTime+lateSlack:
+		delete(p.routeBackoffs, route)
 	default:
-		state.late++
-		if !h.arrived || state.late >= lateInARow {
-			state.backoff = min(max(4*state.backoff, routeBackoffFirst+4*h.took), routeBackoffMax)
-			state.until = now.Add(state.backoff)
+		state.latePuts++
+		if !h.gotAllBytes || state.latePuts >= consecutiveLateMax {
+			state.backoff = min(max(4*state.backoff, routeBackoffFirst+4*h.transferTime), routeBackoffMax)
+			state.backoffUntil = now.Add(state.backoff)
 		}
-		p.routes[route] = state
+		p.routeBackoffs[route] = state
 	}
 }
 
@@ -263,5 +263,5 @@ func (p *Pool) isBackedOff(route forwardingPeerPair) bool {
 	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return now.Before(p.routes[route].until)
+	return now.Before(p.routeBackoffs[route].backoffUntil)
 }

@@ -199,12 +199,12 @@ func TestLateRouteRests(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := newMesh(3)
 		m.disturb(1, 2, takes("call", 50*time.Millisecond))
-		for range 2 * lateInARow {
+		for range 2 * consecutiveLateMax {
 			m.photo(t, 2)
 		}
 		time.Sleep(routeBackoffMax)
 		m.photo(t, 2)
-		if n := m.sent[1].Load() >> 20; n != lateInARow+1 {
+		if n := m.sent[1].Load() >> 20; n != consecutiveLateMax+1 {
 			t.Errorf("%d puts were forwarded", n)
 		}
 	})

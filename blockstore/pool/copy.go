@@ -71,14 +71,14 @@ func (p *Pool) requestPull(ctx context.Context, to cluster.PeerID, req CopyReque
 	bytes := req.Span.Bytes()
 	p.mu.Lock()
 	g := p.trackerLocked(to)
-	g.sending += bytes
+	g.sendingBytes += bytes
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		g.sending -= bytes
+		g.sendingBytes -= bytes
 		if err == nil {
-			g.sent[0] += bytes
+			g.unreportedBytes[0] += bytes
 		}
 	}()
 

@@ -30,11 +30,11 @@ func (p *Pool) readCopy(ctx context.Context, req CopyRequest, to cluster.PeerID,
 	// Sealed extents can be read only in whole runs.
 	blocks = max(1, blocks/blockstore.RunBlocks) * blockstore.RunBlocks
 
-	var due time.Time
+	var nextReadAt time.Time
 	for s := req.Span; s.First < req.Span.Count; s.First += s.Count {
-		clock.Sleep(ctx, time.Until(due)) // the read notices the end of ctx
+		clock.Sleep(ctx, time.Until(nextReadAt)) // the read notices the end of ctx
 		s.Count = min(blocks, req.Span.Count-s.First)
-		due = time.Now().Add(time.Duration(s.Bytes()) * time.Second / time.Duration(rate))
+		nextReadAt = time.Now().Add(time.Duration(s.Bytes()) * time.Second / time.Duration(rate))
 		part := dst[blockstore.BytesOf(s.First, sealed):blockstore.BytesOf(s.First+s.Count, sealed)]
 		if err := p.ReadStored(ctx, s, req.From, part); err != nil {
 			return err

@@ -34,7 +34,7 @@ type OrphanReplica struct {
 type pendingDelete struct {
 	OrphanReplica
 	peer         cluster.PeerID
-	due          time.Time
+	dueAt        time.Time
 	tries        int
 	recheckAfter time.Duration // the last wait because a file used the extent
 }
@@ -63,13 +63,13 @@ func (p *Pool) DeleteLater(s blockstore.Span, peers ...cluster.PeerID) {
 func (p *Pool) Discard(s blockstore.Span, owner blockstore.ExtentOwner, peers []cluster.PeerID) {
 	due := p.opts.Now().Add(p.opts.ForgetAfter).Truncate(discardInterval).Add(discardInterval)
 	for _, peer := range peers {
-		p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, owner}, peer: peer, due: due})
+		p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, owner}, peer: peer, dueAt: due})
 	}
 }
 
 func (p *Pool) queueOrphan(peer cluster.PeerID, s blockstore.Span, owner blockstore.ExtentOwner) {
 	p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, owner}, peer: peer,
-		due: p.opts.Now().Add(p.opts.ForgetAfter)})
+		dueAt: p.opts.Now().Add(p.opts.ForgetAfter)})
 }
 
 func (p *Pool) queueDelete(orphan pendingDelete) {
@@ -84,20 +84,20 @@ func (p *Pool) queueDelete(orphan pendingDelete) {
 // deleteDue deletes the orphans that are due. A failed deletion is due again after twice the time.
 func (p *Pool) deleteDue(ctx context.Context) {
 	now := p.opts.Now()
-	due := map[cluster.PeerID][]pendingDelete{}
+	dueByPeer := map[cluster.PeerID][]pendingDelete{}
 	p.mu.Lock()
-	var later []pendingDelete
+	var notYetDue []pendingDelete
 	for _, orphan := range p.pendingDeletes {
-		if orphan.due.After(now) {
-			later = append(later, orphan)
+		if orphan.dueAt.After(now) {
+			notYetDue = append(notYetDue, orphan)
 		} else {
-			due[orphan.peer] = append(due[orphan.peer], orphan)
+			dueByPeer[orphan.peer] = append(dueByPeer[orphan.peer], orphan)
 		}
 	}
-	p.pendingDeletes = later
+	p.pendingDeletes = notYetDue
 	p.mu.Unlock()
 
-	for peer, orphans := range due {
+	for peer, orphans := range dueByPeer {
 		p.deleteOnPeer(ctx, peer, orphans, now)
 	}
 }
@@ -119,7 +119,7 @@ func (p *Pool) deleteOnPeer(ctx context.Context, peer cluster.PeerID, due []pend
 		for _, orphan := range unreferenced {
 			orphan.tries++
 			if orphan.tries < deleteTries {
-				orphan.due = now.Add(p.opts.ForgetAfter << orphan.tries)
+				orphan.dueAt = now.Add(p.opts.ForgetAfter << orphan.tries)
 				p.queueDelete(orphan)
 			}
 		}
@@ -138,28 +138,28 @@ func (p *Pool) filterUnreferenced(
 		}
 	}
 
-	var named []bool
+	var referenced []bool
 	if len(toCheck) > 0 && p.opts.Named != nil {
-		if named, err = p.opts.Named(ctx, toCheck); err != nil {
+		if referenced, err = p.opts.Named(ctx, toCheck); err != nil {
 			return batch, err
 		}
 	}
 
 	for _, orphan := range batch {
-		if orphan.Note.Ino == 0 || len(named) == 0 {
+		if orphan.Note.Ino == 0 || len(referenced) == 0 {
 			unreferenced = append(unreferenced, orphan)
 			continue
 		}
 
 		// named has one entry for each orphan with an owner, in the order of batch.
-		isNamed := named[0]
-		named = named[1:]
-		if !isNamed {
+		isReferenced := referenced[0]
+		referenced = referenced[1:]
+		if !isReferenced {
 			unreferenced = append(unreferenced, orphan)
 			continue
 		}
 		orphan.recheckAfter = min(max(2*orphan.recheckAfter, recheckFirst), recheckMax)
-		orphan.due = now.Add(orphan.recheckAfter)
+		orphan.dueAt = now.Add(orphan.recheckAfter)
 		p.queueDelete(orphan)
 	}
 	return unreferenced, nil

@@ -42,15 +42,17 @@ func (p *Pool) awaitRoom(ctx context.Context, pending []*extentWriteProgress, by
 		peer := v.Find(id)
 		return peer != nil && !placement.LacksRoom(peer, bytes)
 	}
-	mayFitLater := func(d *extentWriteProgress) bool { return d.awaitsReport || slices.ContainsFunc(d.full, hasRoom) }
+	mayFitLater := func(d *extentWriteProgress) bool {
+		return d.awaitsReport || slices.ContainsFunc(d.fullPeers, hasRoom)
+	}
 	if !slices.ContainsFunc(pending, mayFitLater) || !clock.Sleep(ctx, roomPollInterval) {
 		return false
 	}
 
 	// The refusals are forgotten, so that the next round asks the same peers again.
 	for _, d := range pending {
-		d.failed = nil
-		d.full = nil
+		d.failedPeers = nil
+		d.fullPeers = nil
 		d.awaitsReport = false
 	}
 	return true
@@ -75,9 +77,9 @@ func isUnreported(p *cluster.Peer) bool {
 	return starting && !p.NoStore && p.Stored == 0
 }
 
-// IsFull reports whether the peers' reports leave no room for the replicas of an extent of the given size. perhaps also
-// counts this pool's recent writes, which the reports may or may not include.
-func (p *Pool) IsFull(ctx context.Context, layout placement.Layout, bytes int64) (certainly, perhaps bool) {
+// IsFull reports whether the peers' reports leave no room for the replicas of an extent of the given size. maybeFull
+// also counts this pool's recent writes, which the reports may or may not include.
+func (p *Pool) IsFull(ctx context.Context, layout placement.Layout, bytes int64) (certainlyFull, maybeFull bool) {
 	v := p.viewFor(ctx)
 	return placement.IsFull(&v, layout, func(p *cluster.Peer) bool { return lacksRoom(p, bytes) }),
 		placement.IsFull(&v, layout, func(p *cluster.Peer) bool { return lacksRoom(p, bytes+p.InFlight) })
@@ -98,7 +100,8 @@ func checkRoom(v *cluster.View, pending []*extentWriteProgress, layout placement
 	for _, d := range pending {
 		bytes := spanOf(d).Bytes()
 		if placement.IsFull(v, layout, func(p *cluster.Peer) bool {
-			return !slices.Contains(d.acked, p.ID) && (placement.LacksRoom(p, bytes) || slices.Contains(d.full, p.ID))
+			return !slices.Contains(d.ackedPeers, p.ID) &&
+				(placement.LacksRoom(p, bytes) || slices.Contains(d.fullPeers, p.ID))
 		}) {
 			return fault.New("pool write", fault.NoSpace, "too few peers have room for the copies of %d bytes", bytes)
 		}

@@ -29,24 +29,24 @@ type PeerStats struct {
 
 // peerLatencyTracker measures one peer. Invariants: sending, reading >= 0.
 type peerLatencyTracker struct {
-	write, read movingAverage
-	errors      float64
-	errorsAt    time.Time
-	sending     int64            // bytes of puts in progress
-	sample      putLatencySample // a recent put, a large one if possible
-	bypassedAt  time.Time        // when a put was last given up for another peer
-	probedAt    time.Time        // when its link was last compared with others
-	slowLink    bool             // the result
-	sent        [2]int64         // bytes of finished puts: since the last report, and between the two before
-	reported    int64            // stored bytes in the peer's last report
-	reportedAt  time.Time
-	reading     int // gets in progress
+	putLatency, getLatency movingAverage
+	errorAverage           float64
+	errorsAt               time.Time
+	sendingBytes           int64            // bytes of puts in progress
+	recentPut              putLatencySample // a recent put, a large one if possible
+	bypassedAt             time.Time        // when a put was last given up for another peer
+	probedAt               time.Time        // when its link was last compared with others
+	slowLink               bool             // the result
+	unreportedBytes        [2]int64         // bytes of finished puts: since the last report, and between the two before
+	reportedBytes          int64            // stored bytes in the peer's last report
+	reportedAt             time.Time
+	activeGets             int // gets in progress
 }
 
 // movingAverage is a moving average of durations, and the time of its last change.
 type movingAverage struct {
-	value time.Duration // 0: not measured
-	at    time.Time
+	value     time.Duration // 0: not measured
+	updatedAt time.Time
 }
 
 func (m *movingAverage) add(d time.Duration, now time.Time) {
@@ -56,13 +56,13 @@ func (m *movingAverage) add(d time.Duration, now time.Time) {
 		m.value += time.Duration(ewmaWeight * float64(d-m.value))
 	}
 	m.value = max(1, m.value)
-	m.at = now
+	m.updatedAt = now
 }
 
 // decayed returns the mean for choosing a peer. It shrinks with time, so that a peer that was slow and then avoided is
 // tried again.
 func (m *movingAverage) decayed(now time.Time) time.Duration {
-	return time.Duration(float64(m.value) * math.Exp2(-now.Sub(m.at).Seconds()/meanHalfLife.Seconds()))
+	return time.Duration(float64(m.value) * math.Exp2(-now.Sub(m.updatedAt).Seconds()/meanHalfLife.Seconds()))
 }
 
 // Stats returns the measurements of peer.
@@ -78,8 +78,8 @@ func (p *Pool) Stats(peer cluster.PeerID) PeerStats {
 func (p *Pool) RecordReport(peer cluster.PeerID, stored int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if g := p.trackerLocked(peer); g.reported != stored {
-		g.reported = stored
+	if g := p.trackerLocked(peer); g.reportedBytes != stored {
+		g.reportedBytes = stored
 		g.rotateReport(p.opts.Now())
 	}
 }
@@ -109,7 +109,7 @@ func (p *Pool) View() cluster.View {
 		peer.InFlight = s.InFlight
 		peer.Errors = max(peer.Errors, s.Errors)
 		if s.Put > 0 {
-			peer.Latency = max(1, g.write.decayed(now))
+			peer.Latency = max(1, g.putLatency.decayed(now))
 		}
 	}
 	return v
@@ -120,23 +120,23 @@ func (p *Pool) pruneTrackers() {
 	v := p.opts.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.routes, func(r forwardingPeerPair, _ routeBackoff) bool {
+	maps.DeleteFunc(p.routeBackoffs, func(r forwardingPeerPair, _ routeBackoff) bool {
 		return v.Find(r.from) == nil || v.Find(r.to) == nil
 	})
-	for id, g := range p.gauges {
+	for id, g := range p.trackers {
 		// A request in progress still updates its gauge when it ends.
-		if v.Find(id) == nil && g.sending == 0 && g.reading == 0 {
-			delete(p.gauges, id)
-			delete(p.syncs, id)
+		if v.Find(id) == nil && g.sendingBytes == 0 && g.activeGets == 0 {
+			delete(p.trackers, id)
+			delete(p.syncCoalescers, id)
 		}
 	}
 }
 
 func (p *Pool) trackerLocked(peer cluster.PeerID) *peerLatencyTracker {
-	g := p.gauges[peer]
+	g := p.trackers[peer]
 	if g == nil {
 		g = &peerLatencyTracker{}
-		p.gauges[peer] = g
+		p.trackers[peer] = g
 	}
 	return g
 }
@@ -145,18 +145,18 @@ func (t *peerLatencyTracker) stats(now time.Time) PeerStats {
 	if now.Sub(t.reportedAt) > reportTimeout {
 		t.rotateReport(now)
 	}
-	return PeerStats{Put: t.write.value, Get: t.read.value, Errors: t.errorRate(now),
-		InFlight: t.sending + t.sent[0] + t.sent[1]}
+	return PeerStats{Put: t.putLatency.value, Get: t.getLatency.value, Errors: t.errorRate(now),
+		InFlight: t.sendingBytes + t.unreportedBytes[0] + t.unreportedBytes[1]}
 }
 
 func (t *peerLatencyTracker) rotateReport(now time.Time) {
-	t.sent = [2]int64{0, t.sent[0]}
+	t.unreportedBytes = [2]int64{0, t.unreportedBytes[0]}
 	t.reportedAt = now
 }
 
 // errorRate returns the current error rate.
 func (t *peerLatencyTracker) errorRate(now time.Time) float64 {
-	return t.errors * math.Exp2(-now.Sub(t.errorsAt).Seconds()/errorHalfLife.Seconds())
+	return t.errorAverage * math.Exp2(-now.Sub(t.errorsAt).Seconds()/errorHalfLife.Seconds())
 }
 
 // recordOutcome records the outcome of a request that moved the given bytes in the time took, and adds it to average.
@@ -181,7 +181,7 @@ func (t *peerLatencyTracker) recordOutcome(
 	default:
 		return // the peer has answered, though with an error
 	}
-	t.errors = (1-ewmaWeight)*t.errorRate(now) + ewmaWeight*bad
+	t.errorAverage = (1-ewmaWeight)*t.errorRate(now) + ewmaWeight*bad
 	t.errorsAt = now
 }
 
@@ -203,17 +203,17 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	g := p.trackerLocked(peer)
-	g.sending += bytes
+	g.sendingBytes += bytes
 	return func(err error) {
 		now := p.opts.Now()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		g.sending -= bytes
+		g.sendingBytes -= bytes
 		if err == nil {
-			g.sent[0] += bytes
-			g.sample.update(putLatencySample{bytes, now.Sub(start), now})
+			g.unreportedBytes[0] += bytes
+			g.recentPut.update(putLatencySample{bytes, now.Sub(start), now})
 		}
-		g.recordOutcome(&g.write, now.Sub(start), bytes, err, now)
+		g.recordOutcome(&g.putLatency, now.Sub(start), bytes, err, now)
 	}
 }
 
@@ -224,14 +224,14 @@ func (p *Pool) startGet(peer cluster.PeerID, s blockstore.Span) (done func(error
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	g := p.trackerLocked(peer)
-	g.reading++
+	g.activeGets++
 	return func(err error) {
 		_, after := p.opts.Fetched(peer)
 		now := p.opts.Now()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		g.reading--
-		p.inbound.add(after-before, now.Sub(start), now)
-		g.recordOutcome(&g.read, now.Sub(start), s.Bytes(), err, now)
+		g.activeGets--
+		p.downloadRate.add(after-before, now.Sub(start), now)
+		g.recordOutcome(&g.getLatency, now.Sub(start), s.Bytes(), err, now)
 	}
 }

@@ -8,38 +8,38 @@ import (
 )
 
 const (
-	rateBytesMin    = 512 << 10              // fewer may come in one burst, and tell nothing about the link
-	rateHalfLife    = 10 * time.Second       // half-life of the best rate, because a link may become slower
-	fullRateDivisor = 3                      // the link counts as full at that rate divided by this
-	flowBytes       = 512                    // more than pings and receipts between two checks
-	pauseLimit      = 500 * time.Millisecond // on a full link, a connection may pause for this long
-	queueLimit      = 32 << 20               // a get is stuck if its peer has sent this many other bytes
+	rateBytesMin     = 512 << 10              // fewer may come in one burst, and tell nothing about the link
+	rateHalfLife     = 10 * time.Second       // half-life of the best rate, because a link may become slower
+	fullRateDivisor  = 3                      // the link counts as full at that rate divided by this
+	progressBytesMin = 512                    // more than pings and receipts between two checks
+	pauseLimit       = 500 * time.Millisecond // on a full link, a connection may pause for this long
+	queueLimit       = 32 << 20               // a get is stuck if its peer has sent this many other bytes
 )
 
 // peakDownloadRate is the best recent rate at which answers have arrived, from all peers together. Guarded by Pool.mu.
 type peakDownloadRate struct {
-	rate float64 // bytes a second
-	at   time.Time
+	rate       float64 // bytes a second
+	measuredAt time.Time
 }
 
 func (r *peakDownloadRate) best(now time.Time) float64 {
-	return r.rate * math.Exp2(-now.Sub(r.at).Seconds()/rateHalfLife.Seconds())
+	return r.rate * math.Exp2(-now.Sub(r.measuredAt).Seconds()/rateHalfLife.Seconds())
 }
 
 func (r *peakDownloadRate) add(bytes uint64, took time.Duration, now time.Time) {
 	if bytes >= rateBytesMin && took > 0 {
 		r.rate = max(r.best(now), float64(bytes)/took.Seconds())
-		r.at = now
+		r.measuredAt = now
 	}
 }
 
 // readStallDetector watches the bytes that arrive while a get waits.
 type readStallDetector struct {
-	pool                  *Pool
-	peer                  cluster.PeerID
-	began, movedAt        time.Time
-	peerBytes, totalBytes uint64 // Options.Fetched when it began
-	seen                  uint64 // from the peer, when it last moved
+	pool                                *Pool
+	peer                                cluster.PeerID
+	startedAt, lastProgressAt           time.Time
+	peerBytesAtStart, totalBytesAtStart uint64 // Options.Fetched when it began
+	lastPeerBytes                       uint64 // from the peer, when it last moved
 }
 
 func (p *Pool) newStallDetector(peer cluster.PeerID) readStallDetector {
@@ -54,18 +54,18 @@ func (d *readStallDetector) isQueued() bool {
 	p := d.pool
 	now := d.pool.opts.Now()
 	fromPeer, total := p.opts.Fetched(d.peer)
-	if fromPeer-d.seen >= flowBytes {
-		d.seen = fromPeer
-		d.movedAt = now
+	if fromPeer-d.lastPeerBytes >= progressBytesMin {
+		d.lastPeerBytes = fromPeer
+		d.lastProgressAt = now
 	}
 
 	// The link is not the cause if nothing arrives, if the peer sends only other answers, or if its connection has
 	// paused for too long.
-	if total-d.totalBytes < flowBytes || fromPeer-d.peerBytes > queueLimit ||
-		now.Sub(d.movedAt) > p.scaleTimeout(pauseLimit, d.peer) {
+	if total-d.totalBytesAtStart < progressBytesMin || fromPeer-d.peerBytesAtStart > queueLimit ||
+		now.Sub(d.lastProgressAt) > p.scaleTimeout(pauseLimit, d.peer) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return float64(total-d.totalBytes)*fullRateDivisor >= p.inbound.best(now)*now.Sub(d.began).Seconds()
+	return float64(total-d.totalBytesAtStart)*fullRateDivisor >= p.downloadRate.best(now)*now.Sub(d.startedAt).Seconds()
 }

@@ -28,7 +28,7 @@ func TestNoHedgeOnFullLink(t *testing.T) {
 					return uint64(c.own * micros), uint64(c.all * micros)
 				}
 			})
-			r.inbound.add(100e6, time.Second, began)
+			r.downloadRate.add(100e6, time.Second, began)
 			x, err := r.WriteTo(t.Context(), blocks(8, 1), blockstore.ExtentOwner{}, r.ids[1:])
 			if err != nil {
 				t.Fatal(err)

@@ -26,9 +26,9 @@ const loggedMarkIndex, loggedMark = 6, 0xfe
 // MayBeLogged is false for an extent that was never logged.
 func MayBeLogged(id blockstore.ID) bool { return id[loggedMarkIndex] == loggedMark }
 
-// loggedRoom is the room that a peer must have reported to be chosen for a logged extent. It is twice the limit for all
-// logged extents.
-const loggedRoom = 64 << 20
+// loggedFreeBytesMin is the room that a peer must have reported to be chosen for a logged extent. It is twice the limit
+// for all logged extents.
+const loggedFreeBytesMin = 64 << 20
 
 // SealForLog encrypts data as one extent for the log, and chooses the peers that are to hold it. It sends nothing. The
 // result is nil unless the cluster encrypts, and healthy peers with ample room meet the layout. In all other cases
@@ -37,7 +37,7 @@ func (p *Pool) SealForLog(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, WrittenExtent) {
 	sealer, err := p.newSealer()
-	if err != nil || sealer.number == 0 || len(data) > int(layout.Unit())*blockstore.Size || layout.Unit() == 1 {
+	if err != nil || sealer.keyNumber == 0 || len(data) > int(layout.Unit())*blockstore.Size || layout.Unit() == 1 {
 		return nil, WrittenExtent{}
 	}
 	defer sealer.close()
@@ -47,7 +47,7 @@ func (p *Pool) SealForLog(
 	if err != nil || !placement.RedundancyCheckerFor(v).Verdict(layout.Goal(), peers).Safe() ||
 		slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 			peer := v.Find(id)
-			return !peer.Available() || peer.Trouble != "" || placement.LacksRoom(peer, loggedRoom)
+			return !peer.Available() || peer.Trouble != "" || placement.LacksRoom(peer, loggedFreeBytesMin)
 		}) {
 		return nil, WrittenExtent{}
 	}
@@ -90,6 +90,6 @@ func (p *Pool) AwaitsLoggedExtent(id blockstore.ID, peer cluster.PeerID) bool {
 	if p.opts.Logged == nil || !MayBeLogged(id) {
 		return false
 	}
-	waits, _ := p.opts.Logged.AwaitsPeer(id, peer) // after an error the caller asks the peer's store
-	return waits
+	awaitsPeer, _ := p.opts.Logged.AwaitsPeer(id, peer) // after an error the caller asks the peer's store
+	return awaitsPeer
 }

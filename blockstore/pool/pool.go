@@ -117,21 +117,21 @@ type WrittenExtent struct {
 
 // Pool writes and reads the extents of one peer. Its methods are safe for concurrent use.
 type Pool struct {
-	opts   Options
-	budget *semaphore.Weighted
+	opts         Options
+	memoryBudget *semaphore.Weighted
 	// rebuildBudget limits the bytes of shards that are read to rebuild lost shards. It is a second semaphore, because
 	// Copy rebuilds shards while it holds a part of the first one. Waiting for the first one again could deadlock.
 	rebuildBudget *semaphore.Weighted
 
 	mu             sync.Mutex // guards the fields below
 	rng            *mathrand.Rand
-	gauges         map[cluster.PeerID]*peerLatencyTracker
-	syncs          map[cluster.PeerID]*syncCoalescer
+	trackers       map[cluster.PeerID]*peerLatencyTracker
+	syncCoalescers map[cluster.PeerID]*syncCoalescer
 	pendingDeletes []pendingDelete
 	restarts       peerRestartTracker
-	routes         map[forwardingPeerPair]routeBackoff
-	probing        bandwidthProbeSchedule
-	inbound        peakDownloadRate
+	routeBackoffs  map[forwardingPeerPair]routeBackoff
+	probeSchedule  bandwidthProbeSchedule
+	downloadRate   peakDownloadRate
 }
 
 // New returns a Pool. The caller must start Pool.Run, which deletes the extents of failed writes.
@@ -183,14 +183,15 @@ func New(opts Options) *Pool {
 	io.ReadFull(opts.Random, seed[:]) // after a short read the seed is poor, which does no harm
 	return &Pool{
 		opts:          opts,
-		budget:        semaphore.NewWeighted(opts.Bytes),
+		memoryBudget:  semaphore.NewWeighted(opts.Bytes),
 		rebuildBudget: semaphore.NewWeighted(opts.Bytes),
 		rng: mathrand.New(mathrand.NewPCG(binary.BigEndian.Uint64(seed[:]),
 			binary.BigEndian.Uint64(seed[8:]))),
-		gauges:   map[cluster.PeerID]*peerLatencyTracker{},
-		routes:   map[forwardingPeerPair]routeBackoff{},
-		syncs:    map[cluster.PeerID]*syncCoalescer{},
-		restarts: peerRestartTracker{last: map[cluster.PeerID]uint64{}, restarted: map[cluster.PeerID]uint64{}},
+		trackers:       map[cluster.PeerID]*peerLatencyTracker{},
+		routeBackoffs:  map[forwardingPeerPair]routeBackoff{},
+		syncCoalescers: map[cluster.PeerID]*syncCoalescer{},
+		restarts: peerRestartTracker{lastRunID: map[cluster.PeerID]uint64{},
+			countAtRestart: map[cluster.PeerID]uint64{}},
 	}
 }
 
@@ -236,10 +237,10 @@ func targetCopies(layout placement.Layout, v *cluster.View) int {
 // that releases the reservation.
 func (p *Pool) reserveBytes(ctx context.Context, n int) (release func(), err error) {
 	weight := min(int64(n), p.opts.Bytes)
-	if err := p.budget.Acquire(ctx, weight); err != nil {
+	if err := p.memoryBudget.Acquire(ctx, weight); err != nil {
 		return nil, fault.WrapKind("pool", fault.KindOfContext(ctx), err)
 	}
-	return func() { p.budget.Release(weight) }, nil
+	return func() { p.memoryBudget.Release(weight) }, nil
 }
 
 func unknownPeer(peer cluster.PeerID) error {

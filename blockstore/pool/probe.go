@@ -19,17 +19,17 @@ const (
 	probePeers    = 4         // at once, or one more than a write needs
 	probeTTL      = time.Hour // results are forgotten after this time without a large write
 
-	probeTimeout = time.Second           // of one round
-	probeEnough  = 25 * time.Millisecond // a shorter round without a loser is repeated with more bytes
-	probeSlack   = 20 * time.Millisecond // a busy processor may delay an answer by this time
+	probeTimeout  = time.Second           // of one round
+	probeRoundMin = 25 * time.Millisecond // a shorter round without a loser is repeated with more bytes
+	probeSlack    = 20 * time.Millisecond // a busy processor may delay an answer by this time
 )
 
 // bandwidthProbeSchedule says when links are compared. Guarded by Pool.mu.
 type bandwidthProbeSchedule struct {
-	running   chan struct{} // closed at the end of the comparison; nil if there is none
-	began     time.Time     // of the last comparison
-	written   int64         // bytes of large writes since then
-	lastWrite time.Time     // the last of them
+	roundDone    chan struct{} // closed at the end of the comparison; nil if there is none
+	lastRoundAt  time.Time     // of the last comparison
+	writtenBytes int64         // bytes of large writes since then
+	lastWrite    time.Time     // the last of them
 }
 
 // compareLinks finds the peers with slow links before a write of the given size, if that is due.
@@ -39,7 +39,7 @@ func (p *Pool) compareLinks(ctx context.Context, layout placement.Layout, bytes 
 	}
 
 	v := p.View()
-	need := targetCopies(layout, &v)
+	neededPeers := targetCopies(layout, &v)
 	var stores []*remote.Store
 	for i := range v.Peers {
 		peer := &v.Peers[i]
@@ -47,30 +47,30 @@ func (p *Pool) compareLinks(ctx context.Context, layout placement.Layout, bytes 
 			continue
 		}
 		if peer.ID == p.opts.Self {
-			need = max(1, need-1)
+			neededPeers = max(1, neededPeers-1)
 		} else if store := p.remoteStoreOf(peer); store != nil {
 			stores = append(stores, store)
 		}
 	}
 
 	// Every peer is needed anyway, so a comparison would change nothing.
-	if len(stores) <= need {
+	if len(stores) <= neededPeers {
 		return
 	}
 
-	stores, running := p.beginProbes(stores, max(probePeers, need+1), bytes)
+	stores, roundDone := p.beginProbes(stores, max(probePeers, neededPeers+1), bytes)
 	if stores == nil {
 		// Another write is comparing the links, and its result serves this one too.
-		if running != nil {
-			clock.Await(ctx, running)
+		if roundDone != nil {
+			clock.Await(ctx, roundDone)
 		}
 		return
 	}
 
-	raceProbes(ctx, stores, need, 32<<10) // opens the connections
-	slow, took := raceProbes(ctx, stores, need, 256<<10)
-	if slow != nil && took < probeEnough && !slices.Contains(slices.Collect(maps.Values(slow)), true) {
-		slow, _ = raceProbes(ctx, stores, need, 2<<20)
+	raceProbes(ctx, stores, neededPeers, 32<<10) // opens the connections
+	slow, took := raceProbes(ctx, stores, neededPeers, 256<<10)
+	if slow != nil && took < probeRoundMin && !slices.Contains(slices.Collect(maps.Values(slow)), true) {
+		slow, _ = raceProbes(ctx, stores, neededPeers, 2<<20)
 	}
 
 	p.mu.Lock()
@@ -78,8 +78,8 @@ func (p *Pool) compareLinks(ctx context.Context, layout placement.Layout, bytes 
 	for id, isSlow := range slow {
 		p.trackerLocked(id).slowLink = isSlow
 	}
-	p.probing.running = nil
-	close(running)
+	p.probeSchedule.roundDone = nil
+	close(roundDone)
 }
 
 // beginProbes counts a large write. It returns those of the stores that the caller must probe now, and the channel of
@@ -88,25 +88,26 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 	now := p.opts.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	state := &p.probing
+	state := &p.probeSchedule
 	busy := false
-	for _, g := range p.gauges {
-		busy = busy || g.sending >= chainBytesMin
+	for _, g := range p.trackers {
+		busy = busy || g.sendingBytes >= chainBytesMin
 		if now.Sub(state.lastWrite) > probeTTL {
 			g.slowLink = false
 			g.probedAt = time.Time{}
 		}
 	}
 
-	state.written += int64(bytes)
+	state.writtenBytes += int64(bytes)
 	state.lastWrite = now
-	if busy || state.running != nil { // a probe behind other bytes would tell nothing
-		return nil, state.running
+	if busy || state.roundDone != nil { // a probe behind other bytes would tell nothing
+		return nil, state.roundDone
 	}
-	probed := func(s *remote.Store) time.Time { return p.trackerLocked(s.Peer()).probedAt }
+	lastProbeOf := func(s *remote.Store) time.Time { return p.trackerLocked(s.Peer()).probedAt }
 	// The peers that have waited longest for a probe come first.
-	slices.SortFunc(stores, func(a, b *remote.Store) int { return probed(a).Compare(probed(b)) })
-	if !probed(stores[0]).IsZero() && (state.written < reprobeBytes || now.Sub(state.began) < probeInterval) {
+	slices.SortFunc(stores, func(a, b *remote.Store) int { return lastProbeOf(a).Compare(lastProbeOf(b)) })
+	if !lastProbeOf(stores[0]).IsZero() &&
+		(state.writtenBytes < reprobeBytes || now.Sub(state.lastRoundAt) < probeInterval) {
 		return nil, nil
 	}
 
@@ -114,19 +115,19 @@ func (p *Pool) beginProbes(stores []*remote.Store, limit, bytes int) ([]*remote.
 	for _, store := range stores {
 		p.trackerLocked(store.Peer()).probedAt = now
 	}
-	state.running = make(chan struct{})
-	state.began = now
-	state.written = 0
-	return stores, state.running
+	state.roundDone = make(chan struct{})
+	state.lastRoundAt = now
+	state.writtenBytes = 0
+	return stores, state.roundDone
 }
 
 // raceProbes sends the given number of bytes to all stores at once. It returns the time in which the needed number of
 // them had answered, and which peers are slow. The winners may merely have had more of this peer's own link, so the
 // others get that time again, each. Without enough answers it returns nil.
 func raceProbes(
-	caller context.Context, stores []*remote.Store, need, bytes int,
+	callerCtx context.Context, stores []*remote.Store, neededPeers, bytes int,
 ) (slow map[cluster.PeerID]bool, took time.Duration) {
-	ctx, cancel := context.WithCancel(caller)
+	ctx, cancel := context.WithCancel(callerCtx)
 	defer cancel()
 	began := time.Now()
 	limit := time.NewTimer(probeTimeout)
@@ -155,15 +156,15 @@ func raceProbes(
 				continue
 			}
 			slow[r.peer] = false
-			need--
-			if need == 0 {
+			neededPeers--
+			if neededPeers == 0 {
 				took = time.Since(began)
 				limit.Reset(time.Duration(left)*took + probeSlack)
 			}
 		}
 	}
 
-	if need > 0 {
+	if neededPeers > 0 {
 		return nil, 0
 	}
 	return slow, took
@@ -180,5 +181,5 @@ func (p *Pool) markSlow(v cluster.View) {
 }
 
 func (p *Pool) isSlowLinkLocked(id cluster.PeerID, now time.Time) bool {
-	return p.trackerLocked(id).slowLink && now.Sub(p.probing.lastWrite) <= probeTTL
+	return p.trackerLocked(id).slowLink && now.Sub(p.probeSchedule.lastWrite) <= probeTTL
 }

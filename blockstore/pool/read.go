@@ -13,11 +13,11 @@ import (
 	"dfs/net/fault"
 )
 
-// hedgeMin is the shortest time that a get may take before another replica is asked too.
-const hedgeMin = 50 * time.Millisecond
+// hedgeDelayMin is the shortest time that a get may take before another replica is asked too.
+const hedgeDelayMin = 50 * time.Millisecond
 
-// hedgeFar takes its place if the next replica is on a far peer, whose line is slower than a busy disk nearby.
-const hedgeFar = 2 * time.Second
+// farHedgeDelay takes its place if the next replica is on a far peer, whose line is slower than a busy disk nearby.
+const farHedgeDelay = 2 * time.Second
 
 // Read fills dst, which must be s.Bytes() long, with the blocks of s from one of the replicas in loc, and verifies
 // every block. It prefers the local replica, then the one that should answer first. If a replica fails, or takes more
@@ -60,8 +60,8 @@ func (p *Pool) readWhole(
 
 // hedgedReadResult is the result of one get in hedgedGet.
 type hedgedReadResult struct {
-	err  error
-	into []byte
+	err error
+	buf []byte
 }
 
 // hedgedGet asks peers, best first, until one gives a good answer. It asks the next peer when a get fails, or has run
@@ -84,22 +84,22 @@ func (p *Pool) hedgedGet(
 		}
 	}()
 
-	hedge := time.NewTimer(time.Hour)
-	defer hedge.Stop()
-	var inflow readStallDetector // of the peer that was asked last
+	hedgeTimer := time.NewTimer(time.Hour)
+	defer hedgeTimer.Stop()
+	var stallDetector readStallDetector // of the peer that was asked last
 
 	startNext := func() {
 		if len(peers) == 0 || winner != nil || raceCtx.Err() != nil {
 			return
 		}
-		into := dst
+		buf := dst
 		if !dstFree {
-			if !p.budget.TryAcquire(min(s.Bytes(), p.opts.Bytes)) {
-				hedge.Reset(hedgeMin) // too many bytes in use for a second buffer: try again later
+			if !p.memoryBudget.TryAcquire(min(s.Bytes(), p.opts.Bytes)) {
+				hedgeTimer.Reset(hedgeDelayMin) // too many bytes in use for a second buffer: try again later
 				return
 			}
-			releases = append(releases, func() { p.budget.Release(min(s.Bytes(), p.opts.Bytes)) })
-			into = make([]byte, len(dst))
+			releases = append(releases, func() { p.memoryBudget.Release(min(s.Bytes(), p.opts.Bytes)) })
+			buf = make([]byte, len(dst))
 		}
 
 		peer := peers[0]
@@ -109,31 +109,31 @@ func (p *Pool) hedgedGet(
 
 		delay := p.hedgeDelay(peer, s)
 		if v := p.opts.View(); len(peers) > 0 && v.Far(peers[0]) {
-			delay = max(delay, hedgeFar)
+			delay = max(delay, farHedgeDelay)
 		}
-		hedge.Reset(delay)
-		inflow = p.newStallDetector(peer)
+		hedgeTimer.Reset(delay)
+		stallDetector = p.newStallDetector(peer)
 		// The loop below waits for it.
-		go func() { answers <- hedgedReadResult{p.getWith(raceCtx, fetch, peer, s, into), into} }()
+		go func() { answers <- hedgedReadResult{p.getWith(raceCtx, fetch, peer, s, buf), buf} }()
 	}
 
 	for startNext(); running > 0; {
 		select {
-		case <-hedge.C:
+		case <-hedgeTimer.C:
 			// A second request would only add to the queue of a full link.
-			if inflow.isQueued() {
-				hedge.Reset(hedgeMin)
+			if stallDetector.isQueued() {
+				hedgeTimer.Reset(hedgeDelayMin)
 			} else {
 				startNext()
 			}
 		case result := <-answers:
 			running--
-			if &result.into[0] == &dst[0] {
+			if &result.buf[0] == &dst[0] {
 				dstFree = true
 			}
 			switch {
 			case result.err == nil && winner == nil:
-				winner = result.into
+				winner = result.buf
 				cancel()
 			case result.err != nil && winner == nil:
 				causes = append(causes, result.err)
@@ -157,9 +157,9 @@ func (p *Pool) hedgedGet(
 func (p *Pool) hedgeDelay(peer cluster.PeerID, s blockstore.Span) time.Duration {
 	now := p.opts.Now()
 	p.mu.Lock()
-	usual := float64(p.trackerLocked(peer).read.decayed(now)) * sizeFactor(s.Bytes())
+	usual := float64(p.trackerLocked(peer).getLatency.decayed(now)) * sizeFactor(s.Bytes())
 	p.mu.Unlock()
-	return max(hedgeMin, time.Duration(3*usual))
+	return max(hedgeDelayMin, time.Duration(3*usual))
 }
 
 // getFrom reads from one peer and reports a missing or rotten replica.
@@ -228,8 +228,8 @@ func (p *Pool) sortForRead(peers []cluster.PeerID) []cluster.PeerID {
 	}
 
 	type readRank struct {
-		class int // four times the class, plus two for a far peer, plus one for a relayed link
-		wait  time.Duration
+		class        int // four times the class, plus two for a far peer, plus one for a relayed link
+		expectedWait time.Duration
 	}
 	ranks := map[cluster.PeerID]readRank{}
 	p.mu.Lock()
@@ -255,7 +255,7 @@ func (p *Pool) sortForRead(peers []cluster.PeerID) []cluster.PeerID {
 		}
 
 		g := p.trackerLocked(id)
-		r.wait = g.read.decayed(now) * time.Duration(1+g.reading)
+		r.expectedWait = g.getLatency.decayed(now) * time.Duration(1+g.activeGets)
 		ranks[id] = r
 	}
 	p.mu.Unlock()
@@ -264,7 +264,7 @@ func (p *Pool) sortForRead(peers []cluster.PeerID) []cluster.PeerID {
 	slices.SortStableFunc(peers, func(a, b cluster.PeerID) int {
 		ra := ranks[a]
 		rb := ranks[b]
-		return cmp.Or(cmp.Compare(ra.class, rb.class), cmp.Compare(ra.wait, rb.wait))
+		return cmp.Or(cmp.Compare(ra.class, rb.class), cmp.Compare(ra.expectedWait, rb.expectedWait))
 	})
 	return peers
 }

@@ -111,8 +111,8 @@ func TestHedge(t *testing.T) {
 		if !bytes.Equal(r.whole(t, []WrittenExtent{x}), data) {
 			t.Error("other bytes")
 		}
-		if d := time.Since(start); d != hedgeMin {
-			t.Errorf("took %v, want %v", d, hedgeMin)
+		if d := time.Since(start); d != hedgeDelayMin {
+			t.Errorf("took %v, want %v", d, hedgeDelayMin)
 		}
 		start = time.Now()
 		r.whole(t, []WrittenExtent{x})

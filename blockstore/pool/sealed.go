@@ -47,14 +47,14 @@ func locationOf(extent *blockstore.Extent, peers []cluster.PeerID) placement.Ext
 
 // extentSealer encrypts extents before they are placed.
 type extentSealer struct {
-	number   crypt.KeyNumber
-	key      crypt.Key
-	releases []func()
+	keyNumber crypt.KeyNumber
+	key       crypt.Key
+	releases  []func()
 }
 
 func (p *Pool) newSealer() (*extentSealer, error) {
 	n, k, err := p.opts.Keys.Current()
-	return &extentSealer{number: n, key: k}, fault.Wrap("pool write", err)
+	return &extentSealer{keyNumber: n, key: k}, fault.Wrap("pool write", err)
 }
 
 // close releases the memory of the encrypted extents. Call it when every put has returned.
@@ -67,11 +67,11 @@ func (s *extentSealer) close() {
 // sealAndSum completes extent, which has plain data: it encrypts the data if the cluster does so, and computes the
 // sums.
 func (s *extentSealer) sealAndSum(extent *blockstore.Extent) error {
-	if s.number == 0 {
+	if s.keyNumber == 0 {
 		extent.Sums = blockstore.Sums(extent.Data)
 		return nil
 	}
-	cipher, err := s.key.ExtentCipher(s.number, extent.ID)
+	cipher, err := s.key.ExtentCipher(s.keyNumber, extent.ID)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (s *extentSealer) sealAndSum(extent *blockstore.Extent) error {
 	s.releases = append(s.releases, release)
 	extent.Sums = cipher.Seal(sealed, extent.Data)
 	extent.Data = sealed
-	extent.Key = uint32(s.number)
+	extent.Key = uint32(s.keyNumber)
 	return nil
 }
 
@@ -95,15 +95,15 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, loc placement.
 	}
 
 	// A sealed extent can be decrypted only in whole runs.
-	whole := loc.StoredSpan(s)
-	sealed, release := borrowBuffer(blockstore.SealedBytes(whole.Count))
+	storedSpan := loc.StoredSpan(s)
+	sealed, release := borrowBuffer(blockstore.SealedBytes(storedSpan.Count))
 	defer release()
-	if p.readLogged(whole, loc, sealed) && cipher.Open(dst, s, sealed) == nil {
+	if p.readLogged(storedSpan, loc, sealed) && cipher.Open(dst, s, sealed) == nil {
 		return nil
 	}
 
 	decrypter := replicaDecrypter{cipher: cipher, span: s, dst: dst}
-	if err := p.readStoredWith(ctx, whole, loc, sealed, decrypter.get); decrypter.done {
+	if err := p.readStoredWith(ctx, storedSpan, loc, sealed, decrypter.get); decrypter.decrypted {
 		return nil
 	} else if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (p *Pool) readSealed(ctx context.Context, s blockstore.Span, loc placement.
 	}
 	// The blocks match their sums but not their tags. So somebody has changed this replica, and another may be good.
 	for _, peer := range loc.Peers {
-		if p.readReplicas(ctx, whole, loc.OnPeer(peer), sealed) == nil && cipher.Open(dst, s, sealed) == nil {
+		if p.readReplicas(ctx, storedSpan, loc.OnPeer(peer), sealed) == nil && cipher.Open(dst, s, sealed) == nil {
 			return nil
 		}
 	}
@@ -128,8 +128,8 @@ type replicaDecrypter struct {
 	span   blockstore.Span
 	dst    []byte
 
-	mu   sync.Mutex // a hedged read may get two answers at once
-	done bool       // dst has the blocks of span
+	mu        sync.Mutex // a hedged read may get two answers at once
+	decrypted bool       // dst has the blocks of span
 }
 
 // get is a getFunc. If it sets d.done, it need not fill the buffer.
@@ -151,8 +151,8 @@ func (d *replicaDecrypter) get(store blockstore.Store, ctx context.Context, s bl
 func (d *replicaDecrypter) decrypt(sealed []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.done = d.done || d.cipher.Open(d.dst, d.span, sealed) == nil
-	return d.done
+	d.decrypted = d.decrypted || d.cipher.Open(d.dst, d.span, sealed) == nil
+	return d.decrypted
 }
 
 func tamperedError(err error) error { return fault.WrapKind("pool read", fault.Damaged, err) }

@@ -69,10 +69,10 @@ func TestHedgeWaitsForRoom(t *testing.T) {
 		r.opts.Answers = func(cluster.PeerID) bool { return true }
 		x, _ := kept(t, r, 1, 2)
 		r.stores[1].set(hangs("get"))
-		if !r.budget.TryAcquire(r.opts.Bytes) {
+		if !r.memoryBudget.TryAcquire(r.opts.Bytes) {
 			t.Fatal("the pool is not idle")
 		}
-		time.AfterFunc(time.Second/2, func() { r.budget.Release(r.opts.Bytes) })
+		time.AfterFunc(time.Second/2, func() { r.memoryBudget.Release(r.opts.Bytes) })
 		began := time.Now()
 		err := r.Read(t.Context(), x.Span, x.Location, make([]byte, 4096))
 		if took := time.Since(began); err != nil || took < time.Second/2 || took > time.Second {

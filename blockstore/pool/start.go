@@ -8,9 +8,9 @@ import "dfs/net/cluster"
 
 // peerRestartTracker records which run of each peer's store answered last. Guarded by Pool.mu.
 type peerRestartTracker struct {
-	count     uint64                    // restarts noticed, of all stores
-	last      map[cluster.PeerID]uint64 // the run that answered last
-	restarted map[cluster.PeerID]uint64 // value of count at the peer's last restart
+	restartCount   uint64                    // restarts noticed, of all stores
+	lastRunID      map[cluster.PeerID]uint64 // the run that answered last
+	countAtRestart map[cluster.PeerID]uint64 // value of count at the peer's last restart
 }
 
 // RestartMark returns a number for the present moment, never 0. Take it before a put, and pass it to RestartedSince
@@ -18,19 +18,19 @@ type peerRestartTracker struct {
 func (p *Pool) RestartMark() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.restarts.count + 1
+	return p.restarts.restartCount + 1
 }
 
 // RecordStart records which run of a peer's store has answered a put or a sync.
-func (p *Pool) RecordStart(peer cluster.PeerID, start uint64) {
+func (p *Pool) RecordStart(peer cluster.PeerID, runID uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.restarts
-	if last, known := s.last[peer]; known && last != start {
-		s.count++
-		s.restarted[peer] = s.count
+	if last, known := s.lastRunID[peer]; known && last != runID {
+		s.restartCount++
+		s.countAtRestart[peer] = s.restartCount
 	}
-	s.last[peer] = start
+	s.lastRunID[peer] = runID
 }
 
 // RestartedSince reports whether a peer's store was restarted since a RestartMark, as far as its answers show. Extents
@@ -38,5 +38,5 @@ func (p *Pool) RecordStart(peer cluster.PeerID, start uint64) {
 func (p *Pool) RestartedSince(peer cluster.PeerID, mark uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.restarts.restarted[peer] >= mark
+	return p.restarts.countAtRestart[peer] >= mark
 }

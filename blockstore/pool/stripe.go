@@ -36,7 +36,8 @@ type Stripe struct {
 // one, and fault.Unreachable when too many of those did not answer. If the caller does not commit the shards to a map,
 // it must call DeleteLater. The peers in relieved are asked even if they are full; see placement.AssumeRoomOn.
 func (p *Pool) WriteStripe(
-	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout, relieved ...cluster.PeerID,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
+	assumeRoomOn ...cluster.PeerID,
 ) (s Stripe, err error) {
 	k := int(layout.Data)
 	n := int(layout.Data) + int(layout.Parity)
@@ -89,18 +90,19 @@ func (p *Pool) WriteStripe(
 		return s, err
 	}
 
-	s = Stripe{ID: placement.ShardOf(id, 0), Blocks: uint32(size / blockstore.Size), Key: uint32(sealer.number)}
+	s = Stripe{ID: placement.ShardOf(id, 0), Blocks: uint32(size / blockstore.Size), Key: uint32(sealer.keyNumber)}
 	for i := k; i < n; i++ {
 		extents[i] = blockstore.Extent{ID: placement.ShardOf(id, i), Data: shards[i], Note: owner, Key: s.Key,
 			Sums: blockstore.SumsOf(shards[i], s.Blocks, s.Key != 0)}
 	}
-	s.Peers, err = p.putShards(ctx, s, extents, layout, relieved)
+	s.Peers, err = p.putShards(ctx, s, extents, layout, assumeRoomOn)
 	return s, err
 }
 
 // putShards finds a peer for each shard. It replaces peers that fail, in at most Options.Tries rounds.
 func (p *Pool) putShards(
-	ctx context.Context, stripe Stripe, shards []blockstore.Extent, layout placement.Layout, relieved []cluster.PeerID,
+	ctx context.Context, stripe Stripe, shards []blockstore.Extent, layout placement.Layout,
+	assumeRoomOn []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
 	holders := make([]cluster.PeerID, len(shards)) // peers that certainly have their shard
 	var tried []cluster.PeerID
@@ -122,17 +124,17 @@ func (p *Pool) putShards(
 			break
 		}
 
-		v := placement.AssumeRoomOn(placement.ExcludeMaintenance(p.View()), relieved)
+		v := placement.AssumeRoomOn(placement.ExcludeMaintenance(p.View()), assumeRoomOn)
 		picked, _, err := p.Policy(layout, have).Pick(v, missing, stripe.Blocks, tried)
 		if err != nil || len(picked) < missing {
 			// There were enough peers, but some are busy or silent.
 			if lastErr != nil && !errors.Is(lastErr, fault.NoSpace) {
 				return giveUp(fault.WrapKind("pool stripe", fault.Unreachable, lastErr))
 			}
-			few := fault.New("place", fault.NoSpace,
+			errTooFewPeers := fault.New("place", fault.NoSpace,
 				"%d+%d shards need as many peers; %d more can take one, %d are missing",
 				layout.Data, layout.Parity, len(picked), missing)
-			return giveUp(fault.WrapKind("pool stripe", fault.NoSpace, errors.Join(few, lastErr)))
+			return giveUp(fault.WrapKind("pool stripe", fault.NoSpace, errors.Join(errTooFewPeers, lastErr)))
 		}
 
 		tried = append(tried, picked...)
@@ -211,21 +213,21 @@ func (p *Pool) putShard(ctx context.Context, peer cluster.PeerID, s blockstore.S
 func (p *Pool) readShard(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	var causes []error
 	holder := loc.Holders(s.Extent)
-	direct := len(holder) == 1 && !holder[0].IsZero()
-	if !direct || !p.isProbablyDown(holder[0]) {
+	canAskHolder := len(holder) == 1 && !holder[0].IsZero()
+	if !canAskHolder || !p.isProbablyDown(holder[0]) {
 		err := fault.New("pool read", fault.NotExist, "no peer has shard %d", placement.ShardNumber(s.Extent))
-		if direct {
+		if canAskHolder {
 			var done bool
 			if done, err = p.readDirect(ctx, holder[0], s, loc, dst); done {
 				return err
 			}
-			direct = false
+			canAskHolder = false
 		}
 		causes = append(causes, err)
 	}
 
 	err := p.rebuildShard(ctx, s, loc, dst)
-	if err == nil || !direct {
+	if err == nil || !canAskHolder {
 		return lostShardError(ctx, append(causes, err)...)
 	}
 	return lostShardError(ctx, err, p.getFrom(ctx, holder[0], s, dst)) // the peer may answer after all
@@ -273,47 +275,48 @@ func (p *Pool) readDirect(
 
 	getCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	got := make(chan error, 1)
-	go func() { got <- p.getFrom(getCtx, holder, s, dst) }() // the code below waits for it, because the caller owns dst
+	getErr := make(chan error, 1)
+	// The code below waits for it, because the caller owns dst.
+	go func() { getErr <- p.getFrom(getCtx, holder, s, dst) }()
 
-	late := time.NewTimer(shardHedgeFactor * p.hedgeDelay(holder, s))
-	defer late.Stop()
-	for flow := p.newStallDetector(holder); ; late.Reset(hedgeMin) {
+	hedgeTimer := time.NewTimer(shardHedgeFactor * p.hedgeDelay(holder, s))
+	defer hedgeTimer.Stop()
+	for stallDetector := p.newStallDetector(holder); ; hedgeTimer.Reset(hedgeDelayMin) {
 		select {
-		case err := <-got:
+		case err := <-getErr:
 			return err == nil, err
-		case <-late.C:
+		case <-hedgeTimer.C:
 		}
-		if !flow.isQueued() {
+		if !stallDetector.isQueued() {
 			break
 		}
 	}
 
 	buildCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	built := make(chan error, 1)
+	rebuildDone := make(chan error, 1)
 
 	// The get may still write to dst, so the rebuild has a buffer of its own.
 	rebuilt := make([]byte, len(dst))
-	go func() { built <- p.rebuildShard(buildCtx, s, loc, rebuilt) }()
+	go func() { rebuildDone <- p.rebuildShard(buildCtx, s, loc, rebuilt) }()
 	select {
-	case err := <-got:
+	case err := <-getErr:
 		if err == nil {
 			stop()
-			<-built
+			<-rebuildDone
 			return true, nil
 		}
-		if rebuildErr := <-built; rebuildErr != nil {
+		if rebuildErr := <-rebuildDone; rebuildErr != nil {
 			return true, lostShardError(ctx, err, rebuildErr)
 		}
-	case rebuildErr := <-built:
+	case rebuildErr := <-rebuildDone:
 		if rebuildErr != nil {
-			return true, lostShardError(ctx, rebuildErr, <-got)
+			return true, lostShardError(ctx, rebuildErr, <-getErr)
 		}
 
 		// The get must have returned before dst is overwritten.
 		cancel()
-		<-got
+		<-getErr
 	}
 	copy(dst, rebuilt)
 	return true, nil
@@ -323,15 +326,15 @@ func (p *Pool) readDirect(
 // It first asks the peers that should answer first, and then others for those that fail or are late.
 func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, loc placement.ExtentLocation, dst []byte) error {
 	k := int(loc.Data)
-	want := placement.ShardNumber(s.Extent)
+	wantedShard := placement.ShardNumber(s.Extent)
 	var others []cluster.PeerID
 	for i, peer := range loc.Peers {
-		if i != want && !peer.IsZero() {
+		if i != wantedShard && !peer.IsZero() {
 			others = append(others, peer)
 		}
 	}
 
-	if len(others) < k || want >= len(loc.Peers) {
+	if len(others) < k || wantedShard >= len(loc.Peers) {
 		return fault.New("pool rebuild", fault.NotExist, "%d other shards, %d are needed", len(others), k)
 	}
 	code, err := erasure.CodeFor(k, int(loc.Parity))
@@ -349,7 +352,7 @@ func (p *Pool) rebuildShard(ctx context.Context, s blockstore.Span, loc placemen
 		return err
 	}
 
-	data, err := code.Rebuild(shards, want)
+	data, err := code.Rebuild(shards, wantedShard)
 	if err != nil {
 		return err
 	}
@@ -379,14 +382,14 @@ func (p *Pool) gatherShards(
 		}
 	}()
 
-	late := time.NewTimer(time.Hour)
-	defer late.Stop()
+	hedgeTimer := time.NewTimer(time.Hour)
+	defer hedgeTimer.Stop()
 	startNext := func() {
 		peer := peers[0]
 		peers = peers[1:]
 		i := slices.Index(loc.Peers, peer)
 		running++
-		late.Reset(shardHedgeFactor * p.hedgeDelay(peer, s))
+		hedgeTimer.Reset(shardHedgeFactor * p.hedgeDelay(peer, s))
 		go func() {
 			result := shardResult{shard: i, data: make([]byte, bytes)}
 			shardSpan := s
@@ -406,7 +409,7 @@ func (p *Pool) gatherShards(
 			return nil, readError(ctx, causes)
 		}
 		select {
-		case <-late.C:
+		case <-hedgeTimer.C:
 			if len(peers) > 0 {
 				startNext()
 			}

@@ -164,10 +164,10 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	}
 
 	p.mu.Lock()
-	group := p.syncs[peer]
-	if group == nil {
-		group = &syncCoalescer{}
-		p.syncs[peer] = group
+	coalescer := p.syncCoalescers[peer]
+	if coalescer == nil {
+		coalescer = &syncCoalescer{}
+		p.syncCoalescers[peer] = coalescer
 	}
 	p.mu.Unlock()
 
@@ -175,10 +175,10 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 	defer release()
 
 	// The progress of the shared sync also counts as this caller's.
-	defer progress.Follow(ctx, group.moves.Load)()
-	return explainSilence(ctx, group.do(ctx, func() error {
+	defer progress.Follow(ctx, coalescer.progressCount.Load)()
+	return explainSilence(ctx, coalescer.do(ctx, func() error {
 		// Other callers share this sync, so it must not end when the caller that runs it gives up.
-		shared := progress.Observe(context.WithoutCancel(ctx), func() { group.moves.Add(1) })
+		shared := progress.Observe(context.WithoutCancel(ctx), func() { coalescer.progressCount.Add(1) })
 		ctx, cancel := p.withIdleTimeout(shared, peer, p.opts.SyncTimeout+spinUpTime)
 		defer cancel()
 		ctx, release := p.cancelWhenGone(ctx, peer)
@@ -190,11 +190,11 @@ func (p *Pool) syncOne(ctx context.Context, peer cluster.PeerID) error {
 // syncCoalescer runs one sync at a time. All callers that arrive meanwhile share the next one. They cannot share the
 // running one, because it might not cover their bytes.
 type syncCoalescer struct {
-	moves atomic.Uint64 // counts the progress of all syncs
+	progressCount atomic.Uint64 // counts the progress of all syncs
 
-	mu      sync.Mutex
-	running bool
-	next    *coalescedSyncBatch // has callers, but has not started
+	mu        sync.Mutex
+	running   bool
+	nextBatch *coalescedSyncBatch // has callers, but has not started
 }
 
 // coalescedSyncBatch is one future sync. The caller that takes its token runs it.
@@ -206,39 +206,39 @@ type coalescedSyncBatch struct {
 
 func (c *syncCoalescer) do(ctx context.Context, run func() error) error {
 	c.mu.Lock()
-	round := c.next
-	if round == nil {
-		round = &coalescedSyncBatch{token: make(chan struct{}, 1), done: make(chan struct{})}
-		c.next = round
+	batch := c.nextBatch
+	if batch == nil {
+		batch = &coalescedSyncBatch{token: make(chan struct{}, 1), done: make(chan struct{})}
+		c.nextBatch = batch
 
 		// No sync is running that could hand the token on.
 		if !c.running {
-			round.token <- struct{}{}
+			batch.token <- struct{}{}
 		}
 	}
 	c.mu.Unlock()
 
 	select {
-	case <-round.done:
-		return round.err
+	case <-batch.done:
+		return batch.err
 	case <-ctx.Done():
 		return fault.WrapKind("wait for sync", fault.KindOfContext(ctx), ctx.Err())
-	case <-round.token:
+	case <-batch.token:
 	}
 
 	// From here on, new callers get a later round, because this sync may not cover their bytes.
 	c.mu.Lock()
 	c.running = true
-	c.next = nil
+	c.nextBatch = nil
 	c.mu.Unlock()
-	round.err = run()
-	close(round.done)
+	batch.err = run()
+	close(batch.done)
 
 	c.mu.Lock()
 	c.running = false
-	if c.next != nil {
-		c.next.token <- struct{}{}
+	if c.nextBatch != nil {
+		c.nextBatch.token <- struct{}{}
 	}
 	c.mu.Unlock()
-	return round.err
+	return batch.err
 }

@@ -21,16 +21,16 @@ import (
 // the extent, and the pool later deletes the extent from those that did not acknowledge it. A peer that answers
 // fault.Exist is left out of that list. It has a different extent with the same ID, which must not be deleted.
 type extentWriteProgress struct {
-	extent       blockstore.Extent
-	acked        []cluster.PeerID // peers that have acknowledged it
-	failed       []cluster.PeerID // peers not to ask again
-	full         []cluster.PeerID // those of them that had no room
-	tried        []cluster.PeerID // peers that may have stored it
-	bypassed     []cluster.PeerID // peers that were bypassed; they may be asked again
-	chosen       []cluster.PeerID // peers chosen for this round
-	awaitsReport bool             // a peer's first report may yet show room for it
+	extent        blockstore.Extent
+	ackedPeers    []cluster.PeerID // peers that have acknowledged it
+	failedPeers   []cluster.PeerID // peers not to ask again
+	fullPeers     []cluster.PeerID // those of them that had no room
+	triedPeers    []cluster.PeerID // peers that may have stored it
+	bypassedPeers []cluster.PeerID // peers that were bypassed; they may be asked again
+	chosenPeers   []cluster.PeerID // peers chosen for this round
+	awaitsReport  bool             // a peer's first report may yet show room for it
 
-	borrows bool // see blockstore.Borrows
+	useAllowance bool // see blockstore.FlagUseAllowance
 }
 
 // Write stores data as extents of at most layout.Unit() blocks. The length of data must be a positive multiple of
@@ -99,9 +99,9 @@ func (p *Pool) WriteTo(
 	}
 
 	extent := pending[0]
-	extent.chosen = peers
+	extent.chosenPeers = peers
 	if failed := p.putAll(ctx, p.View(), pending, nil, true); len(failed) > 0 {
-		for _, peer := range extent.tried {
+		for _, peer := range extent.triedPeers {
 			p.queueOrphan(peer, spanOf(extent), owner)
 		}
 		return WrittenExtent{}, fault.Wrap("pool write", errors.Join(failed...))
@@ -150,16 +150,16 @@ func (p *Pool) write(
 		}
 	}
 	for _, d := range pending {
-		d.borrows = blockstore.OverdraftOf(ctx) > 0
+		d.useAllowance = blockstore.OverdraftOf(ctx) > 0
 	}
 
 	p.compareLinks(ctx, layout, bytes)
-	want, err := p.placeReplicas(ctx, pending, layout, mode)
+	wantCopies, err := p.placeReplicas(ctx, pending, layout, mode)
 
 	// A peer may report room that its compaction has yet to free, so a strict write tries again for a while.
 	for left := roomTimeout; left > 0 && mode.strict && len(data) == 1 && errors.Is(err, fault.NoSpace) &&
 		p.awaitRoom(ctx, pending, int64(bytes)); left -= roomPollInterval {
-		want, err = p.placeReplicas(ctx, pending, layout, mode)
+		wantCopies, err = p.placeReplicas(ctx, pending, layout, mode)
 	}
 
 	pieces := make([][]WrittenExtent, len(data))
@@ -173,17 +173,18 @@ func (p *Pool) write(
 		}
 
 		s := spanOf(d)
-		pieces[i] = append(pieces[i], WrittenExtent{off, s, locationOf(&d.extent, d.acked), len(d.acked) < want})
+		pieces[i] = append(pieces[i], WrittenExtent{off, s, locationOf(&d.extent, d.ackedPeers),
+			len(d.ackedPeers) < wantCopies})
 		off += s.Bytes()
 
 		// Delete the replicas that will not be listed in a location. A bypassed put may arrive much later, so it gets a
 		// second delete.
-		for _, peer := range d.tried {
-			if err != nil || !slices.Contains(d.acked, peer) {
+		for _, peer := range d.triedPeers {
+			if err != nil || !slices.Contains(d.ackedPeers, peer) {
 				p.queueOrphan(peer, s, d.extent.Note)
-				if slices.Contains(d.bypassed, peer) {
+				if slices.Contains(d.bypassedPeers, peer) {
 					due := p.opts.Now().Add(latePutMax)
-					p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, d.extent.Note}, peer: peer, due: due})
+					p.queueDelete(pendingDelete{OrphanReplica: OrphanReplica{s, d.extent.Note}, peer: peer, dueAt: due})
 				}
 			}
 		}
@@ -231,14 +232,14 @@ func (p *Pool) newID() (blockstore.ID, error) {
 // It fails if an extent has no replica at all after the last round.
 func (p *Pool) placeReplicas(
 	ctx context.Context, pending []*extentWriteProgress, layout placement.Layout, mode writeGuaranteeFlags,
-) (want int, err error) {
+) (wantCopies int, err error) {
 	var causes []error
 	for try := 0; ; try++ {
 		v := p.viewFor(ctx)
 		if mode.strict {
 			markUnreported(&v, pending)
 			if err := checkRoom(&v, pending, layout); err != nil {
-				return want, err
+				return wantCopies, err
 			}
 		}
 
@@ -251,7 +252,7 @@ func (p *Pool) placeReplicas(
 		}
 
 		var anyChosen bool
-		if want, anyChosen, err = p.pickPeers(v, pending, layout, mode); err != nil {
+		if wantCopies, anyChosen, err = p.pickPeers(v, pending, layout, mode); err != nil {
 			causes = append(causes, err)
 		}
 		if !anyChosen {
@@ -273,11 +274,11 @@ func (p *Pool) placeReplicas(
 		}
 	}
 	if slices.ContainsFunc(causes, func(err error) bool { return errors.Is(err, fault.Exist) }) {
-		return want, fault.WrapKind("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
+		return wantCopies, fault.WrapKind("pool write", fault.Exist, errors.Join(causes...)) // an id was not unique
 	}
 	// One replica of each extent is enough. The caller marks the extents with too few as degraded.
-	if !slices.ContainsFunc(pending, func(d *extentWriteProgress) bool { return len(d.acked) == 0 }) {
-		return want, nil
+	if !slices.ContainsFunc(pending, func(d *extentWriteProgress) bool { return len(d.ackedPeers) == 0 }) {
+		return wantCopies, nil
 	}
 
 	kind := fault.Unreachable
@@ -286,7 +287,7 @@ func (p *Pool) placeReplicas(
 	} else if onlyNoSpace(causes) {
 		kind = fault.NoSpace
 	}
-	return want, fault.WrapKind("pool write", kind, errors.Join(causes...))
+	return wantCopies, fault.WrapKind("pool write", kind, errors.Join(causes...))
 }
 
 // pickPeers chooses this round's peers for every extent that lacks replicas. It adds each extent's size to the load of
@@ -294,16 +295,16 @@ func (p *Pool) placeReplicas(
 // the layout asks for, and whether it has chosen any peer. If it found no peer for some extent, the error says why.
 func (p *Pool) pickPeers(
 	v cluster.View, pending []*extentWriteProgress, layout placement.Layout, mode writeGuaranteeFlags,
-) (want int, anyChosen bool, err error) {
-	want = targetCopies(layout, &v)
+) (wantCopies int, anyChosen bool, err error) {
+	wantCopies = targetCopies(layout, &v)
 	p.demoteBypassed(v)
 	p.markSlow(v)
 	freshPolicy := p.Policy(layout, nil)
 
 	for _, d := range pending {
-		d.chosen = nil
-		missing := want - len(d.acked)
-		if v.Far(v.Self) && slices.Contains(d.acked, v.Self) { // want counts only near replicas
+		d.chosenPeers = nil
+		missing := wantCopies - len(d.ackedPeers)
+		if v.Far(v.Self) && slices.Contains(d.ackedPeers, v.Self) { // want counts only near replicas
 			missing++
 		}
 		if missing <= 0 {
@@ -311,32 +312,32 @@ func (p *Pool) pickPeers(
 		}
 
 		policy := freshPolicy
-		if len(d.acked) > 0 {
-			policy = p.Policy(layout, d.acked)
+		if len(d.ackedPeers) > 0 {
+			policy = p.Policy(layout, d.ackedPeers)
 		}
 		blocks := uint32(len(d.extent.Sums))
 		if mode.strict {
 			capInFlightBytes(&v, spanOf(d).Bytes())
 		}
 
-		picked, _, pickErr := policy.Pick(v, missing, blocks, slices.Concat(d.acked, d.failed))
-		if p.clearRecoveredErrors(v, layout, d.acked, picked) {
-			picked, _, pickErr = policy.Pick(v, missing, blocks, slices.Concat(d.acked, d.failed))
+		picked, _, pickErr := policy.Pick(v, missing, blocks, slices.Concat(d.ackedPeers, d.failedPeers))
+		if p.clearRecoveredErrors(v, layout, d.ackedPeers, picked) {
+			picked, _, pickErr = policy.Pick(v, missing, blocks, slices.Concat(d.ackedPeers, d.failedPeers))
 		}
-		if pickErr != nil && len(d.acked) == 0 { // no replica yet, so also accept peers with many recent errors
+		if pickErr != nil && len(d.ackedPeers) == 0 { // no replica yet, so also accept peers with many recent errors
 			for i := range v.Peers {
 				v.Peers[i].Errors = 0
 			}
-			picked, _, pickErr = policy.Pick(v, missing, blocks, d.failed)
+			picked, _, pickErr = policy.Pick(v, missing, blocks, d.failedPeers)
 		}
-		if pickErr != nil && len(d.acked) == 0 && len(d.failed) > 0 {
+		if pickErr != nil && len(d.ackedPeers) == 0 && len(d.failedPeers) > 0 {
 			// No other peer is left: asking the failed ones again is better than losing the bytes.
-			d.failed = slices.Clone(d.full)
-			picked, _, pickErr = policy.Pick(v, missing, blocks, d.failed)
+			d.failedPeers = slices.Clone(d.fullPeers)
+			picked, _, pickErr = policy.Pick(v, missing, blocks, d.failedPeers)
 		}
-		if pickErr != nil && len(d.acked) == 0 && mode.strict { // no near peer takes it
-			picked, _, pickErr = policy.Pick(placement.TreatFarAsNear(v), missing, blocks, d.failed)
-		} else if len(d.tried) == 0 && placement.KeepsOwnReplica(v, layout, blocks) {
+		if pickErr != nil && len(d.ackedPeers) == 0 && mode.strict { // no near peer takes it
+			picked, _, pickErr = policy.Pick(placement.TreatFarAsNear(v), missing, blocks, d.failedPeers)
+		} else if len(d.triedPeers) == 0 && placement.KeepsOwnReplica(v, layout, blocks) {
 			picked = append(picked, v.Self)
 		}
 
@@ -344,13 +345,13 @@ func (p *Pool) pickPeers(
 			err = pickErr
 			continue
 		}
-		d.chosen = picked
+		d.chosenPeers = picked
 		anyChosen = true
 		for _, id := range picked {
 			v.Find(id).InFlight += int64(len(d.extent.Data))
 		}
 	}
-	return want, anyChosen, err
+	return wantCopies, anyChosen, err
 }
 
 // clearRecoveredErrors clears the recent errors of the peers in v that seem well again, if an extent would be unsafe
@@ -381,7 +382,7 @@ func (p *Pool) putAll(
 ) (failed []error) {
 	byPeer := map[cluster.PeerID][]*extentWriteProgress{}
 	for _, d := range pending {
-		for _, peer := range d.chosen {
+		for _, peer := range d.chosenPeers {
 			byPeer[peer] = append(byPeer[peer], d)
 		}
 	}
@@ -412,19 +413,19 @@ func (p *Pool) putAll(
 		for _, d := range batch {
 			switch err {
 			case nil:
-				d.acked = append(d.acked, peer)
+				d.ackedPeers = append(d.ackedPeers, peer)
 			case errBypassed:
-				d.bypassed = append(d.bypassed, peer)
+				d.bypassedPeers = append(d.bypassedPeers, peer)
 			default:
-				d.failed = append(d.failed, peer)
+				d.failedPeers = append(d.failedPeers, peer)
 			}
 			if errors.Is(err, fault.NoSpace) {
-				d.full = append(d.full, peer)
+				d.fullPeers = append(d.fullPeers, peer)
 			}
 
 			// With fault.Exist the peer has another extent of this ID, which must not be deleted as an orphan.
-			if !errors.Is(err, fault.Exist) && !slices.Contains(d.tried, peer) {
-				d.tried = append(d.tried, peer)
+			if !errors.Is(err, fault.Exist) && !slices.Contains(d.triedPeers, peer) {
+				d.triedPeers = append(d.triedPeers, peer)
 			}
 		}
 		if err != nil {
@@ -454,8 +455,8 @@ func (p *Pool) putAll(
 // other peer is left to take it.
 func isOnlyChoice(v cluster.View, peer cluster.PeerID, batch []*extentWriteProgress) bool {
 	return slices.ContainsFunc(batch, func(d *extentWriteProgress) bool {
-		return len(d.acked) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
-			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failed, q.ID) && !v.Far(q.ID)
+		return len(d.ackedPeers) == 0 && !slices.ContainsFunc(v.Peers, func(q cluster.Peer) bool {
+			return q.ID != peer && q.Counts() && q.Available() && !slices.Contains(d.failedPeers, q.ID) && !v.Far(q.ID)
 		})
 	})
 }
@@ -498,13 +499,13 @@ func (p *Pool) putExtents(
 
 // classifyError tells why a request failed, if a context was the reason. It wraps err with the kind fault.Canceled if
 // the caller's context has ended, and fault.Timeout if only the pool's own time limit has passed.
-func classifyError(caller, ours context.Context, err error) error {
+func classifyError(callerCtx, requestCtx context.Context, err error) error {
 	switch {
 	case err == nil, err == errChainFailed:
 		return err
-	case caller.Err() != nil:
+	case callerCtx.Err() != nil:
 		return fault.WrapKind("the caller stopped waiting", fault.Canceled, err)
-	case ours.Err() != nil:
+	case requestCtx.Err() != nil:
 		return fault.WrapKind("the peer did not answer in time", fault.Timeout, err)
 	}
 	return err
@@ -525,8 +526,8 @@ func extentsOf(batch []*extentWriteProgress) []blockstore.Extent {
 	extents := make([]blockstore.Extent, len(batch))
 	for i, d := range batch {
 		extents[i] = d.extent
-		if d.borrows {
-			extents[i].Note.Off |= blockstore.Borrows
+		if d.useAllowance {
+			extents[i].Note.Off |= blockstore.FlagUseAllowance
 		}
 	}
 	return extents

@@ -435,8 +435,8 @@ func TestWriteProperties(t *testing.T) {
 					t.Fatalf("seed %d: extent must be either listed or forgotten", seed)
 				}
 			}
-			if g := r.gauges[r.ids[i]]; g != nil && g.sending != 0 {
-				t.Fatalf("seed %d: %d bytes still in flight", seed, g.sending)
+			if g := r.trackers[r.ids[i]]; g != nil && g.sendingBytes != 0 {
+				t.Fatalf("seed %d: %d bytes still in flight", seed, g.sendingBytes)
 			}
 		}
 	}

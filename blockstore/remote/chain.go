@@ -15,10 +15,10 @@ import (
 // ReplicationChain is one put for several stores, whose bytes leave the writer only once: each holder forwards them to
 // the next as they arrive. Call Feed and Put once for each store, all at the same time. It needs level.Homes.
 type ReplicationChain struct {
-	self   cluster.PeerID
-	stores []*Store
-	first  chainedPutHeader // as the writer sends it
-	data   [][]byte
+	self        cluster.PeerID
+	stores      []*Store
+	firstHeader chainedPutHeader // as the writer sends it
+	data        [][]byte
 }
 
 // NewReplicationChain returns the chain from the peer self through the stores, or nil if the extents do not fit into
@@ -29,22 +29,22 @@ func NewReplicationChain(self cluster.PeerID, stores []*Store, extents []blockst
 	}
 	m := putRequest{extents: extents}
 	fields := m.Append(nil)
-	t := chainedPutHeader{fields: uint32(len(fields)), sum: uint32(blockstore.SumOf(fields)),
-		further: uint8(len(stores) - 1)}
-	rand.Read(t.ticket[:])
+	t := chainedPutHeader{fieldBytes: uint32(len(fields)), fieldsSum: uint32(blockstore.SumOf(fields)),
+		remainingHops: uint8(len(stores) - 1)}
+	rand.Read(t.id[:])
 	for i := range extents {
-		t.payload += uint32(len(extents[i].Data))
+		t.payloadBytes += uint32(len(extents[i].Data))
 	}
 	return &ReplicationChain{self, stores, t, append(m.Payload(), fields)}
 }
 
 // headerAt returns the transfer as store i knows it.
 func (c *ReplicationChain) headerAt(i int) chainedPutHeader {
-	t := c.first
-	t.ticket = t.ticket.scopedTo(c.self)
+	t := c.firstHeader
+	t.id = t.id.scopedTo(c.self)
 	for _, s := range c.stores[:i] {
-		t.ticket = t.ticket.scopedTo(s.to)
-		t.further--
+		t.id = t.id.scopedTo(s.to)
+		t.remainingHops--
 	}
 	return t
 }
@@ -56,7 +56,7 @@ func (c *ReplicationChain) Feed(ctx context.Context, i int) error {
 			&emptyReply{})
 	}
 	n := -1
-	return c.stores[0].sendParts(ctx, c.first, c.data, func(context.Context) (int, error) { n++; return n, nil })
+	return c.stores[0].sendParts(ctx, c.firstHeader, c.data, func(context.Context) (int, error) { n++; return n, nil })
 }
 
 // Put is Store.Put at store i, or PutSynced if withSync is set, with the bytes that Feed brings. The store itself
@@ -67,14 +67,14 @@ func (c *ReplicationChain) Put(ctx context.Context, i int, withSync bool) error 
 
 // sendParts sends all parts of t, in the order in which next names them. It does not read data after its return.
 func (s *Store) sendParts(
-	ctx context.Context, t chainedPutHeader, data [][]byte, next func(context.Context) (int, error),
+	ctx context.Context, t chainedPutHeader, data [][]byte, nextPart func(context.Context) (int, error),
 ) error {
 	calls, ctx := errgroup.WithContext(ctx)
-	window := sendWindow{extra: int(s.window.Load())}
+	window := sendWindow{extraBytes: int(s.lastWindowExtra.Load())}
 	unanswered := 0
 	answers := make(chan partRoundTrip, t.parts())
 	for range t.parts() {
-		i, err := next(ctx)
+		i, err := nextPart(ctx)
 		if err != nil {
 			calls.Go(func() error { return fault.Wrap("remote part", err) })
 			break
@@ -85,7 +85,7 @@ func (s *Store) sendParts(
 			window.adjust(<-answers)
 		}
 		if ctx.Err() == nil {
-			s.window.Store(int64(window.extra))
+			s.lastWindowExtra.Store(int64(window.extraBytes))
 		}
 
 		unanswered++

@@ -26,13 +26,13 @@ func (t transferID) scopedTo(sender cluster.PeerID) transferID {
 // chainedPutHeader describes an encoded put that travels in parts: first its payload, then its fields. Each request
 // about it has the whole description, because any of them may arrive first.
 type chainedPutHeader struct {
-	ticket          transferID
-	payload, fields uint32 // bytes
-	sum             uint32 // of the fields, which have the sums of the payload
-	further         uint8  // holders after the receiver
+	id                       transferID
+	payloadBytes, fieldBytes uint32 // bytes
+	fieldsSum                uint32 // of the fields, which have the sums of the payload
+	remainingHops            uint8  // holders after the receiver
 }
 
-func (h chainedPutHeader) bytes() int { return int(h.payload) + int(h.fields) }
+func (h chainedPutHeader) bytes() int { return int(h.payloadBytes) + int(h.fieldBytes) }
 func (h chainedPutHeader) parts() int { return (h.bytes() + partBytes - 1) / partBytes }
 
 // bounds returns the range of bytes of part i.
@@ -41,20 +41,21 @@ func (h chainedPutHeader) bounds(i int) (from, to int) {
 }
 
 func (h *chainedPutHeader) list(f *wire.FieldCodec) {
-	wire.Fixed(f, h.ticket[:])
-	wire.Uint32s(f, &h.payload, &h.fields, &h.sum)
-	wire.Byte(f, &h.further)
+	wire.Fixed(f, h.id[:])
+	wire.Uint32s(f, &h.payloadBytes, &h.fieldBytes, &h.fieldsSum)
+	wire.Byte(f, &h.remainingHops)
 	limit := wire.DefaultLimits(kindPut)
-	if f.Reading() && (h.payload == 0 || h.payload > uint32(limit.Payload) || h.fields > uint32(limit.Fields)) {
-		f.Fail(fault.New("decode transfer", fault.Invalid, "%d+%d bytes", h.fields, h.payload))
+	if f.Reading() &&
+		(h.payloadBytes == 0 || h.payloadBytes > uint32(limit.Payload) || h.fieldBytes > uint32(limit.Fields)) {
+		f.Fail(fault.New("decode transfer", fault.Invalid, "%d+%d bytes", h.fieldBytes, h.payloadBytes))
 	}
 }
 
 // uploadPartRequest carries bytes of a transfer into the receiver's memory.
 type uploadPartRequest struct {
 	chainedPutHeader
-	number uint32
-	data   [][]byte
+	partNumber uint32
+	data       [][]byte
 }
 
 func (*uploadPartRequest) Kind() wire.Kind          { return kindPart }
@@ -64,12 +65,12 @@ func (m *uploadPartRequest) Payload() [][]byte      { return m.data }
 
 func (m *uploadPartRequest) list(f *wire.FieldCodec) {
 	m.chainedPutHeader.list(f)
-	wire.Uint32s(f, &m.number)
+	wire.Uint32s(f, &m.partNumber)
 }
 
 func (m *uploadPartRequest) SetPayload(p []byte) error {
-	if from, to := m.bounds(int(m.number)); m.number >= uint32(m.parts()) || len(p) != to-from {
-		return fault.New("decode part", fault.Invalid, "%d bytes as part %d of %d", len(p), m.number, m.parts())
+	if from, to := m.bounds(int(m.partNumber)); m.partNumber >= uint32(m.parts()) || len(p) != to-from {
+		return fault.New("decode part", fault.Invalid, "%d bytes as part %d of %d", len(p), m.partNumber, m.parts())
 	}
 	m.data = [][]byte{p}
 	return nil
@@ -79,7 +80,7 @@ func (m *uploadPartRequest) SetPayload(p []byte) error {
 // them all.
 type relayToNextPeerRequest struct {
 	chainedPutHeader
-	to cluster.PeerID
+	nextPeer cluster.PeerID
 }
 
 func (*relayToNextPeerRequest) Kind() wire.Kind          { return kindForward }
@@ -88,7 +89,7 @@ func (m *relayToNextPeerRequest) Decode(b []byte) error  { return wire.ReadField
 
 func (m *relayToNextPeerRequest) list(f *wire.FieldCodec) {
 	m.chainedPutHeader.list(f)
-	wire.Fixed(f, m.to[:])
+	wire.Fixed(f, m.nextPeer[:])
 }
 
 // completeUploadRequest asks the receiver to await all parts, and then to carry out their put.

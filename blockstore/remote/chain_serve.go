@@ -18,44 +18,44 @@ import (
 
 // Limits of the transfers in a holder's memory. Beyond them, writers send ordinary puts.
 const (
-	arrivalsMax        = 64 // two requests wait for each, and must leave some of a connection's handlers to the parts
-	arrivalBytesMax    = 128 << 20
-	arrivalIdleTimeout = time.Minute // a transfer without a new part for this time is dropped
+	transfersMax        = 64 // two requests wait for each, and must leave some of a connection's handlers to the parts
+	transferBytesMax    = 128 << 20
+	transferIdleTimeout = time.Minute // a transfer without a new part for this time is dropped
 )
 
 var errIndirect = fault.New("forward", fault.Refused, "no direct link to the next holder")
 
 // WithChains returns h, which must be a Handler, with the requests of a ReplicationChain. It forwards parts with
 // caller, to the peers for which direct returns true.
-func WithChains(h peer.Handler, caller peer.Caller, direct func(cluster.PeerID) bool) peer.Handler {
-	return (&chainReplicationServer{store: h, caller: caller, direct: direct,
-		arrivals: map[chainedPutHeader]*uploadReassemblyBuffer{}}).handle
+func WithChains(h peer.Handler, caller peer.Caller, hasDirectLink func(cluster.PeerID) bool) peer.Handler {
+	return (&chainReplicationServer{storeHandler: h, caller: caller, hasDirectLink: hasDirectLink,
+		transfers: map[chainedPutHeader]*uploadReassemblyBuffer{}}).handle
 }
 
 // chainReplicationServer is one peer's side of all chains.
 type chainReplicationServer struct {
-	store  peer.Handler
-	caller peer.Caller
-	direct func(cluster.PeerID) bool
-	next   sync.Map // the *Store of each member that parts were forwarded to
+	storeHandler  peer.Handler
+	caller        peer.Caller
+	hasDirectLink func(cluster.PeerID) bool
+	nextHopStores sync.Map // the *Store of each member that parts were forwarded to
 
-	mu       sync.Mutex
-	arrivals map[chainedPutHeader]*uploadReassemblyBuffer
-	count    int // arrivals that have memory, including dropped ones that are still in use
-	bytes    int // their size
+	mu          sync.Mutex
+	transfers   map[chainedPutHeader]*uploadReassemblyBuffer
+	bufferCount int // arrivals that have memory, including dropped ones that are still in use
+	bufferBytes int // their size
 }
 
 // uploadReassemblyBuffer is a transfer in memory. chainReplicationServer.mu guards it, except for the bytes of arrived
 // parts, which never change.
 type uploadReassemblyBuffer struct {
 	chainedPutHeader
-	data    []byte
-	order   []int       // numbers of the arrived parts
-	awaited []wire.Kind // requests that have not begun
-	users   int         // requests in progress
-	dropped bool
-	changed clock.ChangeBroadcaster
-	idle    *time.Timer
+	data            []byte
+	arrivedParts    []int       // numbers of the arrived parts
+	awaitedRequests []wire.Kind // requests that have not begun
+	activeRequests  int         // requests in progress
+	dropped         bool
+	changed         clock.ChangeBroadcaster
+	idleTimer       *time.Timer
 }
 
 func (s *chainReplicationServer) handle(
@@ -68,7 +68,7 @@ func (s *chainReplicationServer) handle(
 		if err := body.DecodeInto(&m); err != nil {
 			return nil, err
 		}
-		m.ticket = m.ticket.scopedTo(from)
+		m.id = m.id.scopedTo(from)
 		return &emptyReply{}, s.storePart(&m)
 	case kindForward:
 		var m relayToNextPeerRequest
@@ -83,7 +83,7 @@ func (s *chainReplicationServer) handle(
 		}
 		return s.put(ctx, from, &m)
 	}
-	return s.store(ctx, from, kind, body)
+	return s.storeHandler(ctx, from, kind, body)
 }
 
 func (s *chainReplicationServer) storePart(m *uploadPartRequest) error {
@@ -93,13 +93,13 @@ func (s *chainReplicationServer) storePart(m *uploadPartRequest) error {
 	if err != nil {
 		return err
 	}
-	i := int(m.number)
-	if slices.Contains(transfer.order, i) {
+	i := int(m.partNumber)
+	if slices.Contains(transfer.arrivedParts, i) {
 		return fault.New("remote serve", fault.Invalid, "part %d came twice", i)
 	}
 	copy(transfer.data[i*partBytes:], m.data[0])
-	transfer.order = append(transfer.order, i)
-	transfer.idle.Reset(arrivalIdleTimeout)
+	transfer.arrivedParts = append(transfer.arrivedParts, i)
+	transfer.idleTimer.Reset(transferIdleTimeout)
 	transfer.changed.Send()
 	return nil
 }
@@ -110,22 +110,22 @@ func (s *chainReplicationServer) forward(ctx context.Context, m *relayToNextPeer
 		return err
 	}
 	defer s.release(transfer)
-	if !s.direct(m.to) {
+	if !s.hasDirectLink(m.nextPeer) {
 		return errIndirect
 	}
-	to, _ := s.next.LoadOrStore(m.to, New(s.caller, m.to, Options{}))
+	to, _ := s.nextHopStores.LoadOrStore(m.nextPeer, New(s.caller, m.nextPeer, Options{}))
 
-	onward := m.chainedPutHeader
+	nextHeader := m.chainedPutHeader
 	n := -1
-	onward.further--
+	nextHeader.remainingHops--
 	next := func(ctx context.Context) (int, error) {
-		if !s.direct(m.to) { // the first part may have opened the link
+		if !s.hasDirectLink(m.nextPeer) { // the first part may have opened the link
 			return 0, errIndirect
 		}
 		n++
 		return s.awaitPart(ctx, transfer, n)
 	}
-	return to.(*Store).sendParts(ctx, onward, [][]byte{transfer.data}, next)
+	return to.(*Store).sendParts(ctx, nextHeader, [][]byte{transfer.data}, next)
 }
 
 func (s *chainReplicationServer) put(
@@ -144,20 +144,21 @@ func (s *chainReplicationServer) put(
 		progress.Report(ctx)
 	}
 
-	body := wire.UndecodedMessage{Payload: transfer.data[:transfer.payload], Fields: transfer.data[transfer.payload:]}
-	if uint32(blockstore.SumOf(body.Fields)) != transfer.sum {
+	body := wire.UndecodedMessage{Payload: transfer.data[:transfer.payloadBytes],
+		Fields: transfer.data[transfer.payloadBytes:]}
+	if uint32(blockstore.SumOf(body.Fields)) != transfer.fieldsSum {
 		return nil, fault.New("remote serve", fault.Corrupt, "a put has changed on its way")
 	}
 
 	// The assembled bytes are an ordinary put request.
-	return s.store(ctx, from, (&putRequest{withSync: m.withSync}).Kind(), body)
+	return s.storeHandler(ctx, from, (&putRequest{withSync: m.withSync}).Kind(), body)
 }
 
 // awaitPart returns the number of the part that arrives after n others.
 func (s *chainReplicationServer) awaitPart(ctx context.Context, transfer *uploadReassemblyBuffer, n int) (int, error) {
 	for {
 		s.mu.Lock()
-		order := transfer.order
+		order := transfer.arrivedParts
 		dropped := transfer.dropped
 		changed := transfer.changed.C()
 		s.mu.Unlock()
@@ -174,27 +175,27 @@ func (s *chainReplicationServer) awaitPart(ctx context.Context, transfer *upload
 
 // findOrCreateLocked returns the incoming transfer for t. It makes one if there is none.
 func (s *chainReplicationServer) findOrCreateLocked(t chainedPutHeader) (*uploadReassemblyBuffer, error) {
-	if a := s.arrivals[t]; a != nil {
+	if a := s.transfers[t]; a != nil {
 		return a, nil
 	}
-	if s.count >= arrivalsMax || s.bytes+t.bytes() > arrivalBytesMax {
-		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", s.count)
+	if s.bufferCount >= transfersMax || s.bufferBytes+t.bytes() > transferBytesMax {
+		return nil, fault.New("remote serve", fault.Busy, "%d puts are arriving already", s.bufferCount)
 	}
 
 	transfer := &uploadReassemblyBuffer{chainedPutHeader: t, data: bufpool.Get(t.bytes()),
-		awaited: []wire.Kind{kindPutParts}}
-	if t.further > 0 {
-		transfer.awaited = append(transfer.awaited, kindForward)
+		awaitedRequests: []wire.Kind{kindPutParts}}
+	if t.remainingHops > 0 {
+		transfer.awaitedRequests = append(transfer.awaitedRequests, kindForward)
 	}
-	transfer.idle = time.AfterFunc(arrivalIdleTimeout, func() {
+	transfer.idleTimer = time.AfterFunc(transferIdleTimeout, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.dropLocked(transfer)
 	})
 
-	s.arrivals[t] = transfer
-	s.count++
-	s.bytes += t.bytes()
+	s.transfers[t] = transfer
+	s.bufferCount++
+	s.bufferBytes += t.bytes()
 	return transfer, nil
 }
 
@@ -207,20 +208,20 @@ func (s *chainReplicationServer) acquire(t chainedPutHeader, kind wire.Kind) (*u
 		return nil, err
 	}
 
-	i := slices.Index(transfer.awaited, kind)
+	i := slices.Index(transfer.awaitedRequests, kind)
 	if i < 0 {
 		return nil, fault.New("remote serve", fault.Invalid, "the transfer awaits no request of kind %v", kind)
 	}
-	transfer.awaited = slices.Delete(transfer.awaited, i, i+1)
-	transfer.users++
+	transfer.awaitedRequests = slices.Delete(transfer.awaitedRequests, i, i+1)
+	transfer.activeRequests++
 	return transfer, nil
 }
 
 func (s *chainReplicationServer) release(transfer *uploadReassemblyBuffer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	transfer.users--
-	if transfer.users == 0 && (transfer.dropped || len(transfer.awaited) == 0) {
+	transfer.activeRequests--
+	if transfer.activeRequests == 0 && (transfer.dropped || len(transfer.awaitedRequests) == 0) {
 		s.dropLocked(transfer)
 	}
 }
@@ -229,14 +230,14 @@ func (s *chainReplicationServer) release(transfer *uploadReassemblyBuffer) {
 func (s *chainReplicationServer) dropLocked(transfer *uploadReassemblyBuffer) {
 	if !transfer.dropped {
 		transfer.dropped = true
-		delete(s.arrivals, transfer.chainedPutHeader)
-		transfer.idle.Stop()
+		delete(s.transfers, transfer.chainedPutHeader)
+		transfer.idleTimer.Stop()
 		transfer.changed.Send()
 	}
-	if transfer.users == 0 && transfer.data != nil {
+	if transfer.activeRequests == 0 && transfer.data != nil {
 		bufpool.Put(transfer.data)
 		transfer.data = nil
-		s.count--
-		s.bytes -= transfer.bytes()
+		s.bufferCount--
+		s.bufferBytes -= transfer.bytes()
 	}
 }

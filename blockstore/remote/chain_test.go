@@ -25,13 +25,13 @@ func chainTo(h peer.Handler, writer byte) *ReplicationChain {
 func TestMemoryOfTransfersIsBoundedAndFreed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		h := WithChains(Handler(mem.New()), nil, nil)
-		for i := range arrivalsMax + 1 {
-			if err := chainTo(h, 1).Feed(t.Context(), 0); errors.Is(err, fault.Busy) != (i == arrivalsMax) {
+		for i := range transfersMax + 1 {
+			if err := chainTo(h, 1).Feed(t.Context(), 0); errors.Is(err, fault.Busy) != (i == transfersMax) {
 				t.Fatalf("abandoned transfer %d: %v", i, err)
 			}
 		}
-		time.Sleep(2 * arrivalIdleTimeout)
-		for i := range arrivalsMax + 1 {
+		time.Sleep(2 * transferIdleTimeout)
+		for i := range transfersMax + 1 {
 			c := chainTo(h, 1)
 			if err := errors.Join(c.Feed(t.Context(), 0), c.Put(t.Context(), 0, false)); err != nil {
 				t.Fatalf("finished transfer %d: %v", i, err)
@@ -54,17 +54,17 @@ func TestBadRequestsOfChains(t *testing.T) {
 	call := func(m wireMessage) error {
 		return safe{h}.Call(context.Background(), cluster.PeerID{2}, m, &emptyReply{})
 	}
-	small := chainedPutHeader{payload: 1}
+	small := chainedPutHeader{payloadBytes: 1}
 	one := [][]byte{{0}}
 	if err := call(&uploadPartRequest{small, 0, one}); err != nil {
 		t.Fatal(err)
 	}
 	for name, m := range map[string]wireMessage{
 		"a part twice":            &uploadPartRequest{small, 0, one},
-		"a part after the end":    &uploadPartRequest{chainedPutHeader{payload: partBytes}, 1, nil},
-		"a short part":            &uploadPartRequest{chainedPutHeader{payload: 2}, 0, one},
+		"a part after the end":    &uploadPartRequest{chainedPutHeader{payloadBytes: partBytes}, 1, nil},
+		"a short part":            &uploadPartRequest{chainedPutHeader{payloadBytes: 2}, 0, one},
 		"an empty transfer":       &completeUploadRequest{},
-		"a huge transfer":         &completeUploadRequest{chainedPutHeader: chainedPutHeader{payload: 1 << 31}},
+		"a huge transfer":         &completeUploadRequest{chainedPutHeader: chainedPutHeader{payloadBytes: 1 << 31}},
 		"a holder after the last": &relayToNextPeerRequest{chainedPutHeader: small},
 	} {
 		if err := call(m); !errors.Is(err, fault.Invalid) {

@@ -32,14 +32,14 @@ const (
 	kindProbe    = wire.KindBlock + 15
 )
 
-// storedReply answers putRequest and syncRequest. start identifies the run of the store that answers.
-type storedReply struct{ start uint64 }
+// storedReply answers putRequest and syncRequest. runID identifies the run of the store that answers.
+type storedReply struct{ runID uint64 }
 
 func (*storedReply) Kind() wire.Kind          { return kindStored }
-func (m *storedReply) Append(b []byte) []byte { return wire.AppendUint(b, m.start) }
+func (m *storedReply) Append(b []byte) []byte { return wire.AppendUint(b, m.runID) }
 func (m *storedReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.start = r.Uint()
+	m.runID = r.Uint()
 	return r.Done()
 }
 

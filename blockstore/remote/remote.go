@@ -29,10 +29,10 @@ type Options struct {
 // Store is the store of one other peer. Callers set the deadlines, since they know how much else is on its way to
 // that peer.
 type Store struct {
-	to     cluster.PeerID
-	caller peer.Caller
-	opts   Options
-	window atomic.Int64 // sendWindow.extra of the latest transfer, with which the next one begins
+	to              cluster.PeerID
+	caller          peer.Caller
+	opts            Options
+	lastWindowExtra atomic.Int64 // sendWindow.extraBytes of the latest transfer, with which the next one begins
 }
 
 var (
@@ -67,7 +67,7 @@ func (s *Store) callAndReportStart(ctx context.Context, op string, req wireMessa
 	var reply storedReply
 	err := s.call(ctx, op, req, &reply)
 	if err == nil {
-		s.opts.OnStart(reply.start)
+		s.opts.OnStart(reply.runID)
 	}
 	return err
 }

@@ -29,9 +29,9 @@ type UnsyncedDataLossCounter interface {
 // its answers carry a random number that changes with it, by which other peers notice that s was restarted.
 func Handler(s blockstore.Store) peer.Handler {
 	runID := rand.Uint64()
-	start := func() uint64 { return runID }
+	currentRunID := func() uint64 { return runID }
 	if l, ok := s.(UnsyncedDataLossCounter); ok {
-		start = func() uint64 { return runID + l.Losses() }
+		currentRunID = func() uint64 { return runID + l.Losses() }
 	}
 
 	return func(
@@ -45,7 +45,7 @@ func Handler(s blockstore.Store) peer.Handler {
 				return nil, err
 			}
 
-			reply := &storedReply{start()}
+			reply := &storedReply{currentRunID()}
 			if m.withSync {
 				return reply, blockstore.PutSynced(ctx, s, m.extents...)
 			}
@@ -70,7 +70,7 @@ func Handler(s blockstore.Store) peer.Handler {
 
 			// The number is read after the sync, so that it shows a disk that was lost during the sync.
 			err := s.Sync(ctx)
-			return &storedReply{start()}, err
+			return &storedReply{currentRunID()}, err
 		case kindProbe:
 			body.Reuse()
 			return &emptyReply{}, nil

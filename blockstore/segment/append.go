@@ -21,8 +21,8 @@ type pendingRecord struct {
 	set         blockset.Set // blocks it is about; nil: all
 	sums        []blockstore.Sum
 	data        []byte
-	next        *indexEntry // new entry of the extent; nil: none. appendRecords fills in its place
-	prev        *indexEntry // previous entry; nil: none
+	newEntry    *indexEntry // new entry of the extent; nil: none. appendRecords fills in its place
+	oldEntry    *indexEntry // previous entry; nil: none
 	syncFollows bool        // a sync follows
 }
 
@@ -62,8 +62,8 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 	}
 
 	var records []pendingRecord
-	var need int64
-	use := useAllowance
+	var neededBytes int64
+	spaceAccess := useAllowance
 	seen := map[blockstore.ID][]blockstore.Sum{}
 	for _, extent := range extents {
 		if sums, duplicate := seen[extent.ID]; duplicate {
@@ -83,26 +83,26 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 		}
 
 		// The put may use the allowance only if all of its new extents borrow.
-		if s.opts.Lends && extent.Note.Off&blockstore.Borrows != 0 {
-			extent.Note.Off &^= blockstore.Borrows
+		if s.opts.Lends && extent.Note.Off&blockstore.FlagUseAllowance != 0 {
+			extent.Note.Off &^= blockstore.FlagUseAllowance
 		} else {
-			use = useOrdinary
+			spaceAccess = useOrdinary
 		}
 
 		n := uint32(len(extent.Sums))
 		r := pendingRecord{header: recordHeader{kind: kindPut, extent: extent.ID, owner: extent.Note, blocks: n,
-			held: n,
-			key:  extent.Key},
-			sums: extent.Sums, data: extent.Data, next: &indexEntry{blocks: n, sealed: extent.Key != 0},
+			heldBlocks: n,
+			key:        extent.Key},
+			sums: extent.Sums, data: extent.Data, newEntry: &indexEntry{blocks: n, sealed: extent.Key != 0},
 			syncFollows: syncFollows}
-		need += r.header.size()
+		neededBytes += r.header.size()
 		records = append(records, r)
 	}
 
 	if len(extents) == 1 && s.opts.Frees != nil && s.opts.Frees(extents[0].Note) {
-		use = useCompactionRoom
+		spaceAccess = useCompactionRoom
 	}
-	if err := s.checkRoom(need, use); err != nil {
+	if err := s.checkRoom(neededBytes, spaceAccess); err != nil {
 		return err
 	}
 	return s.appendRecords(ctx, "segment put", records)
@@ -184,8 +184,8 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 			continue
 		}
 		records = append(records, pendingRecord{header: recordHeader{kind: kindTombstone, extent: id, blocks: e.blocks,
-			from: e.segment},
-			set: newlyDead, next: e.without(newlyDead), prev: e})
+			sourceSegment: e.segment},
+			set: newlyDead, newEntry: e.without(newlyDead), oldEntry: e})
 	}
 	return s.appendRecords(ctx, "segment delete", records)
 }
@@ -193,7 +193,7 @@ func (s *Store) delete(ctx context.Context, spans []blockstore.Span) error {
 // without returns e with more dead blocks, or nil if none is left alive.
 func (e *indexEntry) without(dead blockset.Set) *indexEntry {
 	next := *e
-	next.dead = e.dead.Union(dead)
+	next.deadBlocks = e.deadBlocks.Union(dead)
 	if next.liveBytes() == 0 {
 		return nil
 	}
@@ -248,8 +248,8 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 		}
 
 		if r.header.kind != kindTombstone {
-			r.next.segment = r.header.segment
-			r.next.offset = r.header.offset
+			r.newEntry.segment = r.header.segment
+			r.newEntry.offset = r.header.offset
 		}
 		size += r.header.size()
 	}
@@ -265,7 +265,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 
 	for i := range records[:n] {
 		s.writeBehind.add(seg, records[i].header.offset, records[i].header.size())
-		seg.list.add(&records[i].header, records[i].set, listMax(s.segmentBytes.Load()))
+		seg.recordList.add(&records[i].header, records[i].set, listMax(s.segmentBytes.Load()))
 	}
 
 	s.mu.Lock()
@@ -274,12 +274,12 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	s.addSizeLocked(seg, size)
 	for i := range records[:n] {
 		r := &records[i]
-		s.setEntryLocked(r.header.extent, r.prev, r.next)
+		s.setEntryLocked(r.header.extent, r.oldEntry, r.newEntry)
 		if r.isBulk() {
-			s.times.lastBulk = time.Now()
+			s.syncTimings.lastBulkWriteAt = time.Now()
 		}
 		if r.header.kind == kindTombstone {
-			seg.tombstones += r.header.size()
+			seg.tombstoneBytes += r.header.size()
 		} else {
 			s.sums.add(recordAddr{r.header.segment, r.header.offset}, slices.Clone(r.sums))
 		}
@@ -305,13 +305,13 @@ func (s *Store) writeAtEnd(seg *segmentFile, offset, size int64, records []pendi
 func (s *Store) addSizeLocked(seg *segmentFile, n int64) {
 	seg.size += n
 	s.diskBytes += n
-	s.unsynced += n
+	s.unsyncedBytes += n
 }
 
 // setEntryLocked makes next the entry of id and updates the accounts.
 func (s *Store) setEntryLocked(id blockstore.ID, prev, next *indexEntry) {
-	s.pending[id] = next
-	s.entries.invalidate(id)
+	s.pendingUpdates[id] = next
+	s.entryCache.invalidate(id)
 	s.accountLocked(prev, -1)
 	s.accountLocked(next, +1)
 }
@@ -321,9 +321,9 @@ func (s *Store) accountLocked(e *indexEntry, sign int64) {
 		return
 	}
 	if seg := s.segments[e.segment]; seg != nil {
-		seg.live += sign * e.neededBytes()
+		seg.liveBytes += sign * e.neededBytes()
 		s.liveBytes += sign * e.liveBytes()
-		if sign < 0 && float64(seg.live) < liveShareEager*float64(seg.size) {
+		if sign < 0 && float64(seg.liveBytes) < liveShareEager*float64(seg.size) {
 			s.wakeCompactorLocked()
 		}
 	}
@@ -368,8 +368,8 @@ func (s *Store) nextSegmentAfter(number uint64) error {
 			return err
 		}
 		number = max(number, s.active.number)
-		s.pace.queue = nil
-		s.pace.queued = 0
+		s.pacer.queue = nil
+		s.pacer.queuedBytes = 0
 	}
 
 	number++

@@ -29,9 +29,9 @@ const paceBytes = 1 << 20
 // compactLoop compacts whenever a segment has become worth it.
 func (s *Store) compactLoop(ctx context.Context) {
 	pace := s.newCompactionPacer()
-	// tidiedSeq is the newest record when tidying last ended
-	tidying := false
-	tidiedSeq := uint64(math.MaxUint64)
+	// idleCompactedSeq is the newest record when tidying last ended
+	idleCompacting := false
+	idleCompactedSeq := uint64(math.MaxUint64)
 	for {
 		for {
 			compacted, err := s.compact(ctx, pace)
@@ -44,11 +44,11 @@ func (s *Store) compactLoop(ctx context.Context) {
 			s.commitFreedSpace()
 		}
 
-		s.starved.Store(false)
+		s.outOfRoom.Store(false)
 		newest := s.Mark()
-		if tidying {
-			tidying = false
-			tidiedSeq = newest
+		if idleCompacting {
+			idleCompacting = false
+			idleCompactedSeq = newest
 		}
 
 		select {
@@ -57,8 +57,8 @@ func (s *Store) compactLoop(ctx context.Context) {
 		case <-s.wakeCompactor:
 		case <-s.opts.After(compactCheckInterval):
 			// No record came for a whole interval, so the store is at rest. It is tidied once for each such rest.
-			if s.Mark() == newest && newest != tidiedSeq {
-				tidying = true
+			if s.Mark() == newest && newest != idleCompactedSeq {
+				idleCompacting = true
 				if err := s.markForIdleCompaction(); err != nil {
 					s.opts.Log.Error("segment: compaction", "err", err)
 				}
@@ -80,13 +80,13 @@ func (s *Store) markForIdleCompaction() error {
 	s.mu.Lock()
 	var needed int64
 	for _, seg := range s.segments {
-		needed += seg.live
+		needed += seg.liveBytes
 	}
 	worth := s.isWorthCompacting(needed, s.diskBytes)
 	for _, seg := range s.segments {
-		seg.untidy = worth && float64(seg.live) < liveShareEager*float64(seg.size)
+		seg.compactWhenIdle = worth && float64(seg.liveBytes) < liveShareEager*float64(seg.size)
 	}
-	active := s.active != nil && s.active.untidy
+	active := s.active != nil && s.active.compactWhenIdle
 	s.mu.Unlock()
 	if active {
 		return s.endActive()
@@ -97,17 +97,17 @@ func (s *Store) markForIdleCompaction() error {
 // newCompactionPacer returns a function to call after each n copied bytes. Now and then it waits for the rest of the
 // time that the copied bytes may take.
 func (s *Store) newCompactionPacer() func(ctx context.Context, n int64) error {
-	owed := int64(0)
+	unpacedBytes := int64(0)
 	began := time.Now()
 	return func(ctx context.Context, n int64) error {
-		owed += n
-		if owed < paceBytes || s.starved.Load() {
-			owed %= paceBytes
+		unpacedBytes += n
+		if unpacedBytes < paceBytes || s.outOfRoom.Load() {
+			unpacedBytes %= paceBytes
 			return fault.WrapKind("segment compact", fault.Canceled, ctx.Err())
 		}
-		wait := time.Duration(float64(owed) / float64(s.opts.CompactBytes) * float64(time.Second))
+		wait := time.Duration(float64(unpacedBytes) / float64(s.opts.CompactBytes) * float64(time.Second))
 		wait = max(0, wait-time.Since(began))
-		owed = 0
+		unpacedBytes = 0
 		began = time.Now().Add(wait)
 		select {
 		case <-ctx.Done():
@@ -165,8 +165,8 @@ func (s *Store) markIfUnreadable(seg *segmentFile, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		s.mu.Lock()
 		s.clearVictimLocked(seg)
-		seg.stuck = true
-		seg.spent = seg.live == 0
+		seg.unreadable = true
+		seg.skipUntilReopen = seg.liveBytes == 0
 		s.mu.Unlock()
 	}
 	return err
@@ -176,7 +176,7 @@ func (s *Store) markIfUnreadable(seg *segmentFile, err error) error {
 // of their records are rotten or unreadable.
 func (s *Store) reportUnreadableExtents(victim *segmentFile) {
 	s.mu.Lock()
-	left := victim.live
+	left := victim.liveBytes
 	s.mu.Unlock()
 	if left == 0 {
 		return
@@ -195,7 +195,7 @@ func (s *Store) reportUnreadableExtents(victim *segmentFile) {
 // retireActive starts a new segment when the last one is mostly dead or withholds room, so that it can be compacted.
 func (s *Store) retireActive() error {
 	liveMax := s.compactableBytes()
-	left, _ := s.DiskLeft() // after an error, nothing is compactable
+	diskLeft, _ := s.DiskLeft() // after an error, nothing is compactable
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	if err := s.checkUsable(); err != nil {
@@ -203,10 +203,10 @@ func (s *Store) retireActive() error {
 	}
 
 	s.mu.Lock()
-	dead := s.active != nil && s.active.size >= s.segmentBytes.Load()/4 && s.active.live*2 < s.active.size
-	needed := s.active != nil && s.active.live < liveMax && s.withholdsRoomLocked(left)
+	mostlyDead := s.active != nil && s.active.size >= s.segmentBytes.Load()/4 && s.active.liveBytes*2 < s.active.size
+	withholdsRoom := s.active != nil && s.active.liveBytes < liveMax && s.withholdsRoomLocked(diskLeft)
 	s.mu.Unlock()
-	if !dead && !needed {
+	if !mostlyDead && !withholdsRoom {
 		return nil
 	}
 	return s.nextSegment()
@@ -218,8 +218,8 @@ func (s *Store) withholdsRoomLocked(left int64) bool {
 	const largestExtent = blockstore.MaxBlocks * blockstore.Size
 	seg := s.active
 	full := s.segmentBytes.Load()
-	short := min(left, s.belowCapacityLocked())-s.Allowance() < full-seg.size+largestExtent
-	return short && s.isWorthCompacting(seg.live+seg.tombstones, seg.size)
+	lowOnRoom := min(left, s.belowCapacityLocked())-s.Allowance() < full-seg.size+largestExtent
+	return lowOnRoom && s.isWorthCompacting(seg.liveBytes+seg.tombstoneBytes, seg.size)
 }
 
 // isWorthCompacting reports whether over a tenth of size bytes is not needed, and that is more than a trifle.
@@ -231,31 +231,32 @@ func (s *Store) isWorthCompacting(needed, size int64) bool {
 // interrupted.
 func (s *Store) chooseVictim() *segmentFile {
 	liveMax := s.compactableBytes()
-	left, err := s.DiskLeft()
+	diskLeft, err := s.DiskLeft()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.opts.Capacity; c > 0 {
-		left = min(left, c-s.diskBytes)
+		diskLeft = min(diskLeft, c-s.diskBytes)
 	}
 
-	share := liveShareNormal
-	if (err == nil && s.diskBytes/3 > left) || s.starved.Load() {
-		share = liveShareEager
+	liveShareMax := liveShareNormal
+	if (err == nil && s.diskBytes/3 > diskLeft) || s.outOfRoom.Load() {
+		liveShareMax = liveShareEager
 	}
 
-	interrupted := s.segments[s.victim]
+	interrupted := s.segments[s.compactingSegment]
 	best := interrupted
 	if interrupted == nil {
-		best = s.emptiestLocked(share, liveMax)
-	} else if interrupted == s.active || interrupted.live > liveMax {
-		best = s.emptiestLocked(share, 0) // nothing is moved out of such a segment: only one segment at a time is moved
+		best = s.emptiestLocked(liveShareMax, liveMax)
+	} else if interrupted == s.active || interrupted.liveBytes > liveMax {
+		// Nothing is moved out of such a segment: only one segment at a time is moved.
+		best = s.emptiestLocked(liveShareMax, 0)
 	}
 
 	if best == nil {
 		return nil
 	}
 	if interrupted == nil {
-		s.victim = best.number
+		s.compactingSegment = best.number
 	}
 	best.refs++
 	return best
@@ -266,15 +267,16 @@ func (s *Store) chooseVictim() *segmentFile {
 func (s *Store) emptiestLocked(share float64, liveMax int64) (best *segmentFile) {
 	var lowestShare float64
 	for _, seg := range s.segments {
-		if seg == s.active || (seg.stuck && (seg.live > 0 || seg.spent)) || seg.live > liveMax ||
-			(seg.hidden > 0 && !seg.purge) {
+		if seg == s.active || (seg.unreadable && (seg.liveBytes > 0 || seg.skipUntilReopen)) ||
+			seg.liveBytes > liveMax ||
+			(seg.unscannedBytes > 0 && !seg.mustPurge) {
 			continue
 		}
-		liveShare := float64(seg.live) / float64(max(seg.size, 1))
-		if seg.purge {
+		liveShare := float64(seg.liveBytes) / float64(max(seg.size, 1))
+		if seg.mustPurge {
 			liveShare -= 2 // before all others
 		}
-		if (liveShare < share || seg.untidy) && (best == nil || liveShare < lowestShare) {
+		if (liveShare < share || seg.compactWhenIdle) && (best == nil || liveShare < lowestShare) {
 			best = seg
 			lowestShare = liveShare
 		}
@@ -284,8 +286,8 @@ func (s *Store) emptiestLocked(share float64, liveMax int64) (best *segmentFile)
 
 // clearVictimLocked records that compaction moves no more records out of seg.
 func (s *Store) clearVictimLocked(seg *segmentFile) {
-	if s.victim == seg.number {
-		s.victim = 0
+	if s.compactingSegment == seg.number {
+		s.compactingSegment = 0
 	}
 }
 
@@ -336,43 +338,44 @@ func (s *Store) newMoveRecord(victim *segmentFile, r *scannedRecord, e *indexEnt
 		return nil, fault.New("segment compact", fault.NoSpace, "others have filled the disk meanwhile")
 	}
 
-	held := e.heldBlocks()
-	alive := e.liveBlocks()
-	readable := e.readableBlocks()
+	heldBlocks := e.heldBlocks()
+	liveBlocks := e.liveBlocks()
+	readableBlocks := e.readableBlocks()
 	_, sums, err := r.decodeMeta(r.meta)
 	if err != nil {
 		return nil, err
 	}
 
-	rec := &pendingRecord{header: r.recordHeader, prev: e, next: &indexEntry{blocks: e.blocks, sealed: e.sealed}}
+	rec := &pendingRecord{header: r.recordHeader, oldEntry: e,
+		newEntry: &indexEntry{blocks: e.blocks, sealed: e.sealed}}
 	rec.header.kind = kindMove
-	rec.header.from = victim.number
-	if alive.Len() < e.blocks {
-		rec.set = alive
-		rec.next.kept = alive
+	rec.header.sourceSegment = victim.number
+	if liveBlocks.Len() < e.blocks {
+		rec.set = liveBlocks
+		rec.newEntry.keptBlocks = liveBlocks
 	}
 
-	rec.data = make([]byte, r.lenOf(readable.Len()))
+	rec.data = make([]byte, r.lenOf(readableBlocks.Len()))
 	at := 0
 	rotten := false
-	for _, run := range readable {
-		first := held.Rank(run.First)
+	for _, run := range readableBlocks {
+		first := heldBlocks.Rank(run.First)
 		n := run.End - run.First
 		runSums := sums[first : first+n]
 		rec.sums = append(rec.sums, runSums...)
 		part := rec.data[at : at+int(r.lenOf(n))]
-		sound, err := s.readVerified(victim, part, r.offset+r.dataOffset()+r.lenOf(first), runSums)
+		intact, err := s.readVerified(victim, part, r.offset+r.dataOffset()+r.lenOf(first), runSums)
 		if err != nil {
 			return nil, err
 		}
-		rotten = rotten || !sound
+		rotten = rotten || !intact
 		at += len(part)
 	}
 
 	if rotten {
 		s.opts.OnBad(r.extent)
 	}
-	rec.header.held = uint32(len(rec.sums))
+	rec.header.heldBlocks = uint32(len(rec.sums))
 	rec.header.runs = uint32(len(rec.set))
 	return rec, nil
 }
@@ -396,7 +399,7 @@ func (s *Store) appendMove(ctx context.Context, rec *pendingRecord) (bool, error
 		return false, err
 	}
 	e, err := s.lookup(rec.header.extent)
-	if err != nil || !sameEntry(e, rec.prev) {
+	if err != nil || !sameEntry(e, rec.oldEntry) {
 		return false, err
 	}
 	return true, s.appendRecords(ctx, "segment compact", []pendingRecord{*rec})
@@ -411,9 +414,9 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scann
 	}
 
 	s.mu.Lock()
-	needed := r.from != victim.number && s.segments[r.from] != nil
+	needed := r.sourceSegment != victim.number && s.segments[r.sourceSegment] != nil
 	for _, seg := range s.segments { // these segments may hold records that were moved out and deleted since
-		needed = needed || (seg != victim && (seg.stuck || seg.number == s.victim))
+		needed = needed || (seg != victim && (seg.unreadable || seg.number == s.compactingSegment))
 	}
 	s.mu.Unlock()
 	if !needed {
@@ -424,7 +427,7 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scann
 	if err != nil {
 		return 0, err
 	}
-	rec := pendingRecord{header: r.recordHeader, set: r.set, prev: e, next: e}
+	rec := pendingRecord{header: r.recordHeader, set: r.set, oldEntry: e, newEntry: e}
 	rec.header.owner = r.writtenAt().asOwner() // the extent may have been put again since
 	if err := s.appendRecords(ctx, "segment compact", []pendingRecord{rec}); err != nil {
 		return 0, err
@@ -436,8 +439,8 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scann
 // reference. If live records are left, the scan could not read them, and the segment stays.
 func (s *Store) retireSegment(victim *segmentFile) error {
 	s.mu.Lock()
-	if left := victim.live; left != 0 {
-		victim.stuck = true
+	if left := victim.liveBytes; left != 0 {
+		victim.unreadable = true
 		s.clearVictimLocked(victim)
 		s.mu.Unlock()
 		s.release(victim)
@@ -446,16 +449,16 @@ func (s *Store) retireSegment(victim *segmentFile) error {
 	}
 
 	delete(s.segments, victim.number) // no new readers from here on
-	idle := make(chan struct{})
-	victim.idle = idle
+	readersDone := make(chan struct{})
+	victim.readersDone = readersDone
 	victim.refs-- // the store's reference
 	s.diskBytes -= victim.size
 	s.clearVictimLocked(victim)
-	s.toRemove = victim.number
+	s.segmentToRemove = victim.number
 	s.mu.Unlock()
 
 	s.release(victim)
-	<-idle // current readers finish after one read each
+	<-readersDone // current readers finish after one read each
 	if err := victim.file.Close(); err != nil {
 		return disk.WrapError("segment compact", err)
 	}
@@ -466,7 +469,7 @@ func (s *Store) retireSegment(victim *segmentFile) error {
 // package comment.
 func (s *Store) removeRetired() error {
 	s.mu.Lock()
-	number := s.toRemove
+	number := s.segmentToRemove
 	s.mu.Unlock()
 	if number == 0 {
 		return nil
@@ -480,6 +483,6 @@ func (s *Store) removeRetired() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.toRemove = 0
+	s.segmentToRemove = 0
 	return nil
 }

@@ -145,7 +145,7 @@ func TestCompactionKeepsRot(t *testing.T) {
 	b := storetest.Extent(1, 8)
 	filler := storetest.Extent(2, 20)
 	ok(t, s.Put(ctx, b, filler))
-	h := recordHeader{held: 8}
+	h := recordHeader{heldBlocks: 8}
 	d.Flip(segmentName(1), h.dataOffset()+3*512, 0)
 	ok(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	ok(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
@@ -207,7 +207,7 @@ func TestCompactionRetriesMisread(t *testing.T) {
 	ok(t, s.Put(ctx, b, filler))
 	ok(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	ok(t, s.Delete(ctx, all(filler)))
-	h := recordHeader{held: 8}
+	h := recordHeader{heldBlocks: 8}
 	d.at = h.dataOffset() + 3*blockstore.Size
 	if did, err := s.Compact(ctx); !did || err != nil || exists(t, d, segmentName(1)) {
 		t.Fatal(did, err)

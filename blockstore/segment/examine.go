@@ -48,12 +48,12 @@ func (s *Store) examine(
 	h := e.header()
 	s.dropPageCache(seg, e.offset, h.size())
 
-	direct := s.directReader(seg)
+	readDirect := s.directReader(seg)
 	readable := e.readableBlocks()
-	read := func(b []byte, off int64) bool { return direct(b, off) || readAt(seg, b, off) == nil }
+	read := func(b []byte, off int64) bool { return readDirect(b, off) || readAt(seg, b, off) == nil }
 	b := make([]byte, h.dataOffset()+h.lenOf(readable.Len()))
 	head := b[:headerSize+h.metaLen()]
-	readWhole := readable.Len() == h.held && direct(b, e.offset)
+	readWhole := readable.Len() == h.heldBlocks && readDirect(b, e.offset)
 	if !readWhole && !read(head, e.offset) {
 		health.Bad = readable
 		return health, examined
@@ -78,15 +78,15 @@ func (s *Store) examine(
 		n := run.End - run.First
 		part := examined.data[at : at+int(h.lenOf(n))]
 		from := e.offset + h.dataOffset() + h.lenOf(first)
-		whole := readWhole || read(part, from)
+		runWasRead := readWhole || read(part, from)
 
 		for i := range int(n) {
 			block := blockstore.BlockOf(part, i, e.sealed)
 			sum := allSums[int(first)+i]
 			// If the disk cannot read the whole run, it may still read most of its blocks.
-			unread := !whole && readAt(seg, block, from) != nil
+			unreadable := !runWasRead && readAt(seg, block, from) != nil
 			from += int64(len(block))
-			if unread || blockstore.SumOf(block) != sum {
+			if unreadable || blockstore.SumOf(block) != sum {
 				b := run.First + uint32(i)
 				health.Bad = health.Bad.Add(blockset.Run{First: b, End: b + 1})
 			}
@@ -107,7 +107,7 @@ func (s *Store) examine(
 func (s *Store) directReader(seg *segmentFile) func(b []byte, off int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f, ok := seg.file.(disk.DirectReader); ok && seg != s.active && s.failed == nil {
+	if f, ok := seg.file.(disk.DirectReader); ok && seg != s.active && s.stopErr == nil {
 		return f.ReadDirect
 	}
 	return func([]byte, int64) bool { return false }
@@ -122,7 +122,7 @@ func (s *Store) decodeHead(b []byte, id blockstore.ID, e *indexEntry) (recordHea
 	}
 	want := e.header()
 	if h.extent != id || h.segment != e.segment || h.offset != e.offset || h.cluster != s.id.Cluster ||
-		h.held != want.held || h.runs != want.runs || (h.key != 0) != e.sealed {
+		h.heldBlocks != want.heldBlocks || h.runs != want.runs || (h.key != 0) != e.sealed {
 		return recordHeader{}, nil, fault.New("segment read", fault.Corrupt, "extent %v lies where %v should", h.extent,
 			id)
 	}

@@ -69,14 +69,14 @@ func HasSegments(dir string) (bool, error) {
 
 // readIdentity returns the identity in the files, and the names of files to rewrite. It returns fault.Conflict if no
 // file is readable or they disagree, and os.ErrNotExist if there are none.
-func readIdentity(d disk.Disk) (id StoreIdentity, lost []string, err error) {
-	known := false
+func readIdentity(d disk.Disk) (id StoreIdentity, badFiles []string, err error) {
+	found := false
 	missing := 0
 	for _, name := range idNames {
 		text, err := readSmall(d, name)
 		if errors.Is(err, os.ErrNotExist) {
 			missing++
-			lost = append(lost, name)
+			badFiles = append(badFiles, name)
 			continue
 		}
 		if err != nil {
@@ -86,23 +86,23 @@ func readIdentity(d disk.Disk) (id StoreIdentity, lost []string, err error) {
 		parsed, err := parseIdentity(text)
 		switch {
 		case err != nil:
-			lost = append(lost, name)
-		case known && parsed != id:
+			badFiles = append(badFiles, name)
+		case found && parsed != id:
 			return id, nil, fault.New("segment open", fault.Conflict, "two identities: store %x and store %x",
 				id.Store, parsed.Store)
 		default:
 			id = parsed
-			known = true
+			found = true
 		}
 	}
 
 	switch {
 	case missing == len(idNames):
 		return id, nil, os.ErrNotExist
-	case !known:
+	case !found:
 		return id, nil, fault.New("segment open", fault.Conflict, "the file %s cannot be read", idName)
 	}
-	return id, lost, nil
+	return id, badFiles, nil
 }
 
 // readSmall returns the first bytes of a file.
@@ -124,7 +124,7 @@ func readSmall(d disk.Disk, name string) (string, error) {
 
 // loadOrCreateIdentity returns the directory's identity, and gives an empty directory a new one.
 func loadOrCreateIdentity(d disk.Disk, opts Options) (StoreIdentity, error) {
-	id, lost, err := readIdentity(d)
+	id, badFiles, err := readIdentity(d)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return newIdentity(d, opts)
@@ -145,9 +145,9 @@ func loadOrCreateIdentity(d disk.Disk, opts Options) (StoreIdentity, error) {
 			opts.Cluster)
 	}
 
-	if len(lost) > 0 {
-		opts.Log.Warn("segment: rewriting damaged identity files from the intact copy", "files", lost)
-		err = id.write(d, lost...)
+	if len(badFiles) > 0 {
+		opts.Log.Warn("segment: rewriting damaged identity files from the intact copy", "files", badFiles)
+		err = id.write(d, badFiles...)
 	}
 	return id, err
 }

@@ -15,20 +15,20 @@ import (
 
 // indexEntry is the index entry of an extent. It is a value: changes make a new one.
 type indexEntry struct {
-	segment uint64
-	offset  int64 // offset of the record
-	blocks  uint32
-	kept    blockset.Set // blocks that the record is about; nil: all
-	dead    blockset.Set // deleted blocks among them
-	sealed  bool         // the record holds whole runs, and their blocks can be read until the last one is deleted
+	segment    uint64
+	offset     int64 // offset of the record
+	blocks     uint32
+	keptBlocks blockset.Set // blocks that the record is about; nil: all
+	deadBlocks blockset.Set // deleted blocks among them
+	sealed     bool         // the record holds whole runs, and their blocks can be read until the last one is deleted
 }
 
 // coveredBlocks returns the blocks that the record is about.
 func (e *indexEntry) coveredBlocks() blockset.Set {
-	if e.kept == nil {
+	if e.keptBlocks == nil {
 		return blockset.Of(0, e.blocks)
 	}
-	return e.kept
+	return e.keptBlocks
 }
 
 // heldBlocks returns the blocks in the record.
@@ -37,7 +37,7 @@ func (e *indexEntry) heldBlocks() blockset.Set {
 }
 
 // liveBlocks returns the blocks that were not deleted.
-func (e *indexEntry) liveBlocks() blockset.Set { return e.coveredBlocks().Minus(e.dead) }
+func (e *indexEntry) liveBlocks() blockset.Set { return e.coveredBlocks().Minus(e.deadBlocks) }
 
 // readableBlocks returns the blocks that a Get would find.
 func (e *indexEntry) readableBlocks() blockset.Set {
@@ -46,10 +46,10 @@ func (e *indexEntry) readableBlocks() blockset.Set {
 
 func (e *indexEntry) liveBytes() int64 {
 	held := e.blocks
-	if e.kept != nil {
-		held = e.kept.Len()
+	if e.keptBlocks != nil {
+		held = e.keptBlocks.Len()
 	}
-	return int64(held-e.dead.Len()) * blockstore.Size
+	return int64(held-e.deadBlocks.Len()) * blockstore.Size
 }
 
 // neededBytes returns the length of a record with only the live blocks of e. Small extents need much more than their
@@ -59,18 +59,18 @@ func (e *indexEntry) neededBytes() int64 {
 	switch {
 	case e.liveBytes() == 0:
 		return 0
-	case len(e.dead) > 0:
-		h.held = e.readableBlocks().Len()
+	case len(e.deadBlocks) > 0:
+		h.heldBlocks = e.readableBlocks().Len()
 	}
 	return h.size()
 }
 
 // header returns the part of the record's header that determines its lengths. The key is only zero or not.
 func (e *indexEntry) header() recordHeader {
-	h := recordHeader{held: e.blocks}
-	if e.kept != nil {
-		h.held = e.heldBlocks().Len()
-		h.runs = uint32(len(e.kept))
+	h := recordHeader{heldBlocks: e.blocks}
+	if e.keptBlocks != nil {
+		h.heldBlocks = e.heldBlocks().Len()
+		h.runs = uint32(len(e.keptBlocks))
 	}
 	if e.sealed {
 		h.key = 1
@@ -89,7 +89,7 @@ func (e *indexEntry) appendTo(b []byte) []byte {
 		blocks |= sealedBit
 	}
 	b = wire.AppendUint(b, blocks)
-	return e.dead.Append(e.kept.Append(b))
+	return e.deadBlocks.Append(e.keptBlocks.Append(b))
 }
 
 func decodeEntry(b []byte) (*indexEntry, error) {
@@ -98,9 +98,9 @@ func decodeEntry(b []byte) (*indexEntry, error) {
 	e.sealed = e.blocks&sealedBit != 0
 	e.blocks &^= sealedBit
 	var err error
-	e.kept, err = blockset.Read(r, blockstore.MaxBlocks)
+	e.keptBlocks, err = blockset.Read(r, blockstore.MaxBlocks)
 	if err == nil {
-		e.dead, err = blockset.Read(r, blockstore.MaxBlocks)
+		e.deadBlocks, err = blockset.Read(r, blockstore.MaxBlocks)
 	}
 	if err == nil {
 		err = r.Done()
@@ -111,7 +111,7 @@ func decodeEntry(b []byte) (*indexEntry, error) {
 
 	valid := e.blocks > 0 && e.blocks <= blockstore.MaxBlocks && e.offset >= 0 && e.offset%alignment == 0
 	if !valid || len(e.coveredBlocks().Minus(blockset.Of(0, e.blocks))) > 0 ||
-		len(e.dead.Minus(e.coveredBlocks())) > 0 {
+		len(e.deadBlocks.Minus(e.coveredBlocks())) > 0 {
 		return nil, fault.New("segment index", fault.Corrupt, "entry of %d blocks in segment %d at %d", e.blocks,
 			e.segment, e.offset)
 	}
@@ -143,14 +143,14 @@ const (
 // moving from one to the other.
 func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 	s.mu.Lock()
-	e, known := s.pending[id]
+	e, known := s.pendingUpdates[id]
 	if !known {
-		e, known = s.flushing[id]
+		e, known = s.flushingUpdates[id]
 	}
 	if !known {
-		e, known = s.entries.known[id]
+		e, known = s.entryCache.byID[id]
 	}
-	generation := s.entries.generation
+	generation := s.entryCache.generation
 	s.mu.Unlock()
 	if known {
 		return e, nil
@@ -159,7 +159,7 @@ func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 	e, err := s.readIndexEntry(id)
 	if err == nil && e != nil {
 		s.mu.Lock()
-		s.entries.add(id, e, generation)
+		s.entryCache.add(id, e, generation)
 		s.mu.Unlock()
 	}
 	return e, err
@@ -255,8 +255,8 @@ func (s *Store) readPosition() (p appendLogPosition, victim uint64, err error) {
 func (s *Store) forEachEntry(after blockstore.ID, fn func(id blockstore.ID, e *indexEntry) bool) error {
 	// The reader is opened under mu, so that an entry which a flush is moving is in at least one of the two.
 	s.mu.Lock()
-	inMemory := maps.Clone(s.flushing)
-	maps.Copy(inMemory, s.pending)
+	inMemory := maps.Clone(s.flushingUpdates)
+	maps.Copy(inMemory, s.pendingUpdates)
 	r := s.index.At(newestVersion)
 	s.mu.Unlock()
 	defer r.Close()

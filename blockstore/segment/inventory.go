@@ -27,38 +27,38 @@ var inventoryPrefix = []byte("s")
 func (s *Store) readInventory() (segmentSizesByNumber, error) {
 	r := s.index.At(newestVersion)
 	defer r.Close()
-	known := segmentSizesByNumber{}
+	sizes := segmentSizesByNumber{}
 	valid := true
 	err := r.Scan(inventoryPrefix, nil, func(k, v []byte) bool {
 		d := wire.NewReader(v)
 		size := d.Int()
 		if valid = len(k) == len(inventoryPrefix)+8 && d.Done() == nil; valid {
-			known[binary.BigEndian.Uint64(k[len(inventoryPrefix):])] = size
+			sizes[binary.BigEndian.Uint64(k[len(inventoryPrefix):])] = size
 		}
 		return valid
 	})
 	if err == nil && !valid {
 		err = fault.New("segment index", fault.Corrupt, "its inventory cannot be decoded")
 	}
-	return known, err
+	return sizes, err
 }
 
 // checkInventory returns fault.Corrupt if a segment has records that the index may have forgotten. Only the last
 // segment of the inventory and later ones can have grown by appends.
 func (s *Store) checkInventory() error {
-	known, err := s.readInventory()
-	if err != nil || len(known) == 0 {
+	recordedSizes, err := s.readInventory()
+	if err != nil || len(recordedSizes) == 0 {
 		return err
 	}
-	last := slices.Max(slices.Collect(maps.Keys(known)))
+	last := slices.Max(slices.Collect(maps.Keys(recordedSizes)))
 	for n, seg := range s.segments {
-		if n >= last || seg.size <= known[n] {
+		if n >= last || seg.size <= recordedSizes[n] {
 			continue
 		}
-		if _, listed := known[n]; !listed || !s.isHeaderUnreadable(seg, known[n]) {
+		if _, listed := recordedSizes[n]; !listed || !s.isHeaderUnreadable(seg, recordedSizes[n]) {
 			return fault.New("segment index", fault.Corrupt, "%s has come back", segmentName(n))
 		}
-		seg.hidden = seg.size - known[n]
+		seg.unscannedBytes = seg.size - recordedSizes[n]
 	}
 	return nil
 }
@@ -80,19 +80,19 @@ func (s *Store) isHeaderUnreadable(seg *segmentFile, offset int64) bool {
 
 // diffInventory notes how the segments differ from the inventory. The next flush writes that.
 func (s *Store) diffInventory() error {
-	known, err := s.readInventory()
+	recordedSizes, err := s.readInventory()
 	if err != nil {
 		return err
 	}
-	s.unlisted = segmentSizesByNumber{}
-	for n := range known {
-		s.unlisted[n] = sizeAbsent
+	s.inventoryChanges = segmentSizesByNumber{}
+	for n := range recordedSizes {
+		s.inventoryChanges[n] = sizeAbsent
 	}
 	for n, seg := range s.segments {
-		size := seg.size - seg.hidden
-		s.unlisted[n] = size
-		if known[n] == size && size > 0 {
-			delete(s.unlisted, n)
+		size := seg.size - seg.unscannedBytes
+		s.inventoryChanges[n] = size
+		if recordedSizes[n] == size && size > 0 {
+			delete(s.inventoryChanges, n)
 		}
 	}
 	return nil
@@ -100,12 +100,12 @@ func (s *Store) diffInventory() error {
 
 // flushInventory writes the changes of the inventory. Call it before the index forgets any extent.
 func (s *Store) flushInventory() error {
-	for numbers := range slices.Chunk(slices.Sorted(maps.Keys(s.unlisted)), flushBytes/128) {
+	for numbers := range slices.Chunk(slices.Sorted(maps.Keys(s.inventoryChanges)), flushBytes/128) {
 		if err := s.writeInventory(numbers); err != nil {
 			return err
 		}
 	}
-	s.unlisted = nil
+	s.inventoryChanges = nil
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (s *Store) writeInventory(numbers []uint64) (err error) {
 	defer txn.Close()
 	for _, n := range numbers {
 		key := binary.BigEndian.AppendUint64(slices.Clone(inventoryPrefix), n)
-		if size := s.unlisted[n]; size == sizeAbsent {
+		if size := s.inventoryChanges[n]; size == sizeAbsent {
 			err = txn.Delete(key)
 		} else {
 			err = txn.Set(key, wire.AppendInt(nil, size))
@@ -131,13 +131,13 @@ const lostRecordsMax = 1 << 32
 
 // skipLostRecords makes sure that a lost end of the stream can be put back. The stream had reached the given position.
 // It continues in a later segment, with higher sequence numbers.
-func (s *Store) skipLostRecords(reached appendLogPosition) error {
-	s.seq = max(s.seq, reached.seq)
-	if s.streamReaches(reached) {
+func (s *Store) skipLostRecords(knownEnd appendLogPosition) error {
+	s.seq = max(s.seq, knownEnd.seq)
+	if s.streamReaches(knownEnd) {
 		return nil
 	}
 	s.seq += lostRecordsMax
-	return s.nextSegmentAfter(reached.segment)
+	return s.nextSegmentAfter(knownEnd.segment)
 }
 
 // syncsPerRemovalCheck is the number of syncs between two calls of failIfRemoved.
@@ -147,7 +147,7 @@ const syncsPerRemovalCheck = 5
 // ends, so no read would notice, and a person who is told in time can still drain the peer.
 func (s *Store) failIfRemoved() {
 	s.mu.Lock()
-	unseen := maps.Clone(s.segments)
+	missingSegments := maps.Clone(s.segments)
 	s.mu.Unlock()
 
 	names, err := s.disk.Names()
@@ -156,11 +156,11 @@ func (s *Store) failIfRemoved() {
 	}
 	for _, name := range names {
 		if n, ok := parseSegmentName(name); ok {
-			delete(unseen, n)
+			delete(missingSegments, n)
 		}
 	}
 
-	for n := range unseen {
+	for n := range missingSegments {
 		s.mu.Lock()
 		used := s.segments[n] != nil // compaction drops a segment before it removes the file
 		s.mu.Unlock()

@@ -34,24 +34,25 @@ func listMax(bytes int64) int64 { return max(bytes/64, pageSize) }
 
 // recordListBuilder is the list of the records between two offsets of a segment.
 type recordListBuilder struct {
-	from, to int64
-	records  []byte
+	startOffset, endOffset int64
+	records                []byte
 }
 
 // add appends a record, unless it leaves a gap or the list is full. The list then never reaches the segment's end.
 func (r *recordListBuilder) add(h *recordHeader, set blockset.Set, limit int64) {
-	if h.offset != r.to || int64(len(r.records)) > limit {
-		r.to = -1
+	if h.offset != r.endOffset || int64(len(r.records)) > limit {
+		r.endOffset = -1
 		r.records = nil
 		return
 	}
 	b := append(r.records, h.extent[:]...)
 	for _, n := range [...]uint64{uint64(h.kind), h.seq, h.owner.Ino, uint64(h.owner.Off), h.owner.Session,
-		uint64(h.owner.Time), uint64(h.blocks), uint64(h.held), uint64(h.key), h.from, uint64(h.metaSum)} {
+		uint64(h.owner.Time), uint64(h.blocks), uint64(h.heldBlocks), uint64(h.key), h.sourceSegment,
+		uint64(h.metaSum)} {
 		b = wire.AppendUint(b, n)
 	}
 	r.records = set.Append(b)
-	r.to = h.offset + h.size()
+	r.endOffset = h.offset + h.size()
 }
 
 func listSum(store [16]byte, b []byte) uint32 {
@@ -82,9 +83,9 @@ func decodeList(id StoreIdentity, number uint64, b []byte, fn func(*scannedRecor
 		r.owner = blockstore.ExtentOwner{Ino: reader.Uint(), Off: int64(reader.Uint()), Session: reader.Uint(),
 			Time: int64(reader.Uint())}
 		r.blocks = reader.Uint32()
-		r.held = reader.Uint32()
+		r.heldBlocks = reader.Uint32()
 		r.key = reader.Uint32()
-		r.from = reader.Uint()
+		r.sourceSegment = reader.Uint()
 		r.metaSum = reader.Uint32()
 		var err error
 		r.set, err = blockset.Read(reader, min(r.blocks, blockstore.MaxBlocks))
@@ -129,15 +130,15 @@ func readList(d disk.Disk, id StoreIdentity, seg *segmentFile) []byte {
 
 // finishList saves the list of a segment that is synced and no longer the last. appendMu is held.
 func (s *Store) finishList(seg *segmentFile) {
-	if seg.list.from > 0 {
+	if seg.recordList.startOffset > 0 {
 		select {
 		case s.listsToComplete <- seg:
 		default: // an opening that has begun again has ended two segments
 		}
 		return
 	}
-	s.saveList(seg, seg.list)
-	seg.list = recordListBuilder{}
+	s.saveList(seg, seg.recordList)
+	seg.recordList = recordListBuilder{}
 }
 
 // completeList waits for the end of the segment that was the last at the opening. It reads the headers from before the
@@ -150,30 +151,31 @@ func (s *Store) completeList(ctx context.Context) {
 	case seg = <-s.listsToComplete:
 	}
 
-	var early recordListBuilder
-	late := seg.list
-	seg.list = (recordListBuilder{})
-	if late.to != seg.size || s.acquire(seg.number) == nil {
+	var beforeOpen recordListBuilder
+	sinceOpen := seg.recordList
+	seg.recordList = (recordListBuilder{})
+	if sinceOpen.endOffset != seg.size || s.acquire(seg.number) == nil {
 		return
 	}
 	defer s.release(seg)
 
-	part := &segmentFile{number: seg.number, file: seg.file, size: late.from}
+	part := &segmentFile{number: seg.number, file: seg.file, size: sinceOpen.startOffset}
 	_, _, err := s.scan(part, 0, scanOptions{}, func(r *scannedRecord) error {
-		early.add(&r.recordHeader, r.set, listMax(seg.size))
-		if early.records == nil {
+		beforeOpen.add(&r.recordHeader, r.set, listMax(seg.size))
+		if beforeOpen.records == nil {
 			return errBadList
 		}
 		return ctx.Err()
 	})
-	if err == nil && early.to == late.from {
-		s.saveList(seg, recordListBuilder{to: late.to, records: append(early.records, late.records...)})
+	if err == nil && beforeOpen.endOffset == sinceOpen.startOffset {
+		s.saveList(seg, recordListBuilder{endOffset: sinceOpen.endOffset,
+			records: append(beforeOpen.records, sinceOpen.records...)})
 	}
 }
 
 func (s *Store) saveList(seg *segmentFile, list recordListBuilder) {
 	b := encodeList(s.id.Store, list.records)
-	if list.to != seg.size || list.to == 0 || int64(len(b)) > listMax(seg.size) {
+	if list.endOffset != seg.size || list.endOffset == 0 || int64(len(b)) > listMax(seg.size) {
 		return
 	}
 

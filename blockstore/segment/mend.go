@@ -88,12 +88,12 @@ func newRecord(
 ) *pendingRecord {
 	sealed := p.Key != 0
 	rec := &pendingRecord{
-		header: recordHeader{kind: kindMove, extent: p.ID, owner: owner, blocks: p.Blocks, key: p.Key},
-		next:   &indexEntry{blocks: p.Blocks, sealed: sealed}, prev: prev,
+		header:   recordHeader{kind: kindMove, extent: p.ID, owner: owner, blocks: p.Blocks, key: p.Key},
+		newEntry: &indexEntry{blocks: p.Blocks, sealed: sealed}, oldEntry: prev,
 	}
 	if set.Len() < p.Blocks {
 		rec.set = set
-		rec.next.kept = set
+		rec.newEntry.keptBlocks = set
 	}
 
 	patch := scrubbedBlockData{set: p.Set, data: p.Data, sums: p.Sums, sealed: sealed}
@@ -109,7 +109,7 @@ func newRecord(
 			}
 		}
 	}
-	rec.header.held = uint32(len(rec.sums))
+	rec.header.heldBlocks = uint32(len(rec.sums))
 	rec.header.runs = uint32(len(rec.set))
 	return rec
 }
@@ -124,16 +124,16 @@ func (s *Store) appendMended(ctx context.Context, op string, rec *pendingRecord)
 	}
 
 	e, err := s.lookup(rec.header.extent)
-	if err != nil || !sameEntry(e, rec.prev) {
+	if err != nil || !sameEntry(e, rec.oldEntry) {
 		return false, err
 	}
 	if len(rec.sums) == 0 {
 		return true, nil
 	}
 
-	if e != nil && (e.blocks != rec.header.blocks || e.sealed != rec.next.sealed) {
+	if e != nil && (e.blocks != rec.header.blocks || e.sealed != rec.newEntry.sealed) {
 		return false, fault.New(op, fault.Exist, "extent %v has %d blocks, encrypted: %t, the patch says %d, %t",
-			rec.header.extent, e.blocks, e.sealed, rec.header.blocks, rec.next.sealed)
+			rec.header.extent, e.blocks, e.sealed, rec.header.blocks, rec.newEntry.sealed)
 	}
 	if err := s.checkRoom(rec.header.size(), useOrdinary); err != nil {
 		return false, err
@@ -153,8 +153,8 @@ func (s *Store) retryCompaction(e *indexEntry) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if seg := s.segments[e.segment]; seg != nil && seg.stuck {
-		seg.stuck = false
+	if seg := s.segments[e.segment]; seg != nil && seg.unreadable {
+		seg.unreadable = false
 		s.wakeCompactorLocked()
 	}
 }
@@ -163,5 +163,5 @@ func sameEntry(a, b *indexEntry) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return a.segment == b.segment && a.offset == b.offset && a.dead.Len() == b.dead.Len()
+	return a.segment == b.segment && a.offset == b.offset && a.deadBlocks.Len() == b.deadBlocks.Len()
 }

@@ -151,7 +151,7 @@ func TestMisdirectedBlocksAreDetected(t *testing.T) {
 		ok(t, err)
 		ok(t, f.WriteAll(to, p))
 	}
-	h := recordHeader{held: 4}
+	h := recordHeader{heldBlocks: 4}
 	misdirect(h.size()+h.dataOffset(), h.dataOffset(), 512) // writes a's first block over b's
 	c, err := s.Examine(ctx, b.ID)
 	ok(t, err)

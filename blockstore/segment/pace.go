@@ -7,23 +7,23 @@ import (
 )
 
 const (
-	sliceTime      = 12 * time.Millisecond // the disk should take this long for a slice
-	sliceMin       = 128 << 10
-	sliceFirst     = 1 << 20
-	sliceFast      = 6 << 20 // 500 MiB a second
-	sliceMax       = 16 << 20
-	bunchingFactor = 4                      // see adjustSlice
-	noWait         = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
+	sliceTime          = 12 * time.Millisecond // the disk should take this long for a slice
+	sliceMin           = 128 << 10
+	sliceFirst         = 1 << 20
+	fastDiskSliceBytes = 6 << 20 // 500 MiB a second
+	sliceMax           = 16 << 20
+	bunchingFactor     = 4                      // see adjustSlice
+	significantWaitMin = 500 * time.Microsecond // after a shorter wait, the disk had probably finished earlier
 )
 
 // writePacer keeps the queue of the disk short, because a sync of the log waits behind it, and all mounts wait for that
 // sync. Bulk records are written in slices, and a slow disk has two slices to write at most. appendMu guards it.
 type writePacer struct {
-	slice    int64            // bytes; see adjustSlice
-	queue    []writebackRange // oldest first
-	queued   int64            // their bytes
-	finished time.Time        // when a wait last saw a range finish
-	took     time.Duration    // the time of the last range
+	sliceBytes     int64            // bytes; see adjustSlice
+	queue          []writebackRange // oldest first
+	queuedBytes    int64            // their bytes
+	lastFinishedAt time.Time        // when a wait last saw a range finish
+	lastRangeTime  time.Duration    // the time of the last range
 }
 
 // writebackRange is a range of the last segment that the disk may still be writing.
@@ -35,9 +35,9 @@ type writebackRange struct {
 // writePaced writes parts, which have size bytes, at the end of the last segment. It cannot give them to the page cache
 // all at once: any sync of the segment would then queue them all.
 func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byte) error {
-	p := &s.pace
+	p := &s.pacer
 	for end := at + size; at < end; {
-		to := min(end, roundDownToPage(at+p.slice))
+		to := min(end, roundDownToPage(at+p.sliceBytes))
 		if err := p.makeRoom(f, to-at); err != nil {
 			return s.fail(err) // like a failed sync
 		}
@@ -48,7 +48,7 @@ func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byt
 		}
 		if off, n := startWriteback(f, at, to); n > 0 {
 			p.queue = append(p.queue, writebackRange{off, n, time.Now()})
-			p.queued += n
+			p.queuedBytes += n
 		}
 		at = to
 	}
@@ -58,18 +58,18 @@ func (s *Store) writePaced(f disk.WritebackWaiter, at, size int64, parts [][]byt
 // queueBytesMax returns the most bytes in the queue. A fast disk needs a deep queue for its full rate, and soon empties
 // it.
 func (p *writePacer) queueBytesMax() int64 {
-	if p.slice >= sliceFast {
-		return 8 * p.slice
+	if p.sliceBytes >= fastDiskSliceBytes {
+		return 8 * p.sliceBytes
 	}
-	return 2 * p.slice
+	return 2 * p.sliceBytes
 }
 
 // makeRoom waits until the queue has room for n bytes. One range always stays, so that the disk never runs dry.
 func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
-	for len(p.queue) > 1 && p.queued+n > p.queueBytesMax() {
+	for len(p.queue) > 1 && p.queuedBytes+n > p.queueBytesMax() {
 		oldest := p.queue[0]
 		p.queue = p.queue[1:]
-		p.queued -= oldest.n
+		p.queuedBytes -= oldest.n
 		waitStart := time.Now()
 		if err := f.AwaitWriteback(oldest.off, oldest.n); err != nil {
 			return err
@@ -85,18 +85,18 @@ func (p *writePacer) makeRoom(f disk.WritebackWaiter, n int64) error {
 // Behind the requests of other programs, ranges finish in bunches: the first one seems slow, and the next one fast.
 // Holding back would then only give the disk away. So a slice may take a part of the time that the first one has lost.
 func (p *writePacer) adjustSlice(done writebackRange, waitStart, now time.Time) {
-	took := min(now.Sub(done.startedAt), now.Sub(p.finished))
-	waited := now.Sub(waitStart) >= noWait
-	limit := max(sliceTime, p.took/bunchingFactor)
-	p.took = took
+	took := min(now.Sub(done.startedAt), now.Sub(p.lastFinishedAt))
+	waited := now.Sub(waitStart) >= significantWaitMin
+	limit := max(sliceTime, p.lastRangeTime/bunchingFactor)
+	p.lastRangeTime = took
 	switch {
-	case took < limit*time.Duration(done.n)/time.Duration(p.slice):
-		p.slice = min(p.slice+p.slice/4, sliceMax)
+	case took < limit*time.Duration(done.n)/time.Duration(p.sliceBytes):
+		p.sliceBytes = min(p.sliceBytes+p.sliceBytes/4, sliceMax)
 	case waited:
-		p.slice = max(p.slice-p.slice/10, sliceMin)
+		p.sliceBytes = max(p.sliceBytes-p.sliceBytes/10, sliceMin)
 	}
 	if waited {
-		p.finished = now
+		p.lastFinishedAt = now
 	}
 }
 

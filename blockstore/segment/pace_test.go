@@ -113,8 +113,8 @@ func TestSlicesGrowBehindOtherPrograms(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		s := openQueued(t, &queueDisk{rate: 150e6, behind: 200 * time.Millisecond}, Options{})
 		putWindows(t, s)
-		if got := putWindows(t, s); s.pace.slice < 2*sliceFirst {
-			t.Errorf("%.0f bytes a second with slices of %d", got, s.pace.slice)
+		if got := putWindows(t, s); s.pacer.sliceBytes < 2*sliceFirst {
+			t.Errorf("%.0f bytes a second with slices of %d", got, s.pacer.sliceBytes)
 		}
 	})
 }

@@ -23,27 +23,27 @@ func (s *Store) persistLoop(ctx context.Context) {
 		return
 	}
 
-	var persisted, seen uint64 // sequence numbers; an earlier process may have persisted nothing
-	var grown int64
+	var persistedSeq, lastIndexedSeq uint64 // sequence numbers; an earlier process may have persisted nothing
+	var grownBytes int64
 	size := s.Usage().Disk
 	for clock.Sleep(ctx, persistCheckInterval) {
 		s.mu.Lock()
-		indexed := s.indexed
-		grown += max(0, s.diskBytes-size)
+		indexed := s.indexedSeq
+		grownBytes += max(0, s.diskBytes-size)
 		size = s.diskBytes
 		s.mu.Unlock()
 
-		unpersisted := indexed - persisted
+		unpersisted := indexed - persistedSeq
 
 		// The store is idle if the index has not advanced since the last check.
-		if (indexed == seen && unpersisted >= persistIdleRecords) ||
-			(unpersisted >= persistBulkRecords && grown >= persistBulkRecords*bulkBytes) {
+		if (indexed == lastIndexedSeq && unpersisted >= persistIdleRecords) ||
+			(unpersisted >= persistBulkRecords && grownBytes >= persistBulkRecords*bulkBytes) {
 			if err := index.Flush(ctx); err != nil { // the segments have every change
 				s.opts.Log.Debug("segment: cannot persist the index", "err", err)
 			}
-			persisted = indexed
-			grown = 0
+			persistedSeq = indexed
+			grownBytes = 0
 		}
-		seen = indexed
+		lastIndexedSeq = indexed
 	}
 }

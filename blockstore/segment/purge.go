@@ -9,30 +9,30 @@ import (
 
 // Purge makes compaction remove the segments that have plain bytes of deleted extents, however few they are. It returns
 // the number of segments with plain extents, deleted or not: repeat it until there are none.
-func (s *Store) Purge(ctx context.Context) (left int, err error) {
+func (s *Store) Purge(ctx context.Context) (plainSegments int, err error) {
 	if err := s.endActive(); err != nil {
 		return 0, err
 	}
 
 	s.mu.Lock()
-	var finished []*segmentFile
+	var closedSegments []*segmentFile
 	for _, seg := range s.segments {
 		if seg != s.active {
 			seg.refs++
-			finished = append(finished, seg)
+			closedSegments = append(closedSegments, seg)
 		}
 	}
 	s.mu.Unlock()
-	slices.SortFunc(finished, func(x, y *segmentFile) int { return int(x.number) - int(y.number) })
-	for _, seg := range finished {
+	slices.SortFunc(closedSegments, func(x, y *segmentFile) int { return int(x.number) - int(y.number) })
+	for _, seg := range closedSegments {
 		if err == nil {
 			var plain, dead bool
 			plain, dead, err = s.findPlainExtents(ctx, seg)
 			if plain {
-				left++
+				plainSegments++
 			}
 			s.mu.Lock()
-			seg.purge = dead
+			seg.mustPurge = dead
 			s.mu.Unlock()
 		}
 		if rerr := s.release(seg); err == nil {
@@ -43,7 +43,7 @@ func (s *Store) Purge(ctx context.Context) (left int, err error) {
 	s.mu.Lock()
 	s.wakeCompactorLocked()
 	s.mu.Unlock()
-	return left, err
+	return plainSegments, err
 }
 
 // endActive begins a new segment unless the last one is empty.
@@ -64,16 +64,16 @@ func (s *Store) endActive() error {
 
 // findPlainExtents reports whether seg has plain extents, and whether any of them was deleted or moved, at least in
 // part.
-func (s *Store) findPlainExtents(ctx context.Context, seg *segmentFile) (plain, dead bool, err error) {
+func (s *Store) findPlainExtents(ctx context.Context, seg *segmentFile) (hasPlain, hasDeadPlain bool, err error) {
 	_, _, err = s.scan(seg, 0, scanOptions{skipUnreadable: true}, func(r *scannedRecord) error {
 		if r.kind == kindTombstone || r.key != 0 {
 			return fault.WrapKind("segment purge", fault.Canceled, ctx.Err())
 		}
-		plain = true
+		hasPlain = true
 		e, err := s.lookup(r.extent)
-		dead = dead || (err == nil &&
-			(e == nil || e.segment != seg.number || e.offset != r.offset || e.liveBlocks().Len() < r.held))
+		hasDeadPlain = hasDeadPlain || (err == nil &&
+			(e == nil || e.segment != seg.number || e.offset != r.offset || e.liveBlocks().Len() < r.heldBlocks))
 		return err
 	})
-	return plain, dead, err
+	return hasPlain, hasDeadPlain, err
 }

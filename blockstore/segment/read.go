@@ -45,7 +45,7 @@ func (s *Store) lendUncached(
 	seg *segmentFile, span blockstore.Span, e *indexEntry, n int, use func([]byte, []blockstore.Sum) error,
 ) (accepted bool) {
 	f, supported := seg.file.(disk.UncachedReader)
-	if !supported || span.Bytes() < warmBytes {
+	if !supported || span.Bytes() < largeReadBytes {
 		return false
 	}
 	sums, err := s.readSums(seg, span.Extent, e) // first, because they lie before the blocks
@@ -62,9 +62,9 @@ func (s *Store) lendUncached(
 }
 
 // get fills p and passes the sums of its blocks to done.
-func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte, done func([]blockstore.Sum) error) error {
+func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte, useSums func([]blockstore.Sum) error) error {
 	return s.withSpan(ctx, span, p, func(seg *segmentFile, e *indexEntry) error {
-		return s.readSpan(seg, span, e, p, done)
+		return s.readSpan(seg, span, e, p, useSums)
 	})
 }
 
@@ -133,7 +133,7 @@ func (s *Store) isClosed() bool { return fault.KindOf(s.checkUsable()) == fault.
 const readWholeMax = 64 << 10
 
 func (s *Store) readSpan(
-	seg *segmentFile, span blockstore.Span, e *indexEntry, p []byte, done func([]blockstore.Sum) error,
+	seg *segmentFile, span blockstore.Span, e *indexEntry, p []byte, useSums func([]blockstore.Sum) error,
 ) error {
 	s.queueReadAhead(seg, span, e)
 	first := e.heldBlocks().Rank(span.First)
@@ -149,7 +149,7 @@ func (s *Store) readSpan(
 				return err
 			}
 			copy(p, b[dataOffset-e.offset:])
-			return done(sums[first : first+span.Count])
+			return useSums(sums[first : first+span.Count])
 		}
 		// The unreadable part of the record may lie outside the requested blocks.
 	}
@@ -164,7 +164,7 @@ func (s *Store) readSpan(
 	if err := readAt(seg, p, dataOffset); err != nil {
 		return err
 	}
-	return done(sums[first : first+span.Count])
+	return useSums(sums[first : first+span.Count])
 }
 
 // readAt fills b. Unreadable bytes count as rotten, because in both cases another replica is needed.
@@ -180,7 +180,7 @@ func readAt(seg *segmentFile, b []byte, off int64) error {
 // no longer be read, may exist only in the page cache.
 func (s *Store) dropPageCache(seg *segmentFile, off, n int64) {
 	s.mu.Lock()
-	keep := seg == s.active || s.failed != nil
+	keep := seg == s.active || s.stopErr != nil
 	s.mu.Unlock()
 	if f, ok := seg.file.(disk.PageCacheHinter); ok && !keep {
 		f.DropPages(off, n)

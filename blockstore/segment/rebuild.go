@@ -40,21 +40,21 @@ func (p ReplayProgress) String() string {
 
 // replayMeter reports the progress of one replay.
 type replayMeter struct {
-	opts                        *Options
-	doneBefore, total           int64 // bytes that were done before, and all bytes
-	began, reportedAt, loggedAt time.Time
+	opts                            *Options
+	initialDoneBytes, totalBytes    int64 // bytes that were done before, and all bytes
+	startedAt, reportedAt, loggedAt time.Time
 }
 
 // newReplayMeter returns the meter of a replay from a position. A rebuild is reported at once, others only if they
 // last.
 func (s *Store) newReplayMeter(from appendLogPosition) *replayMeter {
 	now := time.Now()
-	m := &replayMeter{opts: &s.opts, total: s.diskBytes, began: now, reportedAt: now}
+	m := &replayMeter{opts: &s.opts, totalBytes: s.diskBytes, startedAt: now, reportedAt: now}
 	for n, seg := range s.segments {
 		if n < from.segment {
-			m.doneBefore += seg.size
+			m.initialDoneBytes += seg.size
 		} else if n == from.segment {
-			m.doneBefore += from.offset
+			m.initialDoneBytes += from.offset
 		}
 	}
 	if s.hasReplayKey || (from == (appendLogPosition{}) && len(s.segments) > 1) {
@@ -70,9 +70,9 @@ func (m *replayMeter) advance(done int64) error {
 	}
 
 	m.reportedAt = time.Now()
-	p := ReplayProgress{Done: done, Total: m.total}
-	if spent := time.Since(m.began); done > m.doneBefore && spent >= reportInterval {
-		p.Left = time.Duration(min(float64(spent)/float64(done-m.doneBefore)*float64(m.total-done), 1<<62))
+	p := ReplayProgress{Done: done, Total: m.totalBytes}
+	if spent := time.Since(m.startedAt); done > m.initialDoneBytes && spent >= reportInterval {
+		p.Left = time.Duration(min(float64(spent)/float64(done-m.initialDoneBytes)*float64(m.totalBytes-done), 1<<62))
 	}
 
 	if time.Since(m.loggedAt) >= saveInterval {
@@ -91,22 +91,22 @@ var replayKey = []byte("r")
 
 // saveReplay makes the index durable with all records before at, so that the next opening continues there. The
 // inventory shows that opening whether an earlier segment has come back.
-func (s *Store) saveReplay(at, reached appendLogPosition) error {
-	var note []byte
-	for _, n := range []uint64{reached.segment, uint64(reached.offset), reached.seq, uint64(s.unreadPages)} {
-		note = wire.AppendUint(note, n)
+func (s *Store) saveReplay(at, knownEnd appendLogPosition) error {
+	var encoded []byte
+	for _, n := range []uint64{knownEnd.segment, uint64(knownEnd.offset), knownEnd.seq, uint64(s.unreadPages)} {
+		encoded = wire.AppendUint(encoded, n)
 	}
 
 	s.hasReplayKey = true
-	err := s.commitToIndex(func(txn kv.Txn) error { return txn.Set(replayKey, note) })
+	err := s.commitToIndex(func(txn kv.Txn) error { return txn.Set(replayKey, encoded) })
 	if err == nil {
 		err = s.diffInventory()
 	}
 	if err == nil {
-		err = s.flushIndex(s.pending, at, s.victim)
+		err = s.flushIndex(s.pendingUpdates, at, s.compactingSegment)
 	}
 	if err == nil {
-		s.pending = pendingIndexUpdates{}
+		s.pendingUpdates = pendingIndexUpdates{}
 		err = s.persistReplay()
 	}
 	return ignoreNoSpace(err)
@@ -121,17 +121,17 @@ func (s *Store) resumeReplay(from appendLogPosition) (appendLogPosition, error) 
 		return from, err
 	}
 	d := wire.NewReader(note)
-	reached := appendLogPosition{d.Uint(), int64(d.Uint()), d.Uint()}
+	knownEnd := appendLogPosition{d.Uint(), int64(d.Uint()), d.Uint()}
 	unread := d.Uint32()
 	if err := d.Done(); err != nil {
 		return from, fault.WrapKind("segment index", fault.Corrupt, err)
 	}
 	s.hasReplayKey = true
 	s.unreadPages = int(unread)
-	if reached.seq < from.seq {
+	if knownEnd.seq < from.seq {
 		return from, nil
 	}
-	return reached, nil
+	return knownEnd, nil
 }
 
 // endReplay removes the note of saveReplay.

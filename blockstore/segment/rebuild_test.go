@@ -285,7 +285,8 @@ func TestResumedRebuildKeepsItsFindings(t *testing.T) {
 		d.name = segmentName(1)
 		d.to = pageSize
 		s := open(t, "", stopHalfway(opts))
-		if s.UnreadPages() == 0 || s.segments[1].hidden == 0 || s.segments[8] != nil || s.Mark() < lostRecordsMax {
+		if s.UnreadPages() == 0 || s.segments[1].unscannedBytes == 0 || s.segments[8] != nil ||
+			s.Mark() < lostRecordsMax {
 			t.Errorf("%d unread pages; the stream continues in segment %d at %d", s.UnreadPages(), s.active.number,
 				s.Mark())
 		}
@@ -300,7 +301,7 @@ func FuzzList(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, list := range [][]byte{b, encodeList([16]byte{}, b)} {
 			_ = decodeList(StoreIdentity{}, 1, list, func(r *scannedRecord) error {
-				e := indexEntry{segment: 1, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
+				e := indexEntry{segment: 1, offset: r.offset, blocks: r.blocks, keptBlocks: r.set, sealed: r.key != 0}
 				_, err := decodeEntry(e.appendTo(nil))
 				ok(t, err)
 				return nil

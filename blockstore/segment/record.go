@@ -31,26 +31,27 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // recordHeader is the fixed part of a record. Runs and sums follow it.
 //
 //	 0 magic 4 | format 1 | kind 1 | flags 2 | segment 8 | offset 8 | seq 8 | cluster 16 | extent 16
-//	64 inode 8 | file offset 8 | session 8 | time 8 | blocks 4 | held 4 | runs 4 | key 4 | from 8 | meta sum 4 | sum 4
+//	64 inode 8 | file offset 8 | session 8 | time 8 | blocks 4 | heldBlocks 4 | runs 4 | key 4 | from 8 | meta sum 4 | sum 4
 //
 // All numbers are little-endian. Flags are zero; they are reserved for compression. In the record of a sealed extent,
 // whose key is not zero, the blocks follow the sums directly, and the zeros up to the next record come last: so a small
 // extent takes no more room than a plain one. A sealed extent can only be decrypted in units of blockstore.RunBlocks
 // blocks. So a record with a part of such an extent holds whole units, including their dead blocks.
 type recordHeader struct {
-	kind    recordKind
-	segment uint64 // the record's own place, which reveals bytes that a disk returns from elsewhere
-	offset  int64
-	seq     uint64
-	cluster [16]byte
-	extent  blockstore.ID
-	owner   blockstore.ExtentOwner
-	blocks  uint32 // in the whole extent
-	held    uint32 // in this record; 0 in a tombstone
-	runs    uint32 // number of runs that follow; 0 means all blocks
-	key     uint32 // that the extent is sealed with; 0: it is plain
-	from    uint64 // of a move: the segment copied from; of a tombstone: the segment of the record that it deletes
-	metaSum uint32
+	kind       recordKind
+	segment    uint64 // the record's own place, which reveals bytes that a disk returns from elsewhere
+	offset     int64
+	seq        uint64
+	cluster    [16]byte
+	extent     blockstore.ID
+	owner      blockstore.ExtentOwner
+	blocks     uint32 // in the whole extent
+	heldBlocks uint32 // in this record; 0 in a tombstone
+	runs       uint32 // number of runs that follow; 0 means all blocks
+	key        uint32 // that the extent is sealed with; 0: it is plain
+	// of a move: the segment copied from; of a tombstone: the segment of the record that it deletes
+	sourceSegment uint64
+	metaSum       uint32
 }
 
 // writtenAt returns the place where a tombstone was first written. The tombstone affects only records before that
@@ -72,7 +73,7 @@ func (a recordAddr) isBefore(q recordAddr) bool {
 	return a.segment < q.segment || (a.segment == q.segment && a.offset < q.offset)
 }
 
-func (h *recordHeader) metaLen() int { return int(h.runs)*8 + int(h.held)*4 }
+func (h *recordHeader) metaLen() int { return int(h.runs)*8 + int(h.heldBlocks)*4 }
 
 // dataOffset returns the offset of the blocks from the start of the record.
 func (h *recordHeader) dataOffset() int64 {
@@ -84,7 +85,7 @@ func (h *recordHeader) dataOffset() int64 {
 }
 
 // dataLen returns the length of the blocks.
-func (h *recordHeader) dataLen() int64 { return h.lenOf(h.held) }
+func (h *recordHeader) dataLen() int64 { return h.lenOf(h.heldBlocks) }
 
 // lenOf returns the length of the first n blocks held. In a sealed extent they must be whole runs.
 func (h *recordHeader) lenOf(n uint32) int64 { return blockstore.BytesOf(n, h.key != 0) }
@@ -106,7 +107,7 @@ func aligned(n int64) int64 { return (n + alignment - 1) &^ (alignment - 1) }
 // those of the blocks held.
 func (h *recordHeader) encode(store [16]byte, set blockset.Set, sums []blockstore.Sum) []byte {
 	h.runs = uint32(len(set))
-	h.held = uint32(len(sums))
+	h.heldBlocks = uint32(len(sums))
 	b := make([]byte, h.dataOffset())
 	le := binary.LittleEndian
 
@@ -136,10 +137,10 @@ func (h *recordHeader) encode(store [16]byte, set blockset.Set, sums []blockstor
 	le.PutUint64(b[80:], h.owner.Session)
 	le.PutUint64(b[88:], uint64(h.owner.Time))
 	le.PutUint32(b[96:], h.blocks)
-	le.PutUint32(b[100:], h.held)
+	le.PutUint32(b[100:], h.heldBlocks)
 	le.PutUint32(b[104:], h.runs)
 	le.PutUint32(b[108:], h.key)
-	le.PutUint64(b[112:], h.from)
+	le.PutUint64(b[112:], h.sourceSegment)
 	le.PutUint32(b[120:], h.metaSum)
 
 	le.PutUint32(b[124:], headSum(store, b))
@@ -164,8 +165,8 @@ func decodeHeader(store [16]byte, b []byte) (h recordHeader, err error) {
 		cluster: [16]byte(b[32:]), extent: blockstore.ID(b[48:]),
 		owner: blockstore.ExtentOwner{Ino: le.Uint64(b[64:]), Off: int64(le.Uint64(b[72:])),
 			Session: le.Uint64(b[80:]), Time: int64(le.Uint64(b[88:]))},
-		blocks: le.Uint32(b[96:]), held: le.Uint32(b[100:]), runs: le.Uint32(b[104:]),
-		key: le.Uint32(b[108:]), from: le.Uint64(b[112:]), metaSum: le.Uint32(b[120:]),
+		blocks: le.Uint32(b[96:]), heldBlocks: le.Uint32(b[100:]), runs: le.Uint32(b[104:]),
+		key: le.Uint32(b[108:]), sourceSegment: le.Uint64(b[112:]), metaSum: le.Uint32(b[120:]),
 	}
 
 	flags := le.Uint16(b[6:])
@@ -174,21 +175,21 @@ func decodeHeader(store [16]byte, b []byte) (h recordHeader, err error) {
 	}
 	if !h.isValid() {
 		return h, fault.New("segment header", fault.Corrupt, "kind %d: %d blocks, %d held, %d runs", h.kind, h.blocks,
-			h.held, h.runs)
+			h.heldBlocks, h.runs)
 	}
 	return h, nil
 }
 
 // isValid reports whether the numbers of h fit its kind.
 func (h *recordHeader) isValid() bool {
-	valid := h.blocks > 0 && h.blocks <= blockstore.MaxBlocks && h.held <= h.blocks && h.runs <= runsMax
+	valid := h.blocks > 0 && h.blocks <= blockstore.MaxBlocks && h.heldBlocks <= h.blocks && h.runs <= runsMax
 	switch h.kind {
 	case kindPut:
-		valid = valid && h.held == h.blocks && h.runs == 0
+		valid = valid && h.heldBlocks == h.blocks && h.runs == 0
 	case kindMove:
-		valid = valid && h.held > 0
+		valid = valid && h.heldBlocks > 0
 	case kindTombstone:
-		valid = valid && h.held == 0 && h.runs > 0
+		valid = valid && h.heldBlocks == 0 && h.runs > 0
 	default:
 		valid = false
 	}
@@ -197,7 +198,7 @@ func (h *recordHeader) isValid() bool {
 
 // matchesRuns reports whether the record has as many blocks as its runs need.
 func (h *recordHeader) matchesRuns(set blockset.Set) bool {
-	return h.kind != kindMove || h.runs == 0 || storedBlocks(set, h.blocks, h.key != 0).Len() == h.held
+	return h.kind != kindMove || h.runs == 0 || storedBlocks(set, h.blocks, h.key != 0).Len() == h.heldBlocks
 }
 
 // decodeMeta returns the runs (nil: all blocks) and sums that follow h.
@@ -221,9 +222,9 @@ func (h *recordHeader) decodeMeta(meta []byte) (blockset.Set, []blockstore.Sum, 
 	}
 
 	if !h.matchesRuns(set) {
-		return nil, nil, fault.New("segment header", fault.Corrupt, "extent %v holds %d blocks", h.extent, h.held)
+		return nil, nil, fault.New("segment header", fault.Corrupt, "extent %v holds %d blocks", h.extent, h.heldBlocks)
 	}
-	sums := make([]blockstore.Sum, h.held)
+	sums := make([]blockstore.Sum, h.heldBlocks)
 	for i := range sums {
 		sums[i] = blockstore.Sum(le.Uint32(meta[at:]))
 		at += 4

@@ -17,7 +17,7 @@ func TestHeader(t *testing.T) {
 	b := storetest.Extent(3, 40)
 	h := recordHeader{kind: kindMove, segment: 9, offset: 4096, seq: 77, cluster: [16]byte{1}, extent: b.ID,
 		owner:  b.Note,
-		blocks: 60, from: 8}
+		blocks: 60, sourceSegment: 8}
 	set := blockset.Set{{First: 0, End: 30}, {First: 50, End: 60}}
 	enc := h.encode(storeID, set, b.Sums)
 	if int64(len(enc)) != h.dataOffset() || h.size() != h.dataOffset()+40*512 || h.dataOffset()%alignment != 0 {
@@ -90,8 +90,8 @@ func FuzzSegmentHeader(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if len(sums) != int(h.held) || set.Len() > h.blocks {
-			t.Fatalf("%d sums of %d blocks, %v of %d", len(sums), h.held, set, h.blocks)
+		if len(sums) != int(h.heldBlocks) || set.Len() > h.blocks {
+			t.Fatalf("%d sums of %d blocks, %v of %d", len(sums), h.heldBlocks, set, h.blocks)
 		}
 
 		again := h.encode(storeID, set, sums)
@@ -104,9 +104,10 @@ func FuzzSegmentHeader(f *testing.F) {
 
 // FuzzEntry does the same for entries of the index.
 func FuzzEntry(f *testing.F) {
-	f.Add((&indexEntry{segment: 3, offset: 640, blocks: 20, dead: blockset.Set{{First: 2, End: 5}}}).appendTo(nil))
-	f.Add((&indexEntry{segment: 3, blocks: 20, kept: blockset.Set{{First: 0, End: 9}},
-		dead: blockset.Set{{First: 2, End: 5}}}).appendTo(nil))
+	f.Add((&indexEntry{segment: 3, offset: 640, blocks: 20, deadBlocks: blockset.Set{{First: 2, End: 5}}}).appendTo(
+		nil))
+	f.Add((&indexEntry{segment: 3, blocks: 20, keptBlocks: blockset.Set{{First: 0, End: 9}},
+		deadBlocks: blockset.Set{{First: 2, End: 5}}}).appendTo(nil))
 	f.Add([]byte("00\x00\x00\x0100")) // more blocks than an extent can have
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := decodeEntry(b)

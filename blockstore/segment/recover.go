@@ -27,9 +27,9 @@ func (s *Store) recoverIndex() error {
 		from = appendLogPosition{}
 	}
 
-	reached := from
+	knownEnd := from
 	if err == nil {
-		reached, err = s.resumeReplay(from)
+		knownEnd, err = s.resumeReplay(from)
 	}
 	if err == nil && !s.streamReaches(from) {
 		err = fault.New("segment index", fault.Corrupt, "it knows more than the segments hold")
@@ -38,7 +38,7 @@ func (s *Store) recoverIndex() error {
 		err = s.checkInventory()
 	}
 	if err == nil {
-		err = s.catchUp(from, reached, victim)
+		err = s.catchUp(from, knownEnd, victim)
 	}
 	if !errors.Is(err, fault.Corrupt) {
 		return err
@@ -50,35 +50,35 @@ func (s *Store) recoverIndex() error {
 		return err
 	}
 
-	s.pending = pendingIndexUpdates{}
-	s.unlisted = nil
+	s.pendingUpdates = pendingIndexUpdates{}
+	s.inventoryChanges = nil
 	s.liveBytes = 0
-	s.victim = 0
-	s.entries = indexEntryCache{} // entries from the discarded index
+	s.compactingSegment = 0
+	s.entryCache = indexEntryCache{} // entries from the discarded index
 	for _, seg := range s.segments {
-		seg.live = 0
-		seg.hidden = 0
+		seg.liveBytes = 0
+		seg.unscannedBytes = 0
 	}
 
-	return s.catchUp(appendLogPosition{}, reached, 0)
+	return s.catchUp(appendLogPosition{}, knownEnd, 0)
 }
 
 // catchUp replays the records after a position and counts the live blocks. The stream is known to have been at
 // least as long as reached.
-func (s *Store) catchUp(from, reached appendLogPosition, victim uint64) error {
+func (s *Store) catchUp(from, knownEnd appendLogPosition, victim uint64) error {
 	s.seq = from.seq
 	if s.segments[victim] != nil {
-		s.victim = victim
+		s.compactingSegment = victim
 	}
 
-	if err := s.replay(from, reached); err != nil {
+	if err := s.replay(from, knownEnd); err != nil {
 		return err
 	}
 	if s.active != nil {
-		s.active.list = recordListBuilder{from: s.active.size, to: s.active.size}
+		s.active.recordList = recordListBuilder{startOffset: s.active.size, endOffset: s.active.size}
 	}
 
-	if err := s.skipLostRecords(reached); err != nil {
+	if err := s.skipLostRecords(knownEnd); err != nil {
 		return err
 	}
 	if err := s.skipUnreadPages(); err != nil {
@@ -93,16 +93,17 @@ func (s *Store) catchUp(from, reached appendLogPosition, victim uint64) error {
 
 	// Recovery has changed something, or the index lags behind the stream.
 	if s.active != nil &&
-		(from != appendLogPosition{s.active.number, s.active.size, s.seq} || s.repairedTail || len(s.pending) > 0) {
+		(from != appendLogPosition{s.active.number, s.active.size, s.seq} || s.repairedTail ||
+			len(s.pendingUpdates) > 0) {
 		if err := s.syncOnce(true); err != nil {
 			return err
 		}
 	}
 
-	s.synced = s.seq
-	s.indexed = s.seq
+	s.syncedSeq = s.seq
+	s.indexedSeq = s.seq
 	if s.active != nil {
-		s.safe = appendLogPosition{segment: s.active.number, offset: s.active.size}
+		s.durablePos = appendLogPosition{segment: s.active.number, offset: s.active.size}
 	}
 	return s.endReplay()
 }
@@ -183,10 +184,10 @@ func (s *Store) streamReaches(p appendLogPosition) bool {
 }
 
 // replay applies every record after from to the index. It saves its position now and then, and when it is stopped.
-func (s *Store) replay(from, reached appendLogPosition) error {
+func (s *Store) replay(from, knownEnd appendLogPosition) error {
 	meter := s.newReplayMeter(from)
-	saved := time.Now()
-	done := meter.doneBefore
+	lastSavedAt := time.Now()
+	doneBytes := meter.initialDoneBytes
 	for _, n := range slices.Sorted(maps.Keys(s.segments)) {
 		if n < from.segment {
 			continue
@@ -196,26 +197,26 @@ func (s *Store) replay(from, reached appendLogPosition) error {
 		if n == from.segment {
 			position = from
 		}
-		if time.Since(saved) >= saveInterval {
-			if err := s.saveReplay(position, reached); err != nil {
+		if time.Since(lastSavedAt) >= saveInterval {
+			if err := s.saveReplay(position, knownEnd); err != nil {
 				return err
 			}
-			saved = time.Now()
+			lastSavedAt = time.Now()
 		}
 
 		err := s.replaySegment(s.segments[n], position.offset, func(r *scannedRecord) error {
-			if err := meter.advance(done + r.offset - position.offset); err != nil {
+			if err := meter.advance(doneBytes + r.offset - position.offset); err != nil {
 				return err
 			}
 			return s.applyRecord(r)
 		})
-		done += s.segments[n].size - position.offset
+		doneBytes += s.segments[n].size - position.offset
 		if err == nil {
-			err = meter.advance(done) // the segment may have had no records
+			err = meter.advance(doneBytes) // the segment may have had no records
 		}
 
 		if errors.Is(err, ErrStopped) {
-			return errors.Join(err, s.saveReplay(position, reached))
+			return errors.Join(err, s.saveReplay(position, knownEnd))
 		}
 		if err != nil {
 			return err
@@ -239,7 +240,7 @@ func (s *Store) replaySegment(seg *segmentFile, start int64, apply func(*scanned
 	}
 
 	unread := s.unreadPages
-	end, torn, err := s.scan(seg, start, scanOptions{verifyBlocks: seg == s.active, opening: true}, apply)
+	end, torn, err := s.scan(seg, start, scanOptions{verifyBlocks: seg == s.active, duringOpen: true}, apply)
 	if err != nil {
 		return err
 	}
@@ -266,8 +267,8 @@ func (s *Store) UnreadPages() int { return s.unreadPages }
 
 // clearTornRecords clears the headers of torn records, because a later replay would accept them once another segment is
 // the last. It also cuts off the bytes after the end of the last segment.
-func (s *Store) clearTornRecords(seg *segmentFile, end int64, torn []int64) error {
-	for _, at := range torn {
+func (s *Store) clearTornRecords(seg *segmentFile, end int64, tornOffsets []int64) error {
+	for _, at := range tornOffsets {
 		if at >= end {
 			continue
 		}
@@ -297,13 +298,13 @@ type scannedRecord struct {
 // scanOptions configures a scan.
 type scanOptions struct {
 	verifyBlocks   bool // the blocks must match their sums too
-	skipUnreadable bool // skip unreadable pages, up to unreadMax of them
-	opening        bool // skip and count pages for which the disk reports EIO; any other error ends the opening
+	skipUnreadable bool // skip unreadable pages, up to unreadablePagesMax of them
+	duringOpen     bool // skip and count pages for which the disk reports EIO; any other error ends the opening
 }
 
 const (
-	pageSize  = 4096 // unit in which reads of the disk fail
-	unreadMax = 256  // in pages: a disk with more unreadable pages is not worth the time
+	pageSize           = 4096 // unit in which reads of the disk fail
+	unreadablePagesMax = 256  // in pages: a disk with more unreadable pages is not worth the time
 )
 
 // scan calls fn for each valid record of seg from start on, and returns the end of the last one. It skips other bytes
@@ -314,14 +315,14 @@ func (s *Store) scan(
 	window := &bufferedFileReader{file: seg.file, size: seg.size}
 	end = start
 	var data []byte
-	unread := 0
+	unreadablePages := 0
 
 	skipPage := func(err error) error { // returns nil if the page may be skipped
-		unread++
-		if opts.skipUnreadable && unread <= unreadMax {
+		unreadablePages++
+		if opts.skipUnreadable && unreadablePages <= unreadablePagesMax {
 			return nil
 		}
-		if opts.opening && unread <= unreadMax && oserr.Is(err, syscall.EIO) {
+		if opts.duringOpen && unreadablePages <= unreadablePagesMax && oserr.Is(err, syscall.EIO) {
 			s.unreadPages++
 			return nil
 		}
@@ -332,8 +333,8 @@ func (s *Store) scan(
 	}
 
 	skipHeader := func(at int64, err error) error {
-		if opts.opening {
-			seg.hidden = max(seg.hidden, seg.size-at)
+		if opts.duringOpen {
+			seg.unscannedBytes = max(seg.unscannedBytes, seg.size-at)
 		}
 		return skipPage(err)
 	}
@@ -357,11 +358,11 @@ func (s *Store) scan(
 		if err != nil || h.segment != seg.number || h.offset != at || h.cluster != s.id.Cluster ||
 			at+h.size() > seg.size {
 			at += alignment
-			window.ahead = 1 << 18
+			window.readAheadBytes = 1 << 18
 			continue
 		}
 
-		window.ahead = 0
+		window.readAheadBytes = 0
 		meta, err := window.bytes(at+headerSize, int64(h.metaLen()))
 		if err != nil {
 			if err := skipHeader(at, err); err != nil {
@@ -377,7 +378,7 @@ func (s *Store) scan(
 			continue
 		}
 
-		if opts.verifyBlocks && h.held > 0 {
+		if opts.verifyBlocks && h.heldBlocks > 0 {
 			data = slices.Grow(data[:0], int(h.dataLen()))[:h.dataLen()]
 			missing, err := readPages(seg.file, data, at+h.dataOffset(), h.key != 0, skipPage)
 			if err != nil {
@@ -455,9 +456,10 @@ func (s *Store) applyRecord(r *scannedRecord) error {
 	var next *indexEntry
 	switch r.kind {
 	case kindPut, kindMove:
-		next = &indexEntry{segment: r.segment, offset: r.offset, blocks: r.blocks, kept: r.set, sealed: r.key != 0}
-		if r.kind == kindMove && s.segments[r.from] != nil {
-			s.victim = r.from
+		next = &indexEntry{segment: r.segment, offset: r.offset, blocks: r.blocks, keptBlocks: r.set,
+			sealed: r.key != 0}
+		if r.kind == kindMove && s.segments[r.sourceSegment] != nil {
+			s.compactingSegment = r.sourceSegment
 		}
 	case kindTombstone:
 		e, err := s.lookup(r.extent)
@@ -469,9 +471,9 @@ func (s *Store) applyRecord(r *scannedRecord) error {
 		next = e.without(r.set.Intersect(e.coveredBlocks()))
 	}
 
-	s.pending[r.extent] = next
-	s.entries.invalidate(r.extent)
-	if len(s.pending) >= pendingMax {
+	s.pendingUpdates[r.extent] = next
+	s.entryCache.invalidate(r.extent)
+	if len(s.pendingUpdates) >= pendingMax {
 		// The position stays: if this opening is interrupted, the next one replays all of it again.
 		return s.flushKeepingPosition()
 	}
@@ -484,10 +486,10 @@ func (s *Store) flushKeepingPosition() error {
 	if err != nil {
 		return err
 	}
-	if err := s.flushIndex(s.pending, from, s.victim); err != nil {
+	if err := s.flushIndex(s.pendingUpdates, from, s.compactingSegment); err != nil {
 		return err
 	}
-	s.pending = pendingIndexUpdates{}
+	s.pendingUpdates = pendingIndexUpdates{}
 	return nil
 }
 
@@ -502,12 +504,12 @@ func (s *Store) countLiveBytes() error {
 			lost[id] = nil
 			return true
 		}
-		seg.live += e.neededBytes()
+		seg.liveBytes += e.neededBytes()
 		s.liveBytes += e.liveBytes()
 		return true
 	})
-	maps.Copy(s.pending, lost)
-	s.entries = indexEntryCache{}
+	maps.Copy(s.pendingUpdates, lost)
+	s.entryCache = indexEntryCache{}
 	return err
 }
 
@@ -515,7 +517,7 @@ func (s *Store) countLiveBytes() error {
 type bufferedFileReader struct {
 	file             disk.File
 	size             int64
-	ahead            int // bytes to read beyond the requested ones; 0 means 4 KiB in all
+	readAheadBytes   int // bytes to read beyond the requested ones; 0 means 4 KiB in all
 	offset           int64
 	buf              []byte
 	noReadAheadUntil int64 // end of a range with an unreadable page, in which bufferedFileReader does not read ahead
@@ -523,15 +525,15 @@ type bufferedFileReader struct {
 
 func (r *bufferedFileReader) bytes(at, n int64) ([]byte, error) {
 	if at < r.offset || at+n > r.offset+int64(len(r.buf)) {
-		want := min(max(n, int64(r.ahead), pageSize), r.size-at)
-		least := min(pageEnd(at+n), r.size) - at
+		readBytes := min(max(n, int64(r.readAheadBytes), pageSize), r.size-at)
+		minBytes := min(pageEnd(at+n), r.size) - at
 		if at < r.noReadAheadUntil {
-			want = least
+			readBytes = minBytes
 		}
-		err := r.read(at, want)
-		if err != nil && want > least {
-			r.noReadAheadUntil = at + want
-			err = r.read(at, least)
+		err := r.read(at, readBytes)
+		if err != nil && readBytes > minBytes {
+			r.noReadAheadUntil = at + readBytes
+			err = r.read(at, minBytes)
 		}
 		if err != nil {
 			return nil, err

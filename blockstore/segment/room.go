@@ -70,10 +70,11 @@ func (s *Store) Room() (int64, error) {
 	defer s.mu.Unlock()
 	room = min(room, s.belowCapacityLocked(), math.MaxInt64/2)
 	// The last segment may be mostly alive by the time it ends. A large room has enough to spare for that.
-	ample := room > 32*s.segmentBytes.Load()
+	hasAmpleRoom := room > 32*s.segmentBytes.Load()
 	for _, seg := range s.segments {
-		if !seg.stuck && (seg != s.active || ample) && float64(seg.live) < liveShareEager*float64(seg.size) {
-			room += seg.size - seg.live
+		if !seg.unreadable && (seg != s.active || hasAmpleRoom) &&
+			float64(seg.liveBytes) < liveShareEager*float64(seg.size) {
+			room += seg.size - seg.liveBytes
 		}
 	}
 	return max(0, room-room/64), nil // checksums and the tags of encryption take 1.2 %
@@ -82,11 +83,11 @@ func (s *Store) Room() (int64, error) {
 // PredictGain predicts by how much the deletion of spans would raise the Room of a full store. Dead bytes count only in
 // segments that are worth a compaction. useful says which spans lie in such segments.
 func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes int64, useful []bool, err error) {
-	dying := map[uint64]int64{}                // bytes, by segment
+	freedBySegment := map[uint64]int64{}       // bytes, by segment
 	entries := make([]*indexEntry, len(spans)) // nil: the store lacks the extent
-	after := map[blockstore.ID]*indexEntry{}
+	entriesAfterDelete := map[blockstore.ID]*indexEntry{}
 	for i, span := range spans {
-		e := after[span.Extent]
+		e := entriesAfterDelete[span.Extent]
 		if e == nil {
 			e, err = s.lookup(span.Extent)
 		}
@@ -100,17 +101,17 @@ func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes
 		end := uint32(min(uint64(span.First)+uint64(span.Count), blockstore.MaxBlocks))
 		run := blockset.Set{}.Add(blockset.Run{First: min(span.First, end), End: end})
 		next := *e
-		next.dead = e.coveredBlocks().Minus(e.liveBlocks().Minus(run))
-		dying[e.segment] += e.neededBytes() - next.neededBytes()
-		after[span.Extent] = &next
+		next.deadBlocks = e.coveredBlocks().Minus(e.liveBlocks().Minus(run))
+		freedBySegment[e.segment] += e.neededBytes() - next.neededBytes()
+		entriesAfterDelete[span.Extent] = &next
 		entries[i] = e
 	}
 
 	gains := map[uint64]int64{}
 	s.mu.Lock()
-	for number, dead := range dying {
+	for number, dead := range freedBySegment {
 		if seg := s.segments[number]; seg != nil {
-			gains[number] = s.reclaimableLocked(seg, seg.live-dead) - s.reclaimableLocked(seg, seg.live)
+			gains[number] = s.reclaimableLocked(seg, seg.liveBytes-dead) - s.reclaimableLocked(seg, seg.liveBytes)
 			bytes += gains[number]
 		}
 	}
@@ -127,9 +128,9 @@ func (s *Store) PredictGain(ctx context.Context, spans []blockstore.Span) (bytes
 func (s *Store) reclaimableLocked(seg *segmentFile, live int64) int64 {
 	worth := float64(live) < liveShareEager*float64(seg.size)
 	if seg == s.active {
-		worth = s.isWorthCompacting(live+seg.tombstones, seg.size)
+		worth = s.isWorthCompacting(live+seg.tombstoneBytes, seg.size)
 	}
-	if seg.stuck || !worth {
+	if seg.unreadable || !worth {
 		return 0
 	}
 	return seg.size - live
@@ -138,7 +139,7 @@ func (s *Store) reclaimableLocked(seg *segmentFile, live int64) int64 {
 // commitFreedSpace lets a full file system count a removed segment at once, because puts may wait for its room.
 func (s *Store) commitFreedSpace() {
 	d, can := s.disk.(interface{ CommitFreedSpace() error })
-	if room, err := s.DiskLeft(); !can || err != nil || (room > s.segmentBytes.Load() && !s.starved.Load()) {
+	if room, err := s.DiskLeft(); !can || err != nil || (room > s.segmentBytes.Load() && !s.outOfRoom.Load()) {
 		return
 	}
 	if err := d.CommitFreedSpace(); err != nil {
@@ -180,8 +181,8 @@ const (
 // checkRoom returns fault.NoSpace if a put of need bytes exceeds the capacity, or would use space that is reserved on
 // the disk for other purposes. Compaction then hurries. A put that frees others may use more, but compaction keeps room
 // for one segment.
-func (s *Store) checkRoom(need int64, use reserveSpaceAccess) error {
-	if need == 0 {
+func (s *Store) checkRoom(neededBytes int64, access reserveSpaceAccess) error {
+	if neededBytes == 0 {
 		return nil
 	}
 	left, err := s.DiskLeft()
@@ -191,26 +192,26 @@ func (s *Store) checkRoom(need int64, use reserveSpaceAccess) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var ofCapacity, ofDisk int64
-	switch use {
+	var extraCapacity, extraDiskBytes int64
+	switch access {
 	case useOrdinary:
-		need += s.Allowance()
+		neededBytes += s.Allowance()
 	case useCompactionRoom:
-		ofCapacity = s.segmentBytes.Load()
-		ofDisk = s.opts.Reserve / 8 * 3
+		extraCapacity = s.segmentBytes.Load()
+		extraDiskBytes = s.opts.Reserve / 8 * 3
 	}
 
 	switch {
-	case need-ofCapacity > s.belowCapacityLocked():
+	case neededBytes-extraCapacity > s.belowCapacityLocked():
 		err = fault.New("segment put", fault.NoSpace, "%d of %d bytes are taken", s.diskBytes, s.opts.Capacity)
-	case need-ofDisk > left:
+	case neededBytes-extraDiskBytes > left:
 		err = fault.New("segment put", fault.NoSpace,
 			"what is free on the disk is kept for the log, and for making more room")
 	default:
 		return nil
 	}
 
-	s.starved.Store(true)
+	s.outOfRoom.Store(true)
 	s.wakeCompactorLocked()
 	return err
 }

@@ -104,7 +104,7 @@ func TestSavesBorrowTheAllowanceButNotTheRoomOfCompaction(t *testing.T) {
 		}
 	}
 	fill(0, 3*capacity/16)
-	fill(blockstore.Borrows, 2*capacity/16)
+	fill(blockstore.FlagUseAllowance, 2*capacity/16)
 	if note, _, err := s.OwnerOf(ctx, storetest.Extent(n-1, blocks).ID); err != nil || note.Off != 0 {
 		t.Errorf("the stored note is %+v (%v)", note, err)
 	}

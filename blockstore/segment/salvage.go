@@ -52,10 +52,10 @@ func (s *SalvageStore) Bytes() int64 { return s.bytes }
 
 // Add finds the records in the segments on d. It calls done after each segment, with the error that has made it skip
 // all or a part of that segment. Add itself fails only if the index does, or if ctx ends.
-func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, done func(name string, skipped error)) error {
+func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, onSegment func(name string, skipped error)) error {
 	names, err := d.Names()
 	if err != nil {
-		done("", err)
+		onSegment("", err)
 	}
 	slices.Sort(names)
 	id, _ := ReadIdentity(d) // without it, each segment tells its own
@@ -72,7 +72,7 @@ func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, done func(name stri
 				return err
 			}
 		}
-		done(name, skipped)
+		onSegment(name, skipped)
 	}
 	return nil
 }
@@ -85,24 +85,24 @@ const indexBatch = 2048
 
 func (s *SalvageStore) addSegment(
 	ctx context.Context, d disk.Disk, id StoreIdentity, seg *segmentFile,
-) (skipped, err error) {
-	size, skipped := seg.file.Size()
-	if skipped != nil || size == 0 {
-		return skipped, nil
+) (skipErr, err error) {
+	size, skipErr := seg.file.Size()
+	if skipErr != nil || size == 0 {
+		return skipErr, nil
 	}
 	if id == (StoreIdentity{}) {
-		if id, skipped = recoverIdentity(seg); skipped != nil {
-			return skipped, nil
+		if id, skipErr = recoverIdentity(seg); skipErr != nil {
+			return skipErr, nil
 		}
 	}
 
 	reader := &Store{id: id}
-	place := binary.BigEndian.AppendUint32(nil, uint32(len(s.segments)))
+	segmentKey := binary.BigEndian.AppendUint32(nil, uint32(len(s.segments)))
 	s.segments = append(s.segments, salvagedSegment{d, seg.number, reader})
 	s.bytes += size
 
 	txn := s.index.Begin(s.index.Newest() + 1)
-	pending := 0
+	recordCount := 0
 	defer func() { txn.Close() }()
 	indexRecord := func(rec *scannedRecord) error {
 		if err = ctx.Err(); err != nil || rec.kind == kindTombstone {
@@ -111,12 +111,12 @@ func (s *SalvageStore) addSegment(
 		if s.OnExtent != nil {
 			s.OnExtent(rec.extent, rec.owner)
 		}
-		e := indexEntry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, kept: rec.set,
+		e := indexEntry{segment: rec.segment, offset: rec.offset, blocks: rec.blocks, keptBlocks: rec.set,
 			sealed: rec.key != 0}
-		err = txn.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], place), uint64(e.offset)),
+		err = txn.Set(binary.BigEndian.AppendUint64(slices.Concat(rec.extent[:], segmentKey), uint64(e.offset)),
 			e.appendTo(nil))
-		pending++
-		if err == nil && pending%indexBatch == 0 {
+		recordCount++
+		if err == nil && recordCount%indexBatch == 0 {
 			err = txn.Commit()
 			txn.Close()
 			txn = s.index.Begin(s.index.Newest() + 1)
@@ -134,19 +134,19 @@ func (s *SalvageStore) addSegment(
 
 	seg.size = size + recordMax // a truncated file still has the first blocks of its last record
 	for start := int64(0); start < size; {
-		end, _, stopped := reader.scan(seg, start, scanOptions{skipUnreadable: true}, indexRecord)
+		end, _, scanErr := reader.scan(seg, start, scanOptions{skipUnreadable: true}, indexRecord)
 		if err != nil {
 			return nil, err
 		}
-		if stopped == nil {
+		if scanErr == nil {
 			break
 		}
 
 		// The scan gave up at too many unreadable pages, so the next one starts behind them.
-		skipped = stopped
-		start = pageEnd(end + unreadMax*pageSize)
+		skipErr = scanErr
+		start = pageEnd(end + unreadablePagesMax*pageSize)
 	}
-	return skipped, txn.Commit()
+	return skipErr, txn.Commit()
 }
 
 // recoverIdentity returns an identity under which the first record of seg is valid. Only the CRC of a store's id enters
@@ -187,7 +187,7 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 		return err
 	}
 
-	lacking := blockset.Of(span.First, span.Count)
+	missingBlocks := blockset.Of(span.First, span.Count)
 	kind := fault.NotExist
 	index := s.index.At(newestVersion)
 	defer index.Close()
@@ -197,17 +197,18 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 		if e, decodeErr = decodeEntry(v); decodeErr != nil {
 			return false
 		}
-		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.heldBlocks().Intersect(lacking)) > 0 {
+		if span.CheckRead(p, e.blocks, e.sealed) == nil && len(e.heldBlocks().Intersect(missingBlocks)) > 0 {
 			kind = fault.Corrupt
-			lacking = s.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fillMissing(span, p, e, lacking)
+			missingBlocks = s.segments[binary.BigEndian.Uint32(k[len(span.Extent):])].fillMissing(span, p, e,
+				missingBlocks)
 		}
-		return len(lacking) > 0
+		return len(missingBlocks) > 0
 	})
 
 	if err = errors.Join(err, decodeErr); err != nil {
 		return fault.WrapKind(op, fault.Other, err)
 	}
-	if len(lacking) > 0 {
+	if len(missingBlocks) > 0 {
 		return fault.New(op, kind, "%v", span)
 	}
 	return nil
@@ -216,25 +217,26 @@ func (s *SalvageStore) Get(_ context.Context, span blockstore.Span, p []byte) er
 // fillMissing copies the lacking blocks that are good in the record of e into p, which is for span. It returns the
 // others.
 func (s salvagedSegment) fillMissing(
-	span blockstore.Span, p []byte, e *indexEntry, lacking blockset.Set,
-) (left blockset.Set) {
+	span blockstore.Span, p []byte, e *indexEntry, missingBlocks blockset.Set,
+) (stillMissing blockset.Set) {
 	f, err := s.disk.Open(segmentName(s.number), false)
 	if err != nil {
-		return lacking
+		return missingBlocks
 	}
 	defer f.Close()
-	e.dead = e.coveredBlocks().Minus(storedBlocks(lacking, e.blocks, e.sealed)) // examine reads only live blocks
+	// examine reads only live blocks
+	e.deadBlocks = e.coveredBlocks().Minus(storedBlocks(missingBlocks, e.blocks, e.sealed))
 	_, read := s.reader.examine(&segmentFile{number: s.number, file: f}, span.Extent, e)
-	for _, run := range lacking {
+	for _, run := range missingBlocks {
 		for b := run.First; b < run.End; b++ {
 			if block, sum, ok := read.block(b); ok && blockstore.SumOf(block) == sum {
 				copy(blockstore.BlockOf(p, int(b-span.First), e.sealed), block)
 			} else {
-				left = left.Add(blockset.Run{First: b, End: b + 1})
+				stillMissing = stillMissing.Add(blockset.Run{First: b, End: b + 1})
 			}
 		}
 	}
-	return left
+	return stillMissing
 }
 
 var errSalvageReadOnly = fault.New("segment", fault.ReadOnly, "the remains of a store")

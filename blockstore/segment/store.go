@@ -154,7 +154,7 @@ type Options struct {
 	// Frees reports whether an extent is written in order to free others. It may then use a part of the room that is
 	// kept for compaction. Frees may be nil.
 	Frees func(blockstore.ExtentOwner) bool
-	// Lends keeps an allowance free for puts with the flag blockstore.Borrows.
+	// Lends keeps an allowance free for puts with the flag blockstore.FlagUseAllowance.
 	Lends bool
 }
 
@@ -190,71 +190,72 @@ func (opts Options) withDefaults() Options {
 // Store is a blockstore.Store on disk. Run must run for background syncs and compaction; everything else works
 // without it.
 type Store struct {
-	opts       Options
-	id         StoreIdentity
-	disk       disk.Disk
-	lock       io.Closer // nil if the directory is not locked
-	index      kv.Store
-	sums       *checksumCache
-	readCounts *hotExtentDetector
-	hot        chan recordToPrefetch
+	opts           Options
+	id             StoreIdentity
+	disk           disk.Disk
+	lock           io.Closer // nil if the directory is not locked
+	index          kv.Store
+	sums           *checksumCache
+	hotExtents     *hotExtentDetector
+	readAheadQueue chan recordToPrefetch
 
 	listsToComplete chan *segmentFile // see completeList
 
 	segmentBytes atomic.Int64 // see Options.SegmentBytes
-	starved      atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
+	outOfRoom    atomic.Bool  // a put was refused for lack of room, and compaction has not caught up since
 
 	bulkMu      clock.Mutex // see the package comment
 	appendMu    clock.Mutex
-	pace        writePacer
+	pacer       writePacer
 	writeBehind pageCacheDropQueue
 	mu          sync.Mutex
 
-	segments     map[uint64]*segmentFile
-	active       *segmentFile        // the last one; nil until the first append
-	seq          uint64              // sequence number of the last record; Mark returns it
-	pending      pendingIndexUpdates // changes since the last sync began
-	flushing     pendingIndexUpdates // changes being written to the index
-	entries      indexEntryCache
-	repairedTail bool   // opening has changed the last segment
-	hasReplayKey bool   // opening has found or written replayKey
-	unreadPages  int    // pages that opening could not read
-	victim       uint64 // segment being compacted, or interrupted in it; 0: none
-	toRemove     uint64 // retired segment whose file is not removed yet; 0: none
-	diskBytes    int64  // bytes of all segments
-	liveBytes    int64  // bytes of all live blocks
-	unsynced     int64  // bytes appended since the last sync began
+	segments          map[uint64]*segmentFile
+	active            *segmentFile        // the last one; nil until the first append
+	seq               uint64              // sequence number of the last record; Mark returns it
+	pendingUpdates    pendingIndexUpdates // changes since the last sync began
+	flushingUpdates   pendingIndexUpdates // changes being written to the index
+	entryCache        indexEntryCache
+	repairedTail      bool   // opening has changed the last segment
+	hasReplayKey      bool   // opening has found or written replayKey
+	unreadPages       int    // pages that opening could not read
+	compactingSegment uint64 // segment being compacted, or interrupted in it; 0: none
+	segmentToRemove   uint64 // retired segment whose file is not removed yet; 0: none
+	diskBytes         int64  // bytes of all segments
+	liveBytes         int64  // bytes of all live blocks
+	unsyncedBytes     int64  // bytes appended since the last sync began
 
 	partlyUnreadable []blockstore.ID // extents with blocks that opening could not read
 	// changes that the index's inventory lacks; used only by opening and by flushIndex
-	unlisted segmentSizesByNumber
+	inventoryChanges segmentSizesByNumber
 
-	syncing       chan struct{}       // closed when the current sync ends; nil: none
-	synced        uint64              // highest sequence number that is durable
-	safe          appendLogPosition   // all records before this place are durable; its seq is not used
-	indexed       uint64              // highest sequence number in the index; never above synced
-	times         deferredSyncTimings // see deferred_sync.go
-	failed        error               // fault.ReadOnly after a failed sync; fault.Closed after Close
+	syncDone      chan struct{}       // closed when the current sync ends; nil: none
+	syncedSeq     uint64              // highest sequence number that is durable
+	durablePos    appendLogPosition   // all records before this place are durable; its seq is not used
+	indexedSeq    uint64              // highest sequence number in the index; never above synced
+	syncTimings   deferredSyncTimings // see deferred_sync.go
+	stopErr       error               // fault.ReadOnly after a failed sync; fault.Closed after Close
 	wakeCompactor chan struct{}       // wakes compaction
 }
 
 // segmentFile is one file of the stream. mu guards all fields except number, file, prealloc and list.
 type segmentFile struct {
-	number   uint64
-	file     disk.File
-	size     int64               // end of the last record
-	live     int64               // bytes that its live blocks need, according to the index
-	refs     int                 // users of file, including the store
-	prealloc disk.PreallocWriter // guarded by appendMu
-	list     recordListBuilder   // of its records; guarded by appendMu until the segment ends
-	stuck    bool                // compaction could not read all of it: skip it until it has no live blocks
-	purge    bool                // compaction must remove it, because it has plain bytes of deleted extents
-	untidy   bool                // compact it although more than half of it is alive: see markForIdleCompaction
-	spent    bool                // it had no live blocks when it got stuck: skip it until the store is reopened
-	hidden   int64               // bytes from the first unreadable header on: the index may lack records among them
-	idle     chan struct{}       // closed by the last release while the segment is being retired; otherwise nil
+	number          uint64
+	file            disk.File
+	size            int64               // end of the last record
+	liveBytes       int64               // bytes that its live blocks need, according to the index
+	refs            int                 // users of file, including the store
+	prealloc        disk.PreallocWriter // guarded by appendMu
+	recordList      recordListBuilder   // of its records; guarded by appendMu until the segment ends
+	unreadable      bool                // compaction could not read all of it: skip it until it has no live blocks
+	mustPurge       bool                // compaction must remove it, because it has plain bytes of deleted extents
+	compactWhenIdle bool                // compact it although more than half of it is alive: see markForIdleCompaction
+	skipUntilReopen bool                // it had no live blocks when it got stuck: skip it until the store is reopened
+	// bytes from the first unreadable header on: the index may lack records among them
+	unscannedBytes int64
+	readersDone    chan struct{} // closed by the last release while the segment is being retired; otherwise nil
 
-	tombstones int64 // bytes of those that were appended since the store was opened
+	tombstoneBytes int64 // bytes of those that were appended since the store was opened
 }
 
 // appendLogPosition is a place in the stream.
@@ -285,11 +286,12 @@ var (
 // nothing then.
 func Open(dir string, opts Options) (*Store, error) {
 	s := &Store{opts: opts.withDefaults(), segments: map[uint64]*segmentFile{}, wakeCompactor: make(chan struct{}, 1),
-		pending: pendingIndexUpdates{}, flushing: pendingIndexUpdates{}, pace: writePacer{slice: sliceFirst}}
+		pendingUpdates: pendingIndexUpdates{}, flushingUpdates: pendingIndexUpdates{},
+		pacer: writePacer{sliceBytes: sliceFirst}}
 	s.sums = newChecksumCache(s.opts.SumsBytes)
-	s.readCounts = newHotExtentDetector()
+	s.hotExtents = newHotExtentDetector()
 	s.SetCapacity(opts.Capacity)
-	s.hot = make(chan recordToPrefetch, hotQueue)
+	s.readAheadQueue = make(chan recordToPrefetch, readAheadQueueMax)
 	s.listsToComplete = make(chan *segmentFile, 1)
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
@@ -377,7 +379,7 @@ func (s *Store) Mark() uint64 {
 func (s *Store) SyncedThrough() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.synced
+	return s.syncedSeq
 }
 
 func (s *Store) Usage() blockstore.Usage {
@@ -392,11 +394,11 @@ func (s *Store) Close() error {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
 	s.mu.Lock()
-	if errors.Is(s.failed, fault.Closed) {
+	if errors.Is(s.stopErr, fault.Closed) {
 		s.mu.Unlock()
 		return nil
 	}
-	s.failed = fault.New("segment", fault.Closed, "store is closed")
+	s.stopErr = fault.New("segment", fault.Closed, "store is closed")
 	s.mu.Unlock()
 	if seg := s.active; seg != nil {
 		err = errors.Join(err, disk.WrapError("segment close", seg.prealloc.Trim(seg.file, seg.size)))
@@ -438,7 +440,7 @@ func (s *Store) release(seg *segmentFile) error {
 	s.mu.Lock()
 	seg.refs--
 	last := seg.refs == 0
-	idle := seg.idle
+	idle := seg.readersDone
 	s.mu.Unlock()
 	switch {
 	case !last:
@@ -463,16 +465,16 @@ func (s *Store) Failed() error {
 func (s *Store) checkUsable() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.failed
+	return s.stopErr
 }
 
 // fail makes the store read-only until it is reopened.
 func (s *Store) fail(cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed == nil {
-		s.failed = &fault.Error{Op: "segment", Kind: fault.ReadOnly, Detail: "the disk has failed", Err: cause}
+	if s.stopErr == nil {
+		s.stopErr = &fault.Error{Op: "segment", Kind: fault.ReadOnly, Detail: "the disk has failed", Err: cause}
 		s.opts.Log.Error("segment: the store is read-only from now on", "err", cause)
 	}
-	return s.failed
+	return s.stopErr
 }

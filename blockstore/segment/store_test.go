@@ -167,7 +167,7 @@ func TestRot(t *testing.T) {
 	ok(t, err)
 	defer f.Close()
 
-	h := recordHeader{held: 4}
+	h := recordHeader{heldBlocks: 4}
 	at := h.size()
 	for _, c := range []struct {
 		name  string

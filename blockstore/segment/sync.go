@@ -43,24 +43,24 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, withIndex bool) 
 	defer s.mu.Unlock()
 
 	// A sync that is already running may have begun before target, so the condition is checked again after each one.
-	for s.failed == nil && (s.synced < target || (withIndex && s.indexed < target)) {
-		if s.syncing == nil {
+	for s.stopErr == nil && (s.syncedSeq < target || (withIndex && s.indexedSeq < target)) {
+		if s.syncDone == nil {
 			done := make(chan struct{})
-			s.syncing = done
-			indexBehind := len(s.pending) > indexLag
+			s.syncDone = done
+			indexBehind := len(s.pendingUpdates) > indexLag
 			s.mu.Unlock()
 			err := s.syncOnce(withIndex || indexBehind)
 			s.mu.Lock()
-			s.syncing = nil
+			s.syncDone = nil
 			close(done)
 			// do not wait for an index that has no room on the disk
-			if err != nil || (withIndex && s.synced >= target) {
+			if err != nil || (withIndex && s.syncedSeq >= target) {
 				return err
 			}
 			continue
 		}
 
-		wait := s.syncing
+		wait := s.syncDone
 		s.mu.Unlock()
 		select {
 		case <-wait:
@@ -71,7 +71,7 @@ func (s *Store) syncThrough(ctx context.Context, target uint64, withIndex bool) 
 			return fault.WrapKind("segment sync", fault.Canceled, ctx.Err())
 		}
 	}
-	return s.failed
+	return s.stopErr
 }
 
 // syncOnce makes everything appended so far durable. It syncs the file and then, if withIndex is set, writes the index.
@@ -82,23 +82,23 @@ func (s *Store) syncOnce(withIndex bool) error {
 	s.mu.Lock()
 	seg := s.active
 	if seg == nil {
-		s.synced = s.seq
-		s.indexed = s.seq
+		s.syncedSeq = s.seq
+		s.indexedSeq = s.seq
 		s.mu.Unlock()
 		return nil
 	}
 
 	seg.refs++
 	to := appendLogPosition{seg.number, seg.size, s.seq}
-	victim := s.victim
-	dirty := s.synced < s.seq || s.repairedTail
+	victim := s.compactingSegment
+	dirty := s.syncedSeq < s.seq || s.repairedTail
 
 	// Lookups find these changes in flushing until the index has them.
 	if withIndex {
-		s.flushing = s.pending
-		s.pending = pendingIndexUpdates{}
+		s.flushingUpdates = s.pendingUpdates
+		s.pendingUpdates = pendingIndexUpdates{}
 	}
-	s.unsynced = 0
+	s.unsyncedBytes = 0
 	s.mu.Unlock()
 
 	var err, indexErr error
@@ -110,7 +110,7 @@ func (s *Store) syncOnce(withIndex bool) error {
 
 	// The index must not refer to bytes that the disk lacks, so it is written only after a good sync.
 	if err == nil && withIndex {
-		indexErr = s.flushIndex(s.flushing, to, victim)
+		indexErr = s.flushIndex(s.flushingUpdates, to, victim)
 	}
 	s.release(seg)
 
@@ -126,14 +126,14 @@ func (s *Store) syncOnce(withIndex bool) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.synced = to.seq
+	s.syncedSeq = to.seq
 	if dirty {
-		s.times.syncTook = took
+		s.syncTimings.lastSyncDuration = took
 	}
 	s.advanceDurableLocked(to)
 	if withIndex && indexErr == nil {
-		s.flushing = pendingIndexUpdates{}
-		s.indexed = to.seq
+		s.flushingUpdates = pendingIndexUpdates{}
+		s.indexedSeq = to.seq
 	}
 	return nil
 }
@@ -141,8 +141,8 @@ func (s *Store) syncOnce(withIndex bool) error {
 // advanceDurableLocked records that all records before a place are on disk. Syncs may end in a different order than
 // they began.
 func (s *Store) advanceDurableLocked(to appendLogPosition) {
-	if to.segment > s.safe.segment || (to.segment == s.safe.segment && to.offset > s.safe.offset) {
-		s.safe = to
+	if to.segment > s.durablePos.segment || (to.segment == s.durablePos.segment && to.offset > s.durablePos.offset) {
+		s.durablePos = to
 	}
 }
 
@@ -152,7 +152,7 @@ func (s *Store) DurableBlocks(ctx context.Context, id blockstore.ID) (live block
 	err = s.withRecord(ctx, "segment safe", id, func(_ *segmentFile, e *indexEntry) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if e.segment < s.safe.segment || (e.segment == s.safe.segment && e.offset < s.safe.offset) {
+		if e.segment < s.durablePos.segment || (e.segment == s.durablePos.segment && e.offset < s.durablePos.offset) {
 			live = e.liveBlocks()
 		}
 		return nil
@@ -166,15 +166,15 @@ func (s *Store) restoreUnflushed() {
 	defer s.mu.Unlock()
 
 	// The changes in pending are newer, so they overwrite the others.
-	maps.Copy(s.flushing, s.pending)
-	s.pending = s.flushing
-	s.flushing = pendingIndexUpdates{}
+	maps.Copy(s.flushingUpdates, s.pendingUpdates)
+	s.pendingUpdates = s.flushingUpdates
+	s.flushingUpdates = pendingIndexUpdates{}
 }
 
 // syncIfBacklog syncs when too many changes wait for it.
 func (s *Store) syncIfBacklog(ctx context.Context) error {
 	s.mu.Lock()
-	backlog := len(s.pending) > pendingMax || s.unsynced > unsyncedMax
+	backlog := len(s.pendingUpdates) > pendingMax || s.unsyncedBytes > unsyncedMax
 	s.mu.Unlock()
 	if backlog {
 		return s.checkpoint(ctx)

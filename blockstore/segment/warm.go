@@ -15,17 +15,17 @@ const (
 	// about as much
 	hotRepeatReads = 64
 	// extents whose reads are counted: 1 GiB of large ones; the least recently read is dropped
-	hotMax    = 256
-	hotQueue  = 16        // extents that wait to be read ahead; further ones are not
-	warmBytes = 256 << 10 // smaller extents are not read ahead, and larger reads are not counted
+	countedExtentsMax = 256
+	readAheadQueueMax = 16        // extents that wait to be read ahead; further ones are not
+	largeReadBytes    = 256 << 10 // smaller extents are not read ahead, and larger reads are not counted
 )
 
 // hotExtentDetector counts small reads of large extents. A disk takes as long for 64 KiB as for 4 KiB. If scattered
 // reads return to the same extent, reading all of it into the page cache saves most of their waits. Reads scattered
-// over more than hotMax extents never reach the threshold, and cause no extra reads.
+// over more than countedExtentsMax extents never reach the threshold, and cause no extra reads.
 type hotExtentDetector struct {
 	mu    sync.Mutex
-	reads map[blockstore.ID]*list.Element
+	byID  map[blockstore.ID]*list.Element
 	order *list.List // of *extentReadCount, most recently read first
 }
 
@@ -35,19 +35,19 @@ type extentReadCount struct {
 }
 
 func newHotExtentDetector() *hotExtentDetector {
-	return &hotExtentDetector{reads: map[blockstore.ID]*list.Element{}, order: list.New()}
+	return &hotExtentDetector{byID: map[blockstore.ID]*list.Element{}, order: list.New()}
 }
 
 // countRead counts a read and reports whether the extent should be read ahead now.
 func (h *hotExtentDetector) countRead(id blockstore.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	el := h.reads[id]
+	el := h.byID[id]
 	if el == nil {
 		el = h.order.PushFront(&extentReadCount{id: id})
-		h.reads[id] = el
-		if h.order.Len() > hotMax {
-			delete(h.reads, h.order.Remove(h.order.Back()).(*extentReadCount).id)
+		h.byID[id] = el
+		if h.order.Len() > countedExtentsMax {
+			delete(h.byID, h.order.Remove(h.order.Back()).(*extentReadCount).id)
 		}
 	}
 
@@ -70,11 +70,11 @@ type recordToPrefetch struct {
 func (s *Store) queueReadAhead(seg *segmentFile, span blockstore.Span, e *indexEntry) {
 	h := e.header()
 	dataBytes := h.dataLen()
-	if dataBytes < warmBytes || span.Bytes() >= warmBytes || !s.readCounts.countRead(span.Extent) {
+	if dataBytes < largeReadBytes || span.Bytes() >= largeReadBytes || !s.hotExtents.countRead(span.Extent) {
 		return
 	}
 	select {
-	case s.hot <- recordToPrefetch{recordAddr{seg.number, e.offset + h.dataOffset()}, dataBytes}:
+	case s.readAheadQueue <- recordToPrefetch{recordAddr{seg.number, e.offset + h.dataOffset()}, dataBytes}:
 	default:
 	}
 }
@@ -84,7 +84,7 @@ func (s *Store) queueReadAhead(seg *segmentFile, span blockstore.Span, e *indexE
 func (s *Store) readAheadLoop(ctx context.Context) {
 	for {
 		select {
-		case r := <-s.hot:
+		case r := <-s.readAheadQueue:
 			s.readAhead(r)
 		case <-ctx.Done():
 			return

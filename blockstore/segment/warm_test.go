@@ -55,8 +55,8 @@ func TestReadAhead(t *testing.T) {
 		t.Helper()
 		span := blockstore.Span{Extent: b.ID, First: uint32(first), Count: uint32(blocks)}
 		ok(t, s.Get(ctx, span, make([]byte, span.Bytes())))
-		for len(s.hot) > 0 {
-			s.readAhead(<-s.hot)
+		for len(s.readAheadQueue) > 0 {
+			s.readAhead(<-s.readAheadQueue)
 		}
 	}
 
@@ -87,12 +87,12 @@ func TestReadAhead(t *testing.T) {
 	}
 
 	h := newHotExtentDetector()
-	for i := range 10 * hotReads * (hotMax + 1) {
-		if n := i % (hotMax + 1); h.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {
+	for i := range 10 * hotReads * (countedExtentsMax + 1) {
+		if n := i % (countedExtentsMax + 1); h.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {
 			t.Fatal("scattered reads made an extent hot")
 		}
 	}
-	if h.order.Len() != hotMax || len(h.reads) != hotMax {
+	if h.order.Len() != countedExtentsMax || len(h.byID) != countedExtentsMax {
 		t.Errorf("%d extents are counted", h.order.Len())
 	}
 }

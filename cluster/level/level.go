@@ -156,7 +156,8 @@ const (
 	//   - The old contents of a file outlast shortages during its save: meta.VersionBeforeUnfinishedSave, Saving and
 	//     the op ReportFileSaveOutcomes.
 	//   - One request can ask a peer about many extents: upkeep.KindExamineMany.
-	//   - Saves borrow from an allowance of full stores: blockstore.Borrows, and meta.RequestTrashEviction.Loan.
+	//   - Saves borrow from an allowance of full stores: blockstore.FlagUseAllowance, and
+	//     meta.RequestTrashEviction.Loan.
 	//   - Tasks can be meant for the peers of `dfsd dev` that lack a sandbox: plane.ForTrusting.
 	//   - Tasks wait for a chosen peer (plane.RunOptions.Peer), and root's avoid squashed peers. Both have their own
 	//     lists of ready tasks. A planned absence costs no attempt: plane.Excuse. Take notes each member's turn.

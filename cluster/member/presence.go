@@ -206,7 +206,7 @@ func (g *StatusGossiper) describeTrouble(free int64) string {
 		return "its " + datadir.NoAnswer
 	}
 	if free > 0 && free < datadir.GrowReserve {
-		return fmt.Sprintf("%s: %d MiB left", placement.NearlyFull, free>>20)
+		return fmt.Sprintf("%s: %d MiB left", placement.TroubleNearlyFull, free>>20)
 	}
 	return ""
 }

@@ -191,7 +191,7 @@ func (lrr *LocalReplicaRepairer) sharedPieces(
 		span := blockstore.Span{Extent: s.id, First: r.First, Count: r.End - r.First}
 		e := extent.Extent{Off: int64(r.First) * blockstore.Size, Span: span, Location: location}
 		if health.Noted {
-			e.Off += health.Note.Off &^ blockstore.Gathered
+			e.Off += health.Note.Off &^ blockstore.FlagScattered
 		}
 		for _, x := range shared {
 			if x.Blocks.Overlaps(r) {

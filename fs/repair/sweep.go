@@ -307,7 +307,7 @@ func isNamedAtOffset(v *meta.MaintenanceQueryView, x pool.OrphanReplica) (bool, 
 		return true, err
 	}
 
-	m, err := v.Extents(meta.Ino(x.Note.Ino), x.Note.Off&^blockstore.Gathered, x.Span.Bytes())
+	m, err := v.Extents(meta.Ino(x.Note.Ino), x.Note.Off&^blockstore.FlagScattered, x.Span.Bytes())
 	if errors.Is(err, fault.NotExist) {
 		return false, nil
 	}

@@ -155,5 +155,5 @@ func keptHolders(
 
 // hasTrouble reports whether a peer has a problem other than a lack of room, which thinning relieves.
 func hasTrouble(p *cluster.Peer) bool {
-	return p.Trouble != "" && !strings.HasPrefix(p.Trouble, placement.NearlyFull)
+	return p.Trouble != "" && !strings.HasPrefix(p.Trouble, placement.TroubleNearlyFull)
 }

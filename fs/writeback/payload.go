@@ -90,10 +90,10 @@ func (l Payload) Bytes() []byte {
 }
 
 // Off returns the file offset of the payload's first block, for the note that is stored with its extents. If the
-// payload joins several ranges of the file, the flag blockstore.Gathered is set in the result.
+// payload joins several ranges of the file, the flag blockstore.FlagScattered is set in the result.
 func (l Payload) Off() int64 {
 	if len(l.parts) > 1 {
-		return l.parts[0].off | blockstore.Gathered
+		return l.parts[0].off | blockstore.FlagScattered
 	}
 	return l.parts[0].off
 }

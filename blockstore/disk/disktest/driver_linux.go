@@ -167,7 +167,7 @@ func (d *Driver) record(c disk.Syscall) error {
 		return d.recordWrite(c)
 	case disk.OpSync:
 		d.syncBytes(c.File)
-	case disk.OpForget:
+	case disk.OpDropCache:
 		return d.dropLostWrites(c.File)
 	case disk.OpMkdir:
 		d.recordNameChange(c.Path)

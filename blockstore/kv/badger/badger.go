@@ -64,17 +64,17 @@ type Options struct {
 type Store struct {
 	dir     string
 	options Options
-	boot    disk.MountID
+	mountID disk.MountID
 	lock    *dirlock.Lock
 
 	writeMu sync.Mutex // a commit, or Encrypt. It is locked before mu
 
-	mu      sync.Mutex
-	gen     *refCountedDB // nil once closed
-	newest  uint64
-	floor   uint64 // highest version given to SetFloor
-	durable uint64
-	broken  error // error of a failed commit or flush: the store takes no more commits
+	mu         sync.Mutex
+	generation *refCountedDB // nil once closed
+	newest     uint64
+	floor      uint64 // highest version given to SetFloor
+	durable    uint64
+	writeErr   error // error of a failed commit or flush: the store takes no more commits
 }
 
 var _ kv.Store = (*Store)(nil)
@@ -82,20 +82,20 @@ var _ kv.Store = (*Store)(nil)
 // refCountedDB is one badger database, from an opening or Wipe to the next. It is closed once neither the store nor a
 // reader uses it. The store's mu guards its fields.
 type refCountedDB struct {
-	payload  memtableSizeEstimate // guarded by Store.writeMu
-	commitMu sync.Mutex           // held until the result of a commit is in log
+	memtableSize memtableSizeEstimate // guarded by Store.writeMu
+	commitMu     sync.Mutex           // held until the result of a commit is in log
 
-	db      *bdg.DB
-	log     *badgerLogger
-	dir     string
-	refs    int            // one for the store, one for each reader
-	readers map[uint64]int // open readers by version
-	gaps    *deadRangeSet
-	idle    idleCompactionPauser // has its own lock
-	wiped   bool                 // remove the directory when closed
+	db            *bdg.DB
+	log           *badgerLogger
+	dir           string
+	refs          int            // one for the store, one for each reader
+	readers       map[uint64]int // open readers by version
+	deadRanges    *deadRangeSet
+	idlePauser    idleCompactionPauser // has its own lock
+	removeOnClose bool                 // remove the directory when closed
 
-	encrypted bool
-	copyOf    string // directory of a generation whose transactions can be committed here: this one is its copy
+	encrypted     bool
+	copiedFromDir string // directory of a generation whose transactions can be committed here: this one is its copy
 }
 
 // Open opens the store in dir and creates it if missing. It returns fault.Busy when the store is open already, and
@@ -118,7 +118,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{dir: dir, options: opts, boot: opts.Boot(dir), lock: lock}
+	s := &Store{dir: dir, options: opts, mountID: opts.Boot(dir), lock: lock}
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, lock.Release())
 	}
@@ -151,7 +151,7 @@ func (s *Store) open() error {
 		current, encrypted = next, next != current
 	}
 
-	s.gen, err = openRefCountedDB(current, s.options, encrypted)
+	s.generation, err = openRefCountedDB(current, s.options, encrypted)
 	if errors.Is(err, bdg.ErrEncryptionKeyMismatch) && s.hasOtherKey() {
 		return fault.New("kv open", fault.Refused, "%s is encrypted with another key", s.dir)
 	}
@@ -162,7 +162,7 @@ func (s *Store) open() error {
 		return err
 	}
 
-	s.newest = s.gen.db.MaxVersion()
+	s.newest = s.generation.db.MaxVersion()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.durableLocked()
@@ -173,7 +173,7 @@ func (s *Store) open() error {
 func (s *Store) Encrypted() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.gen != nil && s.gen.encrypted
+	return s.generation != nil && s.generation.encrypted
 }
 
 // generationGapMax is more than the number of wipes that a reader outlives.
@@ -217,7 +217,7 @@ func (s *Store) generationDir(n int) string { return filepath.Join(s.dir, fmt.Sp
 
 func openRefCountedDB(dir string, opts Options, encrypted bool) (gen *refCountedDB, err error) {
 	if gen, err = openWith(dir, opts, encrypted, func(*bdg.Options) {}); err == nil {
-		gen.idle.start(gen, func() error { return opts.checkSpace(0) })
+		gen.idlePauser.start(gen, func() error { return opts.checkSpace(0) })
 	}
 	return gen, err
 }
@@ -267,7 +267,7 @@ func openWith(dir string, opts Options, encrypted bool, tune func(*bdg.Options))
 
 	_ = log.compactions.check() // reads the manifest while that is easy; the first compaction tries again
 	return &refCountedDB{
-		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, gaps: newDeadRangeSet(db.MaxVersion()),
+		db: db, log: log, dir: dir, refs: 1, readers: map[uint64]int{}, deadRanges: newDeadRangeSet(db.MaxVersion()),
 		encrypted: encrypted,
 	}, nil
 }
@@ -288,14 +288,14 @@ func (s *Store) SetFloor(v uint64) {
 // applyFloorLocked tells badger the version below which it need keep only the newest value of each key. That is the
 // caller's floor, but no more than the oldest open reader's version or the newest commit.
 func (s *Store) applyFloorLocked() {
-	if s.gen == nil {
+	if s.generation == nil {
 		return
 	}
 	floor := min(s.floor, s.newest)
-	for v := range maps.Keys(s.gen.readers) {
+	for v := range maps.Keys(s.generation.readers) {
 		floor = min(floor, v)
 	}
-	s.gen.db.SetDiscardTs(floor)
+	s.generation.db.SetDiscardTs(floor)
 }
 
 // Durable walks over the tables, which takes some microseconds, and syncs the directory when the result has risen.
@@ -306,19 +306,19 @@ func (s *Store) Durable() uint64 {
 }
 
 func (s *Store) durableLocked() uint64 {
-	if s.gen == nil || s.durable == s.newest {
+	if s.generation == nil || s.durable == s.newest {
 		return s.durable
 	}
 
 	flushed := s.durable
-	for _, t := range s.gen.db.Tables() {
+	for _, t := range s.generation.db.Tables() {
 		flushed = max(flushed, t.MaxVersion)
 	}
 	if flushed == s.durable {
 		return s.durable
 	}
 	// Badger syncs a table's bytes and its line in the manifest, but not its name in the directory.
-	if err := disk.Dir(s.gen.dir).Sync(); err != nil {
+	if err := disk.Dir(s.generation.dir).Sync(); err != nil {
 		s.options.Log.Error("kv: directory sync", "err", err)
 		return s.durable
 	}
@@ -330,11 +330,11 @@ func (s *Store) durableLocked() uint64 {
 func (s *Store) Wipe() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gen == nil {
+	if s.generation == nil {
 		return fault.New("kv wipe", fault.Closed, "%s", s.dir)
 	}
 
-	n, err := strconv.Atoi(filepath.Base(s.gen.dir))
+	n, err := strconv.Atoi(filepath.Base(s.generation.dir))
 	if err != nil {
 		return fault.Wrap("kv wipe", err)
 	}
@@ -343,13 +343,13 @@ func (s *Store) Wipe() error {
 		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(s.generationDir(n+1))))
 	}
 
-	old := s.gen
-	old.wiped = true
-	s.gen = next
+	old := s.generation
+	old.removeOnClose = true
+	s.generation = next
 	s.newest = 0
 	s.floor = 0
 	s.durable = 0
-	s.broken = nil
+	s.writeErr = nil
 	return s.releaseLocked(old)
 }
 
@@ -375,11 +375,11 @@ func (s *Store) openEmpty(dir string) (*refCountedDB, error) {
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gen == nil {
+	if s.generation == nil {
 		return nil
 	}
-	gen := s.gen
-	s.gen = nil
+	gen := s.generation
+	s.generation = nil
 	return s.releaseLocked(gen)
 }
 
@@ -392,14 +392,14 @@ func (s *Store) releaseLocked(gen *refCountedDB) error {
 	}
 
 	var err error
-	failed := s.writeErrLocked(gen) != nil || (!gen.wiped && s.options.tooFullToClose())
+	failed := s.writeErrLocked(gen) != nil || (!gen.removeOnClose && s.options.tooFullToClose())
 	if !failed {
 		err = fault.Wrap("kv close", gen.close())
-	} else if runtime.GOOS == "windows" && gen.log.compactions.lost.Load() && !s.options.tooFullToClose() {
+	} else if runtime.GOOS == "windows" && gen.log.compactions.tableLost.Load() && !s.options.tooFullToClose() {
 		_ = gen.close() // it is damaged already, but Windows cannot move open files aside
 	}
 
-	if gen.wiped {
+	if gen.removeOnClose {
 		return errors.Join(err, fault.Wrap("kv wipe", os.RemoveAll(gen.dir)))
 	}
 
@@ -423,7 +423,7 @@ func (opts *Options) tooFullToClose() bool {
 // close returns once all commits are in tables, or once badger has reported that it cannot write them: it would try
 // for ever.
 func (d *refCountedDB) close() error {
-	d.idle.stop()
+	d.idlePauser.stop()
 	closed := make(chan error, 1)
 	go func() { closed <- d.db.Close() }() // may never end; it is abandoned then, like badger's own goroutines
 	select {

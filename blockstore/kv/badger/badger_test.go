@@ -50,7 +50,7 @@ func opened(t *testing.T, dir string, min int) reopening {
 		opts = encrypting
 	}
 	s := open(t, dir, opts)
-	s.gen.gaps.min = min
+	s.generation.deadRanges.minEntries = min
 	return reopening{s, dir, min}
 }
 
@@ -191,9 +191,9 @@ func mustCopy(t *testing.T, from string) string {
 func killed(t *testing.T, s *Store) string {
 	t.Helper()
 	for range 1000 {
-		before := fmt.Sprint(s.gen.db.Tables())
+		before := fmt.Sprint(s.generation.db.Tables())
 		to, whole := copyDir(t, s.dir)
-		if whole && fmt.Sprint(s.gen.db.Tables()) == before {
+		if whole && fmt.Sprint(s.generation.db.Tables()) == before {
 			return to
 		}
 	}
@@ -406,11 +406,11 @@ func TestFloorFreesSpace(t *testing.T) {
 		commit(t, s, v)
 		s.SetFloor(v)
 	}
-	if err := s.gen.db.Flatten(1); err != nil {
+	if err := s.generation.db.Flatten(1); err != nil {
 		t.Fatal(err)
 	}
 	var bytes int64
-	for _, table := range s.gen.db.Tables() {
+	for _, table := range s.generation.db.Tables() {
 		bytes += int64(table.OnDiskSize)
 	}
 	if written := int64(1500 * 20 * 400); bytes > written/2 {

@@ -28,30 +28,31 @@ var errTableLost = corruptError("a compaction could not write a table, and has l
 
 // compactionTracker follows the compactions of one database through badger's log messages.
 type compactionTracker struct {
-	dir  string
-	lost atomic.Bool
+	dir       string
+	tableLost atomic.Bool
 
 	mu      sync.Mutex
 	running map[int]*runningCompaction // by compactor
-	done    []int                      // tables built by each compaction that has succeeded and is not checked yet
+	// tables built by each compaction that has succeeded and is not checked yet
+	succeededTables []int
 	// the same for those that have failed, before or after they changed the manifest
-	failed   []int
-	recorded []int       // tables created by each unchecked compaction in the manifest
-	manifest os.FileInfo // nil: not read yet
-	offset   int64       // up to which it was read
+	failedTables   []int
+	manifestTables []int       // tables created by each unchecked compaction in the manifest
+	manifest       os.FileInfo // nil: not read yet
+	manifestOffset int64       // up to which it was read
 }
 
 type runningCompaction struct {
-	tables     int
-	unrecorded bool // the manifest may not have a record of it
-	ended      chan struct{}
+	builtTables   int
+	mayLackRecord bool // the manifest may not have a record of it
+	done          chan struct{}
 }
 
 // handleLogMessage takes a message of badger. It is called by the goroutine that compacts.
 func (c *compactionTracker) handleLogMessage(format string, args []any) {
-	built := strings.HasPrefix(format, "[%d] LOG Compact. Added %d keys.")
-	done := strings.HasPrefix(format, "[Compactor: %d] Compaction for level: %d DONE")
-	if !built && !done && !strings.HasPrefix(format, "[Compactor: %d] LOG Compact FAILED") {
+	isTableBuilt := strings.HasPrefix(format, "[%d] LOG Compact. Added %d keys.")
+	isDone := strings.HasPrefix(format, "[Compactor: %d] Compaction for level: %d DONE")
+	if !isTableBuilt && !isDone && !strings.HasPrefix(format, "[Compactor: %d] LOG Compact FAILED") {
 		return
 	}
 
@@ -59,14 +60,14 @@ func (c *compactionTracker) handleLogMessage(format string, args []any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	current := c.running[id]
-	if built {
+	if isTableBuilt {
 		if current == nil {
-			current = &runningCompaction{unrecorded: c.readManifestLocked() != nil && c.manifest == nil,
-				ended: make(chan struct{})}
+			current = &runningCompaction{mayLackRecord: c.readManifestLocked() != nil && c.manifest == nil,
+				done: make(chan struct{})}
 			c.running[id] = current
 		}
 		if keys, _ := args[1].(uint64); keys > 0 {
-			current.tables++
+			current.builtTables++
 		}
 		return
 	}
@@ -75,14 +76,14 @@ func (c *compactionTracker) handleLogMessage(format string, args []any) {
 		return
 	}
 	delete(c.running, id)
-	defer close(current.ended)
+	defer close(current.done)
 	switch {
-	case current.unrecorded:
+	case current.mayLackRecord:
 		c.manifest = nil
-	case done:
-		c.done = append(c.done, current.tables)
+	case isDone:
+		c.succeededTables = append(c.succeededTables, current.builtTables)
 	default:
-		c.failed = append(c.failed, current.tables)
+		c.failedTables = append(c.failedTables, current.builtTables)
 	}
 	_ = c.checkLocked() // the next check makes up for it
 }
@@ -93,7 +94,7 @@ func (c *compactionTracker) check() error {
 	running := slices.Collect(maps.Values(c.running))
 	c.mu.Unlock()
 	for _, current := range running {
-		<-current.ended
+		<-current.done
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,7 +102,7 @@ func (c *compactionTracker) check() error {
 }
 
 func (c *compactionTracker) checkLocked() error {
-	if c.lost.Load() {
+	if c.tableLost.Load() {
 		return errTableLost
 	}
 	if err := c.readManifestLocked(); err != nil {
@@ -109,28 +110,28 @@ func (c *compactionTracker) checkLocked() error {
 	}
 
 	consumeRecord := func(tables int) bool {
-		i := slices.Index(c.recorded, tables)
+		i := slices.Index(c.manifestTables, tables)
 		if i >= 0 {
-			c.recorded = slices.Delete(c.recorded, i, i+1)
+			c.manifestTables = slices.Delete(c.manifestTables, i, i+1)
 		}
 		return i >= 0
 	}
 
 	// A compaction that succeeded must have a record with as many tables as it has built.
-	c.done = slices.DeleteFunc(c.done, consumeRecord)
-	lost := len(c.done) > 0
+	c.succeededTables = slices.DeleteFunc(c.succeededTables, consumeRecord)
+	lost := len(c.succeededTables) > 0
 	if len(c.running) == 0 {
-		for _, tables := range c.failed {
+		for _, tables := range c.failedTables {
 			consumeRecord(tables)
 		}
-		lost = lost || len(c.recorded) > 0
-		c.failed = nil
+		lost = lost || len(c.manifestTables) > 0
+		c.failedTables = nil
 	}
 
 	if !lost {
 		return nil
 	}
-	c.lost.Store(true)
+	c.tableLost.Store(true)
 	mark := filepath.Join(c.dir, lostTableFile)
 	err := os.WriteFile(mark, nil, 0o600)
 	if err != nil { // a rename needs neither room nor a descriptor, and that file has no data
@@ -152,8 +153,8 @@ func (c *compactionTracker) readManifestLocked() error {
 		return err
 	}
 
-	offset := c.offset
-	rewritten := c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.offset
+	offset := c.manifestOffset
+	rewritten := c.manifest == nil || !os.SameFile(info, c.manifest) || info.Size() < c.manifestOffset
 	if rewritten {
 		offset = int64(len(manifestMagic))
 	}
@@ -165,20 +166,20 @@ func (c *compactionTracker) readManifestLocked() error {
 	for len(b) >= recordHeader && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-recordHeader) {
 		n := recordHeader + int(binary.BigEndian.Uint32(b))
 		if created, deleted := parseChangeSet(b[recordHeader:n]); deleted > 0 {
-			c.recorded = append(c.recorded, len(created))
+			c.manifestTables = append(c.manifestTables, len(created))
 		}
 		b = b[n:]
 		offset += int64(n)
 	}
 
 	c.manifest = info
-	c.offset = offset
+	c.manifestOffset = offset
 	if rewritten {
-		c.done = nil
-		c.failed = nil
-		c.recorded = nil
+		c.succeededTables = nil
+		c.failedTables = nil
+		c.manifestTables = nil
 		for _, current := range c.running {
-			current.unrecorded = true
+			current.mayLackRecord = true
 		}
 	}
 	return nil

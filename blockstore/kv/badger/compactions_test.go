@@ -39,7 +39,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 		tick := time.NewTicker(10 * time.Millisecond)
 		late := time.After(time.Minute)
 		defer tick.Stop()
-		for slices.ContainsFunc(s.gen.db.Tables(), func(t bdg.TableInfo) bool { return t.ID == 1 }) {
+		for slices.ContainsFunc(s.generation.db.Tables(), func(t bdg.TableInfo) bool { return t.ID == 1 }) {
 			select {
 			case <-tick.C:
 			case <-late:
@@ -49,7 +49,7 @@ func TestCompactionThatLosesATableIsNoticed(t *testing.T) {
 
 		verified := s.Verify()
 		if blocked {
-			if err := s.awaitDurable(t.Context(), s.gen, 3); !errors.Is(err, errTableLost) {
+			if err := s.awaitDurable(t.Context(), s.generation, 3); !errors.Is(err, errTableLost) {
 				t.Errorf("a flush that waits while the table is lost: %v", err)
 			}
 		}

@@ -17,7 +17,7 @@ const bootName = "BOOT"
 func (s *Store) bootFile() string { return filepath.Join(s.dir, bootName) }
 
 func (s *Store) markOpen() error {
-	return fault.Wrap("kv open", disk.Replace(s.dir, bootName, []byte(s.boot)))
+	return fault.Wrap("kv open", disk.Replace(s.dir, bootName, []byte(s.mountID)))
 }
 
 func (s *Store) markClosed() error {
@@ -34,7 +34,7 @@ func (s *Store) dropUnsynced(dir string) error {
 	if err != nil {
 		return fault.Wrap("kv open", err)
 	}
-	if s.boot.SameAs(disk.MountID(mountID)) {
+	if s.mountID.SameAs(disk.MountID(mountID)) {
 		return nil // the process stopped but the machine did not: the page cache has all writes
 	}
 	logs, err := filesOf(dir, ".mem")

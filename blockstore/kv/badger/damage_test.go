@@ -222,7 +222,7 @@ func TestEveryByteIsVerified(t *testing.T) {
 					what := d.what
 					content := d.content
 					write(name, content)
-					if c, err := verifyClosed(tuning); err != nil || c.torn || bytes.Equal(content, whole) {
+					if c, err := verifyClosed(tuning); err != nil || c.manifestTorn || bytes.Equal(content, whole) {
 						continue
 					}
 

@@ -43,7 +43,7 @@ func TestFlushFails(t *testing.T) {
 	opts := Options{MemtableBytes: 1 << 20, Boot: onBoot("one")}
 	s := open(t, dir, opts)
 	for i := range 100 { // block the names of badger's next tables
-		if err := os.Mkdir(filepath.Join(s.gen.dir, fmt.Sprintf("%06d.sst", i+1)), 0o700); err != nil {
+		if err := os.Mkdir(filepath.Join(s.generation.dir, fmt.Sprintf("%06d.sst", i+1)), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -88,7 +88,7 @@ func TestNoNewMemtable(t *testing.T) {
 	defer os.RemoveAll(dir) // badger may still write there
 	s := open(t, dir, Options{MemtableBytes: 1 << 20})
 	commit(t, s, 1)
-	if err := os.Mkdir(filepath.Join(s.gen.dir, "00002.mem"), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(s.generation.dir, "00002.mem"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	flush := s.Flush(t.Context())
@@ -101,8 +101,8 @@ func TestNoNewMemtable(t *testing.T) {
 		}
 	}
 	x.Close()
-	s.gen.idle.pauseIfIdle()
-	s.gen.idle.pauseIfIdle()
+	s.generation.idlePauser.pauseIfIdle()
+	s.generation.idlePauser.pauseIfIdle()
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ const (
 func (s *Store) Flush(ctx context.Context) error {
 	s.mu.Lock()
 	newest := s.newest
-	broken := s.writeErrLocked(s.gen)
+	writeErr := s.writeErrLocked(s.generation)
 	durable := s.durable >= newest
 	r := s.readerLocked(newest) // keeps the generation open
 	s.mu.Unlock()
@@ -38,8 +38,8 @@ func (s *Store) Flush(ctx context.Context) error {
 	switch {
 	case r.gen == nil:
 		return r.checkUsable()
-	case broken != nil:
-		return broken
+	case writeErr != nil:
+		return writeErr
 	case durable:
 		return nil
 	}
@@ -85,20 +85,21 @@ func (d *refCountedDB) fillMemtable(ctx context.Context, version uint64) error {
 // To write a table, badger keeps each block in plain, compressed and encrypted form, in buffers that double. From about
 // 9 MiB of keys and values on they take 60 MiB instead of 28. Only a memtable with large values holds that much.
 const (
-	payloadMax  = 6 << 20
-	payloadStep = 512 << 10 // between two checks, each of which lists a directory
+	memtablePayloadMax = 6 << 20
+	payloadCheckBytes  = 512 << 10 // between two checks, each of which lists a directory
 )
 
 // memtableSizeEstimate estimates the bytes of keys and values in a memtable.
 type memtableSizeEstimate struct {
-	memtable        string
-	checked, recent int // written before and after the last check
+	memtableName                 string
+	checkedBytes, uncheckedBytes int // written before and after the last check
 }
 
-// limitMemtableSize makes badger start a new memtable if the present one holds payloadMax. version is committed.
+// limitMemtableSize makes badger start a new memtable if the present one holds memtablePayloadMax. version is
+// committed.
 func (d *refCountedDB) limitMemtableSize(version uint64) error {
-	p := &d.payload
-	if p.recent < payloadStep {
+	p := &d.memtableSize
+	if p.uncheckedBytes < payloadCheckBytes {
 		return nil
 	}
 
@@ -106,14 +107,14 @@ func (d *refCountedDB) limitMemtableSize(version uint64) error {
 	if err != nil {
 		return nil // the limit only saves memory
 	}
-	if current != p.memtable {
-		p.memtable = current
-		p.checked = 0
+	if current != p.memtableName {
+		p.memtableName = current
+		p.checkedBytes = 0
 	}
 
-	p.checked += p.recent
-	p.recent = 0
-	if p.checked < payloadMax {
+	p.checkedBytes += p.uncheckedBytes
+	p.uncheckedBytes = 0
+	if p.checkedBytes < memtablePayloadMax {
 		return nil
 	}
 	return d.fillMemtable(context.Background(), version)
@@ -134,13 +135,13 @@ func (s *Store) awaitDurable(ctx context.Context, gen *refCountedDB, version uin
 	defer tick.Stop()
 	for {
 		s.mu.Lock()
-		current := s.gen == gen
+		current := s.generation == gen
 		durable := current && s.durableLocked() >= version
 		s.mu.Unlock()
 		if durable || !current { // a wiped or closed store needs no flush
 			return nil
 		}
-		if gen.log.compactions.lost.Load() { // the version may have been in the lost table
+		if gen.log.compactions.tableLost.Load() { // the version may have been in the lost table
 			return errTableLost
 		}
 		select {
@@ -155,7 +156,7 @@ func (s *Store) awaitDurable(ctx context.Context, gen *refCountedDB, version uin
 
 // commitAt commits txn and waits for the result.
 func (d *refCountedDB) commitAt(txn *bdg.Txn, version uint64) error {
-	return d.idle.runUnpaused(func() error { return d.commitUnpaused(txn, version) })
+	return d.idlePauser.runUnpaused(func() error { return d.commitUnpaused(txn, version) })
 }
 
 // commitUnpaused is commitAt for a database that is not paused. Badger makes a commit wait for room in its memtables,
@@ -188,10 +189,10 @@ func (d *refCountedDB) commitUnpaused(txn *bdg.Txn, version uint64) error {
 func (s *Store) Size() (bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gen == nil {
+	if s.generation == nil {
 		return 0
 	}
-	return s.gen.size()
+	return s.generation.size()
 }
 
 func (d *refCountedDB) size() (bytes int64) {

@@ -135,9 +135,9 @@ func TestVerifyWhileTablesAreWritten(t *testing.T) {
 // Large values become a table before they fill the memtable, and no commit is lost by that.
 func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	const valueBytes = 32 << 10
-	const versions = (payloadMax + 2*payloadStep) / valueBytes
+	const versions = (memtablePayloadMax + 2*payloadCheckBytes) / valueBytes
 	s := open(t, t.TempDir(), Options{})
-	first, err := s.gen.activeMemtable()
+	first, err := s.generation.activeMemtable()
 	value := func(v uint64) string { return fmt.Sprintf("%0*d", valueBytes, v) }
 	for v := uint64(1); v <= versions && err == nil; v++ {
 		txn := s.Begin(v)
@@ -146,7 +146,7 @@ func TestLargeValuesAreFlushedEarly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if last, err := s.gen.activeMemtable(); err != nil || last == first {
+	if last, err := s.generation.activeMemtable(); err != nil || last == first {
 		t.Errorf("the memtable is still %s: %v", last, err)
 	}
 	for v := uint64(1); v <= versions; v++ {

@@ -18,25 +18,29 @@ const (
 // steps over each dead entry until a compaction drops it. Without gaps, finding the head of a queue would step over
 // every entry the queue ever had, and reading a file's map over every small piece that the file once consisted of.
 type deadRangeSet struct {
-	min int // gapMin, or less in tests
+	minEntries int // gapMin, or less in tests
 
-	mu     sync.Mutex
-	newest uint64      // newest version that commit was called with
-	known  []deadRange // ascending, disjoint
+	mu            sync.Mutex
+	newestVersion uint64      // newest version that commit was called with
+	ranges        []deadRange // ascending, disjoint
 }
 
 // deadRange states that no key in [from, to) is live in version since and later ones. Its slices never change.
 type deadRange struct {
-	since    uint64
-	from, to []byte
+	sinceVersion uint64
+	from, to     []byte
 }
 
 // newDeadRangeSet returns the empty set of gaps for a store at version newest.
-func newDeadRangeSet(newest uint64) *deadRangeSet { return &deadRangeSet{min: gapMin, newest: newest} }
+func newDeadRangeSet(newest uint64) *deadRangeSet {
+	return &deadRangeSet{minEntries: gapMin, newestVersion: newest}
+}
 
 // searchLocked returns the index of the first gap that ends at or after key.
 func (s *deadRangeSet) searchLocked(key []byte) int {
-	i, _ := slices.BinarySearchFunc(s.known, key, func(x deadRange, key []byte) int { return bytes.Compare(x.to, key) })
+	i, _ := slices.BinarySearchFunc(s.ranges, key, func(x deadRange, key []byte) int {
+		return bytes.Compare(x.to, key)
+	})
 	return i
 }
 
@@ -44,8 +48,8 @@ func (s *deadRangeSet) searchLocked(key []byte) int {
 func (s *deadRangeSet) next(key []byte, version uint64) deadRange {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, gap := range s.known[s.searchLocked(key):] {
-		if gap.since <= version && !bytes.Equal(gap.to, key) {
+	for _, gap := range s.ranges[s.searchLocked(key):] {
+		if gap.sinceVersion <= version && !bytes.Equal(gap.to, key) {
 			return gap
 		}
 	}
@@ -57,31 +61,31 @@ func (s *deadRangeSet) next(key []byte, version uint64) deadRange {
 func (s *deadRangeSet) record(from, to []byte, version uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if version != s.newest || bytes.Compare(from, to) >= 0 {
+	if version != s.newestVersion || bytes.Compare(from, to) >= 0 {
 		return
 	}
 
 	gap := deadRange{version, from, to}
 	i := s.searchLocked(from)
 	end := i
-	for ; end < len(s.known) && bytes.Compare(s.known[end].from, to) <= 0; end++ { // join the gaps that it touches
-		if y := s.known[end]; bytes.Compare(y.from, gap.from) < 0 {
+	for ; end < len(s.ranges) && bytes.Compare(s.ranges[end].from, to) <= 0; end++ { // join the gaps that it touches
+		if y := s.ranges[end]; bytes.Compare(y.from, gap.from) < 0 {
 			gap.from = y.from
 		}
-		if y := s.known[end]; bytes.Compare(y.to, gap.to) > 0 {
+		if y := s.ranges[end]; bytes.Compare(y.to, gap.to) > 0 {
 			gap.to = y.to
 		}
 	}
 
 	gap.from = bytes.Clone(gap.from)
 	gap.to = bytes.Clone(gap.to)
-	s.known = slices.Replace(s.known, i, end, gap)
+	s.ranges = slices.Replace(s.ranges, i, end, gap)
 
 	// Drop a random gap. Dropping the oldest would leave none to a reader that walks over more than gapsMax gaps in
 	// order.
-	if len(s.known) > gapsMax {
-		k := rand.IntN(len(s.known))
-		s.known = slices.Delete(s.known, k, k+1)
+	if len(s.ranges) > gapsMax {
+		k := rand.IntN(len(s.ranges))
+		s.ranges = slices.Delete(s.ranges, k, k+1)
 	}
 }
 
@@ -89,29 +93,29 @@ func (s *deadRangeSet) record(from, to []byte, version uint64) {
 func (s *deadRangeSet) commit(version uint64, writes tree.Tree) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.newest = version
+	s.newestVersion = version
 	writes.Ascend(nil, func(key, value []byte) bool {
 		if value != nil {
 			s.cutAtLocked(key)
 		}
-		return len(s.known) > 0
+		return len(s.ranges) > 0
 	})
 }
 
 // cutAtLocked cuts the gap around key, if any, so that it ends before key. A later scan finds the rest again.
 func (s *deadRangeSet) cutAtLocked(key []byte) {
 	i := s.searchLocked(key)
-	if i < len(s.known) && bytes.Equal(s.known[i].to, key) {
+	if i < len(s.ranges) && bytes.Equal(s.ranges[i].to, key) {
 		i++
 	}
-	if i == len(s.known) {
+	if i == len(s.ranges) {
 		return
 	}
-	switch gap := &s.known[i]; bytes.Compare(gap.from, key) {
+	switch gap := &s.ranges[i]; bytes.Compare(gap.from, key) {
 	case -1:
 		gap.to = bytes.Clone(key)
 	case 0:
-		s.known = slices.Delete(s.known, i, i+1)
+		s.ranges = slices.Delete(s.ranges, i, i+1)
 	}
 }
 

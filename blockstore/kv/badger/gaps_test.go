@@ -54,7 +54,7 @@ func headAt(t testing.TB, s kv.Store, version uint64, prefix string) string {
 // gapsOf returns the remembered gaps as "from-to". A '+' stands for the zero byte that makes the next key after one.
 func gapsOf(s *Store) string {
 	var all []string
-	for _, x := range s.gen.gaps.known {
+	for _, x := range s.generation.deadRanges.ranges {
 		all = append(all, strings.ReplaceAll(fmt.Sprintf("%s-%s", x.from, x.to), "\x00", "+"))
 	}
 	return strings.Join(all, " ")
@@ -149,8 +149,8 @@ func TestGapsAreLimited(t *testing.T) {
 	for i := range 2 * gapsMax {
 		g.record(fmt.Appendf(nil, "q%d", i), fmt.Appendf(nil, "q%d+", i), 0)
 	}
-	if len(g.known) != gapsMax {
-		t.Errorf("%d are known", len(g.known))
+	if len(g.ranges) != gapsMax {
+		t.Errorf("%d are known", len(g.ranges))
 	}
 }
 

@@ -20,12 +20,12 @@ type idleCompactionPauser struct {
 	gen        *refCountedDB
 	checkSpace func() error // fails when the disk is too full for a write
 
-	mu      sync.Mutex
-	timer   *time.Timer       // of the next check; nil before start and after stop
-	paused  *bdg.StreamWriter // keeps badger's goroutines stopped; nil while they run
-	writers int               // writes in progress
-	written bool              // a write has ended since the last check
-	filled  bool              // the memtable has an entry
+	mu               sync.Mutex
+	timer            *time.Timer       // of the next check; nil before start and after stop
+	pauseWriter      *bdg.StreamWriter // keeps badger's goroutines stopped; nil while they run
+	writers          int               // writes in progress
+	wroteSinceCheck  bool              // a write has ended since the last check
+	memtableHasEntry bool              // the memtable has an entry
 }
 
 // start begins to check gen for idleness.
@@ -49,8 +49,8 @@ func (p *idleCompactionPauser) runUnpaused(write func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.writers--
-	p.written = true
-	p.filled = err == nil
+	p.wroteSinceCheck = true
+	p.memtableHasEntry = err == nil
 	return err
 }
 
@@ -66,9 +66,9 @@ func (p *idleCompactionPauser) stop() {
 }
 
 func (p *idleCompactionPauser) resumeLocked() (wasPaused bool) {
-	if wasPaused = p.paused != nil; wasPaused {
-		p.paused.Cancel()
-		p.paused = nil
+	if wasPaused = p.pauseWriter != nil; wasPaused {
+		p.pauseWriter.Cancel()
+		p.pauseWriter = nil
 	}
 	return wasPaused
 }
@@ -77,22 +77,22 @@ func (p *idleCompactionPauser) resumeLocked() (wasPaused bool) {
 func (p *idleCompactionPauser) pauseIfIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.timer == nil || p.paused != nil || p.gen.log.flushError() != nil {
+	if p.timer == nil || p.pauseWriter != nil || p.gen.log.flushError() != nil {
 		return
 	}
-	if p.written || p.writers > 0 || p.gen.hasPendingWork() || !p.ensureEntryLocked() {
-		p.written = false
+	if p.wroteSinceCheck || p.writers > 0 || p.gen.hasPendingWork() || !p.ensureEntryLocked() {
+		p.wroteSinceCheck = false
 		p.timer.Reset(idleCheckInterval)
 		return
 	}
-	p.paused = p.gen.db.NewStreamWriter()
-	_ = p.paused.PrepareIncremental() // stops the goroutines, and then refuses a memtable with entries
+	p.pauseWriter = p.gen.db.NewStreamWriter()
+	_ = p.pauseWriter.PrepareIncremental() // stops the goroutines, and then refuses a memtable with entries
 }
 
 // ensureEntryLocked makes sure that the memtable has an entry, unless the whole database is empty. Otherwise
 // PrepareIncremental would go on to compact all tables.
 func (p *idleCompactionPauser) ensureEntryLocked() bool {
-	if p.filled {
+	if p.memtableHasEntry {
 		return true
 	}
 	version := p.gen.db.MaxVersion()
@@ -102,8 +102,9 @@ func (p *idleCompactionPauser) ensureEntryLocked() bool {
 	disk.Dir(p.gen.dir).AwaitThaw() // see Store.checkSpace
 	txn := p.gen.db.NewTransactionAt(version, true)
 	defer txn.Discard()
-	p.filled = p.checkSpace() == nil && txn.Set(fillKey, nil) == nil && p.gen.commitUnpaused(txn, version) == nil
-	return p.filled
+	p.memtableHasEntry = p.checkSpace() == nil && txn.Set(fillKey, nil) == nil &&
+		p.gen.commitUnpaused(txn, version) == nil
+	return p.memtableHasEntry
 }
 
 // hasPendingWork reports whether badger has a memtable to flush or tables to compact.

@@ -27,12 +27,12 @@ func await(t *testing.T, what string, met func() bool) {
 // rested returns when the store rests. It brings the looks forward.
 func rested(t *testing.T, s *Store) {
 	t.Helper()
-	r := &s.gen.idle
+	r := &s.generation.idlePauser
 	await(t, "the store rests", func() bool {
 		r.pauseIfIdle()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return r.paused != nil
+		return r.pauseWriter != nil
 	})
 }
 
@@ -56,7 +56,7 @@ func TestIdlePause(t *testing.T) {
 		}
 		rested(t, s)
 	}
-	if n := s.gen.db.Levels()[0].NumTables; n != 0 {
+	if n := s.generation.db.Levels()[0].NumTables; n != 0 {
 		t.Errorf("the store rests with %d tables that are due for compaction", n)
 	}
 }
@@ -74,7 +74,7 @@ func TestIdlePauseAfterOpening(t *testing.T) {
 	}
 	s = open(t, dir, opts)
 	rested(t, s)
-	if n := s.gen.db.Levels()[0].NumTables; n != 1 {
+	if n := s.generation.db.Levels()[0].NumTables; n != 1 {
 		t.Errorf("%d tables at level 0 instead of the one that Close wrote", n)
 	}
 	left := killed(t, s)

@@ -115,15 +115,15 @@ func (s *Store) Encrypt() error {
 	// r keeps the generation open
 	r := s.readerLocked(s.newest)
 	floor := s.floor
-	broken := s.writeErrLocked(s.gen)
+	writeErr := s.writeErrLocked(s.generation)
 	s.mu.Unlock()
 	defer r.Close()
 
 	switch {
 	case r.gen == nil:
 		return r.checkUsable()
-	case broken != nil:
-		return broken
+	case writeErr != nil:
+		return writeErr
 	case r.gen.encrypted || !s.options.wantsKey():
 		return nil
 	}
@@ -147,13 +147,13 @@ func (s *Store) Encrypt() error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.gen
+	old := s.generation
 	if old != r.gen { // closed or wiped meanwhile
 		return errors.Join(next.close(), os.RemoveAll(dir))
 	}
-	next.copyOf = old.dir
-	old.wiped = true
-	s.gen = next
+	next.copiedFromDir = old.dir
+	old.removeOnClose = true
+	s.generation = next
 	s.durable = s.newest
 	return s.releaseLocked(old)
 }

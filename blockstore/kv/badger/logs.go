@@ -18,11 +18,11 @@ import (
 // A memtable's log begins with the number of its key and a nonce. Each entry has two bytes of flags, three varints
 // (the lengths of key and value, and an expiry), the key, the value and a sum. Zeros follow the last entry.
 const (
-	logKeyID    = 8
-	logHeader   = logKeyID + 12
-	entryHeader = 2 + 2*binary.MaxVarintLen32 + binary.MaxVarintLen64
-	endsTxn     = 1 << 7        // flag of the entry that ends a transaction
-	endsTxnKey  = "!badger!txn" // its key begins with this
+	logKeyID        = 8
+	logHeader       = logKeyID + 12
+	entryHeader     = 2 + 2*binary.MaxVarintLen32 + binary.MaxVarintLen64
+	txnEndFlag      = 1 << 7        // flag of the entry that ends a transaction
+	txnEndKeyPrefix = "!badger!txn" // its key begins with this
 )
 
 // trimLogs leaves only whole transactions in the logs of memtables, without a hole between them. It reports whether it
@@ -40,15 +40,15 @@ func (c *tableCatalog) trimLogs() (reverted bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if c.torn { // a table may be missing between the other tables and the logs
+	if c.manifestTorn { // a table may be missing between the other tables and the logs
 		return len(logs) > 0, removeAll(logs)
 	}
 
 	for i, name := range logs {
-		later := logs[i+1:]
-		end, damaged, err := c.scanLog(name, len(later) > 0)
+		laterLogs := logs[i+1:]
+		end, damaged, err := c.scanLog(name, len(laterLogs) > 0)
 		if err == nil && damaged {
-			err = removeAll(later)
+			err = removeAll(laterLogs)
 		}
 		if err == nil && end == 0 {
 			err = os.Remove(name)
@@ -123,21 +123,22 @@ func (c *tableCatalog) findLastTxnEnd(r *bufio.Reader, size int64) (end int64, e
 		if _, err := io.ReadFull(r, entry); err != nil {
 			return 0, err
 		}
-		summed := entry[:length-crc32.Size]
-		if crc32.Checksum(summed, y.CastagnoliCrcTable) != binary.BigEndian.Uint32(entry[len(summed):]) {
+		checksummedPart := entry[:length-crc32.Size]
+		if crc32.Checksum(checksummedPart, y.CastagnoliCrcTable) !=
+			binary.BigEndian.Uint32(entry[len(checksummedPart):]) {
 			return end, nil
 		}
 
-		if entry[0]&endsTxn == 0 {
+		if entry[0]&txnEndFlag == 0 {
 			continue
 		}
 		// No sum covers the nonce, but a wrong nonce garbles the known key.
 		nonce := binary.BigEndian.AppendUint32(slices.Clip(header[logKeyID:]), uint32(at))
-		pair := summed[body:]
+		pair := checksummedPart[body:]
 		if key != nil {
 			pair, err = y.XORBlockAllocate(pair, key, nonce)
 		}
-		if err != nil || !bytes.HasPrefix(pair, []byte(endsTxnKey)) {
+		if err != nil || !bytes.HasPrefix(pair, []byte(txnEndKeyPrefix)) {
 			return end, err
 		}
 		end = at + length

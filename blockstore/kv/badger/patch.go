@@ -56,7 +56,7 @@ func Patch(dir string, key [32]byte) (gaps []LostKeyRange, err error) {
 		return nil, fault.Wrap(op, err)
 	}
 
-	patcher := tablePatcher{flips: flipTries}
+	patcher := tablePatcher{flipSearchesLeft: flipTries}
 	for id, t := range catalog.tables {
 		patcher.key, err = catalog.key(t.KeyID)
 		if err == nil {
@@ -67,17 +67,17 @@ func Patch(dir string, key [32]byte) (gaps []LostKeyRange, err error) {
 			return nil, fault.Wrap(op+" "+table.IDToFilename(id), err)
 		}
 	}
-	return patcher.gaps, nil
+	return patcher.lostRanges, nil
 }
 
 type tablePatcher struct {
-	gaps  []LostKeyRange
-	flips int // blocks in which a flipped bit may still be searched
+	lostRanges       []LostKeyRange
+	flipSearchesLeft int // blocks in which a flipped bit may still be searched
 
 	// of the present table
-	key        []byte
-	compressed bool
-	limit      int64 // bytes of an expanded block
+	key           []byte
+	compressed    bool
+	blockBytesMax int64 // bytes of an expanded block
 }
 
 func (p *tablePatcher) patchTable(name string) error {
@@ -96,7 +96,7 @@ func (p *tablePatcher) patchTable(name string) error {
 	}
 
 	blocks := fb.GetRootAsTableIndex(index, 0)
-	p.limit = int64(blocks.UncompressedSize())
+	p.blockBytesMax = int64(blocks.UncompressedSize())
 	var block, next fb.BlockOffset
 	for i := range blocks.OffsetsLength() {
 		blocks.Offsets(&block, i)
@@ -116,7 +116,7 @@ func (p *tablePatcher) patchTable(name string) error {
 			if i+1 < blocks.OffsetsLength() && blocks.Offsets(&next, i+1) {
 				gap.To = userKeyOf(next.KeyBytes())
 			}
-			p.gaps = append(p.gaps, gap)
+			p.lostRanges = append(p.lostRanges, gap)
 		}
 		if _, err := f.WriteAt(raw, int64(block.Offset())); err != nil {
 			return err
@@ -140,15 +140,15 @@ func userKeyOf(stored []byte) []byte {
 func (p *tablePatcher) isIntact(raw []byte) bool {
 	b, err := decrypt(raw, p.key)
 	if err == nil && p.compressed {
-		b, err = decompress(b, min(p.limit, 1<<20))
+		b, err = decompress(b, min(p.blockBytesMax, 1<<20))
 	}
 	return err == nil && verifyBlock(b) == nil
 }
 
 // fixFlippedBit corrects one flipped bit in raw, and reports whether that has made the block sound.
 func (p *tablePatcher) fixFlippedBit(raw []byte) bool {
-	p.flips--
-	if p.flips < 0 || len(raw) > flipBytesMax {
+	p.flipSearchesLeft--
+	if p.flipSearchesLeft < 0 || len(raw) > flipBytesMax {
 		return false
 	}
 	for bit := range 8 * len(raw) {

@@ -34,13 +34,13 @@ func (s *Store) At(version uint64) kv.Reader {
 // readerLocked returns a reader that keeps its generation and its version alive. On a closed store every call of the
 // reader fails.
 func (s *Store) readerLocked(version uint64) *snapshotReader {
-	if s.gen == nil {
+	if s.generation == nil {
 		return &snapshotReader{store: s}
 	}
 	version = min(version, s.newest)
-	s.gen.refs++
-	s.gen.readers[version]++
-	return &snapshotReader{store: s, gen: s.gen, version: version}
+	s.generation.refs++
+	s.generation.readers[version]++
+	return &snapshotReader{store: s, gen: s.generation, version: version}
 }
 
 // readTxn returns badger's transaction for the version. Most readers need none, because kv/writebuffer answers their
@@ -56,7 +56,7 @@ func (r *snapshotReader) checkUsable() error {
 	if r.gen == nil {
 		return fault.New("kv read", fault.Closed, "%s", r.store.dir)
 	}
-	if r.gen.log.compactions.lost.Load() {
+	if r.gen.log.compactions.tableLost.Load() {
 		return fault.Wrap("kv read", errTableLost)
 	}
 	return nil

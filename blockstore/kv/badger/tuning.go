@@ -44,8 +44,8 @@ func tunedOptions(dir string, memtableBytes int64, log bdg.Logger) bdg.Options {
 // Caches of encrypted databases, in bytes. Badger decrypts the index of a table and each block that it reads, unless
 // they are in a cache. The indexes take 3 % of the tables.
 const (
-	indexCache = 64 << 20
-	blockCache = 4 << 20
+	indexCacheBytes = 64 << 20
+	blockCacheBytes = 4 << 20
 )
 
 // withKey returns the options for an encrypted database.
@@ -58,18 +58,18 @@ func withKey(opts bdg.Options, key [32]byte) bdg.Options {
 	return opts.WithEncryptionKey(key[:]).
 		WithEncryptionKeyRotationDuration(rotation).
 		WithCompression(options.Snappy). // before the encryption, and only of blocks that are not in the cache
-		WithIndexCacheSize(indexCache).
-		WithBlockCacheSize(blockCache)
+		WithIndexCacheSize(indexCacheBytes).
+		WithBlockCacheSize(blockCacheBytes)
 }
 
 // badgerLogger forwards badger's log and detects errors that badger only logs: it leaves out a table with a wrong sum
 // as if that had never existed.
 type badgerLogger struct {
-	log         *slog.Logger
-	compactions compactionTracker
-	lostTable   atomic.Bool
-	unflushed   atomic.Pointer[string] // error of the first memtable that could not be flushed or created
-	flushFailed chan struct{}          // closed when unflushed is set
+	log          *slog.Logger
+	compactions  compactionTracker
+	lostTable    atomic.Bool
+	flushErrText atomic.Pointer[string] // error of the first memtable that could not be flushed or created
+	flushFailed  chan struct{}          // closed when unflushed is set
 }
 
 func (l *badgerLogger) Errorf(format string, v ...any) {
@@ -87,7 +87,7 @@ func (l *badgerLogger) Errorf(format string, v ...any) {
 
 // failFlush records that badger can write no more, and reports whether that is new.
 func (l *badgerLogger) failFlush(text string) (first bool) {
-	if first = l.unflushed.CompareAndSwap(nil, &text); first {
+	if first = l.flushErrText.CompareAndSwap(nil, &text); first {
 		close(l.flushFailed)
 	}
 	return first
@@ -113,9 +113,9 @@ func formatLine(format string, v []any) string { return strings.TrimSpace(fmt.Sp
 
 // flushError returns the error that keeps badger from writing its tables, or that has lost one, or nil.
 func (l *badgerLogger) flushError() error {
-	text := l.unflushed.Load()
+	text := l.flushErrText.Load()
 	switch {
-	case l.compactions.lost.Load():
+	case l.compactions.tableLost.Load():
 		return errTableLost
 	case text == nil:
 		return nil

@@ -13,14 +13,14 @@ import (
 // sorts all pending writes anew for every scan.
 type txn struct {
 	*snapshotReader
-	number uint64
-	writes tree.Editor // a nil value is a delete
+	commitVersion uint64
+	writes        tree.Editor // a nil value is a delete
 }
 
 func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &txn{snapshotReader: s.readerLocked(s.newest), number: version}
+	return &txn{snapshotReader: s.readerLocked(s.newest), commitVersion: version}
 }
 
 func (t *txn) Get(key []byte) ([]byte, bool, error) {
@@ -62,17 +62,17 @@ func (t *txn) Commit() error {
 	defer s.writeMu.Unlock()
 
 	s.mu.Lock()
-	gen := s.gen
+	gen := s.generation
 	newest := s.newest
-	broken := s.writeErrLocked(s.gen)
+	writeErr := s.writeErrLocked(s.generation)
 	s.mu.Unlock()
 	switch {
-	case t.gen == nil || gen == nil || (t.gen != gen && t.gen.dir != gen.copyOf):
-		return fault.New("kv commit", fault.Closed, "version %d", t.number)
-	case broken != nil:
-		return broken
-	case t.number <= newest:
-		return fault.New("kv commit", fault.Invalid, "version %d after %d", t.number, newest)
+	case t.gen == nil || gen == nil || (t.gen != gen && t.gen.dir != gen.copiedFromDir):
+		return fault.New("kv commit", fault.Closed, "version %d", t.commitVersion)
+	case writeErr != nil:
+		return writeErr
+	case t.commitVersion <= newest:
+		return fault.New("kv commit", fault.Invalid, "version %d after %d", t.commitVersion, newest)
 	}
 
 	if err := s.checkSpace(); err != nil {
@@ -84,15 +84,15 @@ func (t *txn) Commit() error {
 		}
 		if fault.KindOf(err) != fault.TooBig {
 			s.mu.Lock()
-			s.broken = err
+			s.writeErr = err
 			s.mu.Unlock()
 		}
 		return err
 	}
 
-	gen.gaps.commit(t.number, t.writes.Tree())
+	gen.deadRanges.commit(t.commitVersion, t.writes.Tree())
 	s.mu.Lock()
-	s.newest = t.number
+	s.newest = t.commitVersion
 	s.applyFloorLocked()
 	s.mu.Unlock()
 	t.Close()
@@ -101,10 +101,10 @@ func (t *txn) Commit() error {
 
 // writeErrLocked returns the error that keeps the store from taking commits, or nil.
 func (s *Store) writeErrLocked(gen *refCountedDB) error {
-	if s.broken == nil && gen != nil {
+	if s.writeErr == nil && gen != nil {
 		return gen.log.flushError()
 	}
-	return s.broken
+	return s.writeErr
 }
 
 // checkSpace returns fault.NoSpace when the disk is nearly full. It first waits while the file system is frozen.
@@ -116,7 +116,7 @@ func (s *Store) checkSpace() error {
 }
 
 // checkSpace returns fault.NoSpace when the disk would be nearly full after more bytes.
-func (opts *Options) checkSpace(more int64) error {
+func (opts *Options) checkSpace(extraBytes int64) error {
 	if opts.Free == nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (opts *Options) checkSpace(more int64) error {
 	if err != nil {
 		return fault.Wrap("kv commit", err)
 	}
-	if need := opts.Spare + more; free < need {
+	if need := opts.Spare + extraBytes; free < need {
 		return fault.New("kv commit", fault.NoSpace, "%d MiB are free on the disk, and %d MiB are needed",
 			free>>20, need>>20)
 	}
@@ -137,14 +137,14 @@ func (t *txn) writeToBadger(gen *refCountedDB, newest uint64) (err error) {
 		return err
 	}
 
-	badgerTxn := gen.db.NewTransactionAt(t.number, true)
+	badgerTxn := gen.db.NewTransactionAt(t.commitVersion, true)
 	defer badgerTxn.Discard()
 	if err := badgerTxn.Set(versionKey, nil); err != nil {
 		return err
 	}
 
 	t.writes.Tree().Ascend(nil, func(k, v []byte) bool {
-		gen.payload.recent += len(k) + len(v)
+		gen.memtableSize.uncheckedBytes += len(k) + len(v)
 		if v == nil {
 			err = badgerTxn.Delete(storedKey(k))
 		} else {
@@ -155,5 +155,5 @@ func (t *txn) writeToBadger(gen *refCountedDB, newest uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	return gen.commitAt(badgerTxn, t.number)
+	return gen.commitAt(badgerTxn, t.commitVersion)
 }

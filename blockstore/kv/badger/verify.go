@@ -94,11 +94,11 @@ func verifyClosed(opts bdg.Options) (*tableCatalog, error) {
 
 // tableCatalog is the content of a database's manifest and key registry.
 type tableCatalog struct {
-	dir       string
-	encrypted bool
-	tables    map[uint64]bdg.TableManifest
-	keys      *bdg.KeyRegistry
-	torn      bool // the manifest ends in half a record or in zeros, so it may have lost its newest tables
+	dir          string
+	encrypted    bool
+	tables       map[uint64]bdg.TableManifest
+	keys         *bdg.KeyRegistry
+	manifestTorn bool // the manifest ends in half a record or in zeros, so it may have lost its newest tables
 }
 
 func readCatalog(opts bdg.Options) (c *tableCatalog, err error) {
@@ -214,12 +214,12 @@ func (c *tableCatalog) readManifest(opts bdg.Options) error {
 	}
 
 	c.tables = manifest.Tables
-	c.torn = len(rest) > 0 || (end > emptyManifest && binary.BigEndian.Uint64(last) == 0)
+	c.manifestTorn = len(rest) > 0 || (end > emptyManifestBytes && binary.BigEndian.Uint64(last) == 0)
 	return nil
 }
 
-// emptyManifest is the size of a new manifest: its magic number and an empty record.
-const emptyManifest = 8 + recordHeader
+// emptyManifestBytes is the size of a new manifest: its magic number and an empty record.
+const emptyManifestBytes = 8 + recordHeader
 
 // hasWrongLength reports whether b begins with a whole record that is shorter than its header says.
 func hasWrongLength(b []byte) bool {

@@ -10,20 +10,20 @@ import (
 // every key, newest first. So it can count dead entries, and badger does not search for another live key behind the
 // last one wanted.
 type undeletedKeyIterator struct {
-	reader     *snapshotReader
-	it         *bdg.Iterator
-	prefix     []byte
-	positioned bool      // the iterator stands at the entry before nextKey
-	nextKey    []byte    // every key before it has been visited
-	gap        deadRange // the next one to skip, or the zero gap
-	dead       []byte    // first key of the current run of dead entries
+	reader       *snapshotReader
+	it           *bdg.Iterator
+	prefix       []byte
+	positioned   bool      // the iterator stands at the entry before nextKey
+	nextKey      []byte    // every key before it has been visited
+	nextGap      deadRange // the next one to skip, or the zero gap
+	deadRunStart []byte    // first key of the current run of dead entries
 }
 
 // newIterator returns an iterator that starts at from, which must have the prefix.
 func (r *snapshotReader) newIterator(prefix, from []byte) (_ *undeletedKeyIterator, err error) {
 	defer r.recoverMemtablePanic(&err)
 	return &undeletedKeyIterator{
-		reader: r, prefix: prefix, nextKey: bytes.Clone(from), gap: r.gen.gaps.next(from, r.version),
+		reader: r, prefix: prefix, nextKey: bytes.Clone(from), nextGap: r.gen.deadRanges.next(from, r.version),
 		it: r.readTxn().NewIterator(bdg.IteratorOptions{Prefix: storedKey(prefix), AllVersions: true}),
 	}, nil
 }
@@ -32,40 +32,40 @@ func (u *undeletedKeyIterator) close() { u.it.Close() }
 
 // next returns the next live entry, valid until the next call; nil after the last.
 func (u *undeletedKeyIterator) next() *bdg.Item {
-	dead := 0
+	deadCount := 0
 	for u.step(); u.it.Valid(); u.step() {
 		item := u.it.Item()
 		key := item.Key()[1:]
-		older := bytes.Compare(key, u.nextKey) < 0 // an older version of the previous key
-		live := !older && !item.IsDeletedOrExpired()
+		isOldVersion := bytes.Compare(key, u.nextKey) < 0 // an older version of the previous key
+		live := !isOldVersion && !item.IsDeletedOrExpired()
 		switch {
 		case live:
-			u.recordDeadRun(dead, key)
-		case dead == 0:
-			u.dead = append(u.dead[:0], u.nextKey...)
+			u.recordDeadRun(deadCount, key)
+		case deadCount == 0:
+			u.deadRunStart = append(u.deadRunStart[:0], u.nextKey...)
 		}
-		if !older {
+		if !isOldVersion {
 			u.nextKey = append(append(u.nextKey[:0], key...), 0)
 		}
 		if live {
 			return item
 		}
-		dead++
+		deadCount++
 	}
-	u.recordDeadRun(dead, prefixEnd(u.prefix))
+	u.recordDeadRun(deadCount, prefixEnd(u.prefix))
 	return nil
 }
 
 // step moves to the next entry, or past a gap.
 func (u *undeletedKeyIterator) step() {
-	for u.gap.to != nil && bytes.Compare(u.gap.from, u.nextKey) <= 0 {
+	for u.nextGap.to != nil && bytes.Compare(u.nextGap.from, u.nextKey) <= 0 {
 		// If nextKey is past the gap already, a compaction has dropped the gap's entries and the last step went beyond
 		// it.
-		skip := bytes.Compare(u.nextKey, u.gap.to) < 0
+		skip := bytes.Compare(u.nextKey, u.nextGap.to) < 0
 		if skip {
-			u.nextKey = append(u.nextKey[:0], u.gap.to...)
+			u.nextKey = append(u.nextKey[:0], u.nextGap.to...)
 		}
-		u.gap = u.reader.gen.gaps.next(u.nextKey, u.reader.version)
+		u.nextGap = u.reader.gen.deadRanges.next(u.nextKey, u.reader.version)
 		u.positioned = u.positioned && !skip
 	}
 	if u.positioned {
@@ -77,8 +77,8 @@ func (u *undeletedKeyIterator) step() {
 }
 
 // recordDeadRun records the run of dead entries that ends before to, if it is long enough.
-func (u *undeletedKeyIterator) recordDeadRun(dead int, to []byte) {
-	if g := u.reader.gen.gaps; dead >= g.min && to != nil {
-		g.record(u.dead, to, u.reader.version)
+func (u *undeletedKeyIterator) recordDeadRun(deadCount int, to []byte) {
+	if g := u.reader.gen.deadRanges; deadCount >= g.minEntries && to != nil {
+		g.record(u.deadRunStart, to, u.reader.version)
 	}
 }

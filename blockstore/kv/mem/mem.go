@@ -24,8 +24,8 @@ type Store struct {
 }
 
 type versionedTree struct {
-	number uint64
-	tree   tree.Tree
+	version uint64
+	tree    tree.Tree
 }
 
 var _ kv.Store = (*Store)(nil)
@@ -59,7 +59,7 @@ func (s *Store) At(number uint64) kv.Reader {
 
 // atLocked returns the newest version at or below number, or the empty map before the first commit.
 func (s *Store) atLocked(number uint64) versionedTree {
-	i := sort.Search(len(s.versions), func(i int) bool { return s.versions[i].number > number })
+	i := sort.Search(len(s.versions), func(i int) bool { return s.versions[i].version > number })
 	if i == 0 {
 		return versionedTree{}
 	}
@@ -69,7 +69,7 @@ func (s *Store) atLocked(number uint64) versionedTree {
 func (s *Store) Begin(number uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &txn{snapshotReader: snapshotReader{tree: s.newestLocked().tree}, store: s, number: number}
+	return &txn{snapshotReader: snapshotReader{tree: s.newestLocked().tree}, store: s, version: number}
 }
 
 func (s *Store) newestLocked() versionedTree {
@@ -82,14 +82,14 @@ func (s *Store) newestLocked() versionedTree {
 func (s *Store) Newest() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.newestLocked().number
+	return s.newestLocked().version
 }
 
 func (s *Store) SetFloor(v uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	keep := 0
-	for keep+1 < len(s.versions) && s.versions[keep+1].number <= v {
+	for keep+1 < len(s.versions) && s.versions[keep+1].version <= v {
 		keep++
 	}
 	s.versions = slices.Delete(s.versions, 0, keep)
@@ -101,7 +101,7 @@ func (s *Store) Durable() uint64 {
 	if s.durable != nil {
 		return *s.durable
 	}
-	return s.newestLocked().number
+	return s.newestLocked().version
 }
 
 func (s *Store) Wipe() error {
@@ -135,9 +135,9 @@ func (r *snapshotReader) Close() {}
 
 type txn struct {
 	snapshotReader
-	store  *Store
-	number uint64
-	done   bool
+	store   *Store
+	version uint64
+	done    bool
 }
 
 func (t *txn) Set(key, value []byte) error {
@@ -158,13 +158,13 @@ func (t *txn) Commit() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t.done {
-		return fault.New("kv commit", fault.Closed, "version %d", t.number)
+		return fault.New("kv commit", fault.Closed, "version %d", t.version)
 	}
-	if newest := s.newestLocked().number; t.number <= newest {
-		return fault.New("kv commit", fault.Invalid, "version %d after %d", t.number, newest)
+	if newest := s.newestLocked().version; t.version <= newest {
+		return fault.New("kv commit", fault.Invalid, "version %d after %d", t.version, newest)
 	}
 	t.done = true
-	s.versions = append(s.versions, versionedTree{t.number, t.tree})
+	s.versions = append(s.versions, versionedTree{t.version, t.tree})
 	return nil
 }
 

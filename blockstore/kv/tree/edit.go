@@ -4,8 +4,8 @@ package tree
 // it changes them in place instead of copying them each time. The zero value starts with an empty tree. An Editor is
 // not safe for concurrent use, and must not be copied while it is used.
 type Editor struct {
-	tree Tree
-	id   *nodeOwnerToken
+	tree  Tree
+	owner *nodeOwnerToken
 }
 
 // nodeOwnerToken marks the nodes that an Editor has made since its last call of Tree.
@@ -36,10 +36,10 @@ func ClonePair(key, value []byte) (k, v []byte) {
 func (e *Editor) Delete(key []byte) { e.tree = e.tree.without(key, e.currentOwner()) }
 
 func (e *Editor) currentOwner() *nodeOwnerToken {
-	if e.id == nil {
-		e.id = &nodeOwnerToken{}
+	if e.owner == nil {
+		e.owner = &nodeOwnerToken{}
 	}
-	return e.id
+	return e.owner
 }
 
 // Peek is like Tree, but its result is valid only until the next change, unless Tree is called before that change.
@@ -47,6 +47,6 @@ func (e *Editor) Peek() Tree { return e.tree }
 
 // Tree returns the tree with all changes so far. Later changes do not affect it.
 func (e *Editor) Tree() Tree {
-	e.id = nil
+	e.owner = nil
 	return e.tree
 }

@@ -16,29 +16,29 @@ const (
 
 // readCache caches the values that were last read from the newest version of the store below.
 type readCache struct {
-	mu         sync.Mutex
-	newest     uint64                 // the version that was written last, or is being written
-	young, old map[string]cachedValue // when young is full, it replaces old
+	mu                sync.Mutex
+	newestVersion     uint64                 // the version that was written last, or is being written
+	current, previous map[string]cachedValue // when young is full, it replaces old
 }
 
 type cachedValue struct {
-	value []byte // nil if the key does not exist
-	since uint64 // the key has this value in this version and all later ones
+	value        []byte // nil if the key does not exist
+	sinceVersion uint64 // the key has this value in this version and all later ones
 }
 
 func newReadCache(newest uint64) *readCache {
-	return &readCache{newest: newest, young: map[string]cachedValue{}, old: map[string]cachedValue{}}
+	return &readCache{newestVersion: newest, current: map[string]cachedValue{}, previous: map[string]cachedValue{}}
 }
 
 // get returns the value of key in a version, if it is cached. The caller must not change it.
 func (r *readCache) get(key []byte, version uint64) (value []byte, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	cached, known := r.young[string(key)]
+	cached, known := r.current[string(key)]
 	if !known {
-		cached, known = r.old[string(key)]
+		cached, known = r.previous[string(key)]
 	}
-	return cached.value, known && cached.since <= version
+	return cached.value, known && cached.sinceVersion <= version
 }
 
 // add caches a value that was read from a version, unless a later version may have changed it.
@@ -46,30 +46,30 @@ func (r *readCache) add(key []byte, version uint64, value []byte, found bool) {
 	if len(key)+len(value) > cachePairBytes {
 		return
 	}
-	cached := cachedValue{since: version}
+	cached := cachedValue{sinceVersion: version}
 	if found {
 		cached.value = append([]byte{}, value...)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if version != r.newest {
+	if version != r.newestVersion {
 		return
 	}
-	if len(r.young) >= cacheKeys {
-		r.young, r.old = r.old, r.young
-		clear(r.young)
+	if len(r.current) >= cacheKeys {
+		r.current, r.previous = r.previous, r.current
+		clear(r.current)
 	}
-	r.young[string(key)] = cached
+	r.current[string(key)] = cached
 }
 
 // invalidate drops the keys that a version changes. Call it before that version is written.
 func (r *readCache) invalidate(version uint64, changes tree.Tree) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.newest = version
+	r.newestVersion = version
 	changes.Ascend(nil, func(key, _ []byte) bool {
-		delete(r.young, string(key))
-		delete(r.old, string(key))
+		delete(r.current, string(key))
+		delete(r.previous, string(key))
 		return true
 	})
 }

@@ -53,7 +53,7 @@ func TestCacheIsBounded(t *testing.T) {
 		r.add(fmt.Append(nil, i), 1, nil, false)
 	}
 	r.add([]byte("large"), 1, make([]byte, cachePairBytes), true)
-	if _, known := r.get([]byte("large"), 1); known || len(r.young)+len(r.old) != 2*cacheKeys {
-		t.Errorf("%d and %d keys; the large one: %v", len(r.young), len(r.old), known)
+	if _, known := r.get([]byte("large"), 1); known || len(r.current)+len(r.previous) != 2*cacheKeys {
+		t.Errorf("%d and %d keys; the large one: %v", len(r.current), len(r.previous), known)
 	}
 }

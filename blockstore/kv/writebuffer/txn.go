@@ -10,14 +10,14 @@ import (
 // bufferOverlayReader reads the store below, overlaid with the buffered transactions.
 type bufferOverlayReader struct {
 	kv.Reader
-	base     uint64 // version of Reader, or an earlier one if a write below is in progress
-	cache    *readCache
-	buffered tree.Tree
+	readerVersion  uint64 // version of Reader, or an earlier one if a write below is in progress
+	cache          *readCache
+	bufferedWrites tree.Tree
 }
 
 // Get implements kv.Reader.
 func (r *bufferOverlayReader) Get(key []byte) ([]byte, bool, error) {
-	v, buffered := r.buffered.Get(key)
+	v, buffered := r.bufferedWrites.Get(key)
 	return r.resolve(key, v, buffered)
 }
 
@@ -36,12 +36,12 @@ func (r *bufferOverlayReader) getFromBase(key []byte) ([]byte, bool, error) {
 	if r.cache == nil { // closed
 		return r.Reader.Get(key)
 	}
-	if v, known := r.cache.get(key, r.base); known {
+	if v, known := r.cache.get(key, r.readerVersion); known {
 		return bytes.Clone(v), v != nil, nil
 	}
 	v, found, err := r.Reader.Get(key)
 	if err == nil {
-		r.cache.add(key, r.base, v, found)
+		r.cache.add(key, r.readerVersion, v, found)
 	}
 	return v, found, err
 }
@@ -54,16 +54,16 @@ func (r *bufferOverlayReader) Close() {
 
 // Scan implements kv.Reader.
 func (r *bufferOverlayReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	return r.buffered.ScanOver(r.Reader, prefix, from, fn)
+	return r.bufferedWrites.ScanOver(r.Reader, prefix, from, fn)
 }
 
 // txn reads the newest state, overlaid with its own writes.
 type txn struct {
 	bufferOverlayReader
-	edit        tree.Editor // starts as buffered, and takes the transaction's writes
+	editor      tree.Editor // starts as buffered, and takes the transaction's writes
 	store       *Store
 	baseVersion uint64 // newest version when it began
-	drops       uint64 // Store.drops when it began
+	flushSeq    uint64 // Store.flushSeq when it began
 	version     uint64
 	writes      []keyValue
 	bytes       int
@@ -74,13 +74,13 @@ var _ kv.Txn = (*txn)(nil)
 
 // Get implements kv.Reader.
 func (t *txn) Get(key []byte) ([]byte, bool, error) {
-	v, buffered := t.edit.Get(key)
+	v, buffered := t.editor.Get(key)
 	return t.resolve(key, v, buffered)
 }
 
 // Scan implements kv.Reader.
 func (t *txn) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
-	return t.edit.Tree().ScanOver(t.Reader, prefix, from, fn)
+	return t.editor.Tree().ScanOver(t.Reader, prefix, from, fn)
 }
 
 // Set implements kv.Txn.
@@ -103,12 +103,12 @@ func (t *txn) Delete(key []byte) error {
 func (t *txn) put(key, value []byte) {
 	t.bytes += len(key) + len(value) + keyCost
 	t.writes = append(t.writes, keyValue{key, value})
-	t.edit.Set(key, value)
+	t.editor.Set(key, value)
 }
 
 // Commit implements kv.Txn.
 func (t *txn) Commit() error {
-	err := t.store.commit(t.baseVersion, t.drops, bufferedTxn{t.version, t.writes, t.edit.Tree(), t.bytes})
+	err := t.store.commit(t.baseVersion, t.flushSeq, bufferedTxn{t.version, t.writes, t.editor.Tree(), t.bytes})
 	if err == nil {
 		t.Close()
 	}

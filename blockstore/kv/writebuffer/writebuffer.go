@@ -36,22 +36,22 @@ const keyCost = 64
 
 // Store is a kv.Store over another.
 type Store struct {
-	opts  Options
-	below kv.Store
+	opts Options
+	base kv.Store
 
 	writeMu clock.Mutex         // held while transactions are written below; lock it before mu
 	log     WriteAheadLogSyncer // guarded by writeMu
 
-	mu       sync.Mutex
-	newest   uint64
-	floor    uint64
-	buffered []bufferedTxn // transactions not yet written below, ascending
-	bytes    int           // of buffered
-	drops    uint64        // how often transactions have left buffered
-	cache    *readCache    // values of the store below
-	closed   bool
-	failed   bool // the last write below failed; guarded by writeMu, like the next field
-	flushed  int  // transactions written below; for tests
+	mu              sync.Mutex
+	newest          uint64
+	floor           uint64
+	buffered        []bufferedTxn // transactions not yet written below, ascending
+	bufferedBytes   int           // of buffered
+	flushSeq        uint64        // how often transactions have left buffered
+	cache           *readCache    // values of the store below
+	closed          bool
+	lastFlushFailed bool // the last write below failed; guarded by writeMu, like the next field
+	flushedTxns     int  // transactions written below; for tests
 }
 
 var (
@@ -81,7 +81,7 @@ func New(below kv.Store, opts Options) *Store {
 	setDefault(&opts.MaxVersions, 1024)
 	setDefault(&opts.MaxBytes, 2<<20)
 	setDefault(&opts.LargeBytes, 128<<10)
-	return &Store{opts: opts, below: below, log: noopLogSyncer{}, newest: below.Newest(),
+	return &Store{opts: opts, base: below, log: noopLogSyncer{}, newest: below.Newest(),
 		cache: newReadCache(below.Newest())}
 }
 
@@ -93,11 +93,11 @@ func (s *Store) At(version uint64) kv.Reader {
 }
 
 func (s *Store) readerLocked(version uint64) *bufferOverlayReader {
-	r := &bufferOverlayReader{base: min(version, s.below.Newest()), cache: s.cache}
-	r.Reader = s.below.At(version) // under mu, so that no flush comes between reading below and buffered
+	r := &bufferOverlayReader{readerVersion: min(version, s.base.Newest()), cache: s.cache}
+	r.Reader = s.base.At(version) // under mu, so that no flush comes between reading below and buffered
 	for i := len(s.buffered) - 1; i >= 0; i-- {
 		if s.buffered[i].version <= version {
-			r.buffered = s.buffered[i].cumulative
+			r.bufferedWrites = s.buffered[i].cumulative
 			break
 		}
 	}
@@ -109,8 +109,9 @@ func (s *Store) Begin(version uint64) kv.Txn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.readerLocked(s.newest)
-	return &txn{bufferOverlayReader: *r, edit: r.buffered.Edit(), store: s, baseVersion: s.newest, drops: s.drops,
-		version: version}
+	return &txn{bufferOverlayReader: *r, editor: r.bufferedWrites.Edit(), store: s, baseVersion: s.newest,
+		flushSeq: s.flushSeq,
+		version:  version}
 }
 
 // Newest implements kv.Store.
@@ -125,15 +126,15 @@ func (s *Store) SetFloor(v uint64) {
 	s.mu.Lock()
 	s.floor = max(s.floor, v)
 	s.mu.Unlock()
-	s.below.SetFloor(v)
+	s.base.SetFloor(v)
 }
 
 // Durable implements kv.Store.
-func (s *Store) Durable() uint64 { return s.below.Durable() }
+func (s *Store) Durable() uint64 { return s.base.Durable() }
 
 // Flush implements kv.Flusher. It does nothing if the store below is no kv.Flusher.
 func (s *Store) Flush(ctx context.Context) error {
-	below, ok := s.below.(kv.Flusher)
+	below, ok := s.base.(kv.Flusher)
 	if !ok {
 		return nil
 	}
@@ -153,9 +154,9 @@ func (s *Store) Drain() error {
 // Size implements kv.Flusher.
 func (s *Store) Size() int64 {
 	s.mu.Lock()
-	buffered := int64(s.bytes)
+	buffered := int64(s.bufferedBytes)
 	s.mu.Unlock()
-	if below, ok := s.below.(kv.Flusher); ok {
+	if below, ok := s.base.(kv.Flusher); ok {
 		buffered += below.Size()
 	}
 	return buffered
@@ -167,13 +168,13 @@ func (s *Store) Wipe() error {
 	defer s.writeMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.below.Wipe(); err != nil {
+	if err := s.base.Wipe(); err != nil {
 		return err
 	}
 	s.newest = 0
 	s.floor = 0
 	s.buffered = nil
-	s.bytes = 0
+	s.bufferedBytes = 0
 	s.cache = newReadCache(0)
 	return nil
 }
@@ -188,19 +189,19 @@ func (s *Store) Close() error {
 		return nil
 	}
 	err := s.Drain()
-	if cerr := s.below.Close(); err == nil {
+	if cerr := s.base.Close(); err == nil {
 		err = cerr
 	}
 	return err
 }
 
-// commit buffers pending, or writes it below if it is large, and writes older transactions below when that is due. base
-// and drops are Store.newest and Store.drops at the beginning of pending.
-func (s *Store) commit(base, drops uint64, pending bufferedTxn) error {
+// commit buffers pending, or writes it below if it is large, and writes older transactions below when that is due.
+// baseVersion and drops are Store.newest and Store.flushSeq at the beginning of pending.
+func (s *Store) commit(baseVersion, flushSeq uint64, pending bufferedTxn) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 
-	failed := s.failed
+	failed := s.lastFlushFailed
 	s.mu.Lock()
 	newest := s.newest
 	closed := s.closed
@@ -208,7 +209,7 @@ func (s *Store) commit(base, drops uint64, pending bufferedTxn) error {
 	switch {
 	case closed:
 		return fault.New("kv commit", fault.Closed, "version %d", pending.version)
-	case pending.version <= newest || base != newest:
+	case pending.version <= newest || baseVersion != newest:
 		return fault.New("kv commit", fault.Invalid, "version %d after %d", pending.version, newest)
 	}
 
@@ -226,20 +227,22 @@ func (s *Store) commit(base, drops uint64, pending bufferedTxn) error {
 		}
 	}
 
-	s.failed = false
+	s.lastFlushFailed = false
 	s.mu.Lock()
 	s.newest = pending.version
 	if !large {
-		if drops != s.drops { // pending.cumulative has writes that are below by now, and would pass them on for ever
+		// pending.cumulative has writes that are below by now, and would pass them on for ever
+		if flushSeq != s.flushSeq {
 			pending.cumulative = withWrites(s.cumulativeLocked(), pending.writes)
 		}
 		s.buffered = append(s.buffered, pending)
-		s.bytes += pending.bytes
+		s.bufferedBytes += pending.bytes
 	}
 	s.mu.Unlock()
 
 	if err := s.makeRoom(false); err != nil {
-		s.failed = true // pending is buffered all the same; the next commit tries again before it changes anything
+		// pending is buffered all the same; the next commit tries again before it changes anything
+		s.lastFlushFailed = true
 	}
 	return nil
 }
@@ -262,17 +265,17 @@ func withWrites(below tree.Tree, writes []keyValue) tree.Tree {
 }
 
 // makeRoom writes transactions below if all is set, if a limit is reached, or if enough of them are below the floor.
-func (s *Store) makeRoom(all bool) error {
+func (s *Store) makeRoom(flushAll bool) error {
 	s.mu.Lock()
-	ready, sum := s.mergeableLocked()
-	full := len(s.buffered) >= s.opts.MaxVersions || s.bytes >= s.opts.MaxBytes
+	mergeableTxns, mergeableBytes := s.mergeableLocked()
+	full := len(s.buffered) >= s.opts.MaxVersions || s.bufferedBytes >= s.opts.MaxBytes
 	s.mu.Unlock()
 	switch {
-	case all:
+	case flushAll:
 		return s.flush(0)
 	case full:
 		return s.flush(s.opts.MaxVersions / 2)
-	case ready >= s.opts.FlushVersions || sum >= s.opts.FlushBytes:
+	case mergeableTxns >= s.opts.FlushVersions || mergeableBytes >= s.opts.FlushBytes:
 		return s.writeMerged()
 	}
 	return nil
@@ -297,7 +300,7 @@ func (s *Store) flush(keep int) error {
 
 	s.mu.Lock()
 	buffered := s.buffered
-	bytes := s.bytes
+	bytes := s.bufferedBytes
 	s.mu.Unlock()
 
 	n := 0
@@ -343,7 +346,7 @@ func (s *Store) writeToBase(version uint64, writes tree.Tree) error {
 		return err
 	}
 
-	txn := s.below.Begin(version)
+	txn := s.base.Begin(version)
 	defer txn.Close()
 	var err error
 	writes.Ascend(nil, func(k, v []byte) bool {
@@ -358,7 +361,7 @@ func (s *Store) writeToBase(version uint64, writes tree.Tree) error {
 		return err
 	}
 
-	s.flushed++
+	s.flushedTxns++
 	s.cache.invalidate(version, writes)
 	return txn.Commit()
 }
@@ -371,7 +374,7 @@ func (s *Store) dropOldest(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, dropped := range s.buffered[:n] {
-		s.bytes -= dropped.bytes
+		s.bufferedBytes -= dropped.bytes
 	}
 
 	rest := make([]bufferedTxn, len(s.buffered)-n)
@@ -384,5 +387,5 @@ func (s *Store) dropOldest(n int) {
 		rest[i].cumulative = cumulative
 	}
 	s.buffered = rest
-	s.drops++
+	s.flushSeq++
 }

@@ -164,11 +164,11 @@ func TestTransactionsAreMerged(t *testing.T) {
 			s.SetFloor(v)
 		}
 	}
-	if s.flushed > 10 {
-		t.Errorf("%d transactions below for 1000 here", s.flushed)
+	if s.flushedTxns > 10 {
+		t.Errorf("%d transactions below for 1000 here", s.flushedTxns)
 	}
-	if err := s.Close(); err != nil || s.below.Newest() != 1000 {
-		t.Fatal(err, s.below.Newest())
+	if err := s.Close(); err != nil || s.base.Newest() != 1000 {
+		t.Fatal(err, s.base.Newest())
 	}
 }
 
